@@ -97,7 +97,7 @@ export default defineConfig({
   },
   test: {
     pool: 'forks',
-    setupFiles: ['register-type-stripping.mjs', 'loopback-only.ts', 'clean-up.ts']
+    setupFiles: ['register-type-stripping.mjs', 'loopback-only.ts', 'teardown-setup.ts']
       .concat(process.env['TSETCD_DISK'] === 'windows' ? ['windows-disk-setup.ts'] : [])
       .map((name) => path(`test/support/${name}`)),
     projects: [

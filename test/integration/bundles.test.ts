@@ -7,27 +7,27 @@ import { build } from 'esbuild';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { clientRootCommand } from '../../src/commands/client-commands.ts';
 import { frequentRootCommand } from '../../src/commands/frequent-commands.ts';
-import { run as runProcess, scratch, top } from '../support/member.ts';
+import { run as runProcess, scratch, repoRoot } from '../support/member.ts';
 import { startMember } from '../../src/server/embed.ts';
 
 describe('the bundles', () => {
   it.each(['cli.cjs', 'frequent.cjs', 'member.cjs'])('are ASCII: %s', (name) => {
-    expect(/[^\0-\x7f].{0,40}/.exec(readFileSync(join(top, 'dist', name), 'latin1'))?.[0]).toBeUndefined();
+    expect(/[^\0-\x7f].{0,40}/.exec(readFileSync(join(repoRoot, 'dist', name), 'latin1'))?.[0]).toBeUndefined();
   });
 
   // Another Node than the one that built keeps what it compiles by itself.
-  const built = existsSync(join(top, 'dist', `cli-${process.version}-${process.arch}.cache`));
+  const built = existsSync(join(repoRoot, 'dist', `cli-${process.version}-${process.arch}.cache`));
   it.runIf(built).each(['cli.cjs', 'frequent.cjs', 'member.cjs'])(
     'ship with a code cache that V8 accepts: %s',
     (name) => {
-      const file = JSON.stringify(join(top, 'dist', name));
+      const file = JSON.stringify(join(repoRoot, 'dist', name));
       const check = `const { cacheFile, compile } = require('./bin/load.cjs');
 process.stdout.write(String(compile(${file}, require('node:fs').readFileSync(cacheFile(${file}))).cachedDataRejected))`;
-      expect(execFileSync(process.execPath, ['-e', check], { cwd: top, encoding: 'utf8' })).toBe('false');
+      expect(execFileSync(process.execPath, ['-e', check], { cwd: repoRoot, encoding: 'utf8' })).toBe('false');
     },
   );
 
-  const { frequent, toolFor } = createRequire(import.meta.url)(join(top, 'bin/load.cjs')) as {
+  const { frequent, toolFor } = createRequire(import.meta.url)(join(repoRoot, 'bin/load.cjs')) as {
     frequent: readonly string[];
     toolFor: (program: string, args: readonly string[]) => string;
   };
@@ -53,7 +53,7 @@ process.stdout.write(String(compile(${file}, require('node:fs').readFileSync(cac
 
   it('accept non-ASCII arguments such as 1µs', () => {
     const args = ['server', '--check-config', '--warning-unary-request-duration=1µs'];
-    expect(execFileSync(process.execPath, [join(top, 'bin/tsetcd'), ...args], { encoding: 'utf8' })).toContain(
+    expect(execFileSync(process.execPath, [join(repoRoot, 'bin/tsetcd'), ...args], { encoding: 'utf8' })).toContain(
       'warning-unary-request-duration',
     );
   });
@@ -62,27 +62,27 @@ process.stdout.write(String(compile(${file}, require('node:fs').readFileSync(cac
 // Whoever requires the package, or has it in a bundle of their own: without the files beside it.
 describe('the built library', () => {
   it('has no destructuring assignments in shared chunks, which break under Next.js', () => {
-    const chunks = join(top, 'dist/chunks');
+    const chunks = join(repoRoot, 'dist/chunks');
     // Chunks of earlier builds stay for a day.
-    const former = readFileSync(join(top, 'dist/.npmignore'), 'utf8').split('\n');
+    const former = readFileSync(join(repoRoot, 'dist/.npmignore'), 'utf8').split('\n');
     const current = readdirSync(chunks).filter((name) => !former.includes(`/chunks/${name}`));
     const texts = current.map((name) => readFileSync(join(chunks, name), 'utf8'));
     expect(texts.flatMap((text) => /^\s+\(\{.*\} = .*/m.exec(text)?.[0] ?? [])).toEqual([]);
   });
 
-  const place = scratch();
+  const temp = scratch();
   const program = (name: string, text: string): string => {
-    const file = join(place.dir, name);
+    const file = join(temp.dir, name);
     writeFileSync(file, text);
     return file;
   };
-  const run = (file: string): string => execFileSync(process.execPath, [file], { encoding: 'utf8', cwd: top });
+  const run = (file: string): string => execFileSync(process.execPath, [file], { encoding: 'utf8', cwd: repoRoot });
 
   it('shares error classes between the CommonJS client and server entry points', () => {
     const file = program(
       'both.cjs',
-      `const { EtcdError, LeaseExpiredError, Mutex, Session } = require(${JSON.stringify(join(top, 'dist/client.cjs'))});
-const { startMember } = require(${JSON.stringify(join(top, 'dist/server.cjs'))});
+      `const { EtcdError, LeaseExpiredError, Mutex, Session } = require(${JSON.stringify(join(repoRoot, 'dist/client.cjs'))});
+const { startMember } = require(${JSON.stringify(join(repoRoot, 'dist/server.cjs'))});
 startMember().then(async (member) => {
   const refused = await member.client.get('a', { revision: 99 }).catch((error) => error);
   const session = await Session.create(member.client);
@@ -104,15 +104,15 @@ startMember().then(async (member) => {
     async (format, extension, entry) => {
       const source = program(
         'member.mjs',
-        `import { startMember } from ${JSON.stringify(join(top, 'dist', entry))};
-startMember({ dataDir: ${JSON.stringify(join(place.dir, `data-${format}-${entry}`))} }).then(async ({ client, close }) => {
+        `import { startMember } from ${JSON.stringify(join(repoRoot, 'dist', entry))};
+startMember({ dataDir: ${JSON.stringify(join(temp.dir, `data-${format}-${entry}`))} }).then(async ({ client, close }) => {
   await client.call(rpc.Auth.userAdd, { name: 'root', password: 'x' });
   console.log('added');
   await close();
 });
-import { rpc } from ${JSON.stringify(join(top, 'dist/client.js'))};`,
+import { rpc } from ${JSON.stringify(join(repoRoot, 'dist/client.js'))};`,
       );
-      const outfile = join(place.dir, `bundle.${extension}`);
+      const outfile = join(temp.dir, `bundle.${extension}`);
       await build({ entryPoints: [source], bundle: true, platform: 'node', format, outfile, logLevel: 'error' });
       // Elsewhere: nothing of this project is beside it but what it is run in.
       expect(run(outfile)).toBe('added\n');
@@ -121,9 +121,9 @@ import { rpc } from ${JSON.stringify(join(top, 'dist/client.js'))};`,
 });
 
 describe('the files of one program', () => {
-  const read = (...path: string[]): string => readFileSync(join(top, ...path), 'utf8');
+  const read = (...path: string[]): string => readFileSync(join(repoRoot, ...path), 'utf8');
   const list = (dir: string, extension: string): string[] =>
-    readdirSync(join(top, 'dist', dir))
+    readdirSync(join(repoRoot, 'dist', dir))
       .map((name) => `${dir}/${name}`)
       .filter((file) => file.endsWith(extension) && !read('dist/.npmignore').includes(file));
   const library = (extension: string): string[] => [
@@ -131,7 +131,7 @@ describe('the files of one program', () => {
     ...list('chunks', extension),
   ];
   // Other classes may share their name with one in a package.
-  const errorClasses = readdirSync(join(top, 'src'), { recursive: true, encoding: 'utf8' })
+  const errorClasses = readdirSync(join(repoRoot, 'src'), { recursive: true, encoding: 'utf8' })
     .filter((file) => file.endsWith('.ts'))
     .flatMap((file) => read('src', file).match(/(?<=^export class )\w*Error\w*/gm) ?? []);
 
@@ -166,6 +166,6 @@ it('the built program decodes a Kubernetes object with the schema in dist/lib', 
   onTestFinished(() => member.close());
   await member.client.put('k', 'k8s\0\n\x0f\n\x02v1\x12\x09ConfigMap\x12\x05\n\x03\n\x01n');
   const args = ['get', 'k', '--decode=auto', `--endpoints=${member.endpoints.join()}`];
-  const { stdout } = await runProcess(process.execPath, [join(top, 'bin/tsetcd'), ...args]);
+  const { stdout } = await runProcess(process.execPath, [join(repoRoot, 'bin/tsetcd'), ...args]);
   expect(stdout).toContain('metadata:\n  name: n\n');
 });

@@ -5,9 +5,9 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { manifest, readBuildVersion } from '../../scripts/lib/project.mjs';
-import { run, scratch, top } from '../support/member.ts';
+import { run, scratch, repoRoot } from '../support/member.ts';
 
-const read = (...path: string[]): string => readFileSync(join(top, ...path), 'utf8');
+const read = (...path: string[]): string => readFileSync(join(repoRoot, ...path), 'utf8');
 const { version } = manifest;
 
 describe('the version', () => {
@@ -15,7 +15,7 @@ describe('the version', () => {
 
   it('is that of package.json in the chart and in --version', async () => {
     expect(parse(read('deploy/helm/tsetcd/Chart.yaml'))).toMatchObject({ version, appVersion: version });
-    const { stdout } = await run(process.execPath, [join(top, 'bin/tsetcd'), '--version']);
+    const { stdout } = await run(process.execPath, [join(repoRoot, 'bin/tsetcd'), '--version']);
     expect(/^Release: tsetcd ([^ +]+)/m.exec(stdout)?.[1]).toBe(version);
   });
 
@@ -37,7 +37,7 @@ describe('the version', () => {
   });
 
   it('must match the tag of a release', async () => {
-    const result = await run(process.execPath, [join(top, 'scripts/package/release.mjs'), '--tag=v0.0.1']);
+    const result = await run(process.execPath, [join(repoRoot, 'scripts/package/release.mjs'), '--tag=v0.0.1']);
     expect(result).toMatchObject({ code: 2, stderr: expect.stringContaining(`package.json has version ${version}`) });
   });
 });
@@ -47,7 +47,7 @@ describe('the dependencies', () => {
   const imported = Object.keys(manifest.dependencies).filter((name) => name !== 'fs-native-extensions');
 
   it('are exactly the packages that the source imports, apart from the browser code', () => {
-    const names = readdirSync(join(top, 'src'), { recursive: true, encoding: 'utf8' })
+    const names = readdirSync(join(repoRoot, 'src'), { recursive: true, encoding: 'utf8' })
       .filter((file) => file.endsWith('.ts') && !file.startsWith(join('console', 'page')))
       .flatMap((file) => [
         ...read('src', file).matchAll(/(?:^(?:import (?!type).*|\}) from |\bimport\()'([@\w][^':]*)'/gm),

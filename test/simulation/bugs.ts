@@ -27,18 +27,18 @@ import { CatchUpLogRetention } from '../../src/server/consensus/log-retention.ts
 import { WalError } from '../../src/server/wal/errors.ts';
 import { WAL } from '../../src/server/wal/wal.ts';
 import type { Bug } from './cluster.ts';
-import { DiskAround } from './disk-around.ts';
-import { type Fault, type FaultKind, type Knobs, long } from './knobs.ts';
+import { DiskWrapper } from './disk-wrapper.ts';
+import { type Fault, type FaultKind, type Knobs, extendPlan } from './knobs.ts';
 import { type Machine, Process } from './machine.ts';
 import type { WatchStream } from '../../src/server/mvcc/watcher.ts';
 
 /** Jobs of one thread are reported done when they are written, before they are synced. */
-class EarlyDisk extends DiskAround {
+class EarlyDisk extends DiskWrapper {
   readonly #names: readonly string[];
   /** Synced later, or never. */
   readonly #later: boolean;
 
-  constructor(inner: DiskAround['inner'], names: readonly string[], later = true) {
+  constructor(inner: DiskWrapper['inner'], names: readonly string[], later = true) {
     super(inner);
     this.#names = names;
     this.#later = later;
@@ -66,10 +66,10 @@ class EarlyDisk extends DiskAround {
 }
 
 /** A file of this name is never there for those who look for it. */
-class ForgetfulDisk extends DiskAround {
+class ForgetfulDisk extends DiskWrapper {
   readonly #name: string;
 
-  constructor(inner: DiskAround['inner'], name: string) {
+  constructor(inner: DiskWrapper['inner'], name: string) {
     super(inner);
     this.#name = name;
   }
@@ -80,7 +80,7 @@ class ForgetfulDisk extends DiskAround {
 }
 
 /** Does not see what a segment of a later format is. */
-class ShortSightedDisk extends DiskAround {
+class ShortSightedDisk extends DiskWrapper {
   override open(path: string, options: FileOpenOptions): DiskFile {
     const file = super.open(path, options);
     if (!path.endsWith('.seg')) return file;
@@ -96,11 +96,11 @@ class ShortSightedDisk extends DiskAround {
 }
 
 /** Whoever meets an error of this kind ends the member. */
-class UnforgivingDisk extends DiskAround {
+class UnforgivingDisk extends DiskWrapper {
   readonly #machine: Machine;
   readonly #code: string;
 
-  constructor(inner: DiskAround['inner'], machine: Machine, code: string) {
+  constructor(inner: DiskWrapper['inner'], machine: Machine, code: string) {
     super(inner);
     this.#machine = machine;
     this.#code = code;
@@ -214,7 +214,7 @@ export const bugs: readonly Bug[] = [
   {
     name: 'apply-before-durable',
     rule: 'D-3: an entry is applied only when it is in the own WAL',
-    built(_process, { raft }) {
+    onServerBuilt(_process, { raft }) {
       const done = raft.appendDone.bind(raft);
       const ready = raft.ready.bind(raft);
       raft.appendDone = () => undefined;
@@ -228,14 +228,14 @@ export const bugs: readonly Bug[] = [
   {
     name: 'vote-forgotten',
     rule: 'G-R-3: a vote outlives a crash',
-    built(_process, { raft }) {
+    onServerBuilt(_process, { raft }) {
       onReady(raft, (r) => (r.hardState === undefined ? r : { ...r, hardState: { ...r.hardState, vote: 0n } }));
     },
   },
   {
     name: 'term-not-synced',
     rule: 'D-1: a term without entries is synced as well',
-    built(_process, { raft }) {
+    onServerBuilt(_process, { raft }) {
       onReady(raft, (r) => (r.entries.length > 0 || r.snapshot !== undefined ? r : { ...r, mustSync: false }));
     },
   },
@@ -290,7 +290,7 @@ export const bugs: readonly Bug[] = [
       for (let at = 600; at < durationMs; at += 2 * ms) faults.push({ at, kind: 'partition', target: -1, ms, dice: 0 });
       return faults;
     },
-    built(_process, { raft }) {
+    onServerBuilt(_process, { raft }) {
       const states: ReadState[] = [];
       const readIndex = raft.readIndex.bind(raft);
       const hasReady = raft.hasReady.bind(raft);
@@ -315,7 +315,7 @@ export const bugs: readonly Bug[] = [
       durationMs: 8000,
       network: { delayMinMs: 0, delayMeanMs: 0.2, loss: 0, duplicate: 0, inOrder: true },
     }),
-    built(_process, { raft, member: { reads } }, { network }) {
+    onServerBuilt(_process, { raft, member: { reads } }, { network }) {
       // One member is far away, so that the others complete writes during its rounds.
       for (const from of [0, 1]) network.throttle(from, 2, { bytesPerMs: Infinity, extraDelayMs: 40 });
       // Each response confirms the newest of the overlapping rounds.
@@ -329,7 +329,7 @@ export const bugs: readonly Bug[] = [
   {
     name: 'read-before-applied',
     rule: 'G-KV-9: a linearizable read waits until its index is applied',
-    built(process, { member }) {
+    onServerBuilt(process, { member }) {
       member.reads.read = (done) => process.clock.defer(() => done(undefined));
     },
   },
@@ -337,7 +337,7 @@ export const bugs: readonly Bug[] = [
     name: 'lease-revoked-by-a-deposed-leader',
     rule: 'G-L-5: a revoke is checked against the term in which the end was decided',
     knobs: withLeases,
-    built(process, { member }) {
+    onServerBuilt(process, { member }) {
       // It keeps the ends it knew, and asks nobody.
       member.lessor.demote = () => undefined;
       process.clock.every(300, () => {
@@ -350,7 +350,7 @@ export const bugs: readonly Bug[] = [
     name: 'lease-shortened-by-a-new-leader',
     rule: 'G-L-4: a new leader grants every lease all of the time that it cannot know of',
     knobs: withLeases,
-    built(_process, { member }) {
+    onServerBuilt(_process, { member }) {
       const promote = member.lessor.promote.bind(member.lessor);
       member.lessor.promote = () => promote(-900);
     },
@@ -359,7 +359,7 @@ export const bugs: readonly Bug[] = [
     name: 'lease-renewed-by-a-follower',
     rule: 'G-L-6: only the leader confirms a renewal',
     knobs: withLeases,
-    built(_process, { member }) {
+    onServerBuilt(_process, { member }) {
       const renew = member.renewLease.bind(member);
       member.renewLease = (id, done) => {
         const lease = member.lessor.lookup(id);
@@ -372,7 +372,7 @@ export const bugs: readonly Bug[] = [
     name: 'leases-lost-in-a-snapshot',
     rule: 'G-L-9: leases come along with a snapshot',
     knobs: (knobs) => withSnapshots(withLeases(knobs)),
-    built(_process, { member }) {
+    onServerBuilt(_process, { member }) {
       member.lessor.restore = () => undefined;
     },
   },
@@ -380,7 +380,7 @@ export const bugs: readonly Bug[] = [
     name: 'watch-skips-at-a-compaction',
     rule: 'G-W-5: a watch from a compacted revision is cancelled, it does not skip',
     knobs: (knobs) => ({ ...withWatchers(knobs), compactions: true }),
-    built(_process, { member }) {
+    onServerBuilt(_process, { member }) {
       onStream(member.kv.watchers, (stream) => {
         const watch = stream.watch.bind(stream);
         stream.watch = (options, id) => {
@@ -394,7 +394,7 @@ export const bugs: readonly Bug[] = [
     name: 'watch-skips-at-a-snapshot',
     rule: 'G-W-3: a member that catches up by snapshot tells its watchers of all of it',
     knobs: (knobs) => ({ ...withSnapshots(knobs), watchers: 6, clients: 6, thinkMs: 10, reads: 0.2 }),
-    built(_process, { member }) {
+    onServerBuilt(_process, { member }) {
       const hub = member.kv.watchers as WatchHub & { restore(oldRev: number): void };
       const restore = hub.restore.bind(hub);
       hub.restore = () => restore(hub.rev);
@@ -404,7 +404,7 @@ export const bugs: readonly Bug[] = [
     name: 'progress-too-early',
     rule: 'G-W-6: a mark vouches for every event up to it',
     knobs: withWatchers,
-    built(_process, { member }) {
+    onServerBuilt(_process, { member }) {
       onStream(member.kv.watchers, (stream) =>
         Object.defineProperty(stream, 'progressRev', { get: () => member.kv.currentRev }),
       );
@@ -413,7 +413,7 @@ export const bugs: readonly Bug[] = [
   {
     name: 'index-outside-the-transaction',
     rule: 'D-4: the consistent index moves in the transaction of its entry',
-    built(process, { member }) {
+    onServerBuilt(process, { member }) {
       const { backend } = member;
       const set = backend.setConsistentIndex.bind(backend);
       backend.setConsistentIndex = (index, term) => void process.clock.after(3, () => set(index, term));
@@ -498,7 +498,7 @@ export const bugs: readonly Bug[] = [
     name: 'refused-change-counts',
     rule: 'G-R-6: a configuration change that is refused when it is applied changes nothing',
     faults: every('members', 400, addAgain),
-    built(_process, { raft, member }) {
+    onServerBuilt(_process, { raft, member }) {
       let refused: MemberId | undefined;
       const applyConfChange = raft.applyConfChange.bind(raft);
       raft.applyConfChange = (change) =>
@@ -517,7 +517,7 @@ export const bugs: readonly Bug[] = [
     name: 'ghost-voter',
     rule: 'G-R-6: a store taken over from etcd counts nobody who was refused',
     faults: (knobs) => [...every('members', 400, addAgain)(knobs), ...every('takeOver', 900, 0)(knobs)],
-    built(process, { raft }, cluster) {
+    onServerBuilt(process, { raft }, cluster) {
       // What the log says, without a look at what became of it.
       const [ghost] = cluster.oracle.refused;
       if (process.tookOver && ghost !== undefined)
@@ -529,7 +529,7 @@ export const bugs: readonly Bug[] = [
     rule: 'F-6: a member that lacks what it acknowledged stops',
     knobs: withThree,
     faults: every('emptied', 1500, 0),
-    built(_process, { raft }) {
+    onServerBuilt(_process, { raft }) {
       const step = raft.step.bind(raft);
       raft.step = (m) =>
         step(m.type === MessageType.MsgHeartbeat ? { ...m, commit: Math.min(m.commit, raft.lastIndex) } : m);
@@ -560,7 +560,7 @@ export const bugs: readonly Bug[] = [
     rule: 'F-7: an own snapshot is recorded behind the commit index that covers it',
     // One file of each kind is left when a machine goes down, after a purge and a rest.
     knobs: (knobs) => {
-      const { flags, sizes, ...rest } = long({ seed: 0, knobs: withThree(knobs), faults: [] }).knobs;
+      const { flags, sizes, ...rest } = extendPlan({ seed: 0, knobs: withThree(knobs), faults: [] }).knobs;
       const few = flag({ ...knobs, flags: flag({ ...knobs, flags }, 'max-wals', 1) }, 'max-snapshots', 1);
       return { ...rest, valueBytesMax: 3000, flags: few, sizes };
     },
@@ -606,7 +606,7 @@ export const bugs: readonly Bug[] = [
     knobs: (knobs) => ({ ...withThree(knobs), flags: flag(knobs, 'backend-batch-interval', '1s') }),
     // The leader goes last, says so, and the one that stays loses power then (`QuietFaults.removeAllButOne`).
     faults: every('downToOne', 1500, 65_796),
-    built(_process, { member }) {
+    onServerBuilt(_process, { member }) {
       const { backend, changes } = member;
       const answers = new Set<() => void>();
       const apply = changes.apply.bind(changes);
@@ -687,7 +687,7 @@ export const bugs: readonly Bug[] = [
   {
     name: 'proposed-twice',
     rule: 'G-KV-16: a proposal takes effect once',
-    built(process, { raft }) {
+    onServerBuilt(process, { raft }) {
       const propose = raft.propose.bind(raft);
       raft.propose = (data) => {
         const result = propose(data);
@@ -698,7 +698,7 @@ export const bugs: readonly Bug[] = [
   },
 ];
 
-export function bugNamed(name: string): Bug {
+export function findBug(name: string): Bug {
   const bug = bugs.find((b) => b.name === name);
   if (bug === undefined) throw new Error(`no bug ${name}; there are ${bugs.map((b) => b.name).join(', ')}`);
   return bug;

@@ -8,7 +8,7 @@ import type { SeededRandom } from '../../src/base/random.ts';
 import type { ClientStream } from '../../src/wire/channel.ts';
 import type { Cluster } from './cluster.ts';
 import type { Machine, Process } from './machine.ts';
-import { latin, type Model, textOf } from './model.ts';
+import { toLatin1, type Model, textOf } from './model.ts';
 import type { World } from './world.ts';
 import type { ClusterMember } from '../../src/server/membership/member-json.ts';
 
@@ -334,7 +334,7 @@ export class KvClient {
     // A transaction takes effect although a row of its answer cannot be read.
     const isUnread =
       error?.status.message === errors.damagedRow.message &&
-      this.#caller.cluster.machines.some((m) => m.disk.struck.readError > 0);
+      this.#caller.cluster.machines.some((m) => m.disk.faultCounts.readError > 0);
     if (isUnread) return;
     if (code === Code.Internal || code === Code.DataLoss || (code === Code.Unknown && !dropped))
       this.#caller.world.fail(`a request failed: ${error?.message ?? ''}`);
@@ -343,14 +343,14 @@ export class KvClient {
   #doPut(machine: Machine): void {
     const key = this.#key();
     const request = this.#put(key);
-    const value = latin(request.value as Uint8Array);
+    const value = toLatin1(request.value as Uint8Array);
     const { floor } = this.#history;
     this.#history.counts.puts++;
     this.#caller.call(machine, KV.put, request, (answer) => {
       if ('ok' in answer) {
         this.#wrote(`put ${key}`, textOf.put(answer.ok), answer.ok.header?.revision ?? 0, floor, (e) => {
           const { put } = e.request as { put: PutRequest | undefined };
-          return put !== undefined && latin(put.value) === value;
+          return put !== undefined && toLatin1(put.value) === value;
         });
       } else this.#failed(answer.error);
       this.#rest();
@@ -367,13 +367,13 @@ export class KvClient {
         const rev = answer.ok.header?.revision ?? 0;
         const text = textOf.delete(answer.ok);
         if (answer.ok.deleted > 0)
-          this.#wrote(`delete ${latin(range.key)}`, text, rev, floor, (e) => 'deleteRange' in (e.request as object));
+          this.#wrote(`delete ${toLatin1(range.key)}`, text, rev, floor, (e) => 'deleteRange' in (e.request as object));
         else {
           const there = this.#model.readOnlyTxn(
             { compare: [], success: [op({ requestDeleteRange: { ...request } })], failure: [] },
             rev,
           );
-          this.#saw(`empty delete ${latin(range.key)}`, `txn true [${text}]`, there, rev, floor);
+          this.#saw(`empty delete ${toLatin1(range.key)}`, `txn true [${text}]`, there, rev, floor);
         }
       } else this.#failed(answer.error);
       this.#rest();
@@ -491,7 +491,7 @@ export class KvClient {
     this.#history.counts[serializable ? 'stale' : 'reads']++;
     this.#caller.call(machine, KV.range, request, (answer) => {
       const { world } = this.#caller;
-      const what = `${serializable ? 'serializable ' : ''}read of ${latin(request.key)} at ${request.revision}`;
+      const what = `${serializable ? 'serializable ' : ''}read of ${toLatin1(request.key)} at ${request.revision}`;
       if ('ok' in answer) {
         const rev = answer.ok.header?.revision ?? 0;
         const at = request.revision === 0 ? rev : request.revision;
@@ -568,9 +568,9 @@ function txnTag(txn: TxnRequest): string {
   return [...txn.success, ...txn.failure]
     .map((o) =>
       o.requestPut !== undefined
-        ? latin(o.requestPut.value)
+        ? toLatin1(o.requestPut.value)
         : o.requestDeleteRange !== undefined
-          ? `-${latin(o.requestDeleteRange.key)}`
+          ? `-${toLatin1(o.requestDeleteRange.key)}`
           : '',
     )
     .join(',');

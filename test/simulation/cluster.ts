@@ -23,7 +23,7 @@ export interface Bug {
   /** Something around a machine's disk. */
   disk?(disk: Disk, machine: Machine): Disk;
   /** Before the member starts: public parts of it may be replaced. */
-  built?(process: Process, server: RunningServer, cluster: Cluster): void;
+  onServerBuilt?(process: Process, server: RunningServer, cluster: Cluster): void;
   /** Knobs without which the mistake cannot show. */
   knobs?(knobs: Knobs): Knobs;
   /** Faults beside those of the plan, without which it seldom shows. */
@@ -116,7 +116,7 @@ export class Cluster {
     return machine;
   }
 
-  found(count: number): void {
+  bootstrap(count: number): void {
     for (let i = 0; i < count; i++) this.addMachine();
     const initial = this.machines.map((m) => `${m.name}=${m.url}`).join(',');
     for (const m of this.machines) {
@@ -129,7 +129,7 @@ export class Cluster {
     return this.#byId.get(id);
   }
 
-  built(process: Process, server: RunningServer): void {
+  onServerBuilt(process: Process, server: RunningServer): void {
     const { memberId } = server.member;
     process.machine.memberId = memberId;
     this.#byId.set(memberId, process.machine);
@@ -138,12 +138,12 @@ export class Cluster {
     );
     // Under load as well, where it has most to do.
     process.clock.every(releaseMs, () => void server.releaseMemory());
-    if (this.knobs.fencing !== true) this.oracle.built(process, server);
-    this.bug?.built?.(process, server, this);
+    if (this.knobs.fencing !== true) this.oracle.onServerBuilt(process, server);
+    this.bug?.onServerBuilt?.(process, server, this);
   }
 
-  buried(process: Process): void {
-    this.oracle.buried(process);
+  onProcessEnded(process: Process): void {
+    this.oracle.onProcessEnded(process);
   }
 
   /** A process ended without anybody's doing it. */
@@ -159,7 +159,7 @@ export class Cluster {
     this.world.fail(`${machine.name} ended: ${text}${stack}`);
   }
 
-  removedHimself(machine: Machine): void {
+  onSelfRemoved(machine: Machine): void {
     machine.retired = true;
     this.oracle.forget(machine);
   }

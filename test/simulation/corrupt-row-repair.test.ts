@@ -35,7 +35,7 @@ async function damage(world: World, machine: Machine, wait: Wait): Promise<void>
 
 /** A cluster that was one machine and took a second, after which the first one's disk changed a row. */
 async function setUp(world: World, cluster: Cluster, wait: Wait) {
-  cluster.found(1);
+  cluster.bootstrap(1);
   const [first] = cluster.machines as [Machine];
   await wait('the first member', () => serves(first));
   const ask = async (machine: Machine, method: MethodDef, request: object): Promise<Answer> => {

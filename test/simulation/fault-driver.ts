@@ -1,6 +1,6 @@
 /** Lets the faults of a plan strike, and in the end takes all of them back. */
 import type { Cluster } from './cluster.ts';
-import { QuietFaults, housekeepingOf, laterFormat, loseIndex, touchDatabase } from './comebacks.ts';
+import { ExclusiveFaults, nonEssentialFiles, injectNewerFormat, loseIndex, touchDatabase } from './restart-faults.ts';
 import type { Fault } from './knobs.ts';
 import type { Machine } from './machine.ts';
 import { Operator } from './operator.ts';
@@ -17,7 +17,7 @@ export class FaultDriver {
   readonly #cluster: Cluster;
   readonly #faults: readonly Fault[];
   readonly operator: Operator;
-  readonly #quiet: QuietFaults;
+  readonly #quiet: ExclusiveFaults;
   readonly #readErrors = new TransientReadErrors();
   #healed = false;
 
@@ -25,7 +25,7 @@ export class FaultDriver {
     this.#cluster = cluster;
     this.#faults = faults;
     this.operator = new Operator(cluster);
-    this.#quiet = new QuietFaults(cluster, this.operator);
+    this.#quiet = new ExclusiveFaults(cluster, this.operator);
     cluster.onFailedJoin = (machine) => void cluster.world.after(restartMs, () => this.operator.retryJoin(machine));
     cluster.onDied = (machine) => this.#restartIn(machine, restartMs);
   }
@@ -141,7 +141,7 @@ export class FaultDriver {
       case 'lostIndex':
         counts.lostIndexes++;
         // Without an index and without room for another there is nothing to be done.
-        machine.disk.sick = undefined;
+        machine.disk.failingFiles = undefined;
         if (fault.dice % 2 === 0) machine.powerOff();
         else machine.die('process');
         loseIndex(machine.disk, fault.dice >>> 1);
@@ -150,13 +150,16 @@ export class FaultDriver {
       case 'laterFormat':
         if (machine.stopsFor !== undefined) return;
         machine.powerOff();
-        laterFormat(machine, fault.dice, () => this.#restartIn(machine, fault.ms));
+        injectNewerFormat(machine, fault.dice, () => this.#restartIn(machine, fault.ms));
         return;
       case 'sickFiles':
-        if (machine.disk.sick !== undefined) return;
+        if (machine.disk.failingFiles !== undefined) return;
         counts.sickFiles++;
-        machine.disk.sick = { matches: housekeepingOf(machine.disk), code: fault.dice % 2 === 0 ? 'ENOSPC' : 'EIO' };
-        world.after(fault.ms * 3, () => (machine.disk.sick = undefined));
+        machine.disk.failingFiles = {
+          matches: nonEssentialFiles(machine.disk),
+          code: fault.dice % 2 === 0 ? 'ENOSPC' : 'EIO',
+        };
+        world.after(fault.ms * 3, () => (machine.disk.failingFiles = undefined));
         return;
       case 'refusesSnapshots':
         // It falls behind first, so that it needs one.
@@ -270,7 +273,7 @@ export class FaultDriver {
     };
     for (const m of cluster.live) {
       m.disk.crashAt = undefined;
-      m.disk.sick = undefined;
+      m.disk.failingFiles = undefined;
       m.disk.failsRead = undefined;
       m.refusesSnapshots = false;
       Object.assign(m.disk.faults, {

@@ -1,8 +1,8 @@
 // Tests the tester: known mistakes, each of which the simulator has to find. `npm run sim -- --bugs --seeds 2000` is the long form, from seed 1.
 import { expect, it } from 'vitest';
-import { bugNamed, bugs } from './bugs.ts';
-import { planOf } from './knobs.ts';
-import { run } from './simulation.ts';
+import { findBug, bugs } from './bugs.ts';
+import { generatePlan } from './knobs.ts';
+import { runSimulation } from './simulation.ts';
 
 /**
  * A seed that finds each bug. After a change to the server, it may no longer do so. The search then continues with the
@@ -53,9 +53,10 @@ it('every injected bug has a recorded simulator seed', () => {
 });
 
 for (const [name, first] of Object.entries(found)) {
-  const bug = bugNamed(name);
+  const bug = findBug(name);
   it(`the simulator detects the injected bug ${name} (${bug.rule})`, async () => {
-    for (let s = first; s < first + seedsMax; s++) if ((await run(planOf(s), { bug })).failure !== undefined) return;
+    for (let s = first; s < first + seedsMax; s++)
+      if ((await runSimulation(generatePlan(s), { bug })).failure !== undefined) return;
     expect.fail(`not found from seed ${first} to ${first + seedsMax - 1}`);
   }, 600_000);
 }

@@ -25,7 +25,7 @@ async function remove(world: World, cluster: Cluster, gone: Machine): Promise<vo
 it(
   'a joining member that is removed while partitioned exits once the partition heals',
   withCluster(async (world, cluster, wait) => {
-    cluster.found(3);
+    cluster.bootstrap(3);
     await wait('a cluster', () => cluster.leader() !== undefined && cluster.machines.every(serves));
     const machine = await join(world, cluster, wait);
     expect(applied(machine)).toBe(0);
@@ -40,7 +40,7 @@ it(
 it(
   'a member that joins by snapshot drops peers that were removed in the meantime',
   withCluster(async (world, cluster, wait) => {
-    cluster.found(3);
+    cluster.bootstrap(3);
     await wait('a cluster', () => cluster.leader() !== undefined && cluster.machines.every(serves));
     const machine = await join(world, cluster, wait);
     cutOff(cluster, machine, true);

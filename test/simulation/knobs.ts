@@ -75,8 +75,8 @@ const weights: Partial<Record<FaultKind, number>> = {
 export type FaultKind = (typeof faultKinds)[number];
 
 /** Each of these in that share of the seeds, drawn from a stream of its own: a kind that is added changes no other plan. */
-export type Shares = Partial<Record<FaultKind, number>>;
-const rareKinds: Shares = {
+export type FaultProbabilities = Partial<Record<FaultKind, number>>;
+const rareKinds: FaultProbabilities = {
   lostIndex: 0.1,
   takeOver: 0.1,
   laterFormat: 0.05,
@@ -124,7 +124,7 @@ const commonKinds = faultKinds.slice(0, faultKinds.indexOf('members') + 1);
 const pick = <T>(random: SeededRandom, list: readonly T[]): T => list[random.u32() % list.length] as T;
 
 /** @param also  other shares than a seed's own, for a run that is after something */
-export function planOf(seed: number, also: Shares = {}): Plan {
+export function generatePlan(seed: number, also: FaultProbabilities = {}): Plan {
   const random = new Seeded(Math.imul(seed + 1, 0x2545f491) ^ 0x1b873593);
   const chance = (p: number): boolean => random.float() < p;
   const tickMs = pick(random, [20, 50, 100]);
@@ -194,10 +194,15 @@ export function planOf(seed: number, also: Shares = {}): Plan {
     knobs.sizes = { ...sizes, store: { ...sizes.store, indexRunBytes: pick(length, [200, 1000, 5000]) } };
   }
   if (length.float() < unhashedShare) knobs.sizes = { ...knobs.sizes, hashedKeysMax: -1 };
-  return isLong ? long(plan) : plan;
+  return isLong ? extendPlan(plan) : plan;
 }
 
-function withRareFaults(seed: number, knobs: Knobs, faults: readonly Fault[], shares: Shares): readonly Fault[] {
+function withRareFaults(
+  seed: number,
+  knobs: Knobs,
+  faults: readonly Fault[],
+  shares: FaultProbabilities,
+): readonly Fault[] {
   const scaleMs = knobs.tickMs * knobs.electionTicks * 3;
   const more: Fault[] = [];
   for (const [kind, share] of Object.entries(shares) as [FaultKind, number][]) {
@@ -217,7 +222,7 @@ function withRareFaults(seed: number, knobs: Knobs, faults: readonly Fault[], sh
 }
 
 /** The same plan, stretched over several purges. There is less of a workload in each second, and the log has small segments, so that some can go. */
-export function long(plan: Plan): Plan {
+export function extendPlan(plan: Plan): Plan {
   const { knobs, seed } = plan;
   const stretch = longMs / knobs.durationMs;
   const flags = knobs.flags.filter((f) => !/^--(snapshot-count|max-wals|max-snapshots)=/.test(f));

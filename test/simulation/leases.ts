@@ -14,7 +14,7 @@ interface Held {
 }
 
 /** Clocks differ by the knob's share; a millisecond is lost in rounding. */
-export class LeaseRule {
+export class LeaseChecker {
   readonly #world: World;
   readonly #slack: number;
   readonly #held = new Map<bigint, Held>();
@@ -59,11 +59,11 @@ export class LeaseRule {
 /** Grants, renews for a while, then lets go or revokes. */
 export class LeaseClient {
   readonly #caller: Caller;
-  readonly #rule: LeaseRule;
+  readonly #rule: LeaseChecker;
   #stopped = false;
   #next: bigint;
 
-  constructor(caller: Caller, rule: LeaseRule) {
+  constructor(caller: Caller, rule: LeaseChecker) {
     this.#caller = caller;
     this.#rule = rule;
     this.#next = BigInt(caller.number) * 1_000_000n;

@@ -1,7 +1,7 @@
 /** Machines themselves: what the faults of a plan rely on. */
 import { expect, it } from 'vitest';
 import { Cluster } from './cluster.ts';
-import { planOf } from './knobs.ts';
+import { generatePlan } from './knobs.ts';
 import { World } from './world.ts';
 
 /** Both a first start and a later one have as many. */
@@ -11,7 +11,7 @@ it('a simulated machine can crash at any disk operation of start-up and serves a
   for (const lives of [1, 2]) {
     for (let k = 1; k <= operationsMax; k++) {
       const world = new World(k);
-      const cluster = new Cluster(world, { ...planOf(1).knobs, members: 1 }, undefined);
+      const cluster = new Cluster(world, { ...generatePlan(1).knobs, members: 1 }, undefined);
       cluster.begin();
       let died = 0;
       cluster.onDied = (machine) => {
@@ -19,7 +19,7 @@ it('a simulated machine can crash at any disk operation of start-up and serves a
         expect(machine.process).toBeUndefined();
         world.after(500, () => machine.start());
       };
-      cluster.found(1);
+      cluster.bootstrap(1);
       const [machine] = cluster.machines;
       if (machine === undefined) throw new Error('there is one machine');
       const serves = (): boolean => machine.process?.channel !== undefined;

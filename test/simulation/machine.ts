@@ -13,7 +13,7 @@ import { MemberRemovedError, startServer } from '../../src/server/server.ts';
 import { StoreCorruptError } from '../../src/store/backend.ts';
 import type { InProcessChannel } from '../../src/wire/in-process.ts';
 import { SimCrash, SimDisk } from './sim-disk.ts';
-import { adoptFirst } from './comebacks.ts';
+import { adoptDatabaseBeforeStart } from './restart-faults.ts';
 import { FencedPeers } from './fencing/fenced-peers.ts';
 import { SimPeers } from './sim-peers.ts';
 import type { Cluster } from './cluster.ts';
@@ -215,12 +215,12 @@ export class Machine {
           process.server = server;
           process.builtAt = world.now;
           process.peers.bind(server);
-          cluster.built(process, server);
+          cluster.onServerBuilt(process, server);
         },
         onFatal: (error) => this.ended(process, error),
       });
     world.at(world.now, process, () => {
-      adoptFirst(process, disk, this.#log)
+      adoptDatabaseBeforeStart(process, disk, this.#log)
         .then(begin)
         .then(
           (server) => {
@@ -249,7 +249,7 @@ export class Machine {
       return;
     }
     if (this.#saysRemoved(error)) {
-      if (this.memberId !== undefined && cluster.oracle.removed.has(this.memberId)) cluster.removedHimself(this);
+      if (this.memberId !== undefined && cluster.oracle.removed.has(this.memberId)) cluster.onSelfRemoved(this);
       else cluster.refused(this, error, `${text}, but nobody has removed it`);
     } else if (error instanceof DiskError && (this.diskFaulty || world.now < this.lateErrorsUntil)) {
       cluster.counts.diskStops++;
@@ -288,7 +288,7 @@ export class Machine {
     }
     if (how === 'process') this.disk.kill();
     if (process === undefined) return;
-    this.cluster.buried(process);
+    this.cluster.onProcessEnded(process);
     for (const fn of [...process.onDeath]) fn();
     process.onDeath.clear();
   }

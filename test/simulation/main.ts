@@ -19,14 +19,14 @@
  *   --fencing            emptied, copied, restored and forced members instead of the usual faults
  *   --rows               with --fencing: switches off each row of the decision table, which must make a seed fail
  */
-import { bugNamed, bugs } from './bugs.ts';
+import { findBug, bugs } from './bugs.ts';
 import type { Bug } from './cluster.ts';
 import { appendFileSync, readFileSync } from 'node:fs';
-import { runAccidents, switchOffRows } from './fencing/main.ts';
-import { type FaultKind, long, type Plan, planOf as planOfSeed } from './knobs.ts';
+import { runFencingScenarios, disableEachRow } from './fencing/main.ts';
+import { type FaultKind, extendPlan, type Plan, generatePlan as planOfSeed } from './knobs.ts';
 import { runLivenessSeeds } from './liveness/run.ts';
-import { planText, shrink } from './shrink.ts';
-import { run } from './simulation.ts';
+import { formatPlan, shrink } from './shrink.ts';
+import { runSimulation } from './simulation.ts';
 
 export async function main(argv: readonly string[]): Promise<number> {
   const value = (name: string, fallback: number): number => {
@@ -37,26 +37,26 @@ export async function main(argv: readonly string[]): Promise<number> {
   const seeds = value('seeds', 100);
   const trace = argv.includes('--trace') ? (line: string): void => void process.stdout.write(`${line}\n`) : undefined;
   if (argv.includes('--fencing'))
-    return Math.min(1, await (argv.includes('--rows') ? switchOffRows() : runAccidents(from, seeds, trace)));
+    return Math.min(1, await (argv.includes('--rows') ? disableEachRow() : runFencingScenarios(from, seeds, trace)));
   if (argv.includes('--liveness')) return runLivenessSeeds('minority', { from, seeds, trace });
   if (argv.includes('--all-slow')) return runLivenessSeeds('all-slow', { from, seeds, trace });
   const kinds = argv.includes('--with') ? (argv[argv.indexOf('--with') + 1] ?? '').split(',') : [];
   const also = Object.fromEntries(kinds.map((kind) => [kind as FaultKind, 1]));
   const planOf = (seed: number): Plan =>
-    argv.includes('--long') ? long(planOfSeed(seed, also)) : planOfSeed(seed, also);
+    argv.includes('--long') ? extendPlan(planOfSeed(seed, also)) : planOfSeed(seed, also);
   const planFile = argv.indexOf('--plan');
   if (planFile >= 0) {
     const plan = JSON.parse(readFileSync(argv[planFile + 1] ?? '', 'utf8')) as Plan;
-    const { failure, hash } = await run(plan, { trace });
+    const { failure, hash } = await runSimulation(plan, { trace });
     console.log(`${failure ?? 'no rule is broken'} [${hash}]`);
     return failure === undefined ? 0 : 1;
   }
   if (argv.includes('--bugs')) return huntAll(bugs, from, seeds);
   if (argv.includes('--bug')) {
-    const bug = bugNamed(argv[argv.indexOf('--bug') + 1] ?? '');
+    const bug = findBug(argv[argv.indexOf('--bug') + 1] ?? '');
     if (!argv.includes('--sound')) return huntAll([bug], from, seeds, trace);
-    const { install: _install, disk: _disk, built: _built, ...sound } = bug;
-    return 1 - (await huntAll([sound], from, seeds, trace));
+    const { install: _install, disk: _disk, onServerBuilt: _built, ...intact } = bug;
+    return 1 - (await huntAll([intact], from, seeds, trace));
   }
   const started = process.hrtime.bigint();
   const totals = new Map<string, number>();
@@ -68,13 +68,13 @@ export async function main(argv: readonly string[]): Promise<number> {
   const spent = (): number => Number(process.hrtime.bigint() - started) / 1e9;
   for (let seed = from; seed < from + seeds && spent() < limitSeconds; seed++) {
     done++;
-    const result = await run(planOf(seed), { trace });
+    const result = await runSimulation(planOf(seed), { trace });
     if (argv.includes('--hashes')) console.log(`seed ${seed}: ${result.hash}`);
     simulatedMs += result.simulatedMs;
     events += result.events;
     for (const [k, v] of Object.entries(result.counts)) totals.set(k, (totals.get(k) ?? 0) + v);
     if (argv.includes('--twice')) {
-      const again = await run(planOf(seed));
+      const again = await runSimulation(planOf(seed));
       if (again.hash !== result.hash) {
         failed++;
         console.log(`seed ${seed}: two runs differ: ${result.hash} ${again.hash}`);
@@ -86,7 +86,7 @@ export async function main(argv: readonly string[]): Promise<number> {
       if (!argv.includes('--no-shrink') && !argv.includes('--trace')) {
         const small = await shrink(planOf(seed), result.failure);
         console.log(
-          `shrunk in ${small.runs} runs: ${small.failure}\n${planText(small.plan)}\nplan ${JSON.stringify(small.plan)}`,
+          `shrunk in ${small.runs} runs: ${small.failure}\n${formatPlan(small.plan)}\nplan ${JSON.stringify(small.plan)}`,
         );
       }
     }
@@ -125,7 +125,7 @@ async function huntAll(
   for (const bug of wanted) {
     let found: string | undefined;
     for (let seed = from; seed < from + seeds && found === undefined; seed++) {
-      const { failure } = await run(planOfSeed(seed), { bug, trace });
+      const { failure } = await runSimulation(planOfSeed(seed), { bug, trace });
       if (failure !== undefined) found = `seed ${seed}: ${failure.split('\n')[0] ?? ''}`;
     }
     if (found === undefined) missed++;

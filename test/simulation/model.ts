@@ -53,7 +53,7 @@ interface ModelLease {
   readonly keys: Set<string>;
 }
 
-export const latin = (bytes: Uint8Array): string =>
+export const toLatin1 = (bytes: Uint8Array): string =>
   Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1');
 
 /** State at one revision, or the state in the middle of a txn. */
@@ -204,7 +204,7 @@ class Writer {
   }
 
   checkPut(put: PutRequest): string | undefined {
-    if ((put.ignoreValue || put.ignoreLease) && this.#view.row(latin(put.key)) === undefined) return 'key not found';
+    if ((put.ignoreValue || put.ignoreLease) && this.#view.row(toLatin1(put.key)) === undefined) return 'key not found';
     return put.lease !== 0n && !put.ignoreLease && !this.#model.leases.has(put.lease) ? 'lease not found' : undefined;
   }
 
@@ -223,14 +223,14 @@ class Writer {
   }
 
   put(put: PutRequest): string {
-    const key = latin(put.key);
+    const key = toLatin1(put.key);
     const before = this.#view.row(key);
     const row: Row = {
       key,
       create: before?.create ?? this.#model.rev + 1,
       mod: this.#model.rev + 1,
       version: (before?.version ?? 0) + 1,
-      value: put.ignoreValue ? (before?.value ?? '') : latin(put.value),
+      value: put.ignoreValue ? (before?.value ?? '') : toLatin1(put.value),
       lease: put.ignoreLease ? (before?.lease ?? 0n) : put.lease,
       deleted: false,
     };
@@ -291,7 +291,7 @@ export function inRange(key: string, from: string, end: string): boolean {
 }
 
 function matching(view: View, key: Uint8Array, rangeEnd: Uint8Array): Row[] {
-  const [from, end] = [latin(key), latin(rangeEnd)];
+  const [from, end] = [toLatin1(key), toLatin1(rangeEnd)];
   const rows: Row[] = [];
   if (end === '') {
     const row = view.row(from);
@@ -328,7 +328,7 @@ function holds(view: View, c: Compare): boolean {
 function compareRow(row: Row | undefined, c: Compare): number {
   switch (c.target) {
     case Compare_CompareTarget.VALUE: {
-      const [a, b] = [row?.value ?? '', latin(c.value ?? new Uint8Array(0))];
+      const [a, b] = [row?.value ?? '', toLatin1(c.value ?? new Uint8Array(0))];
       return a < b ? -1 : a > b ? 1 : 0;
     }
     case Compare_CompareTarget.CREATE:
@@ -354,7 +354,7 @@ export function eventText(e: ModelEvent, prevKv: boolean): string {
 }
 
 export function kvText(kv: KeyValue): string {
-  return `${latin(kv.key)}=${latin(kv.value)}@${kv.createRevision}/${kv.modRevision}v${kv.version}l${kv.lease}`;
+  return `${toLatin1(kv.key)}=${toLatin1(kv.value)}@${kv.createRevision}/${kv.modRevision}v${kv.version}l${kv.lease}`;
 }
 
 function rangeText(view: View, request: RangeRequest): string {

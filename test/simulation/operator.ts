@@ -39,7 +39,7 @@ export class Operator {
     this.#stopped = true;
   }
 
-  get atRest(): boolean {
+  get isIdle(): boolean {
     return this.#joining === 0;
   }
 

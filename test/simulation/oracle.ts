@@ -73,7 +73,7 @@ export class Oracle {
 
   // A life begins: what was promised in the lives before must be there.
 
-  built(process: Process, server: RunningServer): void {
+  onServerBuilt(process: Process, server: RunningServer): void {
     const { raft, member } = server;
     const promised = this.#promised.get(process.machine);
     const name = process.machine.name;
@@ -129,7 +129,7 @@ export class Oracle {
       const rev = member.kv.currentRev;
       if (effect !== undefined && rev !== effect.rev)
         this.#fail(
-          `${name} is at revision ${rev} after entry ${entry.Index}, not at ${effect.rev}: ${describe(effect)}`,
+          `${name} is at revision ${rev} after entry ${entry.Index}, not at ${effect.rev}: ${describeEffect(effect)}`,
         );
       if (effect !== undefined && member.lessor.count !== effect.leases)
         this.#fail(`${name} has other leases after entry ${entry.Index}`);
@@ -164,19 +164,19 @@ export class Oracle {
   checkTimes({ machine, server }: Process): number {
     let known = 0;
     for (const [revision, written] of this.#written.entries()) {
-      const told = server?.times.of(revision);
-      if (written === undefined || told === undefined || told.time === 0) continue;
+      const reported = server?.times.of(revision);
+      if (written === undefined || reported === undefined || reported.time === 0) continue;
       known++;
-      const lateMs = told.time * 1000 - 1_700_000_000_000 - written.atMs;
-      if (told.time < written.time || lateMs > timeErrorMsMax || told.user !== written.user)
+      const lateMs = reported.time * 1000 - 1_700_000_000_000 - written.atMs;
+      if (reported.time < written.time || lateMs > timeErrorMsMax || reported.user !== written.user)
         this.#fail(
-          `${machine.name} remembers revision ${revision} ${lateMs} ms after it was written, by ${JSON.stringify(told.user)}`,
+          `${machine.name} remembers revision ${revision} ${lateMs} ms after it was written, by ${JSON.stringify(reported.user)}`,
         );
     }
     return known;
   }
 
-  buried(process: Process): void {
+  onProcessEnded(process: Process): void {
     this.#watched.delete(process);
   }
 
@@ -296,7 +296,7 @@ export class Oracle {
   }
 }
 
-export function describe(effect: Effect): string {
+export function describeEffect(effect: Effect): string {
   const { request } = effect;
   return Object.entries(request)
     .filter(([k, v]) => v !== undefined && k !== 'header' && k !== 'ID')

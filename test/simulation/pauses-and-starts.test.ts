@@ -7,7 +7,7 @@ import { serves, withCluster } from './scenario.ts';
 it(
   'a write that reaches a former leader after its pause succeeds',
   withCluster(async (world, cluster, wait) => {
-    cluster.found(3);
+    cluster.bootstrap(3);
     await wait('all members', () => cluster.machines.every(serves) && cluster.leader() !== undefined);
     const former = cluster.leader() as Machine;
     const cut = (isCut: boolean): void => {
@@ -35,7 +35,7 @@ it(
   'a member takes no part in raft until its initial corruption check has passed',
   withCluster(async (world, cluster, wait) => {
     cluster.knobs.flags.push('--feature-gates=InitialCorruptCheck=true');
-    cluster.found(3);
+    cluster.bootstrap(3);
     await wait('all members', () => cluster.machines.every(serves) && cluster.leader() !== undefined);
     const [restarted, hung] = cluster.machines.filter((m) => m !== cluster.leader()) as [Machine, Machine];
     restarted.die('process');

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import type { Plan } from './knobs.ts';
-import { run } from './simulation.ts';
+import { runSimulation } from './simulation.ts';
 
 const plans: Readonly<Record<string, string>> = {
   'removal-after-swap': 'a store replaced by a snapshot does not delete the new store’s segments',
@@ -19,7 +19,7 @@ const plans: Readonly<Record<string, string>> = {
 for (const [name, what] of Object.entries(plans)) {
   it(`${name}: ${what}`, async () => {
     const plan = JSON.parse(readFileSync(join(import.meta.dirname, `../data/simulation/${name}.json`), 'utf8')) as Plan;
-    const { failure } = await run(plan);
+    const { failure } = await runSimulation(plan);
     expect(failure).toBeUndefined();
   }, 600_000);
 }

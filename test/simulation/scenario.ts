@@ -2,7 +2,7 @@
 import { expect } from 'vitest';
 import { Cluster as ClusterRpc } from '../../src/api/gen/methods.ts';
 import { Cluster } from './cluster.ts';
-import { planOf } from './knobs.ts';
+import { generatePlan } from './knobs.ts';
 import type { Machine } from './machine.ts';
 import { World } from './world.ts';
 
@@ -14,7 +14,7 @@ export type Wait = (what: string, done: () => boolean) => Promise<void>;
 export function withCluster(check: (world: World, cluster: Cluster, wait: Wait) => Promise<void>) {
   return async (): Promise<void> => {
     const world = new World(1);
-    const { knobs } = planOf(1);
+    const { knobs } = generatePlan(1);
     const flags = knobs.flags.filter((f) => !/snapshot-c|strict-reconfig|election-timeout|heartbeat-interval/.test(f));
     flags.push('--snapshot-count=10', '--snapshot-catchup-entries=5', '--strict-reconfig-check=false');
     flags.push('--heartbeat-interval=50', '--election-timeout=500');

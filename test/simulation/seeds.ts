@@ -1,7 +1,7 @@
 /** Seeds as tests: no rule is broken, and each run twice gives the same. The two files that use this are one, for two cores. */
 import { expect, it } from 'vitest';
-import { planOf } from './knobs.ts';
-import { run } from './simulation.ts';
+import { generatePlan } from './knobs.ts';
+import { runSimulation } from './simulation.ts';
 
 /** More of them, or others: TSETCD_SIM_SEEDS, TSETCD_SIM_FROM. */
 const total = Number(process.env['TSETCD_SIM_SEEDS'] ?? 200);
@@ -17,9 +17,9 @@ export function testSeeds(part: 0 | 1): void {
     const hi = Math.min(lo + each, end);
     it(`simulation seeds ${lo} to ${hi - 1} violate no invariant and replay deterministically`, async () => {
       for (let seed = lo; seed < hi; seed++) {
-        const result = await run(planOf(seed));
+        const result = await runSimulation(generatePlan(seed));
         expect(result.failure, `npm run sim -- --seeds 1 --from ${seed}`).toBeUndefined();
-        const again = await run(planOf(seed));
+        const again = await runSimulation(generatePlan(seed));
         expect(again.hash, `seed ${seed} replays`).toBe(result.hash);
       }
     }, 600_000);

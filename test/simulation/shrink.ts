@@ -1,25 +1,25 @@
 /** Makes a failing plan smaller while it still fails: fewer kinds of faults, a shorter run, fewer faults, fewer clients. */
 import type { Bug } from './cluster.ts';
 import { type Fault, faultKinds, type Knobs, type Plan } from './knobs.ts';
-import { run } from './simulation.ts';
+import { runSimulation } from './simulation.ts';
 
 /** Runs that shrinking may take. */
 const runsMax = 80;
 
-export interface Shrunk {
+export interface ShrinkResult {
   readonly plan: Plan;
   readonly failure: string;
   readonly runs: number;
 }
 
-export async function shrink(plan: Plan, failure: string, bug?: Bug): Promise<Shrunk> {
+export async function shrink(plan: Plan, failure: string, bug?: Bug): Promise<ShrinkResult> {
   let best = plan;
   let text = failure;
   let runs = 0;
   const attempt = async (candidate: Plan): Promise<boolean> => {
     if (runs >= runsMax) return false;
     runs++;
-    const result = await run(candidate, { bug });
+    const result = await runSimulation(candidate, { bug });
     if (result.failure === undefined) return false;
     best = candidate;
     text = result.failure;
@@ -67,7 +67,7 @@ export async function shrink(plan: Plan, failure: string, bug?: Bug): Promise<Sh
 }
 
 /** For people; `JSON.stringify(plan)` is for `--plan`. */
-export function planText(plan: Plan): string {
+export function formatPlan(plan: Plan): string {
   const { knobs } = plan;
   const { flags, ...rest } = knobs;
   const faults = plan.faults.map(

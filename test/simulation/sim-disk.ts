@@ -50,12 +50,12 @@ export interface DiskFaults {
   crashKeeps: 'random' | 'all' | 'nothing';
 }
 
-export type SickOp = 'create' | 'write' | 'sync' | 'read';
+export type FailingOp = 'create' | 'write' | 'sync' | 'read';
 
 /** Some files fail while all others work: a bad sector, or a quota that only what grows in the background meets. */
-export interface SickFiles {
+export interface FailingFiles {
   /** Asked for each operation on a file. */
-  readonly matches: (path: string, op: SickOp) => boolean;
+  readonly matches: (path: string, op: FailingOp) => boolean;
   /** `ENOSPC`: nothing can be made or written. `EIO`: nothing can be read or synced either. */
   readonly code: 'ENOSPC' | 'EIO';
 }
@@ -140,7 +140,7 @@ export class SimDisk implements Disk {
   readonly clock: Clock;
   readonly random: Random;
   readonly faults: DiskFaults;
-  sick: SickFiles | undefined;
+  failingFiles: FailingFiles | undefined;
   /** Asked before each read of a file: whether it fails with EIO. The content is not affected. */
   failsRead: ((path: string) => boolean) | undefined;
   #root = new SimDir(0o755);
@@ -154,7 +154,7 @@ export class SimDisk implements Disk {
   /** Goes up with every crash; handles of an earlier one are dead. */
   epoch = 0;
   /** How often each fault struck. */
-  readonly struck = {
+  readonly faultCounts = {
     writeError: 0,
     syncError: 0,
     readFlip: 0,
@@ -385,7 +385,7 @@ export class SimDisk implements Disk {
     let at = position;
     if (this.#strikes('misdirect'))
       at = Math.max(0, position + (this.random.u32() % 2 === 0 ? -1 : 1) * blockBytes * (1 + (this.random.u32() % 8)));
-    this.pay(node, path, at, at + bytes.length);
+    this.allocateBlocks(node, path, at, at + bytes.length);
     node.current.write(bytes, at);
     // A Buffer's own `slice` would share memory that the writer uses again.
     node.pending.push({ kind: 'write', position: at, bytes: copyBytes(bytes) });
@@ -400,7 +400,7 @@ export class SimDisk implements Disk {
 
   sync(node: SimInode, path: string): void {
     this.count();
-    if (this.sick?.code === 'EIO' && this.sick.matches(path, 'sync')) node.pending = [];
+    if (this.failingFiles?.code === 'EIO' && this.failingFiles.matches(path, 'sync')) node.pending = [];
     this.#refuse('sync', path);
     if (this.#strikes('syncError')) {
       node.pending = [];
@@ -414,7 +414,7 @@ export class SimDisk implements Disk {
   read(node: SimInode, path: string, into: Uint8Array, position: number): number {
     this.#refuse('read', path);
     if (this.failsRead?.(path) === true) {
-      this.struck.readError++;
+      this.faultCounts.readError++;
       throw new DiskError({ code: 'EIO', op: 'read', path });
     }
     const n = node.current.read(into, position);
@@ -426,31 +426,31 @@ export class SimDisk implements Disk {
   }
 
   /** Takes blocks for [from, to). */
-  pay(node: SimInode, path: string, from: number, to: number): void {
+  allocateBlocks(node: SimInode, path: string, from: number, to: number): void {
     const fresh: number[] = [];
     for (let block = Math.floor(from / blockBytes); block * blockBytes < to; block++)
       if (!node.blocks.has(block)) fresh.push(block);
     if (fresh.length * blockBytes > this.faults.freeBytes) {
-      this.struck.noSpace++;
+      this.faultCounts.noSpace++;
       throw new DiskError({ code: 'ENOSPC', op: 'write', path });
     }
     for (const block of fresh) node.blocks.add(block);
     this.faults.freeBytes -= fresh.length * blockBytes;
   }
 
-  #refuse(op: SickOp, path: string): void {
-    const { sick } = this;
-    if (sick === undefined || !sick.matches(path, op)) return;
-    if (sick.code === 'ENOSPC' && op !== 'create' && op !== 'write') return;
-    this.struck.sick++;
-    throw new DiskError({ code: sick.code, op, path });
+  #refuse(op: FailingOp, path: string): void {
+    const { failingFiles } = this;
+    if (failingFiles === undefined || !failingFiles.matches(path, op)) return;
+    if (failingFiles.code === 'ENOSPC' && op !== 'create' && op !== 'write') return;
+    this.faultCounts.sick++;
+    throw new DiskError({ code: failingFiles.code, op, path });
   }
 
   /** How long the sync of a thread takes. */
   syncLatencyMs(): number {
     const f = this.faults;
     if (f.stall !== 0 && this.random.float() < f.stall) {
-      this.struck.stall++;
+      this.faultCounts.stall++;
       return f.stallMinMs + this.random.float() * (f.stallMaxMs - f.stallMinMs);
     }
     return f.latencyMinMs - (f.latencyMeanMs === 0 ? 0 : Math.log(1 - this.random.float()) * f.latencyMeanMs);
@@ -459,7 +459,7 @@ export class SimDisk implements Disk {
   #strikes(fault: 'writeError' | 'syncError' | 'readFlip' | 'misdirect'): boolean {
     const p = this.faults[fault];
     if (p === 0 || this.random.float() >= p) return false;
-    this.struck[fault]++;
+    this.faultCounts[fault]++;
     return true;
   }
 
@@ -486,11 +486,11 @@ export class SimDisk implements Disk {
     for (const p of node.pending) {
       const outcome = fate < 2 ? fate : this.random.u32() % 3;
       if (outcome === 0) {
-        this.struck.kept++;
+        this.faultCounts.kept++;
         applyPending(node.durable, p);
-      } else if (outcome === 1 || p.kind === 'size') this.struck.lost++;
+      } else if (outcome === 1 || p.kind === 'size') this.faultCounts.lost++;
       else {
-        this.struck.torn++;
+        this.faultCounts.torn++;
         this.#tear(node.durable, p.bytes, p.position);
       }
     }
@@ -557,7 +557,7 @@ class SimFile implements RetainableFile {
     const node = this.#useForWrite();
     const length = node.current.length;
     if (bytes <= length) return;
-    this.#disk.pay(node, this.path, length, bytes);
+    this.#disk.allocateBlocks(node, this.path, length, bytes);
     this.#disk.resize(node, bytes);
   }
 

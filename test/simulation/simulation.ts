@@ -5,7 +5,7 @@ import { Caller, History, KvClient } from './clients.ts';
 import { FaultDriver } from './fault-driver.ts';
 import type { Plan } from './knobs.ts';
 import { guardGlobals } from './guard.ts';
-import { LeaseClient, LeaseRule } from './leases.ts';
+import { LeaseClient, LeaseChecker } from './leases.ts';
 import { WatchClient } from './watchers.ts';
 import { World } from './world.ts';
 import type { Backend } from '../../src/store/backend.ts';
@@ -38,7 +38,7 @@ export interface RunOptions {
   readonly trace?: ((line: string) => void) | undefined;
 }
 
-export async function run(plan: Plan, options: RunOptions = {}): Promise<RunResult> {
+export async function runSimulation(plan: Plan, options: RunOptions = {}): Promise<RunResult> {
   const world = new World(plan.seed);
   if (options.trace !== undefined) {
     const { trace } = options;
@@ -58,10 +58,10 @@ export async function run(plan: Plan, options: RunOptions = {}): Promise<RunResu
   const history = new History();
   const clients: { start(): void; stop(): void }[] = [];
   const watchers: WatchClient[] = [];
-  const leases = new LeaseRule(world, knobs.drift);
+  const leases = new LeaseChecker(world, knobs.drift);
   cluster.oracle.onEffect = (effect) => leases.effect(effect);
   try {
-    cluster.found(knobs.members);
+    cluster.bootstrap(knobs.members);
     let callers = 0;
     for (let i = 0; i < knobs.clients; i++) clients.push(new KvClient(new Caller(cluster, callers++), history));
     for (let i = 0; i < knobs.watchers; i++) watchers.push(new WatchClient(new Caller(cluster, callers++)));
@@ -76,7 +76,7 @@ export async function run(plan: Plan, options: RunOptions = {}): Promise<RunResu
     for (const c of clients) c.stop();
     faults.heal();
     const healedAt = world.now;
-    const settled = (): boolean => faults.operator.atRest && agreed(cluster) && watchers.every((w) => w.caughtUp);
+    const settled = (): boolean => faults.operator.isIdle && agreed(cluster) && watchers.every((w) => w.caughtUp);
     await world.runTo(healedAt + agreeMs, () => world.events % 50 === 0 && settled());
     if (world.failure === undefined && !agreed(cluster))
       world.fail(`no agreement within ${agreeMs / 1000} s of the healing: ${stateOf(cluster)}`);
@@ -232,6 +232,6 @@ function checkRowCount({ world }: Cluster, name: string, backend: Backend): void
 function diskCounts(cluster: Cluster): Record<string, number> {
   const out: Record<string, number> = {};
   for (const m of cluster.machines)
-    for (const [k, v] of Object.entries(m.disk.struck)) out[`disk.${k}`] = (out[`disk.${k}`] ?? 0) + v;
+    for (const [k, v] of Object.entries(m.disk.faultCounts)) out[`disk.${k}`] = (out[`disk.${k}`] ?? 0) + v;
   return out;
 }

@@ -3,7 +3,7 @@ import type { WatchCreateRequest, WatchRequest, WatchResponse } from '../../src/
 import type { Event } from '../../src/api/gen/mvccpb.ts';
 import { Watch } from '../../src/api/gen/methods.ts';
 import { bytes, type Caller, type CallerStream } from './clients.ts';
-import { eventText, inRange, kvText, latin, type Model } from './model.ts';
+import { eventText, inRange, kvText, toLatin1, type Model } from './model.ts';
 
 /** Mean time until a watcher moves on: another range, another member. */
 const lifeMs = 3000;
@@ -227,6 +227,6 @@ interface Wanted {
 function gotText(e: Event, withPrevious: boolean): string {
   const kv = e.kv;
   if (kv === undefined) return '?';
-  const kind = e.type === 1 ? `D ${latin(kv.key)}@${kv.modRevision}` : `P ${kvText(kv)}`;
+  const kind = e.type === 1 ? `D ${toLatin1(kv.key)}@${kv.modRevision}` : `P ${kvText(kv)}`;
   return withPrevious && e.prevKv !== undefined ? `${kind} was ${kvText(e.prevKv)}` : kind;
 }

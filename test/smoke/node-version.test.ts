@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { top } from '../support/member.ts';
+import { repoRoot } from '../support/member.ts';
 
 it.each([
   ['20.18.3', 1],
@@ -13,7 +13,7 @@ it.each([
   ['24.0.0', 0],
 ])('`tsetcd version` under Node %s exits with status %i', (version, status) => {
   const pretend = `data:text/javascript,Object.defineProperty(process.versions,'node',{value:'${version}'})`;
-  const ran = spawnSync(process.execPath, ['--import', pretend, join(top, 'bin/tsetcd'), 'version'], {
+  const ran = spawnSync(process.execPath, ['--import', pretend, join(repoRoot, 'bin/tsetcd'), 'version'], {
     encoding: 'utf8',
   });
   expect([ran.status, ran.stderr.includes(`does not work with Node ${version}`)]).toEqual([status, status === 1]);

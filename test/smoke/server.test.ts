@@ -5,15 +5,15 @@ import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { etcdServerVersion } from '../../src/base/version.ts';
 import { connect, rpc } from '../../src/client/index.ts';
-import { failureOf, jsonErrors } from '../support/error-reason.ts';
-import { command, freePorts, httpGet, oneMember, program, run, scratch } from '../support/member.ts';
+import { parseFailure, jsonErrors } from '../support/error-reason.ts';
+import { command, freePorts, httpGet, startSingleMember, program, run, scratch } from '../support/member.ts';
 import { until } from '../support/wait.mjs';
 
 const [file = '', ...script] = command;
 /** Windows cannot send signals, so no test can shut a member down gracefully there. */
 const isWindows = process.platform === 'win32';
 
-type One = Awaited<ReturnType<typeof oneMember>>;
+type One = Awaited<ReturnType<typeof startSingleMember>>;
 
 /** Runs the server to its end; for starts that must fail. */
 const refused = async (
@@ -42,9 +42,9 @@ const lastMessage = (stderr: string): { level: string; msg: string; error: strin
 it('the built program reports the reason code of an error thrown in another bundle', async () => {
   const { dir, remove } = scratch();
   const missing = join(dir, 'missing');
-  const ran = await run(file, [...script, jsonErrors, 'backup', 'list', '--from', missing]);
+  const result = await run(file, [...script, jsonErrors, 'backup', 'list', '--from', missing]);
   remove();
-  expect(failureOf(ran)).toMatchObject({ reason: 'backupLocationNotFound' });
+  expect(parseFailure(result)).toMatchObject({ reason: 'backupLocationNotFound' });
 });
 
 describe('`tsetcd server` start-up failure', () => {
@@ -115,7 +115,7 @@ describe('`tsetcd server` start-up failure', () => {
 });
 
 it('a downgrade lowers the cluster and storage versions, and cancelling it restores them', async () => {
-  const member = await oneMember();
+  const member = await startSingleMember();
   const client = connect({ endpoints: [member.endpoint] });
   const version = async (): Promise<unknown> => JSON.parse((await httpGet(`${member.url}/version`)).body);
   const of = (v: string): object => ({ etcdserver: etcdServerVersion, etcdcluster: v, storage: v });
@@ -144,7 +144,7 @@ it.skipIf(isWindows)('the server imports an etcd data directory automatically wh
   const s = scratch();
   const link = join(s.dir, 'etcd');
   symlinkSync(program, link);
-  const member = await oneMember({ link, env: { GODEBUG: 'gctrace=0,http2debug=2' } });
+  const member = await startSingleMember({ link, env: { GODEBUG: 'gctrace=0,http2debug=2' } });
   try {
     const client = connect({ endpoints: [member.endpoint] });
     const { header } = await client.put('k', 'v');
@@ -222,7 +222,7 @@ describe('a member', () => {
   let member: One;
   const s = scratch();
   beforeAll(async () => {
-    member = await oneMember({});
+    member = await startSingleMember({});
     const client = connect({ endpoints: [member.endpoint] });
     for (let i = 0; i < 20; i++) await client.put(`k${i}`, 'v');
     await client.close();

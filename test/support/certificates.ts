@@ -3,12 +3,12 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-export interface Pair {
+export interface CertKeyPair {
   readonly cert: string;
   readonly key: string;
 }
 
-export class Authority {
+export class TestCA {
   readonly dir: string;
   readonly ca: string;
 
@@ -16,7 +16,7 @@ export class Authority {
    * Creates the authority's own certificate in `dir`: a root certificate, or one signed by `by`.
    * `extensions`: additional lines for openssl.
    */
-  constructor(dir: string, name = 'test authority', by?: Authority, extensions: readonly string[] = []) {
+  constructor(dir: string, name = 'test authority', by?: TestCA, extensions: readonly string[] = []) {
     mkdirSync(dir, { recursive: true });
     this.dir = dir;
     this.ca = join(dir, 'ca.pem');
@@ -61,7 +61,7 @@ export class Authority {
       readonly keyIds?: boolean;
       readonly keyUsage?: string;
     } = {},
-  ): Pair {
+  ): CertKeyPair {
     const { cn = name, san, usage = 'serverAuth,clientAuth', days = 10, keyIds, keyUsage } = options;
     this.#openssl(
       'req',
@@ -81,7 +81,7 @@ export class Authority {
   }
 
   /** Revokes certificates. Returns the list of all revoked ones, as PEM and DER. */
-  revoke(...pairs: readonly Pair[]): { readonly pem: string; readonly der: string } {
+  revoke(...pairs: readonly CertKeyPair[]): { readonly pem: string; readonly der: string } {
     const by = ['-config', 'ca.cnf', '-keyfile', 'ca.key', '-cert', 'ca.pem'];
     for (const p of pairs) this.#openssl('ca', ...by, '-revoke', p.cert);
     this.#openssl('ca', ...by, '-gencrl', '-out', 'crl.pem');

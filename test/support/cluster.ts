@@ -3,15 +3,15 @@
  */
 import { join } from 'node:path';
 import { connect, rpc, type Client } from '../../src/client/index.ts';
-import { atEnd } from './at-end.ts';
+import { atFileEnd } from './teardown.ts';
 import { freePorts, type MemberOptions, MemberProcess, scratch } from './member.ts';
 import { PeerNet } from './peer-net.ts';
 import { until } from './wait.mjs';
 
-export type Kind = 'tsetcd' | 'etcd';
+export type ServerKind = 'tsetcd' | 'etcd';
 
 export interface ClusterOptions {
-  readonly kinds: readonly Kind[];
+  readonly kinds: readonly ServerKind[];
   readonly args?: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
   /** Additional variables for a member, by its index. */
@@ -53,7 +53,7 @@ export class ProcessCluster {
     try {
       for (const m of cluster.members) m.spawn();
       for (const m of cluster.members) await m.ready();
-      if (net !== undefined) for (const m of cluster.members) net.know(m.options.name ?? '', await cluster.id(m));
+      if (net !== undefined) for (const m of cluster.members) net.registerId(m.options.name ?? '', await cluster.id(m));
     } catch (error) {
       await cluster.remove();
       throw error;
@@ -73,9 +73,9 @@ export class ProcessCluster {
   }
 
   /** Adds a member with `member add` under a new peer port, but does not start it. */
-  async joiner(
+  async addMember(
     name: string,
-    kind: Kind,
+    kind: ServerKind,
     add: (peerUrl: string) => Promise<void>,
     args: readonly string[] = [],
   ): Promise<MemberProcess> {
@@ -163,7 +163,7 @@ export class ProcessCluster {
   }
 
   /** Called at the end of the test file if not before. */
-  readonly remove = atEnd(async (): Promise<void> => {
+  readonly remove = atFileEnd(async (): Promise<void> => {
     for (const c of this.#clients.values()) c.close();
     await Promise.all(this.members.map((m) => m.stop('SIGKILL')));
     await this.net?.close();

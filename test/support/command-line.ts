@@ -12,12 +12,12 @@ import { CommandInvocation } from '../../src/commands/cli/invocation.ts';
 import { runProgram } from '../../src/commands/control.ts';
 import { startMember, type EmbeddedMember, type StartMemberOptions } from '../../src/server/embed.ts';
 import { stdin } from '../../src/commands/process/output.ts';
-import { atEnd, atTestEnd } from './at-end.ts';
-import { failureOf, jsonErrors, type Failure } from './error-reason.ts';
-import { freePorts, type Ran } from './member.ts';
+import { atFileEnd, atTestEnd } from './teardown.ts';
+import { parseFailure, jsonErrors, type Failure } from './error-reason.ts';
+import { freePorts, type RunResult } from './member.ts';
 import { until } from './wait.mjs';
 
-export interface LineOptions {
+export interface CliOptions {
   /** The name by which the program is called. */
   readonly program?: string;
   readonly stdin?: string | Uint8Array;
@@ -27,20 +27,20 @@ export interface LineOptions {
   readonly terminal?: boolean;
 }
 
-export interface RunningLine {
+export interface RunningCli {
   /** The standard output so far. */
   readonly stdout: string;
   readonly stderr: string;
-  readonly done: Promise<RanBytes>;
+  readonly done: Promise<CliResult>;
   /** Waits until standard output contains this text, or the command has ended. */
-  says(text: string | RegExp): Promise<void>;
+  waitForOutput(text: string | RegExp): Promise<void>;
   /** Sends Ctrl-C to a command that handles it. */
   interrupt(): void;
   /** Closes the command's connections for good. */
-  hangUp(): void;
+  disconnect(): void;
 }
 
-export interface RanBytes extends Ran {
+export interface CliResult extends RunResult {
   readonly out: Buffer;
   readonly err: Buffer;
 }
@@ -52,7 +52,7 @@ const methods = ['next', 'nextLine', 'rest', 'all', 'unread'] as const;
  * Replaces functions of a Node module for everybody who imported them. Returns a function that
  * restores them.
  */
-export function replace<T extends object>(of: T, by: Partial<T>): () => void {
+export function stubModule<T extends object>(of: T, by: Partial<T>): () => void {
   const before = Object.fromEntries(Object.keys(by).map((name) => [name, of[name as keyof T]]));
   Object.assign(of, by);
   syncBuiltinESMExports();
@@ -63,7 +63,7 @@ export function replace<T extends object>(of: T, by: Partial<T>): () => void {
 }
 
 /** Replaces standard input by a fresh one, from which nothing was read yet. */
-export function freshInput(): Stdin {
+export function resetStdin(): Stdin {
   const fresh = new (stdin.constructor as new () => Stdin)();
   for (const name of methods)
     Object.defineProperty(stdin, name, { value: fresh[name].bind(fresh), configurable: true });
@@ -89,7 +89,7 @@ function holdStandardStreams(): void {
 }
 
 /** Starts a command line. Await its `done` before you start another one. */
-export function startLine(words: readonly string[], options: LineOptions = {}): RunningLine {
+export function startCli(words: readonly string[], options: CliOptions = {}): RunningCli {
   holdStandardStreams();
   const written: Record<number, Buffer[]> = { 1: [], 2: [] };
   const text = (fd: number): string => Buffer.concat(written[fd] ?? []).toString('utf8');
@@ -105,7 +105,7 @@ export function startLine(words: readonly string[], options: LineOptions = {}): 
     return n;
   };
   const { writeSync, write, readSync, read } = fs;
-  const restoreFiles = replace(fs, {
+  const restoreFiles = stubModule(fs, {
     writeSync: ((fd: number, bytes: Uint8Array, at: number = 0, ...rest: number[]) =>
       fd === 1 || fd === 2 ? take(fd, bytes.subarray(at)) : writeSync(fd, bytes, at, ...rest)) as typeof writeSync,
     write: ((fd: number, bytes: Uint8Array, ...rest: unknown[]) => {
@@ -122,7 +122,7 @@ export function startLine(words: readonly string[], options: LineOptions = {}): 
   });
   const { spawn } = child;
   // Capture the output of child processes, too.
-  const restoreChildren = replace(child, {
+  const restoreChildren = stubModule(child, {
     spawn: ((file: string, args: string[], given: child.SpawnOptions) => {
       const stdio = Array.isArray(given.stdio)
         ? given.stdio.map((s, fd) => (fd > 0 && s === 'inherit' ? 'pipe' : s))
@@ -135,27 +135,27 @@ export function startLine(words: readonly string[], options: LineOptions = {}): 
       return started;
     }) as typeof spawn,
   });
-  const restoreTerminal = replace(tty, { isatty: () => options.terminal === true });
+  const restoreTerminal = stubModule(tty, { isatty: () => options.terminal === true });
   const streams = [process.stdin, process.stdout, process.stderr];
   const wereTerminals = streams.map((s) => s.isTTY);
   for (const stream of streams) stream.isTTY = options.terminal === true;
   const clients = new Set<Client>();
   const connect = CommandInvocation.prototype.client;
-  const restoreConnecting = replace(CommandInvocation.prototype, {
+  const restoreConnecting = stubModule(CommandInvocation.prototype, {
     async client(this: CommandInvocation) {
       const client = await connect.call(this);
       clients.add(client);
       return client;
     },
   });
-  freshInput();
+  resetStdin();
   const signals = (['SIGINT', 'SIGTERM'] as const).map((name) => [name, process.listeners(name)] as const);
   const own = (name: NodeJS.Signals): NodeJS.SignalsListener[] =>
     process.listeners(name).filter((l) => !signals.some(([n, before]) => n === name && before.includes(l)));
   const folder = process.cwd();
   if (options.cwd !== undefined) process.chdir(options.cwd);
   let ended = false;
-  const run = async (): Promise<RanBytes> => {
+  const run = async (): Promise<CliResult> => {
     try {
       const code = await runProgram(options.program ?? 'tsetcd', words, {
         NO_COLOR: '1',
@@ -183,7 +183,7 @@ export function startLine(words: readonly string[], options: LineOptions = {}): 
     }
   };
   const done = run();
-  const line: RunningLine = {
+  const line: RunningCli = {
     get stdout() {
       return text(1);
     },
@@ -194,10 +194,10 @@ export function startLine(words: readonly string[], options: LineOptions = {}): 
     interrupt: () => {
       for (const listener of own('SIGINT')) listener('SIGINT');
     },
-    hangUp: () => {
+    disconnect: () => {
       for (const client of clients) void client.close();
     },
-    says: async (wanted) => {
+    waitForOutput: async (wanted) => {
       const found = (): boolean => (typeof wanted === 'string' ? text(1).includes(wanted) : wanted.test(text(1)));
       await until(`${words.join(' ')} to say ${String(wanted)}`, () => found() || ended);
     },
@@ -206,19 +206,19 @@ export function startLine(words: readonly string[], options: LineOptions = {}): 
   atTestEnd(async () => {
     if (ended) return;
     line.interrupt();
-    line.hangUp();
+    line.disconnect();
     await until(`${words.join(' ')} to end with its test`, () => ended);
   });
   return line;
 }
 
 /** Runs a command line until it ends. */
-export function commandLine(words: readonly string[], options: LineOptions = {}): Promise<RanBytes> {
-  return startLine(words, options).done;
+export function runCli(words: readonly string[], options: CliOptions = {}): Promise<CliResult> {
+  return startCli(words, options).done;
 }
 
 /** A member in memory, and command lines that connect to it. */
-export class Desk {
+export class CliFixture {
   readonly member: EmbeddedMember;
   readonly #env: NodeJS.ProcessEnv;
 
@@ -227,39 +227,39 @@ export class Desk {
     this.#env = { ETCDCTL_ENDPOINTS: member.endpoints.join(',') };
   }
 
-  static async open(flags: StartMemberOptions['flags'] = {}): Promise<Desk> {
+  static async open(flags: StartMemberOptions['flags'] = {}): Promise<CliFixture> {
     const [port] = await freePorts(1);
     // The member must advertise an address at which it can be reached.
-    return new Desk(await startMember({ listen: `http://127.0.0.1:${port}`, flags }));
+    return new CliFixture(await startMember({ listen: `http://127.0.0.1:${port}`, flags }));
   }
 
   /** Called at the end of the test file if not before. */
-  readonly close = atEnd(() => this.member.close());
+  readonly close = atFileEnd(() => this.member.close());
 
-  start(words: readonly string[], options: LineOptions = {}): RunningLine {
-    return startLine(words, { ...options, env: { ...this.#env, ...options.env } });
+  start(words: readonly string[], options: CliOptions = {}): RunningCli {
+    return startCli(words, { ...options, env: { ...this.#env, ...options.env } });
   }
 
-  run(words: readonly string[], options: LineOptions = {}): Promise<RanBytes> {
+  run(words: readonly string[], options: CliOptions = {}): Promise<CliResult> {
     return this.start(words, options).done;
   }
 
   /** Runs a command line that must succeed without a warning. Returns its output. */
-  async ok(words: readonly string[], options: LineOptions = {}): Promise<string> {
+  async ok(words: readonly string[], options: CliOptions = {}): Promise<string> {
     const { code, stdout, stderr } = await this.run(words, options);
     assert.deepEqual({ code, stderr }, { code: 0, stderr: '' }, `${words.join(' ')}: exit ${code}, ${stderr}`);
     return stdout;
   }
 
   /** Runs a command line that must fail with one of tsetcd's own errors. Compare the result with `exitsWith`. */
-  async failure(words: readonly string[], options: LineOptions = {}): Promise<Failure> {
-    return failureOf(await this.run([jsonErrors, ...words], options));
+  async failure(words: readonly string[], options: CliOptions = {}): Promise<Failure> {
+    return parseFailure(await this.run([jsonErrors, ...words], options));
   }
 
   /** Runs a command line that must fail with one of etcd's messages. Returns the message without `Error: `. */
   async fails(
     words: readonly string[],
-    options: LineOptions = {},
+    options: CliOptions = {},
   ): Promise<{ readonly code: number | null; readonly error: string }> {
     const { code, stderr } = await this.run(words, options);
     return { code, error: stderr.replace(/^Error: /, '').trimEnd() };

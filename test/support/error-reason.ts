@@ -1,9 +1,9 @@
 /** For assertions on tsetcd's own errors, which check the reason and not the sentence. */
 import assert from 'node:assert/strict';
 import { expect } from 'vitest';
-import type { Ran } from './member.ts';
+import type { RunResult } from './member.ts';
 
-/** Makes a command print its error as JSON, for `failureOf`. */
+/** Makes a command print its error as JSON, for `parseFailure`. */
 export const jsonErrors = '--error-format=json';
 
 export interface Failure {
@@ -14,7 +14,7 @@ export interface Failure {
 }
 
 /** The error of a command that ran with `jsonErrors`. Compare it with `toEqual(exitsWith(…))`. */
-export function failureOf({ code, stderr }: Ran): Failure {
+export function parseFailure({ code, stderr }: RunResult): Failure {
   const line = stderr.split('\n').findLast((text) => text.startsWith('{"error":'));
   assert.ok(line !== undefined, `expected an error, but the command exited with status ${code}: ${stderr}`);
   const { error, reason, hint } = JSON.parse(line) as { error: string; reason?: string; hint?: string };

@@ -10,7 +10,7 @@ import { GrpcHandlerTable } from '../../src/wire/call.ts';
 import { defaultWireLimits } from '../../src/wire/limits.ts';
 import { ClientListener, type ClientListenerOptions } from '../../src/wire/listener.ts';
 import { GrpcServer } from '../../src/wire/server-call.ts';
-import { nobody } from './nobody.ts';
+import { unreachableEndpoint } from './unreachable-endpoint.ts';
 
 export interface FakeMember {
   readonly name?: string;
@@ -49,7 +49,7 @@ export class FakeCluster {
       members.push({
         ID: BigInt(i + 1),
         name: name ?? `m${i + 1}`,
-        peerURLs: [`http://${nobody}`],
+        peerURLs: [`http://${unreachableEndpoint}`],
         clientURLs: [endpoints[i] ?? ''],
         ...member,
       }),

@@ -1,7 +1,7 @@
 /** Shortens the waits of commands that run in this process against real sockets, where `FakeClock` cannot be used. */
 import { processClock } from '../../src/host/process-clock.ts';
-import { atTestEnd } from './at-end.ts';
-import { replace } from './command-line.ts';
+import { atTestEnd } from './teardown.ts';
+import { stubModule } from './command-line.ts';
 
 const speedFactor = 10;
 
@@ -13,7 +13,7 @@ export function speedUpProcessClock(): void {
   const real = { ...processClock };
   let skippedMs = 0;
   atTestEnd(
-    replace(processClock, {
+    stubModule(processClock, {
       mono: () => real.mono() + skippedMs,
       after: (ms, fn) =>
         real.after(ms / speedFactor, () => {

@@ -4,13 +4,13 @@
  */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { createInterface } from 'node:readline';
-import { reference } from './member.ts';
+import { referenceProgram } from './member.ts';
 
 /** Undefined if `scripts/reference.mjs` has not built it. */
-export const goRecipes = reference('recipes');
+export const goRecipes = referenceProgram('recipes');
 
 /** The program answers each command when it is done. */
-export class GoSide {
+export class GoRecipesProcess {
   readonly #child: ChildProcess;
   readonly #open = new Map<string, { resolve: (result: string) => void; reject: (error: Error) => void }>();
   #next = 0;

@@ -1,7 +1,7 @@
 import { getMaxListeners } from 'node:events';
 
 /** Whether any number of listeners can be added to this signal without a warning. */
-export function takesMany(signal: AbortSignal): boolean {
+export function hasNoListenerLimit(signal: AbortSignal): boolean {
   try {
     return getMaxListeners(signal) === 0;
   } catch {

@@ -6,26 +6,26 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import { closeSync, existsSync, openSync, readdirSync, readFileSync } from 'node:fs';
 import { get } from 'node:http';
 import { join } from 'node:path';
-import { atEnd } from './at-end.ts';
+import { atFileEnd } from './teardown.ts';
 import { freePorts } from './free-ports.mjs';
 import { scratch } from './scratch.ts';
 import { until } from './wait.mjs';
 
-export const top = join(import.meta.dirname, '../..');
+export const repoRoot = join(import.meta.dirname, '../..');
 /**
  * The program under test. TSETCD_PROGRAM selects another one, such as that of an installed package.
  */
-export const program = process.env['TSETCD_PROGRAM'] ?? join(top, 'bin/tsetcd');
+export const program = process.env['TSETCD_PROGRAM'] ?? join(repoRoot, 'bin/tsetcd');
 /** The command that starts it. A single executable needs no Node. */
 export const command: readonly string[] =
   readFileSync(program).subarray(1, 4).toString() === 'ELF' ? [program] : [process.execPath, program];
-export const referenceBin = join(top, '.cache/reference/bin');
+export const referenceBin = join(repoRoot, '.cache/reference/bin');
 
 /**
  * The path of a reference program; undefined if it is not installed (`node scripts/reference.mjs`
  * installs it).
  */
-export function reference(name: string): string | undefined {
+export function referenceProgram(name: string): string | undefined {
   const path = join(referenceBin, name);
   return existsSync(path) ? path : undefined;
 }
@@ -199,21 +199,21 @@ function stateOf(pid: number): string {
 }
 
 /** One member in a scratch folder. `remove`, or the end of the test file, ends it and deletes the folder. */
-export async function oneMember(
+export async function startSingleMember(
   options: Partial<MemberOptions> = {},
 ): Promise<MemberProcess & { remove(): Promise<void> }> {
-  const place = scratch();
+  const temp = scratch();
   const [clientPort = 0, peerPort = 0] = await freePorts(2);
-  const member = new MemberProcess({ dataDir: join(place.dir, 'data'), clientPort, peerPort, ...options });
-  const remove = atEnd(async () => {
+  const member = new MemberProcess({ dataDir: join(temp.dir, 'data'), clientPort, peerPort, ...options });
+  const remove = atFileEnd(async () => {
     await member.stop('SIGKILL');
-    place.remove();
+    temp.remove();
   });
   await member.start();
   return Object.assign(member, { remove });
 }
 
-export interface Ran {
+export interface RunResult {
   readonly code: number | null;
   readonly stdout: string;
   readonly stderr: string;
@@ -230,7 +230,7 @@ export function run(
     readonly timeoutMs?: number;
     readonly onLine?: (line: string, child: ChildProcess) => void;
   } = {},
-): Promise<Ran> {
+): Promise<RunResult> {
   return new Promise((resolve, reject) => {
     const child = spawn(command, args, { env: { ...process.env, ...options.env }, cwd: options.cwd, stdio: 'pipe' });
     let stdout = '';

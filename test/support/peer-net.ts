@@ -3,7 +3,7 @@
  * forwards bytes to the member's real port. Links can be cut in either direction. Their bytes are
  * held, not lost, since TCP would send them again; if a link stays cut, the members' own timeouts
  * apply. The first request on each connection tells which member has dialled (`X-Server-From`),
- * unless `dialled` was called.
+ * unless `registerDial` was called.
  */
 import { connect, createServer, type Server, type Socket } from 'node:net';
 
@@ -45,7 +45,7 @@ export class PeerNet {
   }
 
   /** Refuses connections to `name` from now on, as if the member did not run. */
-  async shut(name: string): Promise<void> {
+  async closePort(name: string): Promise<void> {
     const server = this.#doors.get(name)?.server;
     if (server?.listening !== true) return;
     const closed = new Promise((resolve) => server.close(resolve));
@@ -58,20 +58,20 @@ export class PeerNet {
     this.#doors.get(name)?.server.close();
   }
 
-  /** Opens the port of `name` again after `shut` or `refuse`. */
+  /** Opens the port of `name` again after `closePort` or `refuse`. */
   async reopen(name: string): Promise<void> {
     const door = this.#doors.get(name);
     if (door?.server.listening === false) await listen(door.server, door.port);
   }
 
   /** Assigns an id to a member's name. */
-  know(name: string, id: bigint): void {
+  registerId(name: string, id: bigint): void {
     this.#names.set(id.toString(16), name);
     for (const link of this.#links) this.#apply(link);
   }
 
   /** Tells which member dials from a local port. Needed with TLS, where requests cannot be read. */
-  dialled(port: number, name: string): void {
+  registerDial(port: number, name: string): void {
     const link = [...this.#links].find((l) => l.port === port);
     if (link === undefined) {
       this.#expected.set(port, name);
@@ -107,7 +107,7 @@ export class PeerNet {
 
   async close(): Promise<void> {
     for (const link of this.#links) end(link);
-    await Promise.all([...this.#doors.keys()].map((name) => this.shut(name)));
+    await Promise.all([...this.#doors.keys()].map((name) => this.closePort(name)));
   }
 
   #accept(client: Socket, to: string, peerPort: number): void {

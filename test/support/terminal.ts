@@ -47,7 +47,7 @@ export class Terminal {
   }
 
   /** Waits for a text after the one that the last call waited for. */
-  async see(what: string): Promise<void> {
+  async waitForOutput(what: string): Promise<void> {
     try {
       await until(JSON.stringify(what), () => this.#text.indexOf(what, this.#seen) >= 0);
     } catch (error) {

@@ -5,7 +5,7 @@ import { type Client, op, type View } from '../../src/client/index.ts';
 import { random } from './random.ts';
 import { until } from './wait.mjs';
 
-export interface ViewStage {
+export interface ViewFixture {
   /** Writes, and reads the store. */
   readonly client: Client;
   /** Each gets a view. */
@@ -16,7 +16,11 @@ export interface ViewStage {
 
 type Content = Record<string, string>;
 
-export async function checkViews({ client, readers, faults }: ViewStage, seed: number, rounds: number): Promise<void> {
+export async function checkViews(
+  { client, readers, faults }: ViewFixture,
+  seed: number,
+  rounds: number,
+): Promise<void> {
   const next = random(seed);
   const below = (n: number): number => Math.floor(next() * n);
   const retry = <T>(call: () => Promise<T>): Promise<T> =>

@@ -94,12 +94,12 @@ export function substitute(v: Json, variables: Variables): Json {
   return v;
 }
 
-export function bytesOf(v: Json): Buffer {
+export function jsonToBytes(v: Json): Buffer {
   if (isObject(v) && typeof v['b64'] === 'string') return Buffer.from(v['b64'], 'base64');
-  return Buffer.from(textOf(v), 'utf8');
+  return Buffer.from(jsonToText(v), 'utf8');
 }
 
-export function textOf(v: Json): string {
+export function jsonToText(v: Json): string {
   if (isObject(v)) {
     if (typeof v['utf8'] === 'string') return v['utf8'];
     if (typeof v['repeat'] === 'string') return v['repeat'].repeat(Number(v['times']));
@@ -131,8 +131,8 @@ function fieldIn(field: protobuf.Field, v: Json): unknown {
   const { resolvedType } = field;
   if (resolvedType instanceof protobuf.Type) return toPlain(resolvedType, v as JsonObject);
   if (resolvedType instanceof protobuf.Enum) return v;
-  if (field.type === 'bytes') return bytesOf(v);
-  if (field.type === 'string') return textOf(v);
+  if (field.type === 'bytes') return jsonToBytes(v);
+  if (field.type === 'string') return jsonToText(v);
   // fromObject takes decimal text for 64-bit fields.
   if (is64(field.type)) return String(v as string);
   return v;
@@ -189,7 +189,7 @@ function inCanonicalOrder(type: protobuf.Type, o: JsonObject): JsonObject {
   const sortBy = (list: Json | undefined, key: (v: Json) => string): void => {
     if (Array.isArray(list)) list.sort((a, b) => (key(a) < key(b) ? -1 : key(a) > key(b) ? 1 : 0));
   };
-  if (type.name === 'LeaseTimeToLiveResponse') sortBy(o['keys'], textOf);
+  if (type.name === 'LeaseTimeToLiveResponse') sortBy(o['keys'], jsonToText);
   if (/^Member\w+Response$/.test(type.name))
     sortBy(o['members'], (m) => `${String((m as JsonObject)['name'] ?? '')}|${String((m as JsonObject)['peerURLs'])}`);
   return o;

@@ -63,7 +63,7 @@ const idOf = (m: JsonObject): string => (m['watch_id'] as string | undefined) ??
 const events = (m: JsonObject): JsonObject[] => m['events'] as JsonObject[];
 
 /** Whether the messages hold at least what the step waits for. */
-export function holdsWanted(messages: readonly JsonObject[], want: JsonObject): boolean {
+export function containsExpected(messages: readonly JsonObject[], want: JsonObject): boolean {
   const count = { control: 0, progress: 0 };
   const perWatch = new Map<string, number>();
   for (const m of messages) {
@@ -78,7 +78,7 @@ export function holdsWanted(messages: readonly JsonObject[], want: JsonObject): 
 }
 
 /** @throws Error when a revision is split without being a fragment, or a header is older than its events. */
-export function watchView(messages: readonly JsonObject[]): JsonObject {
+export function normalizeWatchMessages(messages: readonly JsonObject[]): JsonObject {
   const lists: Record<'control' | 'progress', JsonObject[]> = { control: [], progress: [] };
   const perWatch: Record<string, Json[]> = {};
   const revisions: JsonObject = {};

@@ -10,7 +10,7 @@ const show = (v: Json | undefined): string => {
  * The first difference, or undefined. Markers: see FORMAT.md.
  * @param elapsedSeconds  how long the scenario has run: on a slow machine a remaining TTL may have fallen by that much more than recorded.
  */
-export function difference(
+export function findDifference(
   expected: Json,
   actual: Json | undefined,
   variables: Variables,
@@ -42,7 +42,7 @@ export function difference(
   if (Array.isArray(expected)) {
     if (!Array.isArray(actual)) return `${at}: expected a list of ${expected.length}, got ${show(actual)}`;
     for (let i = 0; i < Math.min(expected.length, actual.length); i++) {
-      const d = difference(expected[i] as Json, actual[i], variables, elapsedSeconds, `${path}[${i}]`);
+      const d = findDifference(expected[i] as Json, actual[i], variables, elapsedSeconds, `${path}[${i}]`);
       if (d !== undefined) return d;
     }
     return expected.length === actual.length
@@ -53,7 +53,7 @@ export function difference(
     if (!isObject(actual)) return `${at}: expected ${show(expected)}, got ${show(actual)}`;
     const inner = (k: string): string => (path === '' ? k : `${path}.${k}`);
     for (const [k, v] of Object.entries(expected)) {
-      const d = difference(v, actual[k], variables, elapsedSeconds, inner(k));
+      const d = findDifference(v, actual[k], variables, elapsedSeconds, inner(k));
       if (d !== undefined) return d;
     }
     for (const k of Object.keys(actual))

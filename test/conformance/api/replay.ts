@@ -4,21 +4,21 @@ import http from 'node:http';
 import grpc from '@grpc/grpc-js';
 import { sleep } from '../../support/wait.mjs';
 import {
-  bytesOf,
+  jsonToBytes,
   decodeMessage,
   encodeMessage,
   findMethod,
   isObject,
   substitute,
-  textOf,
+  jsonToText,
   type Json,
   type JsonObject,
   type Scenario,
   type Step,
   type Variables,
 } from './corpus.ts';
-import { holdsWanted, Inbox, watchView } from './inbox.ts';
-import { difference, valueAt } from './match.ts';
+import { containsExpected, Inbox, normalizeWatchMessages } from './inbox.ts';
+import { findDifference, valueAt } from './match.ts';
 
 const answerLimitMs = 10_000;
 const readyLimitMs = 20_000;
@@ -158,7 +158,7 @@ class Player {
   #check(step: Step, key: string, actual: Json): void {
     const expected = step[key];
     if (expected === undefined) throw new Error(`no ${key} is recorded, got ${short(actual)}`);
-    const d = difference(expected, actual, this.#variables, this.#elapsedSeconds);
+    const d = findDifference(expected, actual, this.#variables, this.#elapsedSeconds);
     if (d !== undefined) throw new Error(`${key} ${d}`);
     for (const [variable, path] of Object.entries((step['capture'] ?? {}) as Record<string, string>)) {
       const v = valueAt(actual, path);
@@ -172,7 +172,7 @@ class Player {
   #metadata(step: Step): grpc.Metadata {
     const metadata = new grpc.Metadata();
     for (const [k, v] of Object.entries(substitute(step['metadata'] ?? {}, this.#variables) as JsonObject))
-      metadata.set(k, textOf(v));
+      metadata.set(k, jsonToText(v));
     return metadata;
   }
 
@@ -285,7 +285,7 @@ class Player {
     const s = this.#stream(step['recv'] as string);
     const want = (step['want'] ?? {}) as JsonObject;
     const count = Number(step['count'] ?? 0);
-    const enough = (n: number): boolean => (s.isWatch ? holdsWanted(s.messages.slice(0, n), want) : n >= count);
+    const enough = (n: number): boolean => (s.isWatch ? containsExpected(s.messages.slice(0, n), want) : n >= count);
     await s.until(() => enough(s.messages.length), Number(step['timeoutMs'] ?? answerLimitMs));
     if (!enough(s.messages.length))
       throw new Error(
@@ -294,7 +294,7 @@ class Player {
     let n = 0;
     while (!enough(n)) n++;
     const taken = s.messages.splice(0, n);
-    this.#check(step, 'got', s.isWatch ? watchView(taken) : taken);
+    this.#check(step, 'got', s.isWatch ? normalizeWatchMessages(taken) : taken);
   }
 
   async #quiet(step: Step): Promise<void> {
@@ -337,7 +337,7 @@ class Player {
     const s = substitute(spec, this.#variables) as JsonObject;
     const body =
       s['rawBody'] !== undefined
-        ? textOf(s['rawBody'])
+        ? jsonToText(s['rawBody'])
         : s['body'] !== undefined
           ? JSON.stringify(s['body'])
           : undefined;
@@ -436,7 +436,7 @@ function joinedRange(chunks: readonly JsonObject[]): JsonObject {
 }
 
 function snapshotSummary(messages: readonly JsonObject[]): JsonObject {
-  const blobs = messages.map((m) => (m['blob'] === undefined ? Buffer.alloc(0) : bytesOf(m['blob'])));
+  const blobs = messages.map((m) => (m['blob'] === undefined ? Buffer.alloc(0) : jsonToBytes(m['blob'])));
   const data = blobs.slice(0, -1);
   let left = data.reduce((n, b) => n + b.length, 0);
   const total = left;

@@ -1,7 +1,7 @@
 /** The recorded command lines: `test/data/cli/*.json`, format in FORMAT.md beside them. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { top } from '../../support/member.ts';
+import { repoRoot } from '../../support/member.ts';
 
 export type Relaxed = 'ignore' | 'nonempty' | 'sorted' | 'first' | 'errors';
 export type Mask = readonly [pattern: string, replacement: string];
@@ -79,9 +79,9 @@ export interface Area {
   readonly scenarios: readonly Scenario[];
 }
 
-export const corpusDir = join(top, 'test/data/cli');
+export const corpusDir = join(repoRoot, 'test/data/cli');
 
-export function areas(): Area[] {
+export function loadAreas(): Area[] {
   return readdirSync(corpusDir)
     .filter((f) => f.endsWith('.json'))
     .sort()

@@ -87,7 +87,7 @@ const fieldIds: Readonly<Record<string, string>> = {
 };
 
 /** @param hex whether ids were asked for in hexadecimal: sixteen digits may be either. */
-export function masked(text: string, hex: boolean): string {
+export function maskOutput(text: string, hex: boolean): string {
   let out = text.replace(
     /^"(ClusterID|MemberID|ID|Lease|PrevLease|Leader)" : ([0-9a-f]{10,20})$/gm,
     (line, name: string, value: string) => {
@@ -137,7 +137,7 @@ export function drawTable(header: readonly string[], rows: readonly (readonly st
 }
 
 /** Masks the cells of tables and draws them again; a table that was not drawn as it should be stays, and so differs. */
-export function maskedTables(text: string, cell: (text: string) => string, sorted: boolean): string {
+export function maskTables(text: string, cell: (text: string) => string, sorted: boolean): string {
   return text.replace(/^┌[^]*?^└.*$/gm, (block) => {
     const [header, ...rows] = block
       .split('\n')
@@ -232,7 +232,7 @@ const logLine = [
 ];
 
 /** Standard error without log lines (and the stack traces behind them), usage and hints; a repeated error counts once. */
-export function plainErrors(text: string): string {
+export function normalizeStderr(text: string): string {
   let inTrace = false;
   const kept = text.split('\n').filter((line) => {
     if (logLine.some((r) => r.test(line))) return !(inTrace = true);

@@ -2,9 +2,9 @@
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { PasswordWorker } from '../../../src/host/password-worker.ts';
 import { startMember } from '../../../src/server/embed.ts';
-import { areas, type Scenario } from './corpus.ts';
+import { loadAreas, type Scenario } from './corpus.ts';
 import { ScenarioRun, type Programs } from './scenario.ts';
-import { commandLine } from '../../support/command-line.ts';
+import { runCli } from '../../support/command-line.ts';
 
 /** @param merged  runs the command lines as `tsetcd`; otherwise as `etcdctl` and `etcdutl` */
 const programs = (merged: boolean): Programs => ({
@@ -12,7 +12,7 @@ const programs = (merged: boolean): Programs => ({
   util: [],
   server: [],
   merged,
-  inside: {
+  inProcess: {
     async start(flags) {
       const values: Record<string, string> = {};
       const rest = [...flags];
@@ -25,7 +25,7 @@ const programs = (merged: boolean): Programs => ({
       return () => member.close();
     },
     async run(tool, args, { stdin, ...options }) {
-      const { code, out, err } = await commandLine(merged && tool === 'util' ? ['util', ...args] : args, {
+      const { code, out, err } = await runCli(merged && tool === 'util' ? ['util', ...args] : args, {
         program: merged ? 'tsetcd' : tool === 'util' ? 'etcdutl' : 'etcdctl',
         ...options,
         ...(stdin === undefined ? {} : { stdin }),
@@ -66,7 +66,7 @@ afterAll(() => {
   vi.restoreAllMocks();
 });
 
-for (const { area, scenarios } of areas()) {
+for (const { area, scenarios } of loadAreas()) {
   const some = scenarios.filter(oneAtATime).map((s) => [s.name, s] as const);
   if (some.length > 0)
     it.each(some)(`the CLI matches etcd's recorded output for ${area}: %s`, async (_name, scenario) => {

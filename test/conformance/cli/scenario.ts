@@ -17,7 +17,7 @@ import { join } from 'node:path';
 import { freePorts, scratch, spawnServer } from '../../support/member.ts';
 import { sleep, until } from '../../support/wait.mjs';
 import type { Scenario, Step } from './corpus.ts';
-import { masked, maskedTables, plainErrors, protobufText, withoutLogs } from './masks.ts';
+import { maskOutput, maskTables, normalizeStderr, protobufText, withoutLogs } from './masks.ts';
 
 /** The programs under test. */
 export interface Programs {
@@ -27,11 +27,11 @@ export interface Programs {
   /** One program plays control and util: `split` steps are left out. */
   readonly merged: boolean;
   /** In place of processes, for scenarios in which one thing happens at a time. */
-  readonly inside?: Inside;
+  readonly inProcess?: InProcessPrograms;
 }
 
 /** Members and command lines within the process of the test. */
-export interface Inside {
+export interface InProcessPrograms {
   /** Starts a member with the flags of `server`; resolves with what ends it. */
   start(flags: readonly string[]): Promise<() => Promise<void>>;
   run(
@@ -49,7 +49,7 @@ export interface Difference {
 }
 
 /** What a step said, masked: what a recording holds. */
-export type Said = Partial<Record<'stdout' | 'stderr', string>> & { readonly exit?: number | string };
+export type StepOutput = Partial<Record<'stdout' | 'stderr', string>> & { readonly exit?: number | string };
 
 const stepMs = 30_000;
 const exitOfSignal: Readonly<Record<string, number>> = { SIGHUP: 129, SIGINT: 130, SIGKILL: 137, SIGTERM: 143 };
@@ -174,13 +174,13 @@ export class ScenarioRun {
   #servers: Server[] = [];
   readonly #settleMs: number;
   readonly #certificates: () => Vars;
-  readonly #recorded: Map<Step, Said> | undefined;
+  readonly #recorded: Map<Step, StepOutput> | undefined;
   #differences: Difference[] = [];
 
   constructor(
     programs: Programs,
     scenario: Scenario,
-    options: { settleMs: number; certificates: () => Vars; recorded?: Map<Step, Said> | undefined },
+    options: { settleMs: number; certificates: () => Vars; recorded?: Map<Step, StepOutput> | undefined },
   ) {
     this.#programs = programs;
     this.#scenario = scenario;
@@ -249,9 +249,9 @@ export class ScenarioRun {
       if (!group.includes(s)) this.#name(s.name === 'dest' ? 'Dest' : s.name.toUpperCase(), s);
     if (count > 1) vars['endpoints'] = group.map((s) => `127.0.0.1:${s.clientPort}`).join(',');
     const started = this.#servers.filter((s) => !s.name.startsWith('x'));
-    for (const s of started) if (this.#programs.inside === undefined) this.#start(s, []);
+    for (const s of started) if (this.#programs.inProcess === undefined) this.#start(s, []);
     for (const s of started)
-      if (this.#programs.inside !== undefined) s.end = await this.#programs.inside.start(this.#flags(s, []));
+      if (this.#programs.inProcess !== undefined) s.end = await this.#programs.inProcess.start(this.#flags(s, []));
     await Promise.all(started.filter((s) => s.end === undefined).map((s) => this.#ready(s)));
     if (count > 1) await sleep(300);
   }
@@ -412,7 +412,7 @@ export class ScenarioRun {
 
   #compare(step: Step, got: { exit?: number | string; stdout?: Buffer; stderr?: Buffer }): void {
     if (this.#recorded !== undefined) {
-      const text = (stream: 'stdout' | 'stderr'): Said => {
+      const text = (stream: 'stdout' | 'stderr'): StepOutput => {
         const bytes = got[stream];
         return bytes === undefined ? {} : { [stream]: this.#normal(bytes, stream, step) };
       };
@@ -446,8 +446,8 @@ export class ScenarioRun {
         .map((b) => (b < 0x80 ? String.fromCharCode(b) : `<x${b.toString(16).padStart(2, '0')}>`))
         .join('');
     if (mode === 'nonempty') return text.trim() === '' ? '' : '<nonempty>';
-    if (stream === 'stderr') text = plainErrors(text);
-    const tables = maskedTables(text, values, mode === 'sorted');
+    if (stream === 'stderr') text = normalizeStderr(text);
+    const tables = maskTables(text, values, mode === 'sorted');
     text = values(tables);
     if (mode === 'first') return `${text.split('\n')[0]}\n`;
     if (mode === 'errors') return (text.match(/^Error:.*\n/gm) ?? []).join('');
@@ -461,7 +461,7 @@ export class ScenarioRun {
 
   #masked(text: string, step: Step): string {
     const variable = { ...this.#scenario.env, ...step.env }['ETCDCTL_HEX'] ?? '';
-    let out = masked(
+    let out = maskOutput(
       text,
       (step.run ?? []).some((a) => a === '--hex' || a === '--hex=true') || ['true', '1'].includes(variable),
     );
@@ -517,10 +517,10 @@ export class ScenarioRun {
   }
 
   async #runStep(step: Step): Promise<void> {
-    const { inside } = this.#programs;
-    if (inside !== undefined) {
+    const { inProcess } = this.#programs;
+    if (inProcess !== undefined) {
       const { args, env, stdin } = this.#line(step);
-      const said = await inside.run(step.tool === 'utl' ? 'util' : 'control', args, {
+      const said = await inProcess.run(step.tool === 'utl' ? 'util' : 'control', args, {
         cwd: this.#place.dir,
         env,
         stdin,

@@ -5,11 +5,11 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { parseDuration } from '../../../src/base/duration.ts';
 import { flagEnvVarName, featureGates, serverFlagTable } from '../../../src/server/config/flag-table.ts';
-import { run, program, top } from '../../support/member.ts';
+import { run, program, repoRoot } from '../../support/member.ts';
 import { surfaceTable } from './surface-table.ts';
 
 const rows = surfaceTable('etcd-flags');
-const reasons = readFileSync(join(top, 'docs/reference/configuration.md'), 'utf8');
+const reasons = readFileSync(join(repoRoot, 'docs/reference/configuration.md'), 'utf8');
 
 /** What the table calls a default, as the flag would be given. */
 function asGiven(row: Readonly<Record<string, string>>): string {

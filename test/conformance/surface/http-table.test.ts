@@ -1,7 +1,7 @@
 // Every row of etcd's HTTP table for the client and metrics ports: asked of a member, or with a reason where another test asks.
 import { request } from 'node:http';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { freePorts, type MemberProcess, oneMember } from '../../support/member.ts';
+import { freePorts, type MemberProcess, startSingleMember } from '../../support/member.ts';
 import { surfaceTable } from './surface-table.ts';
 
 /** Rows that need a state of their own, and where they are tested. */
@@ -70,7 +70,7 @@ describe('HTTP paths', () => {
   beforeAll(async () => {
     const [port = 0] = await freePorts(1);
     metricsUrl = `http://127.0.0.1:${port}`;
-    member = await oneMember({ args: ['--listen-metrics-urls', metricsUrl, '--enable-pprof'] });
+    member = await startSingleMember({ args: ['--listen-metrics-urls', metricsUrl, '--enable-pprof'] });
   }, 60_000);
 
   const rows = surfaceTable('http').map(

@@ -10,7 +10,7 @@ import { ProcessCluster } from '../../support/cluster.ts';
 import { httpGet } from '../../support/member.ts';
 import { evaluate, SeriesTable } from '../../support/promql.ts';
 import { until } from '../../support/wait.mjs';
-import { parseScrape, select, type Scrape, selectorsOf } from './scrape.ts';
+import { parseScrape, select, type Scrape, extractSelectors } from './scrape.ts';
 import { surfaceTable } from './surface-table.ts';
 
 const rows = surfaceTable('metrics');
@@ -189,7 +189,7 @@ describe('metrics', () => {
     }, 150_000);
 
     it.each(expressions)('$kind $name selects only exported metrics: $text', ({ text }) => {
-      for (const selector of selectorsOf(text)) {
+      for (const selector of extractSelectors(text)) {
         // Shown once something could not be sent.
         if (selector.startsWith('etcd_network_peer_sent_failures_total')) continue;
         const found = scrapes.flatMap((s) => select(s, selector));

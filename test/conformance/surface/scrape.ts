@@ -55,7 +55,7 @@ export function select(scrape: Scrape, selector: string): Sample[] {
 }
 
 /** The metrics that an expression names, each with its matchers. */
-export function selectorsOf(expression: string): string[] {
+export function extractSelectors(expression: string): string[] {
   return (
     [...expression.matchAll(/\b(?:etcd|grpc|process)_[a-zA-Z0-9_]+(?:\{[^}]*\})?/g)]
       .map((m) => m[0])

@@ -23,7 +23,7 @@ import { GrpcServer } from '../../../src/wire/server-call.ts';
 export const clock = new RealClock();
 
 /** What the handlers saw, for the tests to look at. */
-export interface Seen {
+export interface HandlerLog {
   cancels: string[];
   calls: (UnaryCall | StreamCall)[];
   halfCloses: number;
@@ -39,7 +39,7 @@ export interface Seen {
  * Put: answers the value's length as revision. Txn: without operations, its answer is short. RangeStream: key `n:COUNT:BYTES` sends so many messages with back-pressure. Watch: echoes each
  * create request's key as an event, `end` ends, `fail` fails. LeaseKeepAlive: pauses its input until the test resumes it.
  */
-export function handlers(seen: Seen): GrpcHandlerTable {
+export function createHandlers(seen: HandlerLog): GrpcHandlerTable {
   const table = new GrpcHandlerTable();
   table.addUnary(KV.range, (call) => {
     seen.calls.push(call as UnaryCall);
@@ -225,7 +225,7 @@ export interface ServerOptions {
 }
 
 export class TestServer {
-  readonly seen: Seen;
+  readonly seen: HandlerLog;
   readonly errors: unknown[];
   readonly grpc: GrpcServer;
   readonly listener: ClientListener;
@@ -233,7 +233,7 @@ export class TestServer {
   readonly #dir: string | undefined;
 
   private constructor(
-    seen: Seen,
+    seen: HandlerLog,
     errors: unknown[],
     grpc: GrpcServer,
     listener: ClientListener,
@@ -249,10 +249,10 @@ export class TestServer {
   }
 
   static async start(options: ServerOptions = {}): Promise<TestServer> {
-    const seen = newSeen();
+    const seen = createHandlerLog();
     const errors: unknown[] = [];
     const grpc = new GrpcServer({
-      table: handlers(seen),
+      table: createHandlers(seen),
       limits: { ...defaultWireLimits, ...options.limits },
       clock,
       observer: options.observer,
@@ -282,7 +282,7 @@ export class TestServer {
   }
 }
 
-export function newSeen(): Seen {
+export function createHandlerLog(): HandlerLog {
   return { cancels: [], calls: [], halfCloses: 0, streams: [], received: 0, waits: 0 };
 }
 
@@ -359,7 +359,7 @@ export function connect(
       return connectHttp2(target, { ...options, gatherMs: 3 });
     default:
       return new InProcessChannel({
-        table: handlers(server.seen),
+        table: createHandlers(server.seen),
         clock,
         onHandlerError: (error) => server.errors.push(error),
       });

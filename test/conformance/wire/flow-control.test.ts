@@ -9,8 +9,8 @@ import { defaultWireLimits } from '../../../src/wire/limits.ts';
 import { Http2Binding } from '../../../src/wire/http2.ts';
 import { GrpcServer } from '../../../src/wire/server-call.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
-import { handlers, newSeen } from './fixture.ts';
-import { block, FakeSocket, frame, grpcFields, message, preface, u32, type Frame } from './raw.ts';
+import { createHandlers, createHandlerLog } from './fixture.ts';
+import { headerBlock, FakeSocket, frame, grpcFields, message, preface, u32, type Frame } from './raw-http2.ts';
 
 const cases = Number(process.env.WIRE_WINDOW_CASES ?? 3_000);
 const seed0 = Number(process.env.WIRE_WINDOW_SEED ?? 1);
@@ -182,7 +182,7 @@ class Client {
       got: [],
       gotBytes: 0,
     });
-    return frame(Type.headers, sentEnd ? 5 : 4, id, block(fields));
+    return frame(Type.headers, sentEnd ? 5 : 4, id, headerBlock(fields));
   }
 
   /** Some of a request's body, as far as the server's windows go, or its end. */
@@ -328,8 +328,8 @@ function holds(condition: boolean, what: string): void {
 function newServer() {
   const clock = new FakeClock({ startMs: 1000, defer: setImmediate });
   const errors: unknown[] = [];
-  const seen = newSeen();
-  const grpc = new GrpcServer({ table: handlers(seen), limits, clock, onHandlerError: (e) => errors.push(e) });
+  const seen = createHandlerLog();
+  const grpc = new GrpcServer({ table: createHandlers(seen), limits, clock, onHandlerError: (e) => errors.push(e) });
   const binding = new Http2Binding({ grpc, http });
   const connect = async (): Promise<Client> => {
     const client = new Client();
@@ -348,7 +348,7 @@ describe('HTTP/2 flow control', () => {
     const client = await connect();
     const fields = grpcFields('/soon/19');
     fields.splice(4, 2);
-    client.send(frame(Type.headers, 4, 1, block(fields)));
+    client.send(frame(Type.headers, 4, 1, headerBlock(fields)));
     await turn();
     // The answer is out, its end waits for the request's; now its window is 19 below nothing.
     client.send(frame(Type.settings, 0, 0, Buffer.concat([Buffer.from([0, 4]), u32(0)])));
@@ -371,7 +371,7 @@ describe('HTTP/2 flow control', () => {
     const get = (id: number, path: string, flags: number): Buffer => {
       const fields = grpcFields(path);
       fields.splice(4, 2);
-      return frame(Type.headers, flags, id, block(fields));
+      return frame(Type.headers, flags, id, headerBlock(fields));
     };
     client.send(get(1, '/soon/10', 4), get(3, '/soon/70000', 5), get(5, '/soon/70000', 5));
     await turn();
@@ -388,7 +388,7 @@ describe('HTTP/2 flow control', () => {
     const client = await connect();
     const fields = grpcFields('/soon/3');
     fields.splice(4, 2, ['content-length', '1000'], ['expect', '100-continue']);
-    client.send(frame(Type.headers, 4, 1, block(fields)));
+    client.send(frame(Type.headers, 4, 1, headerBlock(fields)));
     await turn();
     client.send(frame(Type.data, 0, 1, Buffer.alloc(100)), frame(Type.data, 1, 1));
     await turn();
@@ -405,7 +405,7 @@ describe('HTTP/2 flow control', () => {
     const client = await connect();
     const fields = grpcFields('/soon/3');
     fields.splice(4, 2, ['content-length', '10']);
-    client.send(frame(Type.headers, 4, 1, block(fields)));
+    client.send(frame(Type.headers, 4, 1, headerBlock(fields)));
     await turn();
     client.send(frame(Type.data, 1, 1, Buffer.alloc(11)));
     await turn();
@@ -419,7 +419,7 @@ describe('HTTP/2 flow control', () => {
     const client = await connect();
     const fields = grpcFields('/end/3');
     fields.splice(4, 2, ['expect', '100-continue']);
-    client.send(frame(Type.headers, 4, 1, block(fields)));
+    client.send(frame(Type.headers, 4, 1, headerBlock(fields)));
     await turn();
     const [first] = client.socket.take().filter((f) => f.id === 1);
     expect([first?.type, first?.flags, first?.payload.includes('100')]).toEqual([Type.headers, 4, true]);

@@ -10,7 +10,7 @@ import { SeededRandom } from '../../../src/base/random.ts';
 import { connectGrpcJs } from '../../../src/wire/grpc-js-channel.ts';
 import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
 import { channelOptions } from './fixture.ts';
-import { message } from './raw.ts';
+import { message } from './raw-http2.ts';
 
 let server: Http2Server | undefined;
 afterEach(() => server?.close());

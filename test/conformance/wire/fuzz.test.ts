@@ -11,9 +11,9 @@ import { Http2Binding } from '../../../src/wire/http2.ts';
 import { GrpcServer } from '../../../src/wire/server-call.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { until } from '../../support/wait.mjs';
-import { clock, handlers, newSeen } from './fixture.ts';
+import { clock, createHandlers, createHandlerLog } from './fixture.ts';
 import {
-  block,
+  headerBlock,
   FakeSocket,
   frame,
   grpcFields,
@@ -23,7 +23,7 @@ import {
   parseFrames,
   preface,
   u32,
-} from './raw.ts';
+} from './raw-http2.ts';
 
 const cases = Number(process.env.WIRE_FUZZ_CASES ?? 20_000);
 const seed0 = Number(process.env.WIRE_FUZZ_SEED ?? 1);
@@ -149,7 +149,9 @@ function validFrames(r: SeededRandom, plainHttp: boolean): Buffer[] {
         at += n;
       }
       if (body.length === 0 || ends >= 0.6)
-        line.push(ends < 0.9 || body.length === 0 ? frame(0, 1, id) : frame(1, 5, id, block([['x-trailer', 'y']])));
+        line.push(
+          ends < 0.9 || body.length === 0 ? frame(0, 1, id) : frame(1, 5, id, headerBlock([['x-trailer', 'y']])),
+        );
     }
     lines.push(line);
   }
@@ -211,9 +213,9 @@ describe('HTTP/2 server under fuzzing', () => {
   it(`survives ${cases} mutated frame sequences`, async () => {
     const testClock = new FakeClock({ startMs: 1000, defer: setImmediate });
     const errors: unknown[] = [];
-    const seen = newSeen();
+    const seen = createHandlerLog();
     const grpc = new GrpcServer({
-      table: handlers(seen),
+      table: createHandlers(seen),
       limits: defaultWireLimits,
       clock: testClock,
       onHandlerError: (e) => errors.push(e),
@@ -351,7 +353,7 @@ function asWeSee(bytes: Buffer, r: SeededRandom): Request[] {
   const requests: { path: string; metadata: string; body: Buffer[]; ended: boolean }[] = [];
   // node:http2 does not police pings.
   const grpc = new GrpcServer({
-    table: handlers(newSeen()),
+    table: createHandlers(createHandlerLog()),
     limits: { ...defaultWireLimits, keepaliveMinMs: 0 },
     clock,
   });

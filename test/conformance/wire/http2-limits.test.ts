@@ -6,8 +6,8 @@ import { Http2Binding } from '../../../src/wire/http2.ts';
 import { GrpcServer } from '../../../src/wire/server-call.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { nextTurn } from '../../support/wait.mjs';
-import { handlers, newSeen, type Seen } from './fixture.ts';
-import { block, FakeSocket, frame, grpcFields, message, preface, u32, type Frame } from './raw.ts';
+import { createHandlers, createHandlerLog, type HandlerLog } from './fixture.ts';
+import { headerBlock, FakeSocket, frame, grpcFields, message, preface, u32, type Frame } from './raw-http2.ts';
 
 const DATA = 0;
 const HEADERS = 1;
@@ -31,7 +31,7 @@ const tooMany = grpcFields(
 );
 
 describe('HTTP/2 server connection', () => {
-  let seen: Seen;
+  let seen: HandlerLog;
   let clock: FakeClock;
   let grpc: GrpcServer;
   let binding: Http2Binding;
@@ -39,10 +39,10 @@ describe('HTTP/2 server connection', () => {
   const errors: unknown[] = [];
 
   function open(limits: Partial<WireLimits> = {}, settings: Uint8Array = Buffer.alloc(0)): void {
-    seen = newSeen();
+    seen = createHandlerLog();
     clock = new FakeClock({ startMs: 1000, defer: setImmediate });
     grpc = new GrpcServer({
-      table: handlers(seen),
+      table: createHandlers(seen),
       limits: { ...defaultWireLimits, ...limits },
       clock,
       onHandlerError: (e) => errors.push(e),
@@ -55,7 +55,7 @@ describe('HTTP/2 server connection', () => {
   }
   const send = (...frames: Buffer[]): void => void socket.emit('data', Buffer.concat(frames));
   const headers = (id: number, flags = END_HEADERS | END_STREAM, fields = range): Buffer =>
-    frame(HEADERS, flags, id, block(fields));
+    frame(HEADERS, flags, id, headerBlock(fields));
   const ask = (key: string): Buffer => message(KV.range.request.encode({ key: Buffer.from(key) }));
   const call = (id: number, key: string): Buffer =>
     Buffer.concat([headers(id, END_HEADERS), frame(DATA, END_STREAM, id, ask(key))]);
@@ -402,7 +402,7 @@ describe('HTTP/2 server connection', () => {
   });
 
   it('S-061: sends GOAWAY on a CONTINUATION flood', () => {
-    send(frame(HEADERS, END_STREAM, 1, block(range)));
+    send(frame(HEADERS, END_STREAM, 1, headerBlock(range)));
     let frames: Frame[] = [];
     let i = 0;
     for (; i < 1_000 && goaway(frames) === undefined; i++) {
@@ -419,7 +419,7 @@ describe('HTTP/2 server connection', () => {
   });
 
   it('responds 431 to an oversized header list, and serves the next call', () => {
-    const long = block(grpcFields(KV.range.path, [['x', 'y'.repeat(defaultWireLimits.headerListBytesMax)]]));
+    const long = headerBlock(grpcFields(KV.range.path, [['x', 'y'.repeat(defaultWireLimits.headerListBytesMax)]]));
     const frames3 = [frame(HEADERS, END_STREAM, 3, long.subarray(0, 16_000))];
     for (let at = 16_000; at < long.length; at += 16_000)
       frames3.push(frame(CONTINUATION, at + 16_000 < long.length ? 0 : END_HEADERS, 3, long.subarray(at, at + 16_000)));
@@ -435,7 +435,7 @@ describe('HTTP/2 server connection', () => {
   it('S-061: keeps memory bounded under an HPACK bomb', () => {
     // One entry of 4 KB, named a thousand times in one block.
     const bomb = Buffer.concat([
-      block(range),
+      headerBlock(range),
       Buffer.from([0x40]),
       Buffer.from([1, 0x78]),
       Buffer.from([0x7f, 0xa1, 0x1e]),
@@ -445,7 +445,7 @@ describe('HTTP/2 server connection', () => {
     socket.take();
     const before = process.memoryUsage().heapUsed;
     for (let i = 1; i < 45; i++)
-      send(frame(HEADERS, 5, i * 2 + 1, Buffer.concat([block(range), Buffer.alloc(10_000, 0xbe)])));
+      send(frame(HEADERS, 5, i * 2 + 1, Buffer.concat([headerBlock(range), Buffer.alloc(10_000, 0xbe)])));
     expect(process.memoryUsage().heapUsed - before).toBeLessThan(30_000_000);
     expect(goaway(socket.take())).toBeUndefined();
   });
@@ -454,7 +454,7 @@ describe('HTTP/2 server connection', () => {
     const quiet = new FakeSocket();
     binding.accept(quiet.duplex, undefined, { address: 'q', commonName: undefined, viaGateway: false }, false);
     quiet.emit('data', preface);
-    send(frame(HEADERS, END_STREAM, 1, block(range)));
+    send(frame(HEADERS, END_STREAM, 1, headerBlock(range)));
     clock.advance(12_000);
     await nextTurn();
     expect(quiet.destroyed).toBe(true);

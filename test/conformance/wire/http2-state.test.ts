@@ -6,8 +6,8 @@ import { Http2Binding } from '../../../src/wire/http2.ts';
 import { GrpcServer } from '../../../src/wire/server-call.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { nextTurn } from '../../support/wait.mjs';
-import { handlers, newSeen } from './fixture.ts';
-import { block, FakeSocket, frame, grpcFields, hpackString, message, preface } from './raw.ts';
+import { createHandlers, createHandlerLog } from './fixture.ts';
+import { headerBlock, FakeSocket, frame, grpcFields, hpackString, message, preface } from './raw-http2.ts';
 
 const data = 0;
 const headers = 1;
@@ -24,7 +24,7 @@ const errors: unknown[] = [];
 beforeEach(() => {
   clock = new FakeClock({ startMs: 1000, defer: setImmediate });
   grpc = new GrpcServer({
-    table: handlers(newSeen()),
+    table: createHandlers(createHandlerLog()),
     limits: defaultWireLimits,
     clock,
     onHandlerError: (e) => errors.push(e),
@@ -64,7 +64,9 @@ async function answered(id: number): Promise<number> {
 
 it('the server decodes an identical header block again after the HPACK table changed', async () => {
   send(preface, frame(settings, 0, 0));
-  const others = block(grpcFields(KV.range.path).filter(([name]) => !name.startsWith(':') || name === ':authority'));
+  const others = headerBlock(
+    grpcFields(KV.range.path).filter(([name]) => !name.startsWith(':') || name === ':authority'),
+  );
   // POST and http by their static numbers, then the path.
   const withPath = (path: Buffer): Buffer => Buffer.concat([Buffer.from([0x83, 0x86]), path, others]);
   // A path that enters the table as its newest entry, and a reference to the newest entry.
@@ -79,7 +81,9 @@ it('the server decodes an identical header block again after the HPACK table cha
 
 it("request trailers update the server's HPACK dynamic table", async () => {
   send(preface, frame(settings, 0, 0));
-  const others = block(grpcFields(KV.range.path).filter(([name]) => !name.startsWith(':') || name === ':authority'));
+  const others = headerBlock(
+    grpcFields(KV.range.path).filter(([name]) => !name.startsWith(':') || name === ':authority'),
+  );
   const withPath = (path: Buffer): Buffer => Buffer.concat([Buffer.from([0x83, 0x86]), path, others]);
   send(
     frame(headers, endHeaders, 1, withPath(Buffer.concat([Buffer.from([0x44]), hpackString(KV.range.path)]))),
@@ -94,7 +98,7 @@ it("request trailers update the server's HPACK dynamic table", async () => {
 
 it('a blocked response resumes when SETTINGS raises the initial window size', async () => {
   send(preface, initialWindow(0));
-  expect(await call(1, block(grpcFields(KV.range.path)))).toBe(0);
+  expect(await call(1, headerBlock(grpcFields(KV.range.path)))).toBe(0);
   send(initialWindow(3));
   expect(await answered(1)).toBe(3);
   send(initialWindow(0xffff));

@@ -6,7 +6,7 @@ import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { InProcessChannel } from '../../../src/wire/in-process.ts';
 import type { GrpcCallObserver } from '../../../src/wire/observer.ts';
 import { until } from '../../support/wait.mjs';
-import { clock, connect, handlers, newSeen, TestServer } from './fixture.ts';
+import { clock, connect, createHandlers, createHandlerLog, TestServer } from './fixture.ts';
 
 function recorder(): { observer: GrpcCallObserver; log: string[] } {
   const log: string[] = [];
@@ -33,7 +33,7 @@ describe.each(['http2', 'in-process'] as const)('call observer on the %s channel
     const server = await TestServer.start({ observer });
     const channel =
       kind === 'in-process'
-        ? new InProcessChannel({ table: handlers(newSeen()), clock, observer })
+        ? new InProcessChannel({ table: createHandlers(createHandlerLog()), clock, observer })
         : connect('http2', server);
     await channel.unary(KV.range, { key: utf8Bytes('abc') });
     await channel.unary(KV.range, { key: utf8Bytes('fail:x') }).catch(() => {});

@@ -5,7 +5,7 @@ import { planChainRetention } from '../../../src/backup/retention/chain-retentio
 import { groupSegmentsByChain } from '../../../src/backup/continuous/chain.ts';
 import { retainedBackupNames, sortNewestFirst } from '../../../src/backup/retention/retention.ts';
 import { backupHistoryId } from '../../../src/backup/lineage/fingerprint.ts';
-import { BackupWorld, type Faults, Lost } from '../../support/backup/backup-world.ts';
+import { BackupSimulation, type InjectedBugs, BackupLostError } from '../../support/backup/backup-simulation.ts';
 
 const steps = Number(process.env['TSETCD_BACKUP_STEPS'] ?? 1000);
 const stepsEach = 250;
@@ -25,7 +25,7 @@ it(`backups lose no restorable state in ${steps} random steps`, { timeout: 30_00
     replays: 0,
   };
   for (let world = seed; world < seed + steps / stepsEach; world++) {
-    const backups = new BackupWorld(world, {}, world % 4 === 0 ? yearPace : 1);
+    const backups = new BackupSimulation(world, {}, world % 4 === 0 ? yearPace : 1);
     for (let i = 0; i < stepsEach; i++)
       await backups.step().catch((error: unknown) => {
         throw new Error(`TSETCD_SEED=${world}, step ${i}:\n${backups.log.slice(-40).join('\n')}`, { cause: error });
@@ -45,14 +45,14 @@ it(`backups lose no restorable state in ${steps} random steps`, { timeout: 30_00
 });
 
 it('continuous backup runs for a simulated year with credentials rotated weekly', { timeout: 120_000 }, async () => {
-  const backups = new BackupWorld(seed);
+  const backups = new BackupSimulation(seed);
   await backups.recordUnattended(53);
   expect(backups.days).toBeGreaterThan(365);
   expect(backups.counts).toMatchObject({ passwordReloads: 53, keyReloads: 53, restores: 1 });
 });
 
 it("continuous backup does not append another cluster's changes to an empty chain", async () => {
-  const backups = new BackupWorld(1);
+  const backups = new BackupSimulation(1);
   await backups.replaceIdleCluster();
   expect(backups.counts.restores).toBe(1);
 });
@@ -61,14 +61,14 @@ it.each(['password', 'key'] as const)(
   'the backup model detects a %s that is never reloaded',
   { timeout: 120_000 },
   async (readsOnce) => {
-    await expect(new BackupWorld(1, { readsOnce }).recordUnattended(2)).rejects.toBeInstanceOf(Lost);
+    await expect(new BackupSimulation(1, { readsOnce }).recordUnattended(2)).rejects.toBeInstanceOf(BackupLostError);
   },
 );
 
 /** Each of these has cost somebody's backups. */
-const faults: Readonly<Record<string, Faults>> = {
+const faults: Readonly<Record<string, InjectedBugs>> = {
   'retention orders backups by timestamp only': {
-    madeMayGo: true,
+    mayPruneNewBackup: true,
     functions: {
       expiredBackups: (all, rules) =>
         all.filter(
@@ -114,24 +114,24 @@ const faults: Readonly<Record<string, Faults>> = {
   },
   'a full backup is pruned while differentials need it': { functions: { filterRemovableBackups: (gone) => [...gone] } },
   'cleanup deletes a backup that lost its manifest': {
-    clear: (place, nowMs) => {
-      for (const [name, { changedMs }] of place.files) {
+    clear: (storage, nowMs) => {
+      for (const [name, { changedMs }] of storage.files) {
         const { backupId: stem = '', kind } = parseBackupFileName(name) ?? {};
-        if (kind === 'db' && !place.files.has(manifestFileName(stem)) && nowMs - changedMs > 600_000)
-          place.files.delete(name);
+        if (kind === 'db' && !storage.files.has(manifestFileName(stem)) && nowMs - changedMs > 600_000)
+          storage.files.delete(name);
       }
     },
   },
   'one unreadable manifest fails the whole listing': {
     functions: {
-      readBackupCatalog: async (place, files) => {
-        for (const { name } of await place.list()) if (name.endsWith('.json')) await place.read(name);
-        return readBackupCatalog(place, files);
+      readBackupCatalog: async (storage, files) => {
+        for (const { name } of await storage.list()) if (name.endsWith('.json')) await storage.read(name);
+        return readBackupCatalog(storage, files);
       },
     },
   },
   'the newest backup is pruned': {
-    madeMayGo: true,
+    mayPruneNewBackup: true,
     functions: { expiredBackups: (all) => sortNewestFirst(all).slice(0, 1) },
   },
 };
@@ -142,7 +142,7 @@ it.each(Object.entries(faults))(
   async (_what, fault) => {
     const found = async (): Promise<unknown> => {
       for (let world = 1; world <= 20; world++) {
-        const backups = new BackupWorld(world, { ...fault, skipsRestores: true });
+        const backups = new BackupSimulation(world, { ...fault, skipsRestores: true });
         try {
           for (let i = 0; i < stepsEach; i++) await backups.step();
         } catch (error) {
@@ -151,6 +151,6 @@ it.each(Object.entries(faults))(
       }
       return undefined;
     };
-    expect(await found()).toBeInstanceOf(Lost);
+    expect(await found()).toBeInstanceOf(BackupLostError);
   },
 );

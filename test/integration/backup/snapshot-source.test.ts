@@ -13,7 +13,7 @@ import { allGlobalFlags } from '../../../src/commands/cli/globals.ts';
 import { CommandInvocation } from '../../../src/commands/cli/invocation.ts';
 import { clientRootCommand } from '../../../src/commands/client-commands.ts';
 import { ScriptedMember } from '../commands/scripted-member.ts';
-import { written, type Written } from '../../unit/commands/written.ts';
+import { captureOutput, type CapturedOutput } from '../../unit/commands/capture-output.ts';
 import { reasonOf } from '../../../src/base/error-with-reason.ts';
 import { OperationError } from '../../../src/base/operation-error.ts';
 import { exitCodeFor } from '../../../src/commands/process/exit.ts';
@@ -24,10 +24,10 @@ const hash = createHash('sha256').update(content).digest();
 const whole = Buffer.concat([content, hash]);
 
 let open: ScriptedMember[];
-let said: Written;
+let said: CapturedOutput;
 beforeEach(() => {
   open = [];
-  said = written();
+  said = captureOutput();
 });
 afterEach(async () => {
   said.restore();
@@ -153,7 +153,7 @@ it.each(['memberID:2 alarm:CORRUPT', 'memberID:2  alarm:CORRUPT ', 'alarm:CORRUP
         unmarked: true,
       });
       said.restore();
-      said = written();
+      said = captureOutput();
     }
     expect((await take(corrupt)).taken).toEqual({
       clusterId: 'c',

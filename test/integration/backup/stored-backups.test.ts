@@ -4,15 +4,15 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';
 import { parseManifest } from '../../../src/backup/catalog.ts';
-import { commandLine } from '../../support/command-line.ts';
+import { runCli } from '../../support/command-line.ts';
 import { scratch } from '../../support/member.ts';
 
 const data = join(import.meta.dirname, '../../data/backups');
-const place = scratch();
-const at = (name: string): string => join(place.dir, name);
+const temp = scratch();
+const at = (name: string): string => join(temp.dir, name);
 beforeAll(() => {
   for (const archive of ['early', 'age', 'continuous', 'parts', 'compacted', 'difference'])
-    execFileSync('tar', ['-xzf', join(data, `${archive}.tar.gz`), '-C', place.dir]);
+    execFileSync('tar', ['-xzf', join(data, `${archive}.tar.gz`), '-C', temp.dir]);
 });
 
 it.each([
@@ -26,13 +26,13 @@ it.each([
   'restores the "%s" sample backup written by an earlier version',
   { timeout: 30_000 },
   async (folder, keys, revision) => {
-    const flags = [`--from=${at(folder)}`, ...keys.map((flag) => flag.replace(/=/, `=${place.dir}/`))];
+    const flags = [`--from=${at(folder)}`, ...keys.map((flag) => flag.replace(/=/, `=${temp.dir}/`))];
     const names = readdirSync(at(folder)).filter((file) => file.endsWith('.db'));
     const [name = ''] = names.sort().reverse();
-    const sound = names.map((one) => `${one}: sound\n`).join('');
-    expect(await commandLine(['backup', 'verify', ...flags])).toMatchObject({ code: 0, stdout: sound });
+    const intact = names.map((one) => `${one}: sound\n`).join('');
+    expect(await runCli(['backup', 'verify', ...flags])).toMatchObject({ code: 0, stdout: intact });
     const dir = at(`${folder}.etcd`);
-    expect(await commandLine(['backup', 'restore', ...flags, `--data-dir=${dir}`])).toMatchObject({
+    expect(await runCli(['backup', 'restore', ...flags, `--data-dir=${dir}`])).toMatchObject({
       code: 0,
       stdout: `${name} restored to ${dir}, revision ${revision}\n`,
     });
@@ -40,7 +40,7 @@ it.each([
 );
 
 it('`backup show` reads a differential backup written by an earlier version', { timeout: 30_000 }, async () => {
-  expect(await commandLine(['backup', 'show', 'app/', `--from=${at('since')}`])).toMatchObject({
+  expect(await runCli(['backup', 'show', 'app/', `--from=${at('since')}`])).toMatchObject({
     stdout: 'app/a\n2\napp/b\n1\napp/c\n1\n',
   });
 });
@@ -55,9 +55,9 @@ it.each([
   { timeout: 30_000 },
   async (revision, stdout) => {
     for (const folder of ['continuous', 'parts'])
-      expect(
-        await commandLine(['backup', 'show', 'app/', `--from=${at(folder)}`, `--revision=${revision}`]),
-      ).toMatchObject({ stdout });
+      expect(await runCli(['backup', 'show', 'app/', `--from=${at(folder)}`, `--revision=${revision}`])).toMatchObject({
+        stdout,
+      });
   },
 );
 
@@ -69,7 +69,7 @@ it.each([
   { timeout: 30_000 },
   async (_where, revision, compacted) => {
     const dir = at(`compacted-${revision}.etcd`);
-    const restored = await commandLine([
+    const restored = await runCli([
       'backup',
       'restore',
       `--from=${at('compacted')}`,
@@ -89,8 +89,8 @@ it(
     const from = `--from=${at('compacted')}`;
     const manifest = 'etcd-20261226T213742Z-d7271cec.json';
     expect(parseManifest(manifest, readFileSync(at(`compacted/${manifest}`))).quotaBytes).toBe(4 * 2 ** 30);
-    expect(await commandLine(['backup', 'verify', from])).toMatchObject({ code: 0 });
-    expect(await commandLine(['backup', 'show', 'app/', from])).toMatchObject({ stdout: 'app/a\n4\napp/b\nx\n' });
-    expect(await commandLine(['backup', 'show', 'app/', from, '--revision=3'])).toMatchObject({ stdout: 'app/a\n2\n' });
+    expect(await runCli(['backup', 'verify', from])).toMatchObject({ code: 0 });
+    expect(await runCli(['backup', 'show', 'app/', from])).toMatchObject({ stdout: 'app/a\n4\napp/b\nx\n' });
+    expect(await runCli(['backup', 'show', 'app/', from, '--revision=3'])).toMatchObject({ stdout: 'app/a\n2\n' });
   },
 );

@@ -9,9 +9,9 @@ import { hashBackupFile, makeBackup, type MakeBackupOptions } from '../../../src
 import type { BackupStorage } from '../../../src/backup/storage/storage.ts';
 import { BackupSecretKey } from '../../../src/backup/crypto/encrypted-file.ts';
 import { RealDisk } from '../../../src/host/disk/real-disk.ts';
-import { replace } from '../../support/command-line.ts';
+import { stubModule } from '../../support/command-line.ts';
 import { scratch } from '../../support/member.ts';
-import { choose, olderButFurther } from '../../support/backup/restore-plans.ts';
+import { chooseBase, findHigherRevisionBase } from '../../support/backup/restore-plans.ts';
 import { sleep } from '../../support/wait.mjs';
 import { withReason } from '../../support/error-reason.ts';
 
@@ -25,9 +25,9 @@ const newFolder = (): { dir: string; storage: DirectoryStorage } => {
 const text = Buffer.alloc(200_000, 'snapshot');
 const member = { clusterId: 'c1', memberId: 'a', version: '3.7.1' };
 
-function options(place: BackupStorage, more: Partial<MakeBackupOptions> = {}): MakeBackupOptions {
+function options(storage: BackupStorage, more: Partial<MakeBackupOptions> = {}): MakeBackupOptions {
   return {
-    storage: place,
+    storage,
     key: undefined,
     timeMs: Date.now(),
     silenceMs: 600_000,
@@ -46,15 +46,15 @@ function options(place: BackupStorage, more: Partial<MakeBackupOptions> = {}): M
 }
 
 it('DirectoryStorage names the file in an ENOSPC error', async () => {
-  const { dir, storage: place } = newFolder();
+  const { dir, storage } = newFolder();
   const full = Object.assign(new Error('ENOSPC: no space left on device, write'), { code: 'ENOSPC', syscall: 'write' });
-  const restore = replace(fs, {
+  const restore = stubModule(fs, {
     writeFileSync: () => {
       throw full;
     },
   });
   try {
-    await expect(place.write('etcd-0a1b2c3d.line', Buffer.alloc(1))).rejects.toMatchObject({
+    await expect(storage.write('etcd-0a1b2c3d.line', Buffer.alloc(1))).rejects.toMatchObject({
       path: join(dir, 'etcd-0a1b2c3d.line'),
     });
   } finally {
@@ -63,17 +63,17 @@ it('DirectoryStorage names the file in an ENOSPC error', async () => {
 });
 
 it('DirectoryStorage allows two concurrent writes of the same file', async () => {
-  const { dir, storage: place } = newFolder();
+  const { dir, storage } = newFolder();
   const { fsyncSync } = fs;
   let other: Promise<void> | undefined;
-  const undo = replace(fs, {
+  const undo = stubModule(fs, {
     fsyncSync: (fd) => {
       undo();
-      other = place.write('etcd-1.changes', Buffer.from('the same'));
+      other = storage.write('etcd-1.changes', Buffer.from('the same'));
       fsyncSync(fd);
     },
   });
-  await place.write('etcd-1.changes', Buffer.from('the same'));
+  await storage.write('etcd-1.changes', Buffer.from('the same'));
   await other;
   expect(readdirSync(dir)).toEqual(['etcd-1.changes']);
 });
@@ -81,20 +81,20 @@ it('DirectoryStorage allows two concurrent writes of the same file', async () =>
 class Killed extends Error {}
 
 /** The place as a process sees it that is killed before its n-th change: from then on nothing reaches it. */
-function dying(place: BackupStorage, changes: number): { storage: BackupStorage; dead(): boolean } {
+function dying(storage: BackupStorage, changes: number): { storage: BackupStorage; dead(): boolean } {
   let left = changes;
   const step = <T>(change: () => Promise<T>): Promise<T> => (left-- > 0 ? change() : Promise.reject(new Killed()));
   const seen: BackupStorage = {
-    name: place.name,
-    list: () => place.list(),
-    stat: (name) => place.stat(name),
-    read: (name) => place.read(name),
-    open: (name) => place.open(name),
-    write: (name, bytes) => step(() => place.write(name, bytes)),
-    remove: (name) => step(() => place.remove(name)),
+    name: storage.name,
+    list: () => storage.list(),
+    stat: (name) => storage.stat(name),
+    read: (name) => storage.read(name),
+    open: (name) => storage.open(name),
+    write: (name, bytes) => step(() => storage.write(name, bytes)),
+    remove: (name) => step(() => storage.remove(name)),
     stage: (name) =>
       step(async () => {
-        const stage = await place.stage(name);
+        const stage = await storage.stage(name);
         return { file: stage.file, keep: () => step(() => stage.keep()), abandon: () => step(() => stage.abandon()) };
       }),
   };
@@ -102,18 +102,18 @@ function dying(place: BackupStorage, changes: number): { storage: BackupStorage;
 }
 
 /** The place an hour after what is there now was written. */
-function anHourLater(place: BackupStorage, dir: string): BackupStorage {
+function anHourLater(storage: BackupStorage, dir: string): BackupStorage {
   const before = new Set(readdirSync(dir));
   return {
-    name: place.name,
+    name: storage.name,
     list: async () =>
-      (await place.list()).map((f) => (before.has(f.name) ? { ...f, changedMs: f.changedMs - 3_600_000 } : f)),
-    stat: (name) => place.stat(name),
-    read: (name) => place.read(name),
-    open: (name) => place.open(name),
-    write: (name, bytes) => place.write(name, bytes),
-    remove: (name) => place.remove(name),
-    stage: (name) => place.stage(name),
+      (await storage.list()).map((f) => (before.has(f.name) ? { ...f, changedMs: f.changedMs - 3_600_000 } : f)),
+    stat: (name) => storage.stat(name),
+    read: (name) => storage.read(name),
+    open: (name) => storage.open(name),
+    write: (name, bytes) => storage.write(name, bytes),
+    remove: (name) => storage.remove(name),
+    stage: (name) => storage.stage(name),
   };
 }
 
@@ -136,11 +136,11 @@ it('two backups with identical content get different marker leases', async () =>
 
 describe('makeBackup', () => {
   it('writes a manifest with the member, revision, size and checksum', async () => {
-    const { dir, storage: place } = newFolder();
-    const { entry } = await makeBackup(options(place));
+    const { dir, storage } = newFolder();
+    const { entry } = await makeBackup(options(storage));
     expect(entry).toMatchObject({ ...member, revision: 7, bytes: text.length });
-    expect(await hashBackupFile(await place.open(entry.name))).toEqual({ bytes: entry.bytes, sha256: entry.sha256 });
-    expect((await readBackupCatalog(place)).entries).toEqual([entry]);
+    expect(await hashBackupFile(await storage.open(entry.name))).toEqual({ bytes: entry.bytes, sha256: entry.sha256 });
+    expect((await readBackupCatalog(storage)).entries).toEqual([entry]);
     expect(readdirSync(dir)).toHaveLength(2);
   });
 
@@ -157,27 +157,27 @@ describe('makeBackup', () => {
   });
 
   it("warns when the local clock differs from the storage's clock", async () => {
-    const { dir, storage: place } = newFolder();
+    const { dir, storage } = newFolder();
     const timeMs = Date.now() - 3_600_000;
-    const { notes } = await makeBackup(options(place, { timeMs }));
+    const { notes } = await makeBackup(options(storage, { timeMs }));
     const here = new Date(timeMs).toISOString();
     expect(notes).toEqual([
       expect.stringMatching(
         `^the clock of this machine says ${here}, but the clock of ${dir} says 2.*: \`restore --at\` uses this machine's clock`,
       ),
     ]);
-    expect((await makeBackup(options(place))).notes).toEqual([]);
+    expect((await makeBackup(options(storage))).notes).toEqual([]);
   });
 
   it('leaves no files when the snapshot fails verification', async () => {
-    const { dir, storage: place } = newFolder();
+    const { dir, storage } = newFolder();
     const check = (): Promise<never> => Promise.reject(new Error('damaged'));
-    await expect(makeBackup(options(place, { check }))).rejects.toThrow('damaged');
+    await expect(makeBackup(options(storage, { check }))).rejects.toThrow('damaged');
     expect(readdirSync(dir)).toEqual([]);
   });
 
   it('completes an encrypted backup when the download restarts midway', async () => {
-    const { storage: place } = newFolder();
+    const { storage } = newFolder();
     const key = new BackupSecretKey(Buffer.alloc(32, 1));
     const take: MakeBackupOptions['take'] = async (write, restart) => {
       write(Buffer.alloc(150_000));
@@ -185,16 +185,16 @@ describe('makeBackup', () => {
       write(text);
       return member;
     };
-    const { entry } = await makeBackup(options(place, { take, key }));
+    const { entry } = await makeBackup(options(storage, { take, key }));
     expect(entry.keyId).toBe(key.id);
-    expect((await readBackupCatalog(place)).entries).toEqual([entry]);
+    expect((await readBackupCatalog(storage)).entries).toEqual([entry]);
   });
 
   it('never lists a partial backup when killed at any step, and the next run cleans up', async () => {
     let finished = false;
     for (let changes = 0; !finished; changes++) {
-      const { dir, storage: place } = newFolder();
-      const { storage: seen, dead } = dying(place, changes);
+      const { dir, storage } = newFolder();
+      const { storage: seen, dead } = dying(storage, changes);
       const left: bigint[] = [];
       const take: MakeBackupOptions['take'] = async (write, _restart, mark) => {
         left.push(mark);
@@ -205,24 +205,24 @@ describe('makeBackup', () => {
         if (!(error instanceof Killed)) throw error;
       });
       finished = !dead();
-      const before = await readBackupCatalog(place);
+      const before = await readBackupCatalog(storage);
       expect(before.problems).toEqual([]);
       for (const e of before.entries)
-        expect(await hashBackupFile(await place.open(e.name))).toMatchObject({ sha256: e.sha256 });
-      const { markersServed: marksServed } = await makeBackup(options(anHourLater(place, dir)));
+        expect(await hashBackupFile(await storage.open(e.name))).toMatchObject({ sha256: e.sha256 });
+      const { markersServed: marksServed } = await makeBackup(options(anHourLater(storage, dir)));
       // The cluster does not keep the lease of a backup that came to nothing.
       expect(marksServed).toEqual(before.entries.length === 0 ? left : []);
-      expect((await readBackupCatalog(place)).entries).toHaveLength(before.entries.length + 1);
+      expect((await readBackupCatalog(storage)).entries).toHaveLength(before.entries.length + 1);
       expect(readdirSync(dir).sort(), `killed before change ${changes}`).toHaveLength(2 * (before.entries.length + 1));
     }
   });
 
   it('does not clean up files that a concurrent run is still writing', async () => {
-    const { dir, storage: place } = newFolder();
+    const { dir, storage } = newFolder();
     const silenceMs = 2000;
     let go = (): void => undefined;
     const slow = makeBackup(
-      options(place, {
+      options(storage, {
         silenceMs,
         take: async (write) => {
           write(text);
@@ -232,23 +232,23 @@ describe('makeBackup', () => {
       }),
     );
     for (const until = Date.now() + 1.5 * silenceMs; Date.now() < until;) {
-      await makeBackup(options(place, { silenceMs }));
+      await makeBackup(options(storage, { silenceMs }));
       await sleep(100);
     }
     go();
     const { entry } = await slow;
-    expect((await readBackupCatalog(place)).entries).toContainEqual(entry);
+    expect((await readBackupCatalog(storage)).entries).toContainEqual(entry);
     expect(readdirSync(dir).filter((name) => !/\.(db|json)$/.test(name))).toEqual([]);
   });
 
   it('fails and leaves no files when it stalls until its heartbeat expires', async () => {
-    const { dir, storage: place } = newFolder();
+    const { dir, storage } = newFolder();
     const silenceMs = 200;
     const check = async (): Promise<{ revision: number }> => {
       for (const until = Date.now() + silenceMs; Date.now() < until;);
       return { revision: 7 };
     };
-    await expect(makeBackup(options(place, { silenceMs, check }))).rejects.toThrow(withReason('heartbeatExpired'));
+    await expect(makeBackup(options(storage, { silenceMs, check }))).rejects.toThrow(withReason('heartbeatExpired'));
     expect(readdirSync(dir)).toEqual([]);
   });
 });
@@ -256,7 +256,7 @@ describe('makeBackup', () => {
 describe('makeBackup after writing the manifest', () => {
   /** Somebody removes what came before it at once; then the place does not answer any more, or the run is stopped. */
   const withFaults = (
-    place: BackupStorage,
+    storage: BackupStorage,
     fails: (call: 'write' | 'stat' | 'list', name: string) => boolean,
   ): BackupStorage => {
     let isListed = false;
@@ -264,41 +264,41 @@ describe('makeBackup after writing the manifest', () => {
       if (isListed && fails(call, name)) throw new BackupError('the place does not answer');
     };
     return {
-      name: place.name,
-      list: async () => (reach('list'), place.list()),
-      stat: async (name) => (reach('stat', name), place.stat(name)),
-      read: (name) => place.read(name),
-      open: (name) => place.open(name),
+      name: storage.name,
+      list: async () => (reach('list'), storage.list()),
+      stat: async (name) => (reach('stat', name), storage.stat(name)),
+      read: (name) => storage.read(name),
+      open: (name) => storage.open(name),
       write: async (name, bytes) => {
-        await place.write(name, bytes);
+        await storage.write(name, bytes);
         isListed ||= name.endsWith('.json');
         reach('write', name);
       },
-      remove: (name) => place.remove(name),
-      stage: (name) => place.stage(name),
+      remove: (name) => storage.remove(name),
+      stage: (name) => storage.stage(name),
     };
   };
 
   it.each(['stat', 'list'])("succeeds even if the storage's %s fails", async (which) => {
-    const { storage: place } = newFolder();
-    const { entry } = await makeBackup(options(withFaults(place, (call) => call === which)));
-    expect((await readBackupCatalog(place)).entries).toEqual([entry]);
+    const { storage } = newFolder();
+    const { entry } = await makeBackup(options(withFaults(storage, (call) => call === which)));
+    expect((await readBackupCatalog(storage)).entries).toEqual([entry]);
   });
 
   it('fails but keeps the backup when the storage stops responding', async () => {
-    const { dir, storage: place } = newFolder();
-    await expect(makeBackup(options(withFaults(place, () => true)))).rejects.toThrow('the place does not answer');
-    const [made] = (await readBackupCatalog(place)).entries;
+    const { dir, storage } = newFolder();
+    await expect(makeBackup(options(withFaults(storage, () => true)))).rejects.toThrow('the place does not answer');
+    const [made] = (await readBackupCatalog(storage)).entries;
     expect(made).toBeDefined();
-    await makeBackup(options(anHourLater(place, dir)));
-    expect((await readBackupCatalog(place)).entries).toContainEqual(made);
+    await makeBackup(options(anHourLater(storage, dir)));
+    expect((await readBackupCatalog(storage)).entries).toContainEqual(made);
     expect(readdirSync(dir)).toHaveLength(4);
   });
 
   it('fails and removes the manifest when another process deleted the data file', async () => {
-    const { dir, storage: place } = newFolder();
-    const seen = withFaults(place, () => false);
-    const stat: BackupStorage['stat'] = async (name) => (name.endsWith('.db') ? undefined : place.stat(name));
+    const { dir, storage } = newFolder();
+    const seen = withFaults(storage, () => false);
+    const stat: BackupStorage['stat'] = async (name) => (name.endsWith('.db') ? undefined : storage.stat(name));
     await expect(makeBackup(options({ ...seen, stat }))).rejects.toThrow(/was deleted from .* by another process/);
     expect(readdirSync(dir)).toEqual([]);
   });
@@ -312,25 +312,25 @@ describe('choosing the backup to restore', () => {
 
   it('selects the newest backup at or before the requested time', () => {
     const all = of(entry('c', 30), entry('b', 20), entry('a', 10));
-    expect(choose(all, 'x', wanted).name).toBe('c');
-    expect(choose(all, 'x', { ...wanted, atMs: 20 }).name).toBe('b');
-    expect(choose(all, 'x', { ...wanted, atMs: 19 }).name).toBe('a');
-    expect(() => choose(all, 'x', { ...wanted, atMs: 9 })).toThrow(withReason('noBackupOldEnough', 1970));
-    expect(() => choose(of(), 'x', wanted)).toThrow(withReason('noBackups', ' x'));
+    expect(chooseBase(all, 'x', wanted).name).toBe('c');
+    expect(chooseBase(all, 'x', { ...wanted, atMs: 20 }).name).toBe('b');
+    expect(chooseBase(all, 'x', { ...wanted, atMs: 19 }).name).toBe('a');
+    expect(() => chooseBase(all, 'x', { ...wanted, atMs: 9 })).toThrow(withReason('noBackupOldEnough', 1970));
+    expect(() => chooseBase(of(), 'x', wanted)).toThrow(withReason('noBackups', ' x'));
   });
 
   it('detects an older backup that has a higher revision', () => {
     const at = (name: string, timeMs: number, revision: number): never =>
       ({ ...(entry(name, timeMs) as object), revision }) as never;
     const all = of(at('d', 40, 5), at('c', 30, 9), at('b', 20, 8), at('a', 10, 1));
-    expect(olderButFurther(all, all.entries[0] as never)?.name).toBe('c');
-    expect(olderButFurther(all, all.entries[1] as never)).toBeUndefined();
+    expect(findHigherRevisionBase(all, all.entries[0] as never)?.name).toBe('c');
+    expect(findHigherRevisionBase(all, all.entries[1] as never)).toBeUndefined();
   });
 
   it('requires --cluster-id when the location holds backups of several clusters', () => {
     const all = of(entry('c', 30, 'c2'), entry('b', 20), entry('a', 10));
-    expect(() => choose(all, 'x', wanted)).toThrow(withReason('ambiguousCluster', 2));
-    expect(() => choose(all, 'x', wanted)).toThrow(/--cluster-id=c2 \(c .*--cluster-id=c1 \(b /);
-    expect(choose(all, 'x', { ...wanted, clusterId: 'c1' }).name).toBe('b');
+    expect(() => chooseBase(all, 'x', wanted)).toThrow(withReason('ambiguousCluster', 2));
+    expect(() => chooseBase(all, 'x', wanted)).toThrow(/--cluster-id=c2 \(c .*--cluster-id=c1 \(b /);
+    expect(chooseBase(all, 'x', { ...wanted, clusterId: 'c1' }).name).toBe('b');
   });
 });

@@ -8,24 +8,24 @@ import {
   TrustedCertificates,
   type CertificateUsage,
 } from '../../../src/base/certificate-chain.ts';
-import { Authority, type Pair } from '../../support/certificates.ts';
+import { TestCA, type CertKeyPair } from '../../support/certificates.ts';
 import { scratch } from '../../support/member.ts';
 
-const place = scratch();
+const temp = scratch();
 const read = (path: string): X509Certificate => new X509Certificate(readFileSync(path));
 
-const root = new Authority(`${place.dir}/root`, 'root');
-const middle = new Authority(`${place.dir}/middle`, 'middle', root);
-const low = new Authority(`${place.dir}/low`, 'low', middle);
+const root = new TestCA(`${temp.dir}/root`, 'root');
+const middle = new TestCA(`${temp.dir}/middle`, 'middle', root);
+const low = new TestCA(`${temp.dir}/low`, 'low', middle);
 const leaf = low.issue('leaf', { san: 'IP:127.0.0.1' });
 
 const unknown = 'x509: certificate signed by unknown authority';
 const usage = 'x509: certificate specifies an incompatible key usage';
 
 function fault(
-  pair: Pair,
-  trusted: readonly Authority[],
-  how: { readonly sent?: readonly Authority[]; readonly usage?: CertificateUsage; readonly nowMs?: number } = {},
+  pair: CertKeyPair,
+  trusted: readonly TestCA[],
+  how: { readonly sent?: readonly TestCA[]; readonly usage?: CertificateUsage; readonly nowMs?: number } = {},
 ): string | undefined {
   const pool = new TrustedCertificates(trusted.map((a) => read(a.ca)));
   const sent = (how.sent ?? []).map((a) => read(a.ca));
@@ -46,15 +46,15 @@ describe('certificate chain verification', () => {
   });
 
   it('rejects an issuer with the right name but a different key', () => {
-    const twin = new Authority(`${place.dir}/twin`, 'low');
+    const twin = new TestCA(`${temp.dir}/twin`, 'low');
     expect(fault(leaf, [twin])).toBe(unknown);
     expect(fault(leaf, [twin, low])).toBeUndefined();
     expect(fault(leaf, [root], { sent: [twin, middle] })).toBe(unknown);
   });
 
   it('rejects an issuer that is not a CA or may not sign certificates', () => {
-    const plain = new Authority(`${place.dir}/plain`, 'plain', root, ['basicConstraints=CA:FALSE']);
-    const sealed = new Authority(`${place.dir}/sealed`, 'sealed', root, [
+    const plain = new TestCA(`${temp.dir}/plain`, 'plain', root, ['basicConstraints=CA:FALSE']);
+    const sealed = new TestCA(`${temp.dir}/sealed`, 'sealed', root, [
       'basicConstraints=CA:TRUE',
       'keyUsage=digitalSignature',
     ]);
@@ -66,8 +66,8 @@ describe('certificate chain verification', () => {
   });
 
   it("enforces a CA's path length constraint", () => {
-    const last = new Authority(`${place.dir}/last`, 'last', root, ['basicConstraints=critical,CA:TRUE,pathlen:0']);
-    const beyond = new Authority(`${place.dir}/beyond`, 'beyond', last);
+    const last = new TestCA(`${temp.dir}/last`, 'last', root, ['basicConstraints=critical,CA:TRUE,pathlen:0']);
+    const beyond = new TestCA(`${temp.dir}/beyond`, 'beyond', last);
     expect(fault(last.issue('x'), [root], { sent: [last] })).toBeUndefined();
     expect(fault(beyond.issue('x'), [root], { sent: [beyond, last] })).toBe(unknown);
   });
@@ -83,9 +83,9 @@ describe('certificate chain verification', () => {
   });
 
   it('rejects name constraints and unknown critical extensions', () => {
-    const bound = new Authority(`${place.dir}/bound`, 'bound', root, ['nameConstraints=permitted;DNS:.example']);
-    const odd = new Authority(`${place.dir}/odd`, 'odd', root, ['1.2.3.4=critical,ASN1:UTF8String:x']);
-    const harmless = new Authority(`${place.dir}/harmless`, 'harmless', root, ['1.2.3.4=DER:ff']);
+    const bound = new TestCA(`${temp.dir}/bound`, 'bound', root, ['nameConstraints=permitted;DNS:.example']);
+    const odd = new TestCA(`${temp.dir}/odd`, 'odd', root, ['1.2.3.4=critical,ASN1:UTF8String:x']);
+    const harmless = new TestCA(`${temp.dir}/harmless`, 'harmless', root, ['1.2.3.4=DER:ff']);
     expect(fault(bound.issue('x'), [bound])).toBe('x509: unhandled critical extension');
     expect(fault(odd.issue('x'), [root], { sent: [odd] })).toBe('x509: unhandled critical extension');
     expect(fault(harmless.issue('x'), [root], { sent: [harmless] })).toBeUndefined();
@@ -104,7 +104,7 @@ describe('certificate usage verification', () => {
   });
 
   it("rejects a usage that the issuing CA's extended key usage excludes", () => {
-    const servers = new Authority(`${place.dir}/servers`, 'servers', root, ['extendedKeyUsage=serverAuth']);
+    const servers = new TestCA(`${temp.dir}/servers`, 'servers', root, ['extendedKeyUsage=serverAuth']);
     const pair = servers.issue('x');
     expect(fault(pair, [root], { sent: [servers], usage: 'server' })).toBeUndefined();
     expect(fault(pair, [root], { sent: [servers], usage: 'client' })).toBe(usage);

@@ -3,8 +3,8 @@ import { expect, it, vi } from 'vitest';
 import { WatchResponse, type WatchRequest } from '../../../src/api/gen/etcdserverpb.ts';
 import { Client, rpc } from '../../../src/client/index.ts';
 import { type KeyHistoryOptions, readKeyHistory } from '../../../src/bulk/key-history.ts';
-import { ScriptLayer } from '../../unit/client/script-layer.ts';
-import { memberForAll } from '../../support/own-member.ts';
+import { ScriptedLayer } from '../../unit/client/scripted-layer.ts';
+import { memberForAll } from '../../support/member-hooks.ts';
 
 let client: Client;
 const key = Buffer.from('k');
@@ -83,7 +83,7 @@ it('readKeyHistory omits values over valueBytesMax and does not retain their buf
 });
 
 it("readKeyHistory stops at a live key's last write without a progress notification", async () => {
-  const script = new ScriptLayer<WatchRequest, WatchResponse>();
+  const script = new ScriptedLayer<WatchRequest, WatchResponse>();
   const kv = { key, modRevision: 5 };
   script.answers.push({ header: { revision: 20 }, kvs: [kv] });
   const history = readKeyHistory(new Client(script.layer), key, { timeoutMs: 5000 });

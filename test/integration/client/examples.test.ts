@@ -7,7 +7,7 @@ import { openDirectory, register } from '../../../examples/service-registry.ts';
 import { Mutex } from '../../../src/client/concurrency/mutex.ts';
 import { Session } from '../../../src/client/concurrency/session.ts';
 import type { EmbeddedMember } from '../../../src/server/embed.ts';
-import { memberForEach } from '../../support/own-member.ts';
+import { memberForEach } from '../../support/member-hooks.ts';
 import { until } from '../../support/wait.mjs';
 
 let member: EmbeddedMember;

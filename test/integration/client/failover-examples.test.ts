@@ -9,7 +9,7 @@ import { runReports } from '../../../examples/failover-job.ts';
 import { openLimits } from '../../../examples/live-config.ts';
 import { registerService } from '../../../src/client/index.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
-import { top } from '../../support/member.ts';
+import { repoRoot } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
 let cluster: TestCluster;
@@ -77,7 +77,7 @@ it.each([
   ]),
   ...['vitest.test.mjs', 'jest.test.cjs', 'node.test.mjs'].map((file) => ['guides/test-cluster.md', `testing/${file}`]),
 ])('%s includes the example %s verbatim, in at most 15 lines', (page, file) => {
-  const example = readFileSync(join(top, 'examples', file), 'utf8');
-  expect(readFileSync(join(top, 'docs', page), 'utf8')).toContain(example);
+  const example = readFileSync(join(repoRoot, 'examples', file), 'utf8');
+  expect(readFileSync(join(repoRoot, 'docs', page), 'utf8')).toContain(example);
   expect(example.trimEnd().split('\n').length).toBeLessThanOrEqual(15);
 });

@@ -3,10 +3,10 @@ import { join } from 'node:path';
 import { afterEach, expect, it, vi } from 'vitest';
 import type * as client from '../../../src/client/index.ts';
 import type * as server from '../../../src/server/embed.ts';
-import { top } from '../../support/member.ts';
+import { repoRoot } from '../../support/member.ts';
 
-const { startMember } = (await import(join(top, 'dist/server.js'))) as typeof server;
-const { connect, Session } = (await import(join(top, 'dist/client.js'))) as typeof client;
+const { startMember } = (await import(join(repoRoot, 'dist/server.js'))) as typeof server;
+const { connect, Session } = (await import(join(repoRoot, 'dist/client.js'))) as typeof client;
 
 afterEach(() => vi.useRealTimers());
 

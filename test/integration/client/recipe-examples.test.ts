@@ -9,7 +9,7 @@ import { withTable } from '../../../examples/read-write-lock.ts';
 import { together } from '../../../examples/start-together.ts';
 import { order, work } from '../../../examples/work-queue.ts';
 import type { Client } from '../../../src/client/index.ts';
-import { memberForEach } from '../../support/own-member.ts';
+import { memberForEach } from '../../support/member-hooks.ts';
 import { until } from '../../support/wait.mjs';
 
 let client: Client;

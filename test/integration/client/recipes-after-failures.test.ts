@@ -16,7 +16,7 @@ import {
   withLock,
 } from '../../../src/client/index.ts';
 import { PassThroughLayer } from '../../../src/client/layers/layer.ts';
-import { memberForEach } from '../../support/own-member.ts';
+import { memberForEach } from '../../support/member-hooks.ts';
 import { until } from '../../support/wait.mjs';
 
 let client: Client;

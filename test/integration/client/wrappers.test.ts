@@ -11,7 +11,7 @@ import { Syncer } from '../../../src/client/mirror.ts';
 import { withNamespace } from '../../../src/client/layers/namespace.ts';
 import { OrderingLayer, OrderViolationError, withOrdering } from '../../../src/client/layers/ordering.ts';
 import type { EmbeddedMember } from '../../../src/server/embed.ts';
-import { memberForEach } from '../../support/own-member.ts';
+import { memberForEach } from '../../support/member-hooks.ts';
 import { until } from '../../support/wait.mjs';
 import { typeError } from '../../unit/client/type-error.ts';
 

@@ -11,10 +11,10 @@ import { frequentRootCommand } from '../../../src/commands/frequent-commands.ts'
 import { renderManPages } from '../../../src/commands/man.ts';
 import { etcdutlGlobalFlags, etcdutlRootCommand } from '../../../src/commands/util-commands.ts';
 import { etcdServerVersion } from '../../../src/base/version.ts';
-import { commandLine } from '../../support/command-line.ts';
-import { top } from '../../support/member.ts';
-import { written } from '../../unit/commands/written.ts';
-import { exitsWith, failureOf, jsonErrors } from '../../support/error-reason.ts';
+import { runCli } from '../../support/command-line.ts';
+import { repoRoot } from '../../support/member.ts';
+import { captureOutput } from '../../unit/commands/capture-output.ts';
+import { exitsWith, parseFailure, jsonErrors } from '../../support/error-reason.ts';
 
 /** Each command that does something, with its flags; `-w` is short for one, and a star marks those that stand alone. */
 function linesOf(spec: CommandSpec, name = '', above: readonly FlagSpec[] = []): string[] {
@@ -127,7 +127,7 @@ describe('the etcd-compatible command tree', () => {
 
 describe('manual pages', () => {
   it('rendered from the command tree match the files in man/', () => {
-    const dir = join(top, 'man');
+    const dir = join(repoRoot, 'man');
     const there = new Map(readdirSync(dir).map((name) => [name, readFileSync(join(dir, name), 'utf8')]));
     const made = renderManPages(clientRootCommand);
     expect([...made.keys()].sort()).toEqual([...there.keys()].sort());
@@ -136,17 +136,17 @@ describe('manual pages', () => {
 
   it('are printed individually or written to a directory by `tsetcd man`', async () => {
     const made = renderManPages(clientRootCommand);
-    expect(await commandLine(['man', 'lease', 'grant'])).toMatchObject({
+    expect(await runCli(['man', 'lease', 'grant'])).toMatchObject({
       code: 0,
       stdout: made.get('tsetcd-lease-grant.1'),
     });
-    expect((await commandLine(['man'])).stdout).toBe(made.get('tsetcd.1'));
-    expect(failureOf(await commandLine([jsonErrors, 'man', 'no', 'such']))).toEqual(
+    expect((await runCli(['man'])).stdout).toBe(made.get('tsetcd.1'));
+    expect(parseFailure(await runCli([jsonErrors, 'man', 'no', 'such']))).toEqual(
       exitsWith(128, 'noManualPage', '"no such"'),
     );
     const dir = mkdtempSync(join(tmpdir(), 'tsetcd-man-'));
     try {
-      expect(await commandLine(['man', '--to', dir])).toMatchObject({
+      expect(await runCli(['man', '--to', dir])).toMatchObject({
         code: 0,
         stdout: `${made.size} pages written\n`,
       });
@@ -163,7 +163,7 @@ const wordsOf = (text: string): string => text.split(/\s+/).join(' ').trim();
 
 describe('help', () => {
   it('has usage, prose, flags with their defaults, and examples', async () => {
-    const { stdout } = await commandLine(['lock', '--help']);
+    const { stdout } = await runCli(['lock', '--help']);
     expect(wordsOf(stdout)).toBe(
       [
         'Usage: tsetcd lock <name> [-- command [args...]] [flags]',
@@ -196,7 +196,7 @@ describe('help', () => {
 
   it("lists a group's commands, and the group's flags in each subcommand", async () => {
     const cluster = '--cluster use the client URLs of all members instead of --endpoints (env: ETCDCTL_CLUSTER)';
-    expect(wordsOf((await commandLine(['endpoint'], { program: 'etcdctl' })).stdout)).toBe(
+    expect(wordsOf((await runCli(['endpoint'], { program: 'etcdctl' })).stdout)).toBe(
       [
         'Usage: etcdctl endpoint [command]',
         'Inspect endpoints Shows the health, status or key-value hash of the given endpoints, or of all members.',
@@ -206,13 +206,11 @@ describe('help', () => {
         'Use "etcdctl options" for a list of global command-line options (applies to all commands).',
       ].join(' '),
     );
-    expect(wordsOf((await commandLine(['endpoint', 'health', '-h'])).stdout)).toContain(
-      `Flags of the group: ${cluster}`,
-    );
+    expect(wordsOf((await runCli(['endpoint', 'health', '-h'])).stdout)).toContain(`Flags of the group: ${cluster}`);
   });
 
   it('includes the global flags for `util` commands', async () => {
-    const text = wordsOf((await commandLine(['util', 'snapshot', 'status', '-h'])).stdout);
+    const text = wordsOf((await runCli(['util', 'snapshot', 'status', '-h'])).stdout);
     expect(text).toContain('Usage: tsetcd util snapshot status <filename> [flags]');
     expect(text).toContain(
       'Global flags: --timeout <duration> how long to wait for a data directory that is in use; 0 waits forever (default: 10s) -w, --write-out <FORMAT> output format: fields, json, protobuf, simple or table (default: "simple")',
@@ -222,7 +220,7 @@ describe('help', () => {
 
   it('has examples that begin with the name of the program', async () => {
     const help = async (program: string, ...args: string[]): Promise<string> =>
-      (await commandLine([...args, '--help'], { program })).stdout;
+      (await runCli([...args, '--help'], { program })).stdout;
     expect(await help('tsetcd', 'util', 'hashkv')).toContain('\n  tsetcd util hashkv backup.db\n');
     expect(await help('tsetcd', 'util', 'snapshot', 'restore')).toContain(
       '\n  tsetcd util snapshot restore backup.db ',
@@ -231,7 +229,7 @@ describe('help', () => {
   });
 
   it('omits description and examples after an etcdctl usage error', async () => {
-    const { code, stderr } = await commandLine(['lease', 'list', '--no'], { program: 'etcdctl' });
+    const { code, stderr } = await runCli(['lease', 'list', '--no'], { program: 'etcdctl' });
     expect(code).toBe(1);
     expect(stderr.split('\n').slice(0, 5)).toEqual([
       'Error: unknown flag: --no',
@@ -244,24 +242,24 @@ describe('help', () => {
   });
 
   it("`options` lists the global flags, with environment variables only for etcdctl's", async () => {
-    const all = wordsOf((await commandLine(['options'])).stdout);
+    const all = wordsOf((await runCli(['options'])).stdout);
     expect(all).toMatch(/^The following options can be passed to any command: --auth-jwt-token <TOKEN> auth token /);
     expect(all).toContain('--hex print byte strings and IDs in hexadecimal (env: ETCDCTL_HEX) ');
     expect(all).toContain('--no-pager do not pipe long tables through PAGER --utf8');
-    expect(wordsOf((await commandLine(['options'], { program: 'etcdctl' })).stdout)).not.toContain('--no-pager');
+    expect(wordsOf((await runCli(['options'], { program: 'etcdctl' })).stdout)).not.toContain('--no-pager');
   });
 
   it('prints known topics and reports unknown ones', async () => {
-    expect(await commandLine(['help', 'lease', 'grant', 'further'])).toMatchObject({ code: 0, stderr: '' });
-    const unknown = await commandLine(['help', 'lease', 'nope']);
+    expect(await runCli(['help', 'lease', 'grant', 'further'])).toMatchObject({ code: 0, stderr: '' });
+    const unknown = await runCli(['help', 'lease', 'nope']);
     expect([unknown.code, unknown.stdout, unknown.stderr.split('\n').slice(0, 2)]).toEqual([
       1,
       '',
       ['Unknown help topic [`lease` `nope`]', 'Usage: tsetcd [command]'],
     ]);
-    const codes = (await commandLine(['help', 'exit-codes'])).stdout.split('\n');
+    const codes = (await runCli(['help', 'exit-codes'])).stdout.split('\n');
     expect([codes.length, codes[10]]).toEqual([14, '  130, 143  terminated by SIGINT or SIGTERM']);
-    expect((await commandLine(['help', 'exit-codes'], { program: 'etcdctl' })).stderr).toContain('Unknown help topic');
+    expect((await runCli(['help', 'exit-codes'], { program: 'etcdctl' })).stderr).toContain('Unknown help topic');
   });
 });
 
@@ -272,21 +270,21 @@ describe('auxiliary commands', () => {
       [['util', 'version'], 'tsetcd', 'tsetcd'],
       [['version'], 'etcdutl', 'etcdutl'],
     ] as const)
-      expect((await commandLine(words, { program })).stdout).toBe(
+      expect((await runCli(words, { program })).stdout).toBe(
         `${name} version: ${etcdServerVersion}\nAPI version: 3.7\n`,
       );
     for (const flag of ['-V', '-v', '--version'])
-      expect((await commandLine([flag])).stdout).toMatch(
+      expect((await runCli([flag])).stdout).toMatch(
         /^tsetcd version: 3\.7\.\d+\nAPI version: 3\.7\nRelease: tsetcd \S+ \(etcd 3\.7\.\d+\)\n$/,
       );
   });
 
   it('`server` is rejected after a client flag, but its flags are offered for completion', async () => {
-    expect(await commandLine(['--hex', 'server'])).toMatchObject({
+    expect(await runCli(['--hex', 'server'])).toMatchObject({
       code: 128,
       stderr: expect.stringContaining('start a member with') as string,
     });
-    const flags = (await commandLine(['__complete', 'server', '--'])).stdout.split('\n');
+    const flags = (await runCli(['__complete', 'server', '--'])).stdout.split('\n');
     expect(flags).toContain(
       "--pre-vote\tEnable raft's pre-vote phase, so that a rejoining member does not disrupt the leader.",
     );
@@ -295,7 +293,7 @@ describe('auxiliary commands', () => {
 
   it('`completion` generates scripts for the name the program was invoked as', async () => {
     const script = async (shell: string, program: string, ...before: string[]): Promise<string> =>
-      (await commandLine([...before, 'completion', shell], { program })).stdout;
+      (await runCli([...before, 'completion', shell], { program })).stdout;
     expect(await script('bash', 'my-etcd')).toMatch(/\ncomplete -F _my_etcd my-etcd\n$/);
     expect(await script('zsh', 'etcdctl')).toMatch(/^#compdef etcdctl\n[^]*\ncompdef _etcdctl etcdctl\n/);
     expect(await script('fish', 'tsetcd', 'util')).toMatch(/\ncomplete -c tsetcd -f -a '\(__tsetcd_complete\)'\n$/);
@@ -308,7 +306,7 @@ describe('frequentRootCommand', () => {
     expect(frequentRootCommand.commands?.map((c) => [c.name, clientRootCommand.commands?.includes(c)])).toEqual(
       ['del', 'get', 'lease', 'put', 'txn', 'watch'].map((name) => [name, true]),
     );
-    const said = written();
+    const said = captureOutput();
     try {
       // Without a key nobody is called.
       expect(await runProgram('tsetcd', ['put', '--ttl=5'], {})).toBe(128);

@@ -9,8 +9,8 @@ import type { CommandSpec } from '../../../src/commands/cli/spec.ts';
 import { clientRootCommand } from '../../../src/commands/client-commands.ts';
 import { ExitCode } from '../../../src/commands/process/exit.ts';
 import { etcdutlRootCommand } from '../../../src/commands/util-commands.ts';
-import { commandLine } from '../../support/command-line.ts';
-import { freePorts, oneMember, program, run, scratch, top, type Ran } from '../../support/member.ts';
+import { runCli } from '../../support/command-line.ts';
+import { freePorts, startSingleMember, program, run, scratch, repoRoot, type RunResult } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
 interface Command {
@@ -98,7 +98,7 @@ const untilStopped = [
 ];
 
 const { dir } = scratch();
-let member: Awaited<ReturnType<typeof oneMember>>;
+let member: Awaited<ReturnType<typeof startSingleMember>>;
 const placeholders: Record<string, string> = {};
 const split = (line: string, more = {}): string[] =>
   line
@@ -113,14 +113,14 @@ const environment = (endpoint: string): NodeJS.ProcessEnv => ({
   VISUAL: 'true',
   ETCDCTL_ENDPOINTS: endpoint,
 });
-const tsetcd = (line: string, endpoint = member.endpoint): Promise<Ran> =>
+const tsetcd = (line: string, endpoint = member.endpoint): Promise<RunResult> =>
   run(process.execPath, [program, ...split(line)], { cwd: dir, env: environment(endpoint) });
 /** Runs a command line in this process, with an endpoint at which nothing listens. */
-const withoutCluster = (line: string, name = 'tsetcd'): Promise<Ran> =>
-  commandLine(split(line), { program: name, cwd: dir, env: { ETCDCTL_ENDPOINTS: placeholders['FREE'] } });
+const withoutCluster = (line: string, name = 'tsetcd'): Promise<RunResult> =>
+  runCli(split(line), { program: name, cwd: dir, env: { ETCDCTL_ENDPOINTS: placeholders['FREE'] } });
 
 beforeAll(async () => {
-  member = await oneMember();
+  member = await startSingleMember();
   const [free, peer] = await freePorts(2);
   Object.assign(placeholders, { FREE: `127.0.0.1:${free}`, PEER: `127.0.0.1:${peer}` });
   placeholders['LEASE'] = (await tsetcd('lease grant 3600')).stdout.split(' ')[1]!;
@@ -198,7 +198,7 @@ describe('-w json', () => {
 });
 
 describe('the exit status', () => {
-  const section = readFileSync(join(top, 'docs/reference/errors.md'), 'utf8').split('## Exit codes')[1]!;
+  const section = readFileSync(join(repoRoot, 'docs/reference/errors.md'), 'utf8').split('## Exit codes')[1]!;
   const manual = new Map([...section.matchAll(/^\| (\d[\d, ]*) \| (.*)/gm)].map(([, code, text]) => [code!, text!]));
 
   it('has the same values in the program, its help and the manual', () => {

@@ -4,23 +4,23 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { renderPages } from '../../../scripts/generate/man-pages.mjs';
-import { top } from '../../support/member.ts';
+import { repoRoot } from '../../support/member.ts';
 
 it('the man pages and the command reference are up to date (npm run docs)', async () => {
   const pages: Record<'man' | 'docs/commands', Map<string, string>> = await renderPages();
   for (const [dir, files] of Object.entries(pages)) {
-    expect(readdirSync(join(top, dir)).sort()).toEqual([...files.keys()].sort());
-    for (const [name, text] of files) expect(readFileSync(join(top, dir, name), 'utf8'), name).toBe(text);
+    expect(readdirSync(join(repoRoot, dir)).sort()).toEqual([...files.keys()].sort());
+    for (const [name, text] of files) expect(readFileSync(join(repoRoot, dir, name), 'utf8'), name).toBe(text);
   }
   // npm installs those that are listed.
-  const { man } = JSON.parse(readFileSync(join(top, 'package.json'), 'utf8')) as { man: string[] };
+  const { man } = JSON.parse(readFileSync(join(repoRoot, 'package.json'), 'utf8')) as { man: string[] };
   expect(man).toEqual([...pages.man.keys()].sort().map((name) => `man/${name}`));
 });
 
 const groff = spawnSync('groff', ['--version']).status === 0;
 
 it.runIf(groff)('groff reads every page without a warning', () => {
-  const dir = join(top, 'man');
+  const dir = join(repoRoot, 'man');
   const files = readdirSync(dir).map((f) => join(dir, f));
   const { stderr } = spawnSync('groff', ['-ww', '-z', '-man', '-Tutf8', ...files], { encoding: 'utf8' });
   expect(stderr).toBe('');
@@ -29,7 +29,7 @@ it.runIf(groff)('groff reads every page without a warning', () => {
 const mandoc = spawnSync('which', ['mandoc']).status === 0;
 
 it.runIf(mandoc)("mandoc's lint reports no warnings for the man pages", () => {
-  const dir = join(top, 'man');
+  const dir = join(repoRoot, 'man');
   const files = readdirSync(dir).map((f) => join(dir, f));
   const { stdout } = spawnSync('mandoc', ['-T', 'lint', '-W', 'warning', ...files], { encoding: 'utf8' });
   // Pages that are made anew from the same sources are the same: they bear no date.
@@ -40,7 +40,7 @@ const man = spawnSync('man', ['--version']).stdout?.includes('man') === true;
 
 it.runIf(man)('man renders tsetcd-put.1 without warnings', () => {
   const env = { ...process.env, MANPAGER: 'cat', MANWIDTH: '100' };
-  const { stdout, stderr, status } = spawnSync('man', ['--warnings', join(top, 'man/tsetcd-put.1')], {
+  const { stdout, stderr, status } = spawnSync('man', ['--warnings', join(repoRoot, 'man/tsetcd-put.1')], {
     encoding: 'utf8',
     env,
   });

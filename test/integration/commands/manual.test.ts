@@ -8,12 +8,14 @@ import { allGlobalFlags } from '../../../src/commands/cli/globals.ts';
 import { clientRootCommand } from '../../../src/commands/client-commands.ts';
 import { etcdutlGlobalFlags, etcdutlRootCommand } from '../../../src/commands/util-commands.ts';
 import { serverFlagTable } from '../../../src/server/config/flag-table.ts';
-import { top } from '../../support/member.ts';
+import { repoRoot } from '../../support/member.ts';
 
-const read = (file: string): string => readFileSync(join(top, file), 'utf8');
+const read = (file: string): string => readFileSync(join(repoRoot, file), 'utf8');
 const filesIn = (dir: string): string[] =>
-  readdirSync(join(top, dir), { recursive: true, encoding: 'utf8' }).map((f) => `${dir}/${f.replaceAll('\\', '/')}`);
-const pages = [...readdirSync(top), ...filesIn('docs')].filter((file) => file.endsWith('.md'));
+  readdirSync(join(repoRoot, dir), { recursive: true, encoding: 'utf8' }).map(
+    (f) => `${dir}/${f.replaceAll('\\', '/')}`,
+  );
+const pages = [...readdirSync(repoRoot), ...filesIn('docs')].filter((file) => file.endsWith('.md'));
 const findAll = (files: readonly string[], pattern: RegExp): string[] => [
   ...new Set(files.flatMap((file) => [...read(file).matchAll(pattern)].map((match) => match[1]!))),
 ];

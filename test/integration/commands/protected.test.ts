@@ -6,9 +6,9 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { CommandSpec } from '../../../src/commands/cli/spec.ts';
 import { clientRootCommand } from '../../../src/commands/client-commands.ts';
-import { Desk } from '../../support/command-line.ts';
+import { CliFixture } from '../../support/command-line.ts';
 import { freePorts } from '../../support/member.ts';
-import { onlyOwnSockets, type OwnSockets } from '../../support/own-sockets.ts';
+import { installSocketGuard, type SocketGuard } from '../../support/socket-guard.ts';
 import { exitsWith } from '../../support/error-reason.ts';
 
 /** Calls that need a yes. */
@@ -66,15 +66,15 @@ const wordsOf = (command: string): string[] =>
 const isElsewhere = (command: string): boolean => /s3:|--endpoints|--discovery|--dest|--context/.test(command);
 
 let nowhere: string;
-let sockets: OwnSockets;
-let desk: Desk;
+let sockets: SocketGuard;
+let cli: CliFixture;
 let home: string;
 beforeAll(async () => {
-  desk = await Desk.open();
+  cli = await CliFixture.open();
   nowhere = `http://127.0.0.1:${(await freePorts(1))[0]}`;
-  sockets = onlyOwnSockets(desk.member.endpoints.map((url) => Number(new URL(url).port)));
+  sockets = installSocketGuard(cli.member.endpoints.map((url) => Number(new URL(url).port)));
   home = mkdtempSync(join(tmpdir(), 'tsetcd-protected-'));
-  await desk.run(['context', 'add', 'prod', '--protected', `--endpoints=${desk.member.endpoints.join(',')}`], {
+  await cli.run(['context', 'add', 'prod', '--protected', `--endpoints=${cli.member.endpoints.join(',')}`], {
     env: { HOME: home },
   });
 });
@@ -86,21 +86,21 @@ afterAll(async () => {
 /** Guarded calls that the member has got so far. */
 const calls = (): Map<string, number> =>
   new Map(
-    [...desk.member.metrics().matchAll(/^grpc_server_started_total\{.*grpc_method="(\w+)".*\} (\d+)$/gm)]
+    [...cli.member.metrics().matchAll(/^grpc_server_started_total\{.*grpc_method="(\w+)".*\} (\d+)$/gm)]
       .filter(([, name = '']) => guarded.test(name))
       .map(([, name = '', count]) => [name, Number(count)]),
   );
 
 async function callsOf(line: string, ...more: readonly string[]): Promise<string[]> {
   const before = calls();
-  const running = desk.start([...wordsOf(line), ...more], {
+  const running = cli.start([...wordsOf(line), ...more], {
     cwd: home,
     stdin: 'word\n',
     env: { HOME: home, EDITOR: 'true' },
   });
   const impatient = setTimeout(() => {
     running.interrupt();
-    running.hangUp();
+    running.disconnect();
   }, 3000);
   await running.done;
   clearTimeout(impatient);
@@ -137,9 +137,9 @@ describe('commands that change the cluster', () => {
     ['member add b --peer-urls=http://b:1', 'MemberAdd'],
   ])('`%s` requires --yes on a protected cluster, and supports --dry-run', async (line, call, dryRun = /^would /) => {
     const words = wordsOf(line);
-    const refused = await desk.failure(words, { env: { HOME: home }, stdin: 'word\n' });
+    const refused = await cli.failure(words, { env: { HOME: home }, stdin: 'word\n' });
     expect(refused).toEqual(exitsWith(1, 'confirmationRequired', '--yes'));
-    const { stdout, stderr } = await desk.run([...words, '--dry-run'], { env: { HOME: home } });
+    const { stdout, stderr } = await cli.run([...words, '--dry-run'], { env: { HOME: home } });
     expect(stdout + stderr).toMatch(dryRun);
     expect(await callsOf(line, '--yes')).toEqual([call]);
   });

@@ -16,7 +16,7 @@ const unknown = ({ name }: MethodDef): Status => ({ code: Code.Unimplemented, me
 
 export class ScriptedMember {
   /** What came, in order: the name of each call, and the path of each other request. */
-  readonly asked: string[] = [];
+  readonly requests: string[] = [];
   /** Pages by their paths; nothing else is found. */
   readonly pages: Record<string, () => string> = {};
   readonly #answers = new Map<string, (request: unknown) => Uint8Array>();
@@ -30,7 +30,7 @@ export class ScriptedMember {
       ...options,
       grpc: new GrpcServer({ table: member.#table(), limits: defaultWireLimits, clock: new RealClock() }),
       http: ({ path }, response) => {
-        member.asked.push(path);
+        member.requests.push(path);
         const page = member.pages[path];
         response.head(page === undefined ? 404 : 200, {});
         response.end(page?.() ?? 'nothing here');
@@ -46,14 +46,14 @@ export class ScriptedMember {
     for (const method of methods)
       if (method.requestStream || method.responseStream)
         table.addStream(method, (call) => {
-          this.asked.push(method.name);
+          this.requests.push(method.name);
           const answer = this.#streams.get(method.path);
           if (answer === undefined) call.fail(unknown(method));
           else answer(call);
         });
       else
         table.addUnary(method, (call) => {
-          this.asked.push(method.name);
+          this.requests.push(method.name);
           const answer = this.#answers.get(method.path);
           if (this.#held.has(method.path)) return;
           if (answer === undefined) call.fail(unknown(method));

@@ -10,29 +10,29 @@ import type {
   BatchPlan,
 } from '../../../src/console/protocol.ts';
 import type { CallOptions } from '../../../src/wire/channel.ts';
-import { visit, type Visitor } from './visitor.ts';
+import { openConsole, type ConsoleTestClient } from './console-client.ts';
 
 const keys = 1_000;
 const ranges = [{ start: 'd/', end: 'd0' }];
 const deletion: KeyBatchOperation = { what: 'delete', ranges };
 
-let visitor: Visitor;
+let consoleClient: ConsoleTestClient;
 beforeAll(async () => {
-  visitor = await visit();
+  consoleClient = await openConsole();
 });
-afterEach(() => visitor.member.client.delete('', { prefix: true }));
-afterAll(() => visitor.close());
+afterEach(() => consoleClient.member.client.delete('', { prefix: true }));
+afterAll(() => consoleClient.close());
 
 const fill = async (): Promise<BatchPlan> => {
   for (let i = 0; i < keys; i += 100)
-    await visitor.member.client
+    await consoleClient.member.client
       .txn()
       .then(...Array.from({ length: 100 }, (_, k) => op.put(`d/${i + k}`, 'x')))
       .commit();
-  return visitor.params('plan', deletion);
+  return consoleClient.params('plan', deletion);
 };
 const left = async (): Promise<number> =>
-  (await visitor.member.client.get('d/', { prefix: true, countOnly: true })).count;
+  (await consoleClient.member.client.get('d/', { prefix: true, countOnly: true })).count;
 
 /** A cluster that holds transactions back, from the `first` one on, until it is told to go on. */
 class SlowCluster {
@@ -41,7 +41,7 @@ class SlowCluster {
   readonly authorization: string;
 
   constructor(first: number) {
-    const { client } = visitor.member;
+    const { client } = consoleClient.member;
     const goesOn = new Promise<void>((resolve) => (this.goOn = resolve));
     let reached = (): void => undefined;
     this.isReached = new Promise((resolve) => (reached = resolve));
@@ -62,14 +62,14 @@ class SlowCluster {
       status: (options?: CallOptions) => client.status(options),
       call,
     } as unknown as Client;
-    this.authorization = `Bearer ${visitor.served.invite({ ...visitor.access, client: slow })}`;
+    this.authorization = `Bearer ${consoleClient.served.invite({ ...consoleClient.access, client: slow })}`;
   }
 
   /** Resolves to all lines. The last one is an error if the change was refused or stopped. */
   async carryOut(
     ask: ConsoleParams<'carryOut'>,
   ): Promise<readonly (Partial<BatchProgressMessage> & { readonly error?: string })[]> {
-    const { text } = await visitor.post('carryOut', ask, { authorization: this.authorization });
+    const { text } = await consoleClient.post('carryOut', ask, { authorization: this.authorization });
     return text
       .trim()
       .split('\n')
@@ -107,7 +107,7 @@ describe('a running batch delete', () => {
     const cluster = new SlowCluster(3);
     const lost = cluster.carryOut({ batch: deletion, revision, id: 'mine' });
     await cluster.isReached;
-    const [line] = await visitor.lines('feed', { ranges: [{ start: '' }], seen: 1e9 });
+    const [line] = await consoleClient.lines('feed', { ranges: [{ start: '' }], seen: 1e9 });
     expect(line?.running).toEqual([{ id: 'mine', what: 'delete', key: 'd/', ranges: 1, done: 200 }]);
     const again = cluster.carryOut({ batch: deletion, revision, id: 'mine' });
     cluster.goOn();
@@ -121,15 +121,15 @@ describe('a running batch delete', () => {
     const cluster = new SlowCluster(3);
     const deleted = cluster.carryOut({ batch: deletion, revision, id: 'mine' });
     await cluster.isReached;
-    const stopped = visitor.params('stop', { id: 'mine' });
+    const stopped = consoleClient.params('stop', { id: 'mine' });
     cluster.goOn();
     await stopped;
     await deleted;
     const done = keys - (await left());
     expect(done).toBeGreaterThan(0);
-    const [found] = (await visitor.params('interrupted', {})).changes;
+    const [found] = (await consoleClient.params('interrupted', {})).changes;
     expect(found).toMatchObject({ id: 'mine', batch: deletion, revision, done });
-    expect((await visitor.lines('carryOut', { batch: deletion, revision, back: true })).at(-1)).toMatchObject({
+    expect((await consoleClient.lines('carryOut', { batch: deletion, revision, back: true })).at(-1)).toMatchObject({
       done,
       end: true,
     });
@@ -148,7 +148,10 @@ describe('a running batch delete', () => {
     expect((await second).at(-1)).toMatchObject({ reason: 'outdated' });
     expect(await left()).toBe(keys);
     expect(
-      await visitor.lines('carryOut', { batch: deletion, revision: (await visitor.params('plan', deletion)).revision }),
+      await consoleClient.lines('carryOut', {
+        batch: deletion,
+        revision: (await consoleClient.params('plan', deletion)).revision,
+      }),
     ).toContainEqual(expect.objectContaining({ done: keys, end: true }));
   });
 
@@ -157,7 +160,7 @@ describe('a running batch delete', () => {
     const cluster = new SlowCluster(3);
     const deleted = cluster.carryOut({ batch: deletion, revision });
     await cluster.isReached;
-    const planned = visitor.params('plan', deletion);
+    const planned = consoleClient.params('plan', deletion);
     cluster.goOn();
     expect((await planned).total).toBe(0);
     await deleted;
@@ -165,14 +168,14 @@ describe('a running batch delete', () => {
 
   it('does not block a delete of other keys', async () => {
     const { revision } = await fill();
-    await visitor.member.client.put('e/1', 'x');
+    await consoleClient.member.client.put('e/1', 'x');
     const cluster = new SlowCluster(1);
     const slow = cluster.carryOut({ batch: deletion, revision });
     await cluster.isReached;
     const other: KeyBatchOperation = { what: 'delete', ranges: [{ start: 'e/', end: 'e0' }] };
-    const lines = await visitor.lines('carryOut', {
+    const lines = await consoleClient.lines('carryOut', {
       batch: other,
-      revision: (await visitor.params('plan', other)).revision,
+      revision: (await consoleClient.params('plan', other)).revision,
     });
     expect(lines).toEqual([{ done: 1, lost: 0, lostKeys: [], end: true }]);
     cluster.goOn();

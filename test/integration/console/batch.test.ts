@@ -10,36 +10,36 @@ import type {
   BatchPlan,
   JsonBytes,
 } from '../../../src/console/protocol.ts';
-import { visit, type Visitor } from './visitor.ts';
+import { openConsole, type ConsoleTestClient } from './console-client.ts';
 
-let visitor: Visitor;
+let consoleClient: ConsoleTestClient;
 beforeAll(async () => {
-  visitor = await visit();
+  consoleClient = await openConsole();
 });
-afterEach(() => visitor.member.client.delete('', { prefix: true }));
-afterAll(() => visitor.close());
+afterEach(() => consoleClient.member.client.delete('', { prefix: true }));
+afterAll(() => consoleClient.close());
 
 const below = (prefix: string): { readonly start: string; readonly end: string } => ({
   start: prefix,
   end: `${prefix.slice(0, -1)}0`,
 });
-const plan = (batch: KeyBatchOperation): Promise<BatchPlan> => visitor.params('plan', batch);
+const plan = (batch: KeyBatchOperation): Promise<BatchPlan> => consoleClient.params('plan', batch);
 const carryOut = async (
   batch: KeyBatchOperation,
   revision: number,
   back = false,
-): Promise<BatchProgressMessage | undefined> => whole(await visitor.lines('carryOut', { batch, revision, back }));
+): Promise<BatchProgressMessage | undefined> => whole(await consoleClient.lines('carryOut', { batch, revision, back }));
 /** The last line, with the keys that all lines have named. */
 const whole = (lines: readonly BatchProgressMessage[]): BatchProgressMessage | undefined => {
   const last = lines.at(-1);
   return last === undefined ? undefined : { ...last, lostKeys: lines.flatMap(({ lostKeys }) => lostKeys) };
 };
 const all = async (): Promise<Record<string, string>> => {
-  const { kvs } = await visitor.member.client.get('', { prefix: true });
+  const { kvs } = await consoleClient.member.client.get('', { prefix: true });
   return Object.fromEntries(kvs.map((kv) => [Buffer.from(kv.key).toString(), Buffer.from(kv.value).toString()]));
 };
 const put = async (pairs: Readonly<Record<string, string>>): Promise<void> => {
-  for (const [key, value] of Object.entries(pairs)) await visitor.member.client.put(key, value);
+  for (const [key, value] of Object.entries(pairs)) await consoleClient.member.client.put(key, value);
 };
 
 describe('a batch delete', () => {
@@ -54,9 +54,9 @@ describe('a batch delete', () => {
   });
 
   it('does not restore lock keys on undo', async () => {
-    const { ID: lease } = await visitor.member.client.grantLease(600);
+    const { ID: lease } = await consoleClient.member.client.grantLease(600);
     const lockKey = `d/job/${lease.toString(16)}`;
-    for (const key of [lockKey, 'd/leased']) await visitor.member.client.put(key, '', { lease });
+    for (const key of [lockKey, 'd/leased']) await consoleClient.member.client.put(key, '', { lease });
     const ranges = [below('d/')];
     const { revision } = await plan({ what: 'delete', ranges });
     await carryOut({ what: 'delete', ranges }, revision);
@@ -68,7 +68,7 @@ describe('a batch delete', () => {
   });
 
   it('does not restore skipped keys or keys with an expired lease on undo', async () => {
-    const { client } = visitor.member;
+    const { client } = consoleClient.member;
     const { ID: lease } = await client.grantLease(600);
     await client.put('d/leased', '', { lease });
     await put({ 'd/plain': '1', 'd/skipped': '2' });
@@ -112,13 +112,13 @@ describe('a batch copy or move', () => {
   const folders = { from: 'a/', to: 'b/', one: false, overwrite: false } as const;
 
   it('copies keys to the new prefix with their leases', async () => {
-    const { ID } = await visitor.member.client.grantLease(60);
+    const { ID } = await consoleClient.member.client.grantLease(60);
     await put({ 'a/x': '1', 'a/y/z': '2' });
-    await visitor.member.client.put('a/leased', '3', { lease: ID });
+    await consoleClient.member.client.put('a/leased', '3', { lease: ID });
     const { revision } = await plan({ what: 'copy', ...folders });
     expect(await carryOut({ what: 'copy', ...folders }, revision)).toMatchObject({ done: 3, lost: 0 });
     expect(await all()).toMatchObject({ 'a/x': '1', 'b/x': '1', 'b/y/z': '2', 'b/leased': '3' });
-    expect((await visitor.member.client.getOne('b/leased'))?.lease).toBe(ID);
+    expect((await consoleClient.member.client.getOne('b/leased'))?.lease).toBe(ID);
   });
 
   it('reports conflicts, and does not overwrite a key changed since the plan', async () => {
@@ -143,14 +143,14 @@ describe('a batch copy or move', () => {
   });
 
   it.each(['move', 'copy'] as const)('can be completed or undone after an interruption: %s', async (what) => {
-    const { ID } = await visitor.member.client.grantLease(60);
+    const { ID } = await consoleClient.member.client.grantLease(60);
     const before = { 'a/1': 'one', 'a/2': 'two', 'a/3': 'three', 'a/4': 'four', 'b/2': 'old', 'b/4': 'four' };
     const after = { 'b/1': 'one', 'b/2': 'two', 'b/3': 'three', 'b/4': 'four' };
     await put(before);
-    await visitor.member.client.put('a/1', 'one', { lease: ID });
+    await consoleClient.member.client.put('a/1', 'one', { lease: ID });
     const batch: KeyBatchOperation = { what, ...folders, overwrite: true };
     const { revision } = await plan(batch);
-    const { client } = visitor.member;
+    const { client } = consoleClient.member;
     // What is done when the page goes.
     const half = client.txn().then(op.put('b/1', 'one', { lease: ID }), op.put('b/2', 'two'));
     await half.commit();
@@ -190,16 +190,16 @@ describe('a batch copy or move', () => {
 
 it('saving a key with a TTL leaves no lease when the save is rejected', async () => {
   await put({ there: '1' });
-  const before = (await visitor.member.client.leases()).length;
-  expect(await visitor.params('save', { key: 'there', value: '2', expected: 0, ttl: 60 })).toMatchObject({
+  const before = (await consoleClient.member.client.leases()).length;
+  expect(await consoleClient.params('save', { key: 'there', value: '2', expected: 0, ttl: 60 })).toMatchObject({
     saved: false,
   });
-  expect((await visitor.member.client.leases()).length).toBe(before);
-  expect(await visitor.params('save', { key: 'brief', value: '2', expected: 0, ttl: 60 })).toMatchObject({
+  expect((await consoleClient.member.client.leases()).length).toBe(before);
+  expect(await consoleClient.params('save', { key: 'brief', value: '2', expected: 0, ttl: 60 })).toMatchObject({
     saved: true,
   });
-  const lease = (await visitor.member.client.getOne('brief'))?.lease ?? 0n;
-  expect((await visitor.params('left', { lease: lease.toString(16) })).ttl).toBeGreaterThan(50);
+  const lease = (await consoleClient.member.client.getOne('brief'))?.lease ?? 0n;
+  expect((await consoleClient.params('left', { lease: lease.toString(16) })).ttl).toBeGreaterThan(50);
 });
 
 it('a user can delete, restore, copy and move only the keys that their role allows', async () => {
@@ -208,7 +208,7 @@ it('a user can delete, restore, copy and move only the keys that their role allo
     user: login.name,
     client: new Client({ ...guarded.access.network, ...loginClientOptions(login, token) }),
   });
-  const guarded: Visitor = await visit({ open }, { 'max-txn-ops': 10 });
+  const guarded: ConsoleTestClient = await openConsole({ open }, { 'max-txn-ops': 10 });
   try {
     const [own, seen] = [below('own/'), below('seen/')];
     await guarded.member.client.put('seen/a', '1');

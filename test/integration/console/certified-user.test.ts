@@ -6,9 +6,9 @@ import { Auth } from '../../../src/api/gen/methods.ts';
 import type { ClusterAccess } from '../../../src/console/access.ts';
 import { userFromTokenOrCert } from '../../../src/console/certified-user.ts';
 import { resolveUserPermissions } from '../../../src/console/methods/users.ts';
-import { Authority } from '../../support/certificates.ts';
+import { TestCA } from '../../support/certificates.ts';
 import { scratch } from '../../support/scratch.ts';
-import { visit } from './visitor.ts';
+import { openConsole } from './console-client.ts';
 
 const jwt = (claims: object): string =>
   ['{"alg":"RS256"}', JSON.stringify(claims), 'signature']
@@ -16,7 +16,7 @@ const jwt = (claims: object): string =>
     .join('.');
 
 it("userFromTokenOrCert prefers the JWT's user name to the certificate's common name", () => {
-  const { cert } = new Authority(scratch().dir).issue('ann');
+  const { cert } = new TestCA(scratch().dir).issue('ann');
   const tls = { cert: readFileSync(cert) };
   expect(userFromTokenOrCert({ tls })).toBe('ann');
   expect(userFromTokenOrCert({ token: jwt({ username: 'ben', exp: 1 }), tls })).toBe('ben');
@@ -25,23 +25,23 @@ it("userFromTokenOrCert prefers the JWT's user name to the certificate's common 
 });
 
 it('resolveUserPermissions gives a token or certificate user the permissions of their roles', async () => {
-  const visitor = await visit();
-  const { client } = visitor.member;
+  const consoleClient = await openConsole();
+  const { client } = consoleClient.member;
   try {
     const own = { start: 'own/', end: 'own0' };
-    await visitor.params('administer', {
+    await consoleClient.params('administer', {
       what: 'add-user',
       name: 'ann',
       password: 'pass',
       permission: { type: 'read', range: own },
     });
-    await visitor.params('administer', { what: 'add-user', name: 'root', password: 'pass' });
-    await visitor.params('administer', { what: 'switch', on: true });
+    await consoleClient.params('administer', { what: 'add-user', name: 'root', password: 'pass' });
+    await consoleClient.params('administer', { what: 'switch', on: true });
     const { token } = await client.call(Auth.authenticate, { name: 'ann', password: 'pass' });
     const access = (certified: string): ClusterAccess => ({
-      ...visitor.access,
+      ...consoleClient.access,
       certified,
-      client: new Client({ ...visitor.access.network, token }),
+      client: new Client({ ...consoleClient.access.network, token }),
     });
     const { signal } = new AbortController();
     expect(await resolveUserPermissions(access('ann'), signal)).toEqual({
@@ -51,8 +51,8 @@ it('resolveUserPermissions gives a token or certificate user the permissions of 
       roots: [own],
       writable: [],
     });
-    expect(await resolveUserPermissions(visitor.access, signal)).toMatchObject({ needsLogin: true });
+    expect(await resolveUserPermissions(consoleClient.access, signal)).toMatchObject({ needsLogin: true });
   } finally {
-    await visitor.close();
+    await consoleClient.close();
   }
 });

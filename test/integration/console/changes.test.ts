@@ -9,46 +9,47 @@ import type {
   KeyBatchOperation,
   RecentChange,
 } from '../../../src/console/protocol.ts';
-import { visit, type Visitor } from './visitor.ts';
+import { openConsole, type ConsoleTestClient } from './console-client.ts';
 
-let visitor: Visitor;
+let consoleClient: ConsoleTestClient;
 beforeAll(async () => {
-  visitor = await visit();
+  consoleClient = await openConsole();
 });
-afterEach(() => visitor.member.client.delete('', { prefix: true }));
-afterAll(() => visitor.close());
+afterEach(() => consoleClient.member.client.delete('', { prefix: true }));
+afterAll(() => consoleClient.close());
 
 /** Resolves to the last revision. */
 async function put(pairs: Readonly<Record<string, string>>): Promise<number> {
   let revision = 0;
   for (const [key, value] of Object.entries(pairs))
-    revision = (await visitor.member.client.put(key, value)).header?.revision ?? 0;
+    revision = (await consoleClient.member.client.put(key, value)).header?.revision ?? 0;
   return revision;
 }
 async function all(): Promise<Record<string, string>> {
-  const { kvs } = await visitor.member.client.get('', { prefix: true });
+  const { kvs } = await consoleClient.member.client.get('', { prefix: true });
   return Object.fromEntries(kvs.map(({ key, value }) => [utf8Text(key), utf8Text(value)]));
 }
-const preview = (batch: KeyBatchOperation): Promise<BatchPlan> => visitor.params('plan', { ...batch, withDiff: true });
+const preview = (batch: KeyBatchOperation): Promise<BatchPlan> =>
+  consoleClient.params('plan', { ...batch, withDiff: true });
 const apply = async (batch: KeyBatchOperation, { revision }: BatchPlan): Promise<BatchProgressMessage | undefined> =>
-  (await visitor.lines('carryOut', { batch, revision })).at(-1);
+  (await consoleClient.lines('carryOut', { batch, revision })).at(-1);
 const undo = async ({ batch, revision }: KeyBatchJobSummary): Promise<BatchProgressMessage | undefined> =>
-  (await visitor.lines('carryOut', { batch, revision, back: true })).at(-1);
+  (await consoleClient.lines('carryOut', { batch, revision, back: true })).at(-1);
 async function newest(): Promise<RecentChange> {
-  const [change] = (await visitor.params('recent', {})).changes;
+  const [change] = (await consoleClient.params('recent', {})).changes;
   if (change === undefined) throw new Error('no change is listed');
   return change;
 }
 async function save(key: string, value: string): Promise<RecentChange> {
-  const expected = (await visitor.member.client.getOne(key))?.modRevision ?? 0;
-  await visitor.params('save', { key, value, expected });
+  const expected = (await consoleClient.member.client.getOne(key))?.modRevision ?? 0;
+  await consoleClient.params('save', { key, value, expected });
   return newest();
 }
 
 describe('saved values', () => {
   it('have a diff, and are undone from the newest to the oldest', async () => {
     const [created, first, second] = [await save('k', '1'), await save('k', '2'), await save('k', '3')];
-    expect((await visitor.params('jobDiff', first)).keys).toEqual([
+    expect((await consoleClient.params('jobDiff', first)).keys).toEqual([
       { key: 'k', change: 'changed', values: { before: '1', after: '2' } },
     ]);
     expect(await undo(first)).toMatchObject({ done: 0, lostKeys: ['k'] });
@@ -62,12 +63,12 @@ describe('saved values', () => {
     const first = await save('k', '1');
     await save('k', '2');
     await undo(first);
-    expect((await visitor.params('recent', {})).changes[1]).toMatchObject({ id: first.id, state: 'done' });
+    expect((await consoleClient.params('recent', {})).changes[1]).toMatchObject({ id: first.id, state: 'done' });
   });
 
   it('are not deleted by an undo after somebody else has created the key again', async () => {
     const created = await save('k', 'on');
-    await visitor.member.client.delete('k');
+    await consoleClient.member.client.delete('k');
     await put({ k: 'on' });
     expect(await undo(created)).toMatchObject({ done: 0, lostKeys: ['k'] });
     expect(await all()).toEqual({ k: 'on' });
@@ -75,16 +76,16 @@ describe('saved values', () => {
 
   it('are listed to their user only, and without an undo after a compaction', async () => {
     expect(await save('k', '1')).toMatchObject({ isCompacted: false });
-    const authorization = `Bearer ${visitor.served.invite({ ...visitor.access, user: 'ann' })}`;
-    expect((await visitor.post('recent', {}, { authorization })).text).toBe('{"changes":[]}');
-    await visitor.member.client.compact(await put({ other: '' }));
+    const authorization = `Bearer ${consoleClient.served.invite({ ...consoleClient.access, user: 'ann' })}`;
+    expect((await consoleClient.post('recent', {}, { authorization })).text).toBe('{"changes":[]}');
+    await consoleClient.member.client.compact(await put({ other: '' }));
     expect(await newest()).toMatchObject({ isCompacted: true });
     await expect(undo(await newest())).rejects.toThrow('compacted');
   });
 });
 
 it('a restore skips lock keys and concurrent writes, and can be undone', async () => {
-  const { client } = visitor.member;
+  const { client } = consoleClient.member;
   const to = await put({ 'p/changed': '1', 'p/deleted': '2', 'p/raced': '3', q: '4' });
   const { ID: lease } = await client.grantLease(600);
   const lock = `p/lock/${lease.toString(16)}`;
@@ -121,7 +122,7 @@ describe('an import', () => {
     expect(await all()).toEqual({ 'p/A': '1', 'p/B': '2', 'p/C': '3' });
     const job = await newest();
     expect(JSON.stringify(job)).not.toContain('B=2');
-    expect((await visitor.params('jobDiff', job)).counts).toEqual({ added: 1, changed: 1, removed: 0 });
+    expect((await consoleClient.params('jobDiff', job)).counts).toEqual({ added: 1, changed: 1, removed: 0 });
     await undo(job);
     expect(await all()).toEqual({ 'p/B': 'old', 'p/C': '3' });
   });
@@ -129,16 +130,16 @@ describe('an import', () => {
   it('is undone except for the keys that somebody else has created again', async () => {
     const batch = file('a.env', 'A=1\nB=2\n');
     await apply(batch, await preview(batch));
-    await visitor.member.client.delete('A');
+    await consoleClient.member.client.delete('A');
     await put({ A: '1' });
     expect(await undo(await newest())).toMatchObject({ done: 1, lostKeys: ['A'] });
     expect(await all()).toEqual({ A: '1' });
   });
 
   it('does not detach a held lock from its lease', async () => {
-    const { ID: lease } = await visitor.member.client.grantLease(600);
+    const { ID: lease } = await consoleClient.member.client.grantLease(600);
     const lock = `lock/${lease.toString(16)}`;
-    await visitor.member.client.put(lock, 'a', { lease });
+    await consoleClient.member.client.put(lock, 'a', { lease });
     const batch = file('a.json', JSON.stringify({ [lock]: 'a' }), { overwrite: true });
     expect(await preview(batch)).toMatchObject({ total: 0, notes: { lock: 1 } });
   });
@@ -146,7 +147,7 @@ describe('an import', () => {
   it('writes nothing when the revision of its preview is compacted', async () => {
     const batch = file('a.yaml', 'k: mine', { overwrite: true });
     const plan = await preview(batch);
-    await visitor.member.client.compact(await put({ k: 'unseen' }));
+    await consoleClient.member.client.compact(await put({ k: 'unseen' }));
     await expect(apply(batch, plan)).rejects.toThrow('compacted');
     expect(await all()).toEqual({ k: 'unseen' });
   });
@@ -163,15 +164,15 @@ describe('an import', () => {
 
 it('the console accepts an undo request in the format of an earlier release', async () => {
   const revision = await put({ 'd/a': '1', 'd/b': '2' });
-  await visitor.member.client.delete('d/', { prefix: true });
+  await consoleClient.member.client.delete('d/', { prefix: true });
   const batch = { what: 'restore', ranges: [{ start: 'd/', end: 'd0' }], except: ['d/b'] };
-  expect((await visitor.post('carryOut', { batch, revision })).text).toContain('"done":1');
+  expect((await consoleClient.post('carryOut', { batch, revision })).text).toContain('"done":1');
   expect(await all()).toEqual({ 'd/a': '1' });
 });
 
 it('comparing two prefixes lists added, removed and changed keys, and counts equal ones', async () => {
   await put({ 'a/left': '', 'a/same': '1', 'a/x': '1', 'b/right': '', 'b/same': '1', 'b/x': '2' });
-  const { keys, same } = await visitor.params('compare', { left: 'a/', right: 'b/' });
+  const { keys, same } = await consoleClient.params('compare', { left: 'a/', right: 'b/' });
   expect(keys.map(({ key, change }) => [key, change])).toEqual([
     ['left', 'removed'],
     ['right', 'added'],

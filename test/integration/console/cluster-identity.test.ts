@@ -11,34 +11,34 @@ import {
   createStoreIdentityProof,
 } from '../../../src/console/cluster-identity.ts';
 import { random } from '../../support/random.ts';
-import { visit, type Visitor } from './visitor.ts';
+import { openConsole, type ConsoleTestClient } from './console-client.ts';
 
-let visitor: Visitor;
-let other: Visitor;
+let consoleClient: ConsoleTestClient;
+let other: ConsoleTestClient;
 beforeAll(async () => {
-  [visitor, other] = await Promise.all([visit(), visit()]);
+  [consoleClient, other] = await Promise.all([openConsole(), openConsole()]);
 });
-afterAll(() => Promise.all([visitor.close(), other.close()]));
+afterAll(() => Promise.all([consoleClient.close(), other.close()]));
 
 const everything = parseWireRange({ start: '' });
 const { signal } = new AbortController();
 
 it('isStoreReplaced detects a cluster with the same id and keys but different values', async () => {
   const proofs: string[] = [];
-  for (const [i, { access, member }] of [visitor, other].entries()) {
+  for (const [i, { access, member }] of [consoleClient, other].entries()) {
     await member.client.put('password', `secret ${i}`);
     proofs.push((await createStoreIdentityProof(access, everything, '', signal)).proof);
   }
   const [id] = proofs[0]?.split('/') ?? [];
   const foreign = `${id}/${proofs[1]?.split('/')[1]}`;
-  expect(await isStoreReplaced(visitor.access, foreign, signal)).toBe(true);
-  expect(await isConnectedToOtherCluster(visitor.access, foreign, signal)).toBe(true);
+  expect(await isStoreReplaced(consoleClient.access, foreign, signal)).toBe(true);
+  expect(await isConnectedToOtherCluster(consoleClient.access, foreign, signal)).toBe(true);
 });
 
 describe('createStoreIdentityProof', () => {
-  let one: Visitor;
+  let one: ConsoleTestClient;
   beforeEach(async () => {
-    one = await visit();
+    one = await openConsole();
   });
   afterEach(() => one.close());
   const fill = async (from: number, to: number, value: string): Promise<void> => {
@@ -104,7 +104,7 @@ describe('createStoreIdentityProof', () => {
 });
 
 it('the store identity proof switches ranges when the user loses access to the first', async () => {
-  const { access, member } = visitor;
+  const { access, member } = consoleClient;
   await member.client.put('alice/1', '');
   const { proof } = await createStoreIdentityProof(access, parseWireRange({ start: 'root/' }), '', signal);
   const { call } = member.client;
@@ -121,8 +121,8 @@ it('the store identity proof switches ranges when the user loses access to the f
 });
 
 it('the store identity check reports no replacement during concurrent writes', async () => {
-  const { access } = visitor;
-  const { client } = visitor.member;
+  const { access } = consoleClient;
+  const { client } = consoleClient.member;
   const chance = random(7);
   const next = (below: number): number => Math.floor(chance() * below);
   let isOver = false;

@@ -4,17 +4,17 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { errors, RpcError } from '../../../src/api/status.ts';
 import type { Client } from '../../../src/client/client.ts';
 import type { HttpRequest } from '../../../src/wire/http.ts';
-import { request, visit, type Visitor } from './visitor.ts';
+import { request, openConsole, type ConsoleTestClient } from './console-client.ts';
 
-let visitor: Visitor;
+let consoleClient: ConsoleTestClient;
 beforeAll(async () => {
-  visitor = await visit();
+  consoleClient = await openConsole();
 });
-afterAll(() => visitor.close());
+afterAll(() => consoleClient.close());
 
 describe('the console page', () => {
   it('has a Content-Security-Policy that forbids foreign scripts and framing', async () => {
-    const { status, headers } = await request(visitor.served, '/');
+    const { status, headers } = await request(consoleClient.served, '/');
     expect(status).toBe(200);
     const policy = String(headers['content-security-policy']);
     expect(policy).toContain("default-src 'none'");
@@ -33,15 +33,15 @@ describe('the console page', () => {
     ['127.0.0.1.attacker.example', 403],
     ['', 403],
   ])('responds to Host %s with status %i', async (host, status) => {
-    expect((await request(visitor.served, '/', { host })).status).toBe(status);
+    expect((await request(consoleClient.served, '/', { host })).status).toBe(status);
   });
 });
 
 describe('a console API request', () => {
   it('gets 401 without a valid bearer token', async () => {
-    expect((await visitor.post('counts', { ranges: [] })).status).toBe(200);
-    for (const authorization of ['', 'Bearer wrong', visitor.token]) {
-      const { status, text } = await visitor.post('counts', { ranges: [] }, { authorization });
+    expect((await consoleClient.post('counts', { ranges: [] })).status).toBe(200);
+    for (const authorization of ['', 'Bearer wrong', consoleClient.token]) {
+      const { status, text } = await consoleClient.post('counts', { ranges: [] }, { authorization });
       expect([status, (JSON.parse(text) as { reason: string }).reason]).toEqual([401, 'closed']);
     }
   });
@@ -55,8 +55,8 @@ describe('a console API request', () => {
       { 'sec-fetch-site': 'cross-site' },
       { 'sec-fetch-site': 'same-site' },
     ])
-      expect((await visitor.post('counts', { ranges: [] }, headers)).status).toBe(403);
-    expect((await visitor.post('counts', { ranges: [] }, { origin: 'http://127.0.0.1:8080' })).status).toBe(200);
+      expect((await consoleClient.post('counts', { ranges: [] }, headers)).status).toBe(403);
+    expect((await consoleClient.post('counts', { ranges: [] }, { origin: 'http://127.0.0.1:8080' })).status).toBe(200);
   });
 
   it('gets 403 for a cross-origin WebSocket upgrade', () => {
@@ -81,7 +81,7 @@ describe('a console API request', () => {
         secure: false,
         headers: new Map(Object.entries(headers)),
       };
-      visitor.served.upgrade(asked as unknown as HttpRequest, socket, new Uint8Array());
+      consoleClient.served.upgrade(asked as unknown as HttpRequest, socket, new Uint8Array());
       socket.destroy();
       return written.split('\r\n', 1)[0] ?? '';
     };
@@ -90,7 +90,7 @@ describe('a console API request', () => {
   });
 
   it('gets 400 with a text/plain content type', async () => {
-    expect((await visitor.post('counts', { ranges: [] }, { 'content-type': 'text/plain' })).status).toBe(400);
+    expect((await consoleClient.post('counts', { ranges: [] }, { 'content-type': 'text/plain' })).status).toBe(400);
   });
 
   it.each([
@@ -108,67 +108,72 @@ describe('a console API request', () => {
     ['ticket', {}],
     ['counts', { ranges: 'all' }],
   ])('gets 400 and an error message for %s %j', async (method, question) => {
-    const { status, text } = await visitor.post(method, question);
+    const { status, text } = await consoleClient.post(method, question);
     expect(status).toBe(400);
     expect((JSON.parse(text) as { error: string }).error).not.toBe('');
   });
 
   it('gets 404 for an unknown method', async () => {
     for (const name of ['nothing', 'constructor', '__proto__', 'toString'])
-      expect((await visitor.post(name, {})).status).toBe(404);
+      expect((await consoleClient.post(name, {})).status).toBe(404);
   });
 
   it('gets 413 for an oversized body', async () => {
-    expect((await visitor.post('save', { key: 'a', value: 'x'.repeat(9 * 1024 * 1024), expected: 0 })).status).toBe(
-      413,
-    );
+    expect(
+      (await consoleClient.post('save', { key: 'a', value: 'x'.repeat(9 * 1024 * 1024), expected: 0 })).status,
+    ).toBe(413);
   });
 });
 
 it('console login fails when the cluster has no users', async () => {
-  const { status, text } = await visitor.post('login', { name: 'nobody', password: 'made up' }, { authorization: '' });
+  const { status, text } = await consoleClient.post(
+    'login',
+    { name: 'nobody', password: 'made up' },
+    { authorization: '' },
+  );
   expect([status, JSON.parse(text)]).toEqual([401, { error: 'there are no users', reason: 'closed' }]);
 });
 
 it('a one-time invitation can be exchanged for a token only once', async () => {
-  const once = visitor.served.inviteOnce(visitor.access);
-  const enter = (): ReturnType<Visitor['post']> => visitor.post('enter', { once }, { authorization: '' });
+  const once = consoleClient.served.inviteOnce(consoleClient.access);
+  const enter = (): ReturnType<ConsoleTestClient['post']> =>
+    consoleClient.post('enter', { once }, { authorization: '' });
   const { token } = JSON.parse((await enter()).text) as { token: string };
-  expect((await visitor.post('counts', { ranges: [] }, { authorization: `Bearer ${token}` })).status).toBe(200);
+  expect((await consoleClient.post('counts', { ranges: [] }, { authorization: `Bearer ${token}` })).status).toBe(200);
   expect((await enter()).status).toBe(401);
 });
 
 it('logout does not affect other sessions that share the cluster connection', async () => {
   let isClosed = false;
-  const access = { ...visitor.access, close: () => void (isClosed = true) };
-  const [one, other] = [visitor.served.invite(access), visitor.served.invite(access)];
-  await visitor.post('logout', {}, { authorization: `Bearer ${one}` });
-  expect((await visitor.post('counts', { ranges: [] }, { authorization: `Bearer ${one}` })).status).toBe(401);
-  expect((await visitor.post('counts', { ranges: [] }, { authorization: `Bearer ${other}` })).status).toBe(200);
+  const access = { ...consoleClient.access, close: () => void (isClosed = true) };
+  const [one, other] = [consoleClient.served.invite(access), consoleClient.served.invite(access)];
+  await consoleClient.post('logout', {}, { authorization: `Bearer ${one}` });
+  expect((await consoleClient.post('counts', { ranges: [] }, { authorization: `Bearer ${one}` })).status).toBe(401);
+  expect((await consoleClient.post('counts', { ranges: [] }, { authorization: `Bearer ${other}` })).status).toBe(200);
   expect(isClosed).toBe(false);
 });
 
 it('a download link works once and needs no token', async () => {
-  await visitor.member.client.put('down/x y"\r\n', 'content');
-  const { path } = await visitor.params('ticket', { what: 'value', key: 'down/x y"\r\n' });
-  const reply = await request(visitor.served, path);
+  await consoleClient.member.client.put('down/x y"\r\n', 'content');
+  const { path } = await consoleClient.params('ticket', { what: 'value', key: 'down/x y"\r\n' });
+  const reply = await request(consoleClient.served, path);
   expect([reply.status, reply.text]).toEqual([200, 'content']);
   expect(reply.headers['content-disposition']).toBe('attachment; filename="x-y"');
-  expect((await request(visitor.served, path)).status).toBe(404);
+  expect((await request(consoleClient.served, path)).status).toBe(404);
 });
 
 it('saves and downloads are refused when x-cluster names a different cluster', async () => {
-  const { clusterId } = await visitor.params('me', {});
+  const { clusterId } = await consoleClient.params('me', {});
   const save = { key: 'meant/for/one', value: '', expected: 0 };
   for (const [method, question] of [
     ['save', save],
     ['ticket', { what: 'export', ranges: [{ start: '' }] }],
   ] as const) {
-    const { status, text } = await visitor.post(method, question, { 'x-cluster': 'abc' });
+    const { status, text } = await consoleClient.post(method, question, { 'x-cluster': 'abc' });
     expect([status, JSON.parse(text)]).toEqual([409, expect.objectContaining({ reason: 'other-cluster' })]);
   }
-  expect((await visitor.member.client.get(save.key)).count).toBe(0);
-  expect((await visitor.post('save', save, { 'x-cluster': clusterId })).status).toBe(200);
+  expect((await consoleClient.member.client.get(save.key)).count).toBe(0);
+  expect((await consoleClient.post('save', save, { 'x-cluster': clusterId })).status).toBe(200);
 });
 
 it.each([
@@ -176,14 +181,14 @@ it.each([
   ['timeout', true],
 ] as const)('an operation that fails with %s is reported as having an unknown outcome: %s', async (name, isOpen) => {
   const client = { call: () => Promise.reject(new RpcError(errors[name])) } as unknown as Client;
-  const authorization = `Bearer ${visitor.served.invite({ ...visitor.access, client })}`;
-  const { text } = await visitor.post('operate', { what: 'remove-member', member: 'abc' }, { authorization });
+  const authorization = `Bearer ${consoleClient.served.invite({ ...consoleClient.access, client })}`;
+  const { text } = await consoleClient.post('operate', { what: 'remove-member', member: 'abc' }, { authorization });
   expect(text).toContain(errors[name].message);
   expect(text.includes('is unknown')).toBe(isOpen);
 });
 
 it('a read-only console rejects writes with 403', async () => {
-  const reader = await visit({ readOnly: true });
+  const reader = await openConsole({ readOnly: true });
   try {
     for (const [method, question] of [
       ['save', { key: 'a', value: 'b', expected: 0 }],

@@ -19,19 +19,19 @@ import type {
 } from '../../../src/console/protocol.ts';
 import { createStoreIdentityProof } from '../../../src/console/cluster-identity.ts';
 import { RealClock } from '../../../src/host/real-clock.ts';
-import { visit, type Visitor } from './visitor.ts';
+import { openConsole, type ConsoleTestClient } from './console-client.ts';
 
 const keys = 1_000;
 const ranges = [{ start: 'd/', end: 'd0' }];
 const deletion: KeyBatchOperation = { what: 'delete', ranges };
 const nameOf = (i: number): string => `d/${String(i).padStart(3, '0')}`;
 
-let visitor: Visitor;
+let consoleClient: ConsoleTestClient;
 beforeAll(async () => {
-  visitor = await visit();
+  consoleClient = await openConsole();
 });
-afterEach(() => visitor.member.client.delete('', { prefix: true }));
-afterAll(() => visitor.close());
+afterEach(() => consoleClient.member.client.delete('', { prefix: true }));
+afterAll(() => consoleClient.close());
 
 /** One console, and the pages before it. */
 class Served {
@@ -39,7 +39,7 @@ class Served {
   readonly access: ClusterAccess;
   cluster = '';
 
-  constructor(access = visitor.access) {
+  constructor(access = consoleClient.access) {
     this.access = access;
   }
 
@@ -106,13 +106,13 @@ const undoOf = ({ batch, revision }: KeyBatchJobSummary): ConsoleParams<'carryOu
 });
 const fill = async (prefix = 'd/'): Promise<void> => {
   for (let i = 0; i < keys; i += 100)
-    await visitor.member.client
+    await consoleClient.member.client
       .txn()
       .then(...Array.from({ length: 100 }, (_, k) => op.put(nameOf(i + k).replace('d/', prefix), 'x')))
       .commit();
 };
 const count = async (prefix = 'd/'): Promise<number> =>
-  (await visitor.member.client.get(prefix, { prefix: true, countOnly: true })).count;
+  (await consoleClient.member.client.get(prefix, { prefix: true, countOnly: true })).count;
 
 describe('a batch delete interrupted by a closed tab', () => {
   it('can be completed, skipping keys written since', async () => {
@@ -120,14 +120,14 @@ describe('a batch delete interrupted by a closed tab', () => {
     const served = new Served();
     const change = await served.deleteHalf();
     expect(await count()).toBe(keys - 300);
-    await visitor.member.client.put(nameOf(5), 'new');
-    await visitor.member.client.put(nameOf(900), 'newer');
+    await consoleClient.member.client.put(nameOf(5), 'new');
+    await consoleClient.member.client.put(nameOf(900), 'newer');
     const last = await served.carryOut({ batch: change.batch, revision: change.revision });
     expect(last).toMatchObject({ done: keys - 2, lost: 2, end: true });
-    expect([await visitor.member.client.getText(nameOf(5)), await visitor.member.client.getText(nameOf(900))]).toEqual([
-      'new',
-      'newer',
-    ]);
+    expect([
+      await consoleClient.member.client.getText(nameOf(5)),
+      await consoleClient.member.client.getText(nameOf(900)),
+    ]).toEqual(['new', 'newer']);
     expect(await count()).toBe(2);
     expect(await served.interrupted()).toEqual([]);
   });
@@ -136,7 +136,7 @@ describe('a batch delete interrupted by a closed tab', () => {
     "can be undone with the history %s, preserving other clients' writes and deletes",
     async (history) => {
       await fill();
-      const { client } = visitor.member;
+      const { client } = consoleClient.member;
       const lease = (await client.grantLease(600)).ID;
       await client.put(nameOf(7), 'leased', { lease });
       const served = new Served();
@@ -171,20 +171,22 @@ describe('a batch delete interrupted by a closed tab', () => {
     await fill();
     const served = new Served();
     const change = await served.deleteHalf();
-    expect(await served.interrupted({ ...visitor.access, user: 'ann' })).toEqual([]);
-    await handleForgetBatch(served.question<'forget'>(change, { ...visitor.access, user: 'ann' }));
+    expect(await served.interrupted({ ...consoleClient.access, user: 'ann' })).toEqual([]);
+    await handleForgetBatch(served.question<'forget'>(change, { ...consoleClient.access, user: 'ann' }));
     expect(await served.interrupted()).toHaveLength(1);
-    await handleForgetBatch(served.question<'forget'>(change, visitor.access));
+    await handleForgetBatch(served.question<'forget'>(change, consoleClient.access));
     expect(await served.interrupted()).toEqual([]);
   });
 
   it('is neither listed nor undoable in another cluster', async () => {
     await fill();
-    const other = await visit();
+    const other = await openConsole();
     try {
       const served = new Served();
       const all = { key: new Uint8Array(1), rangeEnd: new Uint8Array(1) };
-      served.cluster = (await createStoreIdentityProof(visitor.access, all, '', new AbortController().signal)).proof;
+      served.cluster = (
+        await createStoreIdentityProof(consoleClient.access, all, '', new AbortController().signal)
+      ).proof;
       const change = await served.deleteHalf();
       expect(await served.interrupted(other.access)).toEqual([]);
       const undo = handleApplyBatch(served.question<'carryOut'>(undoOf(change), other.access));
@@ -199,7 +201,7 @@ describe('a batch delete interrupted by a closed tab', () => {
 
 it('a batch delete whose tab closes during the last transaction is still listed for undo', async () => {
   await fill();
-  const { client } = visitor.member;
+  const { client } = consoleClient.member;
   const page = new AbortController();
   let transactions = 0;
   const call: Client['call'] = async (method, request, options) => {
@@ -207,14 +209,17 @@ it('a batch delete whose tab closes during the last transaction is still listed 
     if (method.path === KV.txn.path && ++transactions === keys / 100) page.abort();
     return answer;
   };
-  const served = new Served({ ...visitor.access, client: { endpoints: client.endpoints, call } as unknown as Client });
+  const served = new Served({
+    ...consoleClient.access,
+    client: { endpoints: client.endpoints, call } as unknown as Client,
+  });
   const revision = await served.plan(deletion);
   await handleApplyBatch({
     ...served.question<'carryOut'>({ batch: deletion, revision }, served.access),
     signal: page.signal,
   });
   expect(page.signal.aborted).toBe(true);
-  const [change] = await served.interrupted(visitor.access);
+  const [change] = await served.interrupted(consoleClient.access);
   expect(change).toMatchObject({ done: keys, state: 'done' });
   expect(served.runs.unfinished).toEqual([{ keys: ['d/'], revision }]);
 });
@@ -224,7 +229,7 @@ it('a completed batch delete is listed as recent, not as interrupted', async () 
   const served = new Served();
   await served.carryOut({ batch: deletion, revision: await served.plan(deletion), id: 'mine' });
   expect(await served.interrupted()).toEqual([]);
-  const [change] = (await handleListRecent(served.question<'recent'>({}, visitor.access))).changes;
+  const [change] = (await handleListRecent(served.question<'recent'>({}, consoleClient.access))).changes;
   expect(change).toMatchObject({ id: 'mine', done: keys, state: 'done' });
 });
 
@@ -254,7 +259,7 @@ it.each(['copy', 'move'] as const)(
   'undoing a %s skips keys that others have written, even with the same value',
   async (what) => {
     await fill('a/');
-    const { client } = visitor.member;
+    const { client } = consoleClient.member;
     const served = new Served();
     const batch: KeyBatchOperation = { what, from: 'a/', to: 'b/', one: false, overwrite: true };
     const [before, within, beyond] = [3, 5, 900].map((i) => nameOf(i).replace('d/', 'b/')) as [string, string, string];
@@ -276,21 +281,24 @@ it('undoing an interrupted delete does not restore a key that another client del
   const served = new Served();
   const change = await served.deleteHalf();
   // The next transaction would have deleted this key, but was never sent.
-  await visitor.member.client.delete(nameOf(305));
+  await consoleClient.member.client.delete(nameOf(305));
   expect(await served.carryOut(undoOf(change))).toMatchObject({ done: 300, lost: 0, end: true });
   expect(await count()).toBe(keys - 1);
 });
 
 it('a batch delete interrupted by an outage can be undone after a compaction', async () => {
   await fill();
-  const { client } = visitor.member;
+  const { client } = consoleClient.member;
   let transactions = 0;
   let isDown = false;
   const call: Client['call'] = (method, request, options) => {
     if (method.path === KV.txn.path && ++transactions === 4) isDown = true;
     return isDown ? Promise.reject(new RpcError(errors.noSpace)) : client.call(method, request, options);
   };
-  const served = new Served({ ...visitor.access, client: { endpoints: client.endpoints, call } as unknown as Client });
+  const served = new Served({
+    ...consoleClient.access,
+    client: { endpoints: client.endpoints, call } as unknown as Client,
+  });
   const revision = await served.plan(deletion);
   await expect(served.carryOut({ batch: deletion, revision })).rejects.toThrow(errors.noSpace.message);
   await client.compact((await client.put('other', '')).header?.revision ?? 0);
@@ -303,7 +311,7 @@ it('an undo in a previously connected cluster does not block deletes in the curr
   await fill();
   const served = new Served();
   await served.carryOut(undoOf(await served.deleteHalf()));
-  const other = await visit();
+  const other = await openConsole();
   try {
     await other.member.client.put(nameOf(1), 'x');
     const { revision } = await handlePlanBatch(served.question<'plan'>(deletion, other.access));
@@ -315,7 +323,7 @@ it('an undo in a previously connected cluster does not block deletes in the curr
 });
 
 it('an interrupted batch is hidden once its user may no longer read the keys', async () => {
-  const guarded: Visitor = await visit();
+  const guarded: ConsoleTestClient = await openConsole();
   try {
     const { client } = guarded.member;
     for (let i = 0; i < 300; i++) await client.put(nameOf(i), 'x');

@@ -14,9 +14,9 @@ import type {
   AccessRange,
 } from '../../../src/console/protocol.ts';
 import { RealClock } from '../../../src/host/real-clock.ts';
-import { request, visit, type Visitor } from './visitor.ts';
+import { request, openConsole, type ConsoleTestClient } from './console-client.ts';
 
-let visitor: Visitor;
+let consoleClient: ConsoleTestClient;
 /** What a question has beside its visitor. */
 const alone = {
   clock: new RealClock(),
@@ -25,10 +25,10 @@ const alone = {
   checkCluster: () => Promise.resolve(),
 };
 beforeAll(async () => {
-  visitor = await visit();
+  consoleClient = await openConsole();
 });
-afterEach(() => visitor.member.client.delete('', { prefix: true }));
-afterAll(() => visitor.close());
+afterEach(() => consoleClient.member.client.delete('', { prefix: true }));
+afterAll(() => consoleClient.close());
 
 it('toJsonBytes and parseJsonBytes round-trip arbitrary bytes', () => {
   fc.assert(
@@ -68,7 +68,7 @@ describe('console prefix listing', () => {
         fc.constantFrom('/', '.', '//'),
         fc.integer({ min: 1, max: 7 }),
         async (keys, prefix, separator, limit) => {
-          const { client } = visitor.member;
+          const { client } = consoleClient.member;
           await client.delete('', { prefix: true });
           for (const k of keys) await client.put(k, '');
           const end =
@@ -77,7 +77,7 @@ describe('console prefix listing', () => {
               : prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1);
           const found: PrefixListEntry[] = [];
           for (let start: JsonBytes | undefined = prefix; start !== undefined;) {
-            const page: PrefixListPage = await visitor.params('folder', {
+            const page: PrefixListPage = await consoleClient.params('folder', {
               within: { start, end },
               prefix,
               separator,
@@ -97,7 +97,7 @@ describe('console prefix listing', () => {
   });
 
   it('reports a revision older than a concurrent write that it missed', async () => {
-    const { client } = visitor.member;
+    const { client } = consoleClient.member;
     for (const key of ['b/1', 'c/1']) await client.put(key, '');
     let written = 0;
     const call: typeof client.call = async (method, question, options) => {
@@ -105,8 +105,8 @@ describe('console prefix listing', () => {
       written ||= (await client.put('a', '')).header?.revision ?? 0;
       return answer;
     };
-    const authorization = `Bearer ${visitor.served.invite({ ...visitor.access, client: { call, endpoints: client.endpoints } as typeof client })}`;
-    const { text } = await visitor.post(
+    const authorization = `Bearer ${consoleClient.served.invite({ ...consoleClient.access, client: { call, endpoints: client.endpoints } as typeof client })}`;
+    const { text } = await consoleClient.post(
       'folder',
       { within: { start: '' }, prefix: '', separator: '/' },
       { authorization },
@@ -117,28 +117,28 @@ describe('console prefix listing', () => {
   });
 
   it('skips over the keys under each sub-prefix instead of reading them all', async () => {
-    const { client } = visitor.member;
+    const { client } = consoleClient.member;
     for (const folder of ['a', 'b', 'c']) for (let i = 0; i < 100; i++) await client.put(`${folder}/${i}`, '');
-    const { call } = visitor.access.client;
+    const { call } = consoleClient.access.client;
     let keys = 0;
-    visitor.access.client.call = async (method, request, options) => {
+    consoleClient.access.client.call = async (method, request, options) => {
       const answer = await call(method, request, options);
       if ('kvs' in (answer as object)) keys += (answer as unknown as { kvs: unknown[] }).kvs.length;
       return answer;
     };
     try {
-      const { entries } = await visitor.params('folder', { within: { start: '' }, prefix: '', separator: '/' });
+      const { entries } = await consoleClient.params('folder', { within: { start: '' }, prefix: '', separator: '/' });
       expect(entries.map((e) => e.key)).toEqual(['a/', 'b/', 'c/']);
       expect(keys).toBeLessThanOrEqual(48);
     } finally {
-      visitor.access.client.call = call;
+      consoleClient.access.client.call = call;
     }
   });
 });
 
 describe('console search', () => {
   it('matches by substring, prefix or pattern, in keys and values', async () => {
-    const { client } = visitor.member;
+    const { client } = consoleClient.member;
     for (const [key, value] of [
       ['app/one', 'red'],
       ['app/two', 'Green'],
@@ -154,7 +154,7 @@ describe('console search', () => {
         text: '',
         ...question,
       } as const;
-      const lines = await visitor.lines('search', asked);
+      const lines = await consoleClient.lines('search', asked);
       expect(lines.at(-1)?.end).toBe('all');
       return lines.flatMap((line) => line.found?.map((f) => f.key) ?? []);
     };
@@ -170,9 +170,9 @@ describe('console search', () => {
   });
 
   it('stops at 1,000 matches and reports that the result is truncated', async () => {
-    const { client } = visitor.member;
+    const { client } = consoleClient.member;
     for (let i = 0; i < 1100; i++) await client.put(`many/${i}`, '');
-    const lines = await visitor.lines('search', {
+    const lines = await consoleClient.lines('search', {
       ranges: [{ start: '' }],
       text: 'many',
       kind: 'contains',
@@ -185,14 +185,14 @@ describe('console search', () => {
 });
 
 it('search and the change feed report a key once when the permitted ranges overlap', async () => {
-  const { client } = visitor.member;
+  const { client } = consoleClient.member;
   await client.put('a/x', '1');
   const ranges = [
     { start: 'a/', end: 'a0' },
     { start: 'a/x', end: 'a/z' },
     { start: 'a/x', single: true },
   ];
-  const found = await visitor.lines('search', {
+  const found = await consoleClient.lines('search', {
     ranges,
     text: 'x',
     kind: 'contains',
@@ -201,44 +201,44 @@ it('search and the change feed report a key once when the permitted ranges overl
   });
   expect(found.flatMap((line) => line.found ?? []).map(({ key }) => key)).toEqual(['a/x']);
   const stop = new AbortController();
-  const told: FeedKeyChange[] = [];
+  const reported: FeedKeyChange[] = [];
   await handleChangeFeed({
     ...alone,
-    access: visitor.access,
+    access: consoleClient.access,
     params: { ranges },
     signal: stop.signal,
     send: async ({ opened, changes }: FeedMessage) => {
-      told.push(...changes);
+      reported.push(...changes);
       if (opened === true) await client.put('a/x', '2');
-      if (told.length > 0) stop.abort();
+      if (reported.length > 0) stop.abort();
     },
   });
-  expect(told.map(({ key }) => key)).toEqual(['a/x']);
+  expect(reported.map(({ key }) => key)).toEqual(['a/x']);
 });
 
 it('the console refuses to revoke a lease whose keys changed since they were shown', async () => {
-  const { client } = visitor.member;
+  const { client } = consoleClient.member;
   const { ID } = await client.grantLease(60);
   await client.put('b', '', { lease: ID });
   await client.put('a', '', { lease: ID });
-  const { leases } = await visitor.params('leases', {});
+  const { leases } = await consoleClient.params('leases', {});
   const [{ id = '', keys = [], keyCount = 0 } = {}] = leases;
   expect(keys).toEqual(['a', 'b']);
   const revoke = { what: 'revoke-lease', lease: id, keys, keyCount } as const;
   await client.put('c', '', { lease: ID });
-  await expect(visitor.params('operate', revoke)).rejects.toThrow('other keys now');
+  await expect(consoleClient.params('operate', revoke)).rejects.toThrow('other keys now');
   expect(await client.getText('c')).toBe('');
   await client.delete('c');
-  await visitor.params('operate', revoke);
+  await consoleClient.params('operate', revoke);
   expect(await client.getText('a')).toBeUndefined();
 });
 
 it('add-role leaves no role behind when its permission is invalid', async () => {
   const role = { what: 'add-role', role: 'reader' } as const;
   const permission = (start: string, end: string): object => ({ permission: { type: 'read', range: { start, end } } });
-  await expect(visitor.params('administer', { ...role, ...permission('b', 'a') })).rejects.toThrow();
-  await visitor.params('administer', { ...role, ...permission('a', 'b') });
-  await visitor.params('administer', { what: 'delete-role', role: 'reader' });
+  await expect(consoleClient.params('administer', { ...role, ...permission('b', 'a') })).rejects.toThrow();
+  await consoleClient.params('administer', { ...role, ...permission('a', 'b') });
+  await consoleClient.params('administer', { what: 'delete-role', role: 'reader' });
 });
 
 it.each([
@@ -248,41 +248,41 @@ it.each([
 ] as const)('a role keeps its %s permission when %s is granted on the same range', async (before, more, after) => {
   const range = { start: 'config/', end: 'config0' };
   const role = 'operator';
-  await visitor.params('administer', { what: 'add-role', role, permission: { type: before, range } });
-  await visitor.params('administer', { what: 'grant', role, permission: { type: more, range } });
-  expect((await visitor.params('users', {})).roles.find(({ name }) => name === role)?.permissions).toEqual([
+  await consoleClient.params('administer', { what: 'add-role', role, permission: { type: before, range } });
+  await consoleClient.params('administer', { what: 'grant', role, permission: { type: more, range } });
+  expect((await consoleClient.params('users', {})).roles.find(({ name }) => name === role)?.permissions).toEqual([
     { type: after, range },
   ]);
-  await visitor.params('administer', { what: 'delete-role', role });
+  await consoleClient.params('administer', { what: 'delete-role', role });
 });
 
 describe('console save', () => {
   it('writes only if the key still has the expected revision', async () => {
-    const { client } = visitor.member;
-    const first = await visitor.params('save', { key: 'k', value: 'a', expected: 0 });
+    const { client } = consoleClient.member;
+    const first = await consoleClient.params('save', { key: 'k', value: 'a', expected: 0 });
     expect(first.saved).toBe(true);
-    expect((await visitor.params('save', { key: 'k', value: 'b', expected: 0 })).pair?.value).toBe('a');
+    expect((await consoleClient.params('save', { key: 'k', value: 'b', expected: 0 })).pair?.value).toBe('a');
     await client.put('k', 'theirs');
-    const late = await visitor.params('save', { key: 'k', value: 'mine', expected: first.revision });
+    const late = await consoleClient.params('save', { key: 'k', value: 'mine', expected: first.revision });
     expect([late.saved, late.pair?.value]).toEqual([false, 'theirs']);
     await client.delete('k');
-    expect(await visitor.params('save', { key: 'k', value: 'mine', expected: first.revision })).toMatchObject({
+    expect(await consoleClient.params('save', { key: 'k', value: 'mine', expected: first.revision })).toMatchObject({
       saved: false,
     });
     expect(await client.getText('k')).toBeUndefined();
   });
 
   it("keeps the key's lease", async () => {
-    const { client } = visitor.member;
+    const { client } = consoleClient.member;
     const { ID } = await client.grantLease(60);
     await client.put('leased', 'a', { lease: ID });
-    const { pair } = await visitor.params('key', { key: 'leased' });
-    await visitor.params('save', { key: 'leased', value: 'b', expected: pair?.modRevision ?? 0 });
+    const { pair } = await consoleClient.params('key', { key: 'leased' });
+    await consoleClient.params('save', { key: 'leased', value: 'b', expected: pair?.modRevision ?? 0 });
     expect((await client.getOne('leased'))?.lease).toBe(ID);
   });
 
   it('does not delete a key saved with a TTL when the response is lost', async () => {
-    const { client } = visitor.member;
+    const { client } = consoleClient.member;
     const seen = (await client.put('k', 'a')).header?.revision;
     const { call } = client;
     client.call = async (method, request, options) => {
@@ -290,7 +290,7 @@ describe('console save', () => {
       if (method.name === 'Txn') throw new RpcError(errors.contextDeadlineExceeded);
       return answer;
     };
-    const { status } = await visitor
+    const { status } = await consoleClient
       .post('save', { key: 'k', value: 'b', expected: seen, ttl: 60 })
       .finally(() => (client.call = call));
     expect([status, await client.getText('k')]).toEqual([502, 'b']);
@@ -298,10 +298,10 @@ describe('console save', () => {
 });
 
 it("history lists a key's versions back to the compacted revision", async () => {
-  const { client } = visitor.member;
+  const { client } = consoleClient.member;
   for (const value of ['1', '2', '3']) await client.put('h', value);
   await client.delete('h');
-  const { versions, compacted } = await visitor.params('history', { key: 'h' });
+  const { versions, compacted } = await consoleClient.params('history', { key: 'h' });
   expect(versions.map((v) => [v.type, v.value])).toEqual([
     ['delete', undefined],
     ['put', '3'],
@@ -311,17 +311,17 @@ it("history lists a key's versions back to the compacted revision", async () => 
   for (const { time = 0, user } of versions) expect([Math.abs(time - Date.now()) < 60_000, user]).toEqual([true, '']);
   expect(compacted).toBe(0);
   await client.compact(versions[1]?.revision ?? 0);
-  const later = await visitor.params('history', { key: 'h' });
+  const later = await consoleClient.params('history', { key: 'h' });
   expect(later.versions.map((v) => v.type)).toEqual(['delete', 'put']);
   expect(later.compacted).toBeGreaterThan(0);
 });
 
 it('the console lists each lock with its holder and waiters in order', async () => {
-  const { client } = visitor.member;
+  const { client } = consoleClient.member;
   const leases = [await client.grantLease(60), await client.grantLease(60)].map((l) => l.ID);
   for (const lease of leases.toReversed()) await client.put(`my/lock/${lease.toString(16)}`, '', { lease });
   await client.put('no/lock', '', { lease: leases[0] ?? 0n });
-  const { locks } = await visitor.params('locks', {});
+  const { locks } = await consoleClient.params('locks', {});
   expect(locks.map((l) => [l.name, l.holders.map((h) => h.lease)])).toEqual([
     ['my/lock', leases.toReversed().map((l) => l.toString(16))],
   ]);
@@ -330,12 +330,12 @@ it('the console lists each lock with its holder and waiters in order', async () 
 
 it('add-member returns the flags needed to start the new member', async () => {
   const peerUrl = 'http://127.0.0.1:1';
-  const { text } = await visitor.params('operate', { what: 'add-member', peerUrls: [peerUrl], learner: true });
+  const { text } = await consoleClient.params('operate', { what: 'add-member', peerUrls: [peerUrl], learner: true });
   expect(text).toMatch(
     /^--name NAME --initial-advertise-peer-urls 'http:\/\/127\.0\.0\.1:1' --initial-cluster '.*NAME=http:\/\/127\.0\.0\.1:1.*' --initial-cluster-state existing$/,
   );
-  const added = (await visitor.member.client.members()).find((m) => m.peerURLs.includes(peerUrl));
-  await visitor.params('operate', { what: 'remove-member', member: (added?.ID ?? 0n).toString(16) });
+  const added = (await consoleClient.member.client.members()).find((m) => m.peerURLs.includes(peerUrl));
+  await consoleClient.params('operate', { what: 'remove-member', member: (added?.ID ?? 0n).toString(16) });
 });
 
 it('a download ticket is refused for a missing key or an unknown member', async () => {
@@ -343,11 +343,11 @@ it('a download ticket is refused for a missing key or an unknown member', async 
     { what: 'value', key: 'not there' },
     { what: 'snapshot', member: 'abc' },
   ])
-    expect((await visitor.post('ticket', question)).status).toBe(400);
+    expect((await consoleClient.post('ticket', question)).status).toBe(400);
 });
 
 it('export reads all prefixes at one revision despite concurrent writes', async () => {
-  const { client } = visitor.member;
+  const { client } = consoleClient.member;
   for (const key of ['a/x', 'b/x']) await client.put(key, 'old');
   // Somebody writes while the first folder is read.
   const call: typeof client.call = async (method, question, options) => {
@@ -355,21 +355,23 @@ it('export reads all prefixes at one revision despite concurrent writes', async 
     await client.put('b/x', 'new');
     return answer;
   };
-  const authorization = `Bearer ${visitor.served.invite({ ...visitor.access, client: { call, endpoints: client.endpoints } as typeof client })}`;
+  const authorization = `Bearer ${consoleClient.served.invite({ ...consoleClient.access, client: { call, endpoints: client.endpoints } as typeof client })}`;
   const ranges = ['a/', 'b/'].map((start) => ({ start, end: `${start.slice(0, -1)}0` }));
-  const { path } = JSON.parse((await visitor.post('ticket', { what: 'export', ranges }, { authorization })).text) as {
+  const { path } = JSON.parse(
+    (await consoleClient.post('ticket', { what: 'export', ranges }, { authorization })).text,
+  ) as {
     path: string;
   };
   await client.put('b/x', 'old');
-  const { text } = await request(visitor.served, path);
+  const { text } = await request(consoleClient.served, path);
   const pairs = text.trim().split('\n').slice(1, -1);
   expect(pairs.map((line) => (JSON.parse(line) as { readonly value: string }).value)).toEqual(['old', 'old']);
 });
 
 it('the export header names a prefix only when exactly one prefix is exported', async () => {
   const head = async (...ranges: readonly AccessRange[]): Promise<unknown> => {
-    const { path } = await visitor.params('ticket', { what: 'export', ranges });
-    return JSON.parse((await request(visitor.served, path)).text.split('\n', 1)[0] ?? '');
+    const { path } = await consoleClient.params('ticket', { what: 'export', ranges });
+    return JSON.parse((await request(consoleClient.served, path)).text.split('\n', 1)[0] ?? '');
   };
   expect(await head({ start: 'a/', end: 'a0' })).toMatchObject({ prefix: 'a/' });
   for (const ranges of [
@@ -382,19 +384,19 @@ it('the export header names a prefix only when exactly one prefix is exported', 
 });
 
 it('the console reports the members, the leader and current metrics', async () => {
-  const { members, leader, findings } = await visitor.params('cluster', {});
+  const { members, leader, findings } = await consoleClient.params('cluster', {});
   expect(members.length).toBe(1);
   expect(leader).toBe(members[0]?.id);
   expect(findings.filter((f) => f.severe)).toEqual([]);
-  const before = (await visitor.params('figures', {})).members[0]?.values?.puts ?? 0;
-  await visitor.member.client.put('p', '');
-  expect((await visitor.params('figures', {})).members[0]?.values?.puts).toBe(before + 1);
+  const before = (await consoleClient.params('figures', {})).members[0]?.values?.puts ?? 0;
+  await consoleClient.member.client.put('p', '');
+  expect((await consoleClient.params('figures', {})).members[0]?.values?.puts).toBe(before + 1);
 });
 
 it('history returns the size of a large value but omits its content', async () => {
-  const { client } = visitor.member;
+  const { client } = consoleClient.member;
   for (const size of [100_000, 10]) await client.put('long', 'x'.repeat(size));
-  const { versions } = await visitor.params('history', { key: 'long' });
+  const { versions } = await consoleClient.params('history', { key: 'long' });
   expect(versions.map(({ size, value }) => [size, value])).toEqual([
     [10, 'x'.repeat(10)],
     [100_000, undefined],
@@ -402,10 +404,10 @@ it('history returns the size of a large value but omits its content', async () =
 });
 
 it('a resumed change feed repeats no event and does not block history on an idle cluster', async () => {
-  await visitor.member.client.put('quiet', '1');
+  await consoleClient.member.client.put('quiet', '1');
   // The end of its history is then no change of the key: the member has to say how far it is.
-  await visitor.member.client.put('other', '1');
-  const { revision } = await visitor.params('key', { key: 'quiet' });
+  await consoleClient.member.client.put('other', '1');
+  const { revision } = await consoleClient.params('key', { key: 'quiet' });
   const stop = new AbortController();
   const changes: FeedKeyChange[] = [];
   let ended: Promise<unknown> = Promise.resolve();
@@ -416,20 +418,20 @@ it('a resumed change feed repeats no event and does not block history on an idle
       return Promise.resolve();
     };
     const ask = { ranges: [{ start: '' }], since: revision };
-    ended = handleChangeFeed({ ...alone, access: visitor.access, params: ask, signal: stop.signal, send });
+    ended = handleChangeFeed({ ...alone, access: consoleClient.access, params: ask, signal: stop.signal, send });
   });
-  expect((await visitor.params('history', { key: 'quiet' })).versions).toHaveLength(1);
+  expect((await consoleClient.params('history', { key: 'quiet' })).versions).toHaveLength(1);
   stop.abort();
   await ended;
   expect(changes).toEqual([]);
 });
 
 it("the change feed reports a replaced store when the page's revision is in the future", async () => {
-  const { client } = visitor.member;
+  const { client } = consoleClient.member;
   const { header } = await client.put('here', '1');
   const seen = (header?.revision ?? 0) + 1_000;
-  const lines = await visitor.lines('feed', { ranges: [{ start: '' }], seen });
+  const lines = await consoleClient.lines('feed', { ranges: [{ start: '' }], seen });
   expect(lines.at(-1)?.replaced).toBe(true);
   // A watch that goes on at such a revision would stay silent as long.
-  expect((await visitor.lines('feed', { ranges: [{ start: '' }], since: seen })).at(-1)?.replaced).toBe(true);
+  expect((await consoleClient.lines('feed', { ranges: [{ start: '' }], since: seen })).at(-1)?.replaced).toBe(true);
 });

@@ -13,18 +13,18 @@ import { defaultBackendOptions, openBackend } from '../../../src/store/revlog/lo
 import { hasCheckpoint } from '../../../src/store/revlog/checkpoint/checkpoint.ts';
 import { readSnapshotStatus } from '../../../src/server/offline/snapshot-status.ts';
 import { scratch } from '../../support/member.ts';
-import { sample, toolOn } from '../../unit/server/offline/harness.ts';
-import { fileOf } from '../../unit/store/bbolt/harness.ts';
+import { sample, toolContext } from '../../unit/server/offline/harness.ts';
+import { buildBoltFile } from '../../unit/store/bbolt/harness.ts';
 
-const place = scratch();
+const temp = scratch();
 
 it.each([false, true])(
   'createStoreBuilder builds a complete store from a bbolt file (unsafeNoFsync: %s)',
   async (unsafeNoFsync) => {
-    const [from, to] = [join(place.dir, `file-${unsafeNoFsync}`), join(place.dir, `store-${unsafeNoFsync}`)];
-    writeFileSync(from, await fileOf(sample));
+    const [from, to] = [join(temp.dir, `file-${unsafeNoFsync}`), join(temp.dir, `store-${unsafeNoFsync}`)];
+    writeFileSync(from, await buildBoltFile(sample));
     await createStoreBuilder({ unsafeNoFsync })(from, to);
-    expect(await readSnapshotStatus(toolOn(new RealDisk()), to)).toMatchObject({
+    expect(await readSnapshotStatus(toolContext(new RealDisk()), to)).toMatchObject({
       revision: 6,
       totalKey: 3,
       version: '3.7.0',
@@ -33,9 +33,9 @@ it.each([false, true])(
 );
 
 it('createStoreBuilder rejects an invalid bbolt file and names it', async () => {
-  const from = join(place.dir, 'junk');
+  const from = join(temp.dir, 'junk');
   writeFileSync(from, 'junk');
-  await expect(createStoreBuilder({ unsafeNoFsync: false })(from, join(place.dir, 'none'))).rejects.toMatchObject({
+  await expect(createStoreBuilder({ unsafeNoFsync: false })(from, join(temp.dir, 'none'))).rejects.toMatchObject({
     code: 'store-build',
     message: expect.stringContaining(`${from}: `) as string,
   });
@@ -44,8 +44,8 @@ it('createStoreBuilder rejects an invalid bbolt file and names it', async () => 
 
 describe('createIndexBuilder', () => {
   const make = async (name: string): Promise<string> => {
-    const [from, to] = [join(place.dir, `${name}.db`), join(place.dir, name)];
-    writeFileSync(from, await fileOf(sample));
+    const [from, to] = [join(temp.dir, `${name}.db`), join(temp.dir, name)];
+    writeFileSync(from, await buildBoltFile(sample));
     await createStoreBuilder({ unsafeNoFsync: true })(from, to);
     rmSync(join(to, 'index.ckpt'));
     return to;
@@ -58,7 +58,7 @@ describe('createIndexBuilder', () => {
     await createIndexBuilder({ unsafeNoFsync: false })(dir, log);
     expect(lines).toEqual(['rebuildingIndex']);
     expect(hasCheckpoint(new RealDisk(), dir)).toBe(true);
-    expect(await readSnapshotStatus(toolOn(new RealDisk()), dir)).toMatchObject({ revision: 6, totalKey: 3 });
+    expect(await readSnapshotStatus(toolContext(new RealDisk()), dir)).toMatchObject({ revision: 6, totalKey: 3 });
   });
 
   it('writes no index checkpoint when the store has corrupt records', async () => {
@@ -75,7 +75,7 @@ describe('createIndexBuilder', () => {
   const fates = ['works', 'is ended', ...(existsSync('/dev/full') ? ['finds the disk full'] : [])];
 
   it.each(fates)('rebuilds the index of a large log with two threads when the second %s', async (fate) => {
-    const [disk, clock, dir] = [new RealDisk(), new RealClock(), join(place.dir, `long-${fates.indexOf(fate)}`)];
+    const [disk, clock, dir] = [new RealDisk(), new RealClock(), join(temp.dir, `long-${fates.indexOf(fate)}`)];
     const options = { ...defaultBackendOptions, disk, clock, log: silentLog, dir };
     const rows = 40_000;
     const builder = buildBackend({ ...options, segmentBytes: 64 * 1024 });

@@ -8,12 +8,12 @@ import { inspectCertificate, type CertificateCheckOptions } from '../../../src/o
 import { issueCertificate, createCa } from '../../../src/ops/certificates/issue.ts';
 import type { CertificatePurpose } from '../../../src/ops/certificates/common.ts';
 import { TrustedCertificates } from '../../../src/base/certificate-chain.ts';
-import { Authority, type Pair } from '../../support/certificates.ts';
+import { TestCA, type CertKeyPair } from '../../support/certificates.ts';
 import { scratch } from '../../support/member.ts';
 import { mentioning, withReason } from '../../support/error-reason.ts';
 
-const place = scratch();
-const dir = join(place.dir, 'pki');
+const temp = scratch();
+const dir = join(temp.dir, 'pki');
 const now = Date.now();
 const dayMs = 24 * 3_600_000;
 const base = { commonName: '', hosts: [] as string[], days: 90, nowMs: now, force: false };
@@ -67,7 +67,7 @@ describe('certificate tools', () => {
   it('create the CA key with mode 0600 regardless of the umask', async () => {
     const before = process.umask(0);
     try {
-      const own = join(place.dir, 'open');
+      const own = join(temp.dir, 'open');
       await createCa(own, { name: 'x', days: 10, nowMs: now, force: false });
       const mode = (f: string): number => statSync(join(own, f)).mode & 0o777;
       expect([mode(''), mode('ca.key'), mode('ca.crt')]).toEqual([0o700, 0o600, 0o644]);
@@ -81,7 +81,7 @@ describe('certificate tools', () => {
       withReason('fileExists'),
     );
     await expect(issue('m1')).rejects.toThrow(withReason('fileExists', 'm1.crt'));
-    const victim = join(place.dir, 'victim');
+    const victim = join(temp.dir, 'victim');
     writeFileSync(victim, 'untouched');
     symlinkSync(victim, join(dir, 'link.crt'));
     await issue('link', { force: true });
@@ -116,10 +116,10 @@ describe('certificate tools', () => {
   });
 
   it('sign with an externally created CA, including an RSA one', async () => {
-    const foreign = new Authority(join(place.dir, 'foreign'));
-    copyFileSync(foreign.ca, join(place.dir, 'foreign/ca.crt'));
-    await issueCertificate(join(place.dir, 'foreign'), { ...base, purpose: 'client', name: 'bob', commonName: 'bob' });
-    const at = (f: string): string => join(place.dir, 'foreign', f);
+    const foreign = new TestCA(join(temp.dir, 'foreign'));
+    copyFileSync(foreign.ca, join(temp.dir, 'foreign/ca.crt'));
+    await issueCertificate(join(temp.dir, 'foreign'), { ...base, purpose: 'client', name: 'bob', commonName: 'bob' });
+    const at = (f: string): string => join(temp.dir, 'foreign', f);
     const options = {
       certFile: at('bob.crt'),
       keyFile: at('bob.key'),
@@ -140,9 +140,9 @@ describe('certificate tools', () => {
   });
 
   it('verify certificate chains by the same rules as members', () => {
-    const root = new Authority(join(place.dir, 'as-members'));
-    const middle = new Authority(join(place.dir, 'between'), 'between', root);
-    const about = (pair: Pair, caFile: string): string[] =>
+    const root = new TestCA(join(temp.dir, 'as-members'));
+    const middle = new TestCA(join(temp.dir, 'between'), 'between', root);
+    const about = (pair: CertKeyPair, caFile: string): string[] =>
       inspectCertificate({
         certFile: pair.cert,
         keyFile: pair.key,
@@ -157,7 +157,7 @@ describe('certificate tools', () => {
     const san = 'IP:127.0.0.1';
     expect(about(root.issue('k', { san, keyUsage: 'keyEncipherment,dataEncipherment' }), root.ca)).toEqual([]);
     expect(about(middle.issue('m', { san }), middle.ca)).toEqual([]);
-    const odd = new Authority(join(place.dir, 'odd'), 'odd', root, ['1.2.3.4=critical,ASN1:UTF8String:x']);
+    const odd = new TestCA(join(temp.dir, 'odd'), 'odd', root, ['1.2.3.4=critical,ASN1:UTF8String:x']);
     expect(about(odd.issue('o', { san }), odd.ca)).toEqual(['x509: unhandled critical extension']);
   });
 });
@@ -212,9 +212,9 @@ describe('inspectCertificate', () => {
   });
 
   it('reports a wrong or expired CA', async () => {
-    const other = join(place.dir, 'other');
+    const other = join(temp.dir, 'other');
     await createCa(other, { name: 'other CA', days: 10, nowMs: now, force: false });
-    const twin = join(place.dir, 'twin');
+    const twin = join(temp.dir, 'twin');
     await createCa(twin, { name: 'test CA', days: 10, nowMs: now, force: false });
     expect(bad('m1', { caFile: join(other, 'ca.crt') })).toEqual([
       expect.stringMatching(/^error chain: no CA in .* has signed it; the issuer is CN=test CA/),
@@ -233,7 +233,7 @@ describe('inspectCertificate', () => {
   });
 
   it('reports a CA certificate that is used as a server certificate', () => {
-    const foreign = new Authority(join(place.dir, 'weak'));
+    const foreign = new TestCA(join(temp.dir, 'weak'));
     const served = inspectCertificate({
       certFile: foreign.ca,
       keyFile: undefined,

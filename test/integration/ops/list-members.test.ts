@@ -1,7 +1,7 @@
 // Commands that change members, given endpoints of which one is cut off from the others: it holds what needs a majority.
 import { expect, it } from 'vitest';
 import { Cluster } from '../../../src/api/gen/methods.ts';
-import { commandLine } from '../../support/command-line.ts';
+import { runCli } from '../../support/command-line.ts';
 import { ScriptedMember } from '../commands/scripted-member.ts';
 
 it.each(['first', 'last'])(
@@ -18,7 +18,7 @@ it.each(['first', 'last'])(
     good.on(Cluster.memberList, () => ({ header: { clusterId: 1n }, members }));
     const endpoints = place === 'first' ? [cut, good] : [good, cut];
     try {
-      const { code, stdout } = await commandLine(['member', 'remove', '1', '--dry-run', '--command-timeout=2s'], {
+      const { code, stdout } = await runCli(['member', 'remove', '1', '--dry-run', '--command-timeout=2s'], {
         env: { ETCDCTL_ENDPOINTS: endpoints.map((m) => m.endpoint).join(',') },
       });
       expect([code, stdout.split('\n')[0]]).toEqual([0, 'would remove member 1, called m1, from a cluster of 2']);

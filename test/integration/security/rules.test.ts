@@ -33,7 +33,7 @@ import { GrpcHandlerTable } from '../../../src/wire/call.ts';
 import { InProcessChannel } from '../../../src/wire/in-process.ts';
 import { plainHasher } from '../../unit/server/apply/mini-member.ts';
 import { ModelBackend } from '../../unit/server/mvcc/model-backend.ts';
-import { LoneMember } from '../../unit/server/services/lone-member.ts';
+import { RaftlessMember } from '../../unit/server/services/raftless-member.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { until } from '../../support/wait.mjs';
 import { mentioning } from '../../support/error-reason.ts';
@@ -241,7 +241,7 @@ describe('login security', () => {
 
 describe('abuse protection', () => {
   function server(limits: { watchersPerStreamMax: number; watchersMax: number; leasesMax: number }) {
-    const member = new LoneMember();
+    const member = new RaftlessMember();
     const table = new GrpcHandlerTable();
     registerServices(table, member, { snapshots: { open: () => Promise.reject(new Error('none')) } as never, limits });
     const channel = new InProcessChannel({

@@ -3,7 +3,7 @@
 import { beforeAll, describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../src/base/random.ts';
 import { Code, connect, EtcdError } from '../../../src/client/index.ts';
-import { oneMember, type MemberProcess } from '../../support/member.ts';
+import { startSingleMember, type MemberProcess } from '../../support/member.ts';
 import { sleep, until } from '../../support/wait.mjs';
 
 const kills = Number(process.env['TSETCD_KILLS'] ?? 8);
@@ -13,7 +13,7 @@ const writers = 8;
 describe(`SIGKILL in a loop (${kills} kills, seed ${seed})`, () => {
   let member: MemberProcess & { remove(): Promise<void> };
   beforeAll(async () => {
-    member = await oneMember({ args: ['--snapshot-count', '500'] });
+    member = await startSingleMember({ args: ['--snapshot-count', '500'] });
   });
 
   it(

@@ -9,10 +9,10 @@ import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { KV, Lease } from '../../../src/api/gen/methods.ts';
 import { type Client, connect } from '../../../src/client/index.ts';
-import { Authority, type Pair } from '../../support/certificates.ts';
-import { CountedClock, CountedDisk } from '../../support/counted.ts';
+import { TestCA, type CertKeyPair } from '../../support/certificates.ts';
+import { TrackingClock, TrackingDisk } from '../../support/resource-tracking.ts';
 import { freePorts } from '../../support/free-ports.mjs';
-import { keptLog, type Member, startOn } from '../../unit/server/bootstrap/harness.ts';
+import { recordingLog, type Member, startOn } from '../../unit/server/bootstrap/harness.ts';
 import { sleep, until } from '../../support/wait.mjs';
 import type { ServerOptions } from '../../../src/server/server-types.ts';
 
@@ -22,7 +22,7 @@ interface Reply {
   readonly text: string;
 }
 
-function get(url: string, pair?: Pair, headers: Readonly<Record<string, string>> = {}): Promise<Reply> {
+function get(url: string, pair?: CertKeyPair, headers: Readonly<Record<string, string>> = {}): Promise<Reply> {
   return new Promise((resolve, reject) => {
     const client = pair === undefined ? {} : { cert: readFileSync(pair.cert), key: readFileSync(pair.key) };
     const secure = url.startsWith('https:');
@@ -39,7 +39,7 @@ function get(url: string, pair?: Pair, headers: Readonly<Record<string, string>>
   });
 }
 
-const statusOf = async (url: string, pair?: Pair): Promise<number | string> =>
+const statusOf = async (url: string, pair?: CertKeyPair): Promise<number | string> =>
   get(url, pair).then(
     ({ status }) => status,
     () => 'refused',
@@ -71,7 +71,7 @@ const upgrade = (url: string, headers: Readonly<Record<string, string>> = {}): P
 
 const open: Member[] = [];
 async function start(args: readonly string[], more: Partial<ServerOptions> = {}): Promise<Member> {
-  const member = await startOn(new CountedDisk(new CountedClock()), { args, listen: true, ...more });
+  const member = await startOn(new TrackingDisk(new TrackingClock()), { args, listen: true, ...more });
   open.push(member);
   return member;
 }
@@ -188,7 +188,7 @@ describe('a client port', () => {
 
   it('records reads in the audit log and warns about slow ones', async () => {
     const lines: string[] = [];
-    const { log, lines: logged } = keptLog();
+    const { log, lines: logged } = recordingLog();
     const args = ['--audit-log=audit', '--warning-unary-request-duration=1ns', '--warning-apply-duration=1ns'];
     const { server, client: inside } = await start(args, { auditSink: { write: (line) => lines.push(line) }, log });
     const client = connect({ endpoints: server.clientUrls });
@@ -204,14 +204,14 @@ describe('a client port', () => {
 
 describe('TLS listeners', () => {
   const dir = mkdtempSync(join(tmpdir(), 'tsetcd-listening-'));
-  let [here, elsewhere]: Pair[] = [];
+  let [here, elsewhere]: CertKeyPair[] = [];
   let args: string[] = [];
   beforeAll(() => {
-    const authority = new Authority(dir);
-    const own = authority.issue('own', { san: 'IP:127.0.0.1' });
-    here = authority.issue('here', { san: 'IP:127.0.0.1' });
-    elsewhere = authority.issue('elsewhere', { san: 'IP:10.1.2.3' });
-    args = [`--cert-file=${own.cert}`, `--key-file=${own.key}`, `--trusted-ca-file=${authority.ca}`];
+    const ca = new TestCA(dir);
+    const own = ca.issue('own', { san: 'IP:127.0.0.1' });
+    here = ca.issue('here', { san: 'IP:127.0.0.1' });
+    elsewhere = ca.issue('elsewhere', { san: 'IP:10.1.2.3' });
+    args = [`--cert-file=${own.cert}`, `--key-file=${own.key}`, `--trusted-ca-file=${ca.ca}`];
     args = [...args, ...args.map((flag) => flag.replace('--', '--peer-'))];
   });
   afterEach(stopAll);
@@ -219,7 +219,7 @@ describe('TLS listeners', () => {
 
   it('follow the URL scheme, and check client SANs on peer and metrics ports', async () => {
     const [plain, both, http, console] = await freePorts(4);
-    const { log, lines } = keptLog();
+    const { log, lines } = recordingLog();
     const own = [
       ...args,
       `--listen-client-urls=http://127.0.0.1:${plain},https://127.0.0.1:${both},http://127.0.0.1:${both}`,
@@ -265,8 +265,8 @@ describe('TLS listeners', () => {
 
 describe('graceful shutdown', () => {
   it('leaves no timer, file, lock or thread', async () => {
-    const clock = new CountedClock();
-    const disk = new CountedDisk(clock);
+    const clock = new TrackingClock();
+    const disk = new TrackingDisk(clock);
     const [console] = await freePorts(1);
     const args = [
       '--auto-free-space',
@@ -298,8 +298,8 @@ describe('graceful shutdown', () => {
   });
 
   it('does not wait for open watch streams', async () => {
-    const clock = new CountedClock();
-    const member = await startOn(new CountedDisk(clock), { clock, listen: true });
+    const clock = new TrackingClock();
+    const member = await startOn(new TrackingDisk(clock), { clock, listen: true });
     const client = connect({ endpoints: member.server.clientUrls });
     const watcher = client.watch('k');
     await new Promise<void>((resolve) => {
@@ -313,13 +313,13 @@ describe('graceful shutdown', () => {
 
   describe('with a request in flight', () => {
     const pause = (): Promise<void> => sleep(30);
-    const clock = new CountedClock();
-    let disk: CountedDisk;
+    const clock = new TrackingClock();
+    let disk: TrackingDisk;
     let member: Member;
     let outcome: string | undefined;
     let client: Client;
     beforeEach(async () => {
-      disk = new CountedDisk(clock);
+      disk = new TrackingDisk(clock);
       member = await startOn(disk, { clock, listen: true });
       client = connect({ endpoints: member.server.clientUrls });
       await client.put('k', 'v');
@@ -340,7 +340,7 @@ describe('graceful shutdown', () => {
       const stopped = member.stop();
       await pause();
       expect(outcome).toBeUndefined();
-      disk.goOn();
+      disk.resume();
       await stopped;
       expect(outcome).toBe('answered');
     });
@@ -357,7 +357,7 @@ describe('graceful shutdown', () => {
       await until('the end of the call', () => outcome === 'ended');
       clock.ahead += 7000;
       clock.stopped = undefined;
-      disk.goOn();
+      disk.resume();
       await stopped;
     });
   });
@@ -373,7 +373,7 @@ it('a listening member exports its trace spans to the OTLP collector', async () 
   const address = `--distributed-tracing-address=127.0.0.1:${(collector.address() as AddressInfo).port}`;
   const args = ['--enable-distributed-tracing', address, '--distributed-tracing-sampling-rate=1000000'];
   for (const listen of [false, true]) {
-    const member = await startOn(new CountedDisk(new CountedClock()), { args, listen });
+    const member = await startOn(new TrackingDisk(new TrackingClock()), { args, listen });
     if (listen) expect(await speaksGrpc(member.server.clientUrls[0] as string)).toBe(true);
     expect(asked).toEqual([]);
     await member.stop();

@@ -5,7 +5,7 @@ import { Client } from '../../../src/client/index.ts';
 import { processMetricReaders } from '../../../src/host/process-metrics.ts';
 import { startRuntimeMetrics } from '../../../src/host/runtime-metrics.ts';
 import { nullPeerTransport, type PeerTransport } from '../../../src/server/consensus/peer-transport.ts';
-import { CountedClock, CountedDisk } from '../../support/counted.ts';
+import { TrackingClock, TrackingDisk } from '../../support/resource-tracking.ts';
 import type { PasswordHasher } from '../../../src/server/auth/password-hasher.ts';
 import { MessageType } from '../../../src/raft/types.ts';
 import { FaultyDisk } from '../../support/faulty-disk.ts';
@@ -157,8 +157,8 @@ describe('InitialCorruptCheck feature gate', () => {
   });
 
   it("a restart fails without leaking files or timers when the peers' hashes differ", async () => {
-    const clock = new CountedClock();
-    const disk = new CountedDisk(clock);
+    const clock = new TrackingClock();
+    const disk = new TrackingDisk(clock);
     const first = await startOn(disk, { args, clock, transport: differing });
     await first.client.put('k', 'v');
     await first.stop();
@@ -178,8 +178,8 @@ it.each([
   [['--auto-compaction-retention=1m'], [6_000]],
   [['--corrupt-check-time=7s'], [7_000]],
 ])('a member with flags %j schedules periodic tasks every %j ms in addition to file purging', async (args, duties) => {
-  const clock = new CountedClock();
-  const member = await startOn(new CountedDisk(clock), { args, clock });
+  const clock = new TrackingClock();
+  const member = await startOn(new TrackingDisk(clock), { args, clock });
   const periods = [...clock.timers.values()].map((timer) => Number(/^every (\d+) ms/.exec(timer)?.[1]));
   expect(periods.filter((ms) => [5_000, 6_000, 7_000, 30_000].includes(ms)).sort()).toEqual([30_000, ...duties]);
   await member.stop();

@@ -12,7 +12,13 @@ import { type Backend, type BucketName, bucketNames } from '../../../src/store/b
 import { readKeyValueFields } from '../../../src/store/revlog/format.ts';
 import { defaultBackendOptions } from '../../../src/store/revlog/log-backend.ts';
 import { FaultyDisk } from '../../support/faulty-disk.ts';
-import { contentOf, filesOf, type StoredContent, type StoredStore, storedStores } from '../../support/stored-stores.ts';
+import {
+  readSampleContent,
+  readSampleFiles,
+  type SampleContent,
+  type StoreSample,
+  storeSamples,
+} from '../../support/store-samples.ts';
 import { open, settle } from '../../unit/store/revlog/harness.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 
@@ -26,10 +32,10 @@ function show(b: Uint8Array): string {
 }
 
 /** The store's files alone, on a disk in memory. */
-function place(name: StoredStore, clock: FakeClock): FaultyDisk {
+function place(name: StoreSample, clock: FakeClock): FaultyDisk {
   const disk = new FaultyDisk(clock);
   disk.mkdir(dir, 0o700);
-  for (const [path, content] of filesOf(name)) {
+  for (const [path, content] of readSampleFiles(name)) {
     const file = /^member\/snap\/db(?:\.store)?\/(.+)$/.exec(path)?.[1];
     if (file === undefined) continue;
     const f = disk.open(`${dir}/${file}`, { write: true, create: true });
@@ -40,7 +46,7 @@ function place(name: StoredStore, clock: FakeClock): FaultyDisk {
 }
 
 /** All that the store can tell, in the words of the stored content. */
-function contentNow(backend: Backend): StoredContent['store'] {
+function contentNow(backend: Backend): SampleContent['store'] {
   const rows: string[] = [];
   const scan = backend.scan(0, Infinity);
   for (let r = scan.next(); r !== undefined; r = scan.next())
@@ -128,8 +134,8 @@ const harms: Readonly<Record<string, (disk: FaultyDisk) => void>> = {
   },
 };
 
-describe.each(storedStores)('the store fixture %s from a released version', (name) => {
-  const content = contentOf(name);
+describe.each(storeSamples)('the store fixture %s from a released version', (name) => {
+  const content = readSampleContent(name);
 
   it('contains original and rewritten segments, tombstones, leases and users', () => {
     const disk = place(name, new FakeClock());
@@ -162,7 +168,7 @@ describe.each(storedStores)('the store fixture %s from a released version', (nam
   it.each(archives)('is served by a member from %s: keys at several revisions, leases, users', async (archive) => {
     const top = mkdtempSync(join(tmpdir(), 'tsetcd-stored-'));
     try {
-      for (const [path, bytes] of filesOf(archive)) {
+      for (const [path, bytes] of readSampleFiles(archive)) {
         mkdirSync(dirname(join(top, path)), { recursive: true, mode: 0o700 });
         writeFileSync(join(top, path), bytes, { mode: 0o600 });
       }
@@ -209,7 +215,7 @@ describe('a data directory fixture with timestamped entries', () => {
   ])('restores revision timestamps when opened %s', async (_, lost, seconds) => {
     const top = mkdtempSync(join(tmpdir(), 'tsetcd-stored-'));
     try {
-      for (const [path, bytes] of filesOf('stamped-entries-killed')) {
+      for (const [path, bytes] of readSampleFiles('stamped-entries-killed')) {
         mkdirSync(dirname(join(top, path)), { recursive: true, mode: 0o700 });
         if (path !== lost) writeFileSync(join(top, path), bytes, { mode: 0o600 });
       }

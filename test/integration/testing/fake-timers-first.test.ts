@@ -3,12 +3,12 @@ import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import type * as testing from '../../../src/testing/index.ts';
-import { top } from '../../support/member.ts';
+import { repoRoot } from '../../support/member.ts';
 
 it('startCluster works if fake timers were installed before the import', async () => {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
-  const { startCluster } = createRequire(join(top, 'package.json'))('tsetcd/testing') as typeof testing;
+  const { startCluster } = createRequire(join(repoRoot, 'package.json'))('tsetcd/testing') as typeof testing;
   const cluster = await startCluster();
   await cluster.client.put('a', '1');
   await cluster.stop(cluster.leader);

@@ -14,12 +14,22 @@ import type { ChannelOptions } from '../../../src/wire/channel-options.ts';
 import { Http2ErrorCode, Http2Flag, Http2FrameType } from '../../../src/wire/h2/frames.ts';
 import { connectGrpcJs } from '../../../src/wire/grpc-js-channel.ts';
 import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
-import { frame, type Frame, message, u32 } from '../../conformance/wire/raw.ts';
-import { Authority } from '../../support/certificates.ts';
+import { frame, type Frame, message, u32 } from '../../conformance/wire/raw-http2.ts';
+import { TestCA } from '../../support/certificates.ts';
 import { scratch } from '../../support/member.ts';
-import { nobody } from '../../support/nobody.ts';
+import { unreachableEndpoint } from '../../support/unreachable-endpoint.ts';
 import { until } from '../../support/wait.mjs';
-import { type Asked, begin, data, FramePeer, type Greeting, Http2Peer, Place, reply, trailers } from './peers.ts';
+import {
+  type RecordedRequest,
+  responseHeaders,
+  dataFrames,
+  FramePeer,
+  type ConnectionHandler,
+  Http2Peer,
+  ScriptedListener,
+  reply,
+  trailers,
+} from './peers.ts';
 
 const ends: (() => unknown)[] = [];
 afterEach(async () => {
@@ -50,29 +60,29 @@ describe.each([
     ends.push(() => channel.close());
     return channel;
   }
-  async function placeOf(greet: Greeting, path?: string): Promise<Place> {
-    const place = await Place.open([greet], path);
-    ends.push(() => place.close());
-    return place;
+  async function openListener(greet: ConnectionHandler, path?: string): Promise<ScriptedListener> {
+    const listener = await ScriptedListener.open([greet], path);
+    ends.push(() => listener.close());
+    return listener;
   }
   /** A server of node:http2 and a channel to it. */
   async function served(
     answer?: (stream: ServerHttp2Stream, n: number) => void,
     more?: Partial<ChannelOptions>,
-  ): Promise<{ readonly peer: Http2Peer; readonly place: Place; readonly channel: Channel }> {
+  ): Promise<{ readonly peer: Http2Peer; readonly listener: ScriptedListener; readonly channel: Channel }> {
     const peer = new Http2Peer(answer);
-    const place = await placeOf(peer.greet);
-    return { peer, place, channel: channelTo(place.address, more) };
+    const listener = await openListener(peer.accept);
+    return { peer, listener, channel: channelTo(listener.address, more) };
   }
   /** A server of frames and a channel to it, which is connected. */
   async function framed(
     more?: Partial<ChannelOptions>,
-  ): Promise<{ readonly peer: FramePeer; readonly place: Place; readonly channel: Channel }> {
+  ): Promise<{ readonly peer: FramePeer; readonly listener: ScriptedListener; readonly channel: Channel }> {
     const peer = new FramePeer();
-    const place = await placeOf(peer.greet);
-    const channel = channelTo(place.address, more);
+    const listener = await openListener(peer.accept);
+    const channel = channelTo(listener.address, more);
     await channel.connect();
-    return { peer, place, channel };
+    return { peer, listener, channel };
   }
 
   const counted = (count: number): Uint8Array => KV.range.response.encode({ count });
@@ -134,23 +144,23 @@ describe.each([
 
   describe('a request', () => {
     it("carries the gRPC headers, the caller's metadata and the framed message", async () => {
-      const { peer, place, channel } = await served(answerThree);
+      const { peer, listener, channel } = await served(answerThree);
       const request = { key: utf8Bytes('abc') };
       const metadata = { token: 'a.1', 'x-bin': '\x00\xff\x80a' };
       expect(await channel.unary(KV.range, request, { metadata })).toMatchObject({ count: 3 });
-      await until(() => peer.asked[0]?.whole === true);
-      expect(peer.asked[0]?.headers).toMatchObject({
+      await until(() => peer.requests[0]?.complete === true);
+      expect(peer.requests[0]?.headers).toMatchObject({
         ':method': 'POST',
         ':scheme': 'http',
         ':path': '/etcdserverpb.KV/Range',
-        ':authority': place.address,
+        ':authority': listener.address,
         'content-type': 'application/grpc',
         te: 'trailers',
         token: 'a.1',
         // Base64, with or without padding.
         'x-bin': expect.stringMatching(/^AP\+AYQ(==)?$/) as string,
       });
-      expect(peer.asked[0]?.body).toEqual(message(KV.range.request.encode(request)));
+      expect(peer.requests[0]?.body).toEqual(message(KV.range.request.encode(request)));
     });
 
     it('fails unsent when its metadata has an invalid header character', async () => {
@@ -159,7 +169,7 @@ describe.each([
       expect(refused).toMatchObject({ code: Code.Unavailable, unsent: true });
       expect(refused.message).toContain('invalid character in header token');
       await three(channel);
-      expect(peer.asked).toHaveLength(1);
+      expect(peer.requests).toHaveLength(1);
     });
 
     it('buffers its messages until connected and ignores those after half-close', async () => {
@@ -169,17 +179,17 @@ describe.each([
       early.send(watchOf('b'));
       early.halfClose();
       early.send(watchOf('c'));
-      await until(() => peer.asked[0]?.whole === true && peer.asked.length === 2);
-      expect(peer.asked[0]?.body).toEqual(framedWatches('a', 'b'));
+      await until(() => peer.requests[0]?.complete === true && peer.requests.length === 2);
+      expect(peer.requests[0]?.body).toEqual(framedWatches('a', 'b'));
       late.send(watchOf('d'));
       late.send(watchOf('e'));
-      await until(() => peer.asked[1]?.body.length === framedWatches('d', 'e').length);
-      expect(peer.asked[1]?.whole).toBe(false);
+      await until(() => peer.requests[1]?.body.length === framedWatches('d', 'e').length);
+      expect(peer.requests[1]?.complete).toBe(false);
       late.halfClose();
       late.send(watchOf('f'));
       late.halfClose();
-      await until(() => peer.asked[1]?.whole === true);
-      expect(peer.asked[1]?.body).toEqual(framedWatches('d', 'e'));
+      await until(() => peer.requests[1]?.complete === true);
+      expect(peer.requests[1]?.body).toEqual(framedWatches('d', 'e'));
     });
 
     it('is sent up to sendBytesMax and fails with ResourceExhausted above it', async () => {
@@ -195,11 +205,11 @@ describe.each([
       const stream = open.channel.stream(KV.rangeStream);
       const heard = hear(stream);
       stream.send({ key: Buffer.alloc(98) });
-      await until(() => open.peer.asked[0]?.body.length === 105);
+      await until(() => open.peer.requests[0]?.body.length === 105);
       stream.send({ key: Buffer.alloc(99) });
-      await until(() => open.peer.asked[0]?.stream.closed === true);
-      expect([heard.status, open.peer.asked[0]?.stream.rstCode]).toEqual([tooLarge, Http2ErrorCode.cancel]);
-      expect(peer.asked.every((a) => a.body.length <= 105)).toBe(true);
+      await until(() => open.peer.requests[0]?.stream.closed === true);
+      expect([heard.status, open.peer.requests[0]?.stream.rstCode]).toEqual([tooLarge, Http2ErrorCode.cancel]);
+      expect(peer.requests.every((a) => a.body.length <= 105)).toBe(true);
     });
   });
 
@@ -290,7 +300,7 @@ describe.each([
     it.each([1, 7, all.length])('is read from frames of %i bytes', async (most) => {
       const { peer, channel } = await framed();
       const heard = await askAll(channel, peer);
-      peer.say(begin(1), data(1, all, most), trailers(1, ['grpc-status', '0']));
+      peer.send(responseHeaders(1), dataFrames(1, all, most), trailers(1, ['grpc-status', '0']));
       await until(() => heard.ends > 0);
       expect([heard.messages.map((m) => m.rangeResponse?.count), heard.status]).toEqual([[1, 2, 3], good]);
     });
@@ -334,10 +344,12 @@ describe.each([
       const heard = await askAll(channel, peer);
       const broken = count === 3;
       // An answer that is broken off has not ended yet: newer versions of Node reset no stream that has.
-      peer.say(begin(1), data(1, body), ...(broken ? [] : [trailers(1, ['grpc-status', code])]));
+      peer.send(responseHeaders(1), dataFrames(1, body), ...(broken ? [] : [trailers(1, ['grpc-status', code])]));
       await until(() => heard.ends > 0);
       expect([heard.messages.length, heard.status, heard.ends]).toEqual([count, status, 1]);
-      expect((await peer.heard()).filter((f) => f.type === Http2FrameType.rstStream)).toHaveLength(broken ? 1 : 0);
+      expect((await peer.flushAndTake()).filter((f) => f.type === Http2FrameType.rstStream)).toHaveLength(
+        broken ? 1 : 0,
+      );
     });
 
     it('delivers no further messages once onMessage cancels the call', async () => {
@@ -351,7 +363,7 @@ describe.each([
       };
       stream.halfClose();
       await requested(peer);
-      peer.say(begin(1), data(1, all));
+      peer.send(responseHeaders(1), dataFrames(1, all));
       await until(() => heard.ends > 0);
       expect([heard.messages.length, heard.status]).toEqual([1, cancelled]);
     });
@@ -363,22 +375,22 @@ describe.each([
         message(KV.range.response.encode({ kvs: [{ key: Buffer.alloc(bytes - 4) }] }));
       const exact = channel.unary(KV.range, {});
       await requested(peer);
-      peer.say(begin(1), data(1, answer(100)), trailers(1, ['grpc-status', '0']));
+      peer.send(responseHeaders(1), dataFrames(1, answer(100)), trailers(1, ['grpc-status', '0']));
       expect((await exact).kvs[0]?.key).toHaveLength(96);
       const larger = failure(channel.unary(KV.range, {}));
       await requested(peer);
-      peer.say(begin(3), data(3, answer(101).subarray(0, 5)));
+      peer.send(responseHeaders(3), dataFrames(3, answer(101).subarray(0, 5)));
       expect(await larger).toEqual({
         code: Code.ResourceExhausted,
         message: 'grpc: received message larger than max (101 vs. 100)',
         unsent: false,
       });
-      expect((await peer.heard()).map((f) => [f.type, f.id])).toEqual([[Http2FrameType.rstStream, 3]]);
+      expect((await peer.flushAndTake()).map((f) => [f.type, f.id])).toEqual([[Http2FrameType.rstStream, 3]]);
     });
 
     ours('of which nothing is wanted now holds its server back, and tells its end last', async () => {
       const peer = new FramePeer();
-      const channel = channelTo((await placeOf(peer.greet)).address);
+      const channel = channelTo((await openListener(peer.accept)).address);
       const stream = channel.stream(KV.rangeStream);
       const heard = hear(stream);
       stream.onMessage = (m) => {
@@ -393,8 +405,8 @@ describe.each([
       );
       const windows = (frames: readonly Frame[]): unknown[] =>
         frames.filter((f) => f.type === Http2FrameType.windowUpdate).map((f) => [f.id, f.payload.readUInt32BE()]);
-      const state = async (): Promise<unknown[]> => [heard.messages.length, windows(await peer.heard())];
-      peer.say(begin(1), data(1, Buffer.concat([large, large])));
+      const state = async (): Promise<unknown[]> => [heard.messages.length, windows(await peer.flushAndTake())];
+      peer.send(responseHeaders(1), dataFrames(1, Buffer.concat([large, large])));
       expect(await state()).toEqual([0, []]);
       stream.resume();
       expect(await state()).toEqual([1, []]);
@@ -405,7 +417,7 @@ describe.each([
       expect(await state()).toEqual([2, [[1, 2 * large.length]]]);
       stream.resume();
       stream.pause();
-      peer.say(trailers(1, ['grpc-status', '0']));
+      peer.send(trailers(1, ['grpc-status', '0']));
       expect([await state(), heard.status]).toEqual([[2, []], undefined]);
       stream.resume();
       expect([heard.status, heard.ends]).toEqual([good, 1]);
@@ -429,7 +441,7 @@ describe.each([
       for (const [i, code] of codes.entries()) {
         const call = failure(channel.unary(KV.range, {}));
         await requested(peer);
-        peer.say(frame(Http2FrameType.rstStream, 0, 2 * i + 1, u32(code)));
+        peer.send(frame(Http2FrameType.rstStream, 0, 2 * i + 1, u32(code)));
         const { code: status, message, unsent } = await call;
         seen.push([status, message.replace('stream terminated by RST_STREAM with error code: ', ''), unsent]);
       }
@@ -457,7 +469,7 @@ describe.each([
         ? vi.spyOn(performance, 'now').mockReturnValue(later)
         : vi.spyOn(Date, 'now').mockReturnValue(wallLater);
       try {
-        peer.say(frame(Http2FrameType.rstStream, 0, 1, u32(Http2ErrorCode.cancel)));
+        peer.send(frame(Http2FrameType.rstStream, 0, 1, u32(Http2ErrorCode.cancel)));
         expect((await call).code).toBe(Code.DeadlineExceeded);
       } finally {
         now.mockRestore();
@@ -466,7 +478,7 @@ describe.each([
   });
 
   describe('call cancellation', () => {
-    const isReset = (asked: Asked | undefined): boolean =>
+    const isReset = (asked: RecordedRequest | undefined): boolean =>
       asked?.stream.closed === true && asked.stream.rstCode === Http2ErrorCode.cancel;
 
     it('ends the call immediately on the client and the server', async () => {
@@ -477,7 +489,7 @@ describe.each([
       const unary = failure(channel.unary(KV.range, {}, { signal: abort.signal }));
       const stream = channel.stream(Watch.watch);
       const heard = hear(stream);
-      await until(() => peer.asked.length === 2);
+      await until(() => peer.requests.length === 2);
       abort.abort();
       expect(await unary).toEqual({ ...cancelled, unsent: false });
       stream.cancel();
@@ -486,7 +498,7 @@ describe.each([
       await until(() => heard.ends > 0);
       stream.cancel();
       stream.send(watchOf('late'));
-      await until(() => peer.asked.every(isReset));
+      await until(() => peer.requests.every(isReset));
       expect(heard).toEqual({ messages: [], status: cancelled, ends: 1 });
       // What is aborted already is not begun.
       expect(await failure(channel.unary(KV.range, {}, { signal: abort.signal }))).toEqual({
@@ -494,7 +506,7 @@ describe.each([
         unsent: true,
       });
       await three(channel);
-      expect(peer.asked).toHaveLength(3);
+      expect(peer.requests).toHaveLength(3);
     });
 
     it('prevents the call from being sent if the channel is not yet connected', async () => {
@@ -504,7 +516,7 @@ describe.each([
       stream.send(watchOf('a'));
       stream.cancel();
       await three(channel);
-      expect([heard.status, peer.asked.length]).toEqual([cancelled, 1]);
+      expect([heard.status, peer.requests.length]).toEqual([cancelled, 1]);
     });
 
     it('removes its AbortSignal listener when the call completes', async () => {
@@ -519,22 +531,22 @@ describe.each([
 
   describe('a connection', () => {
     it('is opened on demand and shared by all calls', async () => {
-      const { peer, channel, place } = await served(answerThree);
-      expect([channel.ready, channel.endpoint]).toEqual([false, place.address]);
+      const { peer, channel, listener } = await served(answerThree);
+      expect([channel.ready, channel.endpoint]).toEqual([false, listener.address]);
       await Promise.all([three(channel), three(channel), channel.connect()]);
       expect(channel.ready).toBe(true);
       await channel.connect();
       await three(channel);
-      expect([peer.sessions.length, peer.asked.length]).toEqual([1, 3]);
+      expect([peer.sessions.length, peer.requests.length]).toEqual([1, 3]);
     });
 
     it('fails its calls when it is lost, and is reopened for the next call', async () => {
-      const { peer, channel, place } = await served((stream, n) => {
+      const { peer, channel, listener } = await served((stream, n) => {
         if (n > 1) answerThree(stream);
       });
       const call = failure(channel.unary(KV.range, {}));
-      await until(() => peer.asked.length === 1);
-      place.sockets[0]?.destroy();
+      await until(() => peer.requests.length === 1);
+      listener.sockets[0]?.destroy();
       expect([await call, channel.ready]).toEqual([{ ...cut, unsent: false }, false]);
       await three(channel);
       expect(peer.sessions).toHaveLength(2);
@@ -542,35 +554,35 @@ describe.each([
 
     it('finishes its calls after GOAWAY while new calls use a new connection', async () => {
       const [old, next] = [new FramePeer(), new Http2Peer(answerThree)];
-      const place = await Place.open([old.greet, next.greet]);
-      ends.push(() => place.close());
-      const channel = channelTo(place.address);
+      const listener = await ScriptedListener.open([old.accept, next.accept]);
+      ends.push(() => listener.close());
+      const channel = channelTo(listener.address);
       const first = three(channel);
       await requested(old);
-      old.say(frame(Http2FrameType.goaway, 0, 0, u32(1, Http2ErrorCode.noError)));
+      old.send(frame(Http2FrameType.goaway, 0, 0, u32(1, Http2ErrorCode.noError)));
       await until(() => !channel.ready);
       await three(channel);
-      expect([place.over, next.asked.length]).toEqual([0, 1]);
-      old.say(begin(1), data(1, message(counted(3))), trailers(1, ['grpc-status', '0']));
+      expect([listener.closed, next.requests.length]).toEqual([0, 1]);
+      old.send(responseHeaders(1), dataFrames(1, message(counted(3))), trailers(1, ['grpc-status', '0']));
       await first;
-      await until(() => place.over === 1);
+      await until(() => listener.closed === 1);
       // The old connection takes nothing of the new one along.
       expect(channel.ready).toBe(true);
       await three(channel);
-      expect([place.sockets.length, next.asked.length]).toEqual([2, 2]);
+      expect([listener.sockets.length, next.requests.length]).toEqual([2, 2]);
     });
 
     it('marks a call as unsent when GOAWAY shows that it was not processed', async () => {
       const { peer, channel } = await framed();
       const call = failure(channel.unary(KV.range, {}));
       await requested(peer);
-      peer.say(frame(Http2FrameType.goaway, 0, 0, u32(0, Http2ErrorCode.noError)));
+      peer.send(frame(Http2FrameType.goaway, 0, 0, u32(0, Http2ErrorCode.noError)));
       expect(await call).toMatchObject({ code: Code.Unavailable, unsent: true });
     });
 
     it('fails calls with Unavailable and the dial error when it is refused', async () => {
-      const message = `connection error: desc = "transport: Error while dialing: connect ECONNREFUSED ${nobody}"`;
-      const channel = channelTo(nobody, { failFast: true });
+      const message = `connection error: desc = "transport: Error while dialing: connect ECONNREFUSED ${unreachableEndpoint}"`;
+      const channel = channelTo(unreachableEndpoint, { failFast: true });
       await expect(channel.connect()).rejects.toMatchObject({
         code: Code.Unavailable,
         message,
@@ -587,16 +599,16 @@ describe.each([
       const folder = scratch();
       ends.push(() => folder.remove());
       const peer = new Http2Peer(answerThree);
-      const place = await placeOf(peer.greet, `${folder.dir}/m.sock`);
-      await three(channelTo(place.address, {}, true));
-      expect(peer.asked[0]?.headers).toMatchObject({ ':authority': 'm.sock', ':scheme': 'http' });
+      const listener = await openListener(peer.accept, `${folder.dir}/m.sock`);
+      await three(channelTo(listener.address, {}, true));
+      expect(peer.requests[0]?.headers).toMatchObject({ ':authority': 'm.sock', ':scheme': 'http' });
     });
 
     it('sends a host name but no IP address as TLS SNI, and rejects a mismatched server', async () => {
       const folder = scratch();
       ends.push(() => folder.remove());
-      const authority = new Authority(`${folder.dir}/ca`);
-      const pair = authority.issue('m', { san: 'IP:127.0.0.1,DNS:m.test' });
+      const testCA = new TestCA(`${folder.dir}/ca`);
+      const pair = testCA.issue('m', { san: 'IP:127.0.0.1,DNS:m.test' });
       const server = createSecureServer({ cert: readFileSync(pair.cert), key: readFileSync(pair.key) });
       const seen: unknown[] = [];
       server.on('stream', (stream, headers) => {
@@ -607,7 +619,7 @@ describe.each([
       await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
       ends.push(() => server.close());
       const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
-      const ca = readFileSync(authority.ca);
+      const ca = readFileSync(testCA.ca);
       await three(channelTo(address, { tls: { ca } }));
       await three(channelTo(address, { tls: { ca, serverName: 'm.test' } }));
       const other = channelTo(address, { tls: { ca, serverName: 'other.test' }, failFast: true });
@@ -629,25 +641,25 @@ describe.each([
       frames.map((f) => [f.type, f.id, f.payload.readUInt32BE(f.type === Http2FrameType.goaway ? 4 : 0)]);
 
     it('close() cancels calls, sends GOAWAY and rejects new calls', async () => {
-      const { peer, channel, place } = await framed();
+      const { peer, channel, listener } = await framed();
       const call = failure(channel.unary(KV.range, {}));
       await requested(peer);
       channel.close();
       channel.close();
       expect([await call, channel.ready]).toEqual([{ ...closing, unsent: false }, false]);
-      await until(() => place.over === 1);
+      await until(() => listener.closed === 1);
       expect(told(peer.take()).slice(0, 2)).toEqual([
         [Http2FrameType.rstStream, 1, Http2ErrorCode.cancel],
         [Http2FrameType.goaway, 0, Http2ErrorCode.noError],
       ]);
       expect(await failure(channel.unary(KV.range, {}))).toEqual({ ...closing, unsent: true });
-      expect(place.sockets).toHaveLength(1);
+      expect(listener.sockets).toHaveLength(1);
     });
 
     it('drain() rejects new calls and disconnects after the last pending one', async () => {
-      const { peer, channel, place } = await served();
+      const { peer, channel, listener } = await served();
       const last = three(channel);
-      await until(() => peer.asked.length === 1);
+      await until(() => peer.requests.length === 1);
       let drained = 0;
       channel.drain(() => drained++);
       expect(await failure(channel.unary(KV.range, {}))).toEqual({
@@ -656,11 +668,11 @@ describe.each([
         unsent: true,
       });
       expect(drained).toBe(0);
-      answerThree(peer.asked[0]?.stream as ServerHttp2Stream);
+      answerThree(peer.requests[0]?.stream as ServerHttp2Stream);
       await last;
-      await until(() => place.over === 1);
-      expect([drained, peer.asked.length]).toEqual([1, 1]);
-      const idle = channelTo(nobody);
+      await until(() => listener.closed === 1);
+      expect([drained, peer.requests.length]).toEqual([1, 1]);
+      const idle = channelTo(unreachableEndpoint);
       idle.drain(() => drained++);
       expect(drained).toBe(2);
     });

@@ -6,7 +6,7 @@ import { Http1Binding, type Http1Options } from '../../../src/wire/http1.ts';
 import { defaultWireLimits } from '../../../src/wire/limits.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { until } from '../../support/wait.mjs';
-import { type Client, dial as dialPort, get, Place, settled } from './peers.ts';
+import { type RawClient, dial as dialPort, get, ScriptedListener, flushSockets } from './peers.ts';
 
 interface Handled {
   readonly request: HttpRequest;
@@ -18,8 +18,8 @@ interface Handled {
 let handled: Handled[];
 let clock: FakeClock;
 let binding: Http1Binding;
-let place: Place;
-const clients: Client[] = [];
+let listener: ScriptedListener;
+const clients: RawClient[] = [];
 
 /** Requests wait for the test to answer them. */
 async function start(more: Partial<Http1Options> = {}): Promise<void> {
@@ -37,7 +37,7 @@ async function start(more: Partial<Http1Options> = {}): Promise<void> {
     secureOf: () => false,
     ...more,
   });
-  place = await Place.open([(socket) => binding.accept(socket)]);
+  listener = await ScriptedListener.open([(socket) => binding.accept(socket)]);
 }
 beforeEach(() => {
   handled = [];
@@ -46,11 +46,11 @@ beforeEach(() => {
 afterEach(async () => {
   for (const { socket } of clients.splice(0)) socket.destroy();
   binding.close();
-  await place.close();
+  await listener.close();
 });
 
-function dial(...requests: readonly string[]): Client {
-  const client = dialPort(place.port, requests.join(''));
+function dial(...requests: readonly string[]): RawClient {
+  const client = dialPort(listener.port, requests.join(''));
   clients.push(client);
   return client;
 }
@@ -88,7 +88,7 @@ describe('Http1Binding request parsing', () => {
     expect(request.host).toBe('');
     request.pause();
     socket.write('body');
-    await settled();
+    await flushSockets();
     expect(handled[0]).toMatchObject({ body: '', whole: false });
     request.resume();
     await until(() => handled[0]?.whole === true);
@@ -102,8 +102,8 @@ describe('Http1Binding request parsing', () => {
   ])('rejects ambiguous headers that allow request smuggling: %j', async (rest, status) => {
     await start();
     const client = dial(`POST / HTTP/1.1\r\n${rest}`);
-    await until(() => client.over);
-    expect([client.said.startsWith(`HTTP/1.1 ${status} `), handled.length]).toEqual([true, 0]);
+    await until(() => client.ended);
+    expect([client.received.startsWith(`HTTP/1.1 ${status} `), handled.length]).toEqual([true, 0]);
   });
 
   it('answers 431 when the header count exceeds the limit', async () => {
@@ -111,8 +111,8 @@ describe('Http1Binding request parsing', () => {
     const client = dial(get('/', 'A: 1', 'B: 1', 'C: 1', 'D: 1'));
     (await nth(1)).response.end();
     client.socket.write(get('/', 'A: 1', 'B: 1', 'C: 1', 'D: 1', 'E: 1'));
-    await until(() => client.over);
-    expect(client.said).toMatch(
+    await until(() => client.ended);
+    expect(client.received).toMatch(
       /^HTTP\/1\.1 200 [^]*HTTP\/1\.1 431 [^]*connection: close[^]*431 Request Header Fields Too Large$/i,
     );
     expect(handled).toHaveLength(1);
@@ -125,8 +125,8 @@ describe('Http1Binding request parsing', () => {
   ])('closes the connection without calling the handler on the invalid request %j', async (text, status) => {
     await start();
     const client = dial(text);
-    await until(() => client.over);
-    expect(client.said).toBe(
+    await until(() => client.ended);
+    expect(client.received).toBe(
       status === ''
         ? ''
         : `HTTP/1.1 ${status}\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n\r\n${status}`,
@@ -147,11 +147,11 @@ describe('Http1Binding response', () => {
     response.end('é!');
     response.end('more');
     expect([response.ended, response.write('more')]).toEqual([true, false]);
-    await until(() => client.over);
-    expect(client.said).toMatch(
+    await until(() => client.ended);
+    expect(client.received).toMatch(
       /^HTTP\/1\.1 201 Created\r\nX-A: 1\r\nX-A: 2\r\ncontent-length: 3\r\n[^]*\r\n\r\n\xc3\xa9!$/,
     );
-    expect(client.said).not.toContain('X-B');
+    expect(client.received).not.toContain('X-B');
   });
 
   it('sends headers immediately and streams writes as chunks', async () => {
@@ -159,17 +159,17 @@ describe('Http1Binding response', () => {
     const client = dial(get('/'));
     const { response } = await nth(1);
     response.head(200, {});
-    await until(() => client.said.endsWith('\r\n\r\n'));
-    expect(client.said).toMatch(/^HTTP\/1\.1 200 OK\r\n/);
+    await until(() => client.received.endsWith('\r\n\r\n'));
+    expect(client.received).toMatch(/^HTTP\/1\.1 200 OK\r\n/);
     response.write('a');
-    await until(() => client.said.endsWith('1\r\na\r\n'));
+    await until(() => client.received.endsWith('1\r\na\r\n'));
     response.end('bc');
-    await until(() => client.said.endsWith('2\r\nbc\r\n0\r\n\r\n'));
+    await until(() => client.received.endsWith('2\r\nbc\r\n0\r\n\r\n'));
     client.socket.write(get('/'));
     const next = (await nth(2)).response;
     expect([next.write('x'), next.headSent]).toEqual([true, true]);
     next.end();
-    await until(() => client.said.endsWith('1\r\nx\r\n0\r\n\r\n'));
+    await until(() => client.received.endsWith('1\r\nx\r\n0\r\n\r\n'));
   });
 
   it('applies backpressure until the client reads', async () => {
@@ -181,7 +181,7 @@ describe('Http1Binding response', () => {
     response.onDrain = () => drains++;
     const piece = Buffer.alloc(1_000_000);
     // The system takes some megabytes by itself.
-    while (response.write(piece)) await settled();
+    while (response.write(piece)) await flushSockets();
     expect([response.bufferedBytes > 0, drains]).toEqual([true, 0]);
     socket.resume();
     await until(() => drains === 1);
@@ -194,8 +194,8 @@ describe('Http1Binding response', () => {
     const one = await nth(1);
     one.response.write('a');
     one.response.abort();
-    await until(() => client.over && one.aborts > 0);
-    await settled();
+    await until(() => client.ended && one.aborts > 0);
+    await flushSockets();
     expect(one.aborts).toBe(1);
   });
 });
@@ -208,8 +208,8 @@ describe('Http1Binding streaming response', () => {
     const client = dial(get('/'));
     const { response } = await nth(1);
     response.head(200, {});
-    await until(() => client.said.endsWith('\r\n\r\n'));
-    const from = client.said.length;
+    await until(() => client.received.endsWith('\r\n\r\n'));
+    const from = client.received.length;
     const long = 'x'.repeat(100_000);
     for (const piece of ['one', 'sixteen bytes ..']) {
       response.write(bytes(piece));
@@ -218,8 +218,8 @@ describe('Http1Binding streaming response', () => {
     for (const piece of [long, 'three', 'four', '']) response.write(bytes(piece));
     response.write('text');
     response.end();
-    await until(() => client.said.endsWith('0\r\n\r\n'));
-    const said = client.said.slice(from);
+    await until(() => client.received.endsWith('0\r\n\r\n'));
+    const said = client.received.slice(from);
     const chunks = said.split('\r\n').filter((_, line) => line % 2 === 1);
     expect(said).toBe(chunks.map((chunk) => `${chunk.length.toString(16)}\r\n${chunk}\r\n`).join(''));
     // Newer versions of Node join the pieces that they send later.
@@ -239,10 +239,10 @@ describe('Http1Binding streaming response', () => {
     const client = dial(request);
     const { response } = await nth(1);
     response.head(200, {});
-    await until(() => client.said.includes('\r\n\r\n'));
+    await until(() => client.received.includes('\r\n\r\n'));
     response.write(bytes('abc'));
-    await settled();
-    expect(client.said.split('\r\n\r\n').slice(1).join('')).toBe(expected);
+    await flushSockets();
+    expect(client.received.split('\r\n\r\n').slice(1).join('')).toBe(expected);
   });
 });
 
@@ -252,11 +252,11 @@ describe('pipelined HTTP/1.1 requests', () => {
     const paths = Array.from({ length: 18 }, (_, i) => `/${i}`);
     const client = dial(...paths.map((path) => get(path)));
     await nth(1);
-    await settled();
+    await flushSockets();
     expect(handled).toHaveLength(1);
     for (let n = 1; n <= paths.length; n++) {
       (await nth(n)).response.end(`answer ${n};`);
-      await until(() => client.said.includes(`answer ${n};`));
+      await until(() => client.received.includes(`answer ${n};`));
     }
     expect(handled.map(({ request, aborts }) => [request.path, aborts])).toEqual(paths.map((path) => [path, 0]));
   });
@@ -265,12 +265,12 @@ describe('pipelined HTTP/1.1 requests', () => {
     await start();
     const client = dial(...Array.from({ length: 18 }, () => get('/')));
     await nth(1);
-    await settled();
-    const [socket] = place.sockets;
+    await flushSockets();
+    const [socket] = listener.sockets;
     const read = socket?.bytesRead;
     for (let i = 0; i < 20; i++) {
       client.socket.write(get('/').repeat(50));
-      await settled();
+      await flushSockets();
     }
     expect(socket?.bytesRead).toBe(read);
     for (let n = 1; n <= 1_018; n++) (await nth(n)).response.end();
@@ -280,10 +280,10 @@ describe('pipelined HTTP/1.1 requests', () => {
     await start();
     const [drained, once] = [dial(get('/a').repeat(3)), dial(get('/b', 'Connection: close').repeat(3))];
     const all = [await nth(1), await nth(2)];
-    await settled();
+    await flushSockets();
     binding.drain();
     for (const { response } of all) response.end('x');
-    await until(() => drained.over && once.over);
+    await until(() => drained.ended && once.ended);
     expect(handled).toHaveLength(2);
   });
 
@@ -293,7 +293,7 @@ describe('pipelined HTTP/1.1 requests', () => {
     const first = await nth(1);
     socket.resetAndDestroy();
     await until(() => first.aborts === 1);
-    await settled();
+    await flushSockets();
     expect([handled.length, binding.busy]).toEqual([1, false]);
   });
 });
@@ -306,15 +306,15 @@ describe('Http1Binding after a client half-closes', () => {
     const one = await nth(1);
     await until(() => clock.timers.size === 1);
     clock.advance(9_999);
-    await settled();
-    expect([one.aborts, client.over]).toEqual([0, false]);
+    await flushSockets();
+    expect([one.aborts, client.ended]).toEqual([0, false]);
     clock.advance(1);
-    await until(() => one.aborts === 1 && client.over);
+    await until(() => one.aborts === 1 && client.ended);
     const prompt = dial();
     prompt.socket.end(get('/', 'Connection: close'));
     (await nth(2)).response.end('here');
-    await until(() => prompt.over && place.over === 2);
-    expect([prompt.said.endsWith('here'), clock.timers.size]).toEqual([true, 0]);
+    await until(() => prompt.ended && listener.closed === 2);
+    expect([prompt.received.endsWith('here'), clock.timers.size]).toEqual([true, 0]);
   });
 
   it('aborts a streaming response immediately', async () => {
@@ -342,7 +342,7 @@ describe('Http1Binding after a client half-closes', () => {
     await until(() => lock.whole);
     expect(binding.busy).toBe(false);
     killed.socket.end();
-    await until(() => lock.aborts === 1 && killed.over);
+    await until(() => lock.aborts === 1 && killed.ended);
 
     const early = dial();
     early.socket.end(get('/put') + get('/lock'));
@@ -350,8 +350,8 @@ describe('Http1Binding after a client half-closes', () => {
     await until(() => clock.timers.size === 1);
     put.response.end('done');
     const late = await nth(3);
-    await until(() => late.aborts === 1 && early.over);
-    expect([early.said.endsWith('done'), late.whole, clock.timers.size]).toEqual([true, false, 0]);
+    await until(() => late.aborts === 1 && early.ended);
+    expect([early.received.endsWith('done'), late.whole, clock.timers.size]).toEqual([true, false, 0]);
   });
 });
 
@@ -378,20 +378,20 @@ describe('Http1Binding shutdown', () => {
     await start();
     const [idle, busy] = [dial(get('/a')), dial()];
     (await nth(1)).response.end('x');
-    await until(() => idle.said.endsWith('x'));
+    await until(() => idle.received.endsWith('x'));
     busy.socket.write(get('/b'));
     const one = await nth(2);
     binding.drain();
-    await until(() => idle.over);
-    expect(busy.over).toBe(false);
+    await until(() => idle.ended);
+    expect(busy.ended).toBe(false);
     one.response.end('b');
-    await until(() => busy.over);
-    expect(busy.said).toMatch(/^HTTP\/1\.1 200 OK\r\nconnection: close\r\n[^]*b$/i);
+    await until(() => busy.ended);
+    expect(busy.received).toMatch(/^HTTP\/1\.1 200 OK\r\nconnection: close\r\n[^]*b$/i);
     const late = dial(get('/c'));
     const last = await nth(3);
     last.response.end('c');
-    await until(() => late.over);
-    expect(late.said).toMatch(/^HTTP\/1\.1 200 OK\r\nconnection: close\r\n/i);
+    await until(() => late.ended);
+    expect(late.received).toMatch(/^HTTP\/1\.1 200 OK\r\nconnection: close\r\n/i);
   });
 });
 
@@ -400,8 +400,8 @@ describe('Http1Binding protocol upgrade', () => {
     await start();
     const client = dial(get('/a'), 'CONNECT other:443 HTTP/1.1\r\nHost: other:443\r\n\r\n');
     (await nth(1)).response.end('first');
-    await until(() => client.over);
-    expect(client.said).toMatch(
+    await until(() => client.ended);
+    expect(client.received).toMatch(
       /^HTTP\/1\.1 200 OK\r\n[^]*firstHTTP\/1\.1 404 Not Found\r\n[^]*\r\n\r\n404 page not found\n$/,
     );
     expect(handled).toHaveLength(1);
@@ -416,8 +416,8 @@ describe('Http1Binding protocol upgrade', () => {
       },
     });
     const taken = dial(get('/a', 'Connection: Upgrade', 'Upgrade: WebSocket'), 'head');
-    await until(() => taken.over);
-    expect([upgraded, taken.said, handled.length]).toEqual([['/a head'], 'taken', 0]);
+    await until(() => taken.ended);
+    expect([upgraded, taken.received, handled.length]).toEqual([['/a head'], 'taken', 0]);
     const other = dial(get('/b', 'Connection: close, Upgrade', 'Upgrade: h2c', 'HTTP2-Settings: AAMAAABk'));
     const { request, response } = await nth(1);
     expect([...request.headers]).toEqual([
@@ -425,24 +425,24 @@ describe('Http1Binding protocol upgrade', () => {
       ['connection', 'close'],
     ]);
     response.end('plain');
-    await until(() => other.over);
-    expect([upgraded.length, other.said.endsWith('plain')]).toEqual([1, true]);
+    await until(() => other.ended);
+    expect([upgraded.length, other.received.endsWith('plain')]).toEqual([1, true]);
   });
 
   it('gives the client 10 s to close after the server ends an upgraded connection', async () => {
     await start({ upgrade: (_request: HttpRequest, socket: Duplex) => void socket.end('closed') });
     const upgrade = get('/a', 'Connection: Upgrade', 'Upgrade: websocket');
     const stays = dial(upgrade);
-    await until(() => stays.over && clock.timers.size === 1);
+    await until(() => stays.ended && clock.timers.size === 1);
     clock.advance(9_999);
-    await settled();
-    expect(place.over).toBe(0);
+    await flushSockets();
+    expect(listener.closed).toBe(0);
     clock.advance(1);
-    await until(() => place.over === 1);
+    await until(() => listener.closed === 1);
     const goes = dial(upgrade);
-    await until(() => goes.over);
+    await until(() => goes.ended);
     goes.socket.end();
-    await until(() => place.over === 2 && clock.timers.size === 0);
+    await until(() => listener.closed === 2 && clock.timers.size === 0);
   });
 
   it('serves the request as plain HTTP, in order, when there is no upgrade handler', async () => {
@@ -450,13 +450,13 @@ describe('Http1Binding protocol upgrade', () => {
     const client = dial(get('/a'));
     const first = await nth(1);
     client.socket.write(get('/b', 'Connection: Upgrade', 'Upgrade: websocket') + get('/c', 'Connection: close'));
-    await settled();
+    await flushSockets();
     expect(handled).toHaveLength(1);
     first.response.end('1');
     (await nth(2)).response.end('2');
     (await nth(3)).response.end('3');
-    await until(() => client.over);
-    expect(client.said.match(/\r\n\r\n\d/g)?.map((s) => s.at(-1))).toEqual(['1', '2', '3']);
+    await until(() => client.ended);
+    expect(client.received.match(/\r\n\r\n\d/g)?.map((s) => s.at(-1))).toEqual(['1', '2', '3']);
     expect(handled.map(({ request }) => [request.path, request.headers.has('upgrade')])).toEqual([
       ['/a', false],
       ['/b', false],

@@ -9,11 +9,21 @@ import type { Channel } from '../../../src/wire/channel.ts';
 import type { ChannelOptions } from '../../../src/wire/channel-options.ts';
 import { Http2ErrorCode, Http2Flag, Http2FrameType } from '../../../src/wire/h2/frames.ts';
 import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
-import { frame, u32 } from '../../conformance/wire/raw.ts';
-import { Authority } from '../../support/certificates.ts';
+import { frame, u32 } from '../../conformance/wire/raw-http2.ts';
+import { TestCA } from '../../support/certificates.ts';
 import { scratch } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
-import { babble, babbling, FramePeer, type Greeting, Http2Peer, Place, reply, settled, silent } from './peers.ts';
+import {
+  garbageError,
+  sendGarbage,
+  FramePeer,
+  type ConnectionHandler,
+  Http2Peer,
+  ScriptedListener,
+  reply,
+  flushSockets,
+  neverRespond,
+} from './peers.ts';
 
 const ends: (() => unknown)[] = [];
 beforeEach(() => {
@@ -33,18 +43,18 @@ const options: ChannelOptions = {
   receiveBytesMax: 1_000,
 };
 async function open(
-  greetings: readonly Greeting[],
+  greetings: readonly ConnectionHandler[],
   more: Partial<ChannelOptions> = {},
-): Promise<{ place: Place; channel: Channel }> {
-  const place = await Place.open(greetings);
-  ends.push(() => place.close());
-  const { address } = place;
+): Promise<{ listener: ScriptedListener; channel: Channel }> {
+  const listener = await ScriptedListener.open(greetings);
+  ends.push(() => listener.close());
+  const { address } = listener;
   const channel = connectHttp2(
     { text: address, address, secure: more.tls !== undefined, unix: false },
     { ...options, ...more },
   );
   ends.push(() => channel.close());
-  return { place, channel };
+  return { listener, channel };
 }
 const answering = (): Http2Peer => new Http2Peer((stream) => reply(stream, KV.range.response.encode({ count: 3 })));
 
@@ -64,54 +74,54 @@ const closing = { code: Code.Canceled, message: 'grpc: the client connection is 
 
 describe('connectHttp2 with an unreachable server', () => {
   it('retries with a backoff of up to 1 s until the connect timeout', async () => {
-    const { place, channel } = await open([babbling], { connectTimeoutMs: 5_550 });
+    const { listener, channel } = await open([sendGarbage], { connectTimeoutMs: 5_550 });
     const failed = outcome(channel.connect());
     for (let n = 1; ; n++) {
-      await until(() => place.over === n);
+      await until(() => listener.closed === n);
       if (failed.error !== undefined) break;
       vi.advanceTimersToNextTimer();
     }
-    expect(place.cameAt).toEqual([0, 50, 150, 350, 750, 1550, 2550, 3550, 4550]);
-    expect(failed.error).toMatchObject({ code: Code.Unavailable, message: dialing(babble), unsent: true });
+    expect(listener.acceptedAtMs).toEqual([0, 50, 150, 350, 750, 1550, 2550, 3550, 4550]);
+    expect(failed.error).toMatchObject({ code: Code.Unavailable, message: dialing(garbageError), unsent: true });
     expect(vi.getTimerCount()).toBe(0);
     // That was asked for by itself. For a call the attempts end with it.
     const call = channel.stream(Watch.watch);
-    await until(() => place.over === 10);
+    await until(() => listener.closed === 10);
     vi.advanceTimersByTime(50);
-    await until(() => place.over === 11);
+    await until(() => listener.closed === 11);
     call.cancel();
     vi.advanceTimersByTime(100);
-    await until(() => place.over === 12);
+    await until(() => listener.closed === 12);
     expect(vi.getTimerCount()).toBe(0);
   });
 
   it('makes only one attempt with failFast', async () => {
-    const { place, channel } = await open([babbling], { failFast: true });
+    const { listener, channel } = await open([sendGarbage], { failFast: true });
     const failed = outcome(channel.connect());
     await until(() => failed.error !== undefined);
-    expect([failed.error?.message, place.cameAt, vi.getTimerCount()]).toEqual([dialing(babble), [0], 0]);
+    expect([failed.error?.message, listener.acceptedAtMs, vi.getTimerCount()]).toEqual([dialing(garbageError), [0], 0]);
   });
 
   it('holds a call until a retry connects', async () => {
     const peer = answering();
-    const { place, channel } = await open([babbling, peer.greet]);
+    const { listener, channel } = await open([sendGarbage, peer.accept]);
     const call = channel.unary(KV.range, {});
-    await until(() => place.over === 1);
+    await until(() => listener.closed === 1);
     vi.advanceTimersByTime(49);
-    await settled();
-    expect(place.cameAt).toEqual([0]);
+    await flushSockets();
+    expect(listener.acceptedAtMs).toEqual([0]);
     vi.advanceTimersByTime(1);
     expect((await call).count).toBe(3);
-    expect([place.cameAt, vi.getTimerCount()]).toEqual([[0, 50], 0]);
+    expect([listener.acceptedAtMs, vi.getTimerCount()]).toEqual([[0, 50], 0]);
   });
 
   it('fails a call with Unavailable at the connect timeout', async () => {
-    const { place, channel } = await open([silent]);
+    const { listener, channel } = await open([neverRespond]);
     const failed = outcome(channel.unary(KV.range, {}));
-    await until(() => place.sockets.length === 1);
+    await until(() => listener.sockets.length === 1);
     vi.advanceTimersByTime(999);
-    await settled();
-    expect([failed.error, place.over]).toEqual([undefined, 0]);
+    await flushSockets();
+    expect([failed.error, listener.closed]).toEqual([undefined, 0]);
     vi.advanceTimersByTime(1);
     await until(() => failed.error !== undefined);
     expect(failed.error).toMatchObject({
@@ -119,34 +129,34 @@ describe('connectHttp2 with an unreachable server', () => {
       message: dialing('connection timed out'),
       unsent: true,
     });
-    await until(() => place.over === 1);
-    expect([place.cameAt, vi.getTimerCount()]).toEqual([[0], 0]);
+    await until(() => listener.closed === 1);
+    expect([listener.acceptedAtMs, vi.getTimerCount()]).toEqual([[0], 0]);
   });
 
   it("reports the earlier connection error rather than the last attempt's timeout", async () => {
-    const { place, channel } = await open([babbling, silent, answering().greet, silent]);
+    const { listener, channel } = await open([sendGarbage, neverRespond, answering().accept, neverRespond]);
     const first = outcome(channel.unary(KV.range, {}));
-    await until(() => place.over === 1);
+    await until(() => listener.closed === 1);
     vi.advanceTimersByTime(50);
-    await until(() => place.sockets.length === 2);
+    await until(() => listener.sockets.length === 2);
     vi.advanceTimersByTime(950);
     await until(() => first.error !== undefined);
-    expect(first.error?.message).toBe(dialing(babble));
+    expect(first.error?.message).toBe(dialing(garbageError));
     // What was wrong before a connection that was good is of no interest any more.
     await channel.connect();
-    place.sockets[2]?.destroy();
+    listener.sockets[2]?.destroy();
     await until(() => !channel.ready);
     const last = outcome(channel.unary(KV.range, {}));
-    await until(() => place.sockets.length === 4);
+    await until(() => listener.sockets.length === 4);
     vi.advanceTimersByTime(1_000);
     await until(() => last.error !== undefined);
     expect(last.error?.message).toBe(dialing('connection timed out'));
   });
 
   it('gives the connection error as the cause of DeadlineExceeded', async () => {
-    const { place, channel } = await open([babbling]);
+    const { listener, channel } = await open([sendGarbage]);
     const failed = outcome(channel.unary(KV.range, {}, { timeoutMs: 30 }));
-    await until(() => place.over === 1);
+    await until(() => listener.closed === 1);
     vi.advanceTimersByTime(30);
     await until(() => failed.error !== undefined);
     expect(failed.error).toMatchObject({
@@ -154,33 +164,33 @@ describe('connectHttp2 with an unreachable server', () => {
       message: 'context deadline exceeded',
       unsent: true,
     });
-    expect((failed.error?.cause as Error).message).toBe(babble);
+    expect((failed.error?.cause as Error).message).toBe(garbageError);
   });
 
   it('stops retrying when the channel is closed during or between attempts', async () => {
-    const between = await open([babbling]);
+    const between = await open([sendGarbage]);
     const first = outcome(between.channel.connect());
-    await until(() => between.place.over === 1);
+    await until(() => between.listener.closed === 1);
     between.channel.close();
     await until(() => first.error !== undefined);
     expect([first.error, vi.getTimerCount()]).toMatchObject([closing, 0]);
-    const within = await open([silent]);
+    const within = await open([neverRespond]);
     const second = outcome(within.channel.connect());
     const call = outcome(within.channel.unary(KV.range, {}));
-    await until(() => within.place.sockets.length === 1);
+    await until(() => within.listener.sockets.length === 1);
     within.channel.close();
-    await until(() => within.place.over === 1);
+    await until(() => within.listener.closed === 1);
     expect(call.error).toMatchObject(closing);
     vi.advanceTimersByTime(50);
     await until(() => second.error !== undefined);
-    expect([second.error, within.place.sockets.length, vi.getTimerCount()]).toMatchObject([closing, 1, 0]);
+    expect([second.error, within.listener.sockets.length, vi.getTimerCount()]).toMatchObject([closing, 1, 0]);
   });
 
   it('applies one connect timeout to the TLS and HTTP/2 handshakes together', async () => {
     const folder = scratch();
     ends.push(() => folder.remove());
-    const authority = new Authority(`${folder.dir}/ca`);
-    const pair = authority.issue('m', { san: 'IP:127.0.0.1' });
+    const ca = new TestCA(`${folder.dir}/ca`);
+    const pair = ca.issue('m', { san: 'IP:127.0.0.1' });
     const server = createTlsServer({
       cert: readFileSync(pair.cert),
       key: readFileSync(pair.key),
@@ -194,25 +204,25 @@ describe('connectHttp2 with an unreachable server', () => {
     });
     // The handshake goes on when the test says so.
     const kept: Socket[] = [];
-    const { place, channel } = await open([(socket) => void kept.push(socket.pause()), silent], {
-      tls: { ca: readFileSync(authority.ca) },
+    const { listener, channel } = await open([(socket) => void kept.push(socket.pause()), neverRespond], {
+      tls: { ca: readFileSync(ca.ca) },
     });
     const failed = outcome(channel.connect());
     await until(() => kept.length === 1 && vi.getTimerCount() === 1);
     vi.advanceTimersByTime(400);
     server.emit('connection', kept[0]);
     await until(() => handshakes === 1);
-    await settled();
+    await flushSockets();
     vi.advanceTimersByTime(599);
-    await settled();
-    expect([failed.error, place.over]).toEqual([undefined, 0]);
+    await flushSockets();
+    expect([failed.error, listener.closed]).toEqual([undefined, 0]);
     vi.advanceTimersByTime(1);
     await until(() => failed.error !== undefined);
     expect(failed.error?.message).toBe(dialing('connection timed out'));
     const unheard = outcome(channel.connect());
-    await until(() => place.sockets.length === 2 && vi.getTimerCount() === 1);
+    await until(() => listener.sockets.length === 2 && vi.getTimerCount() === 1);
     vi.advanceTimersByTime(999);
-    await settled();
+    await flushSockets();
     expect(unheard.error).toBeUndefined();
     vi.advanceTimersByTime(1);
     await until(() => unheard.error !== undefined);
@@ -223,35 +233,35 @@ describe('connectHttp2 with an unreachable server', () => {
 describe('connectHttp2 call deadline', () => {
   it('is sent to the server and cancels the stream when it expires', async () => {
     const peer = new Http2Peer();
-    const { channel } = await open([peer.greet]);
+    const { channel } = await open([peer.accept]);
     await channel.connect();
     const failed = outcome(channel.unary(KV.range, {}, { timeoutMs: 300 }));
-    await until(() => peer.asked.length === 1);
-    expect(peer.asked[0]?.headers['grpc-timeout']).toBe('300m');
+    await until(() => peer.requests.length === 1);
+    expect(peer.requests[0]?.headers['grpc-timeout']).toBe('300m');
     vi.advanceTimersByTime(299);
-    await settled();
+    await flushSockets();
     expect(failed.error).toBeUndefined();
     vi.advanceTimersByTime(1);
-    await until(() => failed.error !== undefined && peer.asked[0]?.stream.closed === true);
+    await until(() => failed.error !== undefined && peer.requests[0]?.stream.closed === true);
     expect(failed.error).toMatchObject({
       code: Code.DeadlineExceeded,
       message: 'context deadline exceeded',
       unsent: false,
     });
-    expect([failed.error?.cause, peer.asked[0]?.stream.rstCode]).toEqual([undefined, Http2ErrorCode.cancel]);
+    expect([failed.error?.cause, peer.requests[0]?.stream.rstCode]).toEqual([undefined, Http2ErrorCode.cancel]);
   });
 
   it("expires on time even beyond setTimeout's maximum delay", async () => {
     const peer = new Http2Peer();
-    const { channel } = await open([peer.greet]);
+    const { channel } = await open([peer.accept]);
     await channel.connect();
     const timerMsMax = 2 ** 31 - 1;
     const failed = outcome(channel.unary(KV.range, {}, { timeoutMs: timerMsMax + 1_000 }));
-    await until(() => peer.asked.length === 1);
-    expect(peer.asked[0]?.headers['grpc-timeout']).toBe('2147485S');
+    await until(() => peer.requests.length === 1);
+    expect(peer.requests[0]?.headers['grpc-timeout']).toBe('2147485S');
     for (const ms of [timerMsMax, 999]) {
       vi.advanceTimersByTime(ms);
-      await settled();
+      await flushSockets();
       expect([failed.error, vi.getTimerCount()]).toEqual([undefined, 1]);
     }
     vi.advanceTimersByTime(1);
@@ -263,11 +273,11 @@ describe('connectHttp2 call deadline', () => {
     const peer = new Http2Peer((stream, n) => {
       if (n > 1) reply(stream, KV.range.response.encode({ count: 3 }));
     });
-    const { channel } = await open([peer.greet]);
+    const { channel } = await open([peer.accept]);
     await channel.connect();
     channel.stream(Watch.watch);
-    await until(() => peer.asked.length === 1);
-    expect([peer.asked[0]?.headers['grpc-timeout'], vi.getTimerCount()]).toEqual([undefined, 0]);
+    await until(() => peer.requests.length === 1);
+    expect([peer.requests[0]?.headers['grpc-timeout'], vi.getTimerCount()]).toEqual([undefined, 0]);
     const call = channel.unary(KV.range, {}, { timeoutMs: 300 });
     expect(vi.getTimerCount()).toBe(1);
     expect((await call).count).toBe(3);
@@ -281,10 +291,10 @@ describe('connectHttp2 keepalive', () => {
     more: Partial<ChannelOptions>,
   ): Promise<{ peer: FramePeer; channel: Channel; pings: () => Promise<number> }> {
     const peer = new FramePeer();
-    const { channel } = await open([peer.greet], more);
+    const { channel } = await open([peer.accept], more);
     await channel.connect();
     const pings = async (): Promise<number> =>
-      (await peer.heard()).filter((f) => f.type === Http2FrameType.ping).length;
+      (await peer.flushAndTake()).filter((f) => f.type === Http2FrameType.ping).length;
     return { peer, channel, pings };
   }
   /** How many pings come in so many ms. */
@@ -301,8 +311,8 @@ describe('connectHttp2 keepalive', () => {
     stream.onEnd = (s) => (status = s);
     expect(await within(9_999, pings)).toBe(0);
     expect(await within(1, pings)).toBe(1);
-    peer.say(pong);
-    await peer.heard();
+    peer.send(pong);
+    await peer.flushAndTake();
     // Answered in time, so that nothing happens when it is up.
     expect(await within(9_999, pings)).toBe(0);
     expect(await within(1, pings)).toBe(1);
@@ -324,7 +334,7 @@ describe('connectHttp2 keepalive', () => {
     const { peer, channel, pings } = await pinged({ keepaliveMs: 12_000, keepaliveWithoutCalls: true });
     expect(await within(12_000, pings)).toBe(1);
     const before = channel.bytesRead;
-    peer.say(frame(Http2FrameType.windowUpdate, 0, 0, u32(1)));
+    peer.send(frame(Http2FrameType.windowUpdate, 0, 0, u32(1)));
     await until(() => channel.bytesRead !== before);
     vi.advanceTimersByTime(3_000);
     expect(channel.ready).toBe(true);
@@ -352,15 +362,15 @@ describe('connectHttp2 keepalive', () => {
       [Http2ErrorCode.enhanceYourCalm, 'too_many_pings'],
     ];
     for (const [code, text] of goaways) {
-      peer.say(frame(Http2FrameType.goaway, 0, 0, Buffer.concat([u32(0, code), Buffer.from(text)])));
+      peer.send(frame(Http2FrameType.goaway, 0, 0, Buffer.concat([u32(0, code), Buffer.from(text)])));
       await until(() => !channel.ready);
       await channel.connect();
       let waited = 0;
       do waited += 12_000;
       while ((await within(12_000, pings)) === 0);
       periods.push(waited);
-      peer.say(pong);
-      await peer.heard();
+      peer.send(pong);
+      await peer.flushAndTake();
     }
     expect(periods).toEqual([12_000, 12_000, 24_000, 48_000]);
   });

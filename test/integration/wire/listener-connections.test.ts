@@ -18,12 +18,12 @@ import {
   socketPeerInfo,
 } from '../../../src/wire/listener.ts';
 import { GrpcServer } from '../../../src/wire/server-call.ts';
-import { parseFrames } from '../../conformance/wire/raw.ts';
-import { Authority, type Pair } from '../../support/certificates.ts';
+import { parseFrames } from '../../conformance/wire/raw-http2.ts';
+import { TestCA, type CertKeyPair } from '../../support/certificates.ts';
 import { scratch } from '../../support/member.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { until } from '../../support/wait.mjs';
-import { type Client, dial as dialPort, get, settled } from './peers.ts';
+import { type RawClient, dial as dialPort, get, flushSockets } from './peers.ts';
 
 let clock: FakeClock;
 let listener: ClientListener;
@@ -62,7 +62,7 @@ async function listen(
   expect([listener.address, listener.port, listener.connections]).toEqual(['', 0, 0]);
   await listener.listen(path === undefined ? { host: '127.0.0.1' } : { path });
 }
-function dial(text = '', from?: string): Client {
+function dial(text = '', from?: string): RawClient {
   const client = dialPort(listener.port, text, from);
   ends.push(() => client.socket.destroy());
   return client;
@@ -70,11 +70,11 @@ function dial(text = '', from?: string): Client {
 /** Whether a new client is answered; one that is not is cut without a word. */
 async function isServed(from?: string): Promise<boolean> {
   const client = dial(get('/a', 'Connection: close'), from);
-  await until(() => client.over);
-  expect(client.said === '' || client.said.endsWith('/a is here')).toBe(true);
-  return client.said !== '';
+  await until(() => client.ended);
+  expect(client.received === '' || client.received.endsWith('/a is here')).toBe(true);
+  return client.received !== '';
 }
-const answered = (client: Client): Promise<true> => until(() => client.said.endsWith('is here'));
+const answered = (client: RawClient): Promise<true> => until(() => client.received.endsWith('is here'));
 
 describe('ClientListener', () => {
   it('reports its bound address and port', async () => {
@@ -154,32 +154,32 @@ describe('ClientListener', () => {
     await answered(spoken);
     await until(() => listener.connections === 3);
     clock.advance(2_999);
-    await settled();
-    expect([silent.over, undecided.over]).toEqual([false, false]);
+    await flushSockets();
+    expect([silent.ended, undecided.ended]).toEqual([false, false]);
     clock.advance(1);
-    await until(() => silent.over && undecided.over);
+    await until(() => silent.ended && undecided.ended);
     clock.advance(3_000);
     spoken.socket.write(get('/again'));
-    await until(() => spoken.said.endsWith('/again is here'));
+    await until(() => spoken.received.endsWith('/again is here'));
     expect(listener.connections).toBe(1);
   });
 });
 
 describe('ClientListener protocol detection', () => {
-  const typesOf = (client: Client): number[] =>
-    parseFrames(Buffer.from(client.said, 'latin1')).frames.map((f) => f.type);
+  const typesOf = (client: RawClient): number[] =>
+    parseFrames(Buffer.from(client.received, 'latin1')).frames.map((f) => f.type);
 
   it('distinguishes HTTP/2 from HTTP/1.1 when the first bytes arrive in fragments', async () => {
     await listen();
     const [whole, pieces, old] = [dial(http2Preface.toString('latin1')), dial('PRI * HTTP/2.0\r\n\r\nSM'), dial('P')];
-    await until(() => whole.said !== '');
+    await until(() => whole.received !== '');
     expect(typesOf(whole)[0]).toBe(Http2FrameType.settings);
-    await settled();
-    expect([pieces.said, old.said]).toEqual(['', '']);
+    await flushSockets();
+    expect([pieces.received, old.received]).toEqual(['', '']);
     pieces.socket.write('\r\n\r\n');
     old.socket.write('OST /b HTTP/1.1\r\nHost: x\r\nContent-Length: 0\r\n\r\n');
-    await until(() => pieces.said !== '' && old.said !== '');
-    expect([typesOf(pieces)[0], old.said.endsWith('/b is here')]).toEqual([Http2FrameType.settings, true]);
+    await until(() => pieces.received !== '' && old.received !== '');
+    expect([typesOf(pieces)[0], old.received.endsWith('/b is here')]).toEqual([Http2FrameType.settings, true]);
   });
 
   it.each([false, true])('accepts a request with bare LF line endings (http1Only: %s)', async (http1Only) => {
@@ -189,27 +189,27 @@ describe('ClientListener protocol detection', () => {
       dial('GET /b HTTP/1.0\n'),
       dial('POST /c HTTP/1.0\nContent-Length: 2\n\n\n\n'),
     ];
-    await until(() => whole.said.endsWith('/a is here') && body.said.endsWith('/c is here'));
+    await until(() => whole.received.endsWith('/a is here') && body.received.endsWith('/c is here'));
     pieces.socket.write('Host: x\n\n');
-    await until(() => pieces.said.endsWith('/b is here'));
+    await until(() => pieces.received.endsWith('/b is here'));
     const mixed = dial('GET /d HTTP/1.0\nA: b\r\n\n');
-    await until(() => mixed.over || mixed.said !== '');
-    expect(mixed.said).not.toContain('/d is here');
+    await until(() => mixed.ended || mixed.received !== '');
+    expect(mixed.received).not.toContain('/d is here');
   });
 
   it('closes the connection on a TLS ClientHello to a plain-text port', async () => {
     await listen();
     // The beginning of a greeting with a line feed among its random bytes, as most have one.
     const client = dial('\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03ab\ncd');
-    await until(() => client.over);
+    await until(() => client.ended);
     expect(await isServed()).toBe(true);
   });
 
   it('rejects the HTTP/2 preface with http1Only', async () => {
     await listen({}, { http1Only: true });
     const client = dial(http2Preface.toString('latin1'));
-    await until(() => client.over);
-    expect(client.said === '' || client.said.startsWith('HTTP/1.1 400')).toBe(true);
+    await until(() => client.ended);
+    expect(client.received === '' || client.received.startsWith('HTTP/1.1 400')).toBe(true);
     expect(await isServed()).toBe(true);
   });
 
@@ -218,8 +218,8 @@ describe('ClientListener protocol detection', () => {
     await listen({}, { grpcOnly: true, upgrade: (_request, socket) => void upgrades.push(socket.end()) });
     for (const more of [[], ['Upgrade: websocket', 'Connection: Upgrade']]) {
       const client = dial(get('/a', ...more));
-      await until(() => client.said.endsWith('404 page not found\n'));
-      expect(client.said).toMatch(/^HTTP\/1\.1 404 /);
+      await until(() => client.received.endsWith('404 page not found\n'));
+      expect(client.received).toMatch(/^HTTP\/1\.1 404 /);
     }
     expect([asked, upgrades]).toEqual([[], []]);
   });
@@ -237,10 +237,10 @@ it('ClientListener answers 500 when a handler throws and keeps serving the conne
     },
   );
   const client = dial(get('/bug'));
-  await until(() => client.said.endsWith('internal error\n'));
-  expect([client.said.startsWith('HTTP/1.1 500 '), faults]).toEqual([true, [bug]]);
+  await until(() => client.received.endsWith('internal error\n'));
+  expect([client.received.startsWith('HTTP/1.1 500 '), faults]).toEqual([true, [bug]]);
   client.socket.write(get('/a'));
-  await until(() => client.said.endsWith('well'));
+  await until(() => client.received.endsWith('well'));
 });
 
 describe('ClientListener shutdown', () => {
@@ -248,7 +248,7 @@ describe('ClientListener shutdown', () => {
   const pass = async (ms: number): Promise<void> => {
     for (let t = 0; t < ms; t += 10) {
       clock.advance(10);
-      await settled();
+      await flushSockets();
     }
   };
 
@@ -265,11 +265,11 @@ describe('ClientListener shutdown', () => {
       expect(await isServed()).toBe(false);
       if (answers) {
         asked.at(-1)?.response.end('late');
-        await until(() => client.over);
-        expect(client.said.endsWith('late')).toBe(true);
+        await until(() => client.ended);
+        expect(client.received.endsWith('late')).toBe(true);
       }
       await pass(10);
-      expect([over, client.over]).toEqual([true, answers]);
+      expect([over, client.ended]).toEqual([true, answers]);
       await listener.close(0);
     }
   });
@@ -289,11 +289,11 @@ describe('ClientListener shutdown', () => {
     asked[0]?.response.write('begun');
     let over = false;
     void listener.close(100).then(() => (over = true));
-    await until(() => silent.over);
+    await until(() => silent.ended);
     await pass(90);
-    expect([over, lasting.over, listener.connections]).toEqual([false, false, 1]);
+    expect([over, lasting.ended, listener.connections]).toEqual([false, false, 1]);
     await pass(10);
-    await until(() => over && lasting.over);
+    await until(() => over && lasting.ended);
     expect(listener.connections).toBe(0);
   });
 });
@@ -328,17 +328,17 @@ describe('socketPeerInfo', () => {
 
 describe('ClientListener with TLS', () => {
   const folder = scratch();
-  let own: Pair;
-  let stranger: Pair;
+  let own: CertKeyPair;
+  let stranger: CertKeyPair;
   let ca: Buffer;
   beforeAll(() => {
-    const authority = new Authority(`${folder.dir}/ca`);
-    own = authority.issue('own', { san: 'IP:127.0.0.1' });
-    stranger = new Authority(`${folder.dir}/other`, 'other').issue('stranger');
-    ca = readFileSync(authority.ca);
+    const testCA = new TestCA(`${folder.dir}/ca`);
+    own = testCA.issue('own', { san: 'IP:127.0.0.1' });
+    stranger = new TestCA(`${folder.dir}/other`, 'other').issue('stranger');
+    ca = readFileSync(testCA.ca);
   });
 
-  const keyPair = (pair: Pair): { cert: Buffer; key: Buffer } => ({
+  const keyPair = (pair: CertKeyPair): { cert: Buffer; key: Buffer } => ({
     cert: readFileSync(pair.cert),
     key: readFileSync(pair.key),
   });
@@ -377,11 +377,14 @@ describe('ClientListener with TLS', () => {
     ],
     ['rejects', () => Promise.reject(new Error('why')), false],
   ])('admits or rejects a client accordingly when verify() %s', async (_what, verify, good) => {
-    const told: unknown[] = [];
-    await secure({ verify }, { log: { ...silentLog, warn: (_message, fields) => void told.push(fields?.['error']) } });
+    const reported: unknown[] = [];
+    await secure(
+      { verify },
+      { log: { ...silentLog, warn: (_message, fields) => void reported.push(fields?.['error']) } },
+    );
     const client = dialTls(get('/a', 'Connection: close'), keyPair(stranger));
     await until(() => client.over);
-    expect([client.said.endsWith('/a is here'), asked.length, told]).toEqual(
+    expect([client.said.endsWith('/a is here'), asked.length, reported]).toEqual(
       good ? [true, 1, []] : [false, 0, ['why']],
     );
     // Nobody but the judge knows this certificate.

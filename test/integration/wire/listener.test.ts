@@ -14,26 +14,26 @@ import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
 import { defaultWireLimits } from '../../../src/wire/limits.ts';
 import { ClientListener, type ClientListenerOptions } from '../../../src/wire/listener.ts';
 import { GrpcServer } from '../../../src/wire/server-call.ts';
-import { Authority, type Pair } from '../../support/certificates.ts';
+import { TestCA, type CertKeyPair } from '../../support/certificates.ts';
 import { scratch } from '../../support/member.ts';
 import { hasTcpTable, probedConnections } from '../../support/net/tcp-table.ts';
 
-const place = scratch();
-const authority = new Authority(`${place.dir}/ca`);
-const stranger = new Authority(`${place.dir}/stranger`, 'stranger');
-const own = authority.issue('own', { san: 'IP:127.0.0.1' });
+const temp = scratch();
+const testCA = new TestCA(`${temp.dir}/ca`);
+const stranger = new TestCA(`${temp.dir}/stranger`, 'stranger');
+const own = testCA.issue('own', { san: 'IP:127.0.0.1' });
 const open: ClientListener[] = [];
 afterEach(async () => {
   for (const l of open.splice(0)) await l.close(0);
 });
 
-function files(pair: Pair, over: Partial<TlsFilesOptions> = {}): TlsFiles {
+function files(pair: CertKeyPair, over: Partial<TlsFilesOptions> = {}): TlsFiles {
   return new TlsFiles({
     certFile: pair.cert,
     keyFile: pair.key,
     clientCertFile: '',
     clientKeyFile: '',
-    trustedCaFile: authority.ca,
+    trustedCaFile: testCA.ca,
     crlFile: '',
     clientCertAuth: true,
     allowedCommonNames: [],
@@ -67,8 +67,8 @@ async function listen(options: Partial<ClientListenerOptions>): Promise<ClientLi
 
 /** What members with these certificates answer each other, asked twice. */
 async function ask(
-  server: Pair,
-  from: Pair,
+  server: CertKeyPair,
+  from: CertKeyPair,
   over: Partial<TlsFilesOptions> = {},
 ): Promise<(string | number | undefined)[]> {
   const listener = await listen({ tls: files(server, over).listenerTls() });
@@ -119,7 +119,7 @@ describe('ClientListener', () => {
       tls: files(own, { clientCertAuth: false, trustedCaFile: '' }).listenerTls(),
       plainToo: true,
     });
-    const ca = readFileSync(authority.ca);
+    const ca = readFileSync(testCA.ca);
     expect(await exchange(connectPlain(listener.port, '127.0.0.1'), get())).toContain('GET /a - ');
     const options = { port: listener.port, host: '127.0.0.1', ca };
     expect(await exchange(connectTls(options), get())).toContain('GET /a - ');
@@ -155,11 +155,15 @@ describe('ClientListener', () => {
 });
 
 describe('TLS certificate verification', () => {
-  const client = (port: number, pair: Pair | undefined, over: ConnectionOptions = {}): ReturnType<typeof connectTls> =>
+  const client = (
+    port: number,
+    pair: CertKeyPair | undefined,
+    over: ConnectionOptions = {},
+  ): ReturnType<typeof connectTls> =>
     connectTls({
       port,
       host: '127.0.0.1',
-      ca: readFileSync(authority.ca),
+      ca: readFileSync(testCA.ca),
       ...(pair === undefined ? {} : { cert: readFileSync(pair.cert), key: readFileSync(pair.key) }),
       ...over,
     });
@@ -169,10 +173,10 @@ describe('TLS certificate verification', () => {
     const { port } = listener;
     expect(await exchange(client(port, undefined), '')).toMatch(/_ALERT_CERTIFICATE_REQUIRED$/);
     expect(await exchange(client(port, stranger.issue('s')), get())).toMatch(/_ALERT_UNKNOWN_CA$/);
-    expect(await exchange(client(port, authority.issue('old', { days: -1 })), get())).toMatch(
+    expect(await exchange(client(port, testCA.issue('old', { days: -1 })), get())).toMatch(
       /_ALERT_CERTIFICATE_EXPIRED$/,
     );
-    const other = authority.issue('other');
+    const other = testCA.issue('other');
     for (const ciphers of ['TLS_AES_128_GCM_SHA256', 'TLS_AES_256_GCM_SHA384', 'TLS_CHACHA20_POLY1305_SHA256'])
       expect(await exchange(client(port, other, { ciphers }), get()), ciphers).toMatch(/_ALERT_BAD_CERTIFICATE$/);
     // Without TLS 1.3 the connection just ends.
@@ -215,35 +219,35 @@ describe('TLS certificate verification', () => {
 
   it('checks the signature of a certificate that has the same subject as its CA', async () => {
     // Neither says by key ids who signed it: OpenSSL takes such a certificate for one that signed itself, Go looks at the signature.
-    const twin = (by: Authority, san = 'IP:127.0.0.1', usage = 'serverAuth,clientAuth'): Pair =>
+    const twin = (by: TestCA, san = 'IP:127.0.0.1', usage = 'serverAuth,clientAuth'): CertKeyPair =>
       by.issue(`twin${twins++}`, { cn: 'test authority', san, usage, keyIds: false });
     let twins = 0;
-    const namesake = new Authority(`${place.dir}/namesake`);
-    const good = twin(authority);
+    const namesake = new TestCA(`${temp.dir}/namesake`);
+    const good = twin(testCA);
     const unknown = 'tls: failed to verify certificate: x509: certificate signed by unknown authority';
     const elsewhere = 'tls: failed to verify certificate: x509: certificate is valid for 127.0.0.2, not 127.0.0.1';
     expect(await ask(good, good)).toEqual([200, 200]);
     expect(await ask(own, good)).toEqual([200, 200]);
     expect(await ask(twin(namesake), good)).toEqual([unknown, unknown]);
-    expect(await ask(twin(authority, 'IP:127.0.0.2'), good)).toEqual([elsewhere, elsewhere]);
-    expect((await ask(twin(authority, 'IP:127.0.0.1', 'clientAuth'), good))[1]).toEqual(expect.any(String));
+    expect(await ask(twin(testCA, 'IP:127.0.0.2'), good)).toEqual([elsewhere, elsewhere]);
+    expect((await ask(twin(testCA, 'IP:127.0.0.1', 'clientAuth'), good))[1]).toEqual(expect.any(String));
     for (const from of [
       twin(namesake),
-      twin(authority, 'IP:127.0.0.1', 'serverAuth'),
-      authority.issue('late', { cn: 'test authority', days: -1, keyIds: false }),
+      twin(testCA, 'IP:127.0.0.1', 'serverAuth'),
+      testCA.issue('late', { cn: 'test authority', days: -1, keyIds: false }),
     ])
       expect((await ask(own, from))[1]).toEqual(expect.any(String));
   });
   it('accepts, like Go, an intermediate CA as root, Kubernetes\' key usage and "any" usage', async () => {
-    const middle = new Authority(`${place.dir}/middle`, 'middle', authority);
-    const pairs: [string, Pair, string][] = [
+    const middle = new TestCA(`${temp.dir}/middle`, 'middle', testCA);
+    const pairs: [string, CertKeyPair, string][] = [
       ['by an intermediate authority', middle.issue('m', { san: 'IP:127.0.0.1' }), middle.ca],
       [
         'key usage',
-        authority.issue('k', { san: 'IP:127.0.0.1', keyUsage: 'keyEncipherment,dataEncipherment' }),
-        authority.ca,
+        testCA.issue('k', { san: 'IP:127.0.0.1', keyUsage: 'keyEncipherment,dataEncipherment' }),
+        testCA.ca,
       ],
-      ['any usage', authority.issue('y', { san: 'IP:127.0.0.1', usage: 'anyExtendedKeyUsage' }), authority.ca],
+      ['any usage', testCA.issue('y', { san: 'IP:127.0.0.1', usage: 'anyExtendedKeyUsage' }), testCA.ca],
     ];
     for (const [what, pair, trustedCaFile] of pairs) {
       expect(await ask(pair, pair, { trustedCaFile }), what).toEqual([200, 200]);
@@ -286,12 +290,12 @@ async function connected(port: number, tls: ChannelTls): Promise<void> {
 
 describe('a TLS client', () => {
   it('matches the server by SANs only and reports why verification failed', async () => {
-    const at = async (pair: Pair): Promise<number> =>
+    const at = async (pair: CertKeyPair): Promise<number> =>
       (await listen({ tls: files(pair, { clientCertAuth: false, trustedCaFile: '' }).listenerTls() })).port;
-    const ca = readFileSync(authority.ca);
+    const ca = readFileSync(testCA.ca);
     await connected(await at(own), { ca });
     await expect(
-      connected(await at(authority.issue('cn', { cn: 'localhost' })), { ca, serverName: 'localhost' }),
+      connected(await at(testCA.issue('cn', { cn: 'localhost' })), { ca, serverName: 'localhost' }),
     ).rejects.toThrow('x509: certificate relies on legacy Common Name field, use SANs instead');
     await expect(connected(await at(own), { ca: readFileSync(stranger.ca) })).rejects.toThrow(
       'x509: certificate signed by unknown authority',

@@ -2,27 +2,27 @@
 import { createServer as createHttp2Server, type ServerHttp2Session, type ServerHttp2Stream } from 'node:http2';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { Http2Flag, Http2FrameType } from '../../../src/wire/h2/frames.ts';
-import { block, frame, type Frame, message, parseFrames, preface } from '../../conformance/wire/raw.ts';
+import { headerBlock, frame, type Frame, message, parseFrames, preface } from '../../conformance/wire/raw-http2.ts';
 import { until } from '../../support/wait.mjs';
 
 /** What is on its way between sockets of this process has come. */
-export async function settled(): Promise<void> {
+export async function flushSockets(): Promise<void> {
   for (let i = 0; i < 20; i++) await new Promise((resolve) => setImmediate(resolve));
 }
 
 /** A client that speaks by hand, and ends its side when it is told to. */
-export interface Client {
+export interface RawClient {
   readonly socket: Socket;
   /** All that came, a character for a byte. */
-  said: string;
+  received: string;
   /** The server has ended its side. */
-  over: boolean;
+  ended: boolean;
 }
-export function dial(port: number, text = '', localAddress = '127.0.0.1'): Client {
+export function dial(port: number, text = '', localAddress = '127.0.0.1'): RawClient {
   const socket = connect({ port, host: '127.0.0.1', localAddress, allowHalfOpen: true });
-  const client: Client = { socket, said: '', over: false };
-  socket.on('data', (d: Buffer) => (client.said += d.toString('latin1')));
-  for (const event of ['end', 'close']) socket.on(event, () => (client.over = true));
+  const client: RawClient = { socket, received: '', ended: false };
+  socket.on('data', (d: Buffer) => (client.received += d.toString('latin1')));
+  for (const event of ['end', 'close']) socket.on(event, () => (client.ended = true));
   socket.on('error', () => {});
   if (text !== '') socket.write(text);
   return client;
@@ -31,15 +31,15 @@ export const get = (target: string, ...headers: readonly string[]): string =>
   `GET ${target} HTTP/1.1\r\n${['Host: x', ...headers].join('\r\n')}\r\n\r\n`;
 
 /** What becomes of a connection that was accepted. */
-export type Greeting = (socket: Socket) => void;
+export type ConnectionHandler = (socket: Socket) => void;
 
 /** A port, or a unix socket, where a test decides about each connection. */
-export class Place {
+export class ScriptedListener {
   /** When each connection came, in ms since the port was opened. */
-  readonly cameAt: number[] = [];
+  readonly acceptedAtMs: number[] = [];
   readonly sockets: Socket[] = [];
   /** Connections that are over. */
-  over = 0;
+  closed = 0;
   readonly address: string;
   readonly port: number;
   readonly #server: Server;
@@ -51,21 +51,21 @@ export class Place {
   }
 
   /** Greets connections one after the other as told, and all further ones like the last. */
-  static async open(greetings: readonly Greeting[], path?: string): Promise<Place> {
+  static async open(greetings: readonly ConnectionHandler[], path?: string): Promise<ScriptedListener> {
     const server = createServer();
     await new Promise<void>((resolve) =>
       path === undefined ? server.listen(0, '127.0.0.1', resolve) : server.listen(path, resolve),
     );
-    const place = new Place(server, path ?? `127.0.0.1:${(server.address() as AddressInfo).port}`);
+    const listener = new ScriptedListener(server, path ?? `127.0.0.1:${(server.address() as AddressInfo).port}`);
     const began = performance.now();
     server.on('connection', (socket: Socket) => {
       socket.on('error', () => {});
-      socket.on('close', () => place.over++);
-      place.cameAt.push(Math.round(performance.now() - began));
-      place.sockets.push(socket);
-      greetings[Math.min(place.sockets.length, greetings.length) - 1]?.(socket);
+      socket.on('close', () => listener.closed++);
+      listener.acceptedAtMs.push(Math.round(performance.now() - began));
+      listener.sockets.push(socket);
+      greetings[Math.min(listener.sockets.length, greetings.length) - 1]?.(socket);
     });
-    return place;
+    return listener;
   }
 
   async close(): Promise<void> {
@@ -75,41 +75,41 @@ export class Place {
 }
 
 /** Takes the connection and says nothing. */
-export const silent: Greeting = (socket) => void socket.resume();
+export const neverRespond: ConnectionHandler = (socket) => void socket.resume();
 /** Speaks, but no HTTP/2: a client gives the connection up with a reason that is always the same. */
-export const babbling: Greeting = (socket) =>
+export const sendGarbage: ConnectionHandler = (socket) =>
   void socket.once('data', () => socket.write('HTTP/1.1 400 Bad Request\r\n\r\n'));
-export const babble = 'protocol error: frame too large';
+export const garbageError = 'protocol error: frame too large';
 
 /** A request that a server has seen. */
-export interface Asked {
+export interface RecordedRequest {
   readonly stream: ServerHttp2Stream;
   readonly headers: Readonly<Record<string, unknown>>;
   body: Buffer;
   /** All of the body is here. */
-  whole: boolean;
+  complete: boolean;
 }
 
 /** Node's own HTTP/2 server. Without an answer requests stay open. */
 export class Http2Peer {
-  readonly asked: Asked[] = [];
+  readonly requests: RecordedRequest[] = [];
   readonly sessions: ServerHttp2Session[] = [];
   readonly #server = createHttp2Server();
-  readonly greet: Greeting = (socket) => void this.#server.emit('connection', socket);
+  readonly accept: ConnectionHandler = (socket) => void this.#server.emit('connection', socket);
 
   constructor(answer: (stream: ServerHttp2Stream, n: number) => void = () => {}) {
     this.#server.on('session', (session) => this.sessions.push(session));
     this.#server.on('stream', (stream, headers) => {
-      const asked: Asked = {
+      const asked: RecordedRequest = {
         stream,
         headers: Object.fromEntries(Object.entries(headers)),
         body: Buffer.alloc(0),
-        whole: false,
+        complete: false,
       };
       stream.on('error', () => {});
       stream.on('data', (d: Buffer) => (asked.body = Buffer.concat([asked.body, d])));
-      stream.on('end', () => (asked.whole = true));
-      const n = this.asked.push(asked);
+      stream.on('end', () => (asked.complete = true));
+      const n = this.requests.push(asked);
       // One that was given up at once is not answered.
       if (!stream.closed && !stream.destroyed) answer(stream, n);
     });
@@ -132,17 +132,17 @@ export class FramePeer {
   #asks = 0;
   #answers = 0;
 
-  readonly greet: Greeting = (socket) => {
+  readonly accept: ConnectionHandler = (socket) => {
     this.#socket = socket;
     this.#rest = Buffer.alloc(0);
     this.#greeted = false;
     socket.on('data', (chunk: Buffer) => {
       if (socket === this.#socket) this.#read(chunk);
     });
-    this.say(frame(Http2FrameType.settings, 0, 0));
+    this.send(frame(Http2FrameType.settings, 0, 0));
   };
 
-  say(...frames: readonly Buffer[]): void {
+  send(...frames: readonly Buffer[]): void {
     this.#socket?.write(Buffer.concat(frames));
   }
 
@@ -154,9 +154,9 @@ export class FramePeer {
   }
 
   /** The same, once the client has read all that was said. */
-  async heard(): Promise<Frame[]> {
+  async flushAndTake(): Promise<Frame[]> {
     const asked = ++this.#asks;
-    this.say(frame(Http2FrameType.ping, 0, 0, probe));
+    this.send(frame(Http2FrameType.ping, 0, 0, probe));
     await until(() => this.#answers >= asked);
     return this.take();
   }
@@ -180,21 +180,21 @@ export class FramePeer {
 const probe = Buffer.from('are here');
 
 /** Headers that stand before messages. */
-export const begin = (id: number): Buffer =>
+export const responseHeaders = (id: number): Buffer =>
   frame(
     Http2FrameType.headers,
     Http2Flag.endHeaders,
     id,
-    block([
+    headerBlock([
       [':status', '200'],
       ['content-type', 'application/grpc'],
     ]),
   );
 /** What ends an answer. */
 export const trailers = (id: number, ...fields: readonly (readonly [string, string])[]): Buffer =>
-  frame(Http2FrameType.headers, Http2Flag.endHeaders | Http2Flag.endStream, id, block(fields));
+  frame(Http2FrameType.headers, Http2Flag.endHeaders | Http2Flag.endStream, id, headerBlock(fields));
 /** Bytes of a body, in frames of at most so many. */
-export function data(id: number, bytes: Uint8Array, most = 16_384): Buffer {
+export function dataFrames(id: number, bytes: Uint8Array, most = 16_384): Buffer {
   const frames: Buffer[] = [];
   for (let at = 0; at < bytes.length; at += most)
     frames.push(frame(Http2FrameType.data, 0, id, bytes.subarray(at, at + most)));

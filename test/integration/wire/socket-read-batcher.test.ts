@@ -4,7 +4,7 @@ import { connect, createServer, type AddressInfo, type Server, type Socket } fro
 import { connect as connectTls, createServer as createTlsServer, type ConnectionOptions } from 'node:tls';
 import { afterEach, describe, expect, it } from 'vitest';
 import { SocketReadBatcher } from '../../../src/wire/socket-read-batcher.ts';
-import { Authority } from '../../support/certificates.ts';
+import { TestCA } from '../../support/certificates.ts';
 import { scratch } from '../../support/member.ts';
 import { nextTurn } from '../../support/wait.mjs';
 
@@ -23,9 +23,9 @@ describe.each(['TCP', 'TLS'])('SocketReadBatcher over %s', (kind) => {
     else {
       const folder = scratch();
       ends.push(() => folder.remove());
-      const authority = new Authority(`${folder.dir}/ca`);
-      const { cert, key } = authority.issue('m', { san: 'IP:127.0.0.1' });
-      tls.ca = readFileSync(authority.ca);
+      const ca = new TestCA(`${folder.dir}/ca`);
+      const { cert, key } = ca.issue('m', { san: 'IP:127.0.0.1' });
+      tls.ca = readFileSync(ca.ca);
       server = createTlsServer({ cert: readFileSync(cert), key: readFileSync(key) }, serve);
     }
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));

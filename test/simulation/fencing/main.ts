@@ -1,14 +1,15 @@
 /** Runs the accidents: each seed has one, in turn. */
 import { rules } from '../../../src/server/fencing/decide.ts';
 import { guardGlobals } from '../guard.ts';
-import { accidents } from './accidents.ts';
-import { Stage } from './stage.ts';
+import { fencingScenarios } from './scenarios.ts';
+import { FencingHarness } from './harness.ts';
 
 type Trace = ((line: string) => void) | undefined;
 type RowName = { [S in keyof typeof rules]: keyof (typeof rules)[S] }[keyof typeof rules];
 
-const names = Object.keys(accidents) as (keyof typeof accidents)[];
-const accidentOf = (seed: number): keyof typeof accidents => names[(seed - 1) % names.length] as keyof typeof accidents;
+const names = Object.keys(fencingScenarios) as (keyof typeof fencingScenarios)[];
+const accidentOf = (seed: number): keyof typeof fencingScenarios =>
+  names[(seed - 1) % names.length] as keyof typeof fencingScenarios;
 
 /** For each row of the decision table, a seed that fails without it. */
 const failingSeeds: Record<RowName, number> = {
@@ -46,20 +47,20 @@ const seedsPerRowMax = 4;
 
 /** @returns the first broken rule */
 async function runAccident(seed: number, trace?: Trace): Promise<string | undefined> {
-  const stage = new Stage(seed);
-  const { world } = stage;
+  const harness = new FencingHarness(seed);
+  const { world } = harness;
   if (trace !== undefined) world.trace = (line) => trace(`${(world.now / 1000).toFixed(3).padStart(9)} ${line}`);
   const unguard = guardGlobals((what) => world.fail(`the server used ${what}`));
   const rejected = (reason: unknown): void => world.fail(`unhandled rejection: ${String(reason)}`);
   process.on('unhandledRejection', rejected);
-  await accidents[accidentOf(seed)](stage).catch((error: unknown) => world.fail(String(error)));
+  await fencingScenarios[accidentOf(seed)](harness).catch((error: unknown) => world.fail(String(error)));
   process.removeListener('unhandledRejection', rejected);
   unguard();
   return world.failure;
 }
 
 /** @returns how many seeds have failed */
-export async function runAccidents(from: number, seeds: number, trace: Trace): Promise<number> {
+export async function runFencingScenarios(from: number, seeds: number, trace: Trace): Promise<number> {
   let failed = 0;
   for (let seed = from; seed < from + seeds; seed++) {
     const failure = await runAccident(seed, trace);
@@ -76,8 +77,8 @@ export async function runAccidents(from: number, seeds: number, trace: Trace): P
  *
  * @returns the number of failed seeds and of rows without such a seed
  */
-export async function switchOffRows(): Promise<number> {
-  let problems = await runAccidents(1, names.length, undefined);
+export async function disableEachRow(): Promise<number> {
+  let problems = await runFencingScenarios(1, names.length, undefined);
   const rows = Object.values(rules).flatMap((table) => Object.entries<{ when: unknown }>(table));
   for (const [name, row] of rows) {
     const { when } = row;

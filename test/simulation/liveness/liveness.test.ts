@@ -23,7 +23,7 @@ async function startCluster() {
   const cluster = new Cluster(world, healthyKnobs(3), undefined);
   cluster.begin();
   onTestFinished(() => cluster.end());
-  cluster.found(3);
+  cluster.bootstrap(3);
   await world.runTo(60_000, () => cluster.machines.every(serves));
   const leader = cluster.leader() as Machine;
   const caller = new Caller(cluster, 0);

@@ -8,7 +8,7 @@ import { KV, Watch } from '../../../src/api/gen/methods.ts';
 import { Code } from '../../../src/api/status.ts';
 import { type Answer, bytes, Caller } from '../clients.ts';
 import { Cluster } from '../cluster.ts';
-import { type Knobs, planOf } from '../knobs.ts';
+import { type Knobs, generatePlan } from '../knobs.ts';
 import type { Machine } from '../machine.ts';
 import { World } from '../world.ts';
 import { FailoverClient, leaseTtlMs } from './failover-client.ts';
@@ -24,7 +24,7 @@ const faultMs = 15_000;
 
 export function healthyKnobs(members: number): Knobs {
   return {
-    ...planOf(1).knobs,
+    ...generatePlan(1).knobs,
     members,
     tickMs: 100,
     network: { delayMinMs: 0.2, delayMeanMs: 1, loss: 0, duplicate: 0, inOrder: true },
@@ -43,7 +43,7 @@ export async function runLiveness(mode: LivenessMode, seed: number, trace?: Trac
   const cluster = new Cluster(world, healthyKnobs(seed % 2 === 0 ? 5 : 3), undefined);
   cluster.begin();
   try {
-    cluster.found(cluster.knobs.members);
+    cluster.bootstrap(cluster.knobs.members);
     await world.runTo(60_000, () => cluster.machines.every((m) => m.process?.channel !== undefined));
     const faults = await (mode === 'minority' ? checkMinority(cluster) : checkAllSlow(cluster));
     return world.failure === undefined ? undefined : `${world.failure}; ${faults}`;

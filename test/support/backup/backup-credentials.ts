@@ -71,7 +71,7 @@ export function modelClientFactory(secret: RotatingSecret, member: ModelMember):
   return () => new Client({ endpoints: ['model'], connect: () => channel, username: 'backup', password });
 }
 
-/** Checks the keys with which requests are signed. The files themselves are in a `MemoryPlace`. */
+/** Checks the keys with which requests are signed. The files themselves are in a `MemoryStorage`. */
 export class ModelBucket {
   /** Requests in progress. Signing takes real time, during which the fake clock must stand still. */
   pending = 0;

@@ -1,4 +1,4 @@
-/** The real recorder of continuous backups, on a fake clock, between a `ModelStore` and a `MemoryPlace`. */
+/** The real recorder of continuous backups, on a fake clock, between a `ModelStore` and a `MemoryStorage`. */
 import { setImmediate as turn } from 'node:timers/promises';
 import type { WatchRequest } from '../../../src/api/gen/etcdserverpb.ts';
 import { Auth, KV, Lease, Maintenance } from '../../../src/api/gen/methods.ts';
@@ -13,7 +13,7 @@ import type { Client } from '../../../src/client/client.ts';
 import { rpcErrorToCommandError } from '../../../src/commands/cli/rpc-failure.ts';
 import { CommandError, ExitCode } from '../../../src/commands/process/exit.ts';
 import { ModelBucket, modelClientFactory, RotatingSecret } from './backup-credentials.ts';
-import type { MemoryPlace } from './backup-place.ts';
+import type { MemoryStorage } from './memory-storage.ts';
 import { FakeClock } from '../fake-clock.ts';
 import { keyLease, type ModelStore } from '../store/model-store.ts';
 import { OperationError } from '../../../src/base/operation-error.ts';
@@ -25,7 +25,7 @@ const recoverySecondsMax = 7200;
 const storedWithinSeconds = 12;
 
 export interface ModelRecorderOptions {
-  readonly storage: MemoryPlace;
+  readonly storage: MemoryStorage;
   readonly cluster: { readonly id: string; readonly store: ModelStore };
   readonly wallMs: number;
   /** Whether the keys for the storage also expire. */
@@ -108,7 +108,7 @@ export class ModelRecorder {
   }
 
   /** Lets time pass, and more until no base is being made. */
-  async pass(seconds: number): Promise<void> {
+  async advance(seconds: number): Promise<void> {
     const clock = this.#clock;
     const untilMs = clock.now + seconds * 1000;
     for (;;) {
@@ -156,12 +156,12 @@ export class ModelRecorder {
 
   /** @returns whether it follows the cluster again, and has had the time to store everything */
   async recover(secondsMax = recoverySecondsMax): Promise<boolean> {
-    await this.pass(
+    await this.advance(
       Math.max(0, this.password.publishedMs - this.#clock.now, this.key.publishedMs - this.#clock.now) / 1000,
     );
     for (let seconds = 0, healthy = 0; healthy < storedWithinSeconds; seconds++) {
       if (seconds > secondsMax) return false;
-      await this.pass(1);
+      await this.advance(1);
       healthy = this.states.at(-1) === 'following' && this.#watch !== undefined ? healthy + 1 : 0;
     }
     return true;
@@ -170,7 +170,7 @@ export class ModelRecorder {
   /** @returns whether it stopped with all changes stored */
   async stop(): Promise<boolean> {
     this.#stop.abort();
-    for (let seconds = 0; this.#result === undefined && seconds < 70; seconds++) await this.pass(1);
+    for (let seconds = 0; this.#result === undefined && seconds < 70; seconds++) await this.advance(1);
     return this.#result === true && this.#storedUntilMs >= 0;
   }
 
@@ -196,14 +196,14 @@ export class ModelRecorder {
   }
 
   /** The same files, but without the failures that are meant for the process that makes a base. */
-  #storage(): MemoryPlace {
-    const { storage: place, written } = this.#options;
-    const view = Object.create(place, { silent: { value: false } }) as MemoryPlace;
+  #storage(): MemoryStorage {
+    const { storage, written } = this.#options;
+    const view = Object.create(storage, { silent: { value: false } }) as MemoryStorage;
     const authorize = this.#bucket.connect();
-    view.list = () => authorize().then(() => place.list.call(view));
+    view.list = () => authorize().then(() => storage.list.call(view));
     view.write = async (name, bytes) => {
       await authorize();
-      place.files.set(name, this.#accepted(bytes));
+      storage.files.set(name, this.#accepted(bytes));
       written(name);
     };
     return view;

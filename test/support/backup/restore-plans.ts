@@ -10,7 +10,7 @@ import {
 } from '../../../src/backup/restore/restore-planner.ts';
 
 /** The base of the best plan. */
-export const choose = (
+export const chooseBase = (
   { entries }: BackupCatalog,
   location: string,
   target: RestoreTarget & { nowMs?: number },
@@ -20,8 +20,8 @@ export const choose = (
 const plansBeside = ({ entries }: BackupCatalog, base: Manifest): RestorePlan[] =>
   planRestore(new RestoreGraph(entries, []), { clusterId: base.clusterId }, '').filter((plan) => plan.base !== base);
 
-export const olderButFurther = (catalogue: BackupCatalog, base: Manifest): Manifest | undefined =>
+export const findHigherRevisionBase = (catalogue: BackupCatalog, base: Manifest): Manifest | undefined =>
   findHigherRevisionPlan(new RestoreGraph(catalogue.entries, []), base, plansBeside(catalogue, base))?.base;
 
-export const lastBefore = (catalogue: BackupCatalog, base: Manifest): ReturnType<typeof findDivergedBackup> =>
+export const findDivergedFrom = (catalogue: BackupCatalog, base: Manifest): ReturnType<typeof findDivergedBackup> =>
   findDivergedBackup(base, plansBeside(catalogue, base));

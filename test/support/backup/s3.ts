@@ -5,7 +5,7 @@
 import { spawn } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { freePorts, httpGet, reference } from '../member.ts';
+import { freePorts, httpGet, referenceProgram } from '../member.ts';
 import { until } from '../wait.mjs';
 
 export interface S3Server {
@@ -17,8 +17,8 @@ export interface S3Server {
 }
 
 /** Undefined if versitygw is not installed (`node scripts/reference.mjs` installs it). */
-export async function s3Server(dir: string): Promise<S3Server | undefined> {
-  const program = reference('versitygw');
+export async function startS3Server(dir: string): Promise<S3Server | undefined> {
+  const program = referenceProgram('versitygw');
   if (program === undefined) return undefined;
   const [port = 0] = await freePorts(1);
   const bucketDir = join(dir, 'root/bucket');
@@ -44,7 +44,7 @@ export async function s3Server(dir: string): Promise<S3Server | undefined> {
   return {
     endpoint,
     bucketDir,
-    env: variables(endpoint, keys),
+    env: s3Environment(endpoint, keys),
     remove: async () => {
       child.kill('SIGKILL');
       await ended;
@@ -56,8 +56,8 @@ export async function s3Server(dir: string): Promise<S3Server | undefined> {
  * Starts another S3 server (moto), which keeps everything in memory and does not check signatures.
  * Undefined if it is not installed.
  */
-export async function motoServer(): Promise<Pick<S3Server, 'env' | 'remove'> | undefined> {
-  const program = reference('moto_server');
+export async function startMotoServer(): Promise<Pick<S3Server, 'env' | 'remove'> | undefined> {
+  const program = referenceProgram('moto_server');
   if (program === undefined) return undefined;
   const [port = 0] = await freePorts(1);
   const child = spawn(program, ['-H', '127.0.0.1', '-p', String(port)], { stdio: 'ignore' });
@@ -70,7 +70,7 @@ export async function motoServer(): Promise<Pick<S3Server, 'env' | 'remove'> | u
     ),
   );
   return {
-    env: variables(endpoint, { id: 'tester', secret: 'not-a-secret' }),
+    env: s3Environment(endpoint, { id: 'tester', secret: 'not-a-secret' }),
     remove: async () => {
       child.kill('SIGKILL');
       await ended;
@@ -82,7 +82,7 @@ export async function motoServer(): Promise<Pick<S3Server, 'env' | 'remove'> | u
  * The variables with which the program finds the service, and which hide the machine's own S3
  * settings.
  */
-export function variables(
+export function s3Environment(
   endpoint: string,
   keys: { readonly id: string; readonly secret: string },
 ): Readonly<Record<string, string>> {

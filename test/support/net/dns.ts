@@ -30,7 +30,7 @@ export class DnsServer {
   /** Number of queries that get no answer from now on. */
   silentFor = 0;
   /** Names that were queried. */
-  readonly asked: string[] = [];
+  readonly queries: string[] = [];
   readonly #socket: Socket = createSocket('udp4');
 
   static async start(): Promise<DnsServer> {
@@ -65,7 +65,7 @@ export class DnsServer {
       at += 1 + length;
     }
     const name = labels.join('.').toLowerCase();
-    this.asked.push(name);
+    this.queries.push(name);
     const type = question.readUInt16BE(at + 1);
     const records = type === typeSrv ? this.records.get(name)?.map(srvRecord) : this.#addressRecords(name, type);
     const header = Buffer.alloc(12);

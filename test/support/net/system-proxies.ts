@@ -78,10 +78,10 @@ export async function startSystemProxy(
   upstream: string,
   idleSeconds = 3600,
 ): Promise<RunningProxy> {
-  const place = scratch();
+  const temp = scratch();
   const [port = 0] = await freePorts(1);
-  const file = join(place.dir, 'proxy.conf');
-  writeFileSync(file, programs[kind].config({ dir: place.dir, port, upstream, idleSeconds }));
+  const file = join(temp.dir, 'proxy.conf');
+  writeFileSync(file, programs[kind].config({ dir: temp.dir, port, upstream, idleSeconds }));
   const child = spawn(kind, programs[kind].args(file), { stdio: ['ignore', 'ignore', 'pipe'] });
   let said = '';
   child.stderr.setEncoding('utf8').on('data', (d: string) => (said += d));
@@ -99,7 +99,7 @@ export async function startSystemProxy(
     close: async () => {
       child.kill('SIGTERM');
       await ended;
-      place.remove();
+      temp.remove();
     },
   };
 }

@@ -4,19 +4,19 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { connect } from '../../../src/client/index.ts';
-import { type Kind, ProcessCluster } from '../cluster.ts';
+import { type ServerKind, ProcessCluster } from '../cluster.ts';
 import { command, freePorts, MemberProcess, referenceBin } from '../member.ts';
 import { startProxy } from '../proxy.ts';
 import { sleep } from '../wait.mjs';
 import type { Target, TargetOptions } from './target.ts';
 
 export async function startProcessTarget(
-  kind: Kind,
-  proxyKind: Kind | undefined,
+  kind: ServerKind,
+  proxyKind: ServerKind | undefined,
   { members: count, flags }: TargetOptions,
 ): Promise<Target> {
   const args = Object.entries(flags).map(([name, value]) => `--${name}=${value}`);
-  const cluster = await ProcessCluster.start({ kinds: Array<Kind>(count).fill(kind), args });
+  const cluster = await ProcessCluster.start({ kinds: Array<ServerKind>(count).fill(kind), args });
   const { members } = cluster;
   const first = cluster.member(0);
   const direct = members.map(({ endpoint }) => endpoint);

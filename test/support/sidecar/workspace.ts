@@ -2,7 +2,7 @@
 import { spawn, type ChildProcessWithoutNullStreams } from 'node:child_process';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { atTestEnd } from '../at-end.ts';
+import { atTestEnd } from '../teardown.ts';
 import { command, scratch } from '../member.ts';
 import { until } from '../wait.mjs';
 
@@ -11,7 +11,7 @@ export interface Job {
   /** Resolves once all processes that share the output have ended, so also proves that no orphan is left. */
   readonly exit: Promise<number | null>;
   output(): string;
-  prints(text: string): Promise<unknown>;
+  waitForOutput(text: string): Promise<unknown>;
   stop(signal?: NodeJS.Signals): Promise<number | null>;
 }
 
@@ -51,7 +51,7 @@ export class Workspace {
       child,
       exit,
       output: () => output,
-      prints: (text) =>
+      waitForOutput: (text) =>
         until(text, () => output.includes(text)).catch(() => Promise.reject(new Error(`no "${text}" in: ${output}`))),
       stop(signal) {
         child.kill(signal);

@@ -1,7 +1,7 @@
 import type { DiskFile } from '../../../src/base/disk.ts';
 
 /** A read-only file with this content. */
-export function fileOf(bytes: Uint8Array, path = 'x'): DiskFile {
+export function readOnlyFile(bytes: Uint8Array, path = 'x'): DiskFile {
   const no = (): never => {
     throw new Error('read only');
   };

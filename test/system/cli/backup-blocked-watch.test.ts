@@ -7,8 +7,8 @@ import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
 import { Auth } from '../../../src/api/gen/methods.ts';
 import { connect } from '../../../src/client/index.ts';
-import { commandLine } from '../../support/command-line.ts';
-import { oneMember, program, scratch } from '../../support/member.ts';
+import { runCli } from '../../support/command-line.ts';
+import { startSingleMember, program, scratch } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
 /** Forwards connections to a port. Once it is shut, it ends those of watches, keeps the others, and accepts no new ones. */
@@ -59,24 +59,24 @@ class Door {
   }
 }
 
-const place = scratch();
-afterAll(() => place.remove());
+const temp = scratch();
+afterAll(() => temp.remove());
 
 it(
   'continuous backup reports a watch that cannot reconnect, and resumes once it can',
   { timeout: 120_000 },
   async () => {
-    const member = await oneMember();
+    const member = await startSingleMember();
     const client = connect({ endpoints: [member.endpoint] });
     const door = new Door(member.options.clientPort);
-    const env = { ...process.env, ETCDCTL_ENDPOINTS: await door.open(), NO_COLOR: '1', TMPDIR: place.dir };
+    const env = { ...process.env, ETCDCTL_ENDPOINTS: await door.open(), NO_COLOR: '1', TMPDIR: temp.dir };
     const follow = (): {
       readonly ended: Promise<number | null>;
       readonly told: () => string;
       readonly stop: () => void;
     } => {
       const run = spawn(process.execPath, [program, 'backup', 'run', '--to=place', '--continuous'], {
-        cwd: place.dir,
+        cwd: temp.dir,
         env,
       });
       let told = '';
@@ -85,7 +85,7 @@ it(
       return { ended, told: () => told, stop: () => run.kill('SIGTERM') };
     };
     const list = async (...flags: string[]): Promise<string> => {
-      const { stdout, stderr } = await commandLine(['backup', 'list', '--from=place', ...flags], { cwd: place.dir });
+      const { stdout, stderr } = await runCli(['backup', 'list', '--from=place', ...flags], { cwd: temp.dir });
       return stdout + stderr;
     };
     const fault = /changes after revision \d+ do not arrive: .*connection/;
@@ -123,9 +123,9 @@ it(
     second.stop();
     expect(await second.ended, second.told()).toBe(0);
     expect(await list()).not.toContain('do not arrive');
-    const shown = await commandLine(['backup', 'show', 'k', '--from=place'], { cwd: place.dir });
+    const shown = await runCli(['backup', 'show', 'k', '--from=place'], { cwd: temp.dir });
     expect(shown.stdout).toBe('k\nnever seen\n');
-    expect(readdirSync(join(place.dir, 'place')).filter((name) => name.endsWith('.db'))).toHaveLength(1);
+    expect(readdirSync(join(temp.dir, 'place')).filter((name) => name.endsWith('.db'))).toHaveLength(1);
     door.close();
     client.close();
   },
@@ -135,11 +135,11 @@ it(
   'continuous backup reports missing credentials when auth is enabled while it runs',
   { timeout: 60_000 },
   async () => {
-    const member = await oneMember();
+    const member = await startSingleMember();
     const client = connect({ endpoints: [member.endpoint] });
-    const env = { ...process.env, ETCDCTL_ENDPOINTS: member.endpoint, NO_COLOR: '1', TMPDIR: place.dir };
+    const env = { ...process.env, ETCDCTL_ENDPOINTS: member.endpoint, NO_COLOR: '1', TMPDIR: temp.dir };
     const run = spawn(process.execPath, [program, 'backup', 'run', '--to=users', '--continuous'], {
-      cwd: place.dir,
+      cwd: temp.dir,
       env,
     });
     let told = '';

@@ -1,36 +1,44 @@
 // `backup` to buckets of several services: versitygw gives names as they are, moto encodes them, and a stand-in lets nobody remove anything.
 import { beforeAll, expect, it } from 'vitest';
 import { connect } from '../../../src/client/index.ts';
-import { type MemberProcess, oneMember, program, type Ran, reference, run, scratch } from '../../support/member.ts';
-import { errorOf, S3Service } from '../../support/backup/s3-service.ts';
-import { motoServer, s3Server, variables } from '../../support/backup/s3.ts';
+import {
+  type MemberProcess,
+  startSingleMember,
+  program,
+  type RunResult,
+  referenceProgram,
+  run,
+  scratch,
+} from '../../support/member.ts';
+import { errorXml, FakeS3Server } from '../../support/backup/fake-s3.ts';
+import { startMotoServer, startS3Server, s3Environment } from '../../support/backup/s3.ts';
 
-const place = scratch();
+const temp = scratch();
 let member: MemberProcess & { remove(): Promise<void> };
 
 beforeAll(async () => {
-  member = await oneMember();
+  member = await startSingleMember();
   const client = connect({ endpoints: [member.endpoint] });
   // More than one part.
   for (let i = 0; i < 20; i++) await client.put(`k${i}`, Buffer.alloc(1_000_000, i));
   client.close();
 });
 
-const backup = (env: Readonly<Record<string, string>>, ...words: string[]): Promise<Ran> =>
+const backup = (env: Readonly<Record<string, string>>, ...words: string[]): Promise<RunResult> =>
   run(process.execPath, [program, 'backup', ...words], {
-    cwd: place.dir,
+    cwd: temp.dir,
     env: { ...env, ETCDCTL_ENDPOINTS: member.endpoint },
     timeoutMs: 60_000,
   });
 
-const services = { versitygw: () => s3Server(place.dir), moto: motoServer };
+const services = { versitygw: () => startS3Server(temp.dir), moto: startMotoServer };
 const programs = { versitygw: 'versitygw', moto: 'moto_server' };
 
 it.each(['versitygw', 'moto'] as const)(
   'backup lists and verifies backups on %s under a prefix with special characters',
   { timeout: 120_000 },
   async (kind) => {
-    if (reference(programs[kind]) === undefined) return;
+    if (referenceProgram(programs[kind]) === undefined) return;
     const server = await services[kind]();
     const env = server?.env ?? {};
     const at = `s3://bucket/r&d o'b/100% "é"<+`;
@@ -51,10 +59,11 @@ it.each(['versitygw', 'moto'] as const)(
 );
 
 it('backup run works on an S3 bucket without delete permission', { timeout: 60_000 }, async () => {
-  const service = new S3Service();
+  const service = new FakeS3Server();
   await service.listen();
-  service.instead = ({ method }) => (method === 'DELETE' ? { status: 403, body: errorOf('AccessDenied') } : undefined);
-  const env = variables(service.endpoint, { id: 'a', secret: 'b' });
+  service.interceptRequest = ({ method }) =>
+    method === 'DELETE' ? { status: 403, body: errorXml('AccessDenied') } : undefined;
+  const env = s3Environment(service.endpoint, { id: 'a', secret: 'b' });
   try {
     // The stand-in's files are old, so the second run takes the first one's `.run` for dead.
     for (let i = 0; i < 2; i++) {

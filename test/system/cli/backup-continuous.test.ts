@@ -18,14 +18,24 @@ import {
 } from '../../../src/backup/continuous/segment.ts';
 import * as signals from '../../../src/commands/process/signals.ts';
 import { computeOfflineHashKv, createOfflineToolContext } from '../../../src/commands/util/offline.ts';
-import { Authority } from '../../support/certificates.ts';
-import { commandLine } from '../../support/command-line.ts';
-import { freePorts, MemberProcess, oneMember, program, reference, run, scratch } from '../../support/member.ts';
+import { TestCA } from '../../support/certificates.ts';
+import { runCli } from '../../support/command-line.ts';
+import {
+  freePorts,
+  MemberProcess,
+  startSingleMember,
+  program,
+  referenceProgram,
+  run,
+  scratch,
+} from '../../support/member.ts';
 import { random } from '../../support/random.ts';
 import { until } from '../../support/wait.mjs';
-import { exitsWith, failureOf, jsonErrors } from '../../support/error-reason.ts';
+import { exitsWith, parseFailure, jsonErrors } from '../../support/error-reason.ts';
 
-const kinds = (['tsetcd', 'etcd'] as const).filter((kind) => kind === 'tsetcd' || reference('etcd') !== undefined);
+const kinds = (['tsetcd', 'etcd'] as const).filter(
+  (kind) => kind === 'tsetcd' || referenceProgram('etcd') !== undefined,
+);
 const steps = Number(process.env['TSETCD_PAST_STEPS'] ?? 200);
 const seed = Number(process.env['TSETCD_SEED'] ?? 1);
 const moments = Number(process.env['TSETCD_PAST_MOMENTS'] ?? Math.max(6, steps / 50));
@@ -63,15 +73,15 @@ class Following {
 describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100 + moments * 2000 }, (kind) => {
   let member: MemberProcess & { remove(): Promise<void> };
   let client: Client;
-  const place = scratch();
-  const authority = new Authority(join(place.dir, 'ca'));
+  const temp = scratch();
+  const ca = new TestCA(join(temp.dir, 'ca'));
   let secure: NodeJS.ProcessEnv;
   let restored = 0;
   let followed = 0;
 
   beforeAll(async () => {
     const [clientPort = 0, tlsPort = 0] = await freePorts(2);
-    const { cert, key } = authority.issue('member', { san: 'IP:127.0.0.1' });
+    const { cert, key } = ca.issue('member', { san: 'IP:127.0.0.1' });
     const urls = `http://127.0.0.1:${clientPort},https://127.0.0.1:${tlsPort}`;
     const args = [
       '--listen-client-urls',
@@ -83,21 +93,21 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
       '--key-file',
       key,
     ];
-    member = await oneMember({ kind, clientPort, args });
+    member = await startSingleMember({ kind, clientPort, args });
     client = connect({ endpoints: [member.endpoint] });
-    secure = { ETCDCTL_ENDPOINTS: `https://127.0.0.1:${tlsPort}`, ETCDCTL_CACERT: authority.ca };
+    secure = { ETCDCTL_ENDPOINTS: `https://127.0.0.1:${tlsPort}`, ETCDCTL_CACERT: ca.ca };
   });
   afterAll(() => client.close());
 
   /** Follows the member over TLS every other time. */
   const follow = (...flags: string[]): Promise<Following> =>
-    new Following(place.dir, followed++ % 2 === 0 ? secure : member.endpoint, ...flags).ready();
+    new Following(temp.dir, followed++ % 2 === 0 ? secure : member.endpoint, ...flags).ready();
 
   /** Restores a moment, and returns the hash of what came of it. */
   async function hashOf(...flags: string[]): Promise<{ readonly hash: number; readonly revision: number }> {
-    const dataDir = join(place.dir, `restored-${++restored}`);
-    const made = await commandLine(['backup', 'restore', '--from=place', `--data-dir=${dataDir}`, ...flags], {
-      cwd: place.dir,
+    const dataDir = join(temp.dir, `restored-${++restored}`);
+    const made = await runCli(['backup', 'restore', '--from=place', `--data-dir=${dataDir}`, ...flags], {
+      cwd: temp.dir,
     });
     expect(made.code, made.stderr).toBe(0);
     const { hash, hashRevision } = await computeOfflineHashKv(createOfflineToolContext(0), dataDir, 0);
@@ -139,14 +149,14 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
       await client.call(KV.txn, { success: transaction() });
     };
     for (let i = 0; i < 20; i++) await step();
-    const told: string[] = [];
+    const reported: string[] = [];
     let backup = await follow();
     const first = await revisionNow();
     for (let i = 0; i < steps; i++) {
       await step();
       if (below(steps) < 4) {
         await backup.end('SIGKILL');
-        told.push(backup.told);
+        reported.push(backup.told);
         for (let n = below(5); n > 0; n--) await step();
         backup = await follow();
       } else if (below(steps) < 2) {
@@ -155,12 +165,12 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
       }
     }
     const last = await revisionNow();
-    told.push(backup.told);
+    reported.push(backup.told);
     expect(await backup.end('SIGTERM'), backup.told).toBe(0);
     // Lost connections and killed runs are no reason for another whole backup.
     expect(
-      readdirSync(join(place.dir, 'place')).filter((name) => name.endsWith('.db')),
-      told.join('\n'),
+      readdirSync(join(temp.dir, 'place')).filter((name) => name.endsWith('.db')),
+      reported.join('\n'),
     ).toHaveLength(1);
     expect(await hashOf()).toMatchObject({ revision: last });
     for (let i = 0; i < moments; i++) {
@@ -174,7 +184,7 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
   });
 
   it.each(['TLS', 'TCP'])('captures every change of write bursts and single writes over %s', async (way) => {
-    const following = await new Following(place.dir, way === 'TLS' ? secure : member.endpoint).ready();
+    const following = await new Following(temp.dir, way === 'TLS' ? secure : member.endpoint).ready();
     const value = 'x'.repeat(256);
     for (const count of [1, 50, 2000, 1]) {
       for (let i = 0; i < count; i += 50)
@@ -187,8 +197,8 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
 
   /** Runs a command of the group, and returns what it says. */
   const backup = async (...words: string[]): Promise<string> => {
-    const { code, stdout, stderr } = await commandLine(['backup', ...words, '--from=place'], {
-      cwd: place.dir,
+    const { code, stdout, stderr } = await runCli(['backup', ...words, '--from=place'], {
+      cwd: temp.dir,
       env: { ETCDCTL_ENDPOINTS: member.endpoint },
     });
     expect(code, stderr).toBe(0);
@@ -198,7 +208,7 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
   it('keeps the latest change when a one-off backup is taken while it runs', async () => {
     const following = await follow();
     await client.put('newest', 'early');
-    await commandLine(['backup', 'run', '--to=place'], { cwd: place.dir, env: { ETCDCTL_ENDPOINTS: member.endpoint } });
+    await runCli(['backup', 'run', '--to=place'], { cwd: temp.dir, env: { ETCDCTL_ENDPOINTS: member.endpoint } });
     await client.put('newest', 'late');
     await following.end('SIGTERM');
     expect(await backup('show', 'newest')).toBe('newest\nlate\n');
@@ -206,17 +216,17 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
   });
 
   it('uses a one-off backup for an --at time when the continuous backup was down', async () => {
-    const options = { cwd: place.dir, env: { ETCDCTL_ENDPOINTS: member.endpoint } };
+    const options = { cwd: temp.dir, env: { ETCDCTL_ENDPOINTS: member.endpoint } };
     await client.put('outage', 'before');
     await (await follow('--to=outage')).end('SIGTERM');
     await client.put('outage', 'during');
-    await commandLine(['backup', 'run', '--to=outage'], options);
+    await runCli(['backup', 'run', '--to=outage'], options);
     const atMs = Date.now();
     await until('the next second', () => Date.now() > atMs + 1000);
     await client.put('outage', 'after');
     await (await follow('--to=outage')).end('SIGTERM');
-    const show = (at: string): ReturnType<typeof commandLine> =>
-      commandLine(['backup', 'show', 'outage', '--from=outage', at], options);
+    const show = (at: string): ReturnType<typeof runCli> =>
+      runCli(['backup', 'show', 'outage', '--from=outage', at], options);
     const shown = await show(`--at=${new Date(atMs).toISOString()}`);
     expect([shown.stdout, shown.stderr]).toEqual(['outage\nduring\n', expect.not.stringContaining('is older')]);
     expect((await show('--at=0s')).stdout).toBe('outage\nafter\n');
@@ -226,7 +236,7 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
     const following = await follow('--to=namespaced', '--namespace=app/');
     await client.put('elsewhere', '1');
     expect(await following.end('SIGTERM'), following.told).toBe(0);
-    const shown = await commandLine(['backup', 'show', 'elsewhere', '--from=namespaced'], { cwd: place.dir });
+    const shown = await runCli(['backup', 'show', 'elsewhere', '--from=namespaced'], { cwd: temp.dir });
     expect(shown.stdout, shown.stderr).toBe('elsewhere\n1\n');
   });
 
@@ -235,7 +245,7 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
     await client.put('newest', 'latest');
     const signal = vi.spyOn(signals, 'createStopSignal').mockReturnValue(AbortSignal.abort());
     const words = ['backup', 'run', '--to=place', '--continuous'];
-    const { code, stderr } = await commandLine(words, { cwd: place.dir, env: { ETCDCTL_ENDPOINTS: member.endpoint } });
+    const { code, stderr } = await runCli(words, { cwd: temp.dir, env: { ETCDCTL_ENDPOINTS: member.endpoint } });
     signal.mockRestore();
     expect(code, stderr).toBe(0);
     expect(await backup('show', 'newest')).toBe('newest\nlatest\n');
@@ -244,10 +254,10 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
   it('shows later changes in `history` when two backups have the same revision', async () => {
     await client.put('quiet', '1');
     const following = await follow('--to=quiet');
-    await commandLine(['backup', 'run', '--to=quiet'], { cwd: place.dir, env: { ETCDCTL_ENDPOINTS: member.endpoint } });
+    await runCli(['backup', 'run', '--to=quiet'], { cwd: temp.dir, env: { ETCDCTL_ENDPOINTS: member.endpoint } });
     await client.put('quiet', '2');
     expect(await following.end('SIGTERM'), following.told).toBe(0);
-    const past = await commandLine(['history', 'quiet', '--from=quiet'], { cwd: place.dir });
+    const past = await runCli(['history', 'quiet', '--from=quiet'], { cwd: temp.dir });
     expect([past.stdout.match(/\d$/gm), past.stderr]).toEqual([['1', '2'], '']);
   });
 
@@ -257,9 +267,9 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
     const { revision } = (await client.put('settings/b', 'foreign')).header;
     await client.put('team/settings/a', 'broken');
     expect(await following.end('SIGTERM'), following.told).toBe(0);
-    const options = { cwd: place.dir, env: { ETCDCTL_ENDPOINTS: member.endpoint } };
-    const inTeam = (words: string[], stdin = ''): ReturnType<typeof commandLine> =>
-      commandLine([...words, '--namespace=team/'], { ...options, stdin });
+    const options = { cwd: temp.dir, env: { ETCDCTL_ENDPOINTS: member.endpoint } };
+    const inTeam = (words: string[], stdin = ''): ReturnType<typeof runCli> =>
+      runCli([...words, '--namespace=team/'], { ...options, stdin });
     const show = ['backup', 'show', 'settings/', '--from=teams', `--revision=${revision}`];
     expect((await inTeam(show)).stdout).toBe('settings/a\nown\n');
     const past = await inTeam(['history', 'settings/a', '--from=teams', '-w', 'jsonl', '--utf8']);
@@ -278,10 +288,10 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
       expect(await following.end('SIGTERM'), following.told).toBe(0);
       if (value === '2') at = `--at=${new Date().toISOString()}`;
     }
-    const dir = join(place.dir, 'holed');
-    const without = (revision = 0): ReturnType<typeof commandLine> => {
+    const dir = join(temp.dir, 'holed');
+    const without = (revision = 0): ReturnType<typeof runCli> => {
       for (const name of readdirSync(dir)) if (name.endsWith(`-${revision}.changes`)) rmSync(join(dir, name));
-      return commandLine(['backup', 'show', 'holed', '--from=holed', at], { cwd: place.dir });
+      return runCli(['backup', 'show', 'holed', '--from=holed', at], { cwd: temp.dir });
     };
     const [first, second] = revisions;
     const holed = await without(second);
@@ -305,15 +315,15 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
     await until('the next second', () => Date.now() > endedMs + 1000);
     await client.put('pair', '3');
     expect(await longer.end('SIGTERM'), longer.told).toBe(0);
-    cpSync(join(place.dir, 'pair-other'), join(place.dir, 'pair'), { recursive: true });
+    cpSync(join(temp.dir, 'pair-other'), join(temp.dir, 'pair'), { recursive: true });
     const read = async (...words: string[]): Promise<string> =>
-      (await commandLine([...words, 'pair', '--from=pair'], { cwd: place.dir })).stdout;
+      (await runCli([...words, 'pair', '--from=pair'], { cwd: temp.dir })).stdout;
     expect([await read('backup', 'show'), await read('backup', 'show', '--at=0s')]).toEqual(['pair\n3\n', 'pair\n3\n']);
     expect((await read('history')).match(/\d$/gm)).toEqual(['1', '2', '3']);
   });
 
   it.each(['--backup', '--cluster-id'])('rejects `history %s` without --from', async (flag) => {
-    const past = await commandLine(['history', 'newest', `${flag}=abc`], {
+    const past = await runCli(['history', 'newest', `${flag}=abc`], {
       env: { ETCDCTL_ENDPOINTS: member.endpoint },
     });
     expect([past.stdout, past.stderr]).toEqual(['', expect.stringContaining(`${flag} needs --from`)]);
@@ -327,12 +337,12 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
       expect(await following.end('SIGTERM'), following.told).toBe(0);
     }
     /** Runs a command on a copy that lacks the changes of a revision. */
-    const without = async (revision = 0, ...words: string[]): ReturnType<typeof commandLine> => {
-      rmSync(join(place.dir, 'half'), { recursive: true, force: true });
-      cpSync(join(place.dir, 'place'), join(place.dir, 'half'), { recursive: true });
-      for (const name of readdirSync(join(place.dir, 'half')))
-        if (name.endsWith(`-${revision}.changes`)) rmSync(join(place.dir, 'half', name));
-      return commandLine([...words, '--from=half'], { cwd: place.dir });
+    const without = async (revision = 0, ...words: string[]): ReturnType<typeof runCli> => {
+      rmSync(join(temp.dir, 'half'), { recursive: true, force: true });
+      cpSync(join(temp.dir, 'place'), join(temp.dir, 'half'), { recursive: true });
+      for (const name of readdirSync(join(temp.dir, 'half')))
+        if (name.endsWith(`-${revision}.changes`)) rmSync(join(temp.dir, 'half', name));
+      return runCli([...words, '--from=half'], { cwd: temp.dir });
     };
     const [, second, third] = revisions;
     const missing = `changes from revision ${third} to ${third} were written, but are missing in half: the location was not copied completely`;
@@ -350,34 +360,34 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
 
   it('warns when the backup location lacks all its change segments', async () => {
     await (await follow('--to=bare')).end('SIGTERM');
-    for (const name of readdirSync(join(place.dir, 'bare')))
-      if (/\.(changes|line)$/.test(name)) rmSync(join(place.dir, 'bare', name));
+    for (const name of readdirSync(join(temp.dir, 'bare')))
+      if (/\.(changes|line)$/.test(name)) rmSync(join(temp.dir, 'bare', name));
     for (const words of [
       ['backup', 'show', 'copied'],
       ['backup', 'verify'],
       ['history', 'copied'],
     ]) {
-      const { code, stdout, stderr } = await commandLine([...words, '--from=bare'], { cwd: place.dir });
+      const { code, stdout, stderr } = await runCli([...words, '--from=bare'], { cwd: temp.dir });
       expect([code, stdout + stderr]).toEqual([0, expect.stringContaining('*.changes) are missing in bare')]);
     }
   });
 
   it('suggests a later backup when change segments are corrupt or need another key', async () => {
-    const options = { cwd: place.dir, env: { ETCDCTL_ENDPOINTS: member.endpoint } };
-    const show = (...flags: string[]): ReturnType<typeof commandLine> =>
-      commandLine(['backup', 'show', 'spare', '--from=spare', ...flags], options);
+    const options = { cwd: temp.dir, env: { ETCDCTL_ENDPOINTS: member.endpoint } };
+    const show = (...flags: string[]): ReturnType<typeof runCli> =>
+      runCli(['backup', 'show', 'spare', '--from=spare', ...flags], options);
     const advised = async (...flags: string[]): Promise<string[]> =>
       /does not need that file: (.*)/.exec((await show(...flags)).stderr)?.[1]?.split(' ') ?? [];
     const following = await follow('--to=spare');
     const { revision } = (await client.put('spare', '1')).header;
     await client.put('spare', '2');
-    writeFileSync(join(place.dir, 'spare.key'), 'a'.repeat(64));
+    writeFileSync(join(temp.dir, 'spare.key'), 'a'.repeat(64));
     const key = '--encryption-key-file=spare.key';
-    await commandLine(['backup', 'run', '--to=spare', key], options);
+    await runCli(['backup', 'run', '--to=spare', key], options);
     await client.put('spare', '3');
     expect(await following.end('SIGTERM'), following.told).toBe(0);
     expect((await show(key, ...(await advised(key, `--revision=${revision}`)))).stdout).toBe('spare\n1\n');
-    const dir = join(place.dir, 'spare');
+    const dir = join(temp.dir, 'spare');
     for (const name of readdirSync(dir)) if (name.endsWith('.changes')) writeFileSync(join(dir, name), 'damaged');
     expect((await show(key, ...(await advised(`--revision=${revision}`)))).stdout).toBe('spare\n1\n');
     expect((await show(key, ...(await advised()))).stdout).toBe('spare\n2\n');
@@ -391,7 +401,7 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
       revisions.push((await client.put('pruned', value)).header.revision);
       expect(await following.end('SIGTERM'), following.told).toBe(0);
     }
-    const dir = join(place.dir, 'pruned');
+    const dir = join(temp.dir, 'pruned');
     const files = readdirSync(dir).flatMap((name) => parseSegmentName(name) ?? []);
     const pieces = revisions.map((revision) => files.find(({ to }) => to === revision) as ParsedSegmentName);
     const [, second, third] = pieces.map(({ name }) => parseSegmentFile(readFileSync(join(dir, name)), name));
@@ -402,16 +412,16 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
       encodeSegmentFile(bodies, third?.note as BackupChainState, undefined),
     );
     for (const { name } of pieces) rmSync(join(dir, name));
-    const past = await commandLine(['history', 'pruned', '--from=pruned'], { cwd: place.dir });
+    const past = await runCli(['history', 'pruned', '--from=pruned'], { cwd: temp.dir });
     expect([past.stdout.match(/\d$/gm), past.stderr]).toEqual([['1', '2', '3'], '']);
-    expect((await commandLine(['backup', 'verify', '--from=pruned'], { cwd: place.dir })).code).toBe(0);
+    expect((await runCli(['backup', 'verify', '--from=pruned'], { cwd: temp.dir })).code).toBe(0);
   });
 
   it('decrypts with each encryption key the changes written while it was in use', async () => {
     const from = (key: string): string[] => ['--from=rekeyed', `--encryption-key-file=${key}`];
     let between = 0;
     for (const key of ['first.key', 'second.key']) {
-      writeFileSync(join(place.dir, key), key.padEnd(32));
+      writeFileSync(join(temp.dir, key), key.padEnd(32));
       const following = await follow('--to=rekeyed', `--encryption-key-file=${key}`);
       await client.put('rekeyed', key);
       expect(await following.end('SIGTERM'), following.told).toBe(0);
@@ -420,13 +430,13 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
       await until('the next second', () => Date.now() > between + 1000);
     }
     const at = `--at=${new Date(between).toISOString()}`;
-    const shown = await commandLine(['backup', 'show', 'rekeyed', at, ...from('first.key')], { cwd: place.dir });
+    const shown = await runCli(['backup', 'show', 'rekeyed', at, ...from('first.key')], { cwd: temp.dir });
     expect(shown, shown.stderr).toMatchObject({ code: 0, stdout: 'rekeyed\nfirst.key\n' });
     expect(shown.stderr).toMatch(
       /^changes from revision \d+ on are omitted, because they are encrypted with another key/m,
     );
     for (const key of ['first.key', 'second.key']) {
-      const past = await commandLine(['history', 'rekeyed', ...from(key)], { cwd: place.dir });
+      const past = await runCli(['history', 'rekeyed', ...from(key)], { cwd: temp.dir });
       expect([past.code, past.stdout]).toEqual([0, expect.stringContaining(key)]);
       expect(past.stderr).toContain('was encrypted with the key');
     }
@@ -444,7 +454,7 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
     expect(await backup('show', 'folder/')).toBe('');
     expect(await backup('show', 'folder/', `--revision=${revision}`)).toBe('folder/a\n1\nfolder/b\n2\n');
     const lost = await backup('show', 'folder/', `--revision=${revision}`, '-w', 'json');
-    await commandLine(['apply', '-f', '-'], { stdin: lost, env: { ETCDCTL_ENDPOINTS: member.endpoint } });
+    await runCli(['apply', '-f', '-'], { stdin: lost, env: { ETCDCTL_ENDPOINTS: member.endpoint } });
     expect(await client.listText('folder/')).toEqual(
       new Map([
         ['folder/a', '1'],
@@ -462,18 +472,18 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
   });
 
   it('does not recreate a backup directory that disappears while it runs', async () => {
-    mkdirSync(join(place.dir, 'disk/place'), { recursive: true });
+    mkdirSync(join(temp.dir, 'disk/place'), { recursive: true });
     const following = await follow('--to=disk/place', '--every=1s');
-    renameSync(join(place.dir, 'disk/place'), join(place.dir, 'disk/elsewhere'));
+    renameSync(join(temp.dir, 'disk/place'), join(temp.dir, 'disk/elsewhere'));
     await following.ready(/disk\/place is not there/);
     await following.end('SIGTERM');
-    expect(readdirSync(join(place.dir, 'disk'))).toEqual(['elsewhere']);
+    expect(readdirSync(join(temp.dir, 'disk'))).toEqual(['elsewhere']);
   });
 
   it('finds the change segments again after `backup relist` rebuilds lost manifests', async () => {
     const before = await backup('list', '-w', 'json');
-    for (const name of readdirSync(join(place.dir, 'place')))
-      if (name.endsWith('.json')) rmSync(join(place.dir, 'place', name));
+    for (const name of readdirSync(join(temp.dir, 'place')))
+      if (name.endsWith('.json')) rmSync(join(temp.dir, 'place', name));
     await backup('relist');
     const { continuous } = JSON.parse(await backup('list', '-w', 'json')) as { continuous: { to: number }[] };
     expect(continuous.map(({ to }) => to)).toEqual(
@@ -483,8 +493,8 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
 
   it('fails with revisionNotBackedUp for a revision that no backup contains', async () => {
     const show = ['backup', 'show', '--from=place', '--revision=999999', jsonErrors];
-    const ran = await run(process.execPath, [program, ...show], { cwd: place.dir });
-    expect(failureOf(ran)).toEqual(exitsWith(1, 'revisionNotBackedUp', 999999));
+    const result = await run(process.execPath, [program, ...show], { cwd: temp.dir });
+    expect(parseFailure(result)).toEqual(exitsWith(1, 'revisionNotBackedUp', 999999));
   });
 
   it('starts a new chain after unsaved changes are compacted, and keeps the old chain', async () => {
@@ -493,15 +503,15 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
     for (let i = 0; i < 5; i++) await client.put('later', String(i));
     const now = await revisionNow();
     await client.call(KV.compact, { revision: now, physical: true });
-    const following = await new Following(place.dir, member.endpoint).ready(/^following/m);
+    const following = await new Following(temp.dir, member.endpoint).ready(/^following/m);
     expect(following.told).toContain(`the cluster was compacted to revision ${now} before the changes`);
     await following.end('SIGTERM');
     expect(await hashOf()).toEqual({ revision: now, hash: (await client.call(Maintenance.hashKV, {})).hash });
     expect(await hashOf(`--revision=${before - 2}`)).toEqual({ revision: before - 2, hash });
     const { continuous } = JSON.parse(await backup('list', '-w', 'json')) as { continuous: { to: number }[] };
     expect(continuous.map(({ to }) => to)).toEqual([expect.any(Number), now]);
-    const past = await commandLine(['history', 'folder/a', '--from=place', '-w', 'jsonl', '--utf8'], {
-      cwd: place.dir,
+    const past = await runCli(['history', 'folder/a', '--from=place', '-w', 'jsonl', '--utf8'], {
+      cwd: temp.dir,
     });
     const changes = past.stdout
       .trim()
@@ -524,13 +534,13 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
     const { revision } = (await client.put('unseen', '1')).header;
     expect(await first.end('SIGTERM'), first.told).toBe(0);
     const told = async (key: string): Promise<string> =>
-      (await commandLine(['history', key, '--from=unseen'], { cwd: place.dir })).stderr;
+      (await runCli(['history', key, '--from=unseen'], { cwd: temp.dir })).stderr;
     expect(await told('unseen')).toBe('');
     await client.delete('unseen');
     await client.put('seen', '1');
     await client.call(KV.compact, { revision: revision + 2, physical: true });
-    await commandLine(['backup', 'run', '--to=unseen'], {
-      cwd: place.dir,
+    await runCli(['backup', 'run', '--to=unseen'], {
+      cwd: temp.dir,
       env: { ETCDCTL_ENDPOINTS: member.endpoint },
     });
     expect(await told('unseen')).toBe(
@@ -538,7 +548,7 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
     );
     expect(await told('seen')).not.toContain('deleted');
     // Later tests continue the usual place, which the compaction has overtaken.
-    await (await new Following(place.dir, member.endpoint).ready(/^following/m)).end('SIGTERM');
+    await (await new Following(temp.dir, member.endpoint).ready(/^following/m)).end('SIGTERM');
   });
 
   it("starts a new chain when the member's data directory is rolled back to an older copy", async () => {
@@ -558,12 +568,12 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
     await member.start();
     for (let i = 0; i < 5; i++) await client.put('other', String(i));
     // A whole backup is due at once.
-    const second = await new Following(place.dir, member.endpoint, '--to=set-back', '--every=1s').ready(/^following/m);
+    const second = await new Following(temp.dir, member.endpoint, '--to=set-back', '--every=1s').ready(/^following/m);
     await second.end('SIGTERM');
     expect(second.told).toMatch(
       /differs from the recorded one: the cluster was restored or recreated; starting over with a full backup/,
     );
-    const { stdout } = await commandLine(['backup', 'list', '--from=set-back', '-w', 'json'], { cwd: place.dir });
+    const { stdout } = await runCli(['backup', 'list', '--from=set-back', '-w', 'json'], { cwd: temp.dir });
     const { backups, continuous } = JSON.parse(stdout) as {
       backups: { name: string; line?: string }[];
       continuous: { line: string }[];
@@ -572,7 +582,7 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
     expect(ofLost).toHaveLength(1);
     // The revision came twice: it is that of the cluster as it is now, and the other one is named.
     const revision = `--revision=${before + 2}`;
-    const shown = await commandLine(['backup', 'show', '--from=set-back', revision], { cwd: place.dir });
+    const shown = await runCli(['backup', 'show', '--from=set-back', revision], { cwd: temp.dir });
     expect(shown.stdout).toMatch(/^other\n1$/m);
     expect(shown.stdout).not.toMatch(/^lost$/m);
     expect(shown.stderr).toContain(`--backup=${ofLost[0]?.name} ${revision} selects that one`);
@@ -585,7 +595,7 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
     const lost = await revisionNow();
     const { clientPort, peerPort } = member.options;
     const url = `http://127.0.0.1:${peerPort}`;
-    const other = join(place.dir, 'earlier');
+    const other = join(temp.dir, 'earlier');
     const flags = [`--data-dir=${other}`, `--initial-cluster=default=${url}`, `--initial-advertise-peer-urls=${url}`];
     // With the same token, it has the id of the lost one.
     await backup('restore', `--revision=${lost - 3}`, '--initial-cluster-token=etcd-cluster', ...flags);
@@ -594,15 +604,15 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
     await again.start();
     try {
       for (let i = 0; i < 9; i++) await client.put('another', String(i));
-      const following = await new Following(place.dir, member.endpoint).ready(/^following/m);
+      const following = await new Following(temp.dir, member.endpoint).ready(/^following/m);
       await following.end('SIGTERM');
       expect(await backup('show', 'another')).toBe('another\n8\n');
       expect(await backup('show', 'another', `--revision=${lost}`)).toBe('another\n2\n');
       const { backups } = JSON.parse(await backup('list', '-w', 'json')) as { backups: { name: string }[] };
       expect(await backup('show', 'another', `--backup=${backups[1]?.name}`, `--revision=${lost}`)).toBe('');
       expect(await backup('show', 'lost', `--backup=${backups[1]?.name}`, `--revision=${lost}`)).toBe('lost\n3\n');
-      const past = (...flags: string[]): ReturnType<typeof commandLine> =>
-        commandLine(['history', 'lost', '--from=place', ...flags], { cwd: place.dir });
+      const past = (...flags: string[]): ReturnType<typeof runCli> =>
+        runCli(['history', 'lost', '--from=place', ...flags], { cwd: temp.dir });
       const hint = `--backup=${backups[1]?.name}`;
       expect((await past()).stderr).toContain(`${hint} shows the key's value in that backup`);
       expect((await past(hint)).stdout.match(/\d$/gm)).toEqual(['0', '1', '2', '3']);

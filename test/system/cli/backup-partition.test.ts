@@ -5,11 +5,11 @@ import { ProcessCluster } from '../../support/cluster.ts';
 import { program, scratch } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
-const place = scratch();
+const temp = scratch();
 let cluster: ProcessCluster | undefined;
 afterAll(async () => {
   await cluster?.remove();
-  place.remove();
+  temp.remove();
 });
 
 it('continuous backup starts, runs and stops cleanly while a member is partitioned', { timeout: 120_000 }, async () => {
@@ -26,12 +26,12 @@ it('continuous backup starts, runs and stops cleanly while a member is partition
     ...process.env,
     ETCDCTL_ENDPOINTS: cluster.members.map((m) => m.endpoint).join(','),
     NO_COLOR: '1',
-    TMPDIR: place.dir,
+    TMPDIR: temp.dir,
   };
   for (const begun of [/^following every change/m, /^resuming the continuous backup/m]) {
     let told = '';
     const run = spawn(process.execPath, [program, 'backup', 'run', '--to=place', '--continuous'], {
-      cwd: place.dir,
+      cwd: temp.dir,
       env,
     });
     for (const stream of [run.stdout, run.stderr]) stream.on('data', (d: Buffer) => (told += d.toString()));

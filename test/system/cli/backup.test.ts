@@ -8,18 +8,20 @@ import { type Client, connect } from '../../../src/client/index.ts';
 import {
   freePorts,
   MemberProcess,
-  oneMember,
+  startSingleMember,
   program,
-  type Ran,
-  reference,
+  type RunResult,
+  referenceProgram,
   run,
   scratch,
 } from '../../support/member.ts';
-import { type S3Server, s3Server } from '../../support/backup/s3.ts';
+import { type S3Server, startS3Server } from '../../support/backup/s3.ts';
 import { sleep, until } from '../../support/wait.mjs';
-import { exitsWith, failureOf, jsonErrors, withReason } from '../../support/error-reason.ts';
+import { exitsWith, parseFailure, jsonErrors, withReason } from '../../support/error-reason.ts';
 
-const kinds = (['tsetcd', 'etcd'] as const).filter((kind) => kind === 'tsetcd' || reference('etcd') !== undefined);
+const kinds = (['tsetcd', 'etcd'] as const).filter(
+  (kind) => kind === 'tsetcd' || referenceProgram('etcd') !== undefined,
+);
 const kills = Number(process.env['TSETCD_BACKUP_KILLS'] ?? 8);
 
 /** A row of `backup run` and `backup list`. */
@@ -28,14 +30,14 @@ const row = /^(etcd-\d{8}T\d{6}Z-[0-9a-f]{8}\.db), \S+Z, (\d+), [\d.]+ k?M?B, 3\
 describe.each(kinds)('`tsetcd backup` against %s', { timeout: 120_000 }, (kind) => {
   let member: MemberProcess & { remove(): Promise<void> };
   let client: Client;
-  const place = scratch();
-  const env = (): Record<string, string> => ({ ETCDCTL_ENDPOINTS: member.endpoint, NO_COLOR: '1', TMPDIR: place.dir });
-  const backup = (...words: string[]): Promise<Ran> =>
-    run(process.execPath, [program, 'backup', ...words], { cwd: place.dir, env: env(), timeoutMs: 60_000 });
-  const filesIn = (dir: string): string[] => readdirSync(join(place.dir, dir)).sort();
+  const temp = scratch();
+  const env = (): Record<string, string> => ({ ETCDCTL_ENDPOINTS: member.endpoint, NO_COLOR: '1', TMPDIR: temp.dir });
+  const backup = (...words: string[]): Promise<RunResult> =>
+    run(process.execPath, [program, 'backup', ...words], { cwd: temp.dir, env: env(), timeoutMs: 60_000 });
+  const filesIn = (dir: string): string[] => readdirSync(join(temp.dir, dir)).sort();
 
   beforeAll(async () => {
-    member = await oneMember({ kind });
+    member = await startSingleMember({ kind });
     client = connect({ endpoints: [member.endpoint] });
   });
   afterAll(() => client.close());
@@ -43,7 +45,7 @@ describe.each(kinds)('`tsetcd backup` against %s', { timeout: 120_000 }, (kind) 
   /** Restores with the given flags, starts a member on it, and reads a key there. */
   async function restored(key: string, ...flags: string[]): Promise<string | undefined> {
     const [clientPort = 0, peerPort = 0] = await freePorts(2);
-    const dataDir = join(place.dir, `restored-${clientPort}`);
+    const dataDir = join(temp.dir, `restored-${clientPort}`);
     const peer = `http://127.0.0.1:${peerPort}`;
     const made = await backup(
       'restore',
@@ -82,9 +84,9 @@ describe.each(kinds)('`tsetcd backup` against %s', { timeout: 120_000 }, (kind) 
     expect(await restored('k', '--from=plain')).toBe('second');
     expect(await restored('k', '--from=plain', `--at=${between}`)).toBe('first');
     expect(await restored('k', '--from=plain', `--backup=${name}`)).toBe('first');
-    const etcdutl = reference('etcdutl');
+    const etcdutl = referenceProgram('etcdutl');
     if (etcdutl !== undefined)
-      expect(await run(etcdutl, ['snapshot', 'status', join(place.dir, 'plain', name)])).toMatchObject({ code: 0 });
+      expect(await run(etcdutl, ['snapshot', 'status', join(temp.dir, 'plain', name)])).toMatchObject({ code: 0 });
   });
 
   it('takes a differential backup if the server supports it, otherwise a full one', async () => {
@@ -108,23 +110,23 @@ describe.each(kinds)('`tsetcd backup` against %s', { timeout: 120_000 }, (kind) 
 
   it('encrypts with a key from a file or a command', async () => {
     await client.put('secret', 'do not tell');
-    writeFileSync(join(place.dir, 'backup.key'), `${'5a'.repeat(32)}\n`);
+    writeFileSync(join(temp.dir, 'backup.key'), `${'5a'.repeat(32)}\n`);
     const byFile = '--encryption-key-file=backup.key';
     expect((await backup('run', '--to=sealed', byFile)).stdout).toMatch(/, true\n$/);
     const [name = ''] = filesIn('sealed');
-    expect(readFileSync(join(place.dir, 'sealed', name)).includes('do not tell')).toBe(false);
+    expect(readFileSync(join(temp.dir, 'sealed', name)).includes('do not tell')).toBe(false);
     expect(await backup('restore', '--from=sealed', '--data-dir=none')).toMatchObject({
       code: 1,
       stderr: `Error: ${name} is encrypted; give --encryption-key-file or --encryption-key-command\n`,
     });
     expect(await restored('secret', '--from=sealed', '--encryption-key-command=cat backup.key')).toBe('do not tell');
     expect(await backup('fetch', 'out.db', '--from=sealed', byFile)).toMatchObject({ code: 0, stdout: '' });
-    expect((await run(process.execPath, [program, 'util', 'snapshot', 'status', join(place.dir, 'out.db')])).code).toBe(
+    expect((await run(process.execPath, [program, 'util', 'snapshot', 'status', join(temp.dir, 'out.db')])).code).toBe(
       0,
     );
-    writeFileSync(join(place.dir, 'short.key'), 'password');
+    writeFileSync(join(temp.dir, 'short.key'), 'password');
     expect(await backup('run', '--to=sealed', '--encryption-key-file=short.key')).toMatchObject({ code: 3 });
-    expect(failureOf(await backup('run', '--to=sealed', '--encryption-key-command=exit 3', jsonErrors))).toEqual(
+    expect(parseFailure(await backup('run', '--to=sealed', '--encryption-key-command=exit 3', jsonErrors))).toEqual(
       withReason('keyCommandFailed', 'exit status 3'),
     );
   });
@@ -133,11 +135,11 @@ describe.each(kinds)('`tsetcd backup` against %s', { timeout: 120_000 }, (kind) 
     for (let i = 0; i < 3; i++) await backup('run', '--to=damaged');
     const names = filesIn('damaged').filter((n) => n.endsWith('.db'));
     const [a = '', b = '', c = ''] = names;
-    const file = join(place.dir, 'damaged', a);
+    const file = join(temp.dir, 'damaged', a);
     const bytes = readFileSync(file);
     bytes[5000] = (bytes[5000] as number) ^ 1;
     writeFileSync(file, bytes);
-    truncateSync(join(place.dir, 'damaged', b), 100);
+    truncateSync(join(temp.dir, 'damaged', b), 100);
     const seen = await backup('verify', '--from=damaged');
     expect(seen.code).toBe(1);
     expect(seen.stdout.split('\n').sort()).toEqual([
@@ -151,12 +153,12 @@ describe.each(kinds)('`tsetcd backup` against %s', { timeout: 120_000 }, (kind) 
       code: 1,
       stdout: '',
     });
-    expect(readdirSync(place.dir)).not.toContain('no');
+    expect(readdirSync(temp.dir)).not.toContain('no');
   });
 
   it('repeats with --every, prunes with --keep and exits with status 0 on SIGTERM', async () => {
     const child = spawn(process.execPath, [program, 'backup', 'run', '--to=often', '--every=1s', '--keep=1w'], {
-      cwd: place.dir,
+      cwd: temp.dir,
       env: { ...process.env, ...env() },
     });
     let out = '';
@@ -173,10 +175,10 @@ describe.each(kinds)('`tsetcd backup` against %s', { timeout: 120_000 }, (kind) 
 
   it('retries with --every until the member is reachable', async () => {
     const [clientPort = 0, peerPort = 0] = await freePorts(2);
-    const later = new MemberProcess({ kind, clientPort, peerPort, dataDir: join(place.dir, 'later') });
+    const later = new MemberProcess({ kind, clientPort, peerPort, dataDir: join(temp.dir, 'later') });
     const words = ['run', '--to=retried', '--every=1s', '--command-timeout=2s', `--endpoints=${later.endpoint}`];
     const child = spawn(process.execPath, [program, 'backup', ...words], {
-      cwd: place.dir,
+      cwd: temp.dir,
       env: { ...process.env, NO_COLOR: '1' },
     });
     let out = '';
@@ -215,42 +217,42 @@ describe.each(kinds)('`tsetcd backup` against %s', { timeout: 120_000 }, (kind) 
       [['restore', '--from=.'], exitsWith(1, 'noBackups', ' .')],
     ] as const) {
       const r = await backup(...words, jsonErrors);
-      expect([failureOf(r), r.stdout]).toEqual([failure, '']);
+      expect([parseFailure(r), r.stdout]).toEqual([failure, '']);
     }
   });
 });
 
 it('backup run succeeds if at least one endpoint is reachable', { timeout: 60_000 }, async () => {
-  const place = scratch();
-  const member = await oneMember();
+  const temp = scratch();
+  const member = await startSingleMember();
   const [nobody = 0] = await freePorts(1);
-  const backup = (endpoints: string): Promise<Ran> =>
-    run(process.execPath, [program, 'backup', 'run', '--to', place.dir], { env: { ETCDCTL_ENDPOINTS: endpoints } });
+  const backup = (endpoints: string): Promise<RunResult> =>
+    run(process.execPath, [program, 'backup', 'run', '--to', temp.dir], { env: { ETCDCTL_ENDPOINTS: endpoints } });
   try {
     expect(await backup(`127.0.0.1:${nobody},${member.endpoint}`)).toMatchObject({ code: 0 });
     expect((await backup(`127.0.0.1:${nobody}`)).code).toBe(1);
-    expect(readdirSync(place.dir)).toHaveLength(2);
+    expect(readdirSync(temp.dir)).toHaveLength(2);
   } finally {
     await member.remove();
-    place.remove();
+    temp.remove();
   }
 });
 
 describe('`tsetcd backup` with S3', { timeout: 120_000 }, () => {
-  const place = scratch();
+  const temp = scratch();
   let member: MemberProcess & { remove(): Promise<void> };
   let client: Client;
   let s3: S3Server | undefined;
-  const backup = (words: readonly string[], env: Readonly<Record<string, string>> = {}): Promise<Ran> =>
+  const backup = (words: readonly string[], env: Readonly<Record<string, string>> = {}): Promise<RunResult> =>
     run(process.execPath, [program, 'backup', ...words], {
-      cwd: place.dir,
+      cwd: temp.dir,
       env: { ...s3?.env, ETCDCTL_ENDPOINTS: member.endpoint, ...env },
       timeoutMs: 60_000,
     });
 
   beforeAll(async () => {
-    s3 = await s3Server(place.dir);
-    member = await oneMember();
+    s3 = await startS3Server(temp.dir);
+    member = await startSingleMember();
     client = connect({ endpoints: [member.endpoint] });
   });
   afterAll(async () => {
@@ -258,7 +260,7 @@ describe('`tsetcd backup` with S3', { timeout: 120_000 }, () => {
     await s3?.remove();
   });
 
-  it.skipIf(reference('versitygw') === undefined)(
+  it.skipIf(referenceProgram('versitygw') === undefined)(
     'uploads, lists and restores small and multipart backups',
     async () => {
       await client.put('k', 'v');
@@ -279,7 +281,7 @@ describe('`tsetcd backup` with S3', { timeout: 120_000 }, () => {
       const made = await backup(['restore', '--from=s3://bucket/a b/c', '--data-dir=restored']);
       expect(made, made.stderr).toMatchObject({ code: 0 });
       expect(made.stdout).toMatch(`${name} restored to restored, revision 42\n`);
-      expect(readdirSync(place.dir).filter((n) => n.startsWith('tsetcd-backup-'))).toEqual([]);
+      expect(readdirSync(temp.dir).filter((n) => n.startsWith('tsetcd-backup-'))).toEqual([]);
     },
   );
 
@@ -307,7 +309,7 @@ describe('`tsetcd backup` with S3', { timeout: 120_000 }, () => {
     silent.close();
   });
 
-  it.skipIf(reference('versitygw') === undefined)(
+  it.skipIf(referenceProgram('versitygw') === undefined)(
     'exits with status 1 and the cause when the service rejects a request or is down',
     async () => {
       const list = ['list', '--from=s3://bucket/x'];
@@ -334,22 +336,24 @@ describe('`tsetcd backup` with S3', { timeout: 120_000 }, () => {
   );
 });
 
-const places = ['a folder', 'a bucket'].filter((kind) => kind === 'a folder' || reference('versitygw') !== undefined);
+const places = ['a folder', 'a bucket'].filter(
+  (kind) => kind === 'a folder' || referenceProgram('versitygw') !== undefined,
+);
 
 it.each(places)(
   `backup lists only complete backups in %s after ${kills} runs were killed`,
   { timeout: 90_000 + kills * 10_000 },
   async (kind) => {
-    const place = scratch();
-    const s3 = kind === 'a bucket' ? await s3Server(place.dir) : undefined;
-    const member = await oneMember();
+    const temp = scratch();
+    const s3 = kind === 'a bucket' ? await startS3Server(temp.dir) : undefined;
+    const member = await startSingleMember();
     const client = connect({ endpoints: [member.endpoint] });
-    const dir = s3 === undefined ? join(place.dir, 'backups') : join(s3.bucketDir, 'backups');
+    const dir = s3 === undefined ? join(temp.dir, 'backups') : join(s3.bucketDir, 'backups');
     const to = s3 === undefined ? dir : 's3://bucket/backups';
-    const key = join(place.dir, 'key');
+    const key = join(temp.dir, 'key');
     writeFileSync(key, 'k'.repeat(32));
-    const env = { ...s3?.env, ETCDCTL_ENDPOINTS: member.endpoint, TMPDIR: place.dir };
-    const backup = (...words: string[]): Promise<Ran> =>
+    const env = { ...s3?.env, ETCDCTL_ENDPOINTS: member.endpoint, TMPDIR: temp.dir };
+    const backup = (...words: string[]): Promise<RunResult> =>
       run(process.execPath, [program, 'backup', ...words], { env, timeoutMs: 60_000 + kills * 2000 });
     // What counts as dead so soon must show life often: a slow machine gets some time for it.
     const silence = '--silence=10s';
@@ -385,7 +389,7 @@ it.each(places)(
       const seen = await backup('verify', '--from', to, ...keys);
       expect(seen.stdout).toBe(names.map((name) => `${name}: sound\n`).join(''));
       for (const name of names) {
-        const dataDir = join(place.dir, 'restored');
+        const dataDir = join(temp.dir, 'restored');
         const made = await backup('restore', '--from', to, '--backup', name, ...keys, '--data-dir', dataDir);
         expect(made, made.stderr).toMatchObject({ code: 0 });
         rmSync(dataDir, { recursive: true });
@@ -406,7 +410,7 @@ it.each(places)(
       client.close();
       await member.remove();
       await s3?.remove();
-      place.remove();
+      temp.remove();
     }
   },
 );

@@ -2,18 +2,20 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { type Kind, ProcessCluster } from '../../support/cluster.ts';
-import { freePorts, program, reference, run, scratch } from '../../support/member.ts';
+import { type ServerKind, ProcessCluster } from '../../support/cluster.ts';
+import { freePorts, program, referenceProgram, run, scratch } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
-import { exitsWith, failureOf, jsonErrors } from '../../support/error-reason.ts';
+import { exitsWith, parseFailure, jsonErrors } from '../../support/error-reason.ts';
 
-const kinds = (['tsetcd', 'etcd'] as const).filter((kind) => kind === 'tsetcd' || reference('etcd') !== undefined);
-const place = scratch();
-const env = { HOME: place.dir, XDG_CONFIG_HOME: join(place.dir, 'config') };
+const kinds = (['tsetcd', 'etcd'] as const).filter(
+  (kind) => kind === 'tsetcd' || referenceProgram('etcd') !== undefined,
+);
+const temp = scratch();
+const env = { HOME: temp.dir, XDG_CONFIG_HOME: join(temp.dir, 'config') };
 
 describe.each(kinds)('`cluster replace` on a cluster of %s', { timeout: 180_000 }, (kind) => {
   it('replaces the leader with a new member started by the printed command', async () => {
-    const c = await ProcessCluster.start({ kinds: [kind, kind, kind] satisfies Kind[] });
+    const c = await ProcessCluster.start({ kinds: [kind, kind, kind] satisfies ServerKind[] });
     let server: ChildProcess | undefined;
     try {
       const old = await c.leader();
@@ -39,7 +41,7 @@ describe.each(kinds)('`cluster replace` on a cluster of %s', { timeout: 180_000 
           child.stdin?.end();
           const own = line.trim().replace(/(-client-urls) http:\S+/g, `$1 http://127.0.0.1:${client}`);
           const typed = `exec ${own.replace(/^tsetcd /, '"$0" "$1" ').replace(/^etcd /, '"$2" ')} --data-dir "$3"`;
-          const files = [process.execPath, program, reference('etcd') ?? '', join(place.dir, `${kind}-new`)];
+          const files = [process.execPath, program, referenceProgram('etcd') ?? '', join(temp.dir, `${kind}-new`)];
           server = spawn('bash', ['-c', typed, ...files], { stdio: 'ignore' });
         },
       });
@@ -60,7 +62,7 @@ describe.each(kinds)('`cluster replace` on a cluster of %s', { timeout: 180_000 
           env,
         },
       );
-      expect(failureOf(typo)).toEqual(exitsWith(1, 'memberToReplaceUnknown', 'm7', 'it is new'));
+      expect(parseFailure(typo)).toEqual(exitsWith(1, 'memberToReplaceUnknown', 'm7', 'it is new'));
     } finally {
       server?.kill('SIGKILL');
       await c.remove();
@@ -91,16 +93,16 @@ describe.each(kinds)('`cluster replace` on a cluster of %s', { timeout: 180_000 
       const added = await until('the new member to be added', async () =>
         (await asked.members()).find((m) => m.peerURLs[0] === url),
       );
-      c.net?.know('new', added.ID);
+      c.net?.registerId('new', added.ID);
       for (const m of others) c.net?.sever(m.options.name ?? '', 'new');
       const initial = (await asked.members()).map((m) => `${m.name || 'new'}=${m.peerURLs[0]}`).join(',');
       const clients = `http://127.0.0.1:${client}`;
-      const flags = `--name=new --data-dir=${join(place.dir, `${kind}-apart`)} --initial-cluster=${initial} --initial-cluster-state=existing
+      const flags = `--name=new --data-dir=${join(temp.dir, `${kind}-apart`)} --initial-cluster=${initial} --initial-cluster-state=existing
         --listen-client-urls=${clients} --advertise-client-urls=${clients} --listen-peer-urls=http://127.0.0.1:${own} --initial-advertise-peer-urls=${url}`;
-      const files = kind === 'tsetcd' ? [process.execPath, program, 'server'] : [reference('etcd') ?? ''];
+      const files = kind === 'tsetcd' ? [process.execPath, program, 'server'] : [referenceProgram('etcd') ?? ''];
       server = spawn(files[0] ?? '', [...files.slice(1), ...flags.split(/\s+/)], { stdio: 'ignore' });
 
-      const refused = failureOf(await replacing);
+      const refused = parseFailure(await replacing);
       expect(refused).toEqual(exitsWith(1, 'replacementTimedOut'));
       // It names the new member, and the two that are not connected with it.
       expect(refused.message).toMatch(/\bnew\b.*\bm\d and m\d\b/);

@@ -5,12 +5,12 @@ import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { connect, rpc } from '../../../src/client/index.ts';
-import { Authority } from '../../support/certificates.ts';
+import { TestCA } from '../../support/certificates.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
-import { freePorts, MemberProcess, oneMember, program, run, scratch } from '../../support/member.ts';
+import { freePorts, MemberProcess, startSingleMember, program, run, scratch } from '../../support/member.ts';
 import { sleep, until } from '../../support/wait.mjs';
 
-const place = scratch();
+const temp = scratch();
 
 /** A watch in the background, with what it has said. */
 function watching(
@@ -33,7 +33,7 @@ function watching(
 
 describe('`tsetcd watch`', { timeout: 120_000 }, () => {
   it('resumes as a logged-in user after a restart, and adds watches after the token expires', async () => {
-    const member = await oneMember({ args: ['--auth-token-ttl', '1', '--bcrypt-cost', '4'] });
+    const member = await startSingleMember({ args: ['--auth-token-ttl', '1', '--bcrypt-cost', '4'] });
     const admin = connect(member.endpoint);
     await admin.call(rpc.Auth.userAdd, { name: 'root', password: 'pw' });
     await admin.call(rpc.Auth.userGrantRole, { user: 'root', role: 'root' });
@@ -89,7 +89,7 @@ describe('`tsetcd watch`', { timeout: 120_000 }, () => {
 
 describe('CLI connection errors', { timeout: 60_000 }, () => {
   it('include a hint with the cause, even without a terminal', async () => {
-    const etcdctl = join(place.dir, 'etcdctl');
+    const etcdctl = join(temp.dir, 'etcdctl');
     symlinkSync(program, etcdctl);
     const [port = 0] = await freePorts(1);
     const env = { ETCDCTL_ENDPOINTS: `127.0.0.1:${port}`, ETCDCTL_COMMAND_TIMEOUT: '1s' };
@@ -127,12 +127,12 @@ describe('CLI connection errors', { timeout: 60_000 }, () => {
   });
 
   it('report an unknown CA unless SSL_CERT_FILE names it', async () => {
-    const authority = new Authority(join(place.dir, 'pki'));
-    const { cert, key } = authority.issue('member', { san: 'IP:127.0.0.1,DNS:localhost' });
+    const ca = new TestCA(join(temp.dir, 'pki'));
+    const { cert, key } = ca.issue('member', { san: 'IP:127.0.0.1,DNS:localhost' });
     const [clientPort = 0, peerPort = 0] = await freePorts(2);
     const url = `https://127.0.0.1:${clientPort}`;
     const member = new MemberProcess({
-      dataDir: join(place.dir, 'secure'),
+      dataDir: join(temp.dir, 'secure'),
       clientPort,
       peerPort,
       args: ['--listen-client-urls', url, '--advertise-client-urls', url, '--cert-file', cert, '--key-file', key],
@@ -143,7 +143,7 @@ describe('CLI connection errors', { timeout: 60_000 }, () => {
         run(process.execPath, [program, 'put', 'a', '1'], {
           env: { ETCDCTL_ENDPOINTS: url, ETCDCTL_COMMAND_TIMEOUT: '3s', ...env },
         });
-      await until('the member to serve', async () => (await put({ SSL_CERT_FILE: authority.ca })).code === 0);
+      await until('the member to serve', async () => (await put({ SSL_CERT_FILE: ca.ca })).code === 0);
       const stranger = await put({ SSL_CERT_FILE: undefined });
       expect(stranger.code).toBe(1);
       expect(stranger.stderr).toContain('is not signed by a known CA');

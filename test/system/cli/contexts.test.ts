@@ -3,25 +3,25 @@ import { chmodSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.ts';
-import { oneMember, program, type Ran, run, scratch } from '../../support/member.ts';
+import { startSingleMember, program, type RunResult, run, scratch } from '../../support/member.ts';
 import { Terminal } from '../../support/terminal.ts';
-import { exitsWith, failureOf, jsonErrors } from '../../support/error-reason.ts';
+import { exitsWith, parseFailure, jsonErrors } from '../../support/error-reason.ts';
 
 describe('CLI contexts', { timeout: 120_000 }, () => {
-  let one: Awaited<ReturnType<typeof oneMember>>;
-  let other: Awaited<ReturnType<typeof oneMember>>;
+  let one: Awaited<ReturnType<typeof startSingleMember>>;
+  let other: Awaited<ReturnType<typeof startSingleMember>>;
   let root: Client;
-  const place = scratch();
+  const temp = scratch();
   const env = (more: Readonly<Record<string, string>> = {}): Record<string, string> => ({
-    XDG_CONFIG_HOME: join(place.dir, 'config'),
-    XDG_CACHE_HOME: join(place.dir, 'cache'),
+    XDG_CONFIG_HOME: join(temp.dir, 'config'),
+    XDG_CACHE_HOME: join(temp.dir, 'cache'),
     ...more,
   });
-  const tsetcd = (words: readonly string[], more?: Readonly<Record<string, string>>): Promise<Ran> =>
-    run(process.execPath, [program, ...words], { cwd: place.dir, env: env(more) });
+  const tsetcd = (words: readonly string[], more?: Readonly<Record<string, string>>): Promise<RunResult> =>
+    run(process.execPath, [program, ...words], { cwd: temp.dir, env: env(more) });
 
   beforeAll(async () => {
-    [one, other] = await Promise.all([oneMember({ args: ['--bcrypt-cost=4'] }), oneMember()]);
+    [one, other] = await Promise.all([startSingleMember({ args: ['--bcrypt-cost=4'] }), startSingleMember()]);
     root = connect({ endpoints: [other.endpoint] });
     await root.put('where', 'other');
     await root.put('app/a', '1');
@@ -39,7 +39,7 @@ describe('CLI contexts', { timeout: 120_000 }, () => {
       stdout: '',
     });
     expect(await tsetcd(['get', 'where', '--raw'])).toMatchObject({ code: 0, stdout: 'other', stderr: '' });
-    expect(statSync(join(place.dir, 'config/tsetcd/contexts.json')).mode & 0o777).toBe(0o600);
+    expect(statSync(join(temp.dir, 'config/tsetcd/contexts.json')).mode & 0o777).toBe(0o600);
     const added = await tsetcd([
       'context',
       'add',
@@ -55,7 +55,7 @@ describe('CLI contexts', { timeout: 120_000 }, () => {
       stdout: 'one',
     });
     expect(await tsetcd(['get', 'where', '--raw', '--context=one'])).toMatchObject({ code: 0, stdout: 'one' });
-    expect(readFileSync(join(place.dir, 'asked'), 'utf8'), 'the token of the first login is kept').toBe('x\n');
+    expect(readFileSync(join(temp.dir, 'asked'), 'utf8'), 'the token of the first login is kept').toBe('x\n');
     expect(await tsetcd(['get', 'where'], { TSETCD_CONTEXT: 'one', ETCDCTL_USER: 'root:wrong' })).toMatchObject({
       code: 2,
     });
@@ -85,7 +85,7 @@ describe('CLI contexts', { timeout: 120_000 }, () => {
     const asked = new Terminal([process.execPath, program, 'del', 'app/', '--prefix', '--context=prod'], {
       env: env(),
     });
-    await asked.see('Continue on prod? [y/N]');
+    await asked.waitForOutput('Continue on prod? [y/N]');
     asked.type('n\n');
     expect(await asked.exit).toBe(0);
     expect(await root.getText('app/a')).toBe('1');
@@ -109,9 +109,9 @@ describe('CLI contexts', { timeout: 120_000 }, () => {
       stderr: expect.stringContaining('context list'),
     });
     expect((await tsetcd(['__complete', 'get', '--context=o'])).stdout).toContain('--context=other');
-    const file = join(place.dir, 'config/tsetcd/contexts.json');
+    const file = join(temp.dir, 'config/tsetcd/contexts.json');
     chmodSync(file, 0o666);
-    expect(failureOf(await tsetcd([jsonErrors, 'get', 'where']))).toEqual(exitsWith(6, 'writableByOthers'));
+    expect(parseFailure(await tsetcd([jsonErrors, 'get', 'where']))).toEqual(exitsWith(6, 'writableByOthers'));
     chmodSync(file, 0o600);
     writeFileSync(file, '{"contexts": {"a": {"endpoints": 1}}}');
     expect((await tsetcd(['get', 'where'])).stderr).toContain('"endpoints" is not a string');

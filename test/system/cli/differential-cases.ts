@@ -5,7 +5,7 @@
 import type { Scenario, Step } from '../../conformance/cli/corpus.ts';
 
 /** Small and well-known: seeds must give the same lines everywhere. */
-export class Dice {
+export class Rng {
   #state: number;
 
   constructor(seed: number) {
@@ -20,7 +20,7 @@ export class Dice {
     return ((t ^ (t >>> 14)) >>> 0) % n;
   }
 
-  of<T>(list: readonly T[]): T {
+  pick<T>(list: readonly T[]): T {
     return list[this.below(list.length)] as T;
   }
 
@@ -66,29 +66,29 @@ const seedKeys: Step[] = [
 const keyWords = ['a', 'ab', 'abc', 'b', 'c', 'd', 'zz', '', 'ü', 'k y', 'nl', '\\x00', 'A', '-', '0'];
 const revisions = ['0', '1', '2', '3', '5', '8', '12', '16', '99', '-1'];
 
-function getLine(dice: Dice): string[] {
-  const out = ['get', dice.of(keyWords)];
-  if (dice.chance(35)) out.push(dice.of(keyWords));
-  if (dice.chance(40)) out.push('--prefix');
-  if (dice.chance(15)) out.push('--from-key');
-  if (dice.chance(25)) out.push('--keys-only');
-  if (dice.chance(10)) out.push('--count-only');
-  if (dice.chance(15)) out.push('--print-value-only');
-  if (dice.chance(30)) out.push(`--limit=${dice.of(['0', '1', '2', '3', '100', '-1'])}`);
-  if (dice.chance(25)) out.push(`--rev=${dice.of(revisions)}`);
-  if (dice.chance(35)) out.push(`--sort-by=${dice.of(['KEY', 'VERSION', 'create', 'MODIFY', 'VALUE', 'mod', ''])}`);
-  if (dice.chance(35)) out.push(`--order=${dice.of(['ASCEND', 'DESCEND', 'descend', 'asc', ''])}`);
-  if (dice.chance(10)) out.push(`--consistency=${dice.of(['l', 's', 'x'])}`);
+function getLine(rng: Rng): string[] {
+  const out = ['get', rng.pick(keyWords)];
+  if (rng.chance(35)) out.push(rng.pick(keyWords));
+  if (rng.chance(40)) out.push('--prefix');
+  if (rng.chance(15)) out.push('--from-key');
+  if (rng.chance(25)) out.push('--keys-only');
+  if (rng.chance(10)) out.push('--count-only');
+  if (rng.chance(15)) out.push('--print-value-only');
+  if (rng.chance(30)) out.push(`--limit=${rng.pick(['0', '1', '2', '3', '100', '-1'])}`);
+  if (rng.chance(25)) out.push(`--rev=${rng.pick(revisions)}`);
+  if (rng.chance(35)) out.push(`--sort-by=${rng.pick(['KEY', 'VERSION', 'create', 'MODIFY', 'VALUE', 'mod', ''])}`);
+  if (rng.chance(35)) out.push(`--order=${rng.pick(['ASCEND', 'DESCEND', 'descend', 'asc', ''])}`);
+  if (rng.chance(10)) out.push(`--consistency=${rng.pick(['l', 's', 'x'])}`);
   for (const flag of ['min-create-rev', 'max-create-rev', 'min-mod-rev', 'max-mod-rev'])
-    if (dice.chance(10)) out.push(`--${flag}=${dice.of(revisions)}`);
-  if (dice.chance(8)) out.push('--stream');
-  if (dice.chance(10)) out.push('--hex');
-  out.push(...formatWords(dice));
+    if (rng.chance(10)) out.push(`--${flag}=${rng.pick(revisions)}`);
+  if (rng.chance(8)) out.push('--stream');
+  if (rng.chance(10)) out.push('--hex');
+  out.push(...formatWords(rng));
   return out;
 }
 
-function formatWords(dice: Dice): string[] {
-  return dice.chance(70) ? ['-w', dice.of(['simple', 'json', 'fields', 'fields', 'table', 'protobuf', 'yamlish'])] : [];
+function formatWords(rng: Rng): string[] {
+  return rng.chance(70) ? ['-w', rng.pick(['simple', 'json', 'fields', 'fields', 'table', 'protobuf', 'yamlish'])] : [];
 }
 
 const asFormat = (words: string[]): Step => ({
@@ -96,26 +96,26 @@ const asFormat = (words: string[]): Step => ({
   ...(words.includes('protobuf') ? { as: 'protobuf' as const } : {}),
 });
 
-function putLine(dice: Dice): string[] {
-  const out = ['put', dice.of(keyWords)];
-  if (dice.chance(80)) out.push(dice.of(['v', '', 'two words', '=', 'ü', '-x']));
-  if (dice.chance(5)) out.push('extra');
-  if (dice.chance(30)) out.push('--prev-kv');
-  if (dice.chance(10)) out.push('--ignore-value');
-  if (dice.chance(10)) out.push('--ignore-lease');
-  if (dice.chance(10)) out.push(`--lease=${dice.of(['0', '123', 'zz', '', '-1', '0x12', 'ffffffffffffffff'])}`);
-  if (dice.chance(10)) out.push('--hex');
-  return [...out, ...formatWords(dice)];
+function putLine(rng: Rng): string[] {
+  const out = ['put', rng.pick(keyWords)];
+  if (rng.chance(80)) out.push(rng.pick(['v', '', 'two words', '=', 'ü', '-x']));
+  if (rng.chance(5)) out.push('extra');
+  if (rng.chance(30)) out.push('--prev-kv');
+  if (rng.chance(10)) out.push('--ignore-value');
+  if (rng.chance(10)) out.push('--ignore-lease');
+  if (rng.chance(10)) out.push(`--lease=${rng.pick(['0', '123', 'zz', '', '-1', '0x12', 'ffffffffffffffff'])}`);
+  if (rng.chance(10)) out.push('--hex');
+  return [...out, ...formatWords(rng)];
 }
 
-function delLine(dice: Dice): string[] {
-  const out = ['del', dice.of(keyWords)];
-  if (dice.chance(25)) out.push(dice.of(keyWords), '--range');
-  if (dice.chance(25)) out.push('--prefix');
-  if (dice.chance(10)) out.push('--from-key');
-  if (dice.chance(40)) out.push('--prev-kv');
-  if (dice.chance(10)) out.push('--hex');
-  return [...out, ...formatWords(dice)];
+function delLine(rng: Rng): string[] {
+  const out = ['del', rng.pick(keyWords)];
+  if (rng.chance(25)) out.push(rng.pick(keyWords), '--range');
+  if (rng.chance(25)) out.push('--prefix');
+  if (rng.chance(10)) out.push('--from-key');
+  if (rng.chance(40)) out.push('--prev-kv');
+  if (rng.chance(10)) out.push('--hex');
+  return [...out, ...formatWords(rng)];
 }
 
 const compares = [
@@ -210,11 +210,11 @@ const requests = [
   '"get" a',
 ];
 
-function txnInput(dice: Dice): string {
+function txnInput(rng: Rng): string {
   const some = (list: readonly string[], most: number): string =>
-    Array.from({ length: dice.below(most + 1) }, () => `${dice.of(list)}\n`).join('');
+    Array.from({ length: rng.below(most + 1) }, () => `${rng.pick(list)}\n`).join('');
   const good = compares.slice(0, 12);
-  return `${some(dice.chance(50) ? good : compares, 2)}\n${some(requests, 2)}\n${some(requests, 1)}\n`;
+  return `${some(rng.chance(50) ? good : compares, 2)}\n${some(requests, 2)}\n${some(requests, 1)}\n`;
 }
 
 /** Every command with the wrong number of arguments. */
@@ -1221,17 +1221,17 @@ const fixed: Record<string, Scenario> = {
 };
 
 function random(group: string, seed: number, count: number): Scenario {
-  const dice = new Dice(seed);
+  const rng = new Rng(seed);
   const name = `${group} #${seed}`;
   switch (group) {
     case 'get':
-      return { name, steps: [...seedKeys, ...Array.from({ length: count }, () => asFormat(getLine(dice)))] };
+      return { name, steps: [...seedKeys, ...Array.from({ length: count }, () => asFormat(getLine(rng)))] };
     case 'write':
       return {
         name,
         steps: [
           ...seedKeys,
-          ...Array.from({ length: count }, () => asFormat(dice.chance(55) ? putLine(dice) : delLine(dice))),
+          ...Array.from({ length: count }, () => asFormat(rng.chance(55) ? putLine(rng) : delLine(rng))),
           run('get', '', '--prefix', '-w', 'json'),
         ],
       };
@@ -1241,8 +1241,8 @@ function random(group: string, seed: number, count: number): Scenario {
         steps: [
           ...seedKeys,
           ...Array.from({ length: count }, (): Step => ({
-            ...asFormat(['txn', ...(dice.chance(20) ? ['-i'] : []), ...formatWords(dice)]),
-            stdin: txnInput(dice),
+            ...asFormat(['txn', ...(rng.chance(20) ? ['-i'] : []), ...formatWords(rng)]),
+            stdin: txnInput(rng),
           })),
           run('get', '', '--prefix', '-w', 'json'),
         ],

@@ -2,14 +2,14 @@
  * Runs the same command lines with etcd's own programs (client, offline tool, server) and with ours, and prints where they differ in
  * standard output, standard error or exit code: `node test/system/cli/differential.mjs [GROUP …] [--seeds 1,2,3] [--count 100] [--server etcd|tsetcd]`.
  */
-import { reference } from '../../support/member.ts';
+import { referenceProgram } from '../../support/member.ts';
 import { cases, txnLines, type Case } from './differential-cases.ts';
 import { ourPrograms, Replayer } from './replay.ts';
 import type { Difference, Programs } from '../../conformance/cli/scenario.ts';
 
 /** Undefined where the reference programs are not installed. */
 export function referencePrograms(): Programs | undefined {
-  const [etcd, etcdctl, etcdutl] = ['etcd', 'etcdctl', 'etcdutl'].map(reference);
+  const [etcd, etcdctl, etcdutl] = ['etcd', 'etcdctl', 'etcdutl'].map(referenceProgram);
   if (etcd === undefined || etcdctl === undefined || etcdutl === undefined) return undefined;
   return { control: [etcdctl], util: [etcdutl], server: [etcd], merged: false };
 }

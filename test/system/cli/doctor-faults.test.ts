@@ -11,13 +11,13 @@ import type { ConsoleRequest } from '../../../src/console/methods/request.ts';
 import { NetworkClusterAccess } from '../../../src/console/network-access.ts';
 import { RealClock } from '../../../src/host/real-clock.ts';
 import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
-import { type ClusterOptions, type Kind, ProcessCluster } from '../../support/cluster.ts';
-import { freePorts, program, reference, run, scratch } from '../../support/member.ts';
+import { type ClusterOptions, type ServerKind, ProcessCluster } from '../../support/cluster.ts';
+import { freePorts, program, referenceProgram, run, scratch } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
 const all = process.env['TSETCD_DOCTOR'] === 'all';
-const etcdIsHere = reference('etcd') !== undefined;
-const place = scratch();
+const etcdIsHere = referenceProgram('etcd') !== undefined;
+const temp = scratch();
 
 let cluster: ProcessCluster | undefined;
 afterEach(async () => {
@@ -25,7 +25,7 @@ afterEach(async () => {
   cluster = undefined;
 });
 
-const many = (kind: Kind, n: number): ClusterOptions => ({ kinds: Array.from({ length: n }, () => kind) });
+const many = (kind: ServerKind, n: number): ClusterOptions => ({ kinds: Array.from({ length: n }, () => kind) });
 
 interface Report {
   readonly spare: number;
@@ -35,10 +35,10 @@ interface Report {
 /** The shell of somebody who follows the runbooks: endpoints are exported. */
 const shell = (c: ProcessCluster, line: string, more: NodeJS.ProcessEnv = {}) =>
   run('sh', ['-c', line], {
-    cwd: place.dir,
+    cwd: temp.dir,
     env: {
       PATH: `${dirname(program)}:${process.env['PATH']}`,
-      HOME: place.dir,
+      HOME: temp.dir,
       ETCDCTL_ENDPOINTS: c.members.map((m) => m.endpoint).join(','),
       ...more,
     },
@@ -67,7 +67,7 @@ async function withUsers(c: ProcessCluster): Promise<void> {
   await client.call(rpc.Auth.userAdd, { name: 'root', password: 'secret' });
   await client.call(rpc.Auth.userGrantRole, { user: 'root', role: 'root' });
   await client.call(rpc.Auth.authEnable, {});
-  writeFileSync(join(place.dir, 'password'), 'secret\n');
+  writeFileSync(join(temp.dir, 'password'), 'secret\n');
 }
 
 describe('doctor on a healthy cluster', { timeout: 120_000 }, () => {

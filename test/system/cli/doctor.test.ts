@@ -6,10 +6,10 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, rpc } from '../../../src/client/index.ts';
 import { silentLog } from '../../../src/base/log.ts';
 import { TlsFiles } from '../../../src/host/tls/tls-files.ts';
-import { Authority, type Pair } from '../../support/certificates.ts';
-import { type Kind, ProcessCluster } from '../../support/cluster.ts';
+import { TestCA, type CertKeyPair } from '../../support/certificates.ts';
+import { type ServerKind, ProcessCluster } from '../../support/cluster.ts';
 import { FakeCluster, type FakeMember } from '../../support/fake-member.ts';
-import { freePorts, oneMember, program, reference, run, scratch } from '../../support/member.ts';
+import { freePorts, startSingleMember, program, referenceProgram, run, scratch } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
 interface Report {
@@ -20,11 +20,13 @@ interface Report {
   readonly unseen: readonly string[];
 }
 
-const kinds = (['tsetcd', 'etcd'] as const).filter((kind) => kind === 'tsetcd' || reference('etcd') !== undefined);
-const place = scratch();
+const kinds = (['tsetcd', 'etcd'] as const).filter(
+  (kind) => kind === 'tsetcd' || referenceProgram('etcd') !== undefined,
+);
+const temp = scratch();
 
 const tsetcd = (endpoints: readonly string[], ...words: readonly string[]) =>
-  run(process.execPath, [program, 'doctor', `--endpoints=${endpoints.join(',')}`, ...words], { cwd: place.dir });
+  run(process.execPath, [program, 'doctor', `--endpoints=${endpoints.join(',')}`, ...words], { cwd: temp.dir });
 
 async function report(
   endpoints: readonly string[],
@@ -42,7 +44,7 @@ const stagedIn = (found: Report): string[] =>
 
 describe.each(kinds)('doctor on a cluster of %s', { timeout: 120_000 }, (kind) => {
   const cluster = async (size: number, work: (c: ProcessCluster) => Promise<void>): Promise<void> => {
-    const c = await ProcessCluster.start({ kinds: Array.from({ length: size }, (): Kind => kind) });
+    const c = await ProcessCluster.start({ kinds: Array.from({ length: size }, (): ServerKind => kind) });
     try {
       await work(c);
     } finally {
@@ -114,9 +116,9 @@ describe.each(kinds)('doctor on a cluster of %s', { timeout: 120_000 }, (kind) =
 });
 
 describe('doctor with auth enabled', { timeout: 120_000 }, () => {
-  let member: Awaited<ReturnType<typeof oneMember>>;
+  let member: Awaited<ReturnType<typeof startSingleMember>>;
   beforeAll(async () => {
-    member = await oneMember({ args: ['--bcrypt-cost=4'] });
+    member = await startSingleMember({ args: ['--bcrypt-cost=4'] });
     const client = connect(member.endpoint);
     await client.call(rpc.Auth.userAdd, { name: 'root', password: 'secret' });
     await client.call(rpc.Auth.userGrantRole, { user: 'root', role: 'root' });
@@ -162,18 +164,18 @@ describe("doctor's endpoint checks", { timeout: 120_000 }, () => {
   });
 
   it('diagnose wrong server and client TLS certificates', async () => {
-    const authority = new Authority(`${place.dir}/ca`);
-    const own = authority.issue('own', { san: 'IP:127.0.0.1' });
-    const member = async (pair: Pair, clientCertAuth: boolean): Promise<string> => {
+    const testCA = new TestCA(`${temp.dir}/ca`);
+    const own = testCA.issue('own', { san: 'IP:127.0.0.1' });
+    const member = async (pair: CertKeyPair, clientCertAuth: boolean): Promise<string> => {
       const files = new TlsFiles({
         ...{ certFile: pair.cert, keyFile: pair.key, clientCertFile: '', clientKeyFile: '', crlFile: '' },
-        ...{ trustedCaFile: clientCertAuth ? authority.ca : '', clientCertAuth, selfSigned: false, log: silentLog },
+        ...{ trustedCaFile: clientCertAuth ? testCA.ca : '', clientCertAuth, selfSigned: false, log: silentLog },
         ...{ allowedCommonNames: [], allowedHostnames: [], ciphers: '', minVersion: 'TLSv1.2', maxVersion: undefined },
       });
       return (await fake({ tls: files.listenerTls() }))[0] ?? '';
     };
     const plain = await member(own, false);
-    const ca = `--cacert=${authority.ca}`;
+    const ca = `--cacert=${testCA.ca}`;
     expect(await report([plain], ca)).toMatchObject({ code: 0, findings: [] });
     expect(idsOf(await report([plain.replace('https://', '')]))).toEqual(['needs-tls']);
     const stranger = await report([plain]);
@@ -181,7 +183,7 @@ describe("doctor's endpoint checks", { timeout: 120_000 }, () => {
       ['certificate'],
       'pass the CA that signed it: --cacert=FILE',
     ]);
-    const misnamed = await report([await member(authority.issue('elsewhere', { san: 'DNS:elsewhere' }), false)], ca);
+    const misnamed = await report([await member(testCA.issue('elsewhere', { san: 'DNS:elsewhere' }), false)], ca);
     expect([idsOf(misnamed), misnamed.findings[0]?.remedy]).toEqual([
       ['certificate'],
       expect.stringContaining('use a name'),
@@ -189,12 +191,9 @@ describe("doctor's endpoint checks", { timeout: 120_000 }, () => {
     const strict = await member(own, true);
     expect(idsOf(await report([strict], ca))).toEqual(['client-certificate']);
     expect((await report([strict], ca, `--cert=${own.cert}`, `--key=${own.key}`)).code).toBe(0);
-    const expired = await report(
-      [await member(authority.issue('expired', { san: 'IP:127.0.0.1', days: -1 }), false)],
-      ca,
-    );
+    const expired = await report([await member(testCA.issue('expired', { san: 'IP:127.0.0.1', days: -1 }), false)], ca);
     expect(expired.findings[0]?.what).toContain('expired');
-    const other = authority.issue('other');
+    const other = testCA.issue('other');
     const mismatch = await report([strict], ca, `--cert=${own.cert}`, `--key=${other.key}`);
     expect([mismatch.code, idsOf(mismatch), mismatch.findings[0]?.what]).toEqual([
       2,

@@ -3,22 +3,22 @@ import { spawn, spawnSync } from 'node:child_process';
 import { existsSync, lstatSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { oneMember, program, run, scratch, type Ran } from '../../support/member.ts';
+import { startSingleMember, program, run, scratch, type RunResult } from '../../support/member.ts';
 import { sleep, until } from '../../support/wait.mjs';
 
 describe('tsetcd CLI', { timeout: 60_000 }, () => {
-  let member: Awaited<ReturnType<typeof oneMember>>;
-  const place = scratch();
-  const file = (name: string): string => join(place.dir, name);
+  let member: Awaited<ReturnType<typeof startSingleMember>>;
+  const temp = scratch();
+  const file = (name: string): string => join(temp.dir, name);
 
   beforeAll(async () => {
-    member = await oneMember();
+    member = await startSingleMember();
     expect((await tsetcd(['put', 'a', '1'])).code).toBe(0);
   });
 
-  const tsetcd = (words: readonly string[]): Promise<Ran> =>
+  const tsetcd = (words: readonly string[]): Promise<RunResult> =>
     run(process.execPath, [program, ...words], {
-      cwd: place.dir,
+      cwd: temp.dir,
       env: { ETCDCTL_ENDPOINTS: member.endpoint, NO_COLOR: '1' },
     });
 
@@ -46,7 +46,7 @@ describe('tsetcd CLI', { timeout: 60_000 }, () => {
       code: 6,
       stderr: 'Error: open folder: is a directory\n',
     });
-    expect(readdirSync(place.dir).filter((name) => name.endsWith('.part'))).toEqual([]);
+    expect(readdirSync(temp.dir).filter((name) => name.endsWith('.part'))).toEqual([]);
   });
 
   it.runIf(existsSync('/dev/full'))('reports a full disk in a one-line error', async () => {
@@ -68,14 +68,14 @@ describe('tsetcd CLI', { timeout: 60_000 }, () => {
     ] as const) {
       const line = `ulimit -f 64; exec "${process.execPath}" "${program}" ${words.join(' ')}`;
       const { code, stderr } = await run('bash', ['-c', line], {
-        cwd: place.dir,
+        cwd: temp.dir,
         env: { ETCDCTL_ENDPOINTS: member.endpoint },
       });
       expect({ code, lines: stderr.split('\n').length, stderr }).toEqual({ code: exit, lines: 2, stderr });
-      expect(readdirSync(place.dir).filter((name) => name.startsWith('backup'))).toEqual([]);
+      expect(readdirSync(temp.dir).filter((name) => name.startsWith('backup'))).toEqual([]);
     }
     const line = `ulimit -f 0; exec "${process.execPath}" "${program}" cert init --dir pki`;
-    expect((await run('bash', ['-c', line], { cwd: place.dir })).code).not.toBe(0);
+    expect((await run('bash', ['-c', line], { cwd: temp.dir })).code).not.toBe(0);
     expect(readdirSync(file('pki'))).toEqual([]);
   });
 
@@ -95,7 +95,7 @@ describe('tsetcd CLI', { timeout: 60_000 }, () => {
   });
 
   it('make-mirror --rev keeps the key prefix, but strips it when invoked as etcdctl', async () => {
-    const other = await oneMember();
+    const other = await startSingleMember();
     const etcdctl = file('etcdctl');
     symlinkSync(program, etcdctl);
     try {

@@ -4,23 +4,23 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
-import { oneMember, program, run, scratch, type Ran } from '../../support/member.ts';
+import { startSingleMember, program, run, scratch, type RunResult } from '../../support/member.ts';
 
-type Member = Awaited<ReturnType<typeof oneMember>>;
+type Member = Awaited<ReturnType<typeof startSingleMember>>;
 
 describe('tsetcd-only commands', { timeout: 120_000 }, () => {
   let member: Member;
-  const place = scratch();
-  const file = (name: string): string => join(place.dir, name);
+  const temp = scratch();
+  const file = (name: string): string => join(temp.dir, name);
 
   beforeAll(async () => {
-    member = await oneMember();
+    member = await startSingleMember();
   });
 
-  const tsetcd = (words: readonly string[], stdin = ''): Promise<Ran> =>
+  const tsetcd = (words: readonly string[], stdin = ''): Promise<RunResult> =>
     run(process.execPath, [program, ...words], {
       stdin,
-      cwd: place.dir,
+      cwd: temp.dir,
       env: { ETCDCTL_ENDPOINTS: member.endpoint, NO_COLOR: '1', TSETCD_CONFIRM: undefined },
     });
   const ok = async (words: readonly string[], stdin = ''): Promise<string> => {
@@ -272,7 +272,7 @@ describe('tsetcd-only commands', { timeout: 120_000 }, () => {
     const { symlinkSync } = await import('node:fs');
     const link = file('etcdctl');
     symlinkSync(program, link);
-    const etcdctl = (words: readonly string[]): Promise<Ran> =>
+    const etcdctl = (words: readonly string[]): Promise<RunResult> =>
       run(process.execPath, [link, ...words], { env: { ETCDCTL_ENDPOINTS: member.endpoint, TSETCD_CONFIRM: '1' } });
     for (const words of [
       ['export'],

@@ -27,7 +27,7 @@ describe('a `tsetcd dev` cluster', () => {
   beforeAll(async () => {
     writeFileSync(join(dir, 'seed.yaml'), 'app/greeting: hello\n');
     dev = type(['dev', '--members', '3', '--port=0', '--ui', '--import', 'seed.yaml'], { ETCD_NAME: 'another' });
-    await dev.see('Ctrl-C');
+    await dev.waitForOutput('Ctrl-C');
     endpoints = /ETCDCTL_ENDPOINTS=(\S+)/.exec(dev.text)?.[1] ?? '';
     client = connect({ endpoints: endpoints.split(',') });
   }, 60_000);
@@ -40,31 +40,31 @@ describe('a `tsetcd dev` cluster', () => {
 
   it('txn --interactive marks a mistake, asks again, and edits, recalls and completes lines', async () => {
     const t = tsetcd('txn', '--interactive');
-    await t.see('if> ');
+    await t.waitForOutput('if> ');
     t.type('version(app/gr\t');
-    await t.see('eeting');
+    await t.waitForOutput('eeting');
     t.type(') > x\r');
-    await t.see(`\n  ${' '.repeat('version(app/greeting) > '.length)}^`);
-    await t.see('if> ');
+    await t.waitForOutput(`\n  ${' '.repeat('version(app/greeting) > '.length)}^`);
+    await t.waitForOutput('if> ');
     t.type(`${up}\x7f0\rvalue(app/greeting) = hello\r\r`);
-    await t.see('then> ');
+    await t.waitForOutput('then> ');
     t.type(`pt b 2\rput b bz${left}a\r\r\r`);
-    await t.see('SUCCESS');
+    await t.waitForOutput('SUCCESS');
     expect(await t.exit).toBe(0);
     expect(await client.getText('b')).toBe('baz');
   });
 
   it('txn --interactive commits nothing at Ctrl-C, nor after a rejected line of a paste', async () => {
     const canceled = tsetcd('txn', '-i');
-    await canceled.see('if> ');
+    await canceled.waitForOutput('if> ');
     canceled.type('\rput canceled 1\r\r');
-    await canceled.see('else> ');
+    await canceled.waitForOutput('else> ');
     canceled.type(ctrlC);
     expect(await canceled.exit).toBe(130);
     const pasted = tsetcd('txn', '-i');
-    await pasted.see('if> ');
+    await pasted.waitForOutput('if> ');
     pasted.type('\x1b[200~valeu(b) = other\r\rput canceled 1\r\r\r\x1b[201~');
-    await pasted.see('[y/N]');
+    await pasted.waitForOutput('[y/N]');
     pasted.type('\r');
     expect(await pasted.exit).toBe(3);
     expect(await client.getText('canceled')).toBeUndefined();
@@ -72,12 +72,12 @@ describe('a `tsetcd dev` cluster', () => {
 
   it('txn --interactive inside shell returns to its prompt', async () => {
     const t = tsetcd('shell');
-    await t.see('tsetcd> ');
+    await t.waitForOutput('tsetcd> ');
     t.type('txn -i\r');
-    await t.see('if> ');
+    await t.waitForOutput('if> ');
     t.type('\rput inner 1\r\r\r');
-    await t.see('SUCCESS');
-    await t.see('tsetcd> ');
+    await t.waitForOutput('SUCCESS');
+    await t.waitForOutput('tsetcd> ');
     t.type('exit\r');
     expect(await t.exit).toBe(0);
     expect(t.text).not.toContain('Error');
@@ -110,7 +110,7 @@ describe('`tsetcd server` on a terminal', () => {
     const [url, peer] = (await freePorts(2)).map((port) => `http://127.0.0.1:${port}`);
     const urls = [`--listen-client-urls=${url}`, `--advertise-client-urls=${url}`, `--listen-peer-urls=${peer}`];
     const t = type([`--data-dir=${name}`, ...urls, ...flags], {}, start);
-    await t.see(ready);
+    await t.waitForOutput(ready);
     t.type(ctrlC);
     await t.exit;
     return t.text;

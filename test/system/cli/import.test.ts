@@ -5,10 +5,10 @@ import { connect as connectTcp, createServer, type AddressInfo } from 'node:net'
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, type Client } from '../../../src/client/index.ts';
-import { oneMember, program, run, scratch, type Ran } from '../../support/member.ts';
-import { exitsWith, failureOf, jsonErrors, type Failure } from '../../support/error-reason.ts';
+import { startSingleMember, program, run, scratch, type RunResult } from '../../support/member.ts';
+import { exitsWith, parseFailure, jsonErrors, type Failure } from '../../support/error-reason.ts';
 
-type Member = Awaited<ReturnType<typeof oneMember>>;
+type Member = Awaited<ReturnType<typeof startSingleMember>>;
 
 /** A way to a member that takes so many milliseconds in each direction. */
 async function farAway(endpoint: string, ms: number): Promise<{ readonly endpoint: string; close(): void }> {
@@ -29,17 +29,17 @@ async function farAway(endpoint: string, ms: number): Promise<{ readonly endpoin
 describe('import', { timeout: 120_000 }, () => {
   let member: Member;
   let client: Client;
-  const place = scratch();
+  const temp = scratch();
 
   beforeAll(async () => {
-    member = await oneMember({ args: ['--max-txn-ops', '128'] });
+    member = await startSingleMember({ args: ['--max-txn-ops', '128'] });
     client = connect(member.endpoint);
   });
   afterAll(() => client.close());
 
   const env = (): Record<string, string> => ({ ETCDCTL_ENDPOINTS: member.endpoint, NO_COLOR: '1' });
-  const take = (content: string | Uint8Array, flags: readonly string[] = []): Promise<Ran> => {
-    const name = join(place.dir, 'given');
+  const take = (content: string | Uint8Array, flags: readonly string[] = []): Promise<RunResult> => {
+    const name = join(temp.dir, 'given');
     writeFileSync(name, content);
     return run(process.execPath, [program, 'import', name, '--overwrite', ...flags], { env: env() });
   };
@@ -115,7 +115,7 @@ describe('import', { timeout: 120_000 }, () => {
       ['', exitsWith(3, 'emptyFile', 'given:')],
       ['A=1\nB=a b # c\n', exitsWith(3, 'ambiguousValue', 'given:2:')],
     ];
-    for (const [content, failure] of wrong) expect(failureOf(await take(content, [jsonErrors]))).toEqual(failure);
+    for (const [content, failure] of wrong) expect(parseFailure(await take(content, [jsonErrors]))).toEqual(failure);
     const listed = await run(process.execPath, [program, 'get', 'r/', '--prefix', '-w', 'jsonl'], { env: env() });
     expect((await take(listed.stdout)).stderr).toContain('use `export`');
     expect(await values('r/')).toEqual({ a: 'kept' });
@@ -127,7 +127,7 @@ describe('import', { timeout: 120_000 }, () => {
     expect(given(['txn'], '\ufeffversion("t/a") = "0"\n\nput t/a 1\n\n\n').status).toBe(0);
     expect(given(['shell'], '\ufeffput t/b 2').status).toBe(0);
     const wide = given([jsonErrors, 'txn'], Buffer.from('\ufeff\n\n\n', 'utf16le'));
-    expect(failureOf({ code: wide.status, stdout: '', stderr: String(wide.stderr) })).toEqual(
+    expect(parseFailure({ code: wide.status, stdout: '', stderr: String(wide.stderr) })).toEqual(
       exitsWith(3, 'utf16Input'),
     );
     const cut = given(['txn'], '\n\nput t/a 3');
@@ -160,13 +160,13 @@ describe('import', { timeout: 120_000 }, () => {
       { length: 40 },
       (_, i) => `{"key":"leased/${String(i).padStart(3, '0')}","value":"${value}","lease":"1f","ttl":1}\n`,
     );
-    writeFileSync(join(place.dir, 'leased'), lines.join(''));
+    writeFileSync(join(temp.dir, 'leased'), lines.join(''));
     const began = performance.now();
-    const ran = await run(process.execPath, [program, 'import', join(place.dir, 'leased')], {
+    const result = await run(process.execPath, [program, 'import', join(temp.dir, 'leased')], {
       env: { ...env(), ETCDCTL_ENDPOINTS: far.endpoint },
     });
     far.close();
-    expect(ran).toMatchObject({ code: 0, stderr: '' });
+    expect(result).toMatchObject({ code: 0, stderr: '' });
     expect(performance.now() - began).toBeGreaterThan(4000);
   });
 
@@ -174,11 +174,11 @@ describe('import', { timeout: 120_000 }, () => {
     const far = await farAway(member.endpoint, 20);
     const keys = 2000;
     writeFileSync(
-      join(place.dir, 'long'),
+      join(temp.dir, 'long'),
       Array.from({ length: keys }, (_, i) => `{"key":"long/${i}","value":"1"}\n`).join(''),
     );
     let compacted: Promise<unknown> | undefined;
-    const ran = await run(process.execPath, [program, 'import', join(place.dir, 'long')], {
+    const result = await run(process.execPath, [program, 'import', join(temp.dir, 'long')], {
       env: { ...env(), ETCDCTL_ENDPOINTS: far.endpoint },
       onLine: (line) => {
         if (line.startsWith('plan as of'))
@@ -189,7 +189,7 @@ describe('import', { timeout: 120_000 }, () => {
     });
     await compacted;
     far.close();
-    expect(ran).toMatchObject({ code: 0, stderr: '' });
-    expect(ran.stdout).toContain(`created ${keys}, changed 0`);
+    expect(result).toMatchObject({ code: 0, stderr: '' });
+    expect(result.stdout).toContain(`created ${keys}, changed 0`);
   });
 });

@@ -4,19 +4,19 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { type Client, connect, op } from '../../../src/client/index.ts';
-import { oneMember, program, scratch } from '../../support/member.ts';
+import { startSingleMember, program, scratch } from '../../support/member.ts';
 
 /** Enough for a command to be at work for a while, in transactions of a hundred. */
 const keys = 3000;
 const kills = Number(process.env['TSETCD_KILLS'] ?? 3);
 const name = (i: number): string => String(i).padStart(5, '0');
 
-let member: Awaited<ReturnType<typeof oneMember>>;
+let member: Awaited<ReturnType<typeof startSingleMember>>;
 let client: Client;
-const place = scratch();
+const temp = scratch();
 
 beforeAll(async () => {
-  member = await oneMember();
+  member = await startSingleMember();
   client = connect({ endpoints: [member.endpoint] });
 });
 afterAll(() => client.close());
@@ -81,7 +81,7 @@ it(
     expect(await pairs('c/')).toEqual(wanted);
 
     const { header } = await client.get('c/');
-    const file = join(place.dir, 'wanted.jsonl');
+    const file = join(temp.dir, 'wanted.jsonl');
     const lines = Array.from({ length: keys }, (_, i) => JSON.stringify({ key: `c/${name(i + 500)}`, value: `w${i}` }));
     writeFileSync(file, lines.join('\n'));
     await throughKills(['apply', '-f', file, '--prune=c/'], async () =>

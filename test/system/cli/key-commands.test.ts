@@ -4,42 +4,52 @@ import { chmodSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFile
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.ts';
-import { type MemberProcess, oneMember, program, type Ran, reference, run, scratch } from '../../support/member.ts';
+import {
+  type MemberProcess,
+  startSingleMember,
+  program,
+  type RunResult,
+  referenceProgram,
+  run,
+  scratch,
+} from '../../support/member.ts';
 import { sleep } from '../../support/wait.mjs';
-import { exitsWith, failureOf, jsonErrors } from '../../support/error-reason.ts';
+import { exitsWith, parseFailure, jsonErrors } from '../../support/error-reason.ts';
 
-const kinds = (['tsetcd', 'etcd'] as const).filter((kind) => kind === 'tsetcd' || reference('etcd') !== undefined);
+const kinds = (['tsetcd', 'etcd'] as const).filter(
+  (kind) => kind === 'tsetcd' || referenceProgram('etcd') !== undefined,
+);
 
 describe.each(kinds)('CLI extensions against %s', { timeout: 120_000 }, (kind) => {
   let member: MemberProcess & { remove(): Promise<void> };
   let client: Client;
-  const place = scratch();
+  const temp = scratch();
 
   beforeAll(async () => {
-    member = await oneMember({ kind });
+    member = await startSingleMember({ kind });
     client = connect({ endpoints: [member.endpoint] });
   });
   afterAll(() => client.close());
   const env = (more: Readonly<Record<string, string>> = {}): Record<string, string> => ({
     ETCDCTL_ENDPOINTS: member.endpoint,
     NO_COLOR: '1',
-    TMPDIR: place.dir,
+    TMPDIR: temp.dir,
     ...more,
   });
-  const tsetcd = (words: readonly string[], more?: Readonly<Record<string, string>>): Promise<Ran> =>
-    run(process.execPath, [program, ...words], { cwd: place.dir, env: env(more) });
+  const tsetcd = (words: readonly string[], more?: Readonly<Record<string, string>>): Promise<RunResult> =>
+    run(process.execPath, [program, ...words], { cwd: temp.dir, env: env(more) });
 
   it('--if-absent and --if-rev write only when their condition holds', async () => {
     expect(await tsetcd(['put', 'k', '1', '--if-absent'])).toMatchObject({ code: 0, stdout: 'OK\n' });
-    expect(failureOf(await tsetcd([jsonErrors, 'put', 'k', '2', '--if-absent']))).toEqual(exitsWith(1, 'keyExists'));
+    expect(parseFailure(await tsetcd([jsonErrors, 'put', 'k', '2', '--if-absent']))).toEqual(exitsWith(1, 'keyExists'));
     const revision = (await client.getOne('k'))?.modRevision ?? 0;
     expect(await tsetcd(['put', 'k', '2', `--if-rev=${revision}`])).toMatchObject({ code: 0 });
-    expect(failureOf(await tsetcd([jsonErrors, 'del', 'k', `--if-rev=${revision}`]))).toEqual(
+    expect(parseFailure(await tsetcd([jsonErrors, 'del', 'k', `--if-rev=${revision}`]))).toEqual(
       exitsWith(1, 'keyChanged', revision + 1),
     );
     expect(await client.getText('k')).toBe('2');
     expect(await tsetcd(['del', 'k', `--if-rev=${revision + 1}`])).toMatchObject({ code: 0, stdout: '1\n' });
-    expect(failureOf(await tsetcd([jsonErrors, 'put', 'k', '3', `--if-rev=${revision}`]))).toEqual(
+    expect(parseFailure(await tsetcd([jsonErrors, 'put', 'k', '3', `--if-rev=${revision}`]))).toEqual(
       exitsWith(1, 'noSuchKey'),
     );
   });
@@ -58,15 +68,15 @@ describe.each(kinds)('CLI extensions against %s', { timeout: 120_000 }, (kind) =
     const bytes = Buffer.from([0xff, 0, 10]);
     await client.put('bytes', bytes);
     const line = `"${process.execPath}" "${program}" get bytes --raw > out`;
-    expect(await run('sh', ['-c', line], { cwd: place.dir, env: env() })).toMatchObject({ code: 0 });
-    expect(readFileSync(join(place.dir, 'out')).equals(bytes)).toBe(true);
+    expect(await run('sh', ['-c', line], { cwd: temp.dir, env: env() })).toMatchObject({ code: 0 });
+    expect(readFileSync(join(temp.dir, 'out')).equals(bytes)).toBe(true);
     const missing = await tsetcd([jsonErrors, 'get', 'nothing', '--raw']);
-    expect([failureOf(missing), missing.stdout]).toEqual([exitsWith(1, 'noSuchKey'), '']);
+    expect([parseFailure(missing), missing.stdout]).toEqual([exitsWith(1, 'noSuchKey'), '']);
   });
 
   it('edit saves the new value unless the key was changed concurrently', async () => {
     const editor = (name: string, lines: string): string => {
-      const file = join(place.dir, name);
+      const file = join(temp.dir, name);
       writeFileSync(file, `#!/bin/sh\n${lines}\n`);
       chmodSync(file, 0o755);
       return file;
@@ -75,7 +85,7 @@ describe.each(kinds)('CLI extensions against %s', { timeout: 120_000 }, (kind) =
     const append = editor('append', 'echo "b: 2" >> "$1"; echo "$1" > edited-name');
     expect(await tsetcd(['edit', 'conf/app.yaml'], { EDITOR: append })).toMatchObject({ code: 0, stdout: 'OK\n' });
     expect(await client.getText('conf/app.yaml')).toBe('a: 1\nb: 2\n');
-    expect(readFileSync(join(place.dir, 'edited-name'), 'utf8')).toMatch(/\/app\.yaml\n$/);
+    expect(readFileSync(join(temp.dir, 'edited-name'), 'utf8')).toMatch(/\/app\.yaml\n$/);
     expect(await tsetcd(['edit', 'conf/app.yaml'], { EDITOR: 'true' })).toMatchObject({
       code: 0,
       stderr: 'nothing was changed\n',
@@ -83,7 +93,7 @@ describe.each(kinds)('CLI extensions against %s', { timeout: 120_000 }, (kind) =
     expect((await tsetcd(['edit', 'conf/app.yaml'], { EDITOR: 'false' })).code).toBe(1);
     expect(await tsetcd(['edit', 'conf/new'], { VISUAL: append, EDITOR: 'false' })).toMatchObject({ code: 0 });
     expect(await client.getText('conf/new')).toBe('b: 2\n');
-    expect(readdirSync(place.dir).filter((name) => name.startsWith('tsetcd-edit-'))).toEqual([]);
+    expect(readdirSync(temp.dir).filter((name) => name.startsWith('tsetcd-edit-'))).toEqual([]);
     const slow = editor(
       'slow',
       `"${process.execPath}" "${program}" put conf/app.yaml theirs > /dev/null; echo mine > "$1"`,
@@ -96,7 +106,7 @@ describe.each(kinds)('CLI extensions against %s', { timeout: 120_000 }, (kind) =
 
   it('wait returns when the key has the value or is deleted, or times out with --for', async () => {
     expect(await tsetcd(['wait', 'later', '--deleted'])).toMatchObject({ code: 0 });
-    expect(failureOf(await tsetcd([jsonErrors, 'wait', 'later', '--for=200ms']))).toEqual(
+    expect(parseFailure(await tsetcd([jsonErrors, 'wait', 'later', '--for=200ms']))).toEqual(
       exitsWith(1, 'waitTimedOut', '"later"', '0.2 s'),
     );
     const waiting = tsetcd(['wait', 'later', '--value=ready', '--for=60s']);
@@ -173,7 +183,7 @@ describe.each(kinds)('CLI extensions against %s', { timeout: 120_000 }, (kind) =
     await client.delete('back/a');
     expect(await tsetcd(['undelete', 'back/a'])).toMatchObject({ code: 0, stdout: 'OK\n' });
     expect(await client.getText('back/a')).toBe('1');
-    expect(failureOf(await tsetcd([jsonErrors, 'undelete', 'back/a']))).toEqual(exitsWith(1, 'keyExists'));
+    expect(parseFailure(await tsetcd([jsonErrors, 'undelete', 'back/a']))).toEqual(exitsWith(1, 'keyExists'));
     expect((await tsetcd(['undelete', 'never'])).code).toBe(1);
   });
 
@@ -224,10 +234,10 @@ describe.each(kinds)('CLI extensions against %s', { timeout: 120_000 }, (kind) =
     const seen = await tsetcd(['get', 'past', `--at=${between}`, '--raw']);
     expect([seen.code, seen.stdout]).toEqual(kind === 'etcd' ? [1, ''] : [0, 'then']);
     const back = await tsetcd([jsonErrors, 'rollback', 'past', `--to=${between}`]);
-    if (kind === 'etcd') return expect(failureOf(back)).toEqual(exitsWith(1, 'noRevisionTimes'));
+    if (kind === 'etcd') return expect(parseFailure(back)).toEqual(exitsWith(1, 'noRevisionTimes'));
     expect(back).toMatchObject({ code: 0, stdout: 'changed 1\n' });
     expect(await client.getText('past')).toBe('then');
-    expect(failureOf(await tsetcd([jsonErrors, 'rollback', 'past', '--to=10h']))).toEqual(
+    expect(parseFailure(await tsetcd([jsonErrors, 'rollback', 'past', '--to=10h']))).toEqual(
       exitsWith(1, 'timeNotRecorded', '10h', ' 20'),
     );
     expect((await tsetcd(['rollback', 'past', '--to=yesterday'])).code).toBe(128);
@@ -235,7 +245,7 @@ describe.each(kinds)('CLI extensions against %s', { timeout: 120_000 }, (kind) =
 
   it("put --file stores the file's exact bytes", async () => {
     const bytes = Buffer.from([0, 0xff, 10, 13, 10]);
-    writeFileSync(join(place.dir, 'value'), bytes);
+    writeFileSync(join(temp.dir, 'value'), bytes);
     expect((await tsetcd(['put', 'of-file', '--file=value'])).code).toBe(0);
     expect(Buffer.from((await client.getBytes('of-file')) ?? [])).toEqual(bytes);
     expect(await tsetcd(['put', 'of-file', '--file=nowhere'])).toMatchObject({
@@ -246,7 +256,7 @@ describe.each(kinds)('CLI extensions against %s', { timeout: 120_000 }, (kind) =
   });
 
   it('apply writes keys from files idempotently and rejects conflicting input', async () => {
-    const folder = join(place.dir, 'wanted');
+    const folder = join(temp.dir, 'wanted');
     mkdirSync(join(folder, 'more'), { recursive: true });
     writeFileSync(join(folder, 'a.yaml'), 'apply/port: 0012\napply/name: "x: y"\n');
     writeFileSync(join(folder, 'more/b.env'), 'apply_debug=1\n');
@@ -274,18 +284,18 @@ describe.each(kinds)('CLI extensions against %s', { timeout: 120_000 }, (kind) =
     });
     expect((await client.getOne('apply/port'))?.modRevision).toBe(modRevision);
     writeFileSync(join(folder, 'more/c.yaml'), 'apply/port: 1\n');
-    expect(failureOf(await tsetcd([jsonErrors, 'apply', '-f', folder]))).toEqual(
+    expect(parseFailure(await tsetcd([jsonErrors, 'apply', '-f', folder]))).toEqual(
       exitsWith(3, 'duplicateKeyInInput', 'more/c.yaml:1: apply/port', 'a.yaml:1'),
     );
-    expect(failureOf(await tsetcd([jsonErrors, 'apply', '-f', join(folder, 'more/b.env'), '--prune=apply/']))).toEqual(
-      exitsWith(128, 'pruneOfAllKeys', 'apply/'),
-    );
+    expect(
+      parseFailure(await tsetcd([jsonErrors, 'apply', '-f', join(folder, 'more/b.env'), '--prune=apply/'])),
+    ).toEqual(exitsWith(128, 'pruneOfAllKeys', 'apply/'));
   });
 });
 
 it('the CLI rejects tsetcd-only commands and flags when invoked as etcdctl', async () => {
-  const place = scratch();
-  const link = join(place.dir, 'etcdctl');
+  const temp = scratch();
+  const link = join(temp.dir, 'etcdctl');
   symlinkSync(program, link);
   try {
     for (const [words, refusal] of [
@@ -298,6 +308,6 @@ it('the CLI rejects tsetcd-only commands and flags when invoked as etcdctl', asy
       expect(stderr).toContain(refusal);
     }
   } finally {
-    place.remove();
+    temp.remove();
   }
 });

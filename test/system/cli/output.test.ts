@@ -3,26 +3,36 @@ import { chmodSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.ts';
-import { type MemberProcess, oneMember, program, type Ran, reference, run, scratch } from '../../support/member.ts';
-import { exitsWith, failureOf, jsonErrors } from '../../support/error-reason.ts';
+import {
+  type MemberProcess,
+  startSingleMember,
+  program,
+  type RunResult,
+  referenceProgram,
+  run,
+  scratch,
+} from '../../support/member.ts';
+import { exitsWith, parseFailure, jsonErrors } from '../../support/error-reason.ts';
 
-const kinds = (['tsetcd', 'etcd'] as const).filter((kind) => kind === 'tsetcd' || reference('etcd') !== undefined);
+const kinds = (['tsetcd', 'etcd'] as const).filter(
+  (kind) => kind === 'tsetcd' || referenceProgram('etcd') !== undefined,
+);
 const pod = readFileSync(join(import.meta.dirname, '../../data/kubernetes/deployment.bin'));
 
 describe.each(kinds)('CLI output options against %s', { timeout: 120_000 }, (kind) => {
   let member: MemberProcess & { remove(): Promise<void> };
   let client: Client;
-  const place = scratch();
+  const temp = scratch();
 
   beforeAll(async () => {
-    member = await oneMember({ kind });
+    member = await startSingleMember({ kind });
     client = connect({ endpoints: [member.endpoint] });
   });
   afterAll(() => client.close());
-  const tsetcd = (words: readonly string[], more: Readonly<Record<string, string>> = {}): Promise<Ran> =>
+  const tsetcd = (words: readonly string[], more: Readonly<Record<string, string>> = {}): Promise<RunResult> =>
     run(process.execPath, [program, ...words], {
-      cwd: place.dir,
-      env: { ETCDCTL_ENDPOINTS: member.endpoint, NO_COLOR: '1', TMPDIR: place.dir, ...more },
+      cwd: temp.dir,
+      env: { ETCDCTL_ENDPOINTS: member.endpoint, NO_COLOR: '1', TMPDIR: temp.dir, ...more },
     });
   const out = async (...words: string[]): Promise<string> => {
     const { code, stdout, stderr } = await tsetcd(words);
@@ -30,7 +40,7 @@ describe.each(kinds)('CLI output options against %s', { timeout: 120_000 }, (kin
     return stdout;
   };
   const editor = (name: string, lines: string): string => {
-    const file = join(place.dir, name);
+    const file = join(temp.dir, name);
     writeFileSync(file, `#!/bin/sh\n${lines}\n`);
     chmodSync(file, 0o755);
     return file;
@@ -62,9 +72,9 @@ describe.each(kinds)('CLI output options against %s', { timeout: 120_000 }, (kin
 
   it('get --decode prints undecodable values unchanged and warns once', async () => {
     for (const name of ['a', 'b']) await client.put(`odd/${name}`, 'no json');
-    const ran = await tsetcd(['get', 'odd/', '--prefix', '--decode=json']);
-    expect([ran.code, ran.stdout]).toEqual([0, 'odd/a\nno json\nodd/b\nno json\n']);
-    expect(ran.stderr).toMatch(/^hint: values that cannot be decoded are shown unchanged: not valid JSON: .*\n$/);
+    const result = await tsetcd(['get', 'odd/', '--prefix', '--decode=json']);
+    expect([result.code, result.stdout]).toEqual([0, 'odd/a\nno json\nodd/b\nno json\n']);
+    expect(result.stderr).toMatch(/^hint: values that cannot be decoded are shown unchanged: not valid JSON: .*\n$/);
     expect((await tsetcd(['get', 'odd/', '--prefix', '--decode=json', '--keys-only'])).stderr).toBe('');
     expect((await tsetcd(['get', 'odd/a', '--decode=jason'])).code).toBe(4);
     expect((await tsetcd(['get', 'odd/a', '--decode=json', '--raw'])).code).toBe(128);
@@ -72,10 +82,10 @@ describe.each(kinds)('CLI output options against %s', { timeout: 120_000 }, (kin
   });
 
   it('get --proto-file decodes values with the given schema', async () => {
-    writeFileSync(join(place.dir, 'shop.proto'), 'package shop; message Order { string name = 1; } message Other {}');
+    writeFileSync(join(temp.dir, 'shop.proto'), 'package shop; message Order { string name = 1; } message Other {}');
     await client.put('order', Buffer.from('0a03637570', 'hex'));
     expect(await out('get', 'order', '--proto-file=shop.proto', '--proto-type=Order')).toBe('order\nname: cup\n');
-    expect(failureOf(await tsetcd([jsonErrors, 'get', 'order', '--proto-file=shop.proto']))).toEqual(
+    expect(parseFailure(await tsetcd([jsonErrors, 'get', 'order', '--proto-file=shop.proto']))).toEqual(
       exitsWith(128, 'unusableProtoSchema', 'shop.proto', 'shop.Order, shop.Other'),
     );
     expect((await tsetcd(['get', 'order', '--proto-file=none.proto'])).stderr).toContain(
@@ -119,8 +129,8 @@ describe.each(kinds)('CLI output options against %s', { timeout: 120_000 }, (kin
       ['new/more', 'one\ntwo'],
     ] as const)
       await client.put(key, value);
-    const ran = await tsetcd(['diff', 'old/', 'new/', '--decode=auto']);
-    expect([ran.code, ran.stdout]).toEqual([
+    const result = await tsetcd(['diff', 'old/', 'new/', '--decode=auto']);
+    expect([result.code, result.stdout]).toEqual([
       1,
       [
         ...[
@@ -153,11 +163,11 @@ describe.each(kinds)('CLI output options against %s', { timeout: 120_000 }, (kin
       stdout: 'OK\n',
     });
     expect(await client.getText('edited')).toBe('{"a":7,"b":[]}');
-    expect(readFileSync(join(place.dir, 'seen'), 'utf8')).toBe('{\n  "a": 1,\n  "b": []\n}\n');
+    expect(readFileSync(join(temp.dir, 'seen'), 'utf8')).toBe('{\n  "a": 1,\n  "b": []\n}\n');
     const spoilt = await tsetcd([jsonErrors, 'edit', 'edited', '--decode=auto'], {
       EDITOR: editor('spoil', 'echo "{" > "$1"'),
     });
-    expect(failureOf(spoilt)).toEqual(exitsWith(1, 'editRejected', 'JSON'));
+    expect(parseFailure(spoilt)).toEqual(exitsWith(1, 'editRejected', 'JSON'));
     expect(spoilt.stderr).toMatch(/^Your text is in .*\n/);
     await client.put('edited-pod', pod);
     const refused = await tsetcd(['edit', 'edited-pod', '--decode=auto'], { EDITOR: change });
@@ -211,7 +221,7 @@ describe.each(kinds)('CLI output options against %s', { timeout: 120_000 }, (kin
     expect(await out('endpoint', 'status', '-w', 'go-template={{range .}}{{.Status.version}}{{end}}')).toMatch(
       /^3\.\d+\.\d+$/,
     );
-    expect(failureOf(await tsetcd([jsonErrors, ...get, '--template={{nothing}}']))).toEqual(
+    expect(parseFailure(await tsetcd([jsonErrors, ...get, '--template={{nothing}}']))).toEqual(
       exitsWith(128, 'unknownTemplateFunction', '--template', 'nothing'),
     );
   });

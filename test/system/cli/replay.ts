@@ -3,13 +3,13 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { command, run } from '../../support/member.ts';
-import { areas, type Scenario, type Step } from '../../conformance/cli/corpus.ts';
+import { loadAreas, type Scenario, type Step } from '../../conformance/cli/corpus.ts';
 import {
   makeCertificates,
   ScenarioRun,
   type Difference,
   type Programs,
-  type Said,
+  type StepOutput,
 } from '../../conformance/cli/scenario.ts';
 
 export const ourPrograms: Programs = {
@@ -41,7 +41,7 @@ export class Replayer {
   /** The scenario with what the programs said at each step, and what went wrong. */
   async record(scenario: Scenario): Promise<{ readonly scenario: Scenario; readonly failures: readonly Difference[] }> {
     if (this.#settleMs === 0) this.#settleMs = await this.#measure();
-    const recorded = new Map<Step, Said>();
+    const recorded = new Map<Step, StepOutput>();
     const failures = await new ScenarioRun(this.#programs, scenario, {
       settleMs: this.#settleMs,
       certificates: () => this.#makeCertificates(),
@@ -88,7 +88,7 @@ export async function main(argv: readonly string[]): Promise<number> {
     merged,
   };
   const only = new RegExp(option('only') ?? '');
-  const queue = areas()
+  const queue = loadAreas()
     .flatMap(({ area, scenarios }) =>
       scenarios.map((scenario) => ({ area, scenario, name: `${area}/${scenario.name}` })),
     )

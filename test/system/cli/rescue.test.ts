@@ -10,11 +10,13 @@ import {
 } from '../../../src/server/offline/survivor.ts';
 import { rpc } from '../../../src/client/index.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
-import { freePorts, MemberProcess, program, reference, run } from '../../support/member.ts';
-import { nobody } from '../../support/nobody.ts';
-import { exitsWith, failureOf, jsonErrors, mentioning } from '../../support/error-reason.ts';
+import { freePorts, MemberProcess, program, referenceProgram, run } from '../../support/member.ts';
+import { unreachableEndpoint } from '../../support/unreachable-endpoint.ts';
+import { exitsWith, parseFailure, jsonErrors, mentioning } from '../../support/error-reason.ts';
 
-const kinds = (['tsetcd', 'etcd'] as const).filter((kind) => kind === 'tsetcd' || reference('etcd') !== undefined);
+const kinds = (['tsetcd', 'etcd'] as const).filter(
+  (kind) => kind === 'tsetcd' || referenceProgram('etcd') !== undefined,
+);
 
 /** Names and bytes of all files. */
 function digest(dir: string): string {
@@ -39,7 +41,7 @@ describe.each(kinds)('`cluster rescue` on a cluster of %s', { timeout: 180_000 }
       await one.stop();
       const served = await rescue(one.options.dataDir, '--yes', jsonErrors);
       expect([served.code, served.stdout]).toEqual([1, '']);
-      expect(failureOf(served)).toMatchObject({
+      expect(parseFailure(served)).toMatchObject({
         reason: 'clusterHasLeader',
         message: expect.stringMatching(/m\d at http/),
       });
@@ -48,7 +50,7 @@ describe.each(kinds)('`cluster rescue` on a cluster of %s', { timeout: 180_000 }
       await two.stop('SIGKILL');
       await expect(c.client(leader).put('on its way', 'yes', { timeoutMs: 3000 })).rejects.toThrow();
       const running = await rescue(one.options.dataDir, two.options.dataDir, '--yes', jsonErrors);
-      expect(failureOf(running)).toMatchObject({
+      expect(parseFailure(running)).toMatchObject({
         reason: expect.toBeOneOf(['clusterHasLeader', 'memberStillRunning']),
         message: mentioning(`${leader.options.name} at http`),
       });
@@ -63,7 +65,7 @@ describe.each(kinds)('`cluster rescue` on a cluster of %s', { timeout: 180_000 }
       );
       expect(look.stdout).toContain('m0, m1, m2 are a majority');
       expect(look.stdout).toMatch(/including the tail \(\d+ entr(y|ies)\) that was not yet known to be committed/);
-      expect(failureOf(await rescue(...dirs, jsonErrors))).toEqual(exitsWith(1, 'confirmationRequired', '--yes'));
+      expect(parseFailure(await rescue(...dirs, jsonErrors))).toEqual(exitsWith(1, 'confirmationRequired', '--yes'));
       expect(dirs.map(digest)).toEqual(before);
 
       expect(await rescue(...dirs, '--yes')).toMatchObject({ code: 0, stderr: '' });
@@ -85,7 +87,7 @@ describe.each(kinds)('`cluster rescue` on a cluster of %s', { timeout: 180_000 }
 
 describe('`cluster rescue` while the other members still serve', { timeout: 120_000 }, () => {
   it('refuses even if they require a login or advertise unreachable client URLs', async () => {
-    for (const args of [[], ['--advertise-client-urls', `http://${nobody}`]]) {
+    for (const args of [[], ['--advertise-client-urls', `http://${unreachableEndpoint}`]]) {
       const c = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'], args });
       try {
         const client = c.client(c.member(0));

@@ -10,7 +10,7 @@ import { RangeResponse } from '../../../src/api/gen/etcdserverpb.ts';
 import { connect, op, stm, type Client } from '../../../src/client/index.ts';
 import { quote, argumentToBytes } from '../../../src/base/text/quote.ts';
 import { unquoteWord } from '../../../src/commands/cli/words.ts';
-import { oneMember, program, scratch } from '../../support/member.ts';
+import { startSingleMember, program, scratch } from '../../support/member.ts';
 import { random } from '../../support/random.ts';
 
 const pairs = Number(process.env['ROUND_TRIP_PAIRS'] ?? 300);
@@ -99,16 +99,18 @@ function makePairs(n: number, prefix: string): Map<string, Buffer> {
 /** Pairs of one transaction. */
 const batchPairs = 2000;
 
-type Member = Awaited<ReturnType<typeof oneMember>>;
+type Member = Awaited<ReturnType<typeof startSingleMember>>;
 
 describe(`${pairs} random binary key-value pairs`, { timeout: 3_600_000 }, () => {
   let member: Member;
   let client: Client;
-  const place = scratch();
+  const temp = scratch();
   const made = makePairs(pairs, 'from/');
 
   beforeAll(async () => {
-    member = await oneMember({ args: ['--max-txn-ops', String(batchPairs), '--max-request-bytes', '67108864'] });
+    member = await startSingleMember({
+      args: ['--max-txn-ops', String(batchPairs), '--max-request-bytes', '67108864'],
+    });
     client = connect({ endpoints: [member.endpoint], requestTimeoutMs: 300_000 });
     const all = [...made];
     for (let i = 0; i < all.length; i += batchPairs) {
@@ -123,7 +125,7 @@ describe(`${pairs} random binary key-value pairs`, { timeout: 3_600_000 }, () =>
 
   /** Runs the program to its end; input and output are files, and bytes. */
   const ok = (words: readonly string[], input: string | Uint8Array = ''): Buffer => {
-    const [from, to] = [join(place.dir, 'input'), join(place.dir, 'output')];
+    const [from, to] = [join(temp.dir, 'input'), join(temp.dir, 'output')];
     writeFileSync(from, input);
     const { status, stderr } = spawnSync(
       'sh',
@@ -139,7 +141,7 @@ describe(`${pairs} random binary key-value pairs`, { timeout: 3_600_000 }, () =>
       {
         env: { ...process.env, ETCDCTL_ENDPOINTS: member.endpoint, ETCDCTL_COMMAND_TIMEOUT: '300s', NO_COLOR: '1' },
         encoding: 'utf8',
-        cwd: place.dir,
+        cwd: temp.dir,
       },
     );
     expect({ status, stderr }, words.join(' ')).toEqual({ status: 0, stderr: '' });
@@ -175,7 +177,7 @@ describe(`${pairs} random binary key-value pairs`, { timeout: 3_600_000 }, () =>
     await same('jsonl/');
     expect(
       spawnSync(process.execPath, [program, 'export', 'from/', '--format=yaml', '-o', 'pairs.yaml'], {
-        cwd: place.dir,
+        cwd: temp.dir,
         env: env(),
       }).status,
     ).toBe(0);

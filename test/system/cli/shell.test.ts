@@ -1,23 +1,23 @@
 // A shell's lines talk to the cluster that the shell was told, whatever command they are, with the flags that it was given.
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { oneMember, program, run, scratch, type Ran } from '../../support/member.ts';
+import { startSingleMember, program, run, scratch, type RunResult } from '../../support/member.ts';
 import { Terminal } from '../../support/terminal.ts';
 
-type Member = Awaited<ReturnType<typeof oneMember>>;
+type Member = Awaited<ReturnType<typeof startSingleMember>>;
 
 describe('`tsetcd shell`', { timeout: 120_000 }, () => {
   let told: Member;
   let other: Member;
-  const place = scratch();
+  const temp = scratch();
 
   beforeAll(async () => {
-    [told, other] = await Promise.all([oneMember(), oneMember()]);
+    [told, other] = await Promise.all([startSingleMember(), startSingleMember()]);
   });
 
-  const shell = (flags: readonly string[], lines: readonly string[]): Promise<Ran> =>
+  const shell = (flags: readonly string[], lines: readonly string[]): Promise<RunResult> =>
     run(process.execPath, [program, ...flags, 'shell'], {
       stdin: lines.map((l) => `${l}\n`).join(''),
-      cwd: place.dir,
+      cwd: temp.dir,
       env: { NO_COLOR: '1', TSETCD_CONFIRM: undefined, ETCDCTL_ENDPOINTS: undefined },
     });
 
@@ -40,11 +40,11 @@ describe('`tsetcd shell`', { timeout: 120_000 }, () => {
       ['put typed', 'Ctrl-C cancels', 'two\n\x04', 'OK'],
       ['del t u', 'avoid the delay', '\x03', 'canceled'],
     ] as const) {
-      await terminal.see('tsetcd> ');
+      await terminal.waitForOutput('tsetcd> ');
       terminal.type(`${line}\r`);
-      await terminal.see(prompt);
+      await terminal.waitForOutput(prompt);
       terminal.type(keys);
-      await terminal.see(result);
+      await terminal.waitForOutput(result);
     }
     expect((await shell(['--endpoints', told.endpoint], ['get typed --raw'])).stdout).toBe('two\n');
   });

@@ -5,16 +5,16 @@ import { createServer, type AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, type Client } from '../../../src/client/index.ts';
-import { oneMember, program, run, scratch } from '../../support/member.ts';
+import { startSingleMember, program, run, scratch } from '../../support/member.ts';
 import { sleep, until } from '../../support/wait.mjs';
 
 describe('CLI signal and child process handling', { timeout: 60_000 }, () => {
-  let member: Awaited<ReturnType<typeof oneMember>>;
+  let member: Awaited<ReturnType<typeof startSingleMember>>;
   let client: Client;
-  const place = scratch();
+  const temp = scratch();
 
   beforeAll(async () => {
-    member = await oneMember();
+    member = await startSingleMember();
     client = connect(member.endpoint);
   });
   afterAll(() => client.close());
@@ -27,7 +27,7 @@ describe('CLI signal and child process handling', { timeout: 60_000 }, () => {
   const start = (words: readonly string[], endpoint = member.endpoint): Started => {
     const child = spawn(process.execPath, [program, ...words], {
       env: { ...process.env, ETCDCTL_ENDPOINTS: endpoint },
-      cwd: place.dir,
+      cwd: temp.dir,
       stdio: ['pipe', 'pipe', 'pipe'],
     });
     const end = new Promise<{ code: number | null; signal: NodeJS.Signals | null }>((resolve) =>
@@ -72,7 +72,7 @@ describe('CLI signal and child process handling', { timeout: 60_000 }, () => {
     }
     expect((await client.get('held/', { prefix: true })).count).toBe(1);
     expect(command.child.exitCode ?? command.child.signalCode).toBeNull();
-    writeFileSync(join(place.dir, 'go'), '');
+    writeFileSync(join(temp.dir, 'go'), '');
     expect(await command.end).toEqual({ code: 0, signal: null });
     expect(command.out).toBe('started\ndone\n');
     expect((await client.get('held/', { prefix: true })).count).toBe(0);

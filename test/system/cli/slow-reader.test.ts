@@ -3,14 +3,14 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { connect, op, type Client } from '../../../src/client/index.ts';
-import { oneMember, program } from '../../support/member.ts';
+import { startSingleMember, program } from '../../support/member.ts';
 
-let member: Awaited<ReturnType<typeof oneMember>>;
+let member: Awaited<ReturnType<typeof startSingleMember>>;
 let client: Client;
 const keys = 2000;
 
 beforeAll(async () => {
-  member = await oneMember();
+  member = await startSingleMember();
   client = connect(member.endpoint);
   // More than what a command keeps for a slow reader before it stops reading.
   const value = 'v'.repeat(10_000);

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect as connectClient } from '../../../src/client/index.ts';
-import { freePorts, oneMember, program, run } from '../../support/member.ts';
+import { freePorts, startSingleMember, program, run } from '../../support/member.ts';
 import { Terminal, type TerminalOptions } from '../../support/terminal.ts';
 import { sleep, until } from '../../support/wait.mjs';
 
@@ -13,12 +13,12 @@ const ctrlC = '\x03';
 const escape = '\x1b';
 
 describe('the CLI on a terminal', { timeout: 120_000 }, () => {
-  let member: Awaited<ReturnType<typeof oneMember>>;
+  let member: Awaited<ReturnType<typeof startSingleMember>>;
   const open: Terminal[] = [];
   let dir = '';
 
   beforeAll(async () => {
-    member = await oneMember({ args: ['--bcrypt-cost=4'] });
+    member = await startSingleMember({ args: ['--bcrypt-cost=4'] });
     // A path with a blank and a letter that is not ASCII, as on many a desktop.
     dir = mkdtempSync(join(tmpdir(), 'tsetcd übung '));
     for (const name of ['etcdctl', 'tsetcd']) symlinkSync(program, join(dir, name));
@@ -59,8 +59,8 @@ describe('the CLI on a terminal', { timeout: 120_000 }, () => {
       ['y', 'then'],
     ] as const) {
       const t = tsetcd(['rollback', 'rolled', `--to=${header?.revision}`]);
-      await t.see('~ rolled');
-      await t.see('Continue? [y/N]');
+      await t.waitForOutput('~ rolled');
+      await t.waitForOutput('Continue? [y/N]');
       t.type(`${answer}\n`);
       expect(await t.exit).toBe(0);
       expect(await client.getText('rolled')).toBe(value);
@@ -70,56 +70,56 @@ describe('the CLI on a terminal', { timeout: 120_000 }, () => {
 
   it('txn --interactive asks for its sections', async () => {
     const t = tsetcd(['txn', '--interactive']);
-    await t.see('compares:');
+    await t.waitForOutput('compares:');
     t.type('mod("t") = "0"\n\n');
-    await t.see('success requests (get, put, del):');
+    await t.waitForOutput('success requests (get, put, del):');
     t.type('put t 1\nget t\n\n');
-    await t.see('failure requests (get, put, del):');
+    await t.waitForOutput('failure requests (get, put, del):');
     t.type('\n');
-    await t.see('SUCCESS');
-    await t.see('OK');
+    await t.waitForOutput('SUCCESS');
+    await t.waitForOutput('OK');
     expect(await t.exit).toBe(0);
   });
 
   it('watch --interactive shows events and exits with status 130 on Ctrl-C', async () => {
     const t = tsetcd(['watch', '--interactive']);
     t.type('watch w --rev=1\n');
-    await t.see('watch w --rev=1');
+    await t.waitForOutput('watch w --rev=1');
     await piped(['put', 'w', 'seen']);
-    await t.see('PUT');
-    await t.see('seen');
+    await t.waitForOutput('PUT');
+    await t.waitForOutput('seen');
     t.type(ctrlC);
     expect(await t.exit).toBe(130);
   });
 
   it('passwords are asked for twice and never shown', async () => {
     const t = tsetcd(['user', 'add', 'alice']);
-    await t.see('Password of alice:');
+    await t.waitForOutput('Password of alice:');
     t.type('hunter2\n');
-    await t.see('Type password of alice again for confirmation:');
+    await t.waitForOutput('Type password of alice again for confirmation:');
     t.type('hunter2\n');
-    await t.see('User alice created');
+    await t.waitForOutput('User alice created');
     expect(await t.exit).toBe(0);
     expect(t.text).not.toContain('hunter2');
   });
 
   it('the password prompt handles backspace, rejects a mismatch and exits with 130 on Ctrl-C', async () => {
     const t = tsetcd(['user', 'add', 'bob']);
-    await t.see('Password of bob:');
+    await t.waitForOutput('Password of bob:');
     t.type('abX\x7f\n');
-    await t.see('again for confirmation:');
+    await t.waitForOutput('again for confirmation:');
     t.type('ab\n');
-    await t.see('User bob created');
+    await t.waitForOutput('User bob created');
     expect(await t.exit).toBe(0);
     const u = tsetcd(['user', 'passwd', 'bob']);
-    await u.see('Password of bob:');
+    await u.waitForOutput('Password of bob:');
     u.type('one\n');
-    await u.see('again for confirmation:');
+    await u.waitForOutput('again for confirmation:');
     u.type('two\n');
-    await u.see('given passwords are different');
+    await u.waitForOutput('given passwords are different');
     expect(await u.exit).toBe(128);
     const v = tsetcd(['user', 'passwd', 'bob']);
-    await v.see('Password of bob:');
+    await v.waitForOutput('Password of bob:');
     v.type(ctrlC);
     expect(await v.exit).toBe(130);
   });
@@ -127,16 +127,16 @@ describe('the CLI on a terminal', { timeout: 120_000 }, () => {
   it('del --confirm shows the number of keys and asks before deleting', async () => {
     for (const key of ['d/1', 'd/2']) await piped(['put', key, 'x']);
     const no = tsetcd(['del', 'd/', '--prefix', '--confirm']);
-    await no.see('delete 2 keys');
-    await no.see('d/1');
-    await no.see('[y/N]');
+    await no.waitForOutput('delete 2 keys');
+    await no.waitForOutput('d/1');
+    await no.waitForOutput('[y/N]');
     no.type('n\n');
     expect(await no.exit).toBe(0);
     expect((await piped(['get', 'd/', '--prefix', '--keys-only'])).stdout).toContain('d/2');
     const yes = tsetcd(['del', 'd/', '--prefix'], { env: { TSETCD_CONFIRM: '1' } });
-    await yes.see('[y/N]');
+    await yes.waitForOutput('[y/N]');
     yes.type('y\n');
-    await yes.see('2');
+    await yes.waitForOutput('2');
     expect(await yes.exit).toBe(0);
     expect((await piped(['get', 'd/', '--prefix', '--keys-only'])).stdout).toBe('');
   });
@@ -144,10 +144,10 @@ describe('the CLI on a terminal', { timeout: 120_000 }, () => {
   it('del --confirm deletes nothing if the keys change while the prompt is open', async () => {
     await piped(['put', 'e/1', 'x']);
     const t = tsetcd(['del', 'e/', '--prefix', '--confirm']);
-    await t.see('[y/N]');
+    await t.waitForOutput('[y/N]');
     await piped(['put', 'e/2', 'x']);
     t.type('y\n');
-    await t.see('nothing was deleted: the keys changed while the prompt was open');
+    await t.waitForOutput('nothing was deleted: the keys changed while the prompt was open');
     expect(await t.exit).toBe(1);
     expect((await piped(['get', 'e/', '--prefix', '--keys-only'])).stdout).toBe('e/1\n\ne/2\n\n');
   });
@@ -155,7 +155,7 @@ describe('the CLI on a terminal', { timeout: 120_000 }, () => {
   it('del --confirm succeeds if the member restarts while the prompt is open', async () => {
     await piped(['put', 'f/1', 'x']);
     const t = tsetcd(['del', 'f/', '--prefix', '--confirm']);
-    await t.see('[y/N]');
+    await t.waitForOutput('[y/N]');
     await member.stop('SIGKILL');
     await member.start();
     t.type('y\n');
@@ -167,7 +167,7 @@ describe('the CLI on a terminal', { timeout: 120_000 }, () => {
     for (let i = 0; i < 3; i++) await piped(['put', `m/${i}`, 'x']);
     const words = ['make-mirror', member.endpoint, '--prefix=m/', '--dest-prefix=n/'];
     const t = tsetcd(words);
-    await t.see('make-mirror');
+    await t.waitForOutput('make-mirror');
     const shown = async (): Promise<boolean> => (await piped(['get', 'n/2'])).stdout !== '';
     while (!(await shown())) await sleep(50);
     // Each copy that comes later than the last drawing is drawn.
@@ -227,7 +227,7 @@ describe('the CLI on a terminal', { timeout: 120_000 }, () => {
   });
 
   it('a slow snapshot restore shows its progress and rate, except when piped', async () => {
-    const { endpoint, remove } = await oneMember();
+    const { endpoint, remove } = await startSingleMember();
     const [file, copy] = [join(dir, 'large.db'), join(dir, 'copy of large.db')];
     try {
       const client = connectClient({ endpoints: [endpoint] });
@@ -265,9 +265,9 @@ describe('the CLI on a terminal', { timeout: 120_000 }, () => {
 
   it('defrag shows sizes before and after, while piped defrag and snapshot save stay plain', async () => {
     const t = tsetcd(['defrag']);
-    await t.see('before');
-    await t.see('now');
-    await t.see('Finished defragmenting');
+    await t.waitForOutput('before');
+    await t.waitForOutput('now');
+    await t.waitForOutput('Finished defragmenting');
     expect(await t.exit).toBe(0);
     const save = await piped(['snapshot', 'save', join(dir, 'a b.db')]);
     expect(save).toMatchObject({ code: 0, stderr: '' });
@@ -282,13 +282,13 @@ describe('the CLI on a terminal', { timeout: 120_000 }, () => {
     const words = ['get', 'a', `--endpoints=127.0.0.1:${port}`, '--command-timeout=1s'];
     const env = { ETCDCTL_ENDPOINTS: undefined };
     const t = tsetcd(words, { env });
-    await t.see(`${escape}[31mError:${escape}[39m context deadline exceeded`);
-    await t.see('hint:');
-    await t.see('nothing is listening');
+    await t.waitForOutput(`${escape}[31mError:${escape}[39m context deadline exceeded`);
+    await t.waitForOutput('hint:');
+    await t.waitForOutput('nothing is listening');
     expect(await t.exit).toBe(1);
     const plain = tsetcd(words, { env: { ...env, NO_COLOR: '1' } });
-    await plain.see('Error: context deadline exceeded');
-    await plain.see('hint: nothing is listening');
+    await plain.waitForOutput('Error: context deadline exceeded');
+    await plain.waitForOutput('hint: nothing is listening');
     expect(await plain.exit).toBe(1);
     expect(plain.text).not.toContain(escape);
     const link = at([join(dir, 'etcdctl'), ...words], { env });
@@ -324,10 +324,10 @@ describe('the CLI on a terminal', { timeout: 120_000 }, () => {
         `default=${peer}`,
       ]);
     const first = server('first');
-    await first.see(`\nThe member is ready at ${url}; Ctrl-C stops it.`);
-    await first.see(`--endpoints ${url} put greeting hello`);
+    await first.waitForOutput(`\nThe member is ready at ${url}; Ctrl-C stops it.`);
+    await first.waitForOutput(`--endpoints ${url} put greeting hello`);
     const second = server('second');
-    await second.see(`\nport ${peerPort} of 127.0.0.1 is in use by another program`);
+    await second.waitForOutput(`\nport ${peerPort} of 127.0.0.1 is in use by another program`);
     expect(await second.exit).toBe(1);
     first.type(ctrlC);
     await first.exit;
@@ -342,14 +342,14 @@ describe('the CLI on a terminal', { timeout: 120_000 }, () => {
 
   it('a mistyped flag or command gets a suggestion', async () => {
     const dashes = tsetcd(['lock', 'l', 'sh', '-c', 'true']);
-    await dashes.see('lock l -- sh');
+    await dashes.waitForOutput('lock l -- sh');
     expect(await dashes.exit).toBe(1);
     const flag = tsetcd(['get', 'a', '--prefx']);
-    await flag.see('unknown flag: --prefx');
-    await flag.see('hint: did you mean --prefix?');
+    await flag.waitForOutput('unknown flag: --prefx');
+    await flag.waitForOutput('hint: did you mean --prefix?');
     expect(await flag.exit).toBe(1);
     const word = tsetcd(['lease', 'grnt', '60']);
-    await word.see('hint: did you mean grant?');
+    await word.waitForOutput('hint: did you mean grant?');
     expect(await word.exit).toBe(1);
   });
 
@@ -358,41 +358,41 @@ describe('the CLI on a terminal', { timeout: 120_000 }, () => {
     const words = ['get', 'p/', '--prefix', '-w', 'grid'];
     const PAGER = 'sed s/^/paged:/';
     const t = tsetcd(words, { env: { PAGER }, rows: 10 });
-    await t.see('paged:┌');
-    await t.see('paged:└');
+    await t.waitForOutput('paged:┌');
+    await t.waitForOutput('paged:└');
     expect(await t.exit).toBe(0);
     const short = tsetcd(words, { env: { PAGER }, rows: 60 });
-    await short.see('└');
+    await short.waitForOutput('└');
     expect(await short.exit).toBe(0);
     expect(short.text).not.toContain('paged:');
     const unwanted = tsetcd([...words, '--no-pager'], { env: { PAGER }, rows: 10 });
-    await unwanted.see('└');
+    await unwanted.waitForOutput('└');
     expect(await unwanted.exit).toBe(0);
     expect(unwanted.text).not.toContain('paged:');
     const missing = tsetcd(words, { env: { PAGER: 'no-such-pager-here' }, rows: 10 });
-    await missing.see('└');
+    await missing.waitForOutput('└');
     expect(await missing.exit).toBe(0);
     expect((await piped(words, { PAGER })).stdout).not.toContain('paged:');
     const link = at([join(dir, 'etcdctl'), 'endpoint', 'status', '-w', 'table'], { env: { PAGER }, rows: 3 });
-    await link.see('└');
+    await link.waitForOutput('└');
     expect(await link.exit).toBe(0);
     expect(link.text).not.toContain('paged:');
   });
 
   it('shell prompts, completes keys with Tab, survives an unknown command and quits on exit', async () => {
     const t = tsetcd(['shell']);
-    await t.see('tsetcd> ');
+    await t.waitForOutput('tsetcd> ');
     t.type('put shell/one 1\n');
-    await t.see('OK');
-    await t.see('tsetcd> ');
+    await t.waitForOutput('OK');
+    await t.waitForOutput('tsetcd> ');
     t.type('get shell/o\t');
-    await t.see('shell/one');
+    await t.waitForOutput('shell/one');
     t.type('\n');
-    await t.see('1');
-    await t.see('tsetcd> ');
+    await t.waitForOutput('1');
+    await t.waitForOutput('tsetcd> ');
     t.type('nope\n');
-    await t.see('unknown command "nope"');
-    await t.see('tsetcd> ');
+    await t.waitForOutput('unknown command "nope"');
+    await t.waitForOutput('tsetcd> ');
     t.type('exit\n');
     expect(await t.exit).toBe(0);
   });

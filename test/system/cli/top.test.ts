@@ -1,10 +1,19 @@
 // `top`: once for programs and pipes, and live on a terminal.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect, rpc } from '../../../src/client/index.ts';
-import { type MemberProcess, oneMember, program, type Ran, reference, run } from '../../support/member.ts';
+import {
+  type MemberProcess,
+  startSingleMember,
+  program,
+  type RunResult,
+  referenceProgram,
+  run,
+} from '../../support/member.ts';
 import { Terminal } from '../../support/terminal.ts';
 
-const kinds = (['tsetcd', 'etcd'] as const).filter((kind) => kind === 'tsetcd' || reference('etcd') !== undefined);
+const kinds = (['tsetcd', 'etcd'] as const).filter(
+  (kind) => kind === 'tsetcd' || referenceProgram('etcd') !== undefined,
+);
 
 describe.each(kinds)('`tsetcd top` against %s', { timeout: 120_000 }, (kind) => {
   let member: MemberProcess & { remove(): Promise<void> };
@@ -13,7 +22,7 @@ describe.each(kinds)('`tsetcd top` against %s', { timeout: 120_000 }, (kind) => 
   let work: Promise<void>;
 
   beforeAll(async () => {
-    member = await oneMember({ kind });
+    member = await startSingleMember({ kind });
     client = connect(member.endpoint);
     await client.grantLease(600);
     work = (async () => {
@@ -29,7 +38,7 @@ describe.each(kinds)('`tsetcd top` against %s', { timeout: 120_000 }, (kind) => 
     await work;
     client.close();
   });
-  const top = (...words: readonly string[]): Promise<Ran> =>
+  const top = (...words: readonly string[]): Promise<RunResult> =>
     run(process.execPath, [program, 'top', `--endpoints=${member.endpoint}`, '--interval=1s', ...words]);
 
   it('reports request rates, latencies and hot keys as JSON', async () => {
@@ -69,15 +78,15 @@ describe.each(kinds)('`tsetcd top` against %s', { timeout: 120_000 }, (kind) => 
   it('pauses on p, quits on q and restores the terminal', async () => {
     const t = new Terminal([process.execPath, program, 'top', `--endpoints=${member.endpoint}`, '--interval=500ms']);
     try {
-      await t.see('\x1b[?1049h');
-      await t.see('hot/\\x1b[31mkey');
-      await t.see('every 0.5 s');
+      await t.waitForOutput('\x1b[?1049h');
+      await t.waitForOutput('hot/\\x1b[31mkey');
+      await t.waitForOutput('every 0.5 s');
       t.type('p');
-      await t.see('paused');
+      await t.waitForOutput('paused');
       t.type('p');
-      await t.see('every 0.5 s');
+      await t.waitForOutput('every 0.5 s');
       t.type('q');
-      await t.see('\x1b[?1049l');
+      await t.waitForOutput('\x1b[?1049l');
       expect(await t.exit).toBe(0);
       // Drawn over what was there: a page that is cleared first flickers.
       expect(t.text).not.toContain('\x1b[2J');
@@ -90,7 +99,7 @@ describe.each(kinds)('`tsetcd top` against %s', { timeout: 120_000 }, (kind) => 
 });
 
 it('`tsetcd top` reports when the user lacks permission to watch all keys', { timeout: 120_000 }, async () => {
-  const member = await oneMember({ args: ['--bcrypt-cost=4'] });
+  const member = await startSingleMember({ args: ['--bcrypt-cost=4'] });
   const client = connect(member.endpoint);
   try {
     for (const name of ['root', 'alice']) await client.call(rpc.Auth.userAdd, { name, password: 'x' });

@@ -9,10 +9,10 @@ import { TxnRequest } from '../../../src/api/gen/etcdserverpb.ts';
 import { CommandError } from '../../../src/commands/process/exit.ts';
 import { readTxn } from '../../../src/commands/kv/txn-syntax.ts';
 import { bytesToArgument, argumentToBytes } from '../../../src/base/text/quote.ts';
-import { reference, top } from '../../support/member.ts';
+import { referenceProgram, repoRoot } from '../../support/member.ts';
 import { random } from '../../support/random.ts';
 
-const file = join(top, 'test/data/commands/txn-lines.jsonl');
+const file = join(repoRoot, 'test/data/commands/txn-lines.jsonl');
 
 interface Recorded {
   /** Standard input; bytes that are no UTF-8 as `bytesToArgument` writes them. */
@@ -212,7 +212,7 @@ const message = (base64: string | undefined): unknown =>
   base64 === undefined ? undefined : TxnRequest.decode(Buffer.from(base64, 'base64'));
 
 const count = Number(process.env['TXN_LINES'] ?? 0);
-const etcdctl = count > 0 ? reference('etcdctl') : undefined;
+const etcdctl = count > 0 ? referenceProgram('etcdctl') : undefined;
 
 it(
   `txn parses ${count || 'recorded'} random lines into the same requests or errors as etcdctl`,

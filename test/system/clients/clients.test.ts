@@ -3,14 +3,21 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ChildProcess } from 'node:child_process';
 import { beforeAll, describe, expect, it, vi } from 'vitest';
-import { oneMember, reference, run, top, type MemberProcess, type Ran } from '../../support/member.ts';
+import {
+  startSingleMember,
+  referenceProgram,
+  run,
+  repoRoot,
+  type MemberProcess,
+  type RunResult,
+} from '../../support/member.ts';
 
 // Long checks on a machine that may be busy with others.
 vi.setConfig({ testTimeout: 300_000 });
 
 let member: MemberProcess & { remove(): Promise<void> };
 beforeAll(async () => {
-  member = await oneMember();
+  member = await startSingleMember();
 });
 
 /** Programs that say "restart" when they want the member ended, in good order unless they want it killed, and started again. */
@@ -21,15 +28,15 @@ const restarts = (line: string, child: ChildProcess, signal: NodeJS.Signals): vo
     .then(() => member.start())
     .then(() => child.stdin?.write('\n'));
 };
-const lines = (r: Ran, word: string): string[] => r.stdout.split('\n').filter((l) => l.startsWith(`${word} `));
-const python = join(top, '.cache/reference/python/bin');
-const nodeClient = join(top, '.cache/reference/node');
-const java = join(top, '.cache/reference/java');
+const lines = (r: RunResult, word: string): string[] => r.stdout.split('\n').filter((l) => l.startsWith(`${word} `));
+const python = join(repoRoot, '.cache/reference/python/bin');
+const nodeClient = join(repoRoot, '.cache/reference/node');
+const java = join(repoRoot, '.cache/reference/java');
 // Only where `node scripts/reference.mjs rust` has built it: that takes minutes, so CI goes without.
-const rustcheck = reference('rustcheck');
+const rustcheck = referenceProgram('rustcheck');
 
 describe('Go clientv3', () => {
-  const clientcheck = reference('clientcheck');
+  const clientcheck = referenceProgram('clientcheck');
   it.skipIf(clientcheck === undefined)('passes every check, with a watch that resumes over a restart', async () => {
     const r = await run(clientcheck ?? '', ['-endpoints', member.endpoint], {
       onLine: (line, child) => restarts(line, child, 'SIGKILL'),
@@ -101,7 +108,7 @@ describe.each([
 });
 
 describe.each([
-  ['etcdctl 3.7.5', reference('etcdctl')],
+  ['etcdctl 3.7.5', referenceProgram('etcdctl')],
   ['etcdctl 3.5.1', existsSync(python) ? join(python, 'etcdctl') : undefined],
 ])('%s', (_name, path) => {
   const ctl = async (...args: string[]): Promise<string> => {

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { generate } from 'selfsigned';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { reference } from '../../support/member.ts';
+import { referenceProgram } from '../../support/member.ts';
 import { TestServer } from '../../conformance/wire/fixture.ts';
 
 interface Outcome {
@@ -24,8 +24,8 @@ function run(program: string, args: readonly string[]): Promise<Outcome> {
 const installed = async (program: string): Promise<boolean> => (await run(program, ['--version'])).code === 0;
 const required = process.env.TSETCD_REQUIRE_REFERENCE === '1';
 const [nghttp, h2load, curl] = await Promise.all(['nghttp', 'h2load', 'curl'].map(installed));
-const h2spec = reference('h2spec');
-const benchmark = reference('benchmark');
+const h2spec = referenceProgram('h2spec');
+const benchmark = referenceProgram('benchmark');
 
 describe.each(['plain', 'TLS'] as const)('HTTP/2 server (%s)', (kind) => {
   const secure = kind === 'TLS';

@@ -1,13 +1,13 @@
 // The load of a Kubernetes control plane through clientv3, in small; `npm run bench -- kubernetes` runs it in full beside a real etcd.
 import { expect, it } from 'vitest';
-import { oneMember, reference, run } from '../../support/member.ts';
+import { startSingleMember, referenceProgram, run } from '../../support/member.ts';
 
-const kubeload = reference('kubeload');
+const kubeload = referenceProgram('kubeload');
 
 it.skipIf(kubeload === undefined)(
   "every watcher converges on the store's state under a Kubernetes control plane workload",
   async () => {
-    const member = await oneMember({ args: ['--watch-progress-notify-interval', '1s'] });
+    const member = await startSingleMember({ args: ['--watch-progress-notify-interval', '1s'] });
     try {
       const size = ['-pods', '500', '-watchers', '10', '-nodes', '20', '-compact', '500', '-timeout', '240s'];
       const r = await run(kubeload ?? '', ['-endpoints', member.endpoint, ...size], { timeoutMs: 280_000 });

@@ -2,15 +2,15 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { Auth } from '../../../src/api/gen/methods.ts';
 import { connect } from '../../../src/client/index.ts';
-import { oneMember, reference, type MemberProcess } from '../../support/member.ts';
+import { startSingleMember, referenceProgram, type MemberProcess } from '../../support/member.ts';
 import { startProxy, type ProxyProcess } from '../../support/proxy.ts';
 
-const hasProxy = reference('etcd') !== undefined;
+const hasProxy = referenceProgram('etcd') !== undefined;
 let member: MemberProcess & { remove(): Promise<void> };
 let proxy: ProxyProcess;
 beforeAll(async () => {
   if (!hasProxy) return;
-  member = await oneMember();
+  member = await startSingleMember();
   proxy = await startProxy('grpc-proxy', [member.endpoint], [], { reference: true });
   const client = connect({ endpoints: [member.endpoint] });
   await client.call(Auth.userAdd, { name: 'root', password: 'right' });

@@ -3,7 +3,14 @@ import type { ChildProcess } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
-import { oneMember, reference, run, top, type MemberProcess, type Ran } from '../../support/member.ts';
+import {
+  startSingleMember,
+  referenceProgram,
+  run,
+  repoRoot,
+  type MemberProcess,
+  type RunResult,
+} from '../../support/member.ts';
 import { startProxy, type ProxyProcess } from '../../support/proxy.ts';
 import { until } from '../../support/wait.mjs';
 
@@ -13,7 +20,7 @@ vi.setConfig({ testTimeout: 300_000 });
 let member: MemberProcess & { remove(): Promise<void> };
 let proxies: Record<'grpc-proxy' | 'gateway', ProxyProcess>;
 beforeAll(async () => {
-  member = await oneMember();
+  member = await startSingleMember();
   proxies = {
     // Larger than a member takes, so that the refusals are the member's.
     'grpc-proxy': await startProxy('grpc-proxy', [member.endpoint], ['--max-send-bytes=8388608']),
@@ -30,11 +37,11 @@ const restarts = (line: string, child: ChildProcess, signal: NodeJS.Signals): vo
     .then(() => member.start())
     .then(() => child.stdin?.write('\n'));
 };
-const lines = (r: Ran, word: string): string[] => r.stdout.split('\n').filter((l) => l.startsWith(`${word} `));
-const python = join(top, '.cache/reference/python/bin');
-const nodeClient = join(top, '.cache/reference/node');
-const clientcheck = reference('clientcheck');
-const etcdctl = reference('etcdctl');
+const lines = (r: RunResult, word: string): string[] => r.stdout.split('\n').filter((l) => l.startsWith(`${word} `));
+const python = join(repoRoot, '.cache/reference/python/bin');
+const nodeClient = join(repoRoot, '.cache/reference/node');
+const clientcheck = referenceProgram('clientcheck');
+const etcdctl = referenceProgram('etcdctl');
 
 describe.each(['grpc-proxy', 'gateway'] as const)('through the %s', (kind) => {
   // Each program begins on a store without keys: what one left, or its first try, is none of the next one's.
@@ -81,7 +88,7 @@ describe.each(['grpc-proxy', 'gateway'] as const)('through the %s', (kind) => {
   });
 
   it.skipIf(etcdctl === undefined)('etcdctl commands work, including password authentication', async () => {
-    const ctl = async (...args: string[]): Promise<Ran> =>
+    const ctl = async (...args: string[]): Promise<RunResult> =>
       run(etcdctl ?? '', [`--endpoints=${proxies[kind].endpoint}`, ...args]);
     const ok = async (...args: string[]): Promise<string> => {
       const r = await ctl(...args);

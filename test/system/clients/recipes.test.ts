@@ -15,14 +15,14 @@ import {
   type Client,
 } from '../../../src/client/index.ts';
 import { startMember } from '../../../src/server/embed.ts';
-import { goRecipes as program, GoSide } from '../../support/go-recipes.ts';
-import { oneMember } from '../../support/member.ts';
+import { goRecipes as program, GoRecipesProcess } from '../../support/go-recipes.ts';
+import { startSingleMember } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
 /** Either server, so that neither program relies on what only one does. */
 async function serve(kind: 'tsetcd' | 'etcd'): Promise<{ readonly endpoint: string; close(): Promise<void> }> {
   if (kind === 'etcd') {
-    const etcd = await oneMember({ kind });
+    const etcd = await startSingleMember({ kind });
     return { endpoint: etcd.endpoint, close: () => etcd.remove() };
   }
   const member = await startMember({ listen: true });
@@ -35,12 +35,12 @@ describe.skipIf(program === undefined).each(['tsetcd', 'etcd'] as const)(
     let member: Awaited<ReturnType<typeof serve>>;
     let client: Client;
     let session: Session;
-    let go: GoSide;
+    let go: GoRecipesProcess;
     beforeAll(async () => {
       member = await serve(kind);
       client = connect({ endpoints: [member.endpoint] });
       session = await Session.create(client);
-      go = new GoSide(program!, member.endpoint);
+      go = new GoRecipesProcess(program!, member.endpoint);
     });
     afterAll(async () => {
       await go.end();
@@ -138,7 +138,7 @@ describe.skipIf(program === undefined).each(['tsetcd', 'etcd'] as const)(
     });
 
     it('RWMutex acquires the lock after its Go holder is killed', async () => {
-      const killed = new GoSide(program!, member.endpoint, 2);
+      const killed = new GoRecipesProcess(program!, member.endpoint, 2);
       await killed.run('lock', 'k');
       const ours = new RWMutex(session, 'k');
       const waiting = ours.lock();

@@ -2,16 +2,25 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { freePorts, MemberProcess, program, reference, run, scratch, top, type Ran } from '../../support/member.ts';
+import {
+  freePorts,
+  MemberProcess,
+  program,
+  referenceProgram,
+  run,
+  scratch,
+  repoRoot,
+  type RunResult,
+} from '../../support/member.ts';
 
-const place = scratch();
-const pki = join(place.dir, 'pki');
+const temp = scratch();
+const pki = join(temp.dir, 'pki');
 const file = (name: string): string => join(pki, name);
-const tsetcd = (...args: string[]): Promise<Ran> => run(process.execPath, [program, ...args]);
-const lines = (r: Ran, word: string): string[] => r.stdout.split('\n').filter((l) => l.startsWith(`${word} `));
-const nodeClient = join(top, '.cache/reference/node');
+const tsetcd = (...args: string[]): Promise<RunResult> => run(process.execPath, [program, ...args]);
+const lines = (r: RunResult, word: string): string[] => r.stdout.split('\n').filter((l) => l.startsWith(`${word} `));
+const nodeClient = join(repoRoot, '.cache/reference/node');
 const started: MemberProcess[] = [];
-const kinds = (['tsetcd', 'etcd'] as const).filter((k) => k === 'tsetcd' || reference('etcd') !== undefined);
+const kinds = (['tsetcd', 'etcd'] as const).filter((k) => k === 'tsetcd' || referenceProgram('etcd') !== undefined);
 /** Of each kind, a client port that asks for certificates and one that does not. */
 const urls = new Map<string, { readonly strict: string; readonly open: string }>();
 const flags = (url: string, who?: string): string[] => [
@@ -31,7 +40,7 @@ beforeAll(async () => {
     const [clientPort = 0, peerPort = 0, port = 0] = await freePorts(3);
     const member = new MemberProcess({
       kind,
-      dataDir: join(place.dir, kind),
+      dataDir: join(temp.dir, kind),
       clientPort,
       peerPort,
       args: [
@@ -116,9 +125,9 @@ describe.each(kinds)('a member of %s', (kind) => {
   it('works with `tsetcd cert` certificates and authenticates by certificate or password', async () => {
     const { strict, open } = at();
     const tools: [string, string[]][] = [[process.execPath, [program]]];
-    const etcdctl = reference('etcdctl');
+    const etcdctl = referenceProgram('etcdctl');
     if (etcdctl !== undefined) tools.push([etcdctl, []]);
-    const root = (...args: string[]): Promise<Ran> => tsetcd(...flags(strict, 'root'), ...args);
+    const root = (...args: string[]): Promise<RunResult> => tsetcd(...flags(strict, 'root'), ...args);
     for (const args of [
       ['user', 'add', 'root', '--no-password'],
       ['user', 'grant-role', 'root', 'root'],
@@ -130,7 +139,8 @@ describe.each(kinds)('a member of %s', (kind) => {
     ])
       expect(await root(...args)).toMatchObject({ code: 0 });
     for (const [command, before] of tools) {
-      const ctl = (...args: string[]): Promise<Ran> => run(command, [...before, '--command-timeout', '20s', ...args]);
+      const ctl = (...args: string[]): Promise<RunResult> =>
+        run(command, [...before, '--command-timeout', '20s', ...args]);
       // By certificate.
       expect(await ctl(...flags(strict, 'alice'), 'put', 'mine/a', '1')).toMatchObject({ code: 0, stdout: 'OK\n' });
       expect((await ctl(...flags(strict, 'alice'), 'get', 'other')).stderr).toContain('permission denied');
@@ -151,7 +161,7 @@ describe.each(kinds)('a member of %s', (kind) => {
   }, 120_000);
 
   it('serves the Go client by certificate and by password', async () => {
-    const clientcheck = reference('clientcheck');
+    const clientcheck = referenceProgram('clientcheck');
     if (clientcheck === undefined) return;
     const { strict, open } = at();
     for (const who of [

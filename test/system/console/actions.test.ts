@@ -3,7 +3,7 @@ import type { Page } from 'playwright-core';
 import { afterEach, describe, expect, it } from 'vitest';
 import { op } from '../../../src/client/index.ts';
 import { browserPath, row } from './browser.ts';
-import { kinds, stage } from './stage.ts';
+import { kinds, useConsole } from './fixture.ts';
 
 /** Presses Escape when a dialog first says how many keys are done. */
 const stopAtFirstProgress = `{
@@ -17,7 +17,7 @@ const stopAtFirstProgress = `{
 }`;
 
 describe.skipIf(browserPath === undefined).each(kinds)('console key actions against %s', (kind) => {
-  const at = stage(kind);
+  const at = useConsole(kind);
   afterEach(() => at.client.delete('', { prefix: true }));
 
   const put = async (pairs: Readonly<Record<string, string>>): Promise<void> => {
@@ -50,7 +50,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console key actions agai
     await page.getByRole('button', { name: 'Undo' }).click();
     await page.getByText('1 key brought back').waitFor();
     expect(await all()).toEqual({ ...pairs, 'shop/b': 'newer' });
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it('Delete requires typing the prefix when it affects many keys', async () => {
@@ -65,7 +65,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console key actions agai
     await button.click();
     await page.getByText('30 keys deleted').waitFor();
     expect(await all()).toEqual({});
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it('Delete refuses a key that changed since it was displayed', async () => {
@@ -78,7 +78,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console key actions agai
     await page.getByRole('dialog').getByRole('button', { name: 'Delete' }).click();
     await page.getByRole('dialog').getByText('that somebody else has changed').waitFor();
     expect(await all()).toEqual({ one: 'unseen' });
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it('Delete from the tree or from search results keeps keys that changed since display', async () => {
@@ -104,7 +104,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console key actions agai
     await page.locator('.finds').getByRole('button', { name: 'Delete' }).click();
     await remove();
     expect(await all()).toEqual({ one: 'unseen', 'job/2': 'in use again' });
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it('Delete removes nothing if the previewed revision has been compacted', async () => {
@@ -118,7 +118,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console key actions agai
     await page.getByRole('dialog').getByRole('button', { name: 'Delete' }).click();
     await page.getByText('Close this dialog and start again').waitFor();
     expect(Object.keys(await all())).toEqual(['old/a', 'old/b', 'other']);
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it('Rename does not overwrite a target that changed after the overwrite prompt', async () => {
@@ -134,7 +134,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console key actions agai
     await page.getByRole('button', { name: 'Overwrite' }).click();
     await page.getByRole('dialog').getByText('that somebody else has changed').waitFor();
     expect(await all()).toEqual({ from: '1', to: 'unseen' });
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it('Copy and Rename work on single keys and on prefixes', async () => {
@@ -167,7 +167,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console key actions agai
     expect(await all()).toEqual(
       Object.fromEntries(['old/', 'test/'].flatMap((f) => Object.entries(pairs).map(([k, v]) => [f + k, v]))),
     );
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it('Rename does not let a held Enter key or a double click skip its preview', async () => {
@@ -190,7 +190,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console key actions agai
     await page.getByLabel('New prefix').fill('old/');
     await names.first().waitFor({ state: 'detached' });
     expect(await all()).toEqual(pairs);
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it('an interrupted Rename can be resumed or fully undone', async () => {
@@ -223,7 +223,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console key actions agai
     await press('Undo');
     await dialog.waitFor({ state: 'detached' });
     expect(Object.keys(await all())).toEqual(names);
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it('New key does not inherit the lease of a concurrently created key that it overwrites', async () => {
@@ -239,7 +239,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console key actions agai
     await page.getByRole('heading', { name: 'new' }).waitFor();
     await at.client.revokeLease(ID);
     expect(await all()).toEqual({ new: '' });
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it('"New key here" prefills the selected prefix and creates the key', async () => {
@@ -253,7 +253,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console key actions agai
     await page.getByRole('button', { name: 'Review' }).click();
     await page.getByRole('button', { name: 'Save' }).click();
     await page.getByRole('heading', { name: 'config/app/new' }).waitFor();
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it('the tree reveals a key reached by URL, search or "Go to"', async () => {
@@ -285,7 +285,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console key actions agai
     await row(page, '01234').waitFor();
     await at.client.delete('long/01235');
     await row(page, '01235').waitFor({ state: 'detached' });
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it('Delete removes only the selected search results', async () => {
@@ -300,6 +300,6 @@ describe.skipIf(browserPath === undefined).each(kinds)('console key actions agai
     await page.getByRole('dialog').getByRole('button', { name: 'Delete' }).click();
     await page.getByText('2 keys deleted').waitFor();
     expect(Object.keys(await all())).toEqual(['b/new', 'b/old-2']);
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 });

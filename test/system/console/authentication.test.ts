@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect, rpc } from '../../../src/client/index.ts';
-import { freePorts, type MemberProcess, oneMember } from '../../support/member.ts';
+import { freePorts, type MemberProcess, startSingleMember } from '../../support/member.ts';
 import { browserPath, openBrowser, openPage, row, startUi } from './browser.ts';
 
 let browser: Browser;
@@ -16,7 +16,7 @@ beforeAll(async () => {
   browser = await openBrowser();
   const [port = 0] = await freePorts(1);
   consoleUrl = `http://127.0.0.1:${port}`;
-  member = await oneMember({ args: ['--console-listen-urls', consoleUrl, '--bcrypt-cost=4'] });
+  member = await startSingleMember({ args: ['--console-listen-urls', consoleUrl, '--bcrypt-cost=4'] });
   client = connect({ endpoints: [member.endpoint] });
   await client.put('config/a', 'seen');
 });
@@ -112,7 +112,7 @@ describe.skipIf(browserPath === undefined)('tsetcd ui', () => {
   it('shows only the new cluster in old tabs after a restart for another cluster', async () => {
     const [port = 0] = await freePorts(1);
     const args = ['--listen', `127.0.0.1:${port}`];
-    const other = await oneMember();
+    const other = await startSingleMember();
     const there = connect({ endpoints: [other.endpoint] });
     await there.put('elsewhere', '');
     let ui = await startUi(member.endpoint, args);

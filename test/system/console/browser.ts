@@ -58,13 +58,17 @@ export async function startUi(
 }
 
 /** What the page should never say. */
-export interface Watched {
+export interface MonitoredPage {
   readonly page: Page;
   readonly problems: string[];
 }
 
 /** A page in a context of its own, which notes errors, dialogs and requests that leave its server. */
-export async function openPage(browser: Browser, url: string, size = { width: 1280, height: 800 }): Promise<Watched> {
+export async function openPage(
+  browser: Browser,
+  url: string,
+  size = { width: 1280, height: 800 },
+): Promise<MonitoredPage> {
   const context = await browser.newContext({ viewport: size, acceptDownloads: true, ignoreHTTPSErrors: true });
   const page = await context.newPage();
   page.setDefaultTimeout(30_000);

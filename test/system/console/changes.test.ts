@@ -2,12 +2,12 @@
 import type { Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { utf8Text } from '../../../src/base/bytes.ts';
-import { accessibilityViolations, browserPath, row, type Watched } from './browser.ts';
-import { kinds, stage } from './stage.ts';
+import { accessibilityViolations, browserPath, row, type MonitoredPage } from './browser.ts';
+import { kinds, useConsole } from './fixture.ts';
 
 describe.skipIf(browserPath === undefined).each(kinds)('the console against %s', (kind) => {
-  const at = stage(kind);
-  let opened: Watched;
+  const at = useConsole(kind);
+  let opened: MonitoredPage;
   let page: Page;
   beforeAll(async () => {
     await at.client.put('first', '');
@@ -24,7 +24,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
     for (let open = await close.count(); open > 0; open--) await close.first().click();
     await page.evaluate('location.hash = "#keys"');
   });
-  afterAll(() => at.done(opened));
+  afterAll(() => at.expectNoProblems(opened));
 
   const put = async (pairs: Readonly<Record<string, string>>): Promise<number> => {
     let revision = 0;

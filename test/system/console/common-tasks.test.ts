@@ -3,14 +3,14 @@ import { readFileSync } from 'node:fs';
 import type { Page } from 'playwright-core';
 import { afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { rpc } from '../../../src/client/index.ts';
-import { browserPath, row, type Watched } from './browser.ts';
-import { kinds, stage } from './stage.ts';
+import { browserPath, row, type MonitoredPage } from './browser.ts';
+import { kinds, useConsole } from './fixture.ts';
 
 const clicksMax = 5;
 
 describe.skipIf(browserPath === undefined).each(kinds)('the console against %s, in at most five clicks', (kind) => {
-  const at = stage(kind);
-  let opened: Watched;
+  const at = useConsole(kind);
+  let opened: MonitoredPage;
   let page: Page;
 
   const limits = (burst: number): string => JSON.stringify({ requests: 600, burst });
@@ -49,7 +49,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s, 
     const clicks = await page.evaluate('clicks');
     expect(clicks).toBeGreaterThan(0);
     expect(clicks).toBeLessThanOrEqual(clicksMax);
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it('finds a key by a case-insensitive substring', async () => {

@@ -5,13 +5,13 @@ import { op } from '../../../src/client/index.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
 import { sleep } from '../../support/wait.mjs';
 import { browserPath, openBrowser, openPage, row, startUi } from './browser.ts';
-import { kinds, stage } from './stage.ts';
+import { kinds, useConsole } from './fixture.ts';
 
 /** Machines that run all tests at once take their time. */
 const patient = { timeout: 30_000 };
 
 describe.skipIf(browserPath === undefined).each(kinds)('the console against %s', (kind) => {
-  const at = stage(kind);
+  const at = useConsole(kind);
   afterEach(() => at.client.delete('', { prefix: true }));
   const press = (page: Page, name: string): Promise<void> => page.getByRole('button', { name, exact: true }).click();
   /** Saves what is in the editor. Returns a function that lets the page read the new value. */
@@ -43,7 +43,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
     await page.getByRole('tab', { name: 'History' }).click();
     await press(page, 'Restore');
     await page.getByText('This version was deleted with its lease').waitFor();
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it('does not write twice when Save is retried after a lost response', async () => {
@@ -64,7 +64,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
     await press(page, 'Save');
     await expect.poll(() => page.getByTestId('value').textContent()).toBe('new');
     expect((await at.client.getOne('far'))?.version).toBe(2);
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it('waits for the newly saved value before reopening the editor', async () => {
@@ -78,7 +78,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
     expect(await value.count()).toBe(0);
     goOn();
     await expect.poll(() => value.textContent()).toBe('two');
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it("does not flag the user's own save as a concurrent change when its reload is delayed", async () => {
@@ -94,7 +94,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
     goOn();
     await expect.poll(() => page.getByTestId('value').textContent()).toBe('two');
     expect(await page.getByText('Changed meanwhile').count()).toBe(0);
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it('updates an open History tab when another client writes the key', async () => {
@@ -116,7 +116,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
     await expect.poll(() => rows.count()).toBe(3);
     expect(await rows.filter({ hasText: 'now' }).count()).toBe(1);
     expect(await rows.first().textContent()).toContain('now');
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it('can stop a running deletion and undo it from another view', async () => {
@@ -143,7 +143,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
     await press(page, 'Undo');
     await page.getByText('brought back').waitFor(patient);
     expect(await left()).toBe(folders * 100);
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it('can undo a deletion whose response was lost', async () => {
@@ -162,7 +162,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
     await press(page, 'Undo');
     await page.getByText('1 key brought back').waitFor();
     expect(await at.client.getText('lost/key')).toBe('here');
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it('can undo a deletion after an earlier attempt never reached the server', async () => {
@@ -185,7 +185,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
     await press(page, 'Undo');
     await page.getByText('1 key brought back').waitFor();
     expect(await at.client.getText('lost/key')).toBe('here');
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it('completes a pending undo while the user deletes other keys', async () => {
@@ -208,7 +208,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
     goOn();
     await page.getByText('1 key brought back').waitFor();
     expect(await at.client.getText('first/key')).toBe('here');
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it('can undo each of two consecutive deletions', async () => {
@@ -226,7 +226,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
     expect(await at.client.getText('first/key')).toBe('here');
     await press(page, 'Undo');
     await expect.poll(() => at.client.getText('second/key')).toBe('here');
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it('removes deleted keys from the search results', async () => {
@@ -240,7 +240,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
     await page.locator('.finds').getByRole('button', { name: 'Delete' }).click();
     await page.getByRole('dialog').getByRole('button', { name: 'Delete' }).click();
     await page.getByText('1 match,').waitFor();
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it('opens no editor for a binary value, even after it is replaced by text', async () => {
@@ -255,7 +255,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
     await press(page, 'Save');
     await expect.poll(() => page.getByTestId('value').textContent()).toBe('text');
     expect(await page.getByRole('dialog').count()).toBe(0);
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it('rejects YAML with duplicate keys and saves it once corrected', async () => {
@@ -268,7 +268,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
     await press(page, 'Review');
     await press(page, 'Save');
     await expect.poll(() => at.client.getText('app.yaml')).toBe('a: 1\nb: 3\n');
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it('validates large YAML in one worker, and stops it when the format changes', async () => {
@@ -288,7 +288,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
     await press(page, 'Review');
     await press(page, 'Save');
     await expect.poll(() => at.client.getText('long.yaml')).toBe(`my-${long}`);
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it("keeps the Live view's events after a pause and after visiting a key", async () => {
@@ -317,7 +317,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
     for (const key of ['web/1', 'web/2', 'web/3']) await told(key);
     expect(await page.getByLabel('Under prefix').inputValue()).toBe('web/');
     expect(await lines.count()).toBe(3);
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it('shows every event under the watched prefix at 1,000 changes per second', async () => {
@@ -338,7 +338,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
       await sleep(100);
     }
     await expect.poll(() => page.locator('.live li').count(), patient).toBe(1 + total / 2);
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it("updates seven tabs at once, beyond the browser's per-host connection limit", async () => {
@@ -354,7 +354,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
     }
     await at.client.put('b', '');
     for (const tab of tabs) await row(tab, 'b').waitFor();
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 });
 

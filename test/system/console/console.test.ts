@@ -5,17 +5,17 @@ import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect, rpc } from '../../../src/client/index.ts';
-import { Authority } from '../../support/certificates.ts';
+import { TestCA } from '../../support/certificates.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
 import {
   freePorts,
   type MemberProcess,
-  oneMember,
+  startSingleMember,
   program,
-  reference,
+  referenceProgram,
   run,
   scratch,
-  top,
+  repoRoot,
 } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 import {
@@ -27,12 +27,14 @@ import {
   row,
   startUi,
   type Ui,
-  type Watched,
+  type MonitoredPage,
 } from './browser.ts';
 
 const required = process.env['TSETCD_REQUIRE_REFERENCE'] === '1';
 if (required && browserPath === undefined) throw new Error('Chromium is not installed');
-const kinds = (['tsetcd', 'etcd'] as const).filter((kind) => kind === 'tsetcd' || reference('etcd') !== undefined);
+const kinds = (['tsetcd', 'etcd'] as const).filter(
+  (kind) => kind === 'tsetcd' || referenceProgram('etcd') !== undefined,
+);
 
 let browser: Browser;
 beforeAll(async () => {
@@ -48,7 +50,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
   let ui: Ui;
 
   beforeAll(async () => {
-    member = await oneMember({ kind });
+    member = await startSingleMember({ kind });
     client = connect({ endpoints: [member.endpoint] });
     for (const [key, text] of [
       ['config/app/name', 'shop'],
@@ -64,13 +66,13 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
     client?.close();
   });
 
-  const open = (hash = ''): Promise<Watched> =>
+  const open = (hash = ''): Promise<MonitoredPage> =>
     openPage(browser, ui.url).then(async (opened) => {
       await row(opened.page, 'config/').waitFor();
       if (hash !== '') await opened.page.evaluate(`location.hash = ${JSON.stringify(hash)}`);
       return opened;
     });
-  const done = async ({ page, problems }: Watched): Promise<void> => {
+  const done = async ({ page, problems }: MonitoredPage): Promise<void> => {
     expect(problems).toEqual([]);
     await page.context().close();
   };
@@ -312,7 +314,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
   });
 
   it('decodes Kubernetes and custom protobuf values', async () => {
-    await client.put('registry/pods/web', readFileSync(join(top, 'test/data/kubernetes/pod.bin')));
+    await client.put('registry/pods/web', readFileSync(join(repoRoot, 'test/data/kubernetes/pod.bin')));
     await client.put('orders/1', Buffer.from([0x0a, 3, 0x5a, 0x6f, 0x65, 0x10, 0x96, 1]));
     const opened = await open(`#keys/${encodeURIComponent('registry/pods/web')}`);
     const { page } = opened;
@@ -435,7 +437,7 @@ describe.skipIf(browserPath === undefined)("the console when a member advertises
     };
     let ui: Ui | undefined;
     try {
-      const joined = await cluster.joiner('m2', kind, add, ['--advertise-client-urls', first.url]);
+      const joined = await cluster.addMember('m2', kind, add, ['--advertise-client-urls', first.url]);
       await joined.start();
       ui = await startUi(cluster.members.map((m) => m.endpoint).join(','));
       const { page } = await openPage(browser, ui.url);
@@ -457,7 +459,7 @@ describe.skipIf(browserPath === undefined)("the console when a member advertises
 describe.skipIf(browserPath === undefined)('the console connected through a gRPC proxy', () => {
   // It lists itself in place of the members.
   it('reports the cluster as healthy', async () => {
-    const member = await oneMember();
+    const member = await startSingleMember();
     const [port = 0] = await freePorts(1);
     const address = `127.0.0.1:${port}`;
     const flags = ['--endpoints', member.endpoint, '--listen-addr', address, '--advertise-client-url', address];
@@ -480,7 +482,7 @@ describe.skipIf(browserPath === undefined)('the console on --console-listen-urls
   it('allows local access without a login until auth is enabled', async () => {
     const [port = 0] = await freePorts(1);
     const url = `http://127.0.0.1:${port}`;
-    const member = await oneMember({ args: ['--console-listen-urls', url] });
+    const member = await startSingleMember({ args: ['--console-listen-urls', url] });
     const client = connect({ endpoints: [member.endpoint] });
     try {
       await client.put('config/a', 'seen');
@@ -515,7 +517,7 @@ describe.skipIf(browserPath === undefined)('the console on --console-listen-urls
 describe.skipIf(browserPath === undefined)('console HTML escaping', () => {
   it('renders markup in member, user and role names as text', async () => {
     const name = '<b>m</b>"><svg>';
-    const member = await oneMember({ name });
+    const member = await startSingleMember({ name });
     const client = connect({ endpoints: [member.endpoint] });
     const ui = await startUi(member.endpoint);
     try {
@@ -539,10 +541,10 @@ describe.skipIf(browserPath === undefined)('console HTML escaping', () => {
 
 describe.skipIf(browserPath === undefined)('the console for remote users', () => {
   it("is served over TLS and requires a cluster user's login", async () => {
-    const place = scratch();
-    const member = await oneMember();
+    const temp = scratch();
+    const member = await startSingleMember();
     const client = connect({ endpoints: [member.endpoint] });
-    const files = new Authority(join(place.dir, 'authority')).issue('ui', { san: 'IP:127.0.0.1' });
+    const files = new TestCA(join(temp.dir, 'authority')).issue('ui', { san: 'IP:127.0.0.1' });
     const refused = await run(process.execPath, [
       program,
       '--endpoints',
@@ -582,7 +584,7 @@ describe.skipIf(browserPath === undefined)('the console for remote users', () =>
       await ui.stop();
       client.close();
       await member.remove();
-      place.remove();
+      temp.remove();
     }
   });
 });
@@ -591,7 +593,7 @@ describe.skipIf(browserPath === undefined)('console accessibility', () => {
   it.each(['light', 'dark'] as const)(
     'every view passes the screen reader and contrast checks in the %s theme',
     async (colorScheme) => {
-      const member = await oneMember();
+      const member = await startSingleMember();
       const client = connect({ endpoints: [member.endpoint] });
       const ui = await startUi(member.endpoint);
       try {

@@ -6,17 +6,17 @@ import { createServer as createTlsServer } from 'node:tls';
 import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect, rpc } from '../../../src/client/index.ts';
-import { Authority } from '../../support/certificates.ts';
-import { freePorts, type MemberProcess, oneMember, scratch } from '../../support/member.ts';
+import { TestCA } from '../../support/certificates.ts';
+import { freePorts, type MemberProcess, startSingleMember, scratch } from '../../support/member.ts';
 import { browserPath, openBrowser, openPage, row, startUi } from './browser.ts';
-import { listen, Way } from './way.ts';
+import { listen, FaultProxy } from './fault-proxy.ts';
 
 describe.skipIf(browserPath === undefined)('console change feed', () => {
   let browser: Browser;
   let member: MemberProcess & { remove(): Promise<void> };
   let client: Client;
   beforeAll(async () => {
-    [browser, member] = await Promise.all([openBrowser(), oneMember()]);
+    [browser, member] = await Promise.all([openBrowser(), startSingleMember()]);
     client = connect({ endpoints: [member.endpoint] });
     await client.put('a', '');
   });
@@ -28,8 +28,8 @@ describe.skipIf(browserPath === undefined)('console change feed', () => {
 
   it('reconnects after a silent connection loss and catches up despite a compaction', async () => {
     const ui = await startUi(member.endpoint);
-    const way = new Way();
-    const server = createServer(way.to(Number(new URL(ui.url).port)));
+    const proxy = new FaultProxy();
+    const server = createServer(proxy.to(Number(new URL(ui.url).port)));
     const address = new URL(ui.url);
     address.port = String(await listen(server));
     try {
@@ -43,7 +43,7 @@ describe.skipIf(browserPath === undefined)('console change feed', () => {
         said = new Set();
         new MutationObserver(() => said.add(document.querySelector('.banner')?.textContent)).observe(document.body, { childList: true, subtree: true });
       `);
-      way.silence();
+      proxy.silence();
       const { header } = await client.put('c', '');
       await client.compact(header?.revision ?? 0);
       await page.clock.fastForward(60_000);
@@ -52,17 +52,17 @@ describe.skipIf(browserPath === undefined)('console change feed', () => {
       expect(await page.evaluate(`[...said].join()`)).not.toContain('The watch failed');
       expect(problems).toEqual([]);
     } finally {
-      way.close(server);
+      proxy.close(server);
       await ui.stop();
     }
   });
 
   it('reports when the endpoint switches clusters, and sends no stale changes there', async () => {
-    const other = await oneMember();
+    const other = await startSingleMember();
     const there = connect({ endpoints: [other.endpoint] });
     let port = member.options.clientPort;
-    const way = new Way();
-    const server = createServer((near) => way.to(port)(near));
+    const proxy = new FaultProxy();
+    const server = createServer((near) => proxy.to(port)(near));
     const ui = await startUi(`127.0.0.1:${await listen(server)}`);
     try {
       for (let i = 0; i < 30; i++) await there.put(`folder/theirs-${i}`, '');
@@ -73,7 +73,7 @@ describe.skipIf(browserPath === undefined)('console change feed', () => {
       await page.getByRole('menuitem', { name: 'Delete' }).click();
       await page.getByText('Deletes 1 key.').waitFor();
       port = other.options.clientPort;
-      way.cut();
+      proxy.cut();
       await page.getByRole('dialog').getByRole('button', { name: 'Delete' }).click();
       await page.getByText('is now connected to a different cluster: nothing was changed').waitFor();
       expect((await there.get('', { prefix: true })).count).toBe(30);
@@ -82,7 +82,7 @@ describe.skipIf(browserPath === undefined)('console change feed', () => {
       await row(page, 'theirs-7').waitFor();
       expect(await row(page, 'a').count()).toBe(0);
     } finally {
-      way.close(server);
+      proxy.close(server);
       await ui.stop();
       there.close();
       await other.remove();
@@ -90,14 +90,14 @@ describe.skipIf(browserPath === undefined)('console change feed', () => {
   });
 
   it('does not block the requests of many tabs behind an HTTP/1.1 TLS proxy', async () => {
-    const place = scratch();
-    const files = new Authority(join(place.dir, 'authority')).issue('proxy', { san: 'IP:127.0.0.1' });
+    const temp = scratch();
+    const files = new TestCA(join(temp.dir, 'authority')).issue('proxy', { san: 'IP:127.0.0.1' });
     const [port = 0, uiPort = 0] = await freePorts(2);
     const url = `https://127.0.0.1:${port}/`;
     const ui = await startUi(member.endpoint, ['--public-url', url, '--listen', `127.0.0.1:${uiPort}`]);
-    const way = new Way();
+    const proxy = new FaultProxy();
     const tls = { cert: readFileSync(files.cert), key: readFileSync(files.key), ALPNProtocols: ['http/1.1'] };
-    const server = createTlsServer(tls, way.to(uiPort));
+    const server = createTlsServer(tls, proxy.to(uiPort));
     await listen(server, port);
     try {
       await client.call(rpc.Auth.userAdd, { name: 'root', password: 'secret' });
@@ -115,9 +115,9 @@ describe.skipIf(browserPath === undefined)('console change feed', () => {
       }
       expect(problems).toEqual([]);
     } finally {
-      way.close(server);
+      proxy.close(server);
       await ui.stop();
-      place.remove();
+      temp.remove();
     }
     // On a busy machine, each of the tabs takes seconds.
   }, 180_000);

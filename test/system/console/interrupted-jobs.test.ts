@@ -3,10 +3,10 @@ import { createServer } from 'node:net';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect, op } from '../../../src/client/index.ts';
-import { freePorts, type MemberProcess, oneMember } from '../../support/member.ts';
+import { freePorts, type MemberProcess, startSingleMember } from '../../support/member.ts';
 import { browserPath, openBrowser, openPage, row, startUi } from './browser.ts';
-import { kinds } from './stage.ts';
-import { listen, Way } from './way.ts';
+import { kinds } from './fixture.ts';
+import { listen, FaultProxy } from './fault-proxy.ts';
 
 /** Machines that run all tests at once take their time. */
 const patient = { timeout: 30_000 };
@@ -57,15 +57,15 @@ describe.skipIf(browserPath === undefined).each(kinds)('console bulk jobs agains
   let member: MemberProcess & { remove(): Promise<void> };
   let client: Client;
   /** Between the console and its cluster, and between the browser and the console. */
-  let [inner, outer] = [new Way(), new Way()];
+  let [inner, outer] = [new FaultProxy(), new FaultProxy()];
   let close: () => Promise<void>;
   let address: URL;
   beforeAll(async () => {
-    member = await oneMember({ kind });
+    member = await startSingleMember({ kind });
     client = connect({ endpoints: [member.endpoint] });
     // The only folder there is would be opened at once.
     await client.put('other', '');
-    [inner, outer] = [new Way(), new Way()];
+    [inner, outer] = [new FaultProxy(), new FaultProxy()];
     const near = createServer(inner.to(member.options.clientPort));
     const ui = await startUi(`127.0.0.1:${await listen(near)}`);
     address = new URL(ui.url);
@@ -224,13 +224,13 @@ describe.skipIf(browserPath === undefined).each(kinds)(
   (kind) => {
     it.each(['its own id', 'the same id'])('sends no pending changes to a new cluster with %s', async (id) => {
       const [port = 0, otherPort = 0] = await freePorts(2);
-      const first = await oneMember({ kind, advertisedPeerPort: port });
-      const second = await oneMember({ kind, advertisedPeerPort: id === 'the same id' ? port : otherPort });
+      const first = await startSingleMember({ kind, advertisedPeerPort: port });
+      const second = await startSingleMember({ kind, advertisedPeerPort: id === 'the same id' ? port : otherPort });
       const [here, there] = [first, second].map(({ endpoint }) => connect({ endpoints: [endpoint] }));
       if (here === undefined || there === undefined) throw new Error('unreachable');
-      const way = new Way();
+      const proxy = new FaultProxy();
       let to = first.options.clientPort;
-      const server = createServer((near) => way.to(to)(near));
+      const server = createServer((near) => proxy.to(to)(near));
       const ui = await startUi(`127.0.0.1:${await listen(server)}`);
       try {
         // One script has filled both.
@@ -245,11 +245,11 @@ describe.skipIf(browserPath === undefined).each(kinds)(
         expect(ids[0] === ids[1]).toBe(id === 'the same id');
         const { page } = await openPage(browser, ui.url);
         await row(page, 'many/').waitFor();
-        way.delayMs = slowMs;
+        proxy.delayMs = slowMs;
         await beginDeletion(page);
         to = second.options.clientPort;
-        way.cut();
-        way.delayMs = 0;
+        proxy.cut();
+        proxy.delayMs = 0;
         await page
           .getByRole('dialog')
           .getByText('is now connected to a different cluster: nothing was changed')
@@ -259,7 +259,7 @@ describe.skipIf(browserPath === undefined).each(kinds)(
         await page.getByRole('alert').filter({ hasText: 'another cluster' }).waitFor();
       } finally {
         await ui.stop();
-        way.close(server);
+        proxy.close(server);
         for (const client of [here, there]) client.close();
         await Promise.all([first.remove(), second.remove()]);
       }

@@ -5,10 +5,19 @@ import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect, op, rpc } from '../../../src/client/index.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
-import { type MemberProcess, oneMember, program, reference, run, scratch } from '../../support/member.ts';
+import {
+  type MemberProcess,
+  startSingleMember,
+  program,
+  referenceProgram,
+  run,
+  scratch,
+} from '../../support/member.ts';
 import { browserPath, openBrowser, openPage, row, startUi, type Ui } from './browser.ts';
 
-const kinds = (['tsetcd', 'etcd'] as const).filter((kind) => kind === 'tsetcd' || reference('etcd') !== undefined);
+const kinds = (['tsetcd', 'etcd'] as const).filter(
+  (kind) => kind === 'tsetcd' || referenceProgram('etcd') !== undefined,
+);
 
 /** Machines that run all tests at once take their time. */
 const patient = { timeout: 30_000 };
@@ -24,7 +33,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console live updates aga
   let client: Client;
   let ui: Ui;
   beforeAll(async () => {
-    member = await oneMember({ kind });
+    member = await startSingleMember({ kind });
     client = connect({ endpoints: [member.endpoint] });
     // The only folder there is would be opened at once.
     await client.put('other', '');
@@ -137,7 +146,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console live updates aga
 
 describe.skipIf(browserPath === undefined)('console after the cluster is recreated', () => {
   it.each(kinds)('stops showing the keys of the old %s cluster', async (kind) => {
-    const member = await oneMember({ kind });
+    const member = await startSingleMember({ kind });
     const client = connect({ endpoints: [member.endpoint] });
     for (let i = 0; i < 20; i++) await client.put(`old/${i}`, '');
     const ui = await startUi(member.endpoint);
@@ -166,10 +175,10 @@ describe.skipIf(browserPath === undefined)('console after the cluster is recreat
 
 describe.skipIf(browserPath === undefined)('console after a snapshot restore', () => {
   it('shows the restored value of the open key, even if revisions were bumped', async () => {
-    const member = await oneMember();
+    const member = await startSingleMember();
     const client = connect({ endpoints: [member.endpoint] });
-    const place = scratch();
-    const snapshot = join(place.dir, 'snapshot.db');
+    const temp = scratch();
+    const snapshot = join(temp.dir, 'snapshot.db');
     const snapshots = async (...words: string[]): Promise<void> => {
       const { code, stderr } = await run(process.execPath, [program, 'snapshot', ...words]);
       expect(code, stderr).toBe(0);
@@ -205,7 +214,7 @@ describe.skipIf(browserPath === undefined)('console after a snapshot restore', (
     } finally {
       await ui.stop();
       client.close();
-      place.remove();
+      temp.remove();
       await member.remove();
     }
   });

@@ -2,10 +2,10 @@
 import type { Page } from 'playwright-core';
 import { afterEach, describe, expect, it } from 'vitest';
 import { browserPath, row } from './browser.ts';
-import { kinds, stage } from './stage.ts';
+import { kinds, useConsole } from './fixture.ts';
 
 describe.skipIf(browserPath === undefined).each(kinds)('console navigation against %s', (kind) => {
-  const at = stage(kind);
+  const at = useConsole(kind);
   afterEach(() => at.client.delete('', { prefix: true }));
   const dialogOf = (page: Page): ReturnType<Page['locator']> => page.getByRole('dialog');
 
@@ -35,7 +35,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console navigation again
     await page.keyboard.press('ArrowDown');
     await page.keyboard.press('Shift+ ');
     await page.getByText('2 selected').waitFor();
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it("opens a member's actions with the keyboard", async () => {
@@ -46,7 +46,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console navigation again
     // The first press opens the menu, at its first item.
     for (const key of ['ArrowDown', 'ArrowDown', 'Enter']) await page.keyboard.press(key);
     await page.getByRole('dialog').getByRole('button', { name: 'Defragment' }).waitFor();
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it("leaves button labels out of a tree row's accessible name", async () => {
@@ -54,7 +54,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console navigation again
     const opened = await at.open();
     await opened.page.getByRole('treeitem', { name: 'config/ 2', exact: true }).click();
     await opened.page.getByRole('treeitem', { name: 'b', exact: true }).waitFor();
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it('ignores a click when another row moves under the pointer before the release', async () => {
@@ -67,7 +67,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console navigation again
     await row(page, 'a').waitFor({ state: 'detached' });
     await page.mouse.up();
     expect(new URL(page.url()).hash).not.toContain('keys/c');
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it('follows a URL hash that changes right after the first render', async () => {
@@ -81,7 +81,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console navigation again
     }).observe(document, { childList: true, subtree: true })`);
     await page.reload();
     await page.getByRole('heading', { name: 'early' }).waitFor();
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it('asks before discarding unsaved edits when the browser goes back', async () => {
@@ -102,7 +102,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console navigation again
     await dialogOf(page).waitFor({ state: 'detached' });
     await page.goBack();
     await page.getByRole('heading', { name: 'one' }).waitFor();
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it('warns that changes may be saved when the editor is closed during a save', async () => {
@@ -118,7 +118,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console navigation again
     await page.keyboard.press('Escape');
     await dialogOf(page).getByText('Your changes may already be saved').waitFor();
     expect(await at.client.getText('slow')).toBe('new');
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it("still offers Undo when the browser goes back after a deletion's response is lost", async () => {
@@ -135,7 +135,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console navigation again
     await dialogOf(page).getByRole('button', { name: 'Cancel' }).click({ timeout: 10_000 });
     await page.getByRole('button', { name: 'Undo' }).click();
     await page.getByText('1 key brought back').waitFor();
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it("fits a lease's keys and actions on a narrow screen", async () => {
@@ -149,6 +149,6 @@ describe.skipIf(browserPath === undefined).each(kinds)('console navigation again
       const box = await page.getByRole('button', { name }).boundingBox();
       expect((box?.x ?? 0) + (box?.width ?? Infinity)).toBeLessThan(380);
     }
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 });

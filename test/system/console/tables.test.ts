@@ -6,17 +6,17 @@ import type { Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
 import { op, rpc } from '../../../src/client/index.ts';
 import { scratch } from '../../support/member.ts';
-import { accessibilityViolations, browserPath, row, startUi, type Watched } from './browser.ts';
-import { kinds, stage } from './stage.ts';
+import { accessibilityViolations, browserPath, row, startUi, type MonitoredPage } from './browser.ts';
+import { kinds, useConsole } from './fixture.ts';
 import { markerLeaseTtlSeconds } from '../../../src/backup/lineage/containment-proof.ts';
 
 const manyKeys = process.env['TSETCD_FULL'] === '1' ? 100_000 : 2_000;
 const patient = { timeout: 30_000 };
 
 describe.skipIf(browserPath === undefined).each(kinds)('the console of %s', (kind) => {
-  const at = stage(kind);
+  const at = useConsole(kind);
   const database = '{"host":"db-1","port":5432,"password":"hunter2"}';
-  let opened: Watched;
+  let opened: MonitoredPage;
   let page: Page;
   beforeAll(async () => {
     await at.client.put('app/db.json', database);

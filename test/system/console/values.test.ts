@@ -1,10 +1,10 @@
 // Values in a real browser: shown, edited, compared and brought back.
 import { describe, expect, it } from 'vitest';
 import { browserPath } from './browser.ts';
-import { kinds, stage } from './stage.ts';
+import { kinds, useConsole } from './fixture.ts';
 
 describe.skipIf(browserPath === undefined).each(kinds)('console value panel against %s', (kind) => {
-  const at = stage(kind);
+  const at = useConsole(kind);
 
   it('shows a 1 MB value to its last line, and saves an edit to it', async () => {
     const items = Array.from({ length: 13_500 }, (_, id) => ({
@@ -28,7 +28,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console value panel agai
     await expect.poll(() => page.locator('.diff mark').allTextContents()).toEqual(['0', '7']);
     await page.getByRole('button', { name: 'Save' }).click();
     await expect.poll(() => at.client.getText('large')).toBe(json.replace('"id":0', '"id":7'));
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it('preserves large JSON numbers in every format, and the layout after an edit', async () => {
@@ -50,7 +50,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console value panel agai
     await expect
       .poll(() => at.client.getText('exact'))
       .toBe('{"id": 12345678901234567891, "huge": 1e400, "live": true}\n');
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it('edits plain text that resembles YAML, and preserves its tabs', async () => {
@@ -65,7 +65,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console value panel agai
     await page.getByRole('button', { name: 'Review' }).click();
     await page.getByRole('button', { name: 'Save' }).click();
     await expect.poll(() => at.client.getText('prose')).toBe('to do: this: first\n\tand then\n\tthat');
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it('asks before discarding edits when Escape is pressed', async () => {
@@ -82,7 +82,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console value panel agai
     await page.getByRole('button', { name: 'Discard them' }).click();
     await page.getByRole('dialog').waitFor({ state: 'detached' });
     expect(await at.client.getText('kept')).toBe('before');
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it('requires confirmation before an upload overwrites a concurrent change', async () => {
@@ -100,7 +100,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console value panel agai
     expect(await page.locator('.main h1').textContent()).toBe('filed');
     await page.getByRole('button', { name: 'Overwrite with my version' }).click();
     await expect.poll(() => page.getByTestId('value').textContent()).toBe('mine');
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it('rejects the upload of a file that is too large', async () => {
@@ -116,7 +116,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console value panel agai
       expect(await dialog.getByRole('button', { name: 'Save' }).count()).toBe(0);
       await dialog.getByRole('button', { name: 'Close' }).click();
     }
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it('copies a value to the clipboard exactly as stored', async () => {
@@ -137,7 +137,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console value panel agai
     await value.selectText();
     await page.keyboard.press('Control+c');
     expect(await page.evaluate('navigator.clipboard.readText()')).toBe(lines);
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it('diffs a version against its predecessor, and a restore against the current value', async () => {
@@ -153,7 +153,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console value panel agai
     await expect.poll(() => page.getByRole('dialog').locator('.diff mark').allTextContents()).toEqual(['59', '55']);
     await page.getByRole('button', { name: 'Save' }).click();
     await expect.poll(() => at.client.getText('old')).toBe('value 55');
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it('reports a version that was compacted while the history was open', async () => {
@@ -166,7 +166,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console value panel agai
     await at.client.compact((await at.client.status()).header?.revision ?? 0);
     await rows.nth(1).getByRole('button').first().click();
     await page.getByRole('alert').getByText('compacted').waitFor();
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it('shows the new remaining TTL when the key moves to another lease', async () => {
@@ -185,7 +185,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console value panel agai
     await page.getByRole('button', { name: 'Show it' }).click();
     await expect.poll(() => page.getByTestId('value').textContent()).toBe('2');
     expect(await lease.textContent()).toMatch(/expires in 1 h (39|40) min/);
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 
   it('reports the key as deleted when its lease is revoked', async () => {
@@ -201,6 +201,6 @@ describe.skipIf(browserPath === undefined).each(kinds)('console value panel agai
     await page.locator('.lease', { hasText: 'expires in 9 min' }).waitFor();
     await at.client.revokeLease((await at.client.getOne('brief'))?.lease ?? 0n);
     await page.getByText('Deleted meanwhile').waitFor();
-    await at.done(opened);
+    await at.expectNoProblems(opened);
   });
 });

@@ -3,10 +3,10 @@ import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, rpc } from '../../../src/client/index.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
-import { oneMember } from '../../support/member.ts';
+import { startSingleMember } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 import { browserPath, openBrowser, openPage, row, startUi } from './browser.ts';
-import { kinds } from './stage.ts';
+import { kinds } from './fixture.ts';
 
 /** Machines that run all tests at once take their time. */
 const patient = { timeout: 30_000 };
@@ -32,7 +32,7 @@ const pixelsOf = (page: Page, colour: string): Promise<number> =>
 
 describe.skipIf(browserPath === undefined)('console cluster view', () => {
   it('redraws its plots in the new colours when the theme changes', async () => {
-    const member = await oneMember();
+    const member = await startSingleMember();
     const ui = await startUi(member.endpoint);
     try {
       const { page } = await openPage(browser, ui.url);
@@ -48,7 +48,7 @@ describe.skipIf(browserPath === undefined)('console cluster view', () => {
   });
 
   it.each(kinds)("shows an unstarted member's flags, and keeps actions visible on a small screen: %s", async (kind) => {
-    const member = await oneMember({ kind });
+    const member = await startSingleMember({ kind });
     const ui = await startUi(member.endpoint);
     try {
       const { page } = await openPage(browser, ui.url, { width: 380, height: 740 });
@@ -72,7 +72,7 @@ describe.skipIf(browserPath === undefined)('console cluster view', () => {
 
 describe.skipIf(browserPath === undefined)('console key tree', () => {
   it("gives screen readers each row's position, although only visible rows are rendered", async () => {
-    const member = await oneMember();
+    const member = await startSingleMember();
     const client = connect({ endpoints: [member.endpoint] });
     for (let i = 0; i < 30; i++) await client.put(`folder/${String(i).padStart(2, '0')}`, '');
     await client.put('last', '');
@@ -98,7 +98,7 @@ describe.skipIf(browserPath === undefined)('console key tree', () => {
 
 describe.skipIf(browserPath === undefined)('console lease view', () => {
   it.each(kinds)('shows the remaining TTL as unknown while %s is down', async (kind) => {
-    const member = await oneMember({ kind });
+    const member = await startSingleMember({ kind });
     const client = connect({ endpoints: [member.endpoint] });
     const ui = await startUi(member.endpoint);
     try {
@@ -128,7 +128,7 @@ describe.skipIf(browserPath === undefined)('console with a learner as its only e
     const cluster = await ProcessCluster.start({ kinds: [kind] });
     const client = cluster.client(cluster.member(0));
     await client.put('there', 'copied');
-    const learner = await cluster.joiner('m1', kind, async (url) => {
+    const learner = await cluster.addMember('m1', kind, async (url) => {
       await until('a learner', () =>
         client.call(rpc.Cluster.memberAdd, { peerURLs: [url], isLearner: true }).catch(() => undefined),
       );

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { top } from '../../support/member.ts';
+import { repoRoot } from '../../support/member.ts';
 import { composeUp, waitUntilHealthy } from './compose.ts';
 import { checkHealth, execIn, hasImages, startContainer } from './container.ts';
 import { Network } from './network.ts';
@@ -11,7 +11,7 @@ describe.skipIf(!hasImages)('Compose', { timeout: 300_000 }, () => {
   ])('%s serves other containers, and keeps its data when containers are recreated', async (file, name, count) => {
     const network = new Network();
     const services = await composeUp(network, file);
-    expect(services.flatMap(({ spec }) => spec.build?.context ?? [])).toEqual([top]);
+    expect(services.flatMap(({ spec }) => spec.build?.context ?? [])).toEqual([repoRoot]);
     const ports = services.flatMap(({ spec }) => spec.ports);
     expect(ports).toEqual(Array(count).fill(expect.objectContaining({ host_ip: '127.0.0.1', target: 2379 })));
     expect(new Set(ports.map((port) => port.published)).size).toBe(count);

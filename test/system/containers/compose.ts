@@ -1,7 +1,7 @@
 /** Runs the services of a file in deploy/compose, as Compose itself resolves them. */
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
-import { top } from '../../support/member.ts';
+import { repoRoot } from '../../support/member.ts';
 import { checkHealth, type ContainerOptions, createVolume, type Image, startContainer, toolPath } from './container.ts';
 import { eventually, type Host, type Network, type Process } from './network.ts';
 
@@ -23,7 +23,7 @@ export interface Service {
 
 /** Like `docker compose up --wait`. */
 export async function composeUp(network: Network, file: string): Promise<Service[]> {
-  const args = ['--file', join(top, 'deploy/compose', file), 'config', '--format=json'];
+  const args = ['--file', join(repoRoot, 'deploy/compose', file), 'config', '--format=json'];
   const { services } = JSON.parse(execFileSync(toolPath('docker-compose'), args, { encoding: 'utf8' })) as {
     services: Record<string, ServiceSpec>;
   };

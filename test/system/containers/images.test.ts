@@ -3,8 +3,8 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { Authority } from '../../support/certificates.ts';
-import { top } from '../../support/member.ts';
+import { TestCA } from '../../support/certificates.ts';
+import { repoRoot } from '../../support/member.ts';
 import { buildFlags } from './buildah.mjs';
 import {
   buildah,
@@ -114,10 +114,10 @@ describe.skipIf(!hasImages)('the image tsetcd', { timeout: 300_000 }, () => {
     async (form) => {
       const host = await network.addHost();
       const [volume, pki] = [createVolume(), createVolume()];
-      const authority = new Authority(pki);
+      const ca = new TestCA(pki);
       // Of no use as a client certificate.
-      authority.issue('server', { san: 'IP:127.0.0.1', usage: 'serverAuth' });
-      authority.issue('root');
+      ca.issue('server', { san: 'IP:127.0.0.1', usage: 'serverAuth' });
+      ca.issue('root');
       const url = 'https://127.0.0.1:12379';
       const general = { 'data-dir': '/var/lib/tsetcd/other', 'listen-client-urls': url, 'advertise-client-urls': url };
       const tls = {
@@ -164,7 +164,14 @@ it.skipIf(!isLongForm)(
   () => {
     const [arch, elfMachine] = process.arch === 'x64' ? ['arm64', 183] : ['amd64', 62];
     // With `--platform`, buildah 1.28 ignores the Dockerfile's `FROM --platform` and looks for a foreign build image.
-    buildah('build', ...buildFlags, `--build-arg=TARGETARCH=${arch}`, '--target=files', '--tag=localhost/other', top);
+    buildah(
+      'build',
+      ...buildFlags,
+      `--build-arg=TARGETARCH=${arch}`,
+      '--target=files',
+      '--tag=localhost/other',
+      repoRoot,
+    );
     const container = buildah('from', '--pull-never', 'localhost/other');
     const program = readFileSync(join(buildah('mount', container), 'program/bin/tsetcd'));
     buildah('rmi', '--force', 'localhost/other');

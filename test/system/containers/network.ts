@@ -6,7 +6,7 @@ import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { atEnd, atTestEnd } from '../../support/at-end.ts';
+import { atFileEnd, atTestEnd } from '../../support/teardown.ts';
 import { scratch } from '../../support/scratch.ts';
 import { sleep } from '../../support/wait.mjs';
 
@@ -107,7 +107,7 @@ export class Process {
 /** Returns the ID of a process that holds a new namespace. It exits with this one, when its input closes. */
 async function createNamespace(): Promise<number> {
   const holder = spawn('unshare', ['--net', 'sh', '-c', 'echo; exec cat'], { stdio: ['pipe', 'pipe', 'inherit'] });
-  atEnd(() => holder.kill());
+  atFileEnd(() => holder.kill());
   await once(holder.stdout, 'data');
   return holder.pid!;
 }

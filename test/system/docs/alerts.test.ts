@@ -7,14 +7,14 @@ import type { Manifest } from '../../../src/backup/catalog.ts';
 import { BackupJobStatus } from '../../../src/backup/job-status.ts';
 import { MirrorStatus } from '../../../src/ops/mirror/status.ts';
 import { parseScrape } from '../../conformance/surface/scrape.ts';
-import { top } from '../../support/member.ts';
+import { repoRoot } from '../../support/member.ts';
 import { evaluate, SeriesTable } from '../../support/promql.ts';
-import { memberForAll } from '../../support/own-member.ts';
+import { memberForAll } from '../../support/member-hooks.ts';
 
 interface Rules {
   readonly groups: readonly { readonly rules: readonly { readonly alert: string; readonly expr: string }[] }[];
 }
-const blocks = [...readFileSync(join(top, 'docs/guides/alerts.md'), 'utf8').matchAll(/```yaml\n([\s\S]*?)```/g)];
+const blocks = [...readFileSync(join(repoRoot, 'docs/guides/alerts.md'), 'utf8').matchAll(/```yaml\n([\s\S]*?)```/g)];
 const rules = blocks.flatMap(([, block = '']) => (parse(block) as Rules).groups.flatMap((g) => g.rules));
 
 /** Which series shows each trouble, and the last value that it has then. */
@@ -64,7 +64,7 @@ it.each(rules)('the alert $alert fires on its failure condition, but not for a h
 });
 
 it('the alerts guide documents every alert rule', () => {
-  const page = readFileSync(join(top, 'docs/guides/alerts.md'), 'utf8');
+  const page = readFileSync(join(repoRoot, 'docs/guides/alerts.md'), 'utf8');
   expect([...page.matchAll(/^\| ([A-Z]\w+) \|/gm)].map(([, name]) => name)).toEqual(rules.map((r) => r.alert));
   expect(Object.keys(troubles)).toEqual(rules.map((r) => r.alert));
 });

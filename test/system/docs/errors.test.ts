@@ -4,10 +4,10 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { ExitCode as CommandExit } from '../../../src/commands/process/exit.ts';
 import { ExitCode as MemberExit } from '../../../src/host/process.ts';
-import { top } from '../../support/member.ts';
+import { repoRoot } from '../../support/member.ts';
 
 const sections = new Map(
-  readFileSync(join(top, 'docs/reference/errors.md'), 'utf8')
+  readFileSync(join(repoRoot, 'docs/reference/errors.md'), 'utf8')
     .split(/^## /m)
     .map((text) => [text.split('\n', 1)[0] ?? '', text]),
 );
@@ -18,8 +18,8 @@ const firstColumn = (title: string): string[] =>
     .flatMap(([, cell = '']) => cell.trim().split(', '));
 
 it('the error reference lists exactly the findings of doctor', () => {
-  const folder = join(top, 'src/ops/doctor');
-  const sources = [...readdirSync(folder).map((f) => join(folder, f)), join(top, 'src/commands/cluster/doctor.ts')]
+  const folder = join(repoRoot, 'src/ops/doctor');
+  const sources = [...readdirSync(folder).map((f) => join(folder, f)), join(repoRoot, 'src/commands/cluster/doctor.ts')]
     .map((f) => readFileSync(f, 'utf8'))
     .join('\n');
   const findings = new Set([...sources.matchAll(/\b(?:id: |case )'([a-z-]+)'/g)].map(([, id]) => `\`${id}\``));

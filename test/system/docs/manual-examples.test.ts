@@ -2,11 +2,11 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { top } from '../../support/member.ts';
+import { repoRoot } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
-import { type Block, blocksOf, pages } from './page.ts';
-import { faultsOf, programOf } from './programs.ts';
-import { leadsAway, Session } from './session.ts';
+import { type Block, readCodeBlocks, pages } from './page.ts';
+import { findTypeErrors, assembleProgram } from './programs.ts';
+import { findExternalTarget, Session } from './session.ts';
 import { settings } from './settings.ts';
 
 interface Typed {
@@ -54,24 +54,24 @@ it.each([
   ['tsetcd --endpoints 127.0.0.1:2379,http://localhost:2379 get a', undefined],
   ['tsetcd server --listen-client-urls http://127.0.0.1:2379', undefined],
 ])("the manual's test runner detects whether a command needs an external host: %s", (command, words) => {
-  expect(leadsAway(command)).toBe(words);
+  expect(findExternalTarget(command)).toBe(words);
 });
 
 describe('the manual', () => {
   it.each(pages)(
     'has examples in %s that run and print the documented output',
     async (page) => {
-      const { here = {}, elsewhere = {}, before = [] } = settings[page] ?? {};
+      const { substitutions = {}, testedElsewhere = {}, before = [] } = settings[page] ?? {};
       const local = (text: string): string =>
-        Object.entries(here).reduce((out, [there, own]) => out.replaceAll(there, own), text);
-      const blocks = blocksOf(page).map((b) => ({ ...b, lines: b.lines.map(local) }));
+        Object.entries(substitutions).reduce((out, [there, own]) => out.replaceAll(there, own), text);
+      const blocks = readCodeBlocks(page).map((b) => ({ ...b, lines: b.lines.map(local) }));
       const commands = blocks
         .map(unitToShell)
         .filter((b) => b.language === 'sh' || b.language === 'console')
         .flatMap(commandsOf);
       const isElsewhere = ({ command }: Typed): boolean =>
-        Object.keys(elsewhere).some((start) => command.startsWith(start));
-      const program = programOf(blocks);
+        Object.keys(testedElsewhere).some((start) => command.startsWith(start));
+      const program = assembleProgram(blocks);
       const typed = commands.filter((c) => !isElsewhere(c));
       if (typed.length === 0 && program === undefined) return;
       const session = await Session.open();
@@ -101,12 +101,12 @@ describe('the manual', () => {
   );
 
   it('has code examples that compile', () => {
-    const programs = pages.map((page) => [page, programOf(blocksOf(page))?.source ?? ''] as const);
-    expect(faultsOf(new Map(programs.filter(([, source]) => source !== '')))).toEqual([]);
+    const programs = pages.map((page) => [page, assembleProgram(readCodeBlocks(page))?.source ?? ''] as const);
+    expect(findTypeErrors(new Map(programs.filter(([, source]) => source !== '')))).toEqual([]);
   }, 240_000);
 
   it('has another test for each example that this suite skips', () => {
-    const tried = Object.values(settings).flatMap((s) => Object.values(s.elsewhere ?? {}));
-    expect(tried.filter(([file, words]) => !readFileSync(join(top, file), 'utf8').includes(words))).toEqual([]);
+    const tried = Object.values(settings).flatMap((s) => Object.values(s.testedElsewhere ?? {}));
+    expect(tried.filter(([file, words]) => !readFileSync(join(repoRoot, file), 'utf8').includes(words))).toEqual([]);
   });
 });

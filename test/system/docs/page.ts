@@ -1,7 +1,7 @@
 /** The code blocks of a page of the documentation, as its readers type them. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { top } from '../../support/member.ts';
+import { repoRoot } from '../../support/member.ts';
 
 export interface Block {
   /** Where it begins, from 1 on. */
@@ -15,18 +15,18 @@ export interface Block {
 export const pages: readonly string[] = [
   'README.md',
   ...['tutorials', 'guides', 'reference', 'internals'].flatMap((part) =>
-    readdirSync(join(top, 'docs', part))
+    readdirSync(join(repoRoot, 'docs', part))
       .filter((f) => f.endsWith('.md'))
       .map((f) => `docs/${part}/${f}`),
   ),
 ];
 
-export function blocksOf(page: string): Block[] {
+export function readCodeBlocks(page: string): Block[] {
   const blocks: { line: number; language: string; lines: string[] }[] = [];
   let fenced = false;
   let indented = false;
   let blank = true;
-  for (const [at, text] of readFileSync(join(top, page), 'utf8').split('\n').entries()) {
+  for (const [at, text] of readFileSync(join(repoRoot, page), 'utf8').split('\n').entries()) {
     const fence = /^\s*```(\w*)/.exec(text);
     if (fence !== null) {
       fenced = !fenced;

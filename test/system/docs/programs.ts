@@ -4,7 +4,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { transformSync } from 'esbuild';
 import ts from 'typescript';
-import { top } from '../../support/member.ts';
+import { repoRoot } from '../../support/member.ts';
 import type { Block } from './page.ts';
 
 /** Printed between two programs. */
@@ -17,7 +17,7 @@ export interface Program {
   readonly prints: readonly (string | undefined)[];
 }
 
-export function programOf(blocks: readonly Block[]): Program | undefined {
+export function assembleProgram(blocks: readonly Block[]): Program | undefined {
   const names = new Map<string, Set<string>>();
   const prints: (string | undefined)[] = [];
   const bodies: string[] = [];
@@ -48,16 +48,16 @@ export function run({ source }: Program, dir: string, env: NodeJS.ProcessEnv): s
 }
 
 /** What the compiler has against programs, under the options of a strict project. */
-export function faultsOf(sources: ReadonlyMap<string, string>): string[] {
-  const { config } = ts.readConfigFile(join(top, 'tsconfig.json'), (path) => ts.sys.readFile(path)) as {
+export function findTypeErrors(sources: ReadonlyMap<string, string>): string[] {
+  const { config } = ts.readConfigFile(join(repoRoot, 'tsconfig.json'), (path) => ts.sys.readFile(path)) as {
     config: { compilerOptions: object };
   };
   const { options } = ts.convertCompilerOptionsFromJson(
     { ...config.compilerOptions, incremental: false, noUnusedLocals: false },
-    top,
+    repoRoot,
   );
   delete options.tsBuildInfoFile;
-  const nameOf = (page: string): string => join(top, `test/system/docs/${page.replaceAll('/', '-')}.ts`);
+  const nameOf = (page: string): string => join(repoRoot, `test/system/docs/${page.replaceAll('/', '-')}.ts`);
   const files = new Map([...sources].map(([page, text]) => [nameOf(page), text]));
   const host = ts.createCompilerHost(options);
   const { getSourceFile, fileExists, readFile } = host;

@@ -2,12 +2,14 @@
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { top } from '../../support/member.ts';
+import { repoRoot } from '../../support/member.ts';
 
 it('the API reference is current and documents every export', () => {
   let said = '';
   try {
-    execFileSync(process.execPath, [join(top, 'scripts/generate/api-reference.mjs'), '--check'], { encoding: 'utf8' });
+    execFileSync(process.execPath, [join(repoRoot, 'scripts/generate/api-reference.mjs'), '--check'], {
+      encoding: 'utf8',
+    });
   } catch (error) {
     said = (error as { stderr: string }).stderr;
   }

@@ -5,7 +5,7 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
-import { freePorts, httpGet, program, scratch, top } from '../../support/member.ts';
+import { freePorts, httpGet, program, scratch, repoRoot } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 import { type Program, run } from './programs.ts';
 
@@ -28,7 +28,7 @@ const foreign =
   /(?<![\d.])(?!127\.|0\.0\.0\.0)\d{1,3}(?:\.\d{1,3}){3}(?![\d.])|https?:\/\/(?!127\.|localhost\b|0\.0\.0\.0)[^\s'"]+|\b(?:apt|docker|npm|npx|git|ssh|systemctl|s3):?\s|\bs3:|\bcurl\s(?!-s http:\/\/127\.0\.0\.1:)/;
 
 /** The words of a command for which it is not typed; undefined when it stays on this machine. */
-export const leadsAway = (command: string): string | undefined => foreign.exec(command)?.[0].trim();
+export const findExternalTarget = (command: string): string | undefined => foreign.exec(command)?.[0].trim();
 
 const portsMax = 12;
 const commandMs = 60_000;
@@ -47,7 +47,7 @@ export class Session {
     mkdirSync(join(this.dir, 'bin'));
     for (const name of ['tsetcd', 'etcd', 'etcdctl', 'etcdutl']) symlinkSync(program, join(this.dir, 'bin', name));
     mkdirSync(join(this.dir, 'node_modules'));
-    symlinkSync(top, join(this.dir, 'node_modules/tsetcd'));
+    symlinkSync(repoRoot, join(this.dir, 'node_modules/tsetcd'));
     const env = {
       PATH: [join(this.dir, 'bin'), process.env['PATH']].join(delimiter),
       HOME: this.dir,
@@ -120,7 +120,7 @@ export class Session {
 
   /** @throws Error for what leads elsewhere */
   #here(text: string): string {
-    const found = leadsAway(text);
+    const found = findExternalTarget(text);
     if (found !== undefined) throw new Error(`not typed, because it leads away from this machine: ${found}`);
     return text.replace(
       /\b(127\.0\.0\.1|localhost|0\.0\.0\.0):(\d+)\b/g,

@@ -1,9 +1,9 @@
 /** What this machine has in place of what a page names, and which commands other tests type. */
-export interface Setting {
+export interface PageSettings {
   /** Text of the page, and what stands for it here. */
-  readonly here?: Readonly<Record<string, string>>;
+  readonly substitutions?: Readonly<Record<string, string>>;
   /** Beginnings of commands, and what tries them: a file, and the words in it that do. */
-  readonly elsewhere?: Readonly<Record<string, readonly [file: string, words: string]>>;
+  readonly testedElsewhere?: Readonly<Record<string, readonly [file: string, words: string]>>;
   /** Typed before the page. */
   readonly before?: readonly string[];
 }
@@ -15,10 +15,10 @@ const chart = 'test/system/kubernetes/chart.test.ts';
 const kubeadm = 'test/system/kubernetes/kubeadm.test.ts';
 const discovery = 'test/system/processes/discovery.test.ts';
 
-export const settings: Readonly<Record<string, Setting>> = {
+export const settings: Readonly<Record<string, PageSettings>> = {
   'README.md': {
-    here: { 'tsetcd dev': 'tsetcd dev --port 0' },
-    elsewhere: {
+    substitutions: { 'tsetcd dev': 'tsetcd dev --port 0' },
+    testedElsewhere: {
       'npm pack': [packages, "'pack'"],
       'npm start': [packages, "['start'"],
       'npm run cluster': ['test/system/processes/deploy.test.ts', "'cluster'"],
@@ -26,13 +26,13 @@ export const settings: Readonly<Record<string, Setting>> = {
     },
   },
   'docs/reference/backup-reference.md': {
-    elsewhere: {
+    testedElsewhere: {
       '[profile backup]': ['test/integration/backup/storage/s3/s3-settings.test.ts', '[profile '],
       credential_process: ['test/integration/backup/storage/s3/s3-settings.test.ts', 'credential_process = '],
     },
   },
   'docs/guides/backups.md': {
-    here: {
+    substitutions: {
       '/mnt/backups --recipients-file': 'encrypted --recipients-file',
       '/mnt/backups --identity-file': 'encrypted --identity-file',
       '/mnt/backups': 'backups',
@@ -48,7 +48,7 @@ export const settings: Readonly<Record<string, Setting>> = {
   },
   'docs/guides/service-discovery.md': {
     // test/system/processes/service-discovery.test.ts reloads a real nginx.
-    here: {
+    substitutions: {
       '10.0.0.5': '127.0.0.1',
       '10.0.0.6': '127.0.0.1',
       '0.0.0.0': '127.0.0.1',
@@ -60,10 +60,10 @@ export const settings: Readonly<Record<string, Setting>> = {
     },
     before: ['ln -s node_modules/tsetcd/test/support/sidecar/server.py server'],
   },
-  'docs/guides/app-configuration.md': { here: { '/opt/shop/shop': "sh -c 'echo started; sleep 200'" } },
-  'docs/guides/locks.md': { here: { '/opt/shop/scheduler': 'true' } },
+  'docs/guides/app-configuration.md': { substitutions: { '/opt/shop/shop': "sh -c 'echo started; sleep 200'" } },
+  'docs/guides/locks.md': { substitutions: { '/opt/shop/scheduler': 'true' } },
   'docs/guides/docker.md': {
-    elsewhere: {
+    testedElsewhere: {
       'docker build': ['scripts/test/containers.mjs', '--tag=localhost/tsetcd'],
       'docker run': [images, 'startHealthy('],
       'docker exec': [images, 'execIn('],
@@ -71,7 +71,7 @@ export const settings: Readonly<Record<string, Setting>> = {
     },
   },
   'docs/guides/kubernetes.md': {
-    elsewhere: {
+    testedElsewhere: {
       'docker build': ['scripts/test/containers.mjs', '--target=etcd'],
       helm: [chart, 'plane.deployChart('],
       'kubectl delete pods': ['test/system/kubernetes/scenarios/main.ts', 'release.deletePods('],
@@ -81,17 +81,17 @@ export const settings: Readonly<Record<string, Setting>> = {
       'mv /var/lib/etcd/member': [kubeadm, 'member.old'],
     },
   },
-  'docs/guides/scripting.md': { here: { '/etc/app': 'app.yaml' } },
-  'docs/guides/contexts.md': { here: { 'https://10.1.0.1:2379': 'http://127.0.0.1:2379' } },
+  'docs/guides/scripting.md': { substitutions: { '/etc/app': 'app.yaml' } },
+  'docs/guides/contexts.md': { substitutions: { 'https://10.1.0.1:2379': 'http://127.0.0.1:2379' } },
   'docs/reference/configuration.md': {
-    elsewhere: {
+    testedElsewhere: {
       'tsetcd server --name m1 --discovery': [discovery, "'--discovery-srv'"],
       'tsetcd --discovery-srv': [discovery, "program, '--discovery-srv'"],
       'tsetcd --endpoints REGISTRY': [discovery, '/_config/size'],
     },
   },
   'docs/guides/console.md': {
-    here: {
+    substitutions: {
       'ui --open': 'ui',
       '10.0.0.1:2379 --cacert ca.crt': '127.0.0.1:2379',
       'https://10.1.0.1:2379': 'http://127.0.0.1:2379',
@@ -99,7 +99,7 @@ export const settings: Readonly<Record<string, Setting>> = {
       ' ui.': ' pki/ui.',
       'https://console.example.org': 'https://127.0.0.1:8444',
     },
-    elsewhere: {
+    testedElsewhere: {
       'tsetcd server --console-listen-urls': [
         'test/integration/server/start/console-server.test.ts',
         'console-public-urls',
@@ -112,7 +112,7 @@ export const settings: Readonly<Record<string, Setting>> = {
     ],
   },
   'docs/guides/installing.md': {
-    elsewhere: {
+    testedElsewhere: {
       'npm run package': ['scripts/test/executable.mjs', 'package.mjs'],
       'npm pack': [packages, "'pack'"],
       'npm install': [installs, "'install'"],

@@ -11,8 +11,8 @@ import { authRun } from './differential/auth-run.mjs';
 import { difference, Normaliser } from './differential/compare.mjs';
 import { dataRun } from './differential/data-run.mjs';
 import { gatewayRun } from './differential/gateway-run.mjs';
-import { livesRun } from './differential/lives-run.mjs';
-import { OurSide } from './differential/our-side.mjs';
+import { restartRun } from './differential/restart-run.mjs';
+import { RestartingCluster } from './differential/restarting-cluster.mjs';
 import { Rng } from './differential/random.mjs';
 import { startServer } from './differential/servers.mjs';
 import { sessionRun } from './differential/session-run.mjs';
@@ -32,8 +32,8 @@ const { values } = parseArgs({
 const members = { lives: 1, cluster: 3 };
 const kinds = {
   data: dataRun,
-  lives: livesRun,
-  cluster: livesRun,
+  lives: restartRun,
+  cluster: restartRun,
   auth: authRun,
   session: sessionRun,
   gateway: gatewayRun,
@@ -50,9 +50,9 @@ class Pair {
 
   constructor(servers) {
     this.#servers = servers;
-    this.targets = servers.map((s) => (s instanceof OurSide ? s : new Target(s)));
+    this.targets = servers.map((s) => (s instanceof RestartingCluster ? s : new Target(s)));
     // Each life has a term of its own, and so has each leader.
-    const leftOut = servers.some((s) => s instanceof OurSide) ? ['raft_term'] : [];
+    const leftOut = servers.some((s) => s instanceof RestartingCluster) ? ['raft_term'] : [];
     this.#normalisers = servers.map((s) => new Normaliser({ [s.peerUrl]: 'the peer URL' }, leftOut));
   }
 
@@ -172,7 +172,7 @@ for (let seed = first; seed < first + Number(values.runs) && !failed; seed++) {
     const servers = await Promise.all([
       startServer('etcd', flags),
       kind in members
-        ? OurSide.start({ members: members[kind], program: smallProgram, rng: new Rng(seed) })
+        ? RestartingCluster.start({ members: members[kind], program: smallProgram, rng: new Rng(seed) })
         : startServer('tsetcd', flags),
     ]);
     const pair = new Pair(servers);

@@ -1,15 +1,15 @@
 // A short differential run: the same random calls to a real etcd and to tsetcd, also while its members are killed. Longer: TSETCD_CALLS=20000 TSETCD_SEED=5.
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { reference, run, top } from '../../support/member.ts';
+import { referenceProgram, run, repoRoot } from '../../support/member.ts';
 
-const script = join(top, 'test/system/etcd/differential.mjs');
+const script = join(repoRoot, 'test/system/etcd/differential.mjs');
 const calls = process.env['TSETCD_CALLS'];
 const seed = process.env['TSETCD_SEED'] ?? '7';
 /** A busy machine makes some twenty calls a second. */
 const timeoutMs = 150_000 + 50 * Number(calls ?? 0);
 
-describe.skipIf(reference('etcd') === undefined)('tsetcd compared with etcd', () => {
+describe.skipIf(referenceProgram('etcd') === undefined)('tsetcd compared with etcd', () => {
   it.each([
     ['data', '300'],
     ['lives', '250'],

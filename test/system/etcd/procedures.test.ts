@@ -2,13 +2,13 @@
 import { rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import type { Kind } from '../../support/cluster.ts';
+import type { ServerKind } from '../../support/cluster.ts';
 import {
   command,
   freePorts,
   MemberProcess,
   program,
-  reference,
+  referenceProgram,
   referenceBin,
   run,
   scratch,
@@ -21,9 +21,9 @@ const initialCluster = (members: readonly MemberProcess[]): string =>
   members.map((m) => `${m.options.name}=${peerUrl(m)}`).join();
 
 /** Starts three members, writes `old`, saves a snapshot, and writes `later`. Each machine has the tools of its kind. */
-async function startCluster(kinds: readonly Kind[]) {
-  const place = scratch();
-  const link = (name: string): string => join(place.dir, name);
+async function startCluster(kinds: readonly ServerKind[]) {
+  const temp = scratch();
+  const link = (name: string): string => join(temp.dir, name);
   for (const name of ['etcd', 'etcdctl', 'etcdutl']) symlinkSync(program, link(name));
   const ports = await freePorts(6);
   const all = kinds.map(
@@ -32,14 +32,14 @@ async function startCluster(kinds: readonly Kind[]) {
         name: `m${i}`,
         kind,
         link: link('etcd'),
-        dataDir: join(place.dir, `m${i}`),
+        dataDir: join(temp.dir, `m${i}`),
         clientPort: ports[i] ?? 0,
         peerPort: ports[i + 3] ?? 0,
         initialCluster: '',
       }),
   );
   const [a, b, c] = all as [MemberProcess, MemberProcess, MemberProcess];
-  onTestFinished(() => kill(...all).then(() => place.remove()));
+  onTestFinished(() => kill(...all).then(() => temp.remove()));
   const tryTool = (m: MemberProcess, name: string, ...args: string[]) => {
     const tool = m.options.kind === 'etcd' ? [join(referenceBin, name)] : [...command.slice(0, -1), link(name)];
     const [file = '', ...words] = [...tool, ...args];
@@ -57,7 +57,7 @@ async function startCluster(kinds: readonly Kind[]) {
     for (const m of all) start(m);
     for (const m of all) await m.ready();
   };
-  const snapshot = join(place.dir, 'snapshot.db');
+  const snapshot = join(temp.dir, 'snapshot.db');
   const restore = async (m: MemberProcess, ...more: string[]): Promise<void> => {
     await kill(m);
     rmSync(m.options.dataDir, { recursive: true });
@@ -93,8 +93,8 @@ for (const kinds of [
   ['tsetcd', 'tsetcd', 'tsetcd'],
   ['etcd', 'etcd', 'etcd'],
   ['tsetcd', 'etcd', 'tsetcd'],
-] as Kind[][])
-  it.skipIf(kinds.includes('etcd') && reference('etcd') === undefined)(
+] as ServerKind[][])
+  it.skipIf(kinds.includes('etcd') && referenceProgram('etcd') === undefined)(
     `etcd's restore, member replacement and force-new-cluster steps work on ${kinds.join(', ')}`,
     async () => {
       const { a, b, c, all, etcdctl, keys, start, restore, changeMembers, add } = await startCluster(kinds);

@@ -3,7 +3,7 @@ import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parse } from 'yaml';
 import { etcdServerVersion } from '../../../src/base/version.ts';
-import { top } from '../../support/member.ts';
+import { repoRoot } from '../../support/member.ts';
 import { scratch } from '../../support/scratch.ts';
 import { type ContainerOptions, execIn, startContainer, toolPath } from '../containers/container.ts';
 import { eventually, type Host, type Network, type Process } from '../containers/network.ts';
@@ -207,6 +207,13 @@ export class ControlPlane {
   deployChart(release: string, values: object, ...flags: string[]): Promise<string> {
     const file = join(this.first.root, 'values.json');
     writeFileSync(file, JSON.stringify({ image: { repository: 'localhost/tsetcd' }, ...values }));
-    return this.helm('upgrade', '--install', release, join(top, 'deploy/helm/tsetcd'), `--values=${file}`, ...flags);
+    return this.helm(
+      'upgrade',
+      '--install',
+      release,
+      join(repoRoot, 'deploy/helm/tsetcd'),
+      `--values=${file}`,
+      ...flags,
+    );
   }
 }

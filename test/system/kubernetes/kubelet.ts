@@ -5,7 +5,7 @@
  */
 import { chownSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { atTestEnd } from '../../support/at-end.ts';
+import { atTestEnd } from '../../support/teardown.ts';
 import { scratch } from '../../support/scratch.ts';
 import { sleep } from '../../support/wait.mjs';
 import { type ContainerOptions, createVolume, execIn, startContainer } from '../containers/container.ts';

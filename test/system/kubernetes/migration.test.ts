@@ -2,7 +2,7 @@
 import { realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { top } from '../../support/member.ts';
+import { repoRoot } from '../../support/member.ts';
 import { isLongForm } from '../containers/container.ts';
 import { eventually, Network } from '../containers/network.ts';
 import { ControlPlane, type EtcdRelease, tsetcdRelease } from './control-plane.ts';
@@ -10,7 +10,7 @@ import { createDeployment, scaleDeployment, Writer } from './workload.ts';
 
 const findEtcd = (version: string): EtcdRelease => ({
   tag: `${version}.5-0`,
-  program: realpathSync(join(top, `.cache/reference/bin/etcd-${version}`)),
+  program: realpathSync(join(repoRoot, `.cache/reference/bin/etcd-${version}`)),
 });
 
 async function waitForClusterVersion(plane: ControlPlane, version: string): Promise<void> {

@@ -5,9 +5,9 @@ import { parseAllDocuments } from 'yaml';
 import { containersCache } from '../containers/buildah.mjs';
 import type { Pod } from './pod.ts';
 
-export const top = join(import.meta.dirname, '../../..');
-export const currentChart = join(top, 'deploy/helm/tsetcd');
-export const releasedChart = join(top, 'test/data/charts/0.1.0');
+export const repoRoot = join(import.meta.dirname, '../../..');
+export const currentChart = join(repoRoot, 'deploy/helm/tsetcd');
+export const releasedChart = join(repoRoot, 'test/data/charts/0.1.0');
 
 export interface Manifest {
   readonly kind: string;

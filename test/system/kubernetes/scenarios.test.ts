@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { scratch } from '../../support/scratch.ts';
 import { hasImages, isLongForm } from '../containers/container.ts';
-import { top } from './render.ts';
+import { repoRoot } from './render.ts';
 
 const timeout = isLongForm ? 1_200_000 : 400_000;
 const root = scratch().dir;
@@ -15,7 +15,7 @@ const root = scratch().dir;
 function runScenario(name: string): Promise<string> {
   const cwd = join(root, name);
   mkdirSync(cwd);
-  const node = [process.execPath, '--import', join(top, 'test/support/register-type-stripping.mjs')];
+  const node = [process.execPath, '--import', join(repoRoot, 'test/support/register-type-stripping.mjs')];
   const args = [
     '--net',
     '--pid',

@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { scratch } from '../../support/scratch.ts';
 import { hasImages } from '../containers/container.ts';
-import { currentChart, releasedChart, renderChart, top } from './render.ts';
+import { currentChart, releasedChart, renderChart, repoRoot } from './render.ts';
 
 const on = { enabled: true };
 interface Rules {
@@ -35,7 +35,7 @@ describe.skipIf(!hasImages)("the chart's templates", () => {
       });
       for (const { expr } of rules) expect(expr).toContain(`{job="${name}",namespace="default"}`);
     }
-    const blocks = readFileSync(join(top, 'docs/guides/alerts.md'), 'utf8').match(
+    const blocks = readFileSync(join(repoRoot, 'docs/guides/alerts.md'), 'utf8').match(
       /^groups:\s+- name: tsetcd(-backup)?$[^`]*/gm,
     )!;
     const withoutLabels = (all: Rules['groups']): Set<object> =>

@@ -1,6 +1,6 @@
 /** Work for a control plane, and checks that none of it is lost. */
 import { expect } from 'vitest';
-import { atTestEnd } from '../../support/at-end.ts';
+import { atTestEnd } from '../../support/teardown.ts';
 import { sleep } from '../../support/wait.mjs';
 import { eventually } from '../containers/network.ts';
 import type { ControlPlane } from './control-plane.ts';

@@ -14,13 +14,13 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { freePorts, httpGet, scratch, top } from '../../support/member.ts';
+import { freePorts, httpGet, scratch, repoRoot } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
-const place = scratch();
+const temp = scratch();
 /** Blanks and letters beyond ASCII, as in many a home directory. */
-const clone = join(place.dir, 'a clöne');
-const project = join(place.dir, 'proj ect');
+const clone = join(temp.dir, 'a clöne');
+const project = join(temp.dir, 'proj ect');
 
 const env = {
   ...process.env,
@@ -30,7 +30,7 @@ const env = {
   NO_COLOR: '1',
   FORCE_COLOR: undefined,
 };
-const manifest = JSON.parse(readFileSync(join(top, 'package.json'), 'utf8')) as {
+const manifest = JSON.parse(readFileSync(join(repoRoot, 'package.json'), 'utf8')) as {
   dependencies: Record<string, string>;
 };
 
@@ -38,15 +38,15 @@ const manifest = JSON.parse(readFileSync(join(top, 'package.json'), 'utf8')) as 
 function copyTree(): void {
   mkdirSync(clone);
   const skipped = new Set(['node_modules', 'dist', '.git', '.cache', 'test']);
-  for (const name of readdirSync(top))
-    if (!skipped.has(name)) cpSync(join(top, name), join(clone, name), { recursive: true });
-  symlinkSync(join(top, 'node_modules'), join(clone, 'node_modules'));
+  for (const name of readdirSync(repoRoot))
+    if (!skipped.has(name)) cpSync(join(repoRoot, name), join(clone, name), { recursive: true });
+  symlinkSync(join(repoRoot, 'node_modules'), join(clone, 'node_modules'));
 }
 
 const link = (name: string): void => {
   const to = join(project, 'node_modules', name);
   mkdirSync(dirname(to), { recursive: true });
-  symlinkSync(join(top, 'node_modules', name), to);
+  symlinkSync(join(repoRoot, 'node_modules', name), to);
 };
 
 const node = (args: readonly string[], cwd = project): { status: number | null; stdout: string; stderr: string } => {
@@ -81,9 +81,9 @@ describe('a fresh clone', () => {
     const built = join(clone, 'dist/.built');
     const at: number[] = [];
     for (let i = 0; i < 2; i++) {
-      const { args, url } = await flags(join(place.dir, 'from-start'));
+      const { args, url } = await flags(join(temp.dir, 'from-start'));
       const child = spawn(process.execPath, [join(clone, 'scripts/run.mjs'), 'server', ...args], {
-        cwd: place.dir,
+        cwd: temp.dir,
         env,
         stdio: ['ignore', 'ignore', 'pipe'],
       });
@@ -112,7 +112,7 @@ describe('a fresh clone', () => {
   }, 300_000);
 
   it('stops the member when npm start receives SIGTERM', async () => {
-    const { args, url } = await flags(join(place.dir, 'npm-start'));
+    const { args, url } = await flags(join(temp.dir, 'npm-start'));
     const serves = (): Promise<boolean> =>
       httpGet(`${url}/health`).then(
         (r) => r.status === 200,
@@ -125,7 +125,7 @@ describe('a fresh clone', () => {
   }, 120_000);
 
   it('runs npx tsetcd put foo bar', async () => {
-    const { args, url } = await flags(join(place.dir, 'npx'));
+    const { args, url } = await flags(join(temp.dir, 'npx'));
     const member = spawn(process.execPath, [join(clone, 'bin/tsetcd'), 'server', ...args], { stdio: 'ignore', env });
     try {
       await until('the member', () =>
@@ -143,7 +143,7 @@ describe('a fresh clone', () => {
       expect(npx('put', 'foo', 'bar')).toBe('OK\n');
       expect(npx('get', 'foo')).toBe('foo\nbar\n');
       // By a link somewhere else, under etcd's name.
-      const tool = join(place.dir, 'etcdctl');
+      const tool = join(temp.dir, 'etcdctl');
       symlinkSync(join(clone, 'bin/tsetcd'), tool);
       expect(
         execFileSync(tool, ['get', 'foo', '--print-value-only', `--endpoints=${url}`], { env, encoding: 'utf8' }),
@@ -156,12 +156,12 @@ describe('a fresh clone', () => {
 
 describe('the packed package in an empty project', () => {
   beforeAll(() => {
-    execFileSync('npm', ['pack', '--pack-destination', place.dir], { cwd: clone, env, stdio: 'pipe' });
-    const tarball = readdirSync(place.dir).find((n) => n.endsWith('.tgz')) ?? '';
+    execFileSync('npm', ['pack', '--pack-destination', temp.dir], { cwd: clone, env, stdio: 'pipe' });
+    const tarball = readdirSync(temp.dir).find((n) => n.endsWith('.tgz')) ?? '';
     mkdirSync(join(project, 'node_modules/tsetcd'), { recursive: true });
     execFileSync('tar', [
       '-xzf',
-      join(place.dir, tarball),
+      join(temp.dir, tarball),
       '-C',
       join(project, 'node_modules/tsetcd'),
       '--strip-components=1',
@@ -176,7 +176,7 @@ describe('the packed package in an empty project', () => {
     ])
       link(name);
     writeFileSync(join(project, 'package.json'), '{"name":"project","version":"1.0.0","type":"module","private":true}');
-    cpSync(join(top, 'test/system/package/example'), join(project, 'src'), { recursive: true });
+    cpSync(join(repoRoot, 'test/system/package/example'), join(project, 'src'), { recursive: true });
     // Not by its own name here, where the project's tests are looked for.
     renameSync(join(project, 'src/member.vitest.ts'), join(project, 'src/member.test.ts'));
   }, 600_000);
@@ -315,13 +315,13 @@ void (async () => {
       );
       expect(existsSync(join(project, 'default.etcd/member/wal'))).toBe(true);
       // The client as a project's own bundler leaves it, either way, and required.
-      const bundler = join(top, 'node_modules/esbuild/bin/esbuild');
+      const bundler = join(repoRoot, 'node_modules/esbuild/bin/esbuild');
       const source = join(project, 'src/bundled.mjs');
       for (const [format, out] of [
         ['esm', 'bundled.mjs'],
         ['cjs', 'bundled.cjs'],
       ] as const) {
-        const made = join(place.dir, out);
+        const made = join(temp.dir, out);
         execFileSync(bundler, [source, '--bundle', '--platform=node', `--format=${format}`, `--outfile=${made}`], {
           env,
           stdio: 'pipe',

@@ -1,12 +1,12 @@
 // Scripts for work on the project say how they are called, and refuse flags that they do not know in a sentence.
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { run, top } from '../../support/member.ts';
+import { run, repoRoot } from '../../support/member.ts';
 
 it.each(['test/mutants', 'package/package', 'package/release', 'test/sim', 'test/etcd-tests'])(
   'the %s script prints its usage for --help and rejects unknown flags',
   async (name) => {
-    const script = join(top, 'scripts', `${name}.mjs`);
+    const script = join(repoRoot, 'scripts', `${name}.mjs`);
     const help = await run(process.execPath, [script, '--help']);
     expect(help).toMatchObject({ code: 0, stderr: '' });
     expect(help.stdout).toMatch(/npm run \w+|node scripts\//);

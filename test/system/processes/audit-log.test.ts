@@ -4,12 +4,12 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { Auth } from '../../../src/api/gen/methods.ts';
 import { type Client, connect } from '../../../src/client/index.ts';
-import { freePorts, oneMember, scratch } from '../../support/member.ts';
+import { freePorts, startSingleMember, scratch } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
-const place = scratch();
-const file = join(place.dir, 'audit.jsonl');
-let member: Awaited<ReturnType<typeof oneMember>>;
+const temp = scratch();
+const file = join(temp.dir, 'audit.jsonl');
+let member: Awaited<ReturnType<typeof startSingleMember>>;
 let root: Client;
 let alice: Client;
 let page: string;
@@ -18,7 +18,7 @@ beforeAll(async () => {
   const rotation = JSON.stringify({ maxsize: 1, maxbackups: 2 });
   const audit = [`--audit-log=${file}`, '--audit-log-prefixes=app/', `--audit-log-rotation-config-json=${rotation}`];
   page = `http://127.0.0.1:${(await freePorts(1))[0]}`;
-  member = await oneMember({ args: ['--bcrypt-cost=4', `--console-listen-urls=${page}`, ...audit] });
+  member = await startSingleMember({ args: ['--bcrypt-cost=4', `--console-listen-urls=${page}`, ...audit] });
   const first = connect({ endpoints: [member.endpoint] });
   await first.call(Auth.userAdd, { name: 'root', password: 'geheim' });
   await first.call(Auth.roleAdd, { name: 'root' });
@@ -98,7 +98,7 @@ it('--audit-log rotates the file when it reaches its size limit', { timeout: 60_
   const long = `app/${'k'.repeat(900)}`;
   await until('a second file', async () => {
     await Promise.all(Array.from({ length: 200 }, () => root.get(long)));
-    return readdirSync(place.dir).length > 1;
+    return readdirSync(temp.dir).length > 1;
   });
-  expect(readdirSync(place.dir).every((name) => name.startsWith('audit'))).toBe(true);
+  expect(readdirSync(temp.dir).every((name) => name.startsWith('audit'))).toBe(true);
 });

@@ -7,26 +7,26 @@ import { Client } from '../../../src/client/client.ts';
 import { connectGrpcJs } from '../../../src/wire/grpc-js-channel.ts';
 import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
 import { Http2Proxy } from '../../support/net/http2-proxy.ts';
-import { oneMember, program, reference, run, scratch } from '../../support/member.ts';
+import { startSingleMember, program, referenceProgram, run, scratch } from '../../support/member.ts';
 import { isInstalled, type RunningProxy, startSystemProxy } from '../../support/net/system-proxies.ts';
 import { sleep, until } from '../../support/wait.mjs';
 
 vi.setConfig({ testTimeout: 120_000 });
 
 const keys = 300;
-const place = scratch();
+const temp = scratch();
 const required = process.env['TSETCD_REQUIRE_REFERENCE'] === '1';
 const channels = [
   ['grpc-js', connectGrpcJs],
   ['http2', connectHttp2],
 ] as const;
 const tools: [string, string[]][] = [['tsetcd', [program]]];
-const etcdctl = reference('etcdctl');
+const etcdctl = referenceProgram('etcdctl');
 if (etcdctl !== undefined) tools.push(['etcdctl', [etcdctl]]);
 
-let member: Awaited<ReturnType<typeof oneMember>>;
+let member: Awaited<ReturnType<typeof startSingleMember>>;
 beforeAll(async () => {
-  member = await oneMember();
+  member = await startSingleMember();
   const client = new Client({ endpoints: [member.endpoint], connect: connectHttp2 });
   const { ID } = await client.grantLease(3600);
   for (let i = 0; i < keys; i++) await client.put(`x/${String(i).padStart(4, '0')}`, 'v'.repeat(i * 20), { lease: ID });
@@ -85,10 +85,10 @@ function behind(kind: (typeof kinds)[number]): void {
     const at = ['--endpoints', proxy.endpoint];
     const got = await run(command, [...at, 'get', '--prefix', 'x/', '--keys-only']);
     expect(got.stdout.match(/^x\//gm)?.length).toBe(keys);
-    const file = join(place.dir, `${kind}-${name}.db`);
+    const file = join(temp.dir, `${kind}-${name}.db`);
     const saved = await run(command, [...at, 'snapshot', 'save', file]);
     expect([saved.code, saved.stderr.includes('rror')]).toEqual([0, false]);
-    const direct = join(place.dir, `${kind}-${name}-direct.db`);
+    const direct = join(temp.dir, `${kind}-${name}-direct.db`);
     await run(command, ['--endpoints', member.endpoint, 'snapshot', 'save', direct]);
     expect(statSync(file).size).toBe(statSync(direct).size);
   });

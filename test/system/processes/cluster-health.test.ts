@@ -1,9 +1,9 @@
 // The judgement of who is there, on members that serve, are cut off, want a login, advertise names that lead nowhere, or are gone.
 import { afterEach, describe, expect, it } from 'vitest';
 import { clusterHealth, rpc } from '../../../src/client/index.ts';
-import { type ClusterOptions, type Kind, ProcessCluster } from '../../support/cluster.ts';
-import { nobody } from '../../support/nobody.ts';
-import { reference } from '../../support/member.ts';
+import { type ClusterOptions, type ServerKind, ProcessCluster } from '../../support/cluster.ts';
+import { unreachableEndpoint } from '../../support/unreachable-endpoint.ts';
+import { referenceProgram } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
 const started: ProcessCluster[] = [];
@@ -15,7 +15,7 @@ async function cluster(options: ClusterOptions): Promise<ProcessCluster> {
   started.push(c);
   return c;
 }
-const three = (kind: Kind): { kinds: Kind[] } => ({ kinds: [kind, kind, kind] });
+const three = (kind: ServerKind): { kinds: ServerKind[] } => ({ kinds: [kind, kind, kind] });
 
 interface Seen {
   readonly spare: number;
@@ -26,7 +26,9 @@ async function seen(endpoints: readonly string[], more: object = {}): Promise<Se
   return { spare, members: members.map((m) => `${m.name} ${m.presence}`).sort() };
 }
 
-const kinds = (['tsetcd', 'etcd'] as const).filter((kind) => kind === 'tsetcd' || reference('etcd') !== undefined);
+const kinds = (['tsetcd', 'etcd'] as const).filter(
+  (kind) => kind === 'tsetcd' || referenceProgram('etcd') !== undefined,
+);
 
 describe.each(kinds)('clusterHealth with three %s members', { timeout: 120_000 }, (kind) => {
   it('distinguishes a stopped member from a partitioned one', async () => {
@@ -49,7 +51,7 @@ describe.each(kinds)('clusterHealth with three %s members', { timeout: 120_000 }
   });
 
   it('counts members with unreachable client URLs as up until they are stopped', async () => {
-    const c = await cluster({ ...three(kind), args: ['--advertise-client-urls', `http://${nobody}`] });
+    const c = await cluster({ ...three(kind), args: ['--advertise-client-urls', `http://${unreachableEndpoint}`] });
     const { endpoint } = c.member(0);
     await until('peers to be connected', async () => (await seen([endpoint])).spare === 1);
     expect((await seen([endpoint])).members).toEqual(['m0 serves', 'm1 unreachable', 'm2 unreachable']);

@@ -5,19 +5,19 @@ import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
 import { parse } from 'yaml';
 import { serverFlagTable } from '../../../src/server/config/flag-table.ts';
-import { freePorts, MemberProcess, program, run, scratch, top } from '../../support/member.ts';
+import { freePorts, MemberProcess, program, run, scratch, repoRoot } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
 vi.setConfig({ testTimeout: 180_000 });
 
-const place = scratch();
+const temp = scratch();
 const has = (tool: string, ...args: string[]): boolean => spawnSync(tool, args).status === 0;
-const deploy = (name: string): string => readFileSync(join(top, 'deploy', name), 'utf8');
+const deploy = (name: string): string => readFileSync(join(repoRoot, 'deploy', name), 'utf8');
 
 it.runIf(has('systemd-notify', '--version') && has('python3', '--version'))(
   'a member notifies systemd when it is ready',
   async () => {
-    const socket = join(place.dir, 'notify');
+    const socket = join(temp.dir, 'notify');
     // Node has no datagram sockets of this kind: another program listens in systemd's place.
     const listener = spawn('python3', [
       '-c',
@@ -29,7 +29,7 @@ it.runIf(has('systemd-notify', '--version') && has('python3', '--version'))(
     listener.stdout.setEncoding('utf8').on('data', (d: string) => (heard += d));
     const [clientPort = 0, peerPort = 0] = await freePorts(2);
     const member = new MemberProcess({
-      dataDir: join(place.dir, 'notified'),
+      dataDir: join(temp.dir, 'notified'),
       clientPort,
       peerPort,
       env: { NOTIFY_SOCKET: socket },
@@ -53,7 +53,7 @@ it.each(['tsetcd.service', 'tsetcd-backup.service', 'tsetcd-mirror.service'])(
     const unit = deploy(name);
     expect(unit.includes('Type=notify')).toBe(name === 'tsetcd.service');
     if (!has('systemd-analyze', '--version')) return;
-    const dir = join(place.dir, `${name}.units`);
+    const dir = join(temp.dir, `${name}.units`);
     mkdirSync(dir);
     const path = join(dir, name);
     // The program and its user are not installed here.
@@ -69,8 +69,8 @@ it('deploy/etcd.conf.yml starts a member and has only known keys', async () => {
   const text = deploy('etcd.conf.yml')
     .replaceAll(':2379', `:${clientPort}`)
     .replaceAll(':2380', `:${peerPort}`)
-    .replace('/var/lib/tsetcd/data', join(place.dir, 'configured'));
-  const file = join(place.dir, 'etcd.conf.yml');
+    .replace('/var/lib/tsetcd/data', join(temp.dir, 'configured'));
+  const file = join(temp.dir, 'etcd.conf.yml');
   writeFileSync(file, text);
   const child = spawn(process.execPath, [program, 'server', '--config-file', file], {
     stdio: ['ignore', 'ignore', 'pipe'],
@@ -114,7 +114,7 @@ it.each([
   // BuildKit would prefer a default to the platform that it builds for.
   expect(deploy('Dockerfile')).toMatch(/^ARG TARGETARCH$/m);
   const [, script = ''] = /^RUN (case [^]*?[^\\])$/m.exec(deploy('Dockerfile')) ?? [];
-  const cwd = join(place.dir, architecture);
+  const cwd = join(temp.dir, architecture);
   // What scripts/package/package.mjs leaves.
   for (const dir of ['packages', 'dist']) mkdirSync(join(cwd, dir), { recursive: true });
   for (const file of [
@@ -133,7 +133,7 @@ it.each([
 });
 
 it('the root Dockerfile is identical to deploy/Dockerfile', () => {
-  expect(deploy('Dockerfile')).toBe(readFileSync(join(top, 'Dockerfile'), 'utf8'));
+  expect(deploy('Dockerfile')).toBe(readFileSync(join(repoRoot, 'Dockerfile'), 'utf8'));
 });
 
 it('npm run cluster starts three members and a proxy, and prints how to connect', async () => {
@@ -141,10 +141,17 @@ it('npm run cluster starts three members and a proxy, and prints how to connect'
     const first = 10_000 + Math.floor(Math.random() * 20_000);
     return (await freeRow(first, 7)) ? first : undefined;
   });
-  const args = [join(top, 'scripts/run.mjs'), 'cluster', '--base', String(base), '--dir', join(place.dir, 'cluster')];
+  const args = [
+    join(repoRoot, 'scripts/run.mjs'),
+    'cluster',
+    '--base',
+    String(base),
+    '--dir',
+    join(temp.dir, 'cluster'),
+  ];
   const child = spawn(process.execPath, args, {
     stdio: ['ignore', 'pipe', 'pipe'],
-    cwd: place.dir,
+    cwd: temp.dir,
     env: { ...process.env, INIT_CWD: '' },
   });
   let said = '';

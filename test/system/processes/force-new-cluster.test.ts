@@ -3,10 +3,10 @@ import { mkdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, it } from 'vitest';
 import { rpc } from '../../../src/client/index.ts';
-import { type Kind, ProcessCluster } from '../../support/cluster.ts';
-import { command, type MemberProcess, reference, run } from '../../support/member.ts';
+import { type ServerKind, ProcessCluster } from '../../support/cluster.ts';
+import { command, type MemberProcess, referenceProgram, run } from '../../support/member.ts';
 import { sleep, until } from '../../support/wait.mjs';
-import { exitsWith, failureOf, jsonErrors } from '../../support/error-reason.ts';
+import { exitsWith, parseFailure, jsonErrors } from '../../support/error-reason.ts';
 
 let cluster: ProcessCluster;
 afterEach(() => cluster.remove());
@@ -16,7 +16,7 @@ const ended = 'data-dir used by this member must be removed';
 const endedByForce = '"event":"removedByForcedCluster"';
 
 /** Starts three members, and cuts the last one off. */
-async function apart(last: Kind = 'tsetcd'): Promise<readonly [MemberProcess, MemberProcess, MemberProcess]> {
+async function apart(last: ServerKind = 'tsetcd'): Promise<readonly [MemberProcess, MemberProcess, MemberProcess]> {
   cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', last], network: true });
   const [a, b, c] = [cluster.member(0), cluster.member(1), cluster.member(2)];
   await cluster.client(a).put('old', 'value');
@@ -29,7 +29,7 @@ const cutOff = (): void => ['m0', 'm1'].forEach((name) => cluster.net?.sever('m2
 /** Has a member that cannot reach the others start as the only one. */
 async function force(member: MemberProcess): Promise<void> {
   await member.stop('SIGKILL');
-  for (const name of ['m0', 'm1']) await cluster.net?.shut(name);
+  for (const name of ['m0', 'm1']) await cluster.net?.closePort(name);
   member.spawn({ ETCD_FORCE_NEW_CLUSTER: 'true' });
   await member.ready();
   for (const name of ['m0', 'm1']) await cluster.net?.reopen(name);
@@ -70,7 +70,7 @@ async function toldWrong(members: readonly MemberProcess[]): Promise<void> {
 }
 
 for (const kind of ['tsetcd', 'etcd'] as const)
-  it.skipIf(kind === 'etcd' && reference('etcd') === undefined)(
+  it.skipIf(kind === 'etcd' && referenceProgram('etcd') === undefined)(
     `a majority survives another member's --force-new-cluster if it restarts without writes (forced: ${kind})`,
     async () => {
       const [a, b, c] = await apart(kind);
@@ -173,10 +173,13 @@ it('an unused rescued member refuses to start once its peers are back, but rejoi
   expect(await c.exit).toMatchObject({ code: 1 });
   const again = await run(file, [...words, 'cluster', 'rescue', dataDir, '--yes', '--end-other-members', jsonErrors]);
   // Both mean that the others have a leader. Which one applies depends on whose log is longer by now.
-  expect(failureOf(again)).toBeOneOf([exitsWith(1, 'survivorLeftCluster'), exitsWith(1, 'clusterBootstrappedAgain')]);
+  expect(parseFailure(again)).toBeOneOf([
+    exitsWith(1, 'survivorLeftCluster'),
+    exitsWith(1, 'clusterBootstrappedAgain'),
+  ]);
   expect(c.log).toContain(` ${dataDir}.before-rescue,`);
   // Its supervisor starts it again, just when it does not reach them.
-  for (const name of ['m0', 'm1']) await cluster.net?.shut(name);
+  for (const name of ['m0', 'm1']) await cluster.net?.closePort(name);
   c.spawn();
   expect(await c.exit).toMatchObject({ code: 1 });
   for (const name of ['m0', 'm1']) await cluster.net?.reopen(name);

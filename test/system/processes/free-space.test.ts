@@ -1,12 +1,14 @@
 // `--auto-free-space`: a member that was full takes writes again, without anybody's help.
 import { expect, it } from 'vitest';
 import { connect } from '../../../src/client/index.ts';
-import { oneMember } from '../../support/member.ts';
+import { startSingleMember } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
 it('--auto-free-space frees space and disarms the NOSPACE alarm', { timeout: 120_000 }, async () => {
   const compaction = ['--auto-compaction-mode=revision', '--auto-compaction-retention=10'];
-  const member = await oneMember({ args: ['--quota-backend-bytes=20000000', '--auto-free-space', ...compaction] });
+  const member = await startSingleMember({
+    args: ['--quota-backend-bytes=20000000', '--auto-free-space', ...compaction],
+  });
   const client = connect({ endpoints: [member.endpoint] });
   try {
     await client.put('kept', 'x');

@@ -4,20 +4,20 @@ import { Client } from '../../../src/client/client.ts';
 import { EtcdError } from '../../../src/client/errors.ts';
 import { connectGrpcJs } from '../../../src/wire/grpc-js-channel.ts';
 import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
-import { freePorts, MemberProcess, oneMember, scratch } from '../../support/member.ts';
+import { freePorts, MemberProcess, startSingleMember, scratch } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
 vi.setConfig({ testTimeout: 120_000 });
 
-const place = scratch();
-let member: Awaited<ReturnType<typeof oneMember>>;
+const temp = scratch();
+let member: Awaited<ReturnType<typeof startSingleMember>>;
 afterEach(() => member.remove());
 
 it.each([
   ['grpc-js', connectGrpcJs],
   ['http2', connectHttp2],
 ])('graceful shutdown under load leaves no write with an unknown outcome (%s)', async (_kind, connect) => {
-  member = await oneMember();
+  member = await startSingleMember();
   const client = new Client({ endpoints: [member.endpoint], connect });
   const doubtful: string[] = [];
   let done = 0;
@@ -48,7 +48,7 @@ it.each([
 it('graceful shutdown is prompt for a member that never had a quorum', async () => {
   const [clientPort = 0, peerPort = 0, otherPort = 0] = await freePorts(3);
   const initialCluster = `default=http://127.0.0.1:${peerPort},other=http://127.0.0.1:${otherPort}`;
-  const waiting = new MemberProcess({ dataDir: `${place.dir}/data`, clientPort, peerPort, initialCluster });
+  const waiting = new MemberProcess({ dataDir: `${temp.dir}/data`, clientPort, peerPort, initialCluster });
   member = Object.assign(waiting, { remove: async () => void (await waiting.stop('SIGKILL')) });
   member.spawn();
   await until('raft to start', () => member.log.includes('serving peer traffic'), 60_000);
@@ -60,7 +60,7 @@ it('graceful shutdown is prompt for a member that never had a quorum', async () 
 });
 
 it('graceful shutdown finishes sending a large response, and does not wait for watches', async () => {
-  member = await oneMember();
+  member = await startSingleMember();
   const client = new Client({ endpoints: [member.endpoint], connect: connectGrpcJs });
   const value = new Uint8Array(1_000_000);
   for (let i = 0; i < 40; i++) await client.put(`long/${i}`, value);

@@ -4,8 +4,8 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
 import { rpc, type Client } from '../../../src/client/index.ts';
-import { Authority } from '../../support/certificates.ts';
-import { type Kind, ProcessCluster } from '../../support/cluster.ts';
+import { TestCA } from '../../support/certificates.ts';
+import { type ServerKind, ProcessCluster } from '../../support/cluster.ts';
 import { PeerNet } from '../../support/peer-net.ts';
 import {
   freePorts,
@@ -13,22 +13,24 @@ import {
   type MemberOptions,
   MemberProcess,
   program,
-  reference,
+  referenceProgram,
   run,
   scratch,
 } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 import { withReason } from '../../support/error-reason.ts';
 
-const place = scratch();
+const temp = scratch();
 const started: { remove(): Promise<unknown> }[] = [];
 afterEach(async () => {
   for (const s of started.splice(0)) await s.remove();
 });
 
-const auditLog = join(place.dir, 'audit.jsonl');
+const auditLog = join(temp.dir, 'audit.jsonl');
 
-async function cluster(...kinds: readonly Kind[]): Promise<{ readonly c: ProcessCluster; readonly client: Client }> {
+async function cluster(
+  ...kinds: readonly ServerKind[]
+): Promise<{ readonly c: ProcessCluster; readonly client: Client }> {
   const c = await ProcessCluster.start({ kinds, args: kinds.includes('etcd') ? [] : [`--audit-log=${auditLog}`] });
   started.push(c);
   return { c, client: c.client(c.member(0)) };
@@ -37,7 +39,7 @@ async function cluster(...kinds: readonly Kind[]): Promise<{ readonly c: Process
 let made = 0;
 async function joiner(to: string, options: Partial<MemberOptions> = {}): Promise<MemberProcess> {
   const [clientPort = 0, peerPort = 0] = await freePorts(2);
-  const dataDir = join(place.dir, `joiner${made++}`);
+  const dataDir = join(temp.dir, `joiner${made++}`);
   const member = new MemberProcess({
     name: 'late',
     dataDir,
@@ -67,7 +69,9 @@ async function refusal(member: MemberProcess): Promise<{ reason: string | undefi
   return { reason: last.reason, message: last.error };
 }
 
-const kinds = (['tsetcd', 'etcd'] as const).filter((kind) => kind === 'tsetcd' || reference('etcd') !== undefined);
+const kinds = (['tsetcd', 'etcd'] as const).filter(
+  (kind) => kind === 'tsetcd' || referenceProgram('etcd') !== undefined,
+);
 
 /** What the log says when a start is this far. */
 const stages = [
@@ -130,7 +134,7 @@ it('--join does not promote a member that its peers cannot reach, and logs why',
   started.push({ remove: () => net.close() });
   const [peerPort = 0] = await freePorts(1);
   const advertisedPeerPort = await net.add('late', peerPort);
-  await net.shut('late');
+  await net.closePort('late');
   const member = await joiner(c.member(0).endpoint, { peerPort, advertisedPeerPort });
   await member.start();
   await until('the missing link to be told', () =>
@@ -152,7 +156,7 @@ it('--join does not promote a member that reaches only the leader, and logs why'
   const member = await joiner(c.member(0).endpoint, { peerPort, advertisedPeerPort });
   member.spawn();
   const added = await until('the learner', async () => (await client.members()).find((m) => m.isLearner));
-  net?.know('late', added.ID);
+  net?.registerId('late', added.ID);
   await until('the missing link to be told', () =>
     // One peer URL for each direction.
     missingLinks(member.log).some((line) => /\bm1\b/.test(line) && line.match(/http:\/\//g)?.length === 2),
@@ -211,17 +215,9 @@ describe('server --join', () => {
 });
 
 it('--join works with auth and TLS without exposing the password', async () => {
-  const authority = new Authority(join(place.dir, 'ca'));
-  const pair = authority.issue('member', { san: 'IP:127.0.0.1,DNS:localhost' });
-  const tls = [
-    '--cert-file',
-    pair.cert,
-    '--key-file',
-    pair.key,
-    '--trusted-ca-file',
-    authority.ca,
-    '--client-cert-auth',
-  ];
+  const ca = new TestCA(join(temp.dir, 'ca'));
+  const pair = ca.issue('member', { san: 'IP:127.0.0.1,DNS:localhost' });
+  const tls = ['--cert-file', pair.cert, '--key-file', pair.key, '--trusted-ca-file', ca.ca, '--client-cert-auth'];
   const [clients = 0, peers = 0, clients2 = 0, peers2 = 0, plain = 0] = await freePorts(5);
   const flags = (name: string, client: number, peer: number): string[] => [
     ...[
@@ -229,7 +225,7 @@ it('--join works with auth and TLS without exposing the password', async () => {
       '--name',
       name,
       '--data-dir',
-      join(place.dir, `tls-${name}`),
+      join(temp.dir, `tls-${name}`),
       '--listen-client-urls',
       `https://127.0.0.1:${client}`,
     ],
@@ -257,7 +253,7 @@ it('--join works with auth and TLS without exposing the password', async () => {
       ...[
         program,
         `--endpoints=https://127.0.0.1:${clients}`,
-        `--cacert=${authority.ca}`,
+        `--cacert=${ca.ca}`,
         `--cert=${pair.cert}`,
         `--key=${pair.key}`,
       ],
@@ -279,10 +275,10 @@ it('--join works with auth and TLS without exposing the password', async () => {
   ];
   const refused = await run(process.execPath, two());
   expect(refused.stderr).toContain('rootRoleRequired');
-  writeFileSync(join(place.dir, 'password'), 'wrong\n');
+  writeFileSync(join(temp.dir, 'password'), 'wrong\n');
   const wrong = await run(
     process.execPath,
-    two('--join-user', 'root', '--join-password-file', join(place.dir, 'password')),
+    two('--join-user', 'root', '--join-password-file', join(temp.dir, 'password')),
   );
   expect([wrong.code, wrong.stderr]).toEqual([1, expect.stringContaining('authentication failed')]);
   const late = spawn(process.execPath, two('--join-user', 'root'), { env });

@@ -7,17 +7,17 @@ import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { Election, Lock } from '../../../src/api/gen/methods.ts';
 import { Client } from '../../../src/client/client.ts';
 import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
-import { Authority } from '../../support/certificates.ts';
-import { freePorts, oneMember, scratch } from '../../support/member.ts';
+import { TestCA } from '../../support/certificates.ts';
+import { freePorts, startSingleMember, scratch } from '../../support/member.ts';
 import { type ProxyProcess, startProxy } from '../../support/proxy.ts';
 import { until } from '../../support/wait.mjs';
 
 vi.setConfig({ testTimeout: 60_000 });
 
-const place = scratch();
-const authority = new Authority(join(place.dir, 'ca'));
-const { cert, key } = authority.issue('server', { san: 'IP:127.0.0.1' });
-let member: Awaited<ReturnType<typeof oneMember>>;
+const temp = scratch();
+const ca = new TestCA(join(temp.dir, 'ca'));
+const { cert, key } = ca.issue('server', { san: 'IP:127.0.0.1' });
+let member: Awaited<ReturnType<typeof startSingleMember>>;
 let proxy: ProxyProcess;
 let client: Client;
 let plain = 0;
@@ -27,7 +27,7 @@ beforeAll(async () => {
   const [clientPort = 0, peerPort = 0, tlsPort = 0] = await freePorts(3);
   [plain, secure] = [clientPort, tlsPort];
   const urls = `http://127.0.0.1:${clientPort},https://127.0.0.1:${tlsPort}`;
-  member = await oneMember({
+  member = await startSingleMember({
     clientPort,
     peerPort,
     args: ['--listen-client-urls', urls, '--cert-file', cert, '--key-file', key],

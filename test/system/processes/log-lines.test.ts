@@ -3,7 +3,7 @@ import { afterEach, expect, it } from 'vitest';
 import { connect, rpc } from '../../../src/client/index.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
-import { type MemberProcess, oneMember, program, run } from '../../support/member.ts';
+import { type MemberProcess, startSingleMember, program, run } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
 const undo: (() => unknown)[] = [];
@@ -38,7 +38,7 @@ function check(log: string, wanted: readonly Wanted[]): void {
 const size = ['current-db-size-bytes', 'current-db-size', 'current-db-size-in-use-bytes', 'current-db-size-in-use'];
 
 it("a single member logs etcd's messages with the same levels and fields", { timeout: 120_000 }, async () => {
-  const member = await oneMember();
+  const member = await startSingleMember();
   undo.push(() => member.remove());
   const client = connect({ endpoints: [member.endpoint], requestTimeoutMs: 30_000 });
   undo.push(() => client.close());

@@ -3,7 +3,7 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { type Client, rpc } from '../../../src/client/index.ts';
-import { type Kind, ProcessCluster } from '../../support/cluster.ts';
+import { type ServerKind, ProcessCluster } from '../../support/cluster.ts';
 import { command, httpGet, type MemberProcess, referenceBin, run } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
@@ -58,7 +58,7 @@ async function expectOneStore(): Promise<void> {
   await cluster.converged();
 }
 
-describe.each<Kind>(['tsetcd', 'etcd'])('a partially restored cluster whose restored members run %s', (kind) => {
+describe.each<ServerKind>(['tsetcd', 'etcd'])('a partially restored cluster whose restored members run %s', (kind) => {
   beforeEach(async () => {
     cluster = await ProcessCluster.start({ kinds: [kind, 'tsetcd', 'tsetcd'] });
   });

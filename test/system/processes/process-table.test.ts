@@ -3,18 +3,18 @@ import { execFileSync, spawn } from 'node:child_process';
 import { readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
-import { httpGet, oneMember, program, run, scratch } from '../../support/member.ts';
+import { httpGet, startSingleMember, program, run, scratch } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
 vi.setConfig({ testTimeout: 60_000 });
 
-const place = scratch();
+const temp = scratch();
 
 describe.skipIf(process.platform !== 'linux')('a member', () => {
   it.each(['etcd', 'tsetcd'])('started as %s appears in ps under that name, with its arguments', async (name) => {
-    const link = join(place.dir, 'etcd');
+    const link = join(temp.dir, 'etcd');
     if (name === 'etcd') symlinkSync(program, link);
-    const member = await oneMember(name === 'etcd' ? { link } : {});
+    const member = await startSingleMember(name === 'etcd' ? { link } : {});
     try {
       const shown = execFileSync('ps', ['-ww', '-C', name, '-o', 'pid=,args='], { encoding: 'utf8' });
       const own = shown.split('\n').find((line) => line.trim().startsWith(`${member.pid} `)) ?? '';
@@ -31,7 +31,7 @@ describe.skipIf(process.platform !== 'linux')('a member', () => {
   it('started as etcd through PATH has a command line that begins with "etcd"', async () => {
     const { dir } = scratch();
     symlinkSync(program, join(dir, 'etcd'));
-    const member = await oneMember({ link: join(dir, 'etcd'), env: { PATH: `${dir}:${process.env['PATH']}` } });
+    const member = await startSingleMember({ link: join(dir, 'etcd'), env: { PATH: `${dir}:${process.env['PATH']}` } });
     try {
       expect(readFileSync(`/proc/${member.pid}/cmdline`, 'latin1')).toMatch(/^etcd --/);
     } finally {
@@ -40,7 +40,7 @@ describe.skipIf(process.platform !== 'linux')('a member', () => {
   });
 
   it('ignores SIGHUP when it has no terminal', async () => {
-    const member = await oneMember();
+    const member = await startSingleMember();
     try {
       member.child?.kill('SIGHUP');
       // A later signal is handled after an earlier one.
@@ -59,15 +59,15 @@ describe.skipIf(process.platform !== 'linux')('SIGHUP', () => {
     ['lock', 'a'],
     ['elect', 'a', 'me'],
   ])('terminates the %s command when a script started it', async (...words) => {
-    const member = await oneMember();
-    const ran = await run(
+    const member = await startSingleMember();
+    const result = await run(
       'sh',
       ['-c', 'exec env -u _ "$@" --endpoints ' + member.endpoint, 'sh', process.execPath, program, ...words],
       {
         onLine: (_, child) => child.kill('SIGHUP'),
       },
     );
-    expect([ran.code, ran.stdout]).toEqual([null, expect.stringMatching(/^a\//)]);
+    expect([result.code, result.stdout]).toEqual([null, expect.stringMatching(/^a\//)]);
     await member.remove();
   });
 
@@ -77,7 +77,7 @@ describe.skipIf(process.platform !== 'linux')('SIGHUP', () => {
     ['a lock that nohup started from a terminal', 'env -u _ nohup "$@" lock b -- "$@" watch a 0>/dev/null'],
     ['a lock of a script that ignores it', 'trap "" HUP; "$@" lock b -- "$@" watch a'],
   ])('is ignored by %s', async (_, command) => {
-    const member = await oneMember();
+    const member = await startSingleMember();
     const words = [process.execPath, program, '--endpoints', member.endpoint];
     const shell = spawn('bash', ['-c', `${command} & echo $!; wait`, 'bash', ...words], {
       stdio: ['ignore', 'pipe', 'ignore'],

@@ -2,16 +2,16 @@
 import { symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { program, reference, run, scratch, type Ran } from '../../support/member.ts';
+import { program, referenceProgram, run, scratch, type RunResult } from '../../support/member.ts';
 
-const place = scratch();
-const etcd = join(place.dir, 'etcd');
+const temp = scratch();
+const etcd = join(temp.dir, 'etcd');
 symlinkSync(program, etcd);
 
-const real = reference('etcd');
+const real = referenceProgram('etcd');
 
 /** What people are told: log lines left out. */
-const told = (r: Ran): string =>
+const told = (r: RunResult): string =>
   `${r.stdout}\n${r.stderr}`
     .split('\n')
     .filter((l) => l !== '' && !l.startsWith('{'))
@@ -52,13 +52,14 @@ describe.each([
   });
 
   it.skipIf(real === undefined)('makes real etcd fail with the same message', async () => {
-    const r = await run(real ?? '', args, { cwd: place.dir, timeoutMs: 60_000 });
+    const r = await run(real ?? '', args, { cwd: temp.dir, timeoutMs: 60_000 });
     expect([r.code, told(r)]).toEqual([1, text]);
   });
 });
 
 describe('tsetcd gateway and grpc-proxy', () => {
-  const own = (...args: string[]): Promise<Ran> => run(process.execPath, [program, ...args], { timeoutMs: 60_000 });
+  const own = (...args: string[]): Promise<RunResult> =>
+    run(process.execPath, [program, ...args], { timeoutMs: 60_000 });
 
   it('print help, which lists --balance only under the name tsetcd', async () => {
     for (const args of [['gateway'], ['grpc-proxy', 'start', '--help'], ['help', 'gateway', 'start']]) {

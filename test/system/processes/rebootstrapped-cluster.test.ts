@@ -5,7 +5,7 @@ import { expect, it } from 'vitest';
 import { ProcessCluster } from '../../support/cluster.ts';
 import { httpGet, type MemberProcess, program, run } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
-import { exitsWith, failureOf, jsonErrors } from '../../support/error-reason.ts';
+import { exitsWith, parseFailure, jsonErrors } from '../../support/error-reason.ts';
 
 let cluster: ProcessCluster | undefined;
 
@@ -40,7 +40,7 @@ it('a member with old data refuses to join a re-bootstrapped cluster, and can be
       `--endpoints=${a.endpoint}`,
       jsonErrors,
     ]);
-  expect(failureOf(await rescue())).toEqual(exitsWith(1, 'clusterBootstrappedAgain', last.options.dataDir));
+  expect(parseFailure(await rescue())).toEqual(exitsWith(1, 'clusterBootstrappedAgain', last.options.dataDir));
 
   // Without a leader, the longer log would win the election.
   for (const m of [a, b]) await m.stop();

@@ -4,15 +4,16 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { Auth } from '../../../src/api/gen/methods.ts';
 import { connect } from '../../../src/client/index.ts';
-import { oneMember, scratch, top } from '../../support/member.ts';
+import { startSingleMember, scratch, repoRoot } from '../../support/member.ts';
 
 it('a member keeps serving after its program files are removed', async () => {
   const { dir, remove } = scratch();
-  for (const part of ['bin', 'dist', 'package.json']) cpSync(join(top, part), join(dir, part), { recursive: true });
-  symlinkSync(join(top, 'node_modules'), join(dir, 'node_modules'));
+  for (const part of ['bin', 'dist', 'package.json'])
+    cpSync(join(repoRoot, part), join(dir, part), { recursive: true });
+  symlinkSync(join(repoRoot, 'node_modules'), join(dir, 'node_modules'));
   const link = join(dir, 'bin/etcd');
   symlinkSync('tsetcd', link);
-  const member = await oneMember({ link });
+  const member = await startSingleMember({ link });
   const client = connect({ endpoints: [member.endpoint] });
   try {
     rmSync(join(dir, 'dist'), { recursive: true });

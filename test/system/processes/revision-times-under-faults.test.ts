@@ -5,8 +5,8 @@
  *     TSETCD_TIMES_SECONDS=1800 TSETCD_TIMES_SEED=7 npx vitest run test/system/processes/revision-times-under-faults.test.ts
  */
 import { expect, it } from 'vitest';
-import { type Kind, ProcessCluster } from '../../support/cluster.ts';
-import { httpGet, type MemberProcess, reference } from '../../support/member.ts';
+import { type ServerKind, ProcessCluster } from '../../support/cluster.ts';
+import { httpGet, type MemberProcess, referenceProgram } from '../../support/member.ts';
 import { random } from '../../support/random.ts';
 import { sleep } from '../../support/wait.mjs';
 
@@ -170,12 +170,12 @@ class Trial {
 it(
   'members map times to the correct revisions under pauses, kills and partitions',
   async () => {
-    const kinds: readonly (readonly Kind[])[] = [
+    const kinds: readonly (readonly ServerKind[])[] = [
       ['tsetcd', 'tsetcd', 'tsetcd'],
-      ['tsetcd', 'tsetcd', reference('etcd') === undefined ? 'tsetcd' : 'etcd'],
+      ['tsetcd', 'tsetcd', referenceProgram('etcd') === undefined ? 'tsetcd' : 'etcd'],
     ];
     for (let [seed, leftMs] = [firstSeed, seconds * 1000]; leftMs > 0; seed++, leftMs -= roundMs) {
-      const cluster = await ProcessCluster.start({ kinds: kinds[seed % 2] as readonly Kind[], network: true });
+      const cluster = await ProcessCluster.start({ kinds: kinds[seed % 2] as readonly ServerKind[], network: true });
       try {
         const trial = new Trial(cluster, seed);
         await trial.run(Math.min(leftMs, roundMs));

@@ -7,7 +7,7 @@ import { EtcdError } from '../../../src/client/errors.ts';
 import { connectGrpcJs } from '../../../src/wire/grpc-js-channel.ts';
 import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
-import { reference } from '../../support/member.ts';
+import { referenceProgram } from '../../support/member.ts';
 import { sleep, until } from '../../support/wait.mjs';
 
 vi.setConfig({ testTimeout: 240_000 });
@@ -62,7 +62,7 @@ it.each([
   expect(doubtful).toEqual([]);
 });
 
-const load = reference('load');
+const load = referenceProgram('load');
 it.skipIf(load === undefined)("a rolling restart causes no errors for etcd's Go client", async () => {
   cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'] });
   const endpoints = cluster.members.map((m) => m.endpoint).join(',');

@@ -4,14 +4,14 @@ import { Resolver } from 'node:dns/promises';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { atTestEnd } from '../../support/at-end.ts';
+import { atTestEnd } from '../../support/teardown.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
-import { freePorts, httpGet, run, top } from '../../support/member.ts';
+import { freePorts, httpGet, run, repoRoot } from '../../support/member.ts';
 import { isInstalled } from '../../support/net/system-proxies.ts';
 import { Workspace } from '../../support/sidecar/workspace.ts';
 import { sleep, until } from '../../support/wait.mjs';
 
-const tools = join(top, '.cache/service-discovery');
+const tools = join(repoRoot, '.cache/service-discovery');
 const canRun = isInstalled('nginx') && spawnSync('micromamba', ['--version']).status === 0;
 
 async function installReaders(): Promise<void> {
@@ -50,7 +50,7 @@ it.skipIf(!canRun)(
     const register = (address: string) =>
       work.tsetcd(
         `register web ${address} --as grpc,traefik,dns=example.test --ttl 8 --drain 3s --interval 300ms --check http://${address}/ --`,
-        join(top, 'test/support/sidecar/server.py'),
+        join(repoRoot, 'test/support/sidecar/server.py'),
         address,
       );
     const [staying, leaving] = [register(first), register(second)];
@@ -105,19 +105,19 @@ it.skipIf(!canRun)(
     await expectInstances(first);
 
     const lock = work.tsetcd('lock job --ttl 30 --on-lost stop -- sh -c', 'echo ready; exec sleep 200');
-    await lock.prints('ready');
+    await lock.waitForOutput('ready');
     await (await cluster.leader()).stop('SIGKILL');
     const successor = register(second);
     await expectInstances(first, second);
     expect(await lock.stop(), 'the election must not stop a locked command').toBe(143);
 
     await Promise.all(cluster.running.map((member) => member.stop('SIGKILL')));
-    for (const job of [staying, successor]) await job.prints('session lease expired');
+    for (const job of [staying, successor]) await job.waitForOutput('session lease expired');
     await Promise.all(cluster.members.map((member) => member.start()));
     for (const job of [staying, successor])
       await until('a new registration', () => /expired[^]*: registered/.test(job.output()));
     await expectInstances(first, second);
-    await renderer.prints('reconnected');
+    await renderer.waitForOutput('reconnected');
     expect(await staying.stop()).toBe(143);
     await expectInstances(second);
 

@@ -2,14 +2,14 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { connect, rpc, type Client } from '../../../src/client/index.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
-import { type MemberProcess, oneMember } from '../../support/member.ts';
+import { type MemberProcess, startSingleMember } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
 let member: MemberProcess & { remove(): Promise<void> };
 let client: Client;
 
 beforeAll(async () => {
-  member = await oneMember({ args: ['--warning-unary-request-duration=1ns', '--warning-apply-duration=1ns'] });
+  member = await startSingleMember({ args: ['--warning-unary-request-duration=1ns', '--warning-apply-duration=1ns'] });
   client = connect({ endpoints: [member.endpoint], requestTimeoutMs: 30_000 });
 }, 90_000);
 afterAll(() => client?.close());
@@ -131,7 +131,7 @@ it('slow gateway requests are logged, and slow applies are counted in the metric
 }, 60_000);
 
 it('the slow request log includes keys only with --log-request-keys', async () => {
-  const other = await oneMember({ args: ['--warning-unary-request-duration=1ns', '--log-request-keys'] });
+  const other = await startSingleMember({ args: ['--warning-unary-request-duration=1ns', '--log-request-keys'] });
   try {
     await connect({ endpoints: [other.endpoint] }).put('secret/a', 'value');
     await until('the line', () => /"msg":"request stats".*"keys":\["secret\/a"\]/.test(other.log));

@@ -15,7 +15,7 @@ import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
 import { defaultWireLimits } from '../../../src/wire/limits.ts';
 import { ClientListener } from '../../../src/wire/listener.ts';
 import { GrpcServer } from '../../../src/wire/server-call.ts';
-import { type MemberProcess, oneMember } from '../../support/member.ts';
+import { type MemberProcess, startSingleMember } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
 const clock = new RealClock();
@@ -85,7 +85,7 @@ function channelTo(member: MemberProcess): Channel {
 }
 
 async function traced(port: number, ...more: string[]): Promise<MemberProcess> {
-  const member = await oneMember({
+  const member = await startSingleMember({
     args: ['--enable-distributed-tracing', '--distributed-tracing-address', `127.0.0.1:${port}`, ...more],
   });
   undo.push(() => member.remove());

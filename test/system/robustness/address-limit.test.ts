@@ -5,7 +5,7 @@ import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { connect } from '../../../src/client/index.ts';
-import { oneMember, program } from '../../support/member.ts';
+import { startSingleMember, program } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
 const gibibyteInKiB = 1024 * 1024;
@@ -14,7 +14,7 @@ it.runIf(process.platform === 'linux')(
   'a member rebuilds a missing index and serves under a ulimit -v address space limit',
   { timeout: 120_000 },
   async () => {
-    const member = await oneMember();
+    const member = await startSingleMember();
     const client = connect({ endpoints: [member.endpoint] });
     try {
       // Enough for a separate thread to build the index.

@@ -7,21 +7,28 @@ import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { methods } from '../../../src/api/gen/methods.ts';
 import { SeededRandom } from '../../../src/base/random.ts';
 import { type Client, compare, connect, EtcdError, op, rpc } from '../../../src/client/index.ts';
-import { freePorts, httpGet, MemberProcess, oneMember, reference, scratch } from '../../support/member.ts';
+import {
+  freePorts,
+  httpGet,
+  MemberProcess,
+  startSingleMember,
+  referenceProgram,
+  scratch,
+} from '../../support/member.ts';
 import { sleep, until } from '../../support/wait.mjs';
 
 const full = process.env['TSETCD_FULL'] !== undefined;
-const place = scratch();
+const temp = scratch();
 let ours: MemberProcess & { remove(): Promise<void> };
 let theirs: MemberProcess | undefined;
 const clients: Client[] = [];
 
 beforeAll(async () => {
-  ours = await oneMember();
-  if (reference('etcd') !== undefined) {
+  ours = await startSingleMember();
+  if (referenceProgram('etcd') !== undefined) {
     const [clientPort = 0, peerPort = 0] = await freePorts(2);
-    mkdirSync(`${place.dir}/logs`);
-    theirs = new MemberProcess({ kind: 'etcd', dataDir: `${place.dir}/etcd`, clientPort, peerPort });
+    mkdirSync(`${temp.dir}/logs`);
+    theirs = new MemberProcess({ kind: 'etcd', dataDir: `${temp.dir}/etcd`, clientPort, peerPort });
     await theirs.start();
   }
   for (const m of [ours, theirs]) {

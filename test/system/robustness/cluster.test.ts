@@ -133,7 +133,7 @@ describe(`a three-member cluster (${kills} kills, seed ${seed})`, () => {
     const leader = await cluster.leader();
     const follower = cluster.members.find((m) => m !== leader) as MemberProcess;
     const client = cluster.client(follower);
-    const joiner = await cluster.joiner('m3', 'tsetcd', async (url) => {
+    const joiner = await cluster.addMember('m3', 'tsetcd', async (url) => {
       await until('the members to be connected', () =>
         client.call(rpc.Cluster.memberAdd, { peerURLs: [url], isLearner: true }).then(
           () => true,
@@ -188,7 +188,7 @@ describe(`a three-member cluster (${kills} kills, seed ${seed})`, () => {
     leader.child = undefined;
     cluster.members.splice(cluster.members.indexOf(leader), 1);
 
-    const replacement = await cluster.joiner('m4', 'tsetcd', async (url) => {
+    const replacement = await cluster.addMember('m4', 'tsetcd', async (url) => {
       await until('the members to be connected', () =>
         client.call(rpc.Cluster.memberAdd, { peerURLs: [url] }).then(
           () => true,

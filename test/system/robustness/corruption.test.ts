@@ -59,7 +59,7 @@ async function mend(): Promise<void> {
   cluster.members.splice(cluster.members.indexOf(victim), 1);
   // Only now: the check would raise it again.
   await other.call(rpc.Maintenance.alarm, { action: 2, memberID: victimId, alarm: 2 });
-  const joiner = await cluster.joiner('again', 'tsetcd', async (url) => {
+  const joiner = await cluster.addMember('again', 'tsetcd', async (url) => {
     await until('the members to be connected', () =>
       other.call(rpc.Cluster.memberAdd, { peerURLs: [url] }).then(
         () => true,

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { top } from '../../support/member.ts';
+import { repoRoot } from '../../support/member.ts';
 import { drills, type DrillResult } from './drill/drills.mjs';
 import { faults } from './drill/known-faults.mjs';
 
@@ -36,6 +36,6 @@ it(
 
 it('each patch that reintroduces a known bug for the drills still applies to the source', () => {
   const changes = faults.flatMap((f) => f.changes ?? []);
-  const stale = changes.filter(([file, was]) => readFileSync(join(top, file), 'utf8').split(was).length !== 2);
+  const stale = changes.filter(([file, was]) => readFileSync(join(repoRoot, file), 'utf8').split(was).length !== 2);
   expect(stale).toEqual([]);
 });

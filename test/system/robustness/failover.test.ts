@@ -3,7 +3,7 @@
 import { beforeAll, describe, expect, it } from 'vitest';
 import { Code, connect, EtcdError } from '../../../src/client/index.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
-import { freePorts, httpGet, type MemberProcess, program, reference, run } from '../../support/member.ts';
+import { freePorts, httpGet, type MemberProcess, program, referenceProgram, run } from '../../support/member.ts';
 import { sleep, until } from '../../support/wait.mjs';
 
 describe('a client of three members', () => {
@@ -55,7 +55,7 @@ describe('a client of three members', () => {
   });
 
   it('asks every member with --cluster, as etcdctl does', async () => {
-    const etcdctl = reference('etcdctl');
+    const etcdctl = referenceProgram('etcdctl');
     const leader = await cluster.leader();
     const away = cluster.members.find((m) => m !== leader) as MemberProcess;
     const asked = leader.endpoint;
@@ -96,7 +96,7 @@ describe('a client of three members', () => {
     const before = await startedPuts(leader);
     // Without the others it can only wait.
     for (const m of followers) m.child?.kill('SIGSTOP');
-    const etcdctl = reference('etcdctl');
+    const etcdctl = referenceProgram('etcdctl');
     const [ours, theirs] = [[process.execPath, program], etcdctl === undefined ? undefined : [etcdctl]].map(
       (command, i) =>
         command === undefined

@@ -2,17 +2,17 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, rpc, type Client } from '../../../src/client/index.ts';
 import { failpointNames } from '../../../src/host/failpoints.ts';
-import { freePorts, oneMember, run, program } from '../../support/member.ts';
+import { freePorts, startSingleMember, run, program } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
 describe('a member with GOFAIL_HTTP', () => {
-  let member: Awaited<ReturnType<typeof oneMember>>;
+  let member: Awaited<ReturnType<typeof startSingleMember>>;
   let client: Client;
   let control = '';
   beforeAll(async () => {
     const [port = 0] = await freePorts(1);
     control = `http://127.0.0.1:${port}`;
-    member = await oneMember({
+    member = await startSingleMember({
       env: { GOFAIL_HTTP: `127.0.0.1:${port}`, GOFAIL_FAILPOINTS: 'raftBeforeSave=print;ofAnotherVersion=panic' },
     });
     client = connect({ endpoints: [member.endpoint] });

@@ -15,12 +15,12 @@ import { RealDisk } from '../../../src/host/disk/real-disk.ts';
 import { startMember } from '../../../src/server/embed.ts';
 import { reconcileDatabaseFile } from '../../unit/server/bootstrap/reconcile.ts';
 import { defaultBackendOptions, openBackend } from '../../../src/store/revlog/log-backend.ts';
-import { freePorts, oneMember, program, scratch } from '../../support/member.ts';
+import { freePorts, startSingleMember, program, scratch } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 import { startOn } from './in-process.ts';
 import { mentioning, withReason } from '../../support/error-reason.ts';
 
-const place = scratch();
+const temp = scratch();
 
 describe('a disk error (F-1)', () => {
   /** Its threads' syncs of files whose path matches fail once `broken` is set, or writes do. */
@@ -85,7 +85,7 @@ describe('a disk error (F-1)', () => {
   });
 
   it('causes exit status 21, logs the file and errno, and loses no acknowledged write', async () => {
-    const member = await oneMember();
+    const member = await startSingleMember();
     try {
       const first = connect({ endpoints: [member.endpoint] });
       for (let i = 0; i < 20; i++) await first.put(`big${i}`, Buffer.alloc(100_000, 'x'));
@@ -147,9 +147,9 @@ describe('a disk error (F-1)', () => {
 });
 
 describe('the data directory (D-14, F-12)', () => {
-  let member: Awaited<ReturnType<typeof oneMember>>;
+  let member: Awaited<ReturnType<typeof startSingleMember>>;
   beforeAll(async () => {
-    member = await oneMember();
+    member = await startSingleMember();
     const client = connect({ endpoints: [member.endpoint] });
     await client.put('k', 'v');
     client.close();
@@ -198,7 +198,7 @@ describe('the data directory (D-14, F-12)', () => {
 
   it('is rejected with exit status 20 if a newer version wrote it', async () => {
     await member.stop();
-    const dir = join(place.dir, 'newer');
+    const dir = join(temp.dir, 'newer');
     cpSync(member.options.dataDir, dir, { recursive: true });
     const clock = new RealClock();
     const disk: Disk = new RealDisk();
@@ -218,13 +218,13 @@ describe('the data directory (D-14, F-12)', () => {
   });
 
   it('is rejected with exit status 20 if its WAL is from another member', async () => {
-    const other = await oneMember({ name: 'other' });
+    const other = await startSingleMember({ name: 'other' });
     const client = connect({ endpoints: [member.endpoint] });
     for (let i = 0; i < 50; i++) await client.put('more', String(i));
     client.close();
     await member.stop();
     await other.stop();
-    const dir = join(place.dir, 'mixed');
+    const dir = join(temp.dir, 'mixed');
     cpSync(member.options.dataDir, dir, { recursive: true });
     rmSync(join(dir, 'member/wal'), { recursive: true });
     cpSync(join(other.options.dataDir, 'member/wal'), join(dir, 'member/wal'), { recursive: true });
@@ -238,7 +238,7 @@ describe('a signal (F-14)', () => {
   it.each(['SIGTERM', 'SIGINT'] as const)(
     '%s fails streams and pending calls with Unavailable, then terminates the process',
     async (signal) => {
-      const member = await oneMember();
+      const member = await startSingleMember();
       const client = connect({ endpoints: [member.endpoint] });
       const lease = await client.grantLease(100);
       const { stream: watch } = await client.connection.stream(rpc.Watch.watch);
@@ -275,7 +275,7 @@ describe('a signal (F-14)', () => {
   );
 
   it('gives exit status 143 or 130 in a shell, and 0 when the member is PID 1', async () => {
-    const member = await oneMember();
+    const member = await startSingleMember();
     await member.stop();
     const o = member.options;
     const flags = ['--data-dir', o.dataDir, '--listen-client-urls', member.url, '--advertise-client-urls', member.url];
@@ -312,7 +312,7 @@ describe('a signal (F-14)', () => {
 
 describe('a stalled thread pool', () => {
   it('does not block puts', async () => {
-    const member = await startMember({ dataDir: join(place.dir, 'pool') });
+    const member = await startMember({ dataDir: join(temp.dir, 'pool') });
     await member.client.put('k', 'warm');
     // Four jobs that hold all of libuv's threads for some seconds.
     const size = Number(process.env['UV_THREADPOOL_SIZE'] ?? 4);
@@ -339,7 +339,7 @@ describe('a stalled thread pool', () => {
     expect(slowest.ms).toBeLessThan(1500);
     await until('the pool to be free', () => running === 0);
     await member.close();
-    const again = await startMember({ dataDir: join(place.dir, 'pool') });
+    const again = await startMember({ dataDir: join(temp.dir, 'pool') });
     expect(await again.client.getText('k')).toBe(String(puts - 1));
     await again.close();
   });

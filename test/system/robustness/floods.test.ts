@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, type Client } from '../../../src/client/index.ts';
-import { oneMember, type MemberProcess } from '../../support/member.ts';
+import { startSingleMember, type MemberProcess } from '../../support/member.ts';
 import { sleep, until } from '../../support/wait.mjs';
 
 const full = process.env['TSETCD_FLOOD_SECONDS'] !== undefined;
@@ -93,7 +93,7 @@ function flood(kind: string): Promise<{ connections: number; bytes: number; clos
 }
 
 beforeAll(async () => {
-  member = await oneMember({ args: ['--log-level', 'error'] });
+  member = await startSingleMember({ args: ['--log-level', 'error'] });
   client = connect({ endpoints: [member.endpoint], requestTimeoutMs: 30_000 });
   // Something to read for who asks for everything.
   const value = Buffer.alloc(100_000, 1);

@@ -14,7 +14,7 @@ import { readServerOptions } from '../../../src/server/config/options.ts';
 import { startServer } from '../../../src/server/server.ts';
 import { createTokenProvider } from '../../../src/server/auth/create-token-provider.ts';
 
-export interface Running {
+export interface RunningMember {
   readonly client: Client;
   /** What ended the member by itself, if anything did. */
   readonly fatal: Promise<Error>;
@@ -29,7 +29,7 @@ const noFiles = (): never => {
 export async function startOn(
   disk: Disk,
   options: { readonly dataDir?: string; readonly args?: readonly string[] } = {},
-): Promise<Running> {
+): Promise<RunningMember> {
   const url = 'http://127.0.0.1:0';
   const argv = [
     `--data-dir=${options.dataDir ?? 'data'}`,
@@ -82,7 +82,7 @@ export function readTree(dir: string): Map<string, Uint8Array> {
 }
 
 /** A disk in memory that has these files below `data`. */
-export function diskOf(files: ReadonlyMap<string, Uint8Array>): MemoryDisk {
+export function diskWithFiles(files: ReadonlyMap<string, Uint8Array>): MemoryDisk {
   const disk = new MemoryDisk(new RealClock());
   disk.mkdir('data', 0o700);
   for (const [name, bytes] of files) {

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { request } from 'node:http';
 import { SeededRandom } from '../../../src/base/random.ts';
 import { type Client, connect, rpc } from '../../../src/client/index.ts';
-import { freePorts, oneMember, type MemberProcess } from '../../support/member.ts';
+import { freePorts, startSingleMember, type MemberProcess } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 import { History, isAmbiguous, type Change } from './history.ts';
 
@@ -51,7 +51,7 @@ describe(`a member that crashes at a failpoint (seed ${seed})`, () => {
 
   beforeAll(async () => {
     [control = 0] = await freePorts(1);
-    member = await oneMember({
+    member = await startSingleMember({
       args: ['--compaction-batch-limit=50', '--compaction-sleep-interval=1ms', '--snapshot-count=200'],
       env: { GOFAIL_HTTP: `127.0.0.1:${control}` },
     });

@@ -5,7 +5,7 @@ import { connect, rpc, type Client } from '../../../src/client/index.ts';
 import { freePorts, MemberProcess, scratch } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
-let place: ReturnType<typeof scratch>;
+let temp: ReturnType<typeof scratch>;
 let members: MemberProcess[] = [];
 const clients: Client[] = [];
 
@@ -28,7 +28,7 @@ async function start(name: string, n: number): Promise<void> {
     const urls = peers.map(peerUrl).join(',');
     return new MemberProcess({
       name: `m${i}`,
-      dataDir: join(place.dir, `${name}-m${i}`),
+      dataDir: join(temp.dir, `${name}-m${i}`),
       clientPort: client,
       peerPort: peers[0],
       initialCluster,
@@ -72,12 +72,12 @@ async function sameHashes(): Promise<void> {
 
 // A second try begins anew.
 beforeEach(() => {
-  place = scratch();
+  temp = scratch();
 });
 afterEach(async () => {
   for (const c of clients.splice(0)) c.close();
   await Promise.all(members.map((m) => m.stop('SIGKILL')));
-  place.remove();
+  temp.remove();
 });
 
 /** Seven: TSETCD_MEMBERS=7 npm test larger-clusters */
@@ -122,7 +122,7 @@ async function stranger(): Promise<void> {
   await out.stop('SIGTERM');
   const stray = new MemberProcess({
     ...out.options,
-    dataDir: join(place.dir, 'stray'),
+    dataDir: join(temp.dir, 'stray'),
     args: [...(out.options.args ?? []), '--initial-cluster-token', 'another', '--initial-election-tick-advance=false'],
   });
   stray.spawn();

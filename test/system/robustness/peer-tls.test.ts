@@ -3,17 +3,17 @@ import { copyFileSync, mkdirSync, readFileSync } from 'node:fs';
 import { request } from 'node:https';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect } from '../../../src/client/index.ts';
-import { Authority, type Pair } from '../../support/certificates.ts';
-import { freePorts, MemberProcess, reference, scratch } from '../../support/member.ts';
+import { TestCA, type CertKeyPair } from '../../support/certificates.ts';
+import { freePorts, MemberProcess, referenceProgram, scratch } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
-const place = scratch();
-const live = `${place.dir}/live`;
-const authority = new Authority(`${place.dir}/ca`);
-const stranger = new Authority(`${place.dir}/stranger`);
+const temp = scratch();
+const live = `${temp.dir}/live`;
+const ca = new TestCA(`${temp.dir}/ca`);
+const stranger = new TestCA(`${temp.dir}/stranger`);
 const pairs = [
-  authority.issue('p0', { cn: 'member', san: 'IP:127.0.0.1' }),
-  authority.issue('p1', { cn: 'member', san: 'IP:127.0.0.1' }),
+  ca.issue('p0', { cn: 'member', san: 'IP:127.0.0.1' }),
+  ca.issue('p1', { cn: 'member', san: 'IP:127.0.0.1' }),
 ] as const;
 const started: MemberProcess[] = [];
 
@@ -30,7 +30,7 @@ async function cluster(
       new MemberProcess({
         name: `${name}${i}`,
         kind,
-        dataDir: `${place.dir}/${name}${i}`,
+        dataDir: `${temp.dir}/${name}${i}`,
         clientPort: ports[2 * i] ?? 0,
         peerPort: ports[2 * i + 1] ?? 0,
         // Later flags win.
@@ -53,17 +53,17 @@ async function cluster(
   return members;
 }
 
-function present(pair: Pair): void {
+function present(pair: CertKeyPair): void {
   copyFileSync(pair.cert, `${live}/peer.pem`);
   copyFileSync(pair.key, `${live}/peer.key`);
 }
 
 /** Status of a peer's version page. */
-function ask(member: MemberProcess, pair: Pair | undefined): Promise<number> {
+function ask(member: MemberProcess, pair: CertKeyPair | undefined): Promise<number> {
   return new Promise((resolve, reject) => {
     const own = pair === undefined ? {} : { cert: readFileSync(pair.cert), key: readFileSync(pair.key) };
     const url = `https://127.0.0.1:${member.options.peerPort}/version`;
-    request(url, { agent: false, ca: readFileSync(authority.ca), ...own }, (r) => resolve(r.resume().statusCode ?? 0))
+    request(url, { agent: false, ca: readFileSync(ca.ca), ...own }, (r) => resolve(r.resume().statusCode ?? 0))
       .on('error', reject)
       .end();
   });
@@ -72,7 +72,7 @@ function ask(member: MemberProcess, pair: Pair | undefined): Promise<number> {
 beforeAll(() => {
   mkdirSync(live);
   present(pairs[0]);
-  copyFileSync(authority.ca, `${live}/ca.pem`);
+  copyFileSync(ca.ca, `${live}/ca.pem`);
 });
 afterAll(async () => {
   for (const m of started) await m.stop('SIGKILL');
@@ -80,24 +80,28 @@ afterAll(async () => {
 
 describe('peer TLS', () => {
   it('S-097: survives certificate rotation and restarts, and rejects untrusted peers', async () => {
-    const [a, b, c] = (await cluster(['tsetcd', 'tsetcd', reference('etcd') === undefined ? 'tsetcd' : 'etcd'], 'm', [
-      ...[
-        '--peer-cert-file',
-        `${live}/peer.pem`,
-        '--peer-key-file',
-        `${live}/peer.key`,
-        '--peer-trusted-ca-file',
-        `${live}/ca.pem`,
+    const [a, b, c] = (await cluster(
+      ['tsetcd', 'tsetcd', referenceProgram('etcd') === undefined ? 'tsetcd' : 'etcd'],
+      'm',
+      [
+        ...[
+          '--peer-cert-file',
+          `${live}/peer.pem`,
+          '--peer-key-file',
+          `${live}/peer.key`,
+          '--peer-trusted-ca-file',
+          `${live}/ca.pem`,
+        ],
+        ...['--peer-client-cert-auth', '--peer-cert-allowed-cn', 'member'],
       ],
-      ...['--peer-client-cert-auth', '--peer-cert-allowed-cn', 'member'],
-    ])) as [MemberProcess, MemberProcess, MemberProcess];
+    )) as [MemberProcess, MemberProcess, MemberProcess];
     expect(await ask(a, pairs[0])).toBe(200);
-    const others: [Pair | undefined, string][] = [
+    const others: [CertKeyPair | undefined, string][] = [
       [undefined, "tls: client didn't provide a certificate"],
       [stranger.issue('s', { cn: 'member' }), 'x509: certificate signed by unknown authority'],
-      [authority.issue('other'), 'client certificate authentication failed'],
+      [ca.issue('other'), 'client certificate authentication failed'],
       [
-        authority.issue('away', { cn: 'member', san: 'IP:10.9.8.7' }),
+        ca.issue('away', { cn: 'member', san: 'IP:10.9.8.7' }),
         'x509: certificate is valid for 10.9.8.7, not 127.0.0.1',
       ],
     ];

@@ -15,7 +15,15 @@ import { parseRevokedSerials } from '../../../src/host/tls/crl.ts';
 import { inspectCertificate } from '../../../src/ops/certificates/inspect.ts';
 import { issueCertificate, createCa } from '../../../src/ops/certificates/issue.ts';
 import { messageToJson } from '../../../src/server/http/proto-json.ts';
-import { block, frame, grpcFields, message, parseFrames, preface, u32 } from '../../conformance/wire/raw.ts';
+import {
+  headerBlock,
+  frame,
+  grpcFields,
+  message,
+  parseFrames,
+  preface,
+  u32,
+} from '../../conformance/wire/raw-http2.ts';
 import { freePorts, MemberProcess, scratch } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
@@ -28,8 +36,8 @@ const harmless = methods.filter(
     !/Auth(Enable|Disable)|User|Role|Snapshot|Defragment|MoveLeader|Downgrade|Member|Alarm|Lock|Campaign/.test(m.path),
 );
 
-const place = scratch();
-const pki = join(place.dir, 'pki');
+const temp = scratch();
+const pki = join(temp.dir, 'pki');
 const secret = randomBytes(32);
 let member: MemberProcess;
 let tlsPort = 0;
@@ -117,11 +125,11 @@ beforeAll(async () => {
     hosts: ['localhost', '127.0.0.1'],
     ...made,
   });
-  writeFileSync(join(place.dir, 'jwt'), secret);
+  writeFileSync(join(temp.dir, 'jwt'), secret);
   const [clientPort = 0, peerPort = 0, port = 0] = await freePorts(3);
   tlsPort = port;
   member = new MemberProcess({
-    dataDir: join(place.dir, 'data'),
+    dataDir: join(temp.dir, 'data'),
     clientPort,
     peerPort,
     args: [
@@ -142,7 +150,7 @@ beforeAll(async () => {
         join(pki, 'ca.crt'),
         '--client-cert-auth',
       ],
-      ...['--auth-token', `jwt,sign-method=HS256,priv-key=${join(place.dir, 'jwt')}`],
+      ...['--auth-token', `jwt,sign-method=HS256,priv-key=${join(temp.dir, 'jwt')}`],
     ],
   });
   await member.start();
@@ -302,7 +310,7 @@ describe(`fuzzing (${inputs} inputs, seed ${seed})`, () => {
               : mutated(r, m.request.encode({ key: r.bytes(6) } as never));
           const whole = r.float() < 0.9 ? message(body) : mutated(r, message(body));
           const token = r.float() < 0.6 ? [['token', jwt()] as const] : [];
-          frames.push(frame(1, 4, id, block(grpcFields(m.path, token))), frame(0, 1, id, whole));
+          frames.push(frame(1, 4, id, headerBlock(grpcFields(m.path, token))), frame(0, 1, id, whole));
         }
         const socket = connectTcp(member.options.clientPort, '127.0.0.1', () => socket.write(Buffer.concat(frames)));
         const ended = new Set<number>();
@@ -343,7 +351,7 @@ describe(`fuzzing (${inputs} inputs, seed ${seed})`, () => {
     const r = new SeededRandom(seed + 5);
     const pem = readFileSync(join(pki, 'm.crt'));
     const der = Buffer.from(pem.toString('latin1').replace(/-----[^-]+-----|\s/g, ''), 'base64');
-    const file = join(place.dir, 'fuzz.crt');
+    const file = join(temp.dir, 'fuzz.crt');
     const options = {
       keyFile: join(pki, 'm.key'),
       caFile: join(pki, 'ca.crt'),

@@ -18,7 +18,7 @@ import {
   type Client,
 } from '../../../src/client/index.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
-import { goRecipes, GoSide } from '../../support/go-recipes.ts';
+import { goRecipes, GoRecipesProcess } from '../../support/go-recipes.ts';
 import { until } from '../../support/wait.mjs';
 
 let cluster: ProcessCluster;
@@ -40,7 +40,9 @@ it('recipes serve all waiters and keep held locks after the leader is killed', {
   const holder = await Session.create(holds, { ttlSeconds: 60 });
   const waiter = await Session.create(waits, { ttlSeconds: 60 });
   const go =
-    goRecipes === undefined ? undefined : new GoSide(goRecipes, cluster.members.map((m) => m.endpoint).join(','));
+    goRecipes === undefined
+      ? undefined
+      : new GoRecipesProcess(goRecipes, cluster.members.map((m) => m.endpoint).join(','));
 
   const held = {
     lock: new Mutex(holder, 'lock'),

@@ -3,15 +3,15 @@ import { mkdirSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../src/base/random.ts';
 import { type Client, connect, op, rpc } from '../../../src/client/index.ts';
-import { freePorts, MemberProcess, oneMember, reference, scratch } from '../../support/member.ts';
+import { freePorts, MemberProcess, startSingleMember, referenceProgram, scratch } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
 const key = (bytes: number, tail = 'k'): Buffer => Buffer.concat([Buffer.alloc(bytes - 1, 'a'), Buffer.from(tail)]);
 
 describe('keys of 1, 1,000 and 100,000 bytes', () => {
-  let member: Awaited<ReturnType<typeof oneMember>>;
+  let member: Awaited<ReturnType<typeof startSingleMember>>;
   beforeAll(async () => {
-    member = await oneMember({ args: ['--max-request-bytes=2000000'] });
+    member = await startSingleMember({ args: ['--max-request-bytes=2000000'] });
   });
 
   it('survive put, range, watch, compaction and restart; an empty key is rejected', async () => {
@@ -74,16 +74,16 @@ describe('keys of 1, 1,000 and 100,000 bytes', () => {
   });
 });
 
-describe.skipIf(reference('etcd') === undefined)('HashKV', () => {
-  const place = scratch();
-  let ours: Awaited<ReturnType<typeof oneMember>>;
+describe.skipIf(referenceProgram('etcd') === undefined)('HashKV', () => {
+  const temp = scratch();
+  let ours: Awaited<ReturnType<typeof startSingleMember>>;
   let theirs: MemberProcess;
   const clients: Client[] = [];
   beforeAll(async () => {
-    ours = await oneMember({ args: ['--compaction-batch-limit=100'] });
-    mkdirSync(`${place.dir}/e`);
+    ours = await startSingleMember({ args: ['--compaction-batch-limit=100'] });
+    mkdirSync(`${temp.dir}/e`);
     const [clientPort = 0, peerPort = 0] = await freePorts(2);
-    theirs = new MemberProcess({ kind: 'etcd', dataDir: `${place.dir}/e/data`, clientPort, peerPort });
+    theirs = new MemberProcess({ kind: 'etcd', dataDir: `${temp.dir}/e/data`, clientPort, peerPort });
     await theirs.start();
     for (const m of [ours, theirs]) clients.push(connect({ endpoints: [m.endpoint] }));
   });

@@ -7,8 +7,8 @@ import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { SnapshotResponse } from '../../../src/api/gen/etcdserverpb.ts';
 import { connect } from '../../../src/client/index.ts';
-import { diskBytesOf, mb, memoryOf } from '../../support/figures.ts';
-import { oneMember, reference, run, scratch } from '../../support/member.ts';
+import { measureDiskBytes, mb, readMemoryUsage } from '../../support/resource-usage.ts';
+import { startSingleMember, referenceProgram, run, scratch } from '../../support/member.ts';
 import { sleep } from '../../support/wait.mjs';
 
 const seconds = Number(process.env['TSETCD_SNAPSHOT_SECONDS'] ?? 6);
@@ -18,10 +18,10 @@ const valueBytes = 10_000;
 const keys = Math.ceil((seconds * bytesPerSecond) / valueBytes);
 
 describe('a client that reads a snapshot at 1 MB/s under load', () => {
-  let member: Awaited<ReturnType<typeof oneMember>>;
-  const place = scratch();
+  let member: Awaited<ReturnType<typeof startSingleMember>>;
+  const temp = scratch();
   beforeAll(async () => {
-    member = await oneMember();
+    member = await startSingleMember();
   });
 
   it(
@@ -30,7 +30,7 @@ describe('a client that reads a snapshot at 1 MB/s under load', () => {
       const client = connect({ endpoints: [member.endpoint] });
       const value = (n: number): string => `${n} `.padEnd(valueBytes, 'v');
       for (let i = 0; i < keys; i++) await client.put(`k${i % keys}`, value(i));
-      const before = { memory: memoryOf(member.pid).rssAnon, disk: diskBytesOf(member.options.dataDir) };
+      const before = { memory: readMemoryUsage(member.pid).rssAnon, disk: measureDiskBytes(member.options.dataDir) };
       const revision = (await client.get('k0')).header!.revision;
 
       // Others overwrite what the reader still has to read, and compact it away: 2 MB/s.
@@ -46,15 +46,15 @@ describe('a client that reads a snapshot at 1 MB/s under load', () => {
           puts++;
           if (puts % 100 === 0) {
             await client.compact(r.header!.revision);
-            peak.memory = Math.max(peak.memory, memoryOf(member.pid).rssAnon);
-            peak.disk = Math.max(peak.disk, diskBytesOf(member.options.dataDir));
+            peak.memory = Math.max(peak.memory, readMemoryUsage(member.pid).rssAnon);
+            peak.disk = Math.max(peak.disk, measureDiskBytes(member.options.dataDir));
           }
           const ahead = puts * 5 - (performance.now() - start);
           if (ahead > 1) await sleep(ahead);
         }
       })();
 
-      const file = join(place.dir, 'snapshot.db');
+      const file = join(temp.dir, 'snapshot.db');
       const started = performance.now();
       const { bytes, blobs } = await slowSnapshot(member.url, file);
       const tookMs = performance.now() - started;
@@ -78,8 +78,8 @@ describe('a client that reads a snapshot at 1 MB/s under load', () => {
       expect(disk).toBeLessThan(2 * written + 2 * bytes + 130e6);
 
       // It is the state of one moment.
-      if (reference('etcdutl') !== undefined) {
-        const r = await run(reference('etcdutl')!, ['snapshot', 'status', file, '-w', 'json']);
+      if (referenceProgram('etcdutl') !== undefined) {
+        const r = await run(referenceProgram('etcdutl')!, ['snapshot', 'status', file, '-w', 'json']);
         expect(r.stderr).toBe('');
         const status = JSON.parse(r.stdout) as { revision: number; totalKey: number };
         expect(status.revision).toBeGreaterThanOrEqual(revision);

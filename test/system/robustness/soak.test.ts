@@ -3,8 +3,8 @@
 import { beforeAll, describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../src/base/random.ts';
 import { type Client, compare, connect, EtcdError, op, rpc } from '../../../src/client/index.ts';
-import { diskBytesOf, handlesOf, mb, memoryOf } from '../../support/figures.ts';
-import { oneMember } from '../../support/member.ts';
+import { measureDiskBytes, countOpenFiles, mb, readMemoryUsage } from '../../support/resource-usage.ts';
+import { startSingleMember } from '../../support/member.ts';
 import { sleep } from '../../support/wait.mjs';
 
 const seconds = Number(process.env['TSETCD_SOAK_SECONDS'] ?? 15);
@@ -22,9 +22,9 @@ interface Sample {
 }
 
 describe(`a member under mixed load for ${seconds} s`, () => {
-  let member: Awaited<ReturnType<typeof oneMember>>;
+  let member: Awaited<ReturnType<typeof startSingleMember>>;
   beforeAll(async () => {
-    member = await oneMember({
+    member = await startSingleMember({
       args: ['--auto-compaction-mode=revision', '--auto-compaction-retention=1000', '--snapshot-count=5000'],
     });
   });
@@ -116,10 +116,10 @@ describe(`a member under mixed load for ${seconds} s`, () => {
         await sleep(Math.max(250, seconds * 10));
         samples.push({
           at: (performance.now() - start) / 1000,
-          ...memoryOf(member.pid),
-          disk: diskBytesOf(member.options.dataDir),
+          ...readMemoryUsage(member.pid),
+          disk: measureDiskBytes(member.options.dataDir),
           db: (await client.status()).dbSize,
-          handles: handlesOf(member.pid),
+          handles: countOpenFiles(member.pid),
           ops,
         });
       }

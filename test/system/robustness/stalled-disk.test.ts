@@ -6,7 +6,7 @@ import { Maintenance } from '../../../src/api/gen/methods.ts';
 import { Code } from '../../../src/api/status.ts';
 import { connect } from '../../../src/client/index.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
-import { freePorts, top } from '../../support/member.ts';
+import { freePorts, repoRoot } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
 let cluster: ProcessCluster;
@@ -56,7 +56,7 @@ it('every interface reports the stalled disk of a follower, until the disk recov
   const page = (path: string) => fetch(`http://${follower.endpoint}/${path}`);
   const command = (...args: string[]) =>
     new Promise<string>((resolve) =>
-      execFile(`${top}/bin/tsetcd`, [`--endpoints=${leader.endpoint}`, ...args], (_error, out) => resolve(out)),
+      execFile(`${repoRoot}/bin/tsetcd`, [`--endpoints=${leader.endpoint}`, ...args], (_error, out) => resolve(out)),
     );
   const isUnavailable = (call: Promise<unknown>) =>
     call.then(

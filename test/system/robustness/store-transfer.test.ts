@@ -149,7 +149,7 @@ it('an interrupted snapshot transfer resumes where it stopped', async () => {
     0,
   );
   await until('half of the segments', () => arrived().length >= segments.length / 2);
-  await net.shut('b');
+  await net.closePort('b');
   await until('the end of the transfer', () => leader.said('failed to send database snapshot').length > 0);
   await net.reopen('b');
   await expectAll(await starting, from);

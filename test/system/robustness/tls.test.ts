@@ -5,44 +5,44 @@ import { connect as connectTls, type TLSSocket } from 'node:tls';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import * as rpc from '../../../src/api/gen/methods.ts';
 import { type Client, connect } from '../../../src/client/index.ts';
-import { Authority, type Pair } from '../../support/certificates.ts';
-import { freePorts, MemberProcess, reference, run, scratch } from '../../support/member.ts';
+import { TestCA, type CertKeyPair } from '../../support/certificates.ts';
+import { freePorts, MemberProcess, referenceProgram, run, scratch } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
 const rotations = Number(process.env['TSETCD_ROTATIONS'] ?? 4);
-const place = scratch();
-const live = `${place.dir}/live`;
-const authority = new Authority(`${place.dir}/ca`);
-const stranger = new Authority(`${place.dir}/stranger`, 'stranger');
+const temp = scratch();
+const live = `${temp.dir}/live`;
+const ca = new TestCA(`${temp.dir}/ca`);
+const stranger = new TestCA(`${temp.dir}/stranger`, 'stranger');
 const names = 'DNS:localhost,IP:127.0.0.1';
-const servers = [authority.issue('server0', { san: names }), authority.issue('server1', { san: names })] as const;
+const servers = [ca.issue('server0', { san: names }), ca.issue('server1', { san: names })] as const;
 const people = {
-  root: authority.issue('root'),
-  alice: authority.issue('alice', { usage: 'clientAuth' }),
-  revoked: authority.issue('revoked'),
-  expired: authority.issue('expired', { days: -1 }),
-  serverOnly: authority.issue('server-only', { usage: 'serverAuth' }),
-  elsewhere: authority.issue('elsewhere', { san: 'IP:10.1.2.3' }),
+  root: ca.issue('root'),
+  alice: ca.issue('alice', { usage: 'clientAuth' }),
+  revoked: ca.issue('revoked'),
+  expired: ca.issue('expired', { days: -1 }),
+  serverOnly: ca.issue('server-only', { usage: 'serverAuth' }),
+  elsewhere: ca.issue('elsewhere', { san: 'IP:10.1.2.3' }),
   strange: stranger.issue('strange', { cn: 'root' }),
-  nameless: authority.issue('nameless', { cn: '' }),
-  unknown: authority.issue('unknown'),
+  nameless: ca.issue('nameless', { cn: '' }),
+  unknown: ca.issue('unknown'),
 };
 const clients: Client[] = [];
 let member: MemberProcess;
 let secureUrl = '';
 let metricsUrl = '';
-const socket = `${place.dir}/member.sock`;
+const socket = `${temp.dir}/member.sock`;
 
-function present(pair: Pair): void {
+function present(pair: CertKeyPair): void {
   copyFileSync(pair.cert, `${live}/server.pem`);
   copyFileSync(pair.key, `${live}/server.key`);
 }
 
-function client(pair: Pair | undefined, endpoint = secureUrl): Client {
+function client(pair: CertKeyPair | undefined, endpoint = secureUrl): Client {
   const own = pair === undefined ? {} : { cert: readFileSync(pair.cert), key: readFileSync(pair.key) };
   const c = connect({
     endpoints: [endpoint],
-    tls: { ca: readFileSync(authority.ca), serverName: 'localhost', ...own },
+    tls: { ca: readFileSync(ca.ca), serverName: 'localhost', ...own },
     requestTimeoutMs: 1500,
   });
   clients.push(c);
@@ -52,7 +52,7 @@ function client(pair: Pair | undefined, endpoint = secureUrl): Client {
 /** The answer's status, or the error's text. */
 function web(
   url: string,
-  pair: Pair | undefined,
+  pair: CertKeyPair | undefined,
   options: { readonly path: string; readonly body?: string },
 ): Promise<{ status: number; body: string }> {
   return new Promise((resolve, reject) => {
@@ -60,7 +60,7 @@ function web(
     const method = options.body === undefined ? 'GET' : 'POST';
     const r = request(
       `${url}${options.path}`,
-      { agent: false, ca: readFileSync(authority.ca), method, ...own },
+      { agent: false, ca: readFileSync(ca.ca), method, ...own },
       (response) => {
         let body = '';
         response.setEncoding('utf8').on('data', (d: string) => (body += d));
@@ -75,14 +75,14 @@ function web(
 beforeAll(async () => {
   mkdirSync(live);
   present(servers[0]);
-  copyFileSync(authority.ca, `${live}/ca.pem`);
-  copyFileSync(authority.revoke().der, `${live}/crl`);
+  copyFileSync(ca.ca, `${live}/ca.pem`);
+  copyFileSync(ca.revoke().der, `${live}/crl`);
   const [clientPort = 0, peerPort = 0, securePort = 0, metricsPort = 0] = await freePorts(4);
   secureUrl = `https://127.0.0.1:${securePort}`;
   metricsUrl = `https://127.0.0.1:${metricsPort}`;
   const plain = `http://127.0.0.1:${clientPort}`;
   member = new MemberProcess({
-    dataDir: `${place.dir}/data`,
+    dataDir: `${temp.dir}/data`,
     clientPort,
     peerPort,
     args: [
@@ -137,7 +137,7 @@ describe('a member with client TLS', () => {
 
   it('S-007: rejects revoked certificates, and all clients while the CRL is unreadable', async () => {
     await client(people.revoked).put('k', 'v');
-    const { der, pem } = authority.revoke(people.revoked);
+    const { der, pem } = ca.revoke(people.revoked);
     for (const list of [der, pem]) {
       copyFileSync(list, `${live}/crl`);
       await expect(client(people.revoked).put('k', 'v')).rejects.toThrow();
@@ -217,7 +217,7 @@ describe('a member with client TLS', () => {
       });
     try {
       for (let i = 1; i <= rotations; i++) {
-        present(servers[i % 2] as Pair);
+        present(servers[i % 2] as CertKeyPair);
         await until('the new certificate', async () => (await shown()) === `CN=server${i % 2}`);
         const seen = done;
         await until('further writes', () => failures.length > 0 || done > seen + 20);
@@ -232,7 +232,7 @@ describe('a member with client TLS', () => {
     await client(people.strange).put('k', 'v');
     await expect(client(people.alice).put('k', 'v')).rejects.toThrow();
     await steady.put('steady', 'still');
-    copyFileSync(authority.ca, `${live}/ca.pem`);
+    copyFileSync(ca.ca, `${live}/ca.pem`);
     await client(people.alice).put('k', 'v');
   }, 60_000);
 
@@ -268,14 +268,14 @@ describe('a member with client TLS', () => {
       status: 400,
       body: expect.stringContaining('etcdserver: user name is empty') as unknown,
     });
-    if (reference('etcdctl') !== undefined) {
-      const ctl = (pair: Pair, ...args: string[]): ReturnType<typeof run> =>
-        run(reference('etcdctl') as string, [
+    if (referenceProgram('etcdctl') !== undefined) {
+      const ctl = (pair: CertKeyPair, ...args: string[]): ReturnType<typeof run> =>
+        run(referenceProgram('etcdctl') as string, [
           ...[
             '--endpoints',
             secureUrl,
             '--cacert',
-            authority.ca,
+            ca.ca,
             '--cert',
             pair.cert,
             '--key',

@@ -9,8 +9,8 @@ import { SeededRandom } from '../../../src/base/random.ts';
 import { connect } from '../../../src/client/index.ts';
 import { WalSegmentReader } from '../../../src/server/wal/segment-reader.ts';
 import { WalError } from '../../../src/server/wal/errors.ts';
-import { freePorts, oneMember, program, scratch, type MemberProcess } from '../../support/member.ts';
-import { diskOf, readTree, startOn } from './in-process.ts';
+import { freePorts, startSingleMember, program, scratch, type MemberProcess } from '../../support/member.ts';
+import { diskWithFiles, readTree, startOn } from './in-process.ts';
 
 const full = process.env['TSETCD_FULL'] !== undefined;
 const segment = 'member/wal/0000000000000000-0000000000000000.wal';
@@ -20,20 +20,20 @@ const checksumAt = 11;
 
 describe('the WAL of a killed member', () => {
   let member: MemberProcess & { remove(): Promise<void> };
-  const place = scratch();
+  const temp = scratch();
   /** Nothing of it is in the store yet: all of it is replayed from the WAL. */
   let files: Map<string, Uint8Array>;
   /** Of the records, and at last where they end. */
   const offsets: number[] = [];
 
   beforeAll(async () => {
-    member = await oneMember({ args: ['--backend-batch-interval=1h'] });
+    member = await startSingleMember({ args: ['--backend-batch-interval=1h'] });
     const client = connect({ endpoints: [member.endpoint] });
     for (let n = 1; n <= writes; n++) await client.put(`k${n}`, `v${n}`.repeat(20));
     client.close();
     await member.stop('SIGKILL');
     files = readTree(member.options.dataDir);
-    const disk = diskOf(files);
+    const disk = diskWithFiles(files);
     const reader = new WalSegmentReader(disk.open(`data/${segment}`, { write: false }), { crc: 0, isLast: true });
     do offsets.push(reader.offset);
     while (reader.next() === 'record');
@@ -43,7 +43,7 @@ describe('the WAL of a killed member', () => {
 
   const wal = (): Uint8Array => Uint8Array.from(files.get(segment) ?? []);
   const start = (bytes: Uint8Array): ReturnType<typeof startOn> =>
-    startOn(diskOf(new Map([...files, [segment, bytes]])));
+    startOn(diskWithFiles(new Map([...files, [segment, bytes]])));
 
   /** How many of the writes are there, in order and with their values. */
   const kept = async (bytes: Uint8Array): Promise<number> => {
@@ -114,7 +114,7 @@ describe('the WAL of a killed member', () => {
   });
 
   it('causes exit status 20, with file and offset logged, when a bit is flipped', async () => {
-    const dir = join(place.dir, 'flipped');
+    const dir = join(temp.dir, 'flipped');
     cpSync(member.options.dataDir, dir, { recursive: true });
     const record = offsets[offsets.length >> 1] as number;
     const bytes = readFileSync(join(dir, segment));

@@ -2,16 +2,24 @@
 import { mkdirSync, readdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { oneMember, program, reference, referenceBin, run, scratch, top } from '../../support/member.ts';
-import { blocksOf } from '../docs/page.ts';
+import {
+  startSingleMember,
+  program,
+  referenceProgram,
+  referenceBin,
+  run,
+  scratch,
+  repoRoot,
+} from '../../support/member.ts';
+import { readCodeBlocks } from '../docs/page.ts';
 
-const folder = join(top, 'docs/runbooks');
+const folder = join(repoRoot, 'docs/runbooks');
 const files = readdirSync(folder);
 const pages = files.filter((f) => f.endsWith('.md') && f !== 'README.md').map((f) => f.slice(0, -3));
-const place = scratch();
+const temp = scratch();
 
 /** A folder in which every name of the program is tsetcd. */
-const links = join(place.dir, 'links');
+const links = join(temp.dir, 'links');
 mkdirSync(links);
 for (const name of ['tsetcd', 'etcd', 'etcdctl', 'etcdutl']) symlinkSync(program, join(links, name));
 
@@ -28,23 +36,26 @@ it('every runbook has a script, a page and an index entry', () => {
 });
 
 it("the index's commands create working links", async () => {
-  const script = blocksOf('docs/runbooks/README.md')[0]!
+  const script = readCodeBlocks('docs/runbooks/README.md')[0]!
     .lines.join('\n')
     .replace(/docs\S+$/, 'etcdutl version');
-  const result = await run('bash', ['-ec', script], { cwd: top, env: { PATH: process.env['PATH'], HOME: place.dir } });
+  const result = await run('bash', ['-ec', script], {
+    cwd: repoRoot,
+    env: { PATH: process.env['PATH'], HOME: temp.dir },
+  });
   expect(result).toMatchObject({ code: 0, stdout: expect.stringContaining('etcdutl version: ') });
 });
 
 describe('runbook', () => {
   // One moves from the one to the other, one uses a flag that a real etcdutl does not have.
   const here = pages.filter((page) =>
-    page === 'move-from-etcd' ? reference('etcd') !== undefined && !real : page !== 'damaged-data' || !real,
+    page === 'move-from-etcd' ? referenceProgram('etcd') !== undefined && !real : page !== 'damaged-data' || !real,
   );
   it.each(here)(
     '%s runs successfully against real processes',
     async (page) => {
       const r = await run('bash', [join(folder, `${page}.sh`)], {
-        env: { PATH: path, OLD: referenceBin, TMPDIR: place.dir, ETCDCTL_API: '3' },
+        env: { PATH: path, OLD: referenceBin, TMPDIR: temp.dir, ETCDCTL_API: '3' },
         timeoutMs: 280_000,
       });
       expect(r.code, `${r.stdout}\n${r.stderr}`.slice(-8_000)).toBe(0);
@@ -56,14 +67,14 @@ describe('runbook', () => {
 describe('fifty mixed commands under set -e', () => {
   const kinds = [
     ['tsetcd', join(links, 'etcdctl')],
-    ...(reference('etcd') === undefined ? [] : [['etcd', reference('etcdctl') ?? ''] as const]),
+    ...(referenceProgram('etcd') === undefined ? [] : [['etcd', referenceProgram('etcdctl') ?? ''] as const]),
   ] as const;
   it.each(kinds)(
     "print etcdctl's output against %s",
     async (kind, etcdctl) => {
-      const member = await oneMember({ kind: kind === 'etcd' ? 'etcd' : 'tsetcd' });
+      const member = await startSingleMember({ kind: kind === 'etcd' ? 'etcd' : 'tsetcd' });
       try {
-        const r = await run('bash', [join(top, 'test/system/cli/mixed.sh'), etcdctl, member.endpoint], {
+        const r = await run('bash', [join(repoRoot, 'test/system/cli/mixed.sh'), etcdctl, member.endpoint], {
           timeoutMs: 280_000,
         });
         expect(r.code, `${r.stdout}\n${r.stderr}`).toBe(0);

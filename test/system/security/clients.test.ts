@@ -5,7 +5,7 @@ import { afterAll, describe, expect, it } from 'vitest';
 import { connect, rpc } from '../../../src/client/index.ts';
 import { KV } from '../../../src/api/gen/methods.ts';
 import type { RpcError } from '../../../src/api/status.ts';
-import { freePorts, httpGet, oneMember, program, run, type MemberProcess } from '../../support/member.ts';
+import { freePorts, httpGet, startSingleMember, program, run, type MemberProcess } from '../../support/member.ts';
 import { TestCluster } from '../../unit/server/consensus/cluster.ts';
 import { sleep, until } from '../../support/wait.mjs';
 
@@ -14,7 +14,7 @@ afterAll(async () => {
   for (const end of ended) await end();
 });
 async function member(...args: string[]): Promise<MemberProcess> {
-  const m = await oneMember({ args: ['--bcrypt-cost', '4', ...args] });
+  const m = await startSingleMember({ args: ['--bcrypt-cost', '4', ...args] });
   ended.push(() => m.remove());
   return m;
 }

@@ -11,11 +11,11 @@ import { RpcError } from '../../../src/api/status.ts';
 import { connectGrpcJs } from '../../../src/wire/grpc-js-channel.ts';
 import type { Channel } from '../../../src/wire/channel.ts';
 import { freePorts, httpGet, MemberProcess, program, run, scratch } from '../../support/member.ts';
-import { frame, preface } from '../../conformance/wire/raw.ts';
+import { frame, preface } from '../../conformance/wire/raw-http2.ts';
 import { until } from '../../support/wait.mjs';
 
-const place = scratch();
-const dataDir = join(place.dir, 'data');
+const temp = scratch();
+const dataDir = join(temp.dir, 'data');
 const secrets = {
   password: 'pw-Zq81-of-alice',
   second: 'pw-Kx42-of-alice',
@@ -499,7 +499,7 @@ describe('a member process', () => {
   it('S-017: creates owner-only files whatever the umask, and warns of wider permissions', async () => {
     const wide = [dataDir, ...files(dataDir)].filter((f) => (statSync(f).mode & 0o077) !== 0);
     expect(wide).toEqual([]);
-    const open = join(place.dir, 'open');
+    const open = join(temp.dir, 'open');
     const mkdir = await run('mkdir', ['-m', '755', open]);
     expect(mkdir.code).toBe(0);
     const [clientPort = 0, peerPort = 0] = await freePorts(2);
@@ -517,16 +517,9 @@ describe('a member process', () => {
     const [clientPort = 0, peerPort = 0] = await freePorts(2);
     const url = `http://127.0.0.1:${clientPort}`;
     const peer = `http://127.0.0.1:${peerPort}`;
-    const logFile = join(place.dir, 'strict.log');
+    const logFile = join(temp.dir, 'strict.log');
     const log = openSync(logFile, 'a');
-    const flags = [
-      '--data-dir',
-      join(place.dir, 'strict'),
-      '--listen-client-urls',
-      url,
-      '--advertise-client-urls',
-      url,
-    ];
+    const flags = ['--data-dir', join(temp.dir, 'strict'), '--listen-client-urls', url, '--advertise-client-urls', url];
     const peers = [
       '--listen-peer-urls',
       peer,
@@ -561,17 +554,17 @@ describe('a member process', () => {
   it('S-122: does not use its --name as a file path', async () => {
     const [clientPort = 0, peerPort = 0] = await freePorts(2);
     const name = '../../S-122';
-    const dir = join(place.dir, 'a/b/named');
+    const dir = join(temp.dir, 'a/b/named');
     const named = new MemberProcess({
       name,
       dataDir: dir,
       clientPort,
       peerPort,
-      logFile: join(place.dir, 'named.log'),
+      logFile: join(temp.dir, 'named.log'),
     });
     await named.start().catch(() => undefined);
     await named.stop('SIGKILL');
-    expect(files(place.dir).filter((f) => f.includes('S-122'))).toEqual([]);
+    expect(files(temp.dir).filter((f) => f.includes('S-122'))).toEqual([]);
   }, 60_000);
 });
 

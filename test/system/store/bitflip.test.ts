@@ -4,7 +4,7 @@ import { type Log, silentLog } from '../../../src/base/log.ts';
 import { MemoryDisk } from '../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../src/base/random.ts';
 import { StoreCorruptError } from '../../../src/store/backend.ts';
-import { Model, compare, drawOp, drive, open, settle, turns } from '../../unit/store/revlog/harness.ts';
+import { Model, compare, randomOp, applyOp, open, settle, runTurns } from '../../unit/store/revlog/harness.ts';
 import type { Op } from '../../unit/store/revlog/harness.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 
@@ -48,15 +48,15 @@ async function make(
   disk.mkdir('/data/snap', 0o700);
   const backend = open(disk, clock, { segmentBytes: 1200, checkpointBytes: 700 });
   for (let i = 0; i < changes; i++) {
-    const op = drawOp(random, model, { keys: 6, valueBytes: 20 });
+    const op = randomOp(random, model, { keys: 6, valueBytes: 20 });
     model.apply(op);
     ops.push(op);
-    drive(backend, op, model.index);
-    if (i % 5 === 4) await turns(clock, 30);
+    applyOp(backend, op, model.index);
+    if (i % 5 === 4) await runTurns(clock, 30);
     if (how === 'rewritten' && i === changes - 6) await settle(clock, backend.defragment());
   }
   if (how === 'killed') {
-    await turns(clock, 60);
+    await runTurns(clock, 60);
     backend.abandon();
   } else await settle(clock, backend.close());
   return { image: imageOf(disk), ops };

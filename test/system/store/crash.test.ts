@@ -3,7 +3,7 @@
 import { describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../src/base/random.ts';
 import type { Op } from '../../unit/store/revlog/harness.ts';
-import { Model, compare, drawOp, drive, open, settle, turns } from '../../unit/store/revlog/harness.ts';
+import { Model, compare, randomOp, applyOp, open, settle, runTurns } from '../../unit/store/revlog/harness.ts';
 import { SimCrash, SimDisk } from '../../simulation/sim-disk.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 
@@ -17,7 +17,7 @@ function script(seed: number, longKeys: boolean, length: number): Op[] {
   const model = new Model();
   const ops: Op[] = [];
   for (let i = 0; i < length; i++) {
-    const op = drawOp(random, model, { keys: longKeys ? 24 : 40, valueBytes: 200, longKeys });
+    const op = randomOp(random, model, { keys: longKeys ? 24 : 40, valueBytes: 200, longKeys });
     model.apply(op);
     ops.push(op);
   }
@@ -52,10 +52,10 @@ async function runTo(
   const random = new SeededRandom(seed);
   const work = async (backend: ReturnType<typeof open>, from: number): Promise<void> => {
     for (let i = from; i < ops.length && !crashed; i++) {
-      drive(backend, ops[i] as Op, i + 1);
+      applyOp(backend, ops[i] as Op, i + 1);
       done = i + 1;
       const dice = random.u32() % 20;
-      if (dice < 5) await turns(clock, dice * 2);
+      if (dice < 5) await runTurns(clock, dice * 2);
       else if (dice === 5) {
         const defrag = backend.defragment().catch((error: unknown) => {
           if (!isCrash(error)) throw error;

@@ -16,7 +16,7 @@ import {
 } from '../../../src/backup/catalog.ts';
 import type { BackupStorage, StorageFileInfo } from '../../../src/backup/storage/storage.ts';
 import { BackupRunHeartbeat, cleanUpKilledBackupRuns } from '../../../src/backup/run-heartbeat.ts';
-import { choose, lastBefore, olderButFurther } from '../../support/backup/restore-plans.ts';
+import { chooseBase, findDivergedFrom, findHigherRevisionBase } from '../../support/backup/restore-plans.ts';
 import { mentioning, withReason } from '../../support/error-reason.ts';
 
 const stems = [
@@ -212,19 +212,19 @@ it('readBackupCatalog still lists other backups when a manifest is unreadable', 
     if (refusals[name] !== undefined) throw refusals[name];
     return held.storage.read(name);
   };
-  const place = { ...held.storage, read } as BackupStorage;
-  const { entries, problems } = await readBackupCatalog(place);
+  const storage = { ...held.storage, read } as BackupStorage;
+  const { entries, problems } = await readBackupCatalog(storage);
   expect(entries.map((e) => e.name)).toEqual([backupDataFileName(c)]);
   expect([...problems].sort()).toEqual([
     `${manifestFileName(b)} cannot be read: EIO: i/o error, read`,
     `s3://b, ${manifestFileName(a)}: InvalidObjectState`,
   ]);
   for (const name of [backupDataFileName(c), manifestFileName(c), c, `/mnt/backups/${backupDataFileName(c)}`])
-    expect((await readManifestByName(place, name)).name).toBe(backupDataFileName(c));
-  await expect(readManifestByName(place, backupDataFileName(a))).rejects.toThrow('InvalidObjectState');
+    expect((await readManifestByName(storage, name)).name).toBe(backupDataFileName(c));
+  await expect(readManifestByName(storage, backupDataFileName(a))).rejects.toThrow('InvalidObjectState');
   // A mistake of the program is no problem of the place.
   refusals[manifestFileName(a)] = new TypeError('no');
-  await expect(readBackupCatalog(place)).rejects.toThrow(TypeError);
+  await expect(readBackupCatalog(storage)).rejects.toThrow(TypeError);
 });
 
 it('readBackupCatalog reports a backup without a manifest, unless it is in progress', async () => {
@@ -259,8 +259,8 @@ describe('backup selection', () => {
 
   it('fails with a specific error when no backup matches the cluster or time', () => {
     const all = of(entry(c), entry(a));
-    expect(() => choose(all, 'x', { ...wanted, clusterId: 'c2' })).toThrow(withReason('noBackups', 'c2', ' x'));
-    expect(() => choose(all, 'x', { ...wanted, atMs: 0 })).toThrow(
+    expect(() => chooseBase(all, 'x', { ...wanted, clusterId: 'c2' })).toThrow(withReason('noBackups', 'c2', ' x'));
+    expect(() => chooseBase(all, 'x', { ...wanted, atMs: 0 })).toThrow(
       withReason('noBackupOldEnough', ' x', '2026-01-02T03:00:00.000Z'),
     );
   });
@@ -271,13 +271,13 @@ describe('backup selection', () => {
       entry(b, { sha256: 'b'.repeat(64), revision: 8, contains: 'c'.repeat(16) }),
       entry(a, { sha256: 'a'.repeat(64), revision: 9, contains: 'b'.repeat(16) }),
     ];
-    expect(choose(of(latest, middle, further), 'x', wanted).name).toBe(backupDataFileName(a));
-    expect(choose(of(latest, middle, further), 'x', { ...wanted, atMs: Date.parse(latest.time) }).name).toBe(
+    expect(chooseBase(of(latest, middle, further), 'x', wanted).name).toBe(backupDataFileName(a));
+    expect(chooseBase(of(latest, middle, further), 'x', { ...wanted, atMs: Date.parse(latest.time) }).name).toBe(
       backupDataFileName(c),
     );
     // An older state that was restored went on, and the backup made of it is the newest.
     expect(
-      choose(of({ ...latest, contains: 'b'.repeat(16) }, { ...middle, contains: '' }, further), 'x', wanted).name,
+      chooseBase(of({ ...latest, contains: 'b'.repeat(16) }, { ...middle, contains: '' }, further), 'x', wanted).name,
     ).toBe(backupDataFileName(c));
   });
 
@@ -285,20 +285,20 @@ describe('backup selection', () => {
     const latest = entry(c, { sha256: 'c'.repeat(64) });
     const users = entry(b, { sha256: 'b'.repeat(64), contains: 'c'.repeat(16) });
     const more = entry(a, { sha256: 'a'.repeat(64), contains: `${'b'.repeat(16)},${'c'.repeat(16)}` });
-    expect(choose(of(latest, users), 'x', wanted).name).toBe(backupDataFileName(b));
-    expect(choose(of(latest, users, more), 'x', wanted).name).toBe(backupDataFileName(a));
+    expect(chooseBase(of(latest, users), 'x', wanted).name).toBe(backupDataFileName(b));
+    expect(chooseBase(of(latest, users, more), 'x', wanted).name).toBe(backupDataFileName(a));
     // The same bytes, as of a cluster that is out of space: each seems to contain the other.
     const same = { sha256: 'd'.repeat(64), contains: 'd'.repeat(16) };
-    expect(choose(of(entry(c, same), entry(b, same)), 'x', wanted).name).toBe(backupDataFileName(c));
+    expect(chooseBase(of(entry(c, same), entry(b, same)), 'x', wanted).name).toBe(backupDataFileName(c));
   });
 
   it("prefers the replacement cluster's backup to a misdated one of the lost cluster", () => {
     const latest = entry(c, { sha256: 'c'.repeat(64), history: 'lost' });
     const lost = entry(a, { sha256: 'a'.repeat(64), history: 'lost', revision: 9, contains: 'c'.repeat(16) });
     const now = entry(b, { sha256: 'b'.repeat(64), history: 'now', revision: 3 });
-    expect(choose(of(latest, now, lost), 'x', wanted).name).toBe(backupDataFileName(b));
+    expect(chooseBase(of(latest, now, lost), 'x', wanted).name).toBe(backupDataFileName(b));
     // It was restored from a backup that had the one with the wrong time.
-    expect(choose(of(latest, { ...now, contains: 'c'.repeat(16) }, lost), 'x', wanted).name).toBe(
+    expect(chooseBase(of(latest, { ...now, contains: 'c'.repeat(16) }, lost), 'x', wanted).name).toBe(
       backupDataFileName(b),
     );
   });
@@ -311,15 +311,19 @@ describe('backup selection', () => {
       entry(b, { sha256: 'b'.repeat(64), revision: 8, trace }),
     ];
     const nowMs = Date.parse(now.time);
-    expect(choose(of(ahead, now), 'x', { ...wanted, nowMs }).name).toBe(backupDataFileName(b));
-    expect(choose(of(ahead, now), 'x', wanted).name).toBe(backupDataFileName(c));
+    expect(chooseBase(of(ahead, now), 'x', { ...wanted, nowMs }).name).toBe(backupDataFileName(b));
+    expect(chooseBase(of(ahead, now), 'x', wanted).name).toBe(backupDataFileName(c));
     // Here the clock of this machine may be the wrong one.
-    expect(choose(of({ ...ahead, revision: 8 }, now), 'x', { ...wanted, nowMs }).name).toBe(backupDataFileName(c));
+    expect(chooseBase(of({ ...ahead, revision: 8 }, now), 'x', { ...wanted, nowMs }).name).toBe(backupDataFileName(c));
     const { trace: _trace, ...early } = now;
-    expect(choose(of(ahead, early), 'x', { ...wanted, nowMs }).name).toBe(backupDataFileName(c));
-    expect(choose(of(ahead, { ...now, history: 'other' }), 'x', { ...wanted, nowMs }).name).toBe(backupDataFileName(c));
-    expect(choose(of(ahead, { ...now, corrupt: true }), 'x', { ...wanted, nowMs }).name).toBe(backupDataFileName(c));
-    expect(choose(of(ahead, now), 'x', { ...wanted, nowMs: 0 }).name).toBe(backupDataFileName(c));
+    expect(chooseBase(of(ahead, early), 'x', { ...wanted, nowMs }).name).toBe(backupDataFileName(c));
+    expect(chooseBase(of(ahead, { ...now, history: 'other' }), 'x', { ...wanted, nowMs }).name).toBe(
+      backupDataFileName(c),
+    );
+    expect(chooseBase(of(ahead, { ...now, corrupt: true }), 'x', { ...wanted, nowMs }).name).toBe(
+      backupDataFileName(c),
+    );
+    expect(chooseBase(of(ahead, now), 'x', { ...wanted, nowMs: 0 }).name).toBe(backupDataFileName(c));
   });
 
   it("lists each cluster's latest backup in the error when the cluster is ambiguous", () => {
@@ -330,7 +334,7 @@ describe('backup selection', () => {
     const all = of(latest, entry(b, { sha256: 'b'.repeat(64), clusterId: 'c2' }), further);
     const offered = (atMs?: number): unknown => {
       try {
-        return choose(all, 'x', { ...wanted, atMs }).name;
+        return chooseBase(all, 'x', { ...wanted, atMs }).name;
       } catch (error) {
         expect(error).toEqual(withReason('ambiguousCluster'));
         return String(error).match(/--cluster-id=\S+ \(.*?\)/g);
@@ -340,7 +344,7 @@ describe('backup selection', () => {
     expect(offered()).toEqual([mentioning('=c2 ', backupDataFileName(b), 'here'), of1]);
     // The second cluster has no backup yet.
     expect(offered(Date.parse(further.time))).toEqual([of1]);
-    expect(() => choose(all, 'x', { ...wanted, atMs: 0 })).toThrow(withReason('noBackupOldEnough'));
+    expect(() => chooseBase(all, 'x', { ...wanted, atMs: 0 })).toThrow(withReason('noBackupOldEnough'));
   });
 
   it('is not ambiguous when backups of a corrupt member alternate with healthy ones', () => {
@@ -351,8 +355,8 @@ describe('backup selection', () => {
         ...(i % 2 === 0 ? {} : { corrupt: true }),
       }),
     );
-    expect(choose(of(...entries), 'x', wanted).history).toBe('sound');
-    expect(choose(of(...entries.slice(1)), 'x', wanted).corrupt).toBe(true);
+    expect(chooseBase(of(...entries), 'x', wanted).history).toBe('sound');
+    expect(chooseBase(of(...entries.slice(1)), 'x', wanted).corrupt).toBe(true);
   });
 
   it('fails when backups of two clusters with the same ID alternate', () => {
@@ -367,18 +371,18 @@ describe('backup selection', () => {
           });
         }),
       );
-    expect(() => choose(turns('xyxyxy'), 'x', wanted)).toThrow(
+    expect(() => chooseBase(turns('xyxyxy'), 'x', wanted)).toThrow(
       withReason('ambiguousHistory', 'c1', '--backup', 'host-x', 'etcd-20260102T22', 'host-y'),
     );
-    expect(choose(turns('xxxyyy'), 'x', wanted).history).toBe('x');
+    expect(chooseBase(turns('xxxyyy'), 'x', wanted).history).toBe('x');
     // One backup of the lost cluster has a wrong time.
-    expect(choose(turns('xxyxyy'), 'x', wanted).history).toBe('x');
+    expect(chooseBase(turns('xxyxyy'), 'x', wanted).history).toBe('x');
   });
 
   it('finds an older backup with a higher revision only within the same cluster', () => {
     const further = (...more: Partial<Manifest>[]): string | undefined => {
       const all = of(entry(c), ...more.map((m, i) => entry([b, a][i] ?? '', m)));
-      return olderButFurther(all, all.entries[0] as Manifest)?.name;
+      return findHigherRevisionBase(all, all.entries[0] as Manifest)?.name;
     };
     expect(further({ revision: 8 }, { revision: 9 })).toBe(backupDataFileName(a));
     expect(further({ revision: 9 }, { revision: 8 })).toBe(backupDataFileName(b));
@@ -401,7 +405,7 @@ it('lastBefore finds the last backup of a lost cluster among those of its replac
     problems: [],
   });
   const before = (catalogue: BackupCatalog): string | undefined =>
-    lastBefore(catalogue, catalogue.entries[0] as Manifest)?.entry.name;
+    findDivergedFrom(catalogue, catalogue.entries[0] as Manifest)?.entry.name;
   expect(before(all({ history: 'x' }, { history: 'x' }, { history: 'y' }))).toBe(backupDataFileName(a));
   expect(before(all({ history: 'x' }, { history: 'x' }))).toBeUndefined();
   expect(before(all({ history: 'x' }, { history: 'y', clusterId: 'c2' }))).toBeUndefined();
@@ -497,7 +501,7 @@ describe('cleanUpKilledBackupRuns', () => {
   it('tolerates denied deletions, and reports them only if backup data remains', async () => {
     const held = new Listed();
     for (let i = 10; i < 60; i++) held.add(`${a.slice(0, -2)}${i}.run`, 1, 0);
-    const told: string[] = [];
+    const reported: string[] = [];
     let asked = 0;
     const remove = async (): Promise<never> => {
       asked++;
@@ -509,12 +513,12 @@ describe('cleanUpKilledBackupRuns', () => {
         await held.storage.list(),
         5000,
         1000,
-        (line) => told.push(line),
+        (line) => reported.push(line),
       );
     // Signs of life alone do no harm.
-    expect([await clear(), told, asked]).toEqual([[], [], 3]);
+    expect([await clear(), reported, asked]).toEqual([[], [], 3]);
     held.add(`${b}.run`, 1, 0).add(backupDataFileName(b), 1, 0);
-    expect([await clear(), told]).toEqual([
+    expect([await clear(), reported]).toEqual([
       [],
       ['the files of 1 unfinished backup could not be removed: AccessDenied'],
     ]);

@@ -8,12 +8,12 @@ describe('CooperativeScheduler', () => {
   const turn = (): void => {
     for (const fn of later.splice(0)) fn();
   };
-  const told: string[] = [];
+  const reported: string[] = [];
   /** Steps of 1 ms. */
   function* work(name: string, steps: number, end: () => void = () => undefined): CooperativeTask {
     for (let i = 0; i < steps; i++) {
       now++;
-      told.push(name);
+      reported.push(name);
       yield;
     }
     end();
@@ -22,29 +22,29 @@ describe('CooperativeScheduler', () => {
   it("runs tasks in order across event loop turns, within each turn's time budget", () => {
     const turns = new CooperativeScheduler(clock, 3);
     turns.run(work('a', 1, () => turns.run(work('b', 1))));
-    expect(told.splice(0)).toEqual(['a', 'b']);
+    expect(reported.splice(0)).toEqual(['a', 'b']);
     turns.run(work('c', 4, () => turns.run(work('e', 1))));
     turns.run(work('d', 1));
     // 3 ms in all: c has had one.
-    expect(told.splice(0)).toEqual(['c']);
+    expect(reported.splice(0)).toEqual(['c']);
     turn();
-    expect(told.splice(0)).toEqual(['c', 'c', 'c']);
+    expect(reported.splice(0)).toEqual(['c', 'c', 'c']);
     turn();
-    expect(told.splice(0)).toEqual(['d', 'e']);
+    expect(reported.splice(0)).toEqual(['d', 'e']);
     turn();
     turn();
-    expect([told, later]).toEqual([[], []]);
+    expect([reported, later]).toEqual([[], []]);
   });
 
   it('runs at least one step per turn, and stops when closed', () => {
     const turns = new CooperativeScheduler(clock, 0);
     turns.run(work('a', 3));
     turn();
-    expect(told.splice(0)).toEqual(['a', 'a']);
+    expect(reported.splice(0)).toEqual(['a', 'a']);
     turns.close();
     turns.run(work('b', 1));
     turn();
     turn();
-    expect([told, later]).toEqual([[], []]);
+    expect([reported, later]).toEqual([[], []]);
   });
 });

@@ -76,17 +76,17 @@ it('MemoryDisk rejects the use of a closed file, and writes to a read-only one',
 
 it('MemoryDisk completes thread jobs in order, in one later event loop turn', () => {
   const thread = disk.thread();
-  const told: unknown[] = [];
+  const reported: unknown[] = [];
   thread.submit([{ kind: 'unlink', path: '/other' }], (error, syncMs) => {
-    told.push([error, syncMs]);
+    reported.push([error, syncMs]);
     // What is asked for meanwhile has a turn of its own.
-    thread.submit([], () => told.push('last'));
+    thread.submit([], () => reported.push('last'));
   });
-  thread.submit([{ kind: 'unlink', path: '/other' }], (error) => told.push(error?.code));
-  expect([thread.pending, later.length, told]).toEqual([2, 1, []]);
+  thread.submit([{ kind: 'unlink', path: '/other' }], (error) => reported.push(error?.code));
+  expect([thread.pending, later.length, reported]).toEqual([2, 1, []]);
   later.shift()?.();
-  expect([thread.pending, later.length, told]).toEqual([1, 1, [[undefined, 0], 'ENOENT']]);
+  expect([thread.pending, later.length, reported]).toEqual([1, 1, [[undefined, 0], 'ENOENT']]);
   later.shift()?.();
-  expect([thread.pending, later.length, told.at(-1)]).toEqual([0, 0, 'last']);
+  expect([thread.pending, later.length, reported.at(-1)]).toEqual([0, 0, 'last']);
   expect(() => thread.submit([{ kind: 'sync', file: undefined as never }], () => undefined)).toThrow(TypeError);
 });

@@ -4,9 +4,9 @@ import { WatchResponse, type WatchRequest } from '../../../src/api/gen/etcdserve
 import type { MessageInit } from '../../../src/api/proto-io.ts';
 import { Client } from '../../../src/client/client.ts';
 import { forEachHistoryEvent } from '../../../src/bulk/key-history.ts';
-import { ScriptLayer } from '../client/script-layer.ts';
+import { ScriptedLayer } from '../client/scripted-layer.ts';
 
-let script: ScriptLayer<WatchRequest, WatchResponse>;
+let script: ScriptedLayer<WatchRequest, WatchResponse>;
 let abort: AbortController;
 let seen: string[];
 let outcome: Promise<unknown>;
@@ -17,7 +17,7 @@ const change = (revision: number, type = 0): void =>
 
 beforeEach(async () => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'setInterval', 'clearInterval'] });
-  script = new ScriptLayer();
+  script = new ScriptedLayer();
   [abort, seen] = [new AbortController(), []];
   const range = { key: Buffer.from('k'), rangeEnd: new Uint8Array(0) };
   const span = { from: 3, to: 9, timeoutMs: 1000, signal: abort.signal };

@@ -3,18 +3,18 @@ import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { errors, RpcError } from '../../../src/api/status.ts';
 import { checkTtl, Client, compare, op, toRequestKeyRange } from '../../../src/client/client.ts';
 import { EtcdError } from '../../../src/client/errors.ts';
-import { ScriptLayer } from './script-layer.ts';
+import { ScriptedLayer } from './scripted-layer.ts';
 import { typeError } from './type-error.ts';
 
-let script: ScriptLayer<object, object>;
+let script: ScriptedLayer<object, object>;
 let client: Client;
 const b = (text: string): Buffer => Buffer.from(text);
 const zero = Uint8Array.from([0]);
 const none = new Uint8Array(0);
-const sent = (): unknown[] => script.called.splice(0).map(({ method, request }) => [method, request]);
+const sent = (): unknown[] => script.calls.splice(0).map(({ method, request }) => [method, request]);
 
 beforeEach(() => {
-  script = new ScriptLayer();
+  script = new ScriptedLayer();
   client = new Client(script.layer);
 });
 
@@ -38,7 +38,7 @@ describe('Client key operations', () => {
 
   it('get maps its options to the Range request, and rejects invalid ones', async () => {
     await client.get('a', { limit: 3, revision: 4, serializable: true, keysOnly: true, countOnly: false, signal });
-    expect(script.called[0]?.options?.signal).toBe(signal);
+    expect(script.calls[0]?.options?.signal).toBe(signal);
     await client.get('a', { sort: { by: 'MOD', order: 'DESCEND' } });
     await client.get('a', { sort: { by: 'VALUE', order: 'ASCEND' } });
     const range = { key: b('a'), rangeEnd: none };
@@ -110,17 +110,17 @@ describe('Client key operations', () => {
     const refused = new EtcdError(new RpcError(errors.permissionDenied), 'script');
     script.answers.push({ ID: 9n }, refused, new Error('away'));
     await expect(client.put('a', 'v', { ttl: 60, signal })).rejects.toBe(refused);
-    expect(script.called.at(-1)).toMatchObject({
+    expect(script.calls.at(-1)).toMatchObject({
       method: 'LeaseRevoke',
       request: { ID: 9n },
       options: { timeoutMs: 1000 },
     });
-    expect(script.called.at(-1)?.options?.signal).toBeUndefined();
+    expect(script.calls.at(-1)?.options?.signal).toBeUndefined();
     // Perhaps the key hangs on the new lease now: ending that would delete it.
     const silent = new EtcdError(new RpcError(errors.contextDeadlineExceeded), 'script');
     script.answers.push({ ID: 9n }, silent);
     await expect(client.put('a', 'v', { ttl: 60 })).rejects.toBe(silent);
-    expect(script.called.at(-1)?.method).toBe('Put');
+    expect(script.calls.at(-1)?.method).toBe('Put');
     await expect(client.put('a', 'v', { ttl: 0.5 })).rejects.toThrow(typeError('ttl', '0.5'));
     for (const both of [{ lease: 1n }, { ignoreLease: true }])
       await expect(client.put('a', 'v', { ttl: 60, ...both })).rejects.toThrow(typeError('ttl', 'lease'));
@@ -169,7 +169,7 @@ describe('Client.txn', () => {
       .then(op.put('a', 'v', { lease: 5n, prevKv: true }));
     txn.then(op.get('a', { prefix: true, limit: 1 })).else(op.delete('a', { fromKey: true, prevKv: true }));
     await txn.else(op.txn(client.txn().then(op.get('b')))).commit({ timeoutMs: 5 });
-    expect(script.called[0]?.options).toEqual({ timeoutMs: 5 });
+    expect(script.calls[0]?.options).toEqual({ timeoutMs: 5 });
     const key = b('a');
     expect(sent()).toMatchObject([
       [

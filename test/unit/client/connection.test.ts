@@ -8,7 +8,7 @@ import { EtcdError } from '../../../src/client/errors.ts';
 import type { ClientOptions } from '../../../src/client/options.ts';
 import type { CallOptions, Channel } from '../../../src/wire/channel.ts';
 import { channelClosedStatus, type ChannelOptions } from '../../../src/wire/channel-options.ts';
-import { takesMany } from '../../support/listeners.ts';
+import { hasNoListenerLimit } from '../../support/listeners.ts';
 import { sleepOrCancel } from '../../../src/client/timers.ts';
 import { typeError } from './type-error.ts';
 import { withReason } from '../../support/error-reason.ts';
@@ -255,7 +255,7 @@ describe('FailoverConnection.call', () => {
       cause: late,
     });
     expect(asked.length).toBe(3);
-    expect(takesMany(abort.signal)).toBe(true);
+    expect(hasNoListenerLimit(abort.signal)).toBe(true);
   });
 
   it('can be aborted during the pause between retries', async () => {

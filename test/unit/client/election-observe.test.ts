@@ -3,10 +3,10 @@ import { expect, it, vi } from 'vitest';
 import { WatchResponse, type WatchRequest } from '../../../src/api/gen/etcdserverpb.ts';
 import { Client } from '../../../src/client/client.ts';
 import { observe } from '../../../src/client/concurrency/election.ts';
-import { ScriptLayer } from './script-layer.ts';
+import { ScriptedLayer } from './scripted-layer.ts';
 
 it('an election observer rereads the leader after a compaction, and yields only changes', async () => {
-  const script = new ScriptLayer<WatchRequest, WatchResponse>();
+  const script = new ScriptedLayer<WatchRequest, WatchResponse>();
   const leads = (modRevision: number): void => {
     const kv = { key: Buffer.from('e/1'), value: Buffer.from(`v${modRevision}`), modRevision };
     script.answers.push({ header: { revision: 50 }, kvs: [kv] });

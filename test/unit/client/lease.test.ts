@@ -4,11 +4,11 @@ import type { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '../../../src
 import { Code, errors, RpcError, type Status } from '../../../src/api/status.ts';
 import { EtcdError } from '../../../src/client/errors.ts';
 import { LeaseKeeper, type KeptLease } from '../../../src/client/lease.ts';
-import { ScriptLayer } from './script-layer.ts';
+import { ScriptedLayer } from './scripted-layer.ts';
 import { withReason } from '../../support/error-reason.ts';
 
 const ttl = 3;
-let script: ScriptLayer<LeaseKeepAliveRequest, LeaseKeepAliveResponse>;
+let script: ScriptedLayer<LeaseKeepAliveRequest, LeaseKeepAliveResponse>;
 let keeper: LeaseKeeper;
 let kept: KeptLease;
 let lost: string[];
@@ -17,7 +17,7 @@ let renewals: number;
 beforeEach(async () => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
   vi.advanceTimersByTime(10_000);
-  script = new ScriptLayer();
+  script = new ScriptedLayer();
   keeper = new LeaseKeeper(script.layer);
   [lost, renewals] = [[], 0];
   kept = keeper.keep(7n, ttl);
@@ -132,15 +132,15 @@ it('LeaseKeeper schedules the next keepalive at a third of the TTL in the respon
 });
 
 it('LeaseKeeper shares one keepalive between two holders of a lease until both stop', async () => {
-  const told: string[] = [];
+  const reported: string[] = [];
   const other = keeper.keep(7n, ttl);
   const third = keeper.keep(8n, ttl);
-  other.onRenewed = () => told.push('renewed');
-  other.onLost = () => told.push('lost');
+  other.onRenewed = () => reported.push('renewed');
+  other.onLost = () => reported.push('lost');
   ids();
   renew(7n);
   renew(8n);
-  expect([renewals, told]).toEqual([1, ['renewed']]);
+  expect([renewals, reported]).toEqual([1, ['renewed']]);
   await vi.advanceTimersByTimeAsync(1000);
   expect(ids()).toEqual([7n, 8n]);
   kept.stop();
@@ -149,9 +149,9 @@ it('LeaseKeeper shares one keepalive between two holders of a lease until both s
   renew(8n);
   renew(7n);
   await vi.advanceTimersByTimeAsync(1000);
-  expect([renewals, told, ids(), script.last.cancelled]).toEqual([1, ['renewed', 'renewed'], [7n], false]);
+  expect([renewals, reported, ids(), script.last.cancelled]).toEqual([1, ['renewed', 'renewed'], [7n], false]);
   renew(7n, 0);
-  expect([told.at(-1), lost, script.last.cancelled, vi.getTimerCount()]).toEqual(['lost', [], true, 0]);
+  expect([reported.at(-1), lost, script.last.cancelled, vi.getTimerCount()]).toEqual(['lost', [], true, 0]);
   expect([script.last.onEnd, script.last.onMessage]).toEqual([undefined, undefined]);
 });
 
@@ -278,10 +278,10 @@ it('LeaseKeeper does not fail over while a member works through a backlog of kee
 
 describe('LeaseKeeper shutdown', () => {
   it('reports all leases lost and leaves no timer', async () => {
-    const told: string[] = [];
-    keeper.keep(8n, ttl).onLost = (error) => told.push(error.message);
+    const reported: string[] = [];
+    keeper.keep(8n, ttl).onLost = (error) => reported.push(error.message);
     keeper.close();
-    expect([lost, told]).toEqual([['the client was closed'], ['the client was closed']]);
+    expect([lost, reported]).toEqual([['the client was closed'], ['the client was closed']]);
     expect([script.last.cancelled, vi.getTimerCount()]).toEqual([true, 0]);
   });
 
@@ -296,11 +296,11 @@ describe('LeaseKeeper shutdown', () => {
     script.closed = true;
     script.last.break();
     expect([lost, script.failures]).toEqual([['the client was closed'], 0]);
-    const told: string[] = [];
+    const reported: string[] = [];
     script.refusals.push(new Error('closed'));
-    keeper.keep(9n, ttl).onLost = (error) => told.push(error.message);
+    keeper.keep(9n, ttl).onLost = (error) => reported.push(error.message);
     await vi.advanceTimersByTimeAsync(0);
-    expect(told).toEqual(['the client was closed']);
+    expect(reported).toEqual(['the client was closed']);
   });
 
   it('cancels a stream that was still opening when the last lease stopped', async () => {
@@ -316,7 +316,7 @@ it('LeaseKeeper keeps a lease through an outage shorter than its TTL', async () 
   script.last.break();
   script.refusals.push(away, away);
   await vi.advanceTimersByTimeAsync(1600);
-  expect([script.asked.length, script.streams.length, lost]).toEqual([4, 2, []]);
+  expect([script.streamRequests.length, script.streams.length, lost]).toEqual([4, 2, []]);
   expect(ids()).toContain(7n);
 });
 
@@ -326,7 +326,7 @@ describe('LeaseKeeper.once', () => {
   it('cancels its stream after the response', async () => {
     const answer = keeper.once(9n, { metadata: { a: 'b' } });
     await vi.advanceTimersByTimeAsync(0);
-    expect(script.asked.at(-1)?.options).toEqual({ metadata: { a: 'b' } });
+    expect(script.streamRequests.at(-1)?.options).toEqual({ metadata: { a: 'b' } });
     renew(9n, 1);
     expect([(await answer).TTL, script.last.cancelled, script.last.onEnd]).toEqual([1, true, undefined]);
   });
@@ -365,7 +365,7 @@ describe('LeaseKeeper.once', () => {
     status: Status,
     options?: Parameters<LeaseKeeper['once']>[1],
   ): Promise<{ error: unknown; tries: number }> {
-    const before = script.asked.length;
+    const before = script.streamRequests.length;
     let error: unknown;
     void keeper.once(9n, options).catch((e: unknown) => (error = e));
     for (let i = 0; i < 300 && error === undefined; i++) {
@@ -373,7 +373,7 @@ describe('LeaseKeeper.once', () => {
       script.last.onEnd?.(status);
       await vi.advanceTimersByTimeAsync(50);
     }
-    return { error, tries: script.asked.length - before };
+    return { error, tries: script.streamRequests.length - before };
   }
 
   beforeEach(() => kept.stop());
@@ -388,7 +388,7 @@ describe('LeaseKeeper.once', () => {
 
   it('stops at its timeout, and gives each attempt the remaining time', async () => {
     expect(await failing(away, { timeoutMs: 200 })).toMatchObject({ error: { message: away.message }, tries: 4 });
-    expect(script.asked.slice(-4).map(({ options }) => options?.timeoutMs)).toEqual([200, 150, 100, 50]);
+    expect(script.streamRequests.slice(-4).map(({ options }) => options?.timeoutMs)).toEqual([200, 150, 100, 50]);
   });
 
   it('fails as unreachable when no member is reached within reachTimeoutMs', async () => {

@@ -2,12 +2,12 @@
 import { beforeEach, expect, it, vi } from 'vitest';
 import { Client } from '../../../src/client/client.ts';
 import { Syncer, type SyncerOptions } from '../../../src/client/mirror.ts';
-import { ScriptLayer } from './script-layer.ts';
+import { ScriptedLayer } from './scripted-layer.ts';
 
-let script: ScriptLayer<object, object>;
+let script: ScriptedLayer<object, object>;
 let client: Client;
 beforeEach(() => {
-  script = new ScriptLayer();
+  script = new ScriptedLayer();
   client = new Client(script.layer);
 });
 
@@ -23,7 +23,7 @@ async function base(options: SyncerOptions): Promise<{ syncer: Syncer; asked: un
   const syncer = new Syncer(client, options);
   let pages = 0;
   for await (const _ of syncer.base()) pages++;
-  const asked = script.called.map(({ request }) => {
+  const asked = script.calls.map(({ request }) => {
     const range = request as Range & { readonly revision: number; readonly limit: number };
     return [text(range), range.revision, range.limit];
   });

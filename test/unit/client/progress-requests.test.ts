@@ -6,14 +6,14 @@ import { errors, RpcError } from '../../../src/api/status.ts';
 import { sendsProgressAfterEvents } from '../../../src/client/progress-requests.ts';
 import { WatchClient } from '../../../src/client/watch.ts';
 import { until } from '../../support/wait.mjs';
-import { ScriptLayer } from './script-layer.ts';
+import { ScriptedLayer } from './scripted-layer.ts';
 
-let script: ScriptLayer<WatchRequest, WatchResponse>;
+let script: ScriptedLayer<WatchRequest, WatchResponse>;
 let client: WatchClient;
 let version: string | Error;
 
 beforeEach(() => {
-  script = new ScriptLayer();
+  script = new ScriptedLayer();
   version = '3.7.4';
   const versionOf = (): Promise<string> =>
     version instanceof Error ? Promise.reject(version) : Promise.resolve(version);

@@ -5,9 +5,9 @@ import type { MessageInit } from '../../../src/api/proto-io.ts';
 import { Client } from '../../../src/client/client.ts';
 import { WatchCanceledError } from '../../../src/client/errors.ts';
 import { waitForState, type WatchedRange } from '../../../src/client/range-follower.ts';
-import { ScriptLayer } from './script-layer.ts';
+import { ScriptedLayer } from './scripted-layer.ts';
 
-let script: ScriptLayer<WatchRequest, WatchResponse>;
+let script: ScriptedLayer<WatchRequest, WatchResponse>;
 const settled = (): Promise<unknown> => vi.advanceTimersByTimeAsync(50);
 
 /** Resolves at the second read. */
@@ -20,7 +20,7 @@ function waitForReread(rereadOn: WatchedRange[], signal: AbortSignal): Promise<v
 
 beforeEach(() => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
-  script = new ScriptLayer();
+  script = new ScriptedLayer();
 });
 afterEach(() => {
   vi.restoreAllMocks();
@@ -93,5 +93,5 @@ describe('waitForState', () => {
 it('waitForState rejects without opening a watch if its signal is already aborted', async () => {
   const why = new Error('enough');
   await expect(waitForReread([], AbortSignal.abort(why))).rejects.toBe(why);
-  expect(script.asked).toEqual([]);
+  expect(script.streamRequests).toEqual([]);
 });

@@ -8,18 +8,18 @@ import { EtcdError, WatchCanceledError } from '../../../src/client/errors.ts';
 import { WatchClient } from '../../../src/client/watch.ts';
 import type { Watcher } from '../../../src/client/watcher.ts';
 import { channelClosedStatus } from '../../../src/wire/channel-options.ts';
-import { takesMany } from '../../support/listeners.ts';
-import { ScriptLayer } from './script-layer.ts';
+import { hasNoListenerLimit } from '../../support/listeners.ts';
+import { ScriptedLayer } from './scripted-layer.ts';
 import { withReason } from '../../support/error-reason.ts';
 
-let script: ScriptLayer<WatchRequest, WatchResponse>;
+let script: ScriptedLayer<WatchRequest, WatchResponse>;
 let client: WatchClient;
 let seen: string[];
 
 beforeEach(() => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
   vi.advanceTimersByTime(10_000);
-  script = new ScriptLayer();
+  script = new ScriptedLayer();
   client = new WatchClient(script.layer);
   seen = [];
 });
@@ -137,7 +137,7 @@ it('a watch with a rejected token fails after ten logins, or immediately without
     [true, 11],
     [false, 1],
   ] as const) {
-    script = new ScriptLayer();
+    script = new ScriptedLayer();
     script.canLogin = canLogin;
     client = new WatchClient(script.layer);
     const watcher = await watch();
@@ -178,7 +178,7 @@ const requests = (): unknown[] =>
 it('a watch keeps failing over for as long as members report no leader', async () => {
   script.reachTimeoutMs = 1000;
   await watch();
-  expect(script.asked[0]?.options).toEqual({ metadata: { hasleader: 'true' } });
+  expect(script.streamRequests[0]?.options).toEqual({ metadata: { hasleader: 'true' } });
   created(41);
   for (let i = 0; i < 5; i++) {
     script.last.onEnd?.(errors.noLeader);
@@ -196,7 +196,7 @@ it('a watch keeps failing over for as long as members report no leader', async (
 it('a watch fails with noLeader when the caller manages the leader requirement itself', async () => {
   client = new WatchClient({ ...script.layer, choosesLeader: true });
   const watcher = await watch();
-  expect(script.asked[0]?.options).toEqual({});
+  expect(script.streamRequests[0]?.options).toEqual({});
   script.last.onEnd?.(errors.noLeader);
   await expect(watcher.ready).rejects.toMatchObject({ reason: 'noLeader' });
 });
@@ -220,7 +220,7 @@ describe('WatchClient', () => {
     client.watch({ key: Buffer.from('b') });
     await settled();
     client.watch({ key: Buffer.from('c') });
-    expect(script.asked).toMatchObject([
+    expect(script.streamRequests).toMatchObject([
       { path: '/etcdserverpb.Watch/Watch', options: { metadata: { hasleader: 'true' } } },
     ]);
     expect(requests()).toEqual(['a', 'b', 'c']);
@@ -402,16 +402,17 @@ describe('WatchClient when it cannot open a stream', () => {
     refuse(8);
     named('a');
     await vi.advanceTimersByTimeAsync(5000);
-    const pauses = (): number[] => script.asked.slice(1).map(({ at }, i) => at - (script.asked[i]?.at ?? 0));
+    const pauses = (): number[] =>
+      script.streamRequests.slice(1).map(({ at }, i) => at - (script.streamRequests[i]?.at ?? 0));
     const about = [25, 50, 100, 200, 400, 800, 1000, 1000];
     // Each is told by chance from 0.9 to 1.1 of it.
     expect(pauses().map((ms, i) => Math.abs(ms / (about[i] ?? 0) - 0.95) < 0.05)).toEqual(about.map(() => true));
     confirm(0);
-    script.asked.length = 0;
+    script.streamRequests.length = 0;
     script.last.break();
     const before = performance.now();
     await vi.advanceTimersByTimeAsync(30);
-    expect((script.asked[0]?.at ?? Infinity) - before).toBeLessThan(25);
+    expect((script.streamRequests[0]?.at ?? Infinity) - before).toBeLessThan(25);
     vi.restoreAllMocks();
   });
 
@@ -459,7 +460,7 @@ describe('WatchClient when it cannot open a stream', () => {
     script.refusals.push(wrong);
     const [a, b] = [named('a'), named('b')];
     await vi.advanceTimersByTimeAsync(5000);
-    expect([a.ends, b.ends, script.asked.length]).toEqual([[wrong], [wrong], 1]);
+    expect([a.ends, b.ends, script.streamRequests.length]).toEqual([[wrong], [wrong], 1]);
     const again = named('c');
     await settled();
     expect([again.ends, requests()]).toEqual([[], ['c']]);
@@ -640,7 +641,7 @@ it('cancelOn cancels a watch on abort, and removes its listener when the watch e
   const abort = new AbortController();
   const [a, b] = [named('a'), named('b')];
   for (const { watcher } of [a, b]) watcher.cancelOn(abort.signal);
-  expect(takesMany(abort.signal)).toBe(true);
+  expect(hasNoListenerLimit(abort.signal)).toBe(true);
   a.watcher.cancel();
   expect(getEventListeners(abort.signal, 'abort').length).toBe(1);
   abort.abort();

@@ -17,13 +17,13 @@ it('limitMallocRetention sets the malloc thresholds, and trims on demand', () =>
   };
   const trim = limitMallocRetention(ffi);
   // M_TRIM_THRESHOLD and M_MMAP_THRESHOLD of malloc.h.
-  const told = [
+  const reported = [
     [-1, 131_072],
     [-3, 131_072],
   ];
-  expect(asked).toEqual(told);
+  expect(asked).toEqual(reported);
   trim();
-  expect(asked).toEqual([...told, 0n]);
+  expect(asked).toEqual([...reported, 0n]);
 });
 
 it('limitMallocRetention does nothing when FFI is unavailable', () => {

@@ -3,7 +3,7 @@ import fs, { closeSync, openSync } from 'node:fs';
 import { describe, expect, it, vi } from 'vitest';
 import { processMetricReaders, readMemoryUsage } from '../../../src/host/process-metrics.ts';
 import { startRuntimeMetrics } from '../../../src/host/runtime-metrics.ts';
-import { replace } from '../../support/command-line.ts';
+import { stubModule } from '../../support/command-line.ts';
 import { sleep, until } from '../../support/wait.mjs';
 
 /** Keeps the event loop from everything else. */
@@ -50,7 +50,7 @@ describe('process metrics', () => {
       throw Object.assign(new Error('no /proc'), { code: 'ENOENT' });
     };
     const usage = vi.spyOn(process, 'memoryUsage').mockImplementation(fail);
-    const restore = replace(fs, { readFileSync: fail });
+    const restore = stubModule(fs, { readFileSync: fail });
     try {
       expect(processMetricReaders.maxFds()).toBe(limit);
       expect(processMetricReaders.residentBytes()).toBeGreaterThan(readMemoryUsage().heapUsed);

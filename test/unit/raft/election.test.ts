@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { StateType, type RaftConfig } from '../../../src/raft/machine.ts';
 import { MessageType as T, type Entry } from '../../../src/raft/types.ts';
-import { leaderOf, OneMember, steadyRandom } from './one-member.ts';
+import { createLeader, TestNode, fixedRandom } from './test-node.ts';
 import { confStateWith, entry, voters } from './support.ts';
 
 const change = (index: number): Entry => entry(index, 1, new Uint8Array(0), 1);
@@ -25,7 +25,7 @@ test.each([
   'an unapplied committed ConfChange at 2 blocks a campaign (applied %i, commit %i, campaigns: %s)',
   (applied, commit, may) => {
     const initial = initialWith([entry(1, 1), change(2), entry(3, 1)], applied, commit);
-    const { node } = new OneMember(voters(1, 2), { initial });
+    const { node } = new TestNode(voters(1, 2), { initial });
     node.campaign();
     expect(node.state).toBe(may ? StateType.Candidate : StateType.Follower);
   },
@@ -33,7 +33,7 @@ test.each([
 
 test('an unapplied ConfChange blocks a campaign even if megabytes of entries precede it', () => {
   const large = entry(1, 1, new Uint8Array(1 << 20));
-  const { node } = new OneMember(voters(1, 2), {
+  const { node } = new TestNode(voters(1, 2), {
     initial: initialWith([large, { ...large, Index: 2 }, change(3)], 0, 3),
   });
   node.campaign();
@@ -44,7 +44,7 @@ test.each([
   ['starts after the apply if the leader requested it', true],
   ['is not resumed if the member started it itself', false],
 ])('a campaign blocked by an unapplied ConfChange %s', (_, asked) => {
-  const member = new OneMember(voters(1, 2, 3), {
+  const member = new TestNode(voters(1, 2, 3), {
     preVote: true,
     initial: initialWith([entry(1, 1), change(2)], 0, 2),
   });
@@ -62,22 +62,22 @@ test.each([
 });
 
 test('a member without a leader campaigns after every election timeout', () => {
-  const member = new OneMember(voters(1, 2, 3), { preVote: true, random: steadyRandom(13) });
+  const member = new TestNode(voters(1, 2, 3), { preVote: true, random: fixedRandom(13) });
   const requests = ['1→2 MsgPreVote term=1 log=0@0', '1→3 MsgPreVote term=1 log=0@0'];
   for (let i = 0; i < 3; i++) expect([member.tick(12).run(), member.tick(1).run()]).toEqual([[], requests]);
 });
 
 test('a campaign polls both halves of a joint configuration; learners neither vote nor campaign', () => {
-  const member = new OneMember(confStateWith({ voters: [1n, 2n], votersOutgoing: [1n, 3n], learners: [4n] }));
+  const member = new TestNode(confStateWith({ voters: [1n, 2n], votersOutgoing: [1n, 3n], learners: [4n] }));
   member.node.campaign();
   expect(member.run()).toEqual(['1→2 MsgVote term=1 log=0@0', '1→3 MsgVote term=1 log=0@0']);
   for (const confState of [confStateWith({ voters: [2n], learners: [1n] }), voters(2, 3)]) {
-    expect(new OneMember(confState).tick(50).run()).toEqual([]);
+    expect(new TestNode(confState).tick(50).run()).toEqual([]);
   }
 });
 
 test('a candidate counts only vote responses that belong to its current campaign', () => {
-  const member = new OneMember(voters(1, 2, 3), { preVote: true, initial: initialWith([], 0, 0) });
+  const member = new TestNode(voters(1, 2, 3), { preVote: true, initial: initialWith([], 0, 0) });
   member.node.campaign();
   expect(member.run()).toEqual(['1→2 MsgPreVote term=2 log=0@0', '1→3 MsgPreVote term=2 log=0@0']);
   expect(member.step(T.MsgVoteResp, 2)).toBe('dropped');
@@ -91,7 +91,7 @@ test('a candidate counts only vote responses that belong to its current campaign
 });
 
 test('a new campaign discards the rejections of the previous one', () => {
-  const member = new OneMember(voters(1, 2, 3), { preVote: true, initial: initialWith([], 0, 0) });
+  const member = new TestNode(voters(1, 2, 3), { preVote: true, initial: initialWith([], 0, 0) });
   const campaign = (): void => {
     member.node.campaign();
     member.run();
@@ -105,7 +105,7 @@ test('a new campaign discards the rejections of the previous one', () => {
 });
 
 test('a candidate counts its own vote only once it is durable for the current term', () => {
-  const { node } = new OneMember(voters(1));
+  const { node } = new TestNode(voters(1));
   node.campaign();
   const first = node.ready().token;
   // Another timeout passes before the disk answers.
@@ -118,7 +118,7 @@ test('a candidate counts its own vote only once it is durable for the current te
 });
 
 test('a leader ignores a request to campaign', () => {
-  const member = leaderOf(voters(1, 2, 3));
+  const member = createLeader(voters(1, 2, 3));
   member.node.campaign();
   expect([member.run(), member.node.state, member.node.term]).toEqual([[], StateType.Leader, 1]);
 });

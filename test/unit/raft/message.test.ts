@@ -47,10 +47,10 @@ test('message types are classified as peer, local, response or forwarded', () =>
 });
 
 test('isWellFormedMessage rejects negative, fractional and oversized terms and indexes', () => {
-  const sound = (over: Partial<Message>): boolean => isWellFormedMessage(message(T.MsgHeartbeat, 2, 1, over));
+  const isValid = (over: Partial<Message>): boolean => isWellFormedMessage(message(T.MsgHeartbeat, 2, 1, over));
   for (const field of ['term', 'logTerm', 'index', 'commit', 'rejectHint'] as const) {
-    expect([0, termOrIndexMax].map((value) => sound({ [field]: value }))).toEqual([true, true]);
-    expect([-1, 0.5, termOrIndexMax + 1].map((value) => sound({ [field]: value }))).toEqual([false, false, false]);
+    expect([0, termOrIndexMax].map((value) => isValid({ [field]: value }))).toEqual([true, true]);
+    expect([-1, 0.5, termOrIndexMax + 1].map((value) => isValid({ [field]: value }))).toEqual([false, false, false]);
   }
 });
 
@@ -65,18 +65,18 @@ test.each<[string, Partial<Message>, boolean]>([
   ['rejects a MsgApp with a fractional entry term', { entries: entries(5, 1.5) }, false],
   ['accepts a MsgApp whose logTerm equals its term', { logTerm: 3 }, true],
   ['rejects a MsgApp whose logTerm exceeds its term', { logTerm: 4 }, false],
-])('isWellFormedMessage %s', (_, over, sound) => {
-  expect(isWellFormedMessage(message(T.MsgApp, 2, 1, { term: 3, index: 4, logTerm: 1, ...over }))).toBe(sound);
+])('isWellFormedMessage %s', (_, over, isValid) => {
+  expect(isWellFormedMessage(message(T.MsgApp, 2, 1, { term: 3, index: 4, logTerm: 1, ...over }))).toBe(isValid);
 });
 
 test('isWellFormedMessage requires a snapshot with a valid index and no future term', () => {
-  const sound = (snapshot: Snapshot | undefined): boolean =>
+  const isValid = (snapshot: Snapshot | undefined): boolean =>
     isWellFormedMessage(message(T.MsgSnap, 2, 1, { term: 3, snapshot }));
   const at = (index: number, term: number): Snapshot => ({
     data: new Uint8Array(0),
     metadata: { index, term, confState: voters(1) },
   });
-  expect([at(1, 3), at(termOrIndexMax, 0)].map(sound)).toEqual([true, true]);
+  expect([at(1, 3), at(termOrIndexMax, 0)].map(isValid)).toEqual([true, true]);
   const bad = [
     undefined,
     { data: new Uint8Array(0), metadata: undefined },
@@ -86,7 +86,7 @@ test('isWellFormedMessage requires a snapshot with a valid index and no future t
     at(1.5, 3),
     at(termOrIndexMax + 1, 3),
   ];
-  expect(bad.filter(sound)).toEqual([]);
+  expect(bad.filter(isValid)).toEqual([]);
 });
 
 test('isLeaderTransferContext recognizes exactly the bytes "CampaignTransfer"', () => {

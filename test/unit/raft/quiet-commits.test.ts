@@ -9,14 +9,14 @@ function follower(quietCommits?: boolean): { node: RawNode; take: (over: Partial
   const node = new RawNode(raftConfig(2, voters(1, 2, 3), quietCommits === undefined ? {} : { quietCommits }));
   const take = (over: Partial<Message>): number[] => {
     node.step(message(MessageType.MsgApp, 1, 2, { term: 1, ...over }));
-    const told: number[] = [];
+    const reported: number[] = [];
     while (node.hasReady()) {
       const ready = node.ready();
       node.appendDone(ready.token);
       for (const m of [...ready.messages, ...ready.messagesAfterAppend])
-        if (m.type === MessageType.MsgAppResp && !m.reject) told.push(m.index);
+        if (m.type === MessageType.MsgAppResp && !m.reject) reported.push(m.index);
     }
-    return told;
+    return reported;
   };
   return { node, take };
 }

@@ -4,7 +4,7 @@ import { StateType } from '../../../src/raft/machine.ts';
 import { leaderTransferContext } from '../../../src/raft/message.ts';
 import { Raft } from '../../../src/raft/raft.ts';
 import { ConfChangeType, MessageType as T, type ConfState, type Message } from '../../../src/raft/types.ts';
-import { configOf, leaderOf, OneMember, steadyRandom } from './one-member.ts';
+import { createConfig, createLeader, TestNode, fixedRandom } from './test-node.ts';
 import { confStateWith, entries, voters } from './support.ts';
 
 const empty = new Uint8Array(0);
@@ -12,7 +12,7 @@ const empty = new Uint8Array(0);
 test('Raft resets per-term state in a new term, but keeps its vote within the same term', () => {
   const hardState = { term: 1, vote: 1n, commit: 0 };
   const r = new Raft(
-    configOf(voters(1, 2, 3), { random: steadyRandom(13), initial: { hardState, entries: entries(1, 1, 1) } }),
+    createConfig(voters(1, 2, 3), { random: fixedRandom(13), initial: { hardState, entries: entries(1, 1, 1) } }),
   );
   const old = {
     electionElapsed: 5,
@@ -72,7 +72,7 @@ test.each([
 ])(
   'CheckQuorum (%s) and PreVote (%s) decide whether a stale leader is sent the term (%s)',
   (checkQuorum, preVote, told) => {
-    const member = new OneMember(voters(1, 2, 3), { checkQuorum, preVote, initial: inTerm5 });
+    const member = new TestNode(voters(1, 2, 3), { checkQuorum, preVote, initial: inTerm5 });
     const types = [
       T.MsgApp,
       T.MsgHeartbeat,
@@ -145,7 +145,7 @@ test.each<[string, { vote?: bigint; follows?: boolean }, number, Partial<Message
     3n,
   ],
 ])('a follower %s', (_, { vote = 0n, follows = false }, type, over, answer, voteAfter) => {
-  const member = new OneMember(voters(1, 2, 3), { initial: { ...inTerm5, hardState: { term: 5, vote, commit: 0 } } });
+  const member = new TestNode(voters(1, 2, 3), { initial: { ...inTerm5, hardState: { term: 5, vote, commit: 0 } } });
   if (follows) member.step(T.MsgHeartbeat, 3);
   member.run();
   expect(member.step(type, 2, { index: 2, logTerm: 5, ...over })).toBe('ok');
@@ -158,7 +158,7 @@ test.each<[string, boolean, number, Uint8Array, number]>([
   ['handled during a leadership transfer', true, 0, leaderTransferContext, 9],
   ['handled without CheckQuorum', false, 0, empty, 9],
 ])('a vote request with a higher term is %s', (_, checkQuorum, ticks, context, term) => {
-  const member = new OneMember(voters(1, 2, 3), { checkQuorum, initial: inTerm5 });
+  const member = new TestNode(voters(1, 2, 3), { checkQuorum, initial: inTerm5 });
   member.step(T.MsgHeartbeat, 3);
   member.tick(ticks).run();
   const result = member.step(T.MsgVote, 2, { term: 9, index: 2, logTerm: 5, context });
@@ -173,21 +173,21 @@ test.each<[string, number, Partial<Message>, number, bigint]>([
   // It names the term that was asked about.
   ['in a granted pre-vote keeps its term and leader', T.MsgPreVoteResp, {}, 5, 3n],
 ])('a follower that receives a higher term %s', (_, type, over, term, lead) => {
-  const member = new OneMember(voters(1, 2, 3), { initial: inTerm5 });
+  const member = new TestNode(voters(1, 2, 3), { initial: inTerm5 });
   member.step(T.MsgHeartbeat, 3);
   member.step(type, 2, { term: 9, ...over });
   expect([member.node.term, member.node.lead]).toEqual([term, lead]);
 });
 
 test('a leader sends heartbeats every heartbeatTicks ticks', () => {
-  const member = leaderOf(voters(1, 2, 3), { heartbeatTicks: 2, electionTicks: 5 });
+  const member = createLeader(voters(1, 2, 3), { heartbeatTicks: 2, electionTicks: 5 });
   const sent = Array.from({ length: 7 }, () => member.tick(1).run());
   const heartbeats = ['1→2 MsgHeartbeat term=1 commit=1', '1→3 MsgHeartbeat term=1 commit=1'];
   expect(sent).toEqual([[], heartbeats, [], heartbeats, [], heartbeats, []]);
 });
 
 test('with CheckQuorum, a leader steps down after a full election timeout without a quorum', () => {
-  const member = leaderOf(voters(1, 2, 3), { checkQuorum: true, heartbeatTicks: 9 });
+  const member = createLeader(voters(1, 2, 3), { checkQuorum: true, heartbeatTicks: 9 });
   const role = (): StateType => member.node.state;
   // The answers of its election count for the first one.
   member.tick(10);
@@ -202,7 +202,7 @@ test('with CheckQuorum, a leader steps down after a full election timeout withou
 });
 
 test('a follower clears its leader only for a ConfChange that removes that leader', () => {
-  const r = new Raft(configOf(voters(1, 2, 3)));
+  const r = new Raft(createConfig(voters(1, 2, 3)));
   const apply = (type: number, nodeId: bigint): bigint => {
     r.applyConfChange({ id: 0n, type, nodeId, context: empty });
     return r.lead;
@@ -218,7 +218,7 @@ test('a follower clears its leader only for a ConfChange that removes that leade
 });
 
 test('Raft.applyConfChange leaves the configuration unchanged for an invalid change', () => {
-  const r = new Raft(configOf(voters(1, 2)));
+  const r = new Raft(createConfig(voters(1, 2)));
   const { config } = r.tracker;
   const leave = { transition: 0, changes: [], context: empty };
   expect(r.applyConfChange(leave)).toEqual(voters(1, 2));
@@ -248,7 +248,7 @@ test.each<[string, number, number, ConfState | undefined, boolean, number, numbe
   ['with an invalid ConfState is ignored', 9, 2, confStateWith({ voters: [1n], learners: [1n] }), false, 2, 3],
 ])('a received snapshot %s', (_, index, term, confState, taken, committed, lastIndex) => {
   const hardState = { term: 2, vote: 0n, commit: 2 };
-  const r = new Raft(configOf(voters(1, 2, 3), { initial: { hardState, entries: entries(1, 1, 1, 1) } }));
+  const r = new Raft(createConfig(voters(1, 2, 3), { initial: { hardState, entries: entries(1, 1, 1, 1) } }));
   expect(r.restoreSnapshot({ data: empty, metadata: { index, term, confState } }, index, term)).toBe(taken);
   expect([r.log.committed, r.log.lastIndex, r.log.pendingSnapshot !== undefined]).toEqual([
     committed,
@@ -272,5 +272,5 @@ test.each<[string, Partial<Message>, string]>([
   ['drops an unknown message type', { type: 99 }, 'dropped'],
   ['rejects a response from an unknown member', { type: T.MsgHeartbeatResp, from: 9n }, 'peer-not-found'],
 ])('RawNode.step %s', (_, over, result) => {
-  expect(new OneMember(voters(1, 2), { initial: inTerm5 }).step(T.MsgHeartbeat, 2, over)).toBe(result);
+  expect(new TestNode(voters(1, 2), { initial: inTerm5 }).step(T.MsgHeartbeat, 2, over)).toBe(result);
 });

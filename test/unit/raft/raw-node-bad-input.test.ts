@@ -26,8 +26,8 @@ function bytes(): Uint8Array {
 function randomEntries(from: number, term: number): Entry[] {
   const list: Entry[] = [];
   for (let i = random.u32() % 4; i > 0; i--) {
-    const sound = random.u32() % 5 !== 0;
-    list.push(entry(sound ? from + list.length + 1 : number(), sound ? term : number(), bytes(), random.u32() % 4));
+    const isValid = random.u32() % 5 !== 0;
+    list.push(entry(isValid ? from + list.length + 1 : number(), isValid ? term : number(), bytes(), random.u32() % 4));
   }
   return list;
 }

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { StateType, type ProgressStatus, type Ready } from '../../../src/raft/machine.ts';
 import { MessageType as T } from '../../../src/raft/types.ts';
 import { textOfMessage } from '../../datadriven/text.ts';
-import { leaderOf, OneMember } from './one-member.ts';
+import { createLeader, TestNode } from './test-node.ts';
 import { entry, voters } from './support.ts';
 
 const a = new Uint8Array([97]);
@@ -31,30 +31,30 @@ const nothing = {
 };
 
 /** A member alone that has `count` entries of a byte to apply, of which the state machine takes one at a time. */
-function withApplyBehind(count: number): OneMember {
-  const member = leaderOf(voters(1), { maxCommittedBytes: 1 });
+function withApplyBehind(count: number): TestNode {
+  const member = createLeader(voters(1), { maxCommittedBytes: 1 });
   member.node.proposeBatch(Array.from({ length: count }, () => a));
   for (let i = 0; i < 2; i++) member.node.appendDone(member.node.ready().token);
   return member;
 }
 
-function follower(): OneMember {
-  const member = new OneMember(voters(1, 2, 3));
+function follower(): TestNode {
+  const member = new TestNode(voters(1, 2, 3));
   member.step(T.MsgApp, 2, { term: 1 });
   member.run();
   return member;
 }
 
-test.each<[string, () => OneMember, object]>([
+test.each<[string, () => TestNode, object]>([
   [
     'a message',
-    () => leaderOf(voters(1, 2, 3)).tick(1),
+    () => createLeader(voters(1, 2, 3)).tick(1),
     { messages: ['1→2 MsgHeartbeat term=1 commit=1', '1→3 MsgHeartbeat term=1 commit=1'] },
   ],
   [
     'an entry',
     () => {
-      const member = leaderOf(voters(1));
+      const member = createLeader(voters(1));
       member.node.propose(a);
       return member;
     },
@@ -92,7 +92,7 @@ test.each<[string, () => OneMember, object]>([
   [
     'a read state',
     () => {
-      const member = leaderOf(voters(1));
+      const member = createLeader(voters(1));
       member.node.readIndex(a);
       return member;
     },
@@ -101,7 +101,7 @@ test.each<[string, () => OneMember, object]>([
   [
     'a new term',
     () => {
-      const member = new OneMember(voters(1, 2, 3));
+      const member = new TestNode(voters(1, 2, 3));
       member.step(T.MsgAppResp, 2, { term: 5 });
       return member;
     },
@@ -119,7 +119,7 @@ test.each<[string, () => OneMember, object]>([
   [
     'a lost pre-vote',
     () => {
-      const member = new OneMember(voters(1, 2, 3), {
+      const member = new TestNode(voters(1, 2, 3), {
         preVote: true,
         initial: { hardState: { term: 1, vote: 0n, commit: 0 } },
       });
@@ -159,7 +159,7 @@ test('a Ready sets mustSync for a new commit index only if it commits a ConfChan
 });
 
 test('RawNode.status reports the progress of all members on a leader, and none on a follower', () => {
-  const leader = leaderOf(voters(1, 2));
+  const leader = createLeader(voters(1, 2));
   const progress: ProgressStatus = {
     match: 1,
     next: 2,
@@ -177,7 +177,7 @@ test('RawNode.status reports the progress of all members on a leader, and none o
 });
 
 test('reportUnreachable and reportSnapshot change only the progress of the affected follower', () => {
-  const { node } = leaderOf(voters(1, 2, 3));
+  const { node } = createLeader(voters(1, 2, 3));
   node.propose(a);
   const states = (): unknown[] => [...node.status().progress.values()].map((p) => `${p.state} ${p.match}/${p.next}`);
   const before = states();
@@ -190,7 +190,7 @@ test('reportUnreachable and reportSnapshot change only the progress of the affec
 });
 
 test('RawNode.proposeBatch drops an empty batch', () => {
-  const members = [leaderOf(voters(1)), follower()];
+  const members = [createLeader(voters(1)), follower()];
   expect(members.map(({ node }) => [node.proposeBatch([]), node.hasReady()])).toEqual([
     ['dropped', false],
     ['dropped', false],
@@ -198,7 +198,7 @@ test('RawNode.proposeBatch drops an empty batch', () => {
 });
 
 test('RawNode.forgetLeader has no effect on a leader', () => {
-  const { node } = leaderOf(voters(1, 2, 3));
+  const { node } = createLeader(voters(1, 2, 3));
   node.forgetLeader();
   expect([node.lead, node.hasReady()]).toEqual([1n, false]);
 });

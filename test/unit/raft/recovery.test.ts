@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import type { RaftConfig } from '../../../src/raft/machine.ts';
 import { RaftStateError, recoverRaftState } from '../../../src/raft/recovery.ts';
 import type { Entry, HardState } from '../../../src/raft/types.ts';
-import { configOf } from './one-member.ts';
+import { createConfig } from './test-node.ts';
 import { confStateWith, entries, entry, voters } from './support.ts';
 import { withReason } from '../../support/error-reason.ts';
 
@@ -11,7 +11,7 @@ const hardState = (term: number, vote: bigint, commit: number): HardState => ({ 
 const change = (index: number, term = 1): Entry => entry(index, term, new Uint8Array(0), 1);
 
 function recovered(initial: Partial<RaftConfig['initial']>): object {
-  const { term, vote, log } = recoverRaftState(configOf(voters(1, 2, 3), { initial }));
+  const { term, vote, log } = recoverRaftState(createConfig(voters(1, 2, 3), { initial }));
   return { term, vote, last: log.snapshotIndex + log.entries.length, committed: log.committed, applied: log.applied };
 }
 

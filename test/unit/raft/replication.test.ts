@@ -1,18 +1,18 @@
 // What a leader sends to whom: entries within the flight, the commit index once, a snapshot from which its log goes on.
 import { expect, test } from 'vitest';
 import { ConfChangeType, type Message, MessageType as T, type Snapshot } from '../../../src/raft/types.ts';
-import { leaderOf, OneMember } from './one-member.ts';
+import { createLeader, TestNode } from './test-node.ts';
 import { confStateWith, voters } from './support.ts';
 
 const a = new Uint8Array([97]);
-const progressOf = (leader: OneMember, id: bigint): string => {
+const progressOf = (leader: TestNode, id: bigint): string => {
   const p = leader.node.status().progress.get(id);
   return `${p?.state} ${p?.match}/${p?.next}`;
 };
 
 /** Has dropped entries 1 to 3 of five, of which four are committed. Member 2 has the first. */
-function leaderWithShortLog(): OneMember {
-  const leader = leaderOf(voters(1, 2, 3));
+function leaderWithShortLog(): TestNode {
+  const leader = createLeader(voters(1, 2, 3));
   leader.node.proposeBatch([a, a, a]);
   leader.run();
   leader.step(T.MsgAppResp, 3, { index: 4 });
@@ -44,7 +44,7 @@ test.each([
   expect(progressOf(leader, 2n)).toBe(sent ? `snapshot 1/${index + 1}` : 'probe 1/2');
 });
 
-test.each<[string, (leader: OneMember) => void, string[], string]>([
+test.each<[string, (leader: TestNode) => void, string[], string]>([
   [
     'resumes when it acknowledges the snapshot',
     (l) => l.step(T.MsgAppResp, 2, { index: 4 }),
@@ -81,7 +81,7 @@ test.each<[string, ReturnType<typeof voters>, 'at once' | 'when it is durable']>
   ['the learner of a single voter', confStateWith({ voters: [1n], learners: [2n] }), 'at once'],
   ['the other voter of a joint configuration', confStateWith({ voters: [1n, 2n], votersOutgoing: [1n] }), 'at once'],
 ])('a new leader sends its first entry to %s %s', (_, state, when) => {
-  const leader = new OneMember(state);
+  const leader = new TestNode(state);
   const { node } = leader;
   node.campaign();
   node.appendDone(node.ready().token);
@@ -105,7 +105,7 @@ test.each<[string, ReturnType<typeof voters>, 'at once' | 'when it is durable']>
 });
 
 test('a leader sends one empty MsgApp when a full inflight window is partly acknowledged', () => {
-  const leader = leaderOf(voters(1, 2, 3), { maxInflightMsgs: 1 });
+  const leader = createLeader(voters(1, 2, 3), { maxInflightMsgs: 1 });
   const { node } = leader;
   node.proposeBatch([a, a]);
   // Its own disk has yet to answer, so that nothing more is committed.
@@ -120,7 +120,7 @@ test('a leader sends one empty MsgApp when a full inflight window is partly ackn
 });
 
 test('a leader sends a follower each new commit index once, by MsgApp or heartbeat', () => {
-  const leader = leaderOf(voters(1, 2, 3));
+  const leader = createLeader(voters(1, 2, 3));
   leader.node.propose(a);
   leader.run();
   leader.step(T.MsgAppResp, 2, { index: 2 });
@@ -136,7 +136,7 @@ test('a leader sends a follower each new commit index once, by MsgApp or heartbe
 });
 
 test('a leader probes a newly added member immediately', () => {
-  const leader = leaderOf(voters(1, 2));
+  const leader = createLeader(voters(1, 2));
   leader.node.proposeConfChange({
     id: 0n,
     type: ConfChangeType.ConfChangeAddLearnerNode,
@@ -152,7 +152,7 @@ test('a leader probes a newly added member immediately', () => {
 });
 
 test('a leader sends a probed follower a small batch until it acknowledges', () => {
-  const leader = leaderOf(voters(1, 2, 3));
+  const leader = createLeader(voters(1, 2, 3));
   const { node } = leader;
   const large = new Uint8Array(30_000);
   node.reportUnreachable(2n);

@@ -1,14 +1,14 @@
 // What a follower passes on, and what it takes for an answer.
 import { expect, test } from 'vitest';
 import { MessageType as T, type Entry, type Message } from '../../../src/raft/types.ts';
-import { OneMember, type Settings } from './one-member.ts';
+import { TestNode, type Settings } from './test-node.ts';
 import { entries, entry, voters } from './support.ts';
 
 const request = (word: string): Entry => entry(0, 0, new Uint8Array(Buffer.from(word)));
 
 /** Follows member 2 in term 1. */
-function follower(settings: Settings = {}): OneMember {
-  const member = new OneMember(voters(1, 2, 3), settings);
+function follower(settings: Settings = {}): TestNode {
+  const member = new TestNode(voters(1, 2, 3), settings);
   member.step(T.MsgHeartbeat, 2, { term: 1 });
   member.run();
   return member;
@@ -67,14 +67,14 @@ test.each<[string, Partial<Message>, string, number]>([
   ],
 ])('a follower that receives a MsgApp %s', (_, over, answer, commit) => {
   const initial = { hardState: { term: 3, vote: 0n, commit: 2 }, entries: entries(1, 1, 1, 1, 2) };
-  const member = new OneMember(voters(1, 2, 3), { initial });
+  const member = new TestNode(voters(1, 2, 3), { initial });
   expect(member.step(T.MsgApp, 2, over)).toBe('ok');
   expect([member.run(), member.node.commit]).toEqual([[`1→2 MsgAppResp term=3 ${answer}`], commit]);
 });
 
 test('a follower reports log-lost only if a heartbeat commits past the end of its log', () => {
   const initial = { hardState: { term: 3, vote: 0n, commit: 2 }, entries: entries(1, 1, 1, 1) };
-  const member = new OneMember(voters(1, 2, 3), { initial });
+  const member = new TestNode(voters(1, 2, 3), { initial });
   const context = new Uint8Array([0, 0, 0, 0, 0, 0, 0, 9]);
   expect(member.step(T.MsgHeartbeat, 2, { commit: 3, context })).toBe('ok');
   expect([member.run(), member.node.commit]).toEqual([['1→2 MsgHeartbeatResp term=3 context=#9'], 3]);

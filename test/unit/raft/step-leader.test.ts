@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { StateType } from '../../../src/raft/machine.ts';
 import { pendingReadIndexMax } from '../../../src/raft/read-only.ts';
 import { ConfChangeType, MessageType as T, type ConfChangeV2, type Entry } from '../../../src/raft/types.ts';
-import { leaderOf, OneMember, type Settings } from './one-member.ts';
+import { createLeader, TestNode, type Settings } from './test-node.ts';
 import { confStateWith, entries, entry, voters } from './support.ts';
 
 const bytes = (length: number): Uint8Array => new Uint8Array(length);
@@ -11,11 +11,11 @@ const text = (word: string): Uint8Array => new Uint8Array(Buffer.from(word));
 const proposed = (...data: Uint8Array[]): Entry[] => data.map((one) => entry(0, 0, one));
 
 /** What a follower passes on has no term. */
-const passedOn = (leader: OneMember, type: number, entries: Entry[]): string =>
+const passedOn = (leader: TestNode, type: number, entries: Entry[]): string =>
   leader.step(type, 2, { term: 0, entries });
 
 test('a leader replaces an invalid ConfChange with an empty entry', () => {
-  const leader = leaderOf(voters(1, 2));
+  const leader = createLeader(voters(1, 2));
   const nobody: ConfChangeV2 = {
     transition: 0,
     changes: [1n, 2n].map((nodeId) => ({ type: ConfChangeType.ConfChangeRemoveNode, nodeId })),
@@ -27,7 +27,7 @@ test('a leader replaces an invalid ConfChange with an empty entry', () => {
 });
 
 test('a leader rejects a ConfChange until the previous one is applied', () => {
-  const leader = leaderOf(voters(1, 2));
+  const leader = createLeader(voters(1, 2));
   const { node } = leader;
   const add = (nodeId: bigint): number => {
     node.proposeConfChange({ id: 0n, type: ConfChangeType.ConfChangeAddLearnerNode, nodeId, context: bytes(0) });
@@ -44,7 +44,7 @@ test('a leader rejects a ConfChange until the previous one is applied', () => {
 });
 
 test('a leader requires exactly one entry in a forwarded MsgReadIndex and echoes it', () => {
-  const leader = leaderOf(confStateWith({ voters: [1n, 3n], learners: [2n] }));
+  const leader = createLeader(confStateWith({ voters: [1n, 3n], learners: [2n] }));
   expect([[], proposed(text('a'), text('b'))].map((entries) => passedOn(leader, T.MsgReadIndex, entries))).toEqual([
     'dropped',
     'dropped',
@@ -79,13 +79,13 @@ test.each([
     false,
   ],
 ])('a leader confirms a follower’s ReadIndex %s', (_name, members, isQuorum) => {
-  const leader = leaderOf(members);
+  const leader = createLeader(members);
   passedOn(leader, T.MsgReadIndex, proposed(text('a')));
   expect(leader.run().includes('1→2 MsgReadIndexResp term=1 index=1 ["a"]')).toBe(isQuorum);
 });
 
 test('a leader queues up to pendingReadIndexMax reads until the first commit of its term', () => {
-  const leader = new OneMember(voters(1, 2, 3));
+  const leader = new TestNode(voters(1, 2, 3));
   leader.node.campaign();
   leader.run();
   leader.step(T.MsgVoteResp, 2);
@@ -103,7 +103,7 @@ test('a leader queues up to pendingReadIndexMax reads until the first commit of 
 });
 
 test('a leader drops a MsgAppResp for an index beyond its log', () => {
-  const leader = leaderOf(voters(1, 2, 3));
+  const leader = createLeader(voters(1, 2, 3));
   leader.node.propose(text('a'));
   leader.run();
   expect([leader.step(T.MsgAppResp, 2, { index: 3 }), leader.node.commit]).toEqual(['dropped', 1]);
@@ -124,7 +124,7 @@ test.each<[number, number, number, string[]]>([
   'a leader whose MsgApp after index %i is rejected with hint %i@%i next sends %j',
   (index, rejectHint, logTerm, next) => {
     const initial = { hardState: { term: 4, vote: 0n, commit: 0 }, entries: entries(1, 1, 1, 2, 2, 4) };
-    const leader = new OneMember(voters(1, 2, 3), { initial });
+    const leader = new TestNode(voters(1, 2, 3), { initial });
     leader.node.campaign();
     leader.run();
     leader.step(T.MsgVoteResp, 3);
@@ -137,14 +137,14 @@ test.each<[number, number, number, string[]]>([
 test.each([T.MsgApp, T.MsgHeartbeat, T.MsgVoteResp, T.MsgPreVoteResp, T.MsgTimeoutNow])(
   'a leader drops a message of type %i in its own term',
   (type) => {
-    const leader = leaderOf(voters(1, 2, 3));
+    const leader = createLeader(voters(1, 2, 3));
     expect([leader.step(type, 2), leader.run(), leader.node.state]).toEqual(['dropped', [], StateType.Leader]);
   },
 );
 
 /** A leader of five voters and a learner, whose logs end where `ends` says, from member 2 on. */
-function ahead(ends: readonly number[], settings: Settings = {}): OneMember {
-  const leader = leaderOf(confStateWith({ voters: [1n, 2n, 3n, 4n, 5n], learners: [6n] }), settings);
+function ahead(ends: readonly number[], settings: Settings = {}): TestNode {
+  const leader = createLeader(confStateWith({ voters: [1n, 2n, 3n, 4n, 5n], learners: [6n] }), settings);
   leader.node.proposeBatch(Array.from({ length: 8 }, () => text('a')));
   leader.run();
   ends.forEach((index, i) => leader.step(T.MsgAppResp, i + 2, { index }));
@@ -161,7 +161,7 @@ test('a leader that loses its quorum sends MsgTimeoutNow to the most up-to-date 
 });
 
 test('a removed leader with no caught-up peer drops proposals and steps down after a timeout', () => {
-  const leader = leaderOf(voters(1, 2, 3));
+  const leader = createLeader(voters(1, 2, 3));
   leader.tick(6);
   leader.node.proposeConfChange({ id: 0n, type: ConfChangeType.ConfChangeRemoveNode, nodeId: 1n, context: bytes(0) });
   leader.node.propose(text('a'));
@@ -207,7 +207,7 @@ test.each([
 });
 
 test('a leader keeps its quorum while a long message from a follower is arriving', () => {
-  const { node } = leaderOf(voters(1, 2, 3), { checkQuorum: true });
+  const { node } = createLeader(voters(1, 2, 3), { checkQuorum: true });
   for (let i = 0; i < 50; i++, node.tick()) node.reportActive(2n);
   expect(node.state).toBe(StateType.Leader);
   for (let i = 0; i < 50; i++) node.tick();

@@ -10,7 +10,7 @@ import {
   writeFailedSyncMarker,
   rewriteFileDurably,
 } from '../../../src/store/failed-sync.ts';
-import { type SickFiles, type SickOp, SimDisk } from '../../simulation/sim-disk.ts';
+import { type FailingFiles, type FailingOp, SimDisk } from '../../simulation/sim-disk.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 
 const failed = new DiskError({ code: 'EIO', op: 'sync', path: 'data/log' });
@@ -87,7 +87,7 @@ test('rewriteFileDurably makes a file durable after a failed sync', () => {
   expect(disk.stat(`data/${failedSyncMarkerName}`)).toBeUndefined();
 });
 
-test.each<[string, SickFiles['code'], SickOp]>([
+test.each<[string, FailingFiles['code'], FailingOp]>([
   ['no space to create a copy', 'ENOSPC', 'create'],
   ['no space to finish a copy', 'ENOSPC', 'write'],
   ['a bad sector under the copy', 'EIO', 'sync'],
@@ -106,7 +106,7 @@ test.each<[string, SickFiles['code'], SickOp]>([
   expect(() => file.sync()).toThrow('EIO');
   disk.faults.syncError = 0;
   disk.kill();
-  disk.sick = { code, matches: (p, o) => p.endsWith('.tmp') && o === op };
+  disk.failingFiles = { code, matches: (p, o) => p.endsWith('.tmp') && o === op };
   // Open for reading, as a finished segment is.
   const read = disk.open(path, { write: false });
   const to = { path, temporary: 'data/new.tmp', bytes: content.length, length: 1 << 21 };

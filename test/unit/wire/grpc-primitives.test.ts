@@ -16,7 +16,7 @@ import { KeepalivePolicy, keepaliveCheckIntervalMs } from '../../../src/wire/kee
 import { defaultWireLimits } from '../../../src/wire/limits.ts';
 import { GrpcMessageReader } from '../../../src/wire/message-reader.ts';
 import { BinaryMetadataError, decodeBinaryMetadata, parseRequestMetadata } from '../../../src/wire/metadata.ts';
-import { message } from '../../conformance/wire/raw.ts';
+import { message } from '../../conformance/wire/raw-http2.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 
 const latin1 = (b: Buffer): string => b.toString('latin1');

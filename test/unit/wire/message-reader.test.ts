@@ -1,7 +1,7 @@
 // What the reader of messages keeps in memory, and the largest that it takes.
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { GrpcMessageReader } from '../../../src/wire/message-reader.ts';
-import { message } from '../../conformance/wire/raw.ts';
+import { message } from '../../conformance/wire/raw-http2.ts';
 
 it('GrpcMessageReader accepts a message at the size limit and rejects one byte more', () => {
   const reader = new GrpcMessageReader();

@@ -36,20 +36,20 @@ import {
 import { DirectoryStorage } from '../../../../src/backup/storage/directory-storage.ts';
 import { BackupSecretKey } from '../../../../src/backup/crypto/encrypted-file.ts';
 import { createOfflineToolContext } from '../../../../src/commands/util/offline.ts';
-import { MemoryPlace } from '../../../support/backup/backup-place.ts';
+import { MemoryStorage } from '../../../support/backup/memory-storage.ts';
 import { scratch } from '../../../support/member.ts';
 
 const there = scratch();
 
 it('findResumableChain resumes a chain without a backup only if it has recorded changes', async () => {
-  const place = new DirectoryStorage(there.dir, createOfflineToolContext(0).disk, false);
+  const storage = new DirectoryStorage(there.dir, createOfflineToolContext(0).disk, false);
   const client = { call: async () => ({ header: { revision: 9 }, raftAppliedIndex: 12 }) } as unknown as Client;
   const join = async (tail: ChainTailChecksums): Promise<string | undefined> => {
     const state = buildChainState(tail, false, { clusterId: 'c', timeMs: 1, idle: 3 });
-    await place.write(chainStateFileName('0a1b2c3d'), Buffer.from(JSON.stringify(state)));
+    await storage.write(chainStateFileName('0a1b2c3d'), Buffer.from(JSON.stringify(state)));
     return (
       await findResumableChain({
-        storage: place,
+        storage,
         client,
         timeoutMs: 1,
         clusterId: 'c',
@@ -64,20 +64,20 @@ it('findResumableChain resumes a chain without a backup only if it has recorded 
 });
 
 it('findResumableChain resumes a chain even if the first member queried is partitioned', async () => {
-  const place = new MemoryPlace('place', () => 0);
+  const storage = new MemoryStorage('place', () => 0);
   const state = buildChainState(new ChainTailChecksums(5, ['0a0b0c0d']), false, {
     clusterId: 'c',
     timeMs: 1,
     idle: 1000,
   });
-  place.put(chainStateFileName('0a1b2c3d'), Buffer.from(JSON.stringify(state)));
+  storage.put(chainStateFileName('0a1b2c3d'), Buffer.from(JSON.stringify(state)));
   const lineWith = async (...idle: number[]): Promise<string | undefined> => {
     let calls = 0;
     const call = async () => ({ header: { revision: 9 }, raftAppliedIndex: 9 + (idle[calls++ % idle.length] ?? 0) });
     const client = { endpoints: idle.map(String), call } as unknown as Client;
     return (
       await findResumableChain({
-        storage: place,
+        storage,
         client,
         timeoutMs: 1,
         clusterId: 'c',
@@ -92,7 +92,7 @@ it('findResumableChain resumes a chain even if the first member queried is parti
 });
 
 it("findResumableChain resumes no older chain if the cluster lost a newer chain's changes", async () => {
-  const place = new MemoryPlace('place', () => 0);
+  const storage = new MemoryStorage('place', () => 0);
   const client = { call: async () => ({ header: { revision: 9 }, raftAppliedIndex: 12 }) } as unknown as Client;
   const add = (line: string, revision: number, timeMs: number, history: string): void => {
     const stem = newBackupId(timeMs);
@@ -106,18 +106,18 @@ it("findResumableChain resumes no older chain if the cluster lost a newer chain'
       line,
       history,
     };
-    place.put(backupDataFileName(stem), Buffer.from('x'));
-    place.put(manifestFileName(stem), encodeManifest(entry));
+    storage.put(backupDataFileName(stem), Buffer.from('x'));
+    storage.put(manifestFileName(stem), encodeManifest(entry));
     const state = buildChainState(new ChainTailChecksums(revision, ['0a0b0c0d']), false, {
       clusterId: 'c',
       timeMs,
       idle: 3,
     });
-    place.put(chainStateFileName(line), Buffer.from(JSON.stringify(state)));
+    storage.put(chainStateFileName(line), Buffer.from(JSON.stringify(state)));
   };
   const found = async (): Promise<(string | undefined)[]> => {
     const { joined, lost } = await findResumableChain({
-      storage: place,
+      storage,
       client,
       timeoutMs: 1,
       clusterId: 'c',
@@ -143,27 +143,27 @@ it.each([
 ] as const)(
   'findResumableChain decides whether to resume an empty chain given the marker lease of %s',
   async (_, later, base, revision, resumed) => {
-    const place = new MemoryPlace('place', () => 0);
+    const storage = new MemoryStorage('place', () => 0);
     const add = (revision: number, fields: Partial<Manifest>): void => {
       const id = newBackupId(revision * 1000);
       const name = backupDataFileName(id);
       const source = { clusterId: 'c', memberId: 'm', host: 'h', version: 'v', sha256: id, bytes: 1 };
-      place.put(name, Buffer.from('x'));
+      storage.put(name, Buffer.from('x'));
       const time = new Date(revision * 1000).toISOString();
-      place.put(manifestFileName(id), encodeManifest({ ...source, name, time, revision, ...fields }));
+      storage.put(manifestFileName(id), encodeManifest({ ...source, name, time, revision, ...fields }));
     };
     const [baseMarker, laterMarker] = [deriveMarkerId('base'), deriveMarkerId('later')];
     add(5, { line: '0000000a', history: 'one', mark: baseMarker, ...base });
     if (later !== undefined) add(8, { mark: laterMarker, ...later });
     const state = buildChainState(new ChainTailChecksums(5), false, { clusterId: 'c', timeMs: 5000, idle: 3 });
-    place.put(chainStateFileName('0000000a'), Buffer.from(JSON.stringify(state)));
+    storage.put(chainStateFileName('0000000a'), Buffer.from(JSON.stringify(state)));
     const call = async (_method: unknown, { ID }: { ID?: bigint }) => ({
       header: { revision: 9 },
       raftAppliedIndex: 12,
       grantedTTL: ID === markerToLeaseId(laterMarker) ? markerLeaseTtlSeconds : 0,
     });
     const { joined } = await findResumableChain({
-      storage: place,
+      storage,
       client: { call } as unknown as Client,
       timeoutMs: 1,
       clusterId: 'c',
@@ -176,7 +176,7 @@ it.each([
 );
 
 it('findResumableChain skips a chain whose next revisions were compacted', async () => {
-  const place = new MemoryPlace('place', () => 0);
+  const storage = new MemoryStorage('place', () => 0);
   const client = { call: async () => ({ header: { revision: 9 }, raftAppliedIndex: 12 }) } as unknown as Client;
   const revisions = { '0000000a': 5, '0000000b': 7, '0000000c': 8 };
   for (const [line, revision] of Object.entries(revisions)) {
@@ -185,18 +185,18 @@ it('findResumableChain skips a chain whose next revisions were compacted', async
       timeMs: revision,
       idle: 3,
     });
-    place.put(chainStateFileName(line), Buffer.from(JSON.stringify(state)));
+    storage.put(chainStateFileName(line), Buffer.from(JSON.stringify(state)));
   }
   const ended = new Set(['0000000c']);
   const joined = async (compacted: number): Promise<string | undefined> =>
-    (await findResumableChain({ storage: place, client, timeoutMs: 1, clusterId: 'c', revision: 9, ended, compacted }))
-      .joined?.line;
+    (await findResumableChain({ storage, client, timeoutMs: 1, clusterId: 'c', revision: 9, ended, compacted })).joined
+      ?.line;
   expect([await joined(7), await joined(8)]).toEqual(['0000000b', undefined]);
 });
 
 it('resuming a backup chain detects a changed passphrase or encryption key', async () => {
   const { disk } = createOfflineToolContext(0);
-  const place = new DirectoryStorage(there.dir, disk, false);
+  const storage = new DirectoryStorage(there.dir, disk, false);
   const withPhrase = (passphrase: string): AgeEncryption => new AgeEncryption({ passphrase, workFactor: 2 });
   const seal = await withPhrase('one').begin();
   const state = {
@@ -204,10 +204,13 @@ it('resuming a backup chain detects a changed passphrase or encryption key', asy
     ...seal.note,
   };
   const last = parseSegmentName(formatSegmentName({ line: '0a1b2c3d', from: 5, to: 5, timeMs: 1000 }));
-  await place.write(last?.name ?? '', encodeSegmentFile([await compressSegmentRecords(Buffer.from('x'))], state, seal));
+  await storage.write(
+    last?.name ?? '',
+    encodeSegmentFile([await compressSegmentRecords(Buffer.from('x'))], state, seal),
+  );
   const joined = { line: '0a1b2c3d', state, base: seal.note as unknown as Manifest, bases: [], last };
   const isSame = async (key: BackupEncryption | undefined, of: ResumableChain = joined): Promise<boolean> =>
-    usesSameEncryptionKey(of, { storage: place, disk, key, note: (await key?.begin())?.note });
+    usesSameEncryptionKey(of, { storage, disk, key, note: (await key?.begin())?.note });
   expect(await isSame(withPhrase('one'))).toBe(true);
   expect(await isSame(withPhrase('two'))).toBe(false);
   expect(await isSame(undefined)).toBe(false);

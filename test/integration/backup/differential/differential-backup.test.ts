@@ -10,19 +10,19 @@ import { openSnapshotAsStore } from '../../../../src/backup/restore/store-snapsh
 import { RealDisk } from '../../../../src/host/disk/real-disk.ts';
 import { bucketNames } from '../../../../src/store/backend.ts';
 import type { StoreContent } from '../../../../src/store/bbolt/bolt-store.ts';
-import { commandLine, Desk } from '../../../support/command-line.ts';
+import { runCli, CliFixture } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/member.ts';
 import { random } from '../../../support/random.ts';
-import { exitsWith, failureOf, jsonErrors } from '../../../support/error-reason.ts';
+import { exitsWith, parseFailure, jsonErrors } from '../../../support/error-reason.ts';
 
 const disk = new RealDisk();
-const place = scratch();
-const at = (name: string): string => join(place.dir, name);
-let desk: Desk;
+const temp = scratch();
+const at = (name: string): string => join(temp.dir, name);
+let cli: CliFixture;
 let folder: string;
 let count = 0;
 beforeAll(async () => {
-  desk = await Desk.open();
+  cli = await CliFixture.open();
 });
 beforeEach(() => {
   folder = at(`place-${count++}`);
@@ -36,7 +36,7 @@ interface Made {
 }
 
 async function run(...words: string[]): Promise<Made> {
-  const { code, stdout, stderr } = await desk.run([
+  const { code, stdout, stderr } = await cli.run([
     'backup',
     'run',
     `--to=${folder}`,
@@ -79,13 +79,13 @@ function fileContent(name: string): ReturnType<typeof contentOf> {
 }
 
 const compact = (revision: number): Promise<unknown> =>
-  desk.member.client.call(KV.compact, { revision, physical: true });
+  cli.member.client.call(KV.compact, { revision, physical: true });
 
 it(
   'differential backups match a snapshot after random writes, deletes and compactions',
   { timeout: 60_000 },
   async () => {
-    const { client } = desk.member;
+    const { client } = cli.member;
     const next = random(7);
     const below = (n: number): number => Math.floor(next() * n);
     await run();
@@ -115,23 +115,17 @@ it(
       }
       const made = await run();
       if (made.since !== undefined) continued++;
-      await desk.ok(['snapshot', 'save', at('whole.db')]);
+      await cli.ok(['snapshot', 'save', at('whole.db')]);
       rmSync(at('fetched.db'), { force: true });
-      const fetched = await desk.run([
-        'backup',
-        'fetch',
-        at('fetched.db'),
-        `--from=${folder}`,
-        `--backup=${made.name}`,
-      ]);
+      const fetched = await cli.run(['backup', 'fetch', at('fetched.db'), `--from=${folder}`, `--backup=${made.name}`]);
       expect(fetched).toMatchObject({ code: 0 });
       expect(fileContent('fetched.db'), `round ${round}`).toEqual(fileContent('whole.db'));
       const { hash } = await client.call(Maintenance.hashKV, { revision: made.revision });
-      const found = await desk.ok(['util', 'hashkv', at('fetched.db'), `--rev=${made.revision}`, '-w', 'json']);
+      const found = await cli.ok(['util', 'hashkv', at('fetched.db'), `--rev=${made.revision}`, '-w', 'json']);
       expect(JSON.parse(found)).toMatchObject({ hash });
     }
     expect(continued).toBeGreaterThan(6);
-    const verified = await desk.run(['backup', 'verify', `--from=${folder}`]);
+    const verified = await cli.run(['backup', 'verify', `--from=${folder}`]);
     expect(verified.code, verified.stdout).toBe(0);
     expect(verified.stdout.match(/: sound\n/g)).toHaveLength(13);
   },
@@ -141,11 +135,11 @@ describe('a differential backup taken after a delete and a compaction', () => {
   let whole: Made;
   let later: Made;
   beforeEach(async () => {
-    await desk.put({ stays: '1', goes: '1', changes: '1' });
+    await cli.put({ stays: '1', goes: '1', changes: '1' });
     whole = await run();
-    await desk.put({ changes: '2', new: '1' });
-    await desk.member.client.delete('goes');
-    await compact(await desk.put({ last: '1' }));
+    await cli.put({ changes: '2', new: '1' });
+    await cli.member.client.delete('goes');
+    await compact(await cli.put({ last: '1' }));
     later = await run();
     expect(later).toMatchObject({ since: whole.name });
     expect(later.bytes).toBeGreaterThan(0);
@@ -154,13 +148,13 @@ describe('a differential backup taken after a delete and a compaction', () => {
 
   it('is readable by `backup restore`, `backup show` and `history`', async () => {
     const data = `${folder}.etcd`;
-    const restored = await commandLine(['backup', 'restore', from(), `--data-dir=${data}`]);
+    const restored = await runCli(['backup', 'restore', from(), `--data-dir=${data}`]);
     expect(restored).toMatchObject({
       code: 0,
       stdout: `${later.name} restored to ${data}, revision ${later.revision}\n`,
     });
     const shown = async (...words: string[]): Promise<string> =>
-      (await commandLine(['backup', 'show', ...words, from()])).stdout;
+      (await runCli(['backup', 'show', ...words, from()])).stdout;
     expect(await shown('goes')).toBe('');
     expect([await shown('stays'), await shown('changes'), await shown('new')]).toEqual([
       'stays\n1\n',
@@ -168,7 +162,7 @@ describe('a differential backup taken after a delete and a compaction', () => {
       'new\n1\n',
     ]);
     expect(await shown('goes', `--backup=${whole.name}`)).toBe('goes\n1\n');
-    const past = await commandLine(['history', 'changes', from()]);
+    const past = await runCli(['history', 'changes', from()]);
     expect(past.code, past.stderr).toBe(0);
     expect(past.stdout).toContain('2');
   });
@@ -178,8 +172,8 @@ describe('a differential backup taken after a delete and a compaction', () => {
     copyFileSync(join(folder, whole.name), aside);
     rmSync(join(folder, whole.name));
     const lacks = `${later.name} needs ${whole.name}, which is missing: copy it to this location, or delete the backups that depend on it`;
-    expect((await commandLine(['backup', 'list', from()])).stderr).toContain(`left out: ${lacks}\n`);
-    const refused = await commandLine([
+    expect((await runCli(['backup', 'list', from()])).stderr).toContain(`left out: ${lacks}\n`);
+    const refused = await runCli([
       'backup',
       'restore',
       from(),
@@ -187,24 +181,24 @@ describe('a differential backup taken after a delete and a compaction', () => {
       `--data-dir=${folder}.no`,
       jsonErrors,
     ]);
-    expect(failureOf(refused)).toEqual(exitsWith(1, 'fullBackupUnavailable', later.name, whole.name, 'missing'));
+    expect(parseFailure(refused)).toEqual(exitsWith(1, 'fullBackupUnavailable', later.name, whole.name, 'missing'));
     // Another file of that name is no better.
     writeFileSync(join(folder, whole.name), readFileSync(aside).subarray(512));
-    expect((await commandLine(['backup', 'verify', from()])).stdout).toContain('bytes long instead of');
+    expect((await runCli(['backup', 'verify', from()])).stdout).toContain('bytes long instead of');
     copyFileSync(aside, join(folder, whole.name));
-    expect(await commandLine(['backup', 'verify', from()])).toMatchObject({ code: 0 });
+    expect(await runCli(['backup', 'verify', from()])).toMatchObject({ code: 0 });
   });
 
   it('gets its deleted manifest rebuilt by `backup relist`', async () => {
     for (const { name } of [whole, later]) rmSync(join(folder, name.replace(/db$/, 'json')));
-    const { code, stdout, stderr } = await commandLine(['backup', 'relist', from()]);
+    const { code, stdout, stderr } = await runCli(['backup', 'relist', from()]);
     expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
     expect(stdout.split('\n')).toEqual(
       expect.arrayContaining(
         [whole, later].map(({ name, revision }) => `${name}: manifest rebuilt, revision ${revision}`),
       ),
     );
-    const { backups } = JSON.parse((await commandLine(['backup', 'list', from(), '-w', 'json'])).stdout) as {
+    const { backups } = JSON.parse((await runCli(['backup', 'list', from(), '-w', 'json'])).stdout) as {
       backups: Made[];
     };
     expect(new Map(backups.map(({ name, since }) => [name, since]))).toEqual(
@@ -213,11 +207,11 @@ describe('a differential backup taken after a delete and a compaction', () => {
         [whole.name, undefined],
       ]),
     );
-    expect(await commandLine(['backup', 'verify', from()])).toMatchObject({ code: 0 });
+    expect(await runCli(['backup', 'verify', from()])).toMatchObject({ code: 0 });
   });
 
   it('keeps its full backup from being pruned', async () => {
-    const pruned = await commandLine(['backup', 'prune', from(), '--keep=1h', '--yes']);
+    const pruned = await runCli(['backup', 'prune', from(), '--keep=1h', '--yes']);
     expect(pruned.code, pruned.stderr).toBe(0);
     expect(
       readdirSync(folder)
@@ -231,27 +225,27 @@ describe('a differential backup taken after a delete and a compaction', () => {
 });
 
 it('restore reports a corrupt full backup and suggests a backup that does not depend on it', async () => {
-  await desk.put({ a: '1' });
+  await cli.put({ a: '1' });
   const before = await run();
   const whole = await run('--whole-every=1ms');
-  await desk.put({ a: '2' });
+  await cli.put({ a: '2' });
   const later = await run();
   expect([whole.since, later.since]).toEqual([undefined, whole.name]);
   const file = join(folder, whole.name);
   const bytes = readFileSync(file);
-  const restored = (): ReturnType<typeof commandLine> =>
-    commandLine(['backup', 'restore', `--from=${folder}`, `--data-dir=${folder}.etcd`, jsonErrors]);
+  const restored = (): ReturnType<typeof runCli> =>
+    runCli(['backup', 'restore', `--from=${folder}`, `--data-dir=${folder}.etcd`, jsonErrors]);
   // Of the right length, it looks sound until it is read.
   writeFileSync(file, Buffer.concat([bytes.subarray(0, -1), Buffer.from([(bytes.at(-1) as number) ^ 1])]));
-  const failure = failureOf(await restored());
+  const failure = parseFailure(await restored());
   expect(failure).toEqual(exitsWith(1, 'backupNotRestorable', later.name, whole.name));
   // Without `--revision`: that backup is the nearest, and does not give the same state.
   expect(failure.message.split(' ').at(-1)).toBe(`--backup=${before.name}`);
-  const verified = await commandLine(['backup', 'verify', `--from=${folder}`]);
+  const verified = await runCli(['backup', 'verify', `--from=${folder}`]);
   expect(verified.stdout).toContain(`${later.name}: it needs ${whole.name}, which is corrupt: `);
   // Cut short, it is left out with all that need it, and replaces no sound one.
   writeFileSync(file, bytes.subarray(512));
-  const pruned = await commandLine(['backup', 'prune', `--from=${folder}`, '--keep=1h', '--yes']);
+  const pruned = await runCli(['backup', 'prune', `--from=${folder}`, '--keep=1h', '--yes']);
   expect(pruned).toMatchObject({ code: 0, stdout: 'removed 0 backups\n' });
   expect(await restored()).toMatchObject({
     code: 0,
@@ -260,24 +254,24 @@ it('restore reports a corrupt full backup and suggests a backup that does not de
 });
 
 it('a differential backup fails with a checksum mismatch if its full backup was swapped', async () => {
-  await desk.put({ stays: 'as it was' });
+  await cli.put({ stays: 'as it was' });
   const whole = await run();
-  await desk.put({ a: '1' });
+  await cli.put({ a: '1' });
   const later = await run();
   expect(later.since).toBe(whole.name);
   const file = join(folder, whole.name);
   const other = Buffer.from(readFileSync(file, 'latin1').slice(0, -32).replaceAll('as it was', 'otherwise'), 'latin1');
   writeFileSync(file, Buffer.concat([other, createHash('sha256').update(other).digest()]));
   const why = `it needs ${whole.name}, which is corrupt: checksum mismatch`;
-  const shown = await commandLine(['backup', 'show', 'stays', `--from=${folder}`]);
+  const shown = await runCli(['backup', 'show', 'stays', `--from=${folder}`]);
   expect(shown).toMatchObject({ code: 1, stdout: '', stderr: expect.stringContaining(why) as string });
-  expect((await commandLine(['backup', 'verify', `--from=${folder}`])).stdout).toContain(`${later.name}: ${why}`);
+  expect((await runCli(['backup', 'verify', `--from=${folder}`])).stdout).toContain(`${later.name}: ${why}`);
   // Changes behind it would give a mixture, too, and so would a history from several backups.
   for (const words of [
     ['backup', 'show', 'stays', `--backup=${whole.name}`],
     ['history', 'stays'],
   ])
-    expect(await commandLine([...words, `--from=${folder}`])).toMatchObject({
+    expect(await runCli([...words, `--from=${folder}`])).toMatchObject({
       code: 1,
       stdout: '',
       stderr: expect.stringContaining(`${whole.name} cannot be restored: checksum mismatch`) as string,
@@ -287,11 +281,11 @@ it('a differential backup fails with a checksum mismatch if its full backup was 
 it('`history` reads a full backup once for all of its differential backups', async () => {
   const whole = await run();
   for (const value of ['1', '2', '3']) {
-    await desk.put({ once: value });
+    await cli.put({ once: value });
     expect((await run()).since).toBe(whole.name);
   }
   const opened = vi.spyOn(DirectoryStorage.prototype, 'open');
-  const { code, stdout } = await commandLine(['history', 'once', `--from=${folder}`]);
+  const { code, stdout } = await runCli(['history', 'once', `--from=${folder}`]);
   const names = opened.mock.calls.map(([name]) => name);
   opened.mockRestore();
   expect([
@@ -323,18 +317,18 @@ it('an encrypted backup is differential only if it uses the same key as the full
     return at(`keys/${name}`);
   };
   const [one, other] = [key('one', '5a'.repeat(32)), key('other', 'a5'.repeat(32))];
-  await desk.put({ secret: 'do not tell' });
+  await cli.put({ secret: 'do not tell' });
   const whole = await run(`--encryption-key-file=${one}`);
-  await desk.put({ secret: 'do not tell either' });
+  await cli.put({ secret: 'do not tell either' });
   const later = await run(`--encryption-key-file=${one}`);
   expect(later.since).toBe(whole.name);
   expect(readFileSync(join(folder, later.name)).includes('do not tell')).toBe(false);
-  const shown = await commandLine(['backup', 'show', 'secret', `--from=${folder}`, `--encryption-key-file=${one}`]);
+  const shown = await runCli(['backup', 'show', 'secret', `--from=${folder}`, `--encryption-key-file=${one}`]);
   expect(shown.stdout).toBe('secret\ndo not tell either\n');
   // The same key opens another backup in place of the whole one, which must not be taken for it.
   const [file, before] = [join(folder, whole.name), readFileSync(join(folder, whole.name))];
   writeFileSync(file, Buffer.concat([before.subarray(0, -1), Buffer.from([1])]));
-  const mixed = await commandLine([
+  const mixed = await runCli([
     'backup',
     'show',
     'secret',
@@ -342,7 +336,7 @@ it('an encrypted backup is differential only if it uses the same key as the full
     `--encryption-key-file=${one}`,
     jsonErrors,
   ]);
-  expect(failureOf(mixed)).toEqual(exitsWith(1, 'backupFileReplaced', whole.name));
+  expect(parseFailure(mixed)).toEqual(exitsWith(1, 'backupFileReplaced', whole.name));
   writeFileSync(file, before);
   expect((await run(`--encryption-key-file=${other}`)).since).toBeUndefined();
   const phrase = key('phrase', 'a long phrase that nobody guesses\n');
@@ -353,20 +347,20 @@ it('an encrypted backup is differential only if it uses the same key as the full
 it('continuous backup records restorable changes on top of a differential backup', { timeout: 30_000 }, async () => {
   const whole = await run();
   const words = ['backup', 'run', '--continuous', `--to=${folder}`, '--every=1s', '--whole-every=1h', '-w', 'json'];
-  const running = desk.start(words);
-  await running.says(`"since":"${whole.name}"`);
-  await desk.put({ followed: '1' });
+  const running = cli.start(words);
+  await running.waitForOutput(`"since":"${whole.name}"`);
+  await cli.put({ followed: '1' });
   running.interrupt();
   expect(await running.done).toMatchObject({ code: 0 });
-  const { stdout, stderr } = await commandLine(['backup', 'show', 'followed', `--from=${folder}`]);
+  const { stdout, stderr } = await runCli(['backup', 'show', 'followed', `--from=${folder}`]);
   expect([stdout, stderr]).toEqual(['followed\n1\n', expect.stringContaining('with the changes up to revision')]);
 });
 
 it("the next backup is full when the cluster no longer has the last backup's marker lease", async () => {
-  await desk.put({ a: '1' });
+  await cli.put({ a: '1' });
   const whole = await run();
-  const { leases } = await desk.member.client.call(Lease.leaseLeases, {});
-  for (const { ID } of leases) await desk.member.client.call(Lease.leaseRevoke, { ID });
+  const { leases } = await cli.member.client.call(Lease.leaseLeases, {});
+  for (const { ID } of leases) await cli.member.client.call(Lease.leaseRevoke, { ID });
   // Without the mark of the last backup nothing proves that all of it is still there.
   const next = await run();
   expect([next.since, next.name === whole.name]).toEqual([undefined, false]);

@@ -46,7 +46,7 @@ const minute = 60_000;
 const base = { name: 'etcd-base.db', line, revision: 10, timeMs: start } as unknown as Manifest;
 const { disk } = createOfflineToolContext(0);
 const there = scratch();
-const place = new DirectoryStorage(there.dir, disk, false);
+const storage = new DirectoryStorage(there.dir, disk, false);
 const keys = await DecryptionKeyRing.of({
   key: undefined,
   identities: [],
@@ -79,7 +79,7 @@ async function pieceAfter(
     timeMs,
     idle: 0,
   });
-  await place.write(name, encodeSegmentFile([await compressSegmentRecords(writer.take())], note, undefined));
+  await storage.write(name, encodeSegmentFile([await compressSegmentRecords(writer.take())], note, undefined));
   return join(there.dir, name);
 }
 
@@ -89,8 +89,8 @@ async function at(moment: ReplayTarget | number): Promise<number> {
   try {
     return (
       await readChangesToTarget(base, {
-        storage: place,
-        files: await place.list(),
+        storage,
+        files: await storage.list(),
         keys,
         scratch: files,
         target: wanted,
@@ -111,8 +111,8 @@ it("restore finds a compaction at a segment's last revision recorded two segment
   writer.add({ type: SegmentRecordType.compaction, compacted: 11, revision: 12 });
   const note = buildChainState(new ChainTailChecksums(14), false, { clusterId: 'c', timeMs, idle: 0 });
   const bytes = encodeSegmentFile([await compressSegmentRecords(writer.take())], note, undefined);
-  await place.write(formatSegmentName({ line, from: 14, to: 14, timeMs }), bytes);
-  const options = { storage: place, files: await place.list(), keys, scratch: new SegmentScratchFile(disk) };
+  await storage.write(formatSegmentName({ line, from: 14, to: 14, timeMs }), bytes);
+  const options = { storage, files: await storage.list(), keys, scratch: new SegmentScratchFile(disk) };
   const compactedAt = async (revision: number): Promise<number> =>
     (await readChangesToTarget(base, { ...options, target: { revision } })).compacted;
   expect([await compactedAt(11), await compactedAt(12), await compactedAt(13)]).toEqual([0, 11, 11]);
@@ -151,7 +151,7 @@ it('restore needs no key for encrypted segments after the target time', async ()
   await piece(13, 3, 4);
   const seal = await new BackupSecretKey(Buffer.alloc(32, 'k')).begin();
   const note = buildChainState(new ChainTailChecksums(15), true, { clusterId: 'c', timeMs: start, idle: 0 });
-  await place.write(
+  await storage.write(
     formatSegmentName({ line, from: 15, to: 15, timeMs: start + 9 * minute }),
     encodeSegmentFile([await compressSegmentRecords(Buffer.alloc(0))], note, seal),
   );
@@ -168,7 +168,7 @@ it('restore gives a 60 s TTL to a lease whose TTL was never recorded', async () 
   writer.add({ type: SegmentRecordType.revision, main: 11, timeMs: start, rows });
   writer.add({ type: SegmentRecordType.lease, id: 2n, ttlSeconds: 200 });
   const note = buildChainState(new ChainTailChecksums(11), false, { clusterId: 'c', timeMs: start, idle: 0 });
-  await place.write(
+  await storage.write(
     formatSegmentName({ line, from: 11, to: 11, timeMs: start }),
     encodeSegmentFile([await compressSegmentRecords(writer.take())], note, undefined),
   );
@@ -181,8 +181,8 @@ it('restore gives a 60 s TTL to a lease whose TTL was never recorded', async () 
   };
   const files = new SegmentScratchFile(disk);
   const changes = await readChangesToTarget(base, {
-    storage: place,
-    files: await place.list(),
+    storage,
+    files: await storage.list(),
     keys,
     scratch: files,
     target: {},
@@ -205,7 +205,7 @@ it('restore uses a lease TTL that was recorded after the target revision', async
     writer.add({ type: SegmentRecordType.revision, main, timeMs: start, rows });
     if (ttlSeconds !== undefined) writer.add({ type: SegmentRecordType.lease, id: 7n, ttlSeconds });
     const note = buildChainState(new ChainTailChecksums(main), false, { clusterId: 'c', timeMs: start, idle: 0 });
-    await place.write(
+    await storage.write(
       formatSegmentName({ line, from: main, to: main, timeMs: start }),
       encodeSegmentFile([await compressSegmentRecords(writer.take())], note, undefined),
     );
@@ -216,8 +216,8 @@ it('restore uses a lease TTL that was recorded after the target revision', async
   for (const revision of [11, 12, 13]) {
     const files = new SegmentScratchFile(disk);
     const { leases, untimed } = await readChangesToTarget(base, {
-      storage: place,
-      files: await place.list(),
+      storage,
+      files: await storage.list(),
       keys,
       scratch: files,
       target: { revision },
@@ -231,7 +231,7 @@ it('restore rejects a revision that is compacted in the backup', async () => {
   const trace = { term: 2, index: 30, compacted: 8, below: 0, keys: '', tail: '' };
   const files = new SegmentScratchFile(disk);
   const read = (revision: number, of: Manifest): Promise<{ readonly revision: number }> =>
-    readChangesToTarget(of, { storage: place, files: [], keys, scratch: files, target: { revision } });
+    readChangesToTarget(of, { storage, files: [], keys, scratch: files, target: { revision } });
   expect(await read(8, { ...base, trace })).toMatchObject({ revision: 8 });
   for (const of of [{ ...base, trace }, base])
     await expect(read(7, of)).rejects.toThrow(
@@ -265,7 +265,7 @@ it('restoring an earlier revision omits the marker leases of later backups', asy
   const idsAt = async (revision: number): Promise<bigint[]> => {
     const changes = await readChangesToTarget(
       { ...base, trace },
-      { storage: place, files: [], keys, scratch: files, target: { revision } },
+      { storage, files: [], keys, scratch: files, target: { revision } },
     );
     return new ReplayedStore(snapshot as unknown as StoreContent, changes)
       .entries('lease')
@@ -288,14 +288,14 @@ it('hasTimeOf is false for changes made while continuous backup was not running'
     writer.add({ type: SegmentRecordType.revision, main, timeMs: start + minute, rows });
   }
   const note = buildChainState(new ChainTailChecksums(19), false, { clusterId: 'c', timeMs: start, idle: 0 });
-  await place.write(
+  await storage.write(
     formatSegmentName({ line, from: 11, to: 19, timeMs: start + minute }),
     encodeSegmentFile([await compressSegmentRecords(writer.take())], note, undefined),
   );
   const files = new SegmentScratchFile(disk);
   const changes = await readChangesToTarget(base, {
-    storage: place,
-    files: await place.list(),
+    storage,
+    files: await storage.list(),
     keys,
     scratch: files,
     target: {},
@@ -325,9 +325,9 @@ it('restore rejects a time that occurred twice, and names the candidate revision
 /** What a restore says about the clocks, without the flags that it suggests. */
 async function doubts(minutes: number): Promise<string[]> {
   const scratchFiles = new SegmentScratchFile(disk);
-  const [files, atMs] = [await place.list(), start + minutes * minute];
+  const [files, atMs] = [await storage.list(), start + minutes * minute];
   const changes = await readChangesToTarget(base, {
-    storage: place,
+    storage,
     files,
     keys,
     scratch: scratchFiles,
@@ -348,8 +348,8 @@ it('restore by time prefers live timestamps to those of a run that caught up lat
   expect(await doubts(5)).toEqual([]);
   const files = new SegmentScratchFile(disk);
   const changes = await readChangesToTarget(base, {
-    storage: place,
-    files: await place.list(),
+    storage,
+    files: await storage.list(),
     keys,
     scratch: files,
     target: {},
@@ -422,13 +422,13 @@ it('an earlier backup that reaches the same revision is found as fallback for a 
       line,
       ...(since !== undefined && { since }),
     };
-    await place.write(name, Buffer.from('x'));
-    await place.write(manifestFileName(stem), encodeManifest(entry));
+    await storage.write(name, Buffer.from('x'));
+    await storage.write(manifestFileName(stem), encodeManifest(entry));
     return { format: 1, ...entry, timeMs: start };
   };
   const otherWay = async (failed: Manifest, revision: number, damaged = failed.name): Promise<Manifest | undefined> => {
-    const files = await place.list();
-    const { entries } = await readBackupCatalog(place, files);
+    const files = await storage.list();
+    const { entries } = await readBackupCatalog(storage, files);
     const graph = new RestoreGraph(
       entries.toSorted((a, b) => b.revision - a.revision),
       files,
@@ -487,12 +487,15 @@ it('restore ignores a backup from a slow clock that contains changes after the t
     const id = newBackupId(start + minutes * minute);
     const [name, time] = [backupDataFileName(id), new Date(start + minutes * minute).toISOString()];
     const ids = { clusterId: 'c', memberId: 'm', host: 'h', version: 'v' };
-    await place.write(name, Buffer.from('x'));
-    await place.write(manifestFileName(id), encodeManifest({ name, time, bytes: 1, sha256: name, ...ids, ...fields }));
+    await storage.write(name, Buffer.from('x'));
+    await storage.write(
+      manifestFileName(id),
+      encodeManifest({ name, time, bytes: 1, sha256: name, ...ids, ...fields }),
+    );
   }
   for (const i of [1, 2, 3]) await piece(10 + i, 60 + i);
   const log = vi.fn();
-  const context = { backups, storage: place, tool: createOfflineToolContext(0), reporter: { log }, quiet: vi.fn() };
+  const context = { backups, storage, tool: createOfflineToolContext(0), reporter: { log }, quiet: vi.fn() };
   const target = { atMs: start + 61.5 * minute, clusterId: '' };
   const point = await openRestorePoint({ target, backupName: '', keys }, context as unknown as StorageContext);
   point.close();

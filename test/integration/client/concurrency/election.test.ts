@@ -1,7 +1,7 @@
 // Elections: who leads, what it proclaims, and what observers see of it.
 import { expect, it } from 'vitest';
 import { type Client, Election, LeaseExpiredError, Session } from '../../../../src/client/index.ts';
-import { memberForEach } from '../../../support/own-member.ts';
+import { memberForEach } from '../../../support/member-hooks.ts';
 import { until } from '../../../support/wait.mjs';
 
 let client: Client;

@@ -1,7 +1,7 @@
 // Locks and elections of one session take turns, and nobody is held up by an owner that is gone or by another name.
 import { beforeEach, expect, it } from 'vitest';
 import { type Client, Election, LeaseExpiredError, Mutex, Session } from '../../../../src/client/index.ts';
-import { memberForAll } from '../../../support/own-member.ts';
+import { memberForAll } from '../../../support/member-hooks.ts';
 import { until } from '../../../support/wait.mjs';
 
 let client: Client;

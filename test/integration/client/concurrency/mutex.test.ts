@@ -1,7 +1,7 @@
 // Locks by the rule that the oldest key owns: who gets one, who keeps it, and what is left of those who gave up.
 import { describe, expect, it } from 'vitest';
 import { type Client, LeaseExpiredError, Mutex, Session } from '../../../../src/client/index.ts';
-import { memberForEach } from '../../../support/own-member.ts';
+import { memberForEach } from '../../../support/member-hooks.ts';
 import { until } from '../../../support/wait.mjs';
 
 let client: Client;

@@ -14,17 +14,17 @@ import {
   probeEndpoint,
 } from '../../../../src/client/health/endpoint-probe.ts';
 import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
-import { Authority, type Pair } from '../../../support/certificates.ts';
+import { TestCA, type CertKeyPair } from '../../../support/certificates.ts';
 import { scratch } from '../../../support/member.ts';
-import { nobody } from '../../../support/nobody.ts';
+import { unreachableEndpoint } from '../../../support/unreachable-endpoint.ts';
 import { ScriptedMember } from '../../commands/scripted-member.ts';
 
-const place = scratch();
-let authority: Authority;
-let pair: Pair;
+const temp = scratch();
+let testCA: TestCA;
+let pair: CertKeyPair;
 beforeAll(() => {
-  authority = new Authority(join(place.dir, 'ca'));
-  pair = authority.issue('member', { san: 'IP:127.0.0.1' });
+  testCA = new TestCA(join(temp.dir, 'ca'));
+  pair = testCA.issue('member', { san: 'IP:127.0.0.1' });
 });
 
 const open: { close(): unknown }[] = [];
@@ -47,7 +47,7 @@ const look = (endpoint: string, client: Partial<ClientOptions> = {}, lookMs = 30
     probeTimeoutMs: lookMs,
     lookup: () => Promise.resolve(),
   });
-const files = ({ cert, key }: Pair) => ({ cert: readFileSync(cert), key: readFileSync(key) });
+const files = ({ cert, key }: CertKeyPair) => ({ cert: readFileSync(cert), key: readFileSync(key) });
 
 describe('probeEndpoint with a reachable member', () => {
   it('reports the status, metrics and clock offset', async () => {
@@ -81,7 +81,7 @@ describe('probeEndpoint with a reachable member', () => {
 
   it('reports the validity period of the TLS certificate', async () => {
     const one = await member({ tls: { options: files(pair) } });
-    const ca = readFileSync(authority.ca);
+    const ca = readFileSync(testCA.ca);
     const seen = await look(one.endpoint, { tls: { ca, insecureSkipVerify: false } });
     expect([seen.failure, seen.address, seen.status?.version]).toEqual([undefined, `https://${one.endpoint}`, '3.7.1']);
     const { fromMs = 0, untilMs = 0 } = seen.certificate ?? {};
@@ -103,7 +103,7 @@ describe('probeEndpoint failures', () => {
     });
 
   it('reports a refused connection when nothing listens', async () => {
-    expect(await reason(nobody)).toBe('refused: nothing listens there (connection refused)');
+    expect(await reason(unreachableEndpoint)).toBe('refused: nothing listens there (connection refused)');
   });
 
   it('reports a timeout when the server accepts but never responds', async () => {
@@ -130,9 +130,9 @@ describe('probeEndpoint failures', () => {
   });
 
   it('reports a missing client certificate', async () => {
-    const options = { ...files(pair), ca: readFileSync(authority.ca), requestCert: true, rejectUnauthorized: true };
+    const options = { ...files(pair), ca: readFileSync(testCA.ca), requestCert: true, rejectUnauthorized: true };
     const one = await member({ tls: { options } });
-    const tls = { ca: readFileSync(authority.ca), insecureSkipVerify: false };
+    const tls = { ca: readFileSync(testCA.ca), insecureSkipVerify: false };
     expect(await reason(one.endpoint, { tls })).toBe(
       'client-certificate: it rejects the client certificate, or requires one',
     );

@@ -6,7 +6,7 @@ import type { LeaseKeepAliveResponse } from '../../../../src/api/gen/etcdserverp
 import * as rpc from '../../../../src/api/gen/methods.ts';
 import { errors } from '../../../../src/api/status.ts';
 import type { ClientStream } from '../../../../src/wire/channel.ts';
-import { memberForAll } from '../../../support/own-member.ts';
+import { memberForAll } from '../../../support/member-hooks.ts';
 import { until } from '../../../support/wait.mjs';
 
 /** What goes to the members; a test may hold a call up before it is sent, or its answer. */

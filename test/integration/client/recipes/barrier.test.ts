@@ -9,7 +9,7 @@ import {
   Session,
   type Client,
 } from '../../../../src/client/index.ts';
-import { memberForEach } from '../../../support/own-member.ts';
+import { memberForEach } from '../../../support/member-hooks.ts';
 import { until } from '../../../support/wait.mjs';
 import { withReason } from '../../../support/error-reason.ts';
 

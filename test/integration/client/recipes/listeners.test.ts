@@ -2,7 +2,7 @@
 import { getEventListeners } from 'node:events';
 import { expect, it } from 'vitest';
 import { type Client, DoubleBarrier, Election, Mutex, Queue, RWMutex, Session } from '../../../../src/client/index.ts';
-import { memberForEach } from '../../../support/own-member.ts';
+import { memberForEach } from '../../../support/member-hooks.ts';
 
 let client: Client;
 memberForEach((member) => (client = member.client));

@@ -7,7 +7,7 @@ import { EtcdError } from '../../../../src/client/errors.ts';
 import { Client, Queue, runPeriodically, Session, Topic } from '../../../../src/client/index.ts';
 import { PassThroughLayer } from '../../../../src/client/layers/layer.ts';
 import type { CallOptions } from '../../../../src/wire/channel.ts';
-import { memberForEach } from '../../../support/own-member.ts';
+import { memberForEach } from '../../../support/member-hooks.ts';
 
 /** Loses the answer to the next transaction that writes such a key. */
 class Lossy extends PassThroughLayer {

@@ -1,7 +1,7 @@
 // When a periodic task is due, by what the last runner has left: neither twice in a period, nor never again.
 import { expect, it } from 'vitest';
 import { type Client, runPeriodically } from '../../../../src/client/index.ts';
-import { memberForEach } from '../../../support/own-member.ts';
+import { memberForEach } from '../../../support/member-hooks.ts';
 
 let client: Client;
 memberForEach((member) => (client = member.client));

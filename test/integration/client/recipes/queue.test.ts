@@ -8,7 +8,7 @@ import {
   utf8Text,
   type Client,
 } from '../../../../src/client/index.ts';
-import { memberForEach } from '../../../support/own-member.ts';
+import { memberForEach } from '../../../support/member-hooks.ts';
 
 let client: Client;
 memberForEach((member) => (client = member.client));

@@ -1,7 +1,7 @@
 // Topics and periodic tasks: positions that outlive their subscribers, compactions in between, runners that take over.
 import { describe, expect, it } from 'vitest';
 import { runPeriodically, SupersededError, Topic, type Client } from '../../../../src/client/index.ts';
-import { memberForEach } from '../../../support/own-member.ts';
+import { memberForEach } from '../../../support/member-hooks.ts';
 import { sleep, until } from '../../../support/wait.mjs';
 
 let client: Client;
@@ -121,12 +121,12 @@ describe('runPeriodically', () => {
     };
     await expect(runPeriodically(client, 'a', { everyMs: 10 }, fail)).rejects.toBe(failure);
     const stop = new AbortController();
-    const told: unknown[] = [];
+    const reported: unknown[] = [];
     const onError = (error: unknown): void => {
-      if (told.push(error) === 3) stop.abort();
+      if (reported.push(error) === 3) stop.abort();
     };
     await runPeriodically(client, 'b', { everyMs: 10, signal: stop.signal, onError }, fail);
-    expect(told).toEqual([failure, failure, failure]);
+    expect(reported).toEqual([failure, failure, failure]);
     await expect(runPeriodically(client, 'c', { everyMs: 0 }, fail)).rejects.toThrow(TypeError);
   });
 });

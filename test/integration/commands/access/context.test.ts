@@ -13,30 +13,30 @@ import {
 import { join } from 'node:path';
 import { beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { Cluster, KV } from '../../../../src/api/gen/methods.ts';
-import { commandLine, Desk, type LineOptions, type RanBytes } from '../../../support/command-line.ts';
+import { runCli, CliFixture, type CliOptions, type CliResult } from '../../../support/command-line.ts';
 import { updateContextsFile, type CliContextsConfig, readContexts } from '../../../../src/commands/cli/contexts.ts';
 import { scratch } from '../../../support/scratch.ts';
 import { ScriptedMember } from '../scripted-member.ts';
-import { exitsWith, failureOf, jsonErrors } from '../../../support/error-reason.ts';
+import { exitsWith, parseFailure, jsonErrors } from '../../../support/error-reason.ts';
 
 const home = scratch().dir;
 const folder = join(home, 'tsetcd');
 const file = join(folder, 'contexts.json');
-let desk: Desk;
+let cli: CliFixture;
 beforeAll(async () => {
-  desk = await Desk.open();
+  cli = await CliFixture.open();
 });
 beforeEach(() => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-const line = (words: readonly string[], options: LineOptions = {}): Promise<RanBytes> =>
-  commandLine(words, { ...options, env: { XDG_CONFIG_HOME: home, XDG_CACHE_HOME: home, ...options.env } });
+const line = (words: readonly string[], options: CliOptions = {}): Promise<CliResult> =>
+  runCli(words, { ...options, env: { XDG_CONFIG_HOME: home, XDG_CACHE_HOME: home, ...options.env } });
 const context = async (...words: string[]): Promise<string> => {
   const { code, stdout, stderr } = await line(['context', ...words]);
   return code === 0 ? stdout : `${code}: ${stderr.replace(/^Error: /, '')}`;
 };
-const place = (): string => `--endpoints=${desk.member.endpoints.join(',')}`;
+const place = (): string => `--endpoints=${cli.member.endpoints.join(',')}`;
 
 it('updateContextsFile keeps all contexts that are added concurrently', async () => {
   const env = { XDG_CONFIG_HOME: home };
@@ -103,7 +103,7 @@ it.each([
   [['remove', 'none'], exitsWith(128, 'unknownContext', '"none"')],
   [['list', 'x'], exitsWith(128, 'unexpectedArguments', 'context list')],
 ])('`context` rejects the arguments %j and writes no file', async (words, failure) => {
-  expect(failureOf(await line([jsonErrors, 'context', ...words]))).toEqual(failure);
+  expect(parseFailure(await line([jsonErrors, 'context', ...words]))).toEqual(failure);
   expect(readdirSync(home)).toEqual([]);
 });
 
@@ -128,7 +128,7 @@ describe('the contexts file', () => {
     [`${' '.repeat(1024 * 1024 + 1)}`, 0o600, 'invalidContextsFile', ''],
   ])('is rejected with content %.40s and mode %o', async (text, mode, reason, value) => {
     write(text, mode);
-    expect(failureOf(await line([jsonErrors, 'context', 'list']))).toEqual(exitsWith(6, reason, file, value));
+    expect(parseFailure(await line([jsonErrors, 'context', 'list']))).toEqual(exitsWith(6, reason, file, value));
   });
 
   it('may have a byte order mark and an empty `current`', async () => {
@@ -144,13 +144,13 @@ describe('the contexts file', () => {
 
   it('is stored under HOME when XDG_CONFIG_HOME is a relative path', async () => {
     const env = { HOME: join(home, 'tsetcd'), XDG_CONFIG_HOME: 'relative' };
-    expect(await commandLine(['context', 'add', 'x', '--endpoints=a:1'], { env })).toMatchObject({ code: 0 });
+    expect(await runCli(['context', 'add', 'x', '--endpoints=a:1'], { env })).toMatchObject({ code: 0 });
     expect(JSON.parse(readFileSync(join(home, 'tsetcd/.config/tsetcd/contexts.json'), 'utf8'))).toEqual({
       current: 'x',
       contexts: { x: { endpoints: 'a:1' } },
     });
-    expect(await commandLine(['context', 'add', 'x', '--endpoints=a:1'], { env: {} })).toMatchObject({ code: 6 });
-    expect(await commandLine(['context', 'list'], { env: {} })).toMatchObject({ code: 0, stdout: '' });
+    expect(await runCli(['context', 'add', 'x', '--endpoints=a:1'], { env: {} })).toMatchObject({ code: 6 });
+    expect(await runCli(['context', 'list'], { env: {} })).toMatchObject({ code: 0, stdout: '' });
   });
 });
 
@@ -161,7 +161,7 @@ describe('commands run with a context', () => {
 
   it('use the settings of the current context, --context or TSETCD_CONTEXT', async () => {
     expect(await line(['put', 'k', 'v'])).toMatchObject({ code: 0, stdout: 'OK\n' });
-    expect(await desk.pairs('ns/')).toEqual({ 'ns/k': 'v' });
+    expect(await cli.pairs('ns/')).toEqual({ 'ns/k': 'v' });
     await context('add', 'plain', place());
     expect((await line(['get', 'ns/k', '--context=plain'])).stdout).toBe('ns/k\nv\n');
     expect((await line(['get', 'ns/k'], { env: { TSETCD_CONTEXT: 'plain' } })).stdout).toBe('ns/k\nv\n');
@@ -169,8 +169,8 @@ describe('commands run with a context', () => {
   });
 
   it('let flags override saved settings, with a notice for --context or on a terminal', async () => {
-    const ran = await line(['get', 'ns/k', '--namespace=', '--context=here']);
-    expect(ran.stderr).toBe('context here: flags or environment variables override its saved --namespace\n');
+    const result = await line(['get', 'ns/k', '--namespace=', '--context=here']);
+    expect(result.stderr).toBe('context here: flags or environment variables override its saved --namespace\n');
     expect((await line(['get', 'k', '--namespace='])).stderr).toBe('');
     expect((await line(['get', 'k', '--namespace='], { terminal: true })).stderr).toContain(
       'override its saved --namespace',
@@ -178,7 +178,7 @@ describe('commands run with a context', () => {
   });
 
   it('reject --context when invoked as etcdctl', async () => {
-    const { stderr } = await commandLine(['get', 'k', '--context=here'], {
+    const { stderr } = await runCli(['get', 'k', '--context=here'], {
       program: 'etcdctl',
       env: { XDG_CONFIG_HOME: home },
     });
@@ -189,11 +189,11 @@ describe('commands run with a context', () => {
 describe('a protected cluster', () => {
   beforeEach(async () => {
     await context('add', 'prod', place(), '--protected');
-    await desk.put({ 'p/a': '1', 'p/b': '2' });
+    await cli.put({ 'p/a': '1', 'p/b': '2' });
   });
 
   it('is recognized at an address that its context does not list', async () => {
-    const other = (desk.member.endpoints[0] ?? '').replace('127.0.0.1', 'localhost');
+    const other = (cli.member.endpoints[0] ?? '').replace('127.0.0.1', 'localhost');
     const { code, stderr } = await line(['del', 'p/', '--prefix', `--endpoints=${other}`]);
     expect([code, stderr]).toEqual([1, expect.stringContaining('cluster prod is protected')]);
     await context('add', 'prod', '--endpoints=127.0.0.1:1', '--protected');
@@ -203,7 +203,7 @@ describe('a protected cluster', () => {
   it('is not mistaken for a cluster in a container, which advertises the same loopback address', async () => {
     const other = await ScriptedMember.start();
     onTestFinished(() => other.close());
-    other.on(Cluster.memberList, () => ({ members: [{ ID: 1n, clientURLs: [...desk.member.endpoints] }] }));
+    other.on(Cluster.memberList, () => ({ members: [{ ID: 1n, clientURLs: [...cli.member.endpoints] }] }));
     other.on(KV.deleteRange, () => ({ deleted: 7 }));
     expect(await line(['del', 'p/', '--prefix', `--endpoints=${other.url}`])).toMatchObject({ code: 0, stdout: '7\n' });
   });
@@ -213,12 +213,14 @@ describe('a protected cluster', () => {
     onTestFinished(() => other.close());
     other.hold(Cluster.memberList).on(KV.deleteRange, () => ({ deleted: 7 }));
     const { code } = await line(['del', 'p/', '--prefix', `--endpoints=${other.url}`, '--command-timeout=300ms']);
-    expect([code, other.asked]).toEqual([1, ['MemberList']]);
+    expect([code, other.requests]).toEqual([1, ['MemberList']]);
   });
 
   it('asks before a transaction deletes a range, but not a single key', async () => {
     const stdin = '\ndel p/ --prefix\n\n\n';
-    expect(failureOf(await line([jsonErrors, 'txn'], { stdin }))).toEqual(exitsWith(1, 'confirmationRequired', 'prod'));
+    expect(parseFailure(await line([jsonErrors, 'txn'], { stdin }))).toEqual(
+      exitsWith(1, 'confirmationRequired', 'prod'),
+    );
     expect((await line(['txn', '--dry-run'], { stdin })).stdout).toBe(
       'would run a transaction that may delete these ranges of keys\n  [p/, p0)\n',
     );
@@ -228,20 +230,20 @@ describe('a protected cluster', () => {
 
   it('requires --yes or interactive confirmation to delete a prefix, but not a single key', async () => {
     const refused = exitsWith(1, 'confirmationRequired', 'prod', '--yes');
-    expect(failureOf(await line([jsonErrors, 'del', 'p/', '--prefix']))).toEqual(refused);
+    expect(parseFailure(await line([jsonErrors, 'del', 'p/', '--prefix']))).toEqual(refused);
     // Also who names its endpoints by hand, in whatever way.
-    const [endpoint = ''] = desk.member.endpoints;
+    const [endpoint = ''] = cli.member.endpoints;
     for (const given of [
       endpoint,
       endpoint.replace('http://', ''),
       `${endpoint.replace('http', 'HTTP').toLowerCase()}/`,
     ])
-      expect(failureOf(await line([jsonErrors, 'del', 'p/', '--prefix', `--endpoints=${given}`])), given).toEqual(
+      expect(parseFailure(await line([jsonErrors, 'del', 'p/', '--prefix', `--endpoints=${given}`])), given).toEqual(
         refused,
       );
     const asked = await line(['del', 'p/', '--prefix'], { terminal: true, stdin: 'no\n' });
     expect(asked.stderr).toBe('This will delete 2 keys:\n  p/a\n  p/b\nContinue on prod? [y/N] ');
-    expect(await desk.pairs('p/')).toEqual({ 'p/a': '1', 'p/b': '2' });
+    expect(await cli.pairs('p/')).toEqual({ 'p/a': '1', 'p/b': '2' });
     expect(await line(['del', 'p/a'])).toMatchObject({ code: 0, stdout: '1\n' });
     expect(await line(['del', 'p/', '--prefix'], { terminal: true, stdin: 'Yes\n' })).toMatchObject({
       code: 0,

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { Auth, KV } from '../../../../src/api/gen/methods.ts';
 import { errors, RpcError } from '../../../../src/api/status.ts';
-import { commandLine, type LineOptions, type RanBytes } from '../../../support/command-line.ts';
+import { runCli, type CliOptions, type CliResult } from '../../../support/command-line.ts';
 import { ScriptedMember } from '../scripted-member.ts';
 
 let member: ScriptedMember;
@@ -34,8 +34,8 @@ afterAll(() => member.close());
 beforeEach(() => {
   requests = [];
 });
-const line = (words: readonly string[], options: LineOptions = {}): Promise<RanBytes> =>
-  commandLine(words, { ...options, env: { ETCDCTL_ENDPOINTS: member.endpoint } });
+const line = (words: readonly string[], options: CliOptions = {}): Promise<CliResult> =>
+  runCli(words, { ...options, env: { ETCDCTL_ENDPOINTS: member.endpoint } });
 
 describe('--dry-run and --confirm', () => {
   it.each([
@@ -135,8 +135,8 @@ describe('user and role commands', () => {
     [['compaction', '30', '--physical'], 'compacted revision 30', { revision: 30, physical: true }],
     [['auth', 'disable'], 'Authentication Disabled', {}],
   ])('%j sends the expected request and prints the result', async (words, said, request) => {
-    const ran = await line(words, { stdin: '  secret more\nrest\n' });
-    expect(ran).toMatchObject({ code: 0, stdout: `${said}\n`, stderr: '' });
+    const result = await line(words, { stdin: '  secret more\nrest\n' });
+    expect(result).toMatchObject({ code: 0, stdout: `${said}\n`, stderr: '' });
     expect(requests).toHaveLength(1);
     expect(requests[0]).toMatchObject(request);
   });
@@ -190,7 +190,7 @@ describe('user', () => {
   });
 
   it('`add` prompts twice for the password, and rejects a mismatch or an empty one', async () => {
-    const add = (stdin: string): Promise<RanBytes> => line(['user', 'add', 'ann'], { stdin });
+    const add = (stdin: string): Promise<CliResult> => line(['user', 'add', 'ann'], { stdin });
     expect(await add('pw\npw\n')).toMatchObject({
       code: 0,
       stdout: 'Password of ann: \nType password of ann again for confirmation: \nUser ann created\n',

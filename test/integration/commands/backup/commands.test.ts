@@ -17,21 +17,21 @@ import { join } from 'node:path';
 import { beforeAll, describe, expect, it, vi } from 'vitest';
 import { DirectoryStorage } from '../../../../src/backup/storage/directory-storage.ts';
 import * as confirm from '../../../../src/commands/cli/confirm.ts';
-import { commandLine, Desk, type LineOptions, type RanBytes } from '../../../support/command-line.ts';
-import { reference, run, scratch } from '../../../support/member.ts';
-import { nobody } from '../../../support/nobody.ts';
+import { runCli, CliFixture, type CliOptions, type CliResult } from '../../../support/command-line.ts';
+import { referenceProgram, run, scratch } from '../../../support/member.ts';
+import { unreachableEndpoint } from '../../../support/unreachable-endpoint.ts';
 import { sleep } from '../../../support/wait.mjs';
 import { exitsWith, withReason } from '../../../support/error-reason.ts';
 
-let desk: Desk;
-const place = scratch();
-const at = (name: string): string => join(place.dir, name);
+let cli: CliFixture;
+const temp = scratch();
+const at = (name: string): string => join(temp.dir, name);
 beforeAll(async () => {
-  desk = await Desk.open();
-  await desk.put({ secret: 'do not tell' });
+  cli = await CliFixture.open();
+  await cli.put({ secret: 'do not tell' });
 });
-const backup = (words: readonly string[], options: LineOptions = {}): Promise<RanBytes> =>
-  desk.run(['backup', ...words], options);
+const backup = (words: readonly string[], options: CliOptions = {}): Promise<CliResult> =>
+  cli.run(['backup', ...words], options);
 const namesIn = (folder: string): string[] =>
   readdirSync(at(folder))
     .filter((n) => n.endsWith('.db'))
@@ -72,7 +72,7 @@ it('an unreadable file in the backup directory does not affect other backups', a
 
 it('`backup list` prints the newest backup first, in every output format', async () => {
   const first = await made('list');
-  const revision = await desk.put({ a: '1' });
+  const revision = await cli.put({ a: '1' });
   const second = await made('list');
   expect(second).toMatchObject({ revision, bytes: statSync(join(at('list'), second.name)).size });
   expect(second).not.toHaveProperty('timeMs');
@@ -126,7 +126,7 @@ it('`backup verify` skips backups deleted while it runs, and fails if none remai
     stdout: `${second.name}: sound\n${first.name}: skipped: it was removed during verification\n`,
   });
   goes = [second.name];
-  expect(await desk.failure(['backup', 'verify', from])).toEqual(exitsWith(1, 'noBackups', at('gone')));
+  expect(await cli.failure(['backup', 'verify', from])).toEqual(exitsWith(1, 'noBackups', at('gone')));
   opened.mockRestore();
 });
 
@@ -176,7 +176,7 @@ describe('a backup encrypted with a key file', () => {
     });
     expect(readFileSync(at('out.db')).includes('do not tell')).toBe(true);
     expect(statSync(at('out.db')).mode & 0o777).toBe(0o600);
-    expect(await commandLine(['util', 'snapshot', 'status', at('out.db')])).toMatchObject({ code: 0 });
+    expect(await runCli(['util', 'snapshot', 'status', at('out.db')])).toMatchObject({ code: 0 });
   });
 
   it.each([
@@ -188,7 +188,7 @@ describe('a backup encrypted with a key file', () => {
     ['a file and a command', () => [key('right.key', '5a'.repeat(32)), '--encryption-key-command=true'], 128],
   ])('cannot be fetched with %s', async (_what, flags, code) => {
     expect(await backup(['fetch', at('no.db'), `--from=${at('sealed')}`, ...flags()])).toMatchObject({ code });
-    expect(readdirSync(place.dir).filter((n) => n.startsWith('no.db'))).toEqual([]);
+    expect(readdirSync(temp.dir).filter((n) => n.startsWith('no.db'))).toEqual([]);
   });
 });
 
@@ -207,7 +207,7 @@ describe('backup fetch', () => {
     expect(await taken('--at=0s')).toBe(second.name);
     expect(await taken(`--backup=${first.name}`)).toBe(first.name);
     expect(await taken('--at=100h')).toMatch(/^Error: /);
-    expect(await desk.failure(['backup', 'fetch', at('t.db'), `--from=${at('times')}`, '--at=2999-01-01'])).toEqual(
+    expect(await cli.failure(['backup', 'fetch', at('t.db'), `--from=${at('times')}`, '--at=2999-01-01'])).toEqual(
       withReason('timeInFuture', '"2999-01-01"'),
     );
     expect(await taken('--cluster-id=1')).toMatch(/^Error: /);
@@ -251,16 +251,23 @@ describe('backups encrypted for an age recipient', () => {
     expect(await backup(['verify', from, identity()])).toMatchObject({ code: 0 });
   });
 
-  it.skipIf(reference('age') === undefined || reference('etcdutl') === undefined)(
+  it.skipIf(referenceProgram('age') === undefined || referenceProgram('etcdutl') === undefined)(
     'can be restored with only age and etcdutl',
     async () => {
       const [name = ''] = namesIn('age');
       expect(
-        await run(reference('age') ?? '', ['-d', '-i', at('identity'), '-o', at('plain.db'), join(at('age'), name)]),
+        await run(referenceProgram('age') ?? '', [
+          '-d',
+          '-i',
+          at('identity'),
+          '-o',
+          at('plain.db'),
+          join(at('age'), name),
+        ]),
       ).toMatchObject({
         code: 0,
       });
-      const restored = await run(reference('etcdutl') ?? '', [
+      const restored = await run(referenceProgram('etcdutl') ?? '', [
         'snapshot',
         'restore',
         at('plain.db'),
@@ -274,7 +281,7 @@ describe('backups encrypted for an age recipient', () => {
   it('cannot be substituted by an unencrypted backup without --allow-unencrypted', async () => {
     const { name } = await made('age');
     const from = `--from=${at('age')}`;
-    const refused = await desk.failure(['backup', 'restore', from, identity(), `--data-dir=${at('never')}`]);
+    const refused = await cli.failure(['backup', 'restore', from, identity(), `--data-dir=${at('never')}`]);
     expect(refused).toEqual(exitsWith(1, 'backupNotEncrypted', name));
     expect((await backup(['verify', from, identity()])).code).toBe(1);
     expect((await backup(['verify', from, identity(), '--allow-unencrypted'])).code).toBe(0);
@@ -300,14 +307,14 @@ describe('backups encrypted for an age recipient', () => {
       `--passphrase-file=${at('phrase')}`,
     ];
     expect((await backup(both)).code).toBe(128);
-    expect(readdirSync(place.dir)).not.toContain('refused');
+    expect(readdirSync(temp.dir)).not.toContain('refused');
   });
 });
 
 it.each(['s3:bucket', 'S3://bucket', 'https://s3.example.com'])(
   '`backup run` does not create a directory for the mistyped S3 location %s',
   async (to) => {
-    expect(await desk.failure(['backup', 'run', `--to=${to}`])).toEqual(
+    expect(await cli.failure(['backup', 'run', `--to=${to}`])).toEqual(
       exitsWith(1, 'backupLocationNotFound', to, 's3://BUCKET/PREFIX'),
     );
     expect(existsSync(to)).toBe(false);
@@ -326,7 +333,7 @@ it('a new backup supersedes backups of early versions whose manifests have no hi
     writeFileSync(file, JSON.stringify(rest));
   };
   early((await made('early')).name);
-  await desk.put({ c: '3' });
+  await cli.put({ c: '3' });
   const next = await made('early');
   expect(next).not.toHaveProperty('history');
   expect(await backup(['run', `--to=${folder}`, '--keep=1y'])).toMatchObject({
@@ -339,7 +346,7 @@ it('a new backup supersedes backups of early versions whose manifests have no hi
 describe('backup relist', () => {
   it('rebuilds the manifests of backup files that were copied without them', async () => {
     const first = await made('origin');
-    await desk.put({ b: '2' });
+    await cli.put({ b: '2' });
     const second = await made('origin');
     mkdirSync(at('copy'));
     for (const { name } of [first, second]) copyFileSync(join(at('origin'), name), join(at('copy'), name));
@@ -422,7 +429,7 @@ it('`backup prune` keeps an old backup if the newer one is deleted during the pr
 describe('backup run', () => {
   it('warns when a previously backed-up cluster has no backup in the location', async () => {
     await made('share');
-    const again = (): Promise<RanBytes> => backup(['run', `--to=${at('share')}`]);
+    const again = (): Promise<CliResult> => backup(['run', `--to=${at('share')}`]);
     expect((await again()).stderr).toBe('');
     renameSync(at('share'), at('not-mounted'));
     mkdirSync(at('share'));
@@ -432,7 +439,7 @@ describe('backup run', () => {
 
   it('--every repeats until interrupted, and does not recreate a directory that disappears', async () => {
     mkdirSync(at('every'));
-    const running = desk.start(['backup', 'run', `--to=${at('every')}`, '--every=1s']);
+    const running = cli.start(['backup', 'run', `--to=${at('every')}`, '--every=1s']);
     await expect.poll(() => namesIn('every').length, { timeout: 30_000 }).toBeGreaterThan(1);
     // As when its disk is not mounted any more.
     renameSync(at('every'), at('elsewhere'));
@@ -442,18 +449,18 @@ describe('backup run', () => {
       code: 0,
       stderr: expect.stringContaining(`${at('every')} is not there`) as string,
     });
-    expect(readdirSync(place.dir)).not.toContain('every');
+    expect(readdirSync(temp.dir)).not.toContain('every');
   });
 
   it('exits with status 1 and leaves no files when the cluster is unreachable', async () => {
-    const ran = await commandLine([
+    const result = await runCli([
       'backup',
       'run',
       `--to=${at('failed')}`,
-      `--endpoints=${nobody}`,
+      `--endpoints=${unreachableEndpoint}`,
       '--command-timeout=300ms',
     ]);
-    expect(ran.code).toBe(1);
+    expect(result.code).toBe(1);
     expect(readdirSync(at('failed'))).toEqual([]);
   });
 
@@ -461,7 +468,7 @@ describe('backup run', () => {
     'refuses %s',
     async (word) => {
       expect((await backup(['run', `--to=${at('refused')}`, word])).code).not.toBe(0);
-      expect(readdirSync(place.dir)).not.toContain('refused');
+      expect(readdirSync(temp.dir)).not.toContain('refused');
     },
   );
 });

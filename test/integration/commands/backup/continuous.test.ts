@@ -9,7 +9,7 @@ import { SegmentWriter } from '../../../../src/backup/continuous/segment-writer.
 import { ReplicationLag } from '../../../../src/backup/continuous/replication-lag.ts';
 import { CommandError, ExitCode } from '../../../../src/commands/process/exit.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
-import { Desk } from '../../../support/command-line.ts';
+import { CliFixture } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/member.ts';
 import { until } from '../../../support/wait.mjs';
 import { withReason } from '../../../support/error-reason.ts';
@@ -34,16 +34,16 @@ it(
   { timeout: 60_000 },
   async () => {
     vi.useFakeTimers({ toFake: ['setTimeout'] });
-    const place = scratch();
+    const temp = scratch();
     const stop = new AbortController();
-    const told: unknown[] = [];
+    const reported: unknown[] = [];
     let begun = (): void => undefined;
     const asked = new Promise<void>((resolve) => (begun = resolve));
     const client = (): Promise<never> => {
       begun();
       return new Promise(() => undefined);
     };
-    const flags = { has: () => false, given: () => false, string: (name: string) => (name === 'to' ? place.dir : '') };
+    const flags = { has: () => false, given: () => false, string: (name: string) => (name === 'to' ? temp.dir : '') };
     const inv = { flags, program: { env: {} }, client } as unknown as CommandInvocation;
     const running = runContinuousBackup(inv, {
       key: undefined,
@@ -51,7 +51,7 @@ it(
       everyMs: 1000,
       makeBase: () => Promise.reject(new Error('no backup is due')),
       report: (error) => {
-        told.push(error);
+        reported.push(error);
         if (!stop.signal.aborted) throw error;
       },
       clock: new RealClock(),
@@ -60,13 +60,13 @@ it(
     stop.abort();
     await vi.advanceTimersByTimeAsync(60_000);
     expect(await running).toBe(false);
-    expect(told).toEqual([withReason('storageTimeoutAtStop')]);
-    place.remove();
+    expect(reported).toEqual([withReason('storageTimeoutAtStop')]);
+    temp.remove();
   },
 );
 
 it('continuous backup discards its auth token when a call to the cluster times out', async () => {
-  const place = scratch();
+  const temp = scratch();
   const stop = new AbortController();
   const forgetToken = vi.fn(() => true);
   const connection = {
@@ -74,7 +74,7 @@ it('continuous backup discards its auth token when a call to the cluster times o
     call: () => Promise.reject(new RpcError(errors.contextDeadlineExceeded)),
     forgetToken,
   };
-  const flags = flagsFor(place.dir, ['127.0.0.1:1']);
+  const flags = flagsFor(temp.dir, ['127.0.0.1:1']);
   const inv = { flags, program: { env: {} }, client: () => Promise.resolve({ connection }), commandTimeoutMs: 1000 };
   await runContinuousBackup(inv as unknown as CommandInvocation, {
     key: undefined,
@@ -85,19 +85,19 @@ it('continuous backup discards its auth token when a call to the cluster times o
     clock: new RealClock(),
   });
   expect(forgetToken).toHaveBeenCalled();
-  place.remove();
+  temp.remove();
 });
 
 describe('runContinuousBackup', () => {
-  const place = scratch();
+  const temp = scratch();
   let inv: CommandInvocation;
   beforeAll(async () => {
-    const { member } = await Desk.open();
-    const flags = flagsFor(place.dir, member.endpoints);
+    const { member } = await CliFixture.open();
+    const flags = flagsFor(temp.dir, member.endpoints);
     const client = (): Promise<unknown> => Promise.resolve(member.client);
     inv = { flags, program: { env: {} }, client, commandTimeoutMs: 5000 } as unknown as CommandInvocation;
   });
-  afterAll(() => place.remove());
+  afterAll(() => temp.remove());
 
   /** Shortens every pause, but not the timeouts, which are 10 s and more. */
   const clock = new RealClock();
@@ -111,7 +111,7 @@ describe('runContinuousBackup', () => {
 
   it('reports stoppedBeforeFullBackup when stopped during its first full backup', async () => {
     const stop = new AbortController();
-    const told: unknown[] = [];
+    const reported: unknown[] = [];
     const isWhole = await runContinuousBackup(inv, {
       key: undefined,
       stop: stop.signal,
@@ -121,10 +121,10 @@ describe('runContinuousBackup', () => {
         stop.abort();
         return Promise.reject(stop.signal.reason as Error);
       },
-      report: (error) => told.push(error),
+      report: (error) => reported.push(error),
       clock,
     });
-    expect([isWhole, told]).toEqual([false, [withReason('stoppedBeforeFullBackup')]]);
+    expect([isWhole, reported]).toEqual([false, [withReason('stoppedBeforeFullBackup')]]);
   });
 
   it("keeps polling the cluster's revision while the storage hangs", async () => {
@@ -151,7 +151,7 @@ describe('runContinuousBackup', () => {
 
   it('retries without reporting an error when the watch fails once during an election', async () => {
     const stop = new AbortController();
-    const told: unknown[] = [];
+    const reported: unknown[] = [];
     const follow = vi.spyOn(ChangeStream.prototype, 'follow');
     follow.mockRejectedValueOnce(
       new EtcdError(new RpcError(errors.timeoutDueToLeaderFail), inv.flags.strings('endpoints')[0] ?? ''),
@@ -161,13 +161,13 @@ describe('runContinuousBackup', () => {
       stop: stop.signal,
       everyMs: 60_000,
       makeBase: () => failOnStop(stop.signal),
-      report: (error) => told.push(error),
+      report: (error) => reported.push(error),
       clock,
     });
     await until('the next watch', () => follow.mock.calls.length > 1);
     stop.abort();
     await running;
-    expect(told).toEqual([withReason('stoppedBeforeFullBackup')]);
+    expect(reported).toEqual([withReason('stoppedBeforeFullBackup')]);
   });
 
   it('retries a failed first full backup without waiting for the backup interval', async () => {

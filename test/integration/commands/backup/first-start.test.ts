@@ -4,27 +4,27 @@ import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';
 import { createOfflineToolContext } from '../../../../src/commands/util/offline.ts';
 import { adviseOnRestoringPeers } from '../../../../src/commands/backup/new-cluster.ts';
-import { Desk } from '../../../support/command-line.ts';
+import { CliFixture } from '../../../support/command-line.ts';
 import { withReason } from '../../../support/error-reason.ts';
 import { scratch } from '../../../support/member.ts';
-import { keptLog, startOn } from '../../../unit/server/bootstrap/harness.ts';
+import { recordingLog, startOn } from '../../../unit/server/bootstrap/harness.ts';
 
-const place = scratch();
-const at = (name: string): string => join(place.dir, name);
+const temp = scratch();
+const at = (name: string): string => join(temp.dir, name);
 const from = `--from=${at('backups')}`;
 const twoMembers = ['--name=a', '--initial-cluster=a=http://127.0.0.1:1,b=http://127.0.0.1:2'];
-let desk: Desk;
-const run = async (words: string[]): Promise<void> => expect(await desk.run(words)).toMatchObject({ code: 0 });
+let cli: CliFixture;
+const run = async (words: string[]): Promise<void> => expect(await cli.run(words)).toMatchObject({ code: 0 });
 
 beforeAll(async () => {
-  desk = await Desk.open();
-  await desk.put({ k: 'v' });
+  cli = await CliFixture.open();
+  await cli.put({ k: 'v' });
   await run(['backup', 'run', `--to=${at('backups')}`]);
 });
 
 /** Starts and stops a member without ports, and returns the events that it logged. */
 async function start(dir: string, flags: readonly string[]): Promise<unknown[]> {
-  const { log, lines } = keptLog();
+  const { log, lines } = recordingLog();
   const member = await startOn(createOfflineToolContext(0).disk, { log, args: [`--data-dir=${at(dir)}`, ...flags] });
   await member.stop();
   return lines.map(({ fields }) => fields['event']);

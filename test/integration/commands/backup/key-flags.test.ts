@@ -5,14 +5,14 @@ import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';
 import { passphraseCandidates } from '../../../../src/backup/crypto/secret-file.ts';
 import { ExitCode } from '../../../../src/commands/process/exit.ts';
-import { Desk } from '../../../support/command-line.ts';
+import { CliFixture } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/member.ts';
 
 const tmp = scratch();
-let desk: Desk;
+let cli: CliFixture;
 beforeAll(async () => {
-  desk = await Desk.open();
-  await desk.put({ a: '1' });
+  cli = await CliFixture.open();
+  await cli.put({ a: '1' });
 });
 
 const newDir = (): string => mkdtempSync(join(tmp.dir, 'd'));
@@ -22,7 +22,7 @@ const fileWith = (content: string | Buffer): string => {
   return file;
 };
 const utf16 = (line: string): Buffer => Buffer.from(`\ufeff${line}\r\n`, 'utf16le');
-const backup = async (...words: string[]): Promise<unknown> => (await desk.run(['backup', ...words])).code;
+const backup = async (...words: string[]): Promise<unknown> => (await cli.run(['backup', ...words])).code;
 const hardwareRecipient = 'age1tag1q2l9wdnevlmwn4lezkndwqtdf3as20lcn0v2ruuh43xym57y7ekgklsawmm';
 
 it.each(['passphrase-file', 'encryption-key-file'])(

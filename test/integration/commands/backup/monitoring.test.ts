@@ -6,17 +6,17 @@ import { afterEach, beforeAll, beforeEach, expect, it, vi } from 'vitest';
 import '../../../../src/backup/backups.ts';
 import '../../../../src/commands/util/offline.ts';
 import * as signals from '../../../../src/commands/process/signals.ts';
-import { commandLine, Desk } from '../../../support/command-line.ts';
+import { runCli, CliFixture } from '../../../support/command-line.ts';
 import { freePorts, scratch } from '../../../support/member.ts';
 import { until } from '../../../support/wait.mjs';
 
 const tmp = scratch();
 const newDir = (): string => mkdtempSync(join(tmp.dir, 'd'));
-let desk: Desk;
+let cli: CliFixture;
 let stop: AbortController;
 beforeAll(async () => {
-  desk = await Desk.open();
-  await desk.put({ a: 'x'.repeat(100_000) });
+  cli = await CliFixture.open();
+  await cli.put({ a: 'x'.repeat(100_000) });
 });
 beforeEach(() => {
   stop = new AbortController();
@@ -28,7 +28,7 @@ afterEach(() => {
   vi.unstubAllEnvs();
 });
 const verify = async (dir: string, ...words: string[]): Promise<unknown> =>
-  (await commandLine(['backup', 'verify', `--from=${dir}`, ...words])).code;
+  (await runCli(['backup', 'verify', `--from=${dir}`, ...words])).code;
 
 it.each([
   [['--to='], 128],
@@ -40,20 +40,18 @@ it.each([
   [['--listen-metrics-urls=2382'], 128],
 ])('a long-running `backup run` exits immediately on the invalid flags %j', async (words, code) => {
   for (const mode of ['--continuous', '--every=1h'])
-    expect((await desk.run(['backup', 'run', `--to=${newDir()}`, mode, ...words])).code).toBe(code);
+    expect((await cli.run(['backup', 'run', `--to=${newDir()}`, mode, ...words])).code).toBe(code);
 });
 
 it('`backup run --every` exits with status 128 on an invalid endpoint', async () => {
-  expect((await commandLine(['backup', 'run', `--to=${newDir()}`, '--every=1h', '--endpoints=http://'])).code).toBe(
-    128,
-  );
+  expect((await runCli(['backup', 'run', `--to=${newDir()}`, '--every=1h', '--endpoints=http://'])).code).toBe(128);
 });
 
 it.each(['--continuous', '--every=1h'])(
   '`backup run %s` serves readiness and metrics until it is stopped',
   async (mode) => {
     const url = `http://127.0.0.1:${(await freePorts(1))[0]}`;
-    const running = desk.run(['backup', 'run', `--to=${newDir()}`, mode, `--listen-metrics-urls=${url}`]);
+    const running = cli.run(['backup', 'run', `--to=${newDir()}`, mode, `--listen-metrics-urls=${url}`]);
     await until('the job is ready', async () => (await fetch(`${url}/readyz`).catch(() => undefined))?.status === 200);
     expect(await (await fetch(`${url}/metrics`)).text()).toMatch(
       /^tsetcd_backup_last_full_backup_timestamp_seconds [1-9]/m,
@@ -67,7 +65,7 @@ it.each(['--continuous', '--every=1h'])(
 it('verify --max-age fails without a recent backup', async () => {
   const dir = newDir();
   expect(await verify(dir, '--max-age=1h')).toBe(1);
-  await desk.run(['backup', 'run', `--to=${dir}`]);
+  await cli.run(['backup', 'run', `--to=${dir}`]);
   expect([await verify(dir, '--max-age=1h'), await verify(dir, '--max-age=1ms')]).toEqual([0, 1]);
   for (const words of [['--max-age=0'], ['--max-age=1h', 'name'], ['--at=1h']])
     expect(await verify(dir, ...words)).toBe(128);
@@ -81,9 +79,9 @@ it('verify --restore test-restores a backup with auth enabled, and leaves no tem
     'auth enable',
     `--user=root:pw backup run --to=${dir}`,
   ])
-    await desk.run(line.split(' '));
+    await cli.run(line.split(' '));
   vi.stubEnv('TMPDIR', temporary);
-  const { code, stdout } = await commandLine(['backup', 'verify', `--from=${dir}`, '--restore']);
+  const { code, stdout } = await runCli(['backup', 'verify', `--from=${dir}`, '--restore']);
   expect([code, /revision 2\b/.test(stdout)]).toEqual([0, true]);
   expect(await verify(dir, '--restore', '--quota-backend-bytes=50000')).toBe(1);
   expect(readdirSync(temporary)).toEqual([]);

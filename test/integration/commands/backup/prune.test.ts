@@ -4,7 +4,7 @@ import * as backups from '../../../../src/backup/backups.ts';
 import { chainStateFileName, buildChainState } from '../../../../src/backup/continuous/chain-state.ts';
 import { ChainTailChecksums } from '../../../../src/backup/continuous/tail-checksums.ts';
 import type { MakeBackupOptions } from '../../../../src/backup/take-backup.ts';
-import { MemoryPlace } from '../../../support/backup/backup-place.ts';
+import { MemoryStorage } from '../../../support/backup/memory-storage.ts';
 import { ModelStore } from '../../../support/store/model-store.ts';
 import { pruneBackups } from '../../../../src/backup/retention/prune.ts';
 
@@ -12,15 +12,15 @@ const hourMs = 3_600_000;
 const clusterId = 'c';
 
 let nowMs: number;
-let place: MemoryPlace;
+let storage: MemoryStorage;
 let snapshots: ModelStore[];
-let told: string[];
+let reported: string[];
 beforeEach(() => {
   // A Monday.
   nowMs = Date.UTC(2026, 0, 5);
-  place = new MemoryPlace('place', () => nowMs);
+  storage = new MemoryStorage('place', () => nowMs);
   snapshots = [];
-  told = [];
+  reported = [];
 });
 
 const check: MakeBackupOptions['check'] = async (file, tracer) => {
@@ -38,7 +38,7 @@ async function run(store: ModelStore, keep: string, takesMarks = true, corrupt =
     markersServed: marksServed = [],
     notes = [],
   } = await backups.makeBackup({
-    storage: place,
+    storage,
     key: undefined,
     timeMs: nowMs,
     silenceMs: 600_000,
@@ -49,12 +49,12 @@ async function run(store: ModelStore, keep: string, takesMarks = true, corrupt =
     },
     check,
   });
-  told.push(...notes);
+  reported.push(...notes);
   for (const lease of marksServed) store.revoke(lease);
-  await pruneBackups(backups, place, backups.parseRetentionRules(keep.split(',')), {
+  await pruneBackups(backups, storage, backups.parseRetentionRules(keep.split(',')), {
     clusterId,
     made: entry,
-    report: (line) => told.push(line),
+    report: (line) => reported.push(line),
   });
   nowMs += hourMs;
   return entry.name;
@@ -66,7 +66,7 @@ function use(store: ModelStore, word = 'x'): void {
   store.compact();
 }
 
-const names = (): string[] => [...place.files.keys()].filter((name) => name.endsWith('.db')).sort();
+const names = (): string[] => [...storage.files.keys()].filter((name) => name.endsWith('.db')).sort();
 
 it(
   'pruning keeps exactly the backups that --keep selects, across compactions and elections',
@@ -92,7 +92,7 @@ it(
     const stay = new Set([...made.slice(-24), ...lastOfDay.slice(-7), ...lastOfWeek.slice(-4)].map((one) => one?.name));
     expect(names()).toEqual([...stay].sort());
     expect(stay.size).toBe(24 + 4 + 2);
-    expect(told.filter((line) => !line.startsWith('removed'))).toEqual([]);
+    expect(reported.filter((line) => !line.startsWith('removed'))).toEqual([]);
     // The marks do not pile up in the cluster.
     expect(store.leases).toHaveLength(1);
   },
@@ -110,7 +110,7 @@ it('pruning keeps a backup with writes that were lost when a lagging member took
   for (let i = 0; i < 10; i++) use(behind);
   const next = await run(behind, '1h');
   expect(names()).toEqual([last, next]);
-  expect(told.at(-1)).toContain(`continues the history of ${last}, `);
+  expect(reported.at(-1)).toContain(`continues the history of ${last}, `);
   // It goes on being so.
   use(behind);
   expect([await run(behind, '1h')].concat(last).sort()).toEqual(names());
@@ -181,14 +181,14 @@ it('pruning removes a superseded backup with a rebuilt manifest and no marker le
   const store = new ModelStore();
   use(store);
   const first = await run(store, '1y', false);
-  place.files.delete(first.replace(/db$/, 'json'));
+  storage.files.delete(first.replace(/db$/, 'json'));
   const keys = await backups.DecryptionKeyRing.of({
     key: undefined,
     identities: [],
     passphrase: undefined,
     allowUnencrypted: false,
   });
-  await backups.rebuildManifest(place, first, { keys, clusterId, check });
+  await backups.rebuildManifest(storage, first, { keys, clusterId, check });
   store.put('a', 'b');
   expect(names()).toEqual([first]);
   const next = await run(store, '1y', false);
@@ -207,18 +207,21 @@ it("rebuildManifest does not attach a substituted backup file to the original's 
   use(other, 'y');
   const foreign = await run(other, '1y');
   const name = await run(store, '1y');
-  const entry = (await backups.readBackupCatalog(place)).entries.find((e) => e.name === name);
+  const entry = (await backups.readBackupCatalog(storage)).entries.find((e) => e.name === name);
   const state = {
     ...buildChainState(new ChainTailChecksums(99), false, { clusterId, idle: 0, timeMs: nowMs, access: 0 }),
     bases: [name],
   };
-  place.put(chainStateFileName('0a1b2c3d'), Buffer.from(JSON.stringify({ ...state, sums: { [name]: entry?.sha256 } })));
+  storage.put(
+    chainStateFileName('0a1b2c3d'),
+    Buffer.from(JSON.stringify({ ...state, sums: { [name]: entry?.sha256 } })),
+  );
   const relist = async (): Promise<string | undefined> => {
-    place.files.delete(name.replace(/db$/, 'json'));
-    return (await backups.rebuildManifest(place, name, { keys, clusterId, check })).line;
+    storage.files.delete(name.replace(/db$/, 'json'));
+    return (await backups.rebuildManifest(storage, name, { keys, clusterId, check })).line;
   };
   expect(await relist()).toBe('0a1b2c3d');
-  place.put(name, place.files.get(foreign)?.bytes ?? Buffer.alloc(0));
+  storage.put(name, storage.files.get(foreign)?.bytes ?? Buffer.alloc(0));
   expect(await relist()).toBeUndefined();
 });
 
@@ -232,7 +235,7 @@ it('without marker leases, pruning removes a backup only if a newer one has all 
   use(store);
   const third = await run(store, '1h', false);
   expect(names()).toEqual([second, third]);
-  expect(told.at(-1)).toContain(`continues the history of ${second}, `);
+  expect(reported.at(-1)).toContain(`continues the history of ${second}, `);
 });
 
 it('pruning applies --keep separately to backups written by early versions', async () => {
@@ -248,9 +251,9 @@ it('pruning applies --keep separately to backups written by early versions', asy
       mark: _mark,
       contains: _contains,
       ...rest
-    } = JSON.parse(Buffer.from((await place.read(file)) ?? []).toString()) as Record<string, unknown>;
+    } = JSON.parse(Buffer.from((await storage.read(file)) ?? []).toString()) as Record<string, unknown>;
     // Those versions recognized one history without proof.
-    await place.write(file, Buffer.from(JSON.stringify({ ...rest, history: 'early' })));
+    await storage.write(file, Buffer.from(JSON.stringify({ ...rest, history: 'early' })));
   }
   const made: string[] = [];
   for (let i = 0; i < 3; i++) {
@@ -264,77 +267,77 @@ it('pruning applies --keep separately to backups written by early versions', asy
 it("a corrupt member's backup supersedes no healthy one, but the next healthy backup does", async () => {
   const store = new ModelStore();
   use(store);
-  const sound = await run(store, '1y');
+  const intact = await run(store, '1y');
   const differs = store.copy();
   use(differs, 'wrong');
   await run(differs, '1y', false, true);
   const corrupt = await run(differs, '1y', false, true);
-  expect(names()).toEqual([sound, corrupt]);
+  expect(names()).toEqual([intact, corrupt]);
   use(store);
-  told = [];
+  reported = [];
   const next = await run(store, '1y');
   expect(names()).toEqual([corrupt, next]);
-  expect(told).toEqual(['removed 1 old backup\n']);
+  expect(reported).toEqual(['removed 1 old backup\n']);
 });
 
 it("daily retention keeps a healthy backup despite a corrupt member's later one that day", async () => {
   const store = new ModelStore();
   use(store);
-  const sound = await run(store, '7d');
+  const intact = await run(store, '7d');
   const differs = store.copy();
   for (let i = 0; i < 3; i++) use(differs, 'wrong');
   const corrupt = await run(differs, '7d', false, true);
   nowMs += 24 * hourMs;
   use(store);
   const next = await run(store, '7d');
-  expect(names()).toEqual([sound, corrupt, next]);
+  expect(names()).toEqual([intact, corrupt, next]);
 });
 
 it('rebuildManifest marks a backup as corrupt again if its member had a CORRUPT alarm', async () => {
   const store = new ModelStore();
   use(store);
-  const sound = await run(store, '1y');
+  const intact = await run(store, '1y');
   const differs = store.copy();
   differs.alarms = [0xa1n];
   use(differs, 'wrong');
   const corrupt = await run(differs, '1y', false, true);
-  place.files.delete(corrupt.replace(/db$/, 'json'));
+  storage.files.delete(corrupt.replace(/db$/, 'json'));
   const keys = await backups.DecryptionKeyRing.of({
     key: undefined,
     identities: [],
     passphrase: undefined,
     allowUnencrypted: false,
   });
-  expect(await backups.rebuildManifest(place, corrupt, { keys, clusterId, check })).toMatchObject({ corrupt: true });
-  await pruneBackups(backups, place, backups.parseRetentionRules(['1y']), {
+  expect(await backups.rebuildManifest(storage, corrupt, { keys, clusterId, check })).toMatchObject({ corrupt: true });
+  await pruneBackups(backups, storage, backups.parseRetentionRules(['1y']), {
     clusterId,
-    report: (line) => told.push(line),
+    report: (line) => reported.push(line),
   });
-  expect(names()).toEqual([sound, corrupt]);
+  expect(names()).toEqual([intact, corrupt]);
   // The alarm of a member that is gone says nothing.
   differs.alarms = [0xffn];
-  place.files.delete(corrupt.replace(/db$/, 'json'));
+  storage.files.delete(corrupt.replace(/db$/, 'json'));
   snapshots[1] = differs;
-  expect(await backups.rebuildManifest(place, corrupt, { keys, clusterId, check })).not.toHaveProperty('corrupt');
+  expect(await backups.rebuildManifest(storage, corrupt, { keys, clusterId, check })).not.toHaveProperty('corrupt');
 });
 
 it('cleanup keeps a backup that lost its manifest in storage that had refused deletes', async () => {
-  place.locked = true;
+  storage.locked = true;
   const store = new ModelStore();
   use(store);
   const first = await run(store, '1y');
   use(store);
   // This one may not be removed either.
   await run(store, '1y');
-  place.files.delete(first.replace(/db$/, 'json'));
+  storage.files.delete(first.replace(/db$/, 'json'));
   const problem = `${first} has no ${first.replace(/db$/, 'json')}; \`backup relist\` rebuilds it`;
-  expect((await backups.readBackupCatalog(place)).problems).toEqual([problem]);
-  place.locked = false;
+  expect((await backups.readBackupCatalog(storage)).problems).toEqual([problem]);
+  storage.locked = false;
   await run(new ModelStore(), '1y');
   expect(names()).toContain(first);
-  expect(await backups.findBackupsWithoutManifest(place, await place.list())).toEqual([first]);
+  expect(await backups.findBackupsWithoutManifest(storage, await storage.list())).toEqual([first]);
   // The signs are gone.
-  expect([...place.files.keys()].filter((name) => name.endsWith('.run'))).toEqual([]);
+  expect([...storage.files.keys()].filter((name) => name.endsWith('.run'))).toEqual([]);
 });
 
 it('among legacy manifests, backup warns only about the one from a different history', async () => {
@@ -346,13 +349,15 @@ it('among legacy manifests, backup warns only about the one from a different his
   await run(store, '9h');
   for (const name of names()) {
     const file = name.replace(/db$/, 'json');
-    const entry = JSON.parse(Buffer.from((await place.read(file)) ?? []).toString()) as Record<string, unknown>;
+    const entry = JSON.parse(Buffer.from((await storage.read(file)) ?? []).toString()) as Record<string, unknown>;
     for (const field of ['mark', 'contains', 'trace', 'history']) delete entry[field];
-    await place.write(file, Buffer.from(JSON.stringify(entry)));
+    await storage.write(file, Buffer.from(JSON.stringify(entry)));
   }
-  told = [];
+  reported = [];
   await run(store, '9h');
-  expect(told).toEqual([expect.stringContaining(`this cluster does not continue the history of ${last}, revision `)]);
+  expect(reported).toEqual([
+    expect.stringContaining(`this cluster does not continue the history of ${last}, revision `),
+  ]);
 });
 
 it('backup reports unproven, not different, history after an out-of-space cluster replaces all keys', async () => {
@@ -363,11 +368,11 @@ it('backup reports unproven, not different, history after an out-of-space cluste
   store.compact();
   store.put('small', 'x');
   await run(store, '1h');
-  expect(told).toEqual([
+  expect(reported).toEqual([
     expect.stringContaining(`there is no proof that this cluster continues the history of ${full}, revision 2: `),
   ]);
   const anew = new ModelStore();
   anew.put('small', 'x');
   await run(anew, '1h');
-  expect(told.at(-1)).toContain('this cluster does not continue the history of ');
+  expect(reported.at(-1)).toContain('this cluster does not continue the history of ');
 });

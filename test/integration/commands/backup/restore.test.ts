@@ -6,31 +6,31 @@ import { afterEach, beforeAll, expect, it, vi } from 'vitest';
 import type { Manifest } from '../../../../src/backup/catalog.ts';
 import { DirectoryStorage } from '../../../../src/backup/storage/directory-storage.ts';
 import * as offline from '../../../../src/commands/util/offline.ts';
-import { Desk, type RanBytes } from '../../../support/command-line.ts';
+import { CliFixture, type CliResult } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/member.ts';
-import { exitsWith, failureOf, jsonErrors, type Failure } from '../../../support/error-reason.ts';
+import { exitsWith, parseFailure, jsonErrors, type Failure } from '../../../support/error-reason.ts';
 
-const place = scratch();
-const at = (name: string): string => join(place.dir, name);
+const temp = scratch();
+const at = (name: string): string => join(temp.dir, name);
 const backups = at('backups');
 const key = `--encryption-key-file=${at('key')}`;
-let desk: Desk;
+let cli: CliFixture;
 let first: Manifest;
 let further: Manifest;
 /** Without the advice on size and revisions, which `new-cluster.test.ts` covers. */
-async function restore(...words: string[]): Promise<RanBytes> {
-  const ran = await desk.run(['backup', 'restore', `--from=${backups}`, ...words]);
-  return { ...ran, stderr: ran.stderr.replace(/^(the restored store has|.*restart those clients).*\n/gm, '') };
+async function restore(...words: string[]): Promise<CliResult> {
+  const result = await cli.run(['backup', 'restore', `--from=${backups}`, ...words]);
+  return { ...result, stderr: result.stderr.replace(/^(the restored store has|.*restart those clients).*\n/gm, '') };
 }
 const made = async (...words: string[]): Promise<Manifest> =>
-  JSON.parse(await desk.ok(['backup', 'run', `--to=${backups}`, '-w', 'json', ...words])) as Manifest;
+  JSON.parse(await cli.ok(['backup', 'run', `--to=${backups}`, '-w', 'json', ...words])) as Manifest;
 
 beforeAll(async () => {
   writeFileSync(at('key'), '5a'.repeat(32));
-  desk = await Desk.open();
-  await desk.put({ a: '1' });
+  cli = await CliFixture.open();
+  await cli.put({ a: '1' });
   first = await made();
-  await desk.put({ b: '2' });
+  await cli.put({ b: '2' });
   further = await made(key);
   // Its machine's clock was a day behind.
   const time = new Date(Date.parse(first.time) - 86_400_000).toISOString();
@@ -188,7 +188,7 @@ it('`backup restore` and `fetch` reject an unusable destination before opening t
     `Error: data-dir "${backups}" not empty or could not be read\n`,
   );
   expect((await restore('--name=other', key)).stderr).toContain(`Error: couldn't find local name "other"`);
-  const fetched = await desk.run(['backup', 'fetch', at('no/such.db'), `--from=${backups}`, key]);
+  const fetched = await cli.run(['backup', 'fetch', at('no/such.db'), `--from=${backups}`, key]);
   expect(fetched).toMatchObject({
     code: 6,
     stderr: expect.stringContaining(`open ${at('no/such.db.part')}: no such file`) as string,
@@ -198,8 +198,8 @@ it('`backup restore` and `fetch` reject an unusable destination before opening t
 
 it('`backup fetch` leaves no partial result when another process writes the same file', async () => {
   const file = at('fetched.db');
-  const fetched = (): Promise<RanBytes> =>
-    desk.run(['backup', 'fetch', file, `--from=${backups}`, `--backup=${first.name}`]);
+  const fetched = (): Promise<CliResult> =>
+    cli.run(['backup', 'fetch', file, `--from=${backups}`, `--backup=${first.name}`]);
   vi.spyOn(offline, 'checkSnapshotRestorable').mockImplementationOnce(async () => {
     // Somebody else begins with it.
     rmSync(`${file}.part`);
@@ -255,7 +255,9 @@ it('`backup restore` verifies the backup, then passes the member flags to restor
   });
   check.mockRejectedValue(new offline.OfflineToolError('damaged'));
   const refused = await restore(key, jsonErrors);
-  expect(failureOf(refused)).toEqual(exitsWith(1, 'backupNotRestorable', '.db', 'damaged', '--backup', 'backup list'));
+  expect(parseFailure(refused)).toEqual(
+    exitsWith(1, 'backupNotRestorable', '.db', 'damaged', '--backup', 'backup list'),
+  );
   expect(refused.stderr).toMatch(/^using .*\n.*\n.*\n$/);
   expect(into).toHaveBeenCalledOnce();
 });
@@ -277,7 +279,7 @@ it('`backup restore` warns when it skips a newer backup that has no manifest', a
 
 it('`backup restore` rejects invalid arguments, and reports manifests that it skips', async () => {
   const into = vi.spyOn(offline, 'restoreSnapshot');
-  const why = async (...words: string[]): Promise<Failure> => failureOf(await restore(jsonErrors, ...words));
+  const why = async (...words: string[]): Promise<Failure> => parseFailure(await restore(jsonErrors, ...words));
   expect(await why('x')).toEqual(exitsWith(128, 'unexpectedArguments', '--backup'));
   expect(await why('--at=1h', '--backup=x')).toEqual(exitsWith(128, 'conflictingFlags', '--at', '--backup'));
   expect(await why(`--backup=${further.name}`)).toEqual(
@@ -286,7 +288,7 @@ it('`backup restore` rejects invalid arguments, and reports manifests that it sk
   const noEntry = 'etcd-20260102T030405Z-0000000a.json';
   writeFileSync(join(backups, noEntry), '{');
   const none = await restore(jsonErrors, '--cluster-id=none');
-  expect(failureOf(none)).toEqual(exitsWith(1, 'noBackups', 'none', backups));
+  expect(parseFailure(none)).toEqual(exitsWith(1, 'noBackups', 'none', backups));
   expect(none.stderr.split('\n').slice(0, -2)).toEqual([`left out: ${noEntry} is not a valid backup manifest`]);
   expect(into).not.toHaveBeenCalled();
 });
@@ -299,7 +301,7 @@ it.each([
   ['restore', [`--data-dir=${at('json.etcd')}`], { dataDir: at('json.etcd') }],
   ['fetch', [at('json.db')], { file: at('json.db') }],
 ])('backup %s prints JSON with -w json (case %#)', async (command, words, expected) => {
-  if (!existsSync(at('json'))) await desk.run(['backup', 'run', `--to=${at('json')}`]);
-  const { stdout } = await desk.run(['backup', command, `--from=${at('json')}`, '-w', 'json', ...words]);
+  if (!existsSync(at('json'))) await cli.run(['backup', 'run', `--to=${at('json')}`]);
+  const { stdout } = await cli.run(['backup', command, `--from=${at('json')}`, '-w', 'json', ...words]);
   expect(JSON.parse(stdout)).toMatchObject(expected);
 });

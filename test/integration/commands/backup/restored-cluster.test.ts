@@ -7,21 +7,21 @@ import { runContinuousBackup } from '../../../../src/commands/backup/continuous.
 import type { Manifest } from '../../../../src/backup/catalog.ts';
 import { openReadOnlyStore } from '../../../../src/server/offline/store.ts';
 import { createOfflineToolContext } from '../../../../src/commands/util/offline.ts';
-import { Desk, type RanBytes } from '../../../support/command-line.ts';
+import { CliFixture, type CliResult } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/member.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import type { CommandInvocation } from '../../../../src/commands/cli/invocation.ts';
 import { until } from '../../../support/wait.mjs';
 
-const place = scratch();
-const at = (name: string): string => join(place.dir, name);
+const temp = scratch();
+const at = (name: string): string => join(temp.dir, name);
 const backups = at('backups');
-let desk: Desk;
+let cli: CliFixture;
 let base: Manifest;
 /** Revisions: of the last write before the compaction, and of the very last one. */
 let [compacted, last] = [0, 0];
-const restore = (dir: string, ...words: string[]): Promise<RanBytes> =>
-  desk.run(['backup', 'restore', `--from=${backups}`, `--data-dir=${at(dir)}`, ...words]);
+const restore = (dir: string, ...words: string[]): Promise<CliResult> =>
+  cli.run(['backup', 'restore', `--from=${backups}`, `--data-dir=${at(dir)}`, ...words]);
 
 /** The revisions of the rows in a data directory or a snapshot file. */
 async function revisionsIn(path: string): Promise<number[]> {
@@ -43,8 +43,8 @@ async function withEdited(ending: string, fields: object, work: () => Promise<vo
 }
 
 beforeAll(async () => {
-  desk = await Desk.open();
-  const { client, endpoints } = desk.member;
+  cli = await CliFixture.open();
+  const { client, endpoints } = cli.member;
   await client.put('k', 'first');
   const flags = {
     has: () => false,
@@ -69,7 +69,7 @@ beforeAll(async () => {
     everyMs: 3_600_000,
     report: (error) => expect.unreachable(String(error)),
     makeBase: async (chain) => {
-      const made = JSON.parse(await desk.ok(['backup', 'run', `--to=${backups}`, '-w', 'json'])) as Manifest;
+      const made = JSON.parse(await cli.ok(['backup', 'run', `--to=${backups}`, '-w', 'json'])) as Manifest;
       const line = await chain.idAt(made.revision);
       const file = join(backups, made.name.replace(/db$/, 'json'));
       writeFileSync(
@@ -109,7 +109,7 @@ it('restore omits history compacted at the target, unless --compact-revision ove
     expect((await restore(`rows${i}`, ...words)).code).toBe(0);
     expect(await revisionsIn(at(`rows${i}`)), words.join(' ')).toEqual(rows);
   }
-  await desk.run(['backup', 'fetch', at('fetched.db'), `--from=${backups}`]);
+  await cli.run(['backup', 'fetch', at('fetched.db'), `--from=${backups}`]);
   expect(await revisionsIn(at('fetched.db'))).toEqual([compacted, last]);
   expect((await restore('beyond', `--compact-revision=${last + 1}`)).code).toBe(128);
 });
@@ -128,7 +128,7 @@ it('restore prints commands that restore the other members to the same state', a
   ];
   const own = ['--name=a', '--initial-advertise-peer-urls=http://127.0.0.1:1', ...cluster];
   const commands = (await restore('a', ...own)).stderr.match(/(?<=^ +tsetcd ).*/gm) ?? [];
-  for (const command of commands) expect((await desk.run(command.split(' '))).code).toBe(0);
+  for (const command of commands) expect((await cli.run(command.split(' '))).code).toBe(0);
   for (const name of ['a', 'b', 'c']) expect(await revisionsIn(at(name))).toEqual([compacted, last]);
   expect((await restore('older', ...own, `--backup=${base.name}`)).code).toBe(128);
 });
@@ -155,16 +155,16 @@ it('restore warns and verify fails when the continuous backup has stalled', asyn
   const fault = 'user name is empty';
   await withEdited('.line', { fault }, async () => {
     expect(await restore('stalled')).toMatchObject({ code: 0, stderr: expect.stringContaining(fault) as string });
-    expect(await desk.run(['backup', 'verify', `--from=${backups}`])).toMatchObject({
+    expect(await cli.run(['backup', 'verify', `--from=${backups}`])).toMatchObject({
       code: 1,
       stdout: expect.stringContaining(fault) as string,
     });
     // A scheduled backup to the same location does not replace the missing changes.
     const both = at('with-scheduled');
     cpSync(backups, both, { recursive: true });
-    await desk.run(['backup', 'run', `--to=${both}`]);
+    await cli.run(['backup', 'run', `--to=${both}`]);
     for (const words of [[], ['--max-age=1h']])
-      expect(await desk.run(['backup', 'verify', `--from=${both}`, ...words])).toMatchObject({
+      expect(await cli.run(['backup', 'verify', `--from=${both}`, ...words])).toMatchObject({
         code: 1,
         stdout: expect.stringContaining(fault) as string,
       });
@@ -172,14 +172,14 @@ it('restore warns and verify fails when the continuous backup has stalled', asyn
 });
 
 it("restore counts keys with a guessed TTL; run and list name a differential's full backup", async () => {
-  const { client } = desk.member;
+  const { client } = cli.member;
   const other = `--from=${at('other')}`;
   const run = ['backup', 'run', `--to=${at('other')}`, '--whole-every=24h'];
   await client.call(Lease.leaseGrant, { ID: 9n, TTL: 86_400 });
   const { header } = await client.call(KV.put, { key: Buffer.from('leased'), lease: 9n });
   await client.call(Lease.leaseRevoke, { ID: 9n });
-  const [full = ''] = (await desk.run(run)).stdout.split(',');
-  const restored = await desk.run([
+  const [full = ''] = (await cli.run(run)).stdout.split(',');
+  const restored = await cli.run([
     'backup',
     'restore',
     other,
@@ -187,8 +187,8 @@ it("restore counts keys with a guessed TTL; run and list name a differential's f
     `--revision=${header?.revision}`,
   ]);
   expect(restored.stderr).toMatch(/lease.* 1 key\b/);
-  const { stdout, stderr } = await desk.run(run);
+  const { stdout, stderr } = await cli.run(run);
   expect(stderr).toContain(`is a differential backup: it needs ${full}`);
   expect(stdout).toMatch(/^([^,\n]+, ){6}false\n$/);
-  expect((await desk.run(['backup', 'list', other])).stderr).toContain(full);
+  expect((await cli.run(['backup', 'list', other])).stderr).toContain(full);
 });

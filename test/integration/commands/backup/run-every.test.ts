@@ -8,12 +8,12 @@ import * as marks from '../../../../src/backup/lineage/marker-leases.ts';
 import * as members from '../../../../src/backup/snapshot-source.ts';
 import * as signals from '../../../../src/commands/process/signals.ts';
 import * as log from '../../../../src/host/log/log.ts';
-import { commandLine, Desk, type RanBytes } from '../../../support/command-line.ts';
+import { runCli, CliFixture, type CliResult } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/member.ts';
-import { exitsWith, failureOf, jsonErrors, mentioning, withReason } from '../../../support/error-reason.ts';
+import { exitsWith, parseFailure, jsonErrors, mentioning, withReason } from '../../../support/error-reason.ts';
 
-const place = scratch();
-const dir = join(place.dir, 'backups');
+const temp = scratch();
+const dir = join(temp.dir, 'backups');
 const entry = {
   format: 1,
   name: 'etcd-20260102T030405Z-0000000a.db',
@@ -35,7 +35,7 @@ beforeEach(() => {
   vi.spyOn(signals, 'createStopSignal').mockReturnValue(stop.signal);
 });
 afterEach(() => void vi.restoreAllMocks());
-const run = (...words: string[]): Promise<RanBytes> => commandLine(['backup', 'run', `--to=${dir}`, ...words]);
+const run = (...words: string[]): Promise<CliResult> => runCli(['backup', 'run', `--to=${dir}`, ...words]);
 
 it('`backup run --every` keeps its interval, and backs off from one minute after failures', async () => {
   let now = 0;
@@ -73,8 +73,8 @@ it('`backup run --keep` distinguishes a pruning failure from a failed backup', a
   vi.spyOn(backups, 'makeBackup').mockResolvedValue({ entry, cleared: 0 });
   const read = vi.spyOn(backups, 'readBackupCatalog').mockRejectedValue(new BackupError('SlowDown'));
   const once = await run('--keep=1d', jsonErrors);
-  expect([failureOf(once), once.stdout]).toEqual([exitsWith(1, 'pruneFailed', entry.name, 'SlowDown'), line]);
-  const why = `Error: ${failureOf(once).message}\n`;
+  expect([parseFailure(once), once.stdout]).toEqual([exitsWith(1, 'pruneFailed', entry.name, 'SlowDown'), line]);
+  const why = `Error: ${parseFailure(once).message}\n`;
   vi.spyOn(globalThis, 'setTimeout').mockImplementation(((go: () => void, ms: number) => {
     // The next one comes when it is due, not after the pause of a failure.
     if (ms > 100_000) stop.abort();
@@ -85,11 +85,11 @@ it('`backup run --keep` distinguishes a pruning failure from a failed backup', a
     throw new BackupError('aborted');
   });
   const interrupted = await run('--keep=1d', jsonErrors);
-  expect([failureOf(interrupted), interrupted.stdout]).toEqual([exitsWith(5, 'pruneInterrupted', entry.name), line]);
+  expect([parseFailure(interrupted), interrupted.stdout]).toEqual([exitsWith(5, 'pruneInterrupted', entry.name), line]);
   read.mockResolvedValue({ entries: [], problems: [] });
   stop = new AbortController();
   vi.spyOn(signals, 'createStopSignal').mockReturnValue(stop.signal);
-  expect(failureOf(await run('--keep=1d', jsonErrors))).toEqual(withReason('newBackupMissing', entry.name, dir));
+  expect(parseFailure(await run('--keep=1d', jsonErrors))).toEqual(withReason('newBackupMissing', entry.name, dir));
 });
 
 it('a single `backup run` exits with 0 on success, 1 on failure and 5 when interrupted', async () => {
@@ -99,18 +99,18 @@ it('a single `backup run` exits with 0 on success, 1 on failure and 5 when inter
   expect(await run()).toMatchObject({ code: 1, stdout: '', stderr: 'Error: no room\n' });
   stop.abort();
   const interrupted = await run(jsonErrors);
-  expect([failureOf(interrupted), interrupted.stdout]).toEqual([exitsWith(5, 'backupInterrupted'), '']);
+  expect([parseFailure(interrupted), interrupted.stdout]).toEqual([exitsWith(5, 'backupInterrupted'), '']);
 });
 
 it('`backup run --continuous` fails when stopped before its first full backup', async () => {
-  const desk = await Desk.open();
+  const cli = await CliFixture.open();
   vi.spyOn(backups, 'makeBackup').mockImplementation(async () => {
     stop.abort();
     throw new BackupError('stopped');
   });
-  const ran = await desk.run(['backup', 'run', '--continuous', `--to=${join(place.dir, 'changes')}`, jsonErrors]);
-  await desk.close();
-  expect([ran.code, ran.stderr]).toEqual([1, mentioning('"reason":"stoppedBeforeFullBackup"')]);
+  const result = await cli.run(['backup', 'run', '--continuous', `--to=${join(temp.dir, 'changes')}`, jsonErrors]);
+  await cli.close();
+  expect([result.code, result.stderr]).toEqual([1, mentioning('"reason":"stoppedBeforeFullBackup"')]);
 });
 
 it('`backup run --keep` prunes old backups and retries once on ENOSPC', async () => {
@@ -155,8 +155,8 @@ it('`backup run --keep` stops pruning on the stop signal', async () => {
     stop.abort();
     return true;
   });
-  const ran = await run('--keep=1d', jsonErrors);
-  expect([failureOf(ran), ran.stdout]).toEqual([exitsWith(5, 'pruneInterrupted', entry.name), line]);
+  const result = await run('--keep=1d', jsonErrors);
+  expect([parseFailure(result), result.stdout]).toEqual([exitsWith(5, 'pruneInterrupted', entry.name), line]);
   expect(removed).toHaveBeenCalledOnce();
 });
 

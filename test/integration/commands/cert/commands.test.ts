@@ -2,13 +2,13 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';
-import { commandLine } from '../../../support/command-line.ts';
+import { runCli } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/scratch.ts';
 
 const top = scratch().dir;
 const dir = join(top, 'pki');
 const day = (days: number): string => new Date(Date.now() + days * 24 * 3_600_000).toISOString().slice(0, 10);
-const cert = (...words: string[]) => commandLine(['cert', ...words, ...(words[0] === 'check' ? [] : [`--dir=${dir}`])]);
+const cert = (...words: string[]) => runCli(['cert', ...words, ...(words[0] === 'check' ? [] : [`--dir=${dir}`])]);
 beforeAll(async () => {
   const made = await cert('init', '--days=100');
   expect(made).toMatchObject({ code: 0, stderr: '' });
@@ -22,9 +22,9 @@ it('`cert issue` creates member and client certificates that `cert check` valida
   expect(JSON.parse(user.stdout)).toMatchObject({ cert: join(dir, 'ann.crt'), key: join(dir, 'ann.key') });
   const at = (name: string): string => join(dir, name);
   const ca = `--ca=${at('ca.crt')}`;
-  const sound = await cert('check', at('m1.crt'), at('m1.key'), ca, '--host=10.0.0.1');
-  expect(sound).toMatchObject({ code: 0 });
-  expect(sound.stdout).toMatch(/it will work\n$/);
+  const intact = await cert('check', at('m1.crt'), at('m1.key'), ca, '--host=10.0.0.1');
+  expect(intact).toMatchObject({ code: 0 });
+  expect(intact.stdout).toMatch(/it will work\n$/);
   expect((await cert('check', at('m1.crt'), ca, '--host=10.0.0.2')).code).toBe(1);
   const client = await cert('check', at('ann.crt'), at('ann.key'), ca, '--for=client', '--cn=root', '-w', 'json');
   expect(JSON.parse(client.stdout)).toMatchObject({

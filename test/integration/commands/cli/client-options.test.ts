@@ -12,7 +12,7 @@ import {
   runPasswordCommand,
   readPasswordFile,
 } from '../../../../src/commands/cli/login.ts';
-import { Authority, type Pair } from '../../../support/certificates.ts';
+import { TestCA, type CertKeyPair } from '../../../support/certificates.ts';
 import { scratch } from '../../../support/scratch.ts';
 import { withReason } from '../../../support/error-reason.ts';
 
@@ -64,26 +64,26 @@ it('client options have defaults that the global flags override', async () => {
 });
 
 describe('TLS flags', () => {
-  let authority: Authority;
-  let one: Pair;
-  let other: Pair;
+  let ca: TestCA;
+  let one: CertKeyPair;
+  let other: CertKeyPair;
   beforeAll(() => {
-    authority = new Authority(join(dir, 'ca'));
-    [one, other] = [authority.issue('one'), authority.issue('other')];
+    ca = new TestCA(join(dir, 'ca'));
+    [one, other] = [ca.issue('one'), ca.issue('other')];
   });
 
   it('load the certificate files and enable TLS', async () => {
-    const { tls } = await options(`--cert=${one.cert}`, `--key=${one.key}`, `--cacert=${authority.ca}`);
+    const { tls } = await options(`--cert=${one.cert}`, `--key=${one.key}`, `--cacert=${ca.ca}`);
     expect(tls).toEqual({
       cert: readFileSync(one.cert),
       key: readFileSync(one.key),
-      ca: readFileSync(authority.ca),
+      ca: readFileSync(ca.ca),
       insecureSkipVerify: false,
       renew: expect.any(Function) as unknown,
     });
-    expect((await options(`--cacert=${authority.ca}`)).tls).toMatchObject({
+    expect((await options(`--cacert=${ca.ca}`)).tls).toMatchObject({
       cert: undefined,
-      ca: readFileSync(authority.ca),
+      ca: readFileSync(ca.ca),
     });
     expect((await options('--insecure-transport=false')).tls).toEqual({ insecureSkipVerify: false });
     expect((await options('--insecure-skip-tls-verify')).tls).toEqual({ insecureSkipVerify: true });

@@ -6,7 +6,7 @@ import type { CommandSpec } from '../../../../src/commands/cli/spec.ts';
 import { clientRootCommand } from '../../../../src/commands/client-commands.ts';
 import { ExitCode } from '../../../../src/commands/process/exit.ts';
 import { etcdutlRootCommand } from '../../../../src/commands/util-commands.ts';
-import { Desk } from '../../../support/command-line.ts';
+import { CliFixture } from '../../../support/command-line.ts';
 import { freePorts } from '../../../support/member.ts';
 import { scratch } from '../../../support/scratch.ts';
 
@@ -17,27 +17,27 @@ const key = `evil/${evil}`;
 /** CBOR for {kind: Widget}. */
 const widget = Buffer.from('\xd9\xd9\xf7\xa1\x44kind\x46Widget', 'latin1');
 const peerUrls = `--peer-urls=http://127.0.0.1:${(await freePorts(1))[0]}`;
-let desk: Desk;
+let cli: CliFixture;
 let lease = '';
 
 beforeAll(async () => {
-  desk = await Desk.open({ name: `m${evil.replaceAll(';', '')}`, 'bcrypt-cost': 4 });
-  const { client } = desk.member;
-  lease = (await desk.ok(['lease', 'grant', '600'])).split(' ')[1] ?? '';
-  await desk.put({ [key]: evil, 'evil/json': JSON.stringify({ [evil]: evil }) });
+  cli = await CliFixture.open({ name: `m${evil.replaceAll(';', '')}`, 'bcrypt-cost': 4 });
+  const { client } = cli.member;
+  lease = (await cli.ok(['lease', 'grant', '600'])).split(' ')[1] ?? '';
+  await cli.put({ [key]: evil, 'evil/json': JSON.stringify({ [evil]: evil }) });
   await client.put('evil/bytes', Buffer.from([0x9b, 0x32, 0x4a, 0xff]));
   await client.put('w/1', widget);
-  await desk.ok(['put', `leased/${evil}`, evil, `--lease=${lease}`]);
+  await cli.ok(['put', `leased/${evil}`, evil, `--lease=${lease}`]);
   for (const words of [
     ['role', 'add', evil],
     ['role', 'grant-permission', evil, 'read', key],
     ['user', 'add', evil, '--no-password'],
     ['user', 'grant-role', evil, evil],
   ])
-    await desk.ok(words);
+    await cli.ok(words);
   writeFileSync(join(dir, 'template'), '{{range .kvs}}{{.value}}{{end}}');
   writeFileSync(join(dir, 'file.json'), JSON.stringify({ [`new/${evil}`]: evil, [key]: 'other' }));
-  expect((await desk.run(['backup', 'run', `--to=${backups}`])).code).toBe(0);
+  expect((await cli.run(['backup', 'run', `--to=${backups}`])).code).toBe(0);
 });
 
 describe('a command that prints values', () => {
@@ -62,8 +62,8 @@ describe('a command that prints values', () => {
         [['--columns=value', '-w', 'csv'], '"{""kind"":""Widget""}"'],
         [['--template={{json .}}'], '"key":"w/1"'],
       ] as const) {
-        await desk.member.client.put('w/1', widget);
-        const { stdout, out } = await desk.run([...line.split(' '), '--decode=auto', ...flags], { stdin: txn });
+        await cli.member.client.put('w/1', widget);
+        const { stdout, out } = await cli.run([...line.split(' '), '--decode=auto', ...flags], { stdin: txn });
         expect(stdout, flags.join(' ')).toContain(text);
         expect(out.includes(widget)).toBe(false);
       }
@@ -72,15 +72,15 @@ describe('a command that prints values', () => {
 
   it('does not fail on deeply nested JSON with --decode=auto', async () => {
     for (const depth of [399, 499, 50_000]) {
-      await desk.put({ deep: '['.repeat(depth) + ']'.repeat(depth) });
+      await cli.put({ deep: '['.repeat(depth) + ']'.repeat(depth) });
       for (const format of ['yaml', 'jsonpath={.kvs[0].key}'])
-        expect(await desk.ok(['get', 'deep', '--decode=auto', '-w', format])).toContain('deep');
+        expect(await cli.ok(['get', 'deep', '--decode=auto', '-w', format])).toContain('deep');
     }
   });
 
   it('`diff --decode` distinguishes two encrypted values of the same size', async () => {
-    await desk.put({ 'a/secret': 'k8s:enc:aescbc:v1:key1:one', 'b/secret': 'k8s:enc:aescbc:v1:key1:two' });
-    expect((await desk.run(['diff', 'a/', 'b/', '--decode=auto'])).code).toBe(1);
+    await cli.put({ 'a/secret': 'k8s:enc:aescbc:v1:key1:one', 'b/secret': 'k8s:enc:aescbc:v1:key1:two' });
+    expect((await cli.run(['diff', 'a/', 'b/', '--decode=auto'])).code).toBe(1);
   });
 });
 
@@ -115,9 +115,9 @@ describe('control characters in terminal output', () => {
   async function expectText(
     words: readonly string[],
   ): Promise<{ readonly text: string; readonly code: number | null }> {
-    const line = desk.start(words, { terminal: true, env, stdin: `\nget evil/ --prefix\n\n\n` });
+    const line = cli.start(words, { terminal: true, env, stdin: `\nget evil/ --prefix\n\n\n` });
     // These two hold their key until they are interrupted.
-    if (/^(elect|lock)$/.test(words[0] ?? '')) await line.says('\n').then(() => line.interrupt());
+    if (/^(elect|lock)$/.test(words[0] ?? '')) await line.waitForOutput('\n').then(() => line.interrupt());
     const { out, err, code } = await line.done;
     const all = Buffer.concat([out, err]);
     // A stray byte of the C1 range is not valid UTF-8.
@@ -254,11 +254,11 @@ describe('control characters in terminal output', () => {
   };
 
   async function wordsOf([command, ...args]: Line): Promise<string[]> {
-    const { header } = await desk.member.client.get('none');
+    const { header } = await cli.member.client.get('none');
     const live = {
       LEASE: lease,
       MEMBER: header?.memberId.toString(16) ?? '',
-      ENDPOINT: desk.member.endpoints[0] ?? '',
+      ENDPOINT: cli.member.endpoints[0] ?? '',
     };
     return [
       ...command.split(' '),
@@ -303,5 +303,5 @@ describe('control characters in terminal output', () => {
   });
 
   it('are left unescaped when stdout is a pipe', async () =>
-    expect(await desk.ok(['find', 'evil/\x1b'])).toBe(`${key}\n`));
+    expect(await cli.ok(['find', 'evil/\x1b'])).toBe(`${key}\n`));
 });

@@ -1,9 +1,9 @@
 // What a command line that cannot be run is told, and what a person is told beside.
 import { beforeAll, describe, expect, it } from 'vitest';
-import { commandLine, Desk } from '../../../support/command-line.ts';
-import { nobody } from '../../../support/nobody.ts';
+import { runCli, CliFixture } from '../../../support/command-line.ts';
+import { unreachableEndpoint } from '../../../support/unreachable-endpoint.ts';
 
-const line = commandLine;
+const line = runCli;
 
 it.each([
   ['ls', 'get PREFIX --prefix --keys-only'],
@@ -71,9 +71,9 @@ it('a bare command group, --help, --version and `options` print their help text'
 });
 
 describe('a command failure', () => {
-  let desk: Desk;
+  let cli: CliFixture;
   beforeAll(async () => {
-    desk = await Desk.open();
+    cli = await CliFixture.open();
   });
 
   it.each([
@@ -81,24 +81,24 @@ describe('a command failure', () => {
     [['put', '', 'x'], 'emptyKey', 'a key needs at least one byte'],
     [['lease', 'revoke', '123'], 'leaseNotFound', 'the lease has expired'],
   ])('of %j includes a hint with --error-format=json or on a terminal', async (words, reason, hint) => {
-    const { code, stderr } = await desk.run([...words, '--error-format=json']);
+    const { code, stderr } = await cli.run([...words, '--error-format=json']);
     expect(JSON.parse(stderr)).toMatchObject({ exit: code, reason, hint: expect.stringContaining(hint) as string });
-    const plain = await desk.run(words);
+    const plain = await cli.run(words);
     expect(plain.stderr).not.toContain('hint');
-    expect((await desk.run(words, { terminal: true })).stderr).toBe(
+    expect((await cli.run(words, { terminal: true })).stderr).toBe(
       `${plain.stderr}hint: ${(JSON.parse(stderr) as { hint: string }).hint}\n`,
     );
   });
 
   it('names the unreachable endpoint, both as tsetcd and as etcdctl', async () => {
-    const words = ['get', 'a', `--endpoints=${nobody}`, '--command-timeout=300ms'];
+    const words = ['get', 'a', `--endpoints=${unreachableEndpoint}`, '--command-timeout=300ms'];
     expect((await line(words)).stderr).toMatch(
       new RegExp(
-        `^Error: .*\nhint: nothing is listening at ${nobody}: is the member running, and is this its client port\\?\n$`,
+        `^Error: .*\nhint: nothing is listening at ${unreachableEndpoint}: is the member running, and is this its client port\\?\n$`,
       ),
     );
     expect((await line(words, { program: 'etcdctl' })).stderr).toMatch(
-      new RegExp(`^\\{"level":"warn",.*"target":"${nobody}"`, 'm'),
+      new RegExp(`^\\{"level":"warn",.*"target":"${unreachableEndpoint}"`, 'm'),
     );
   });
 
@@ -127,7 +127,7 @@ describe('ETCDCTL_* environment variables', () => {
     const env = {
       ETCDCTL_NOPE: '1',
       ETCDCTL_WATCH_KEY: 'k',
-      ETCDCTL_ENDPOINTS: nobody,
+      ETCDCTL_ENDPOINTS: unreachableEndpoint,
       ETCDCTL_COMMAND_TIMEOUT: '200ms',
     };
     const { stderr } = await line(['get', 'a'], { env });
@@ -143,11 +143,11 @@ describe('ETCDCTL_* environment variables', () => {
       '--debug',
       '--user=u',
       '--password=secret',
-      `--endpoints=${nobody}`,
+      `--endpoints=${unreachableEndpoint}`,
       '--command-timeout=200ms',
     ]);
     expect(stderr).toContain('ETCDCTL_COMMAND_TIMEOUT=200ms\n');
-    expect(stderr).toContain(`ETCDCTL_ENDPOINTS=[${nobody}]\n`);
+    expect(stderr).toContain(`ETCDCTL_ENDPOINTS=[${unreachableEndpoint}]\n`);
     expect(stderr).toContain('ETCDCTL_PASSWORD=***\n');
     expect(stderr).toContain('ETCDCTL_DEBUG=true\n');
     expect(stderr).toContain('ETCDCTL_MAX_RECV_BYTES=0\n');

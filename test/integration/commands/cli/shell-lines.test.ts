@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { Auth, KV } from '../../../../src/api/gen/methods.ts';
 import { errors, RpcError } from '../../../../src/api/status.ts';
-import { commandLine, type RanBytes } from '../../../support/command-line.ts';
+import { runCli, type CliResult } from '../../../support/command-line.ts';
 import { ScriptedMember } from '../scripted-member.ts';
 import { scratch } from '../../../support/scratch.ts';
 
@@ -35,8 +35,8 @@ beforeEach(async () => {
 });
 afterEach(() => Promise.all([a.close(), b.close()]));
 
-const shell = (flags: readonly string[], lines: readonly string[], env: NodeJS.ProcessEnv = {}): Promise<RanBytes> =>
-  commandLine(['shell', ...flags], {
+const shell = (flags: readonly string[], lines: readonly string[], env: NodeJS.ProcessEnv = {}): Promise<CliResult> =>
+  runCli(['shell', ...flags], {
     stdin: lines.map((line) => `${line}\n`).join(''),
     env: { ETCDCTL_ENDPOINTS: a.endpoint, XDG_CONFIG_HOME: dir, XDG_CACHE_HOME: dir, ...env },
   });
@@ -91,8 +91,8 @@ describe('authentication', () => {
   });
 
   it("reuses a context's token in later commands until the context changes", async () => {
-    const line = (...words: string[]): Promise<RanBytes> =>
-      commandLine(words, { env: { XDG_CONFIG_HOME: dir, XDG_CACHE_HOME: dir } });
+    const line = (...words: string[]): Promise<CliResult> =>
+      runCli(words, { env: { XDG_CONFIG_HOME: dir, XDG_CACHE_HOME: dir } });
     const context = ['context', 'add', 'c', `--endpoints=${a.endpoint}`, '--user=u', `--password-file=${password}`];
     // The token lies in the cache folder of this process.
     const before = process.env['XDG_CACHE_HOME'];

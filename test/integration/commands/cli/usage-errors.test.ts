@@ -3,21 +3,21 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { diagnoseEndpointTypo } from '../../../../src/commands/cli/explain-error.ts';
-import { Desk } from '../../../support/command-line.ts';
+import { CliFixture } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/scratch.ts';
-import { top } from '../../../support/member.ts';
+import { repoRoot } from '../../../support/member.ts';
 
-let desk: Desk;
+let cli: CliFixture;
 beforeAll(async () => {
-  desk = await Desk.open();
-  await desk.put({ 'app/port': '80', '/web/port': '443' });
+  cli = await CliFixture.open();
+  await cli.put({ 'app/port': '80', '/web/port': '443' });
 });
 
 it('get --prefix lists all keys, except as etcdctl; del --prefix deletes none', async () => {
-  expect(await desk.ok(['get', '--prefix'])).toBe('/web/port\n443\napp/port\n80\n');
-  expect((await desk.run(['get', '--prefix'], { program: 'etcdctl' })).code).toBe(128);
-  expect((await desk.run(['del', '--prefix'])).code).toBe(128);
-  expect(await desk.pairs('app/')).toEqual({ 'app/port': '80' });
+  expect(await cli.ok(['get', '--prefix'])).toBe('/web/port\n443\napp/port\n80\n');
+  expect((await cli.run(['get', '--prefix'], { program: 'etcdctl' })).code).toBe(128);
+  expect((await cli.run(['del', '--prefix'])).code).toBe(128);
+  expect(await cli.pairs('app/')).toEqual({ 'app/port': '80' });
 });
 
 describe('extra arguments', () => {
@@ -26,26 +26,26 @@ describe('extra arguments', () => {
     [['get', 'words', 'a', 'b'], undefined],
     [['txn'], '\nput words a b\n\n\n'],
   ])('of %j get a warning on a terminal, except as etcdctl', async (words, stdin) => {
-    expect(await desk.run(words, { stdin, terminal: true })).toMatchObject({
+    expect(await cli.run(words, { stdin, terminal: true })).toMatchObject({
       code: 0,
       stderr: expect.stringMatching(/^Warning: .*"b"/) as string,
     });
-    expect(await desk.run(words, { stdin })).toMatchObject({ code: 0, stderr: '' });
-    expect(await desk.run(words, { stdin, terminal: true, program: 'etcdctl' })).toMatchObject({ code: 0, stderr: '' });
+    expect(await cli.run(words, { stdin })).toMatchObject({ code: 0, stderr: '' });
+    expect(await cli.run(words, { stdin, terminal: true, program: 'etcdctl' })).toMatchObject({ code: 0, stderr: '' });
   });
 
   it.each(['put s/a {"port": 80}\n', 'put s/a "unclosed\n', 'txn\n\nput s/a b c\n\n\n'])(
     'are an error in shell: %j',
     async (stdin) => {
-      expect((await desk.run(['shell'], { stdin })).code).not.toBe(0);
-      expect(await desk.pairs('s/')).toEqual({});
+      expect((await cli.run(['shell'], { stdin })).code).not.toBe(0);
+      expect(await cli.pairs('s/')).toEqual({});
     },
   );
 });
 
 it('`shell` accepts comments and lines that start with tsetcd or etcdctl', async () => {
   const stdin = "# it's a file\ntsetcd put p 1 # that's one\netcdctl get p\n./bin/tsetcd get p\n";
-  expect(await desk.ok(['shell'], { stdin })).toBe('OK\np\n1\np\n1\n');
+  expect(await cli.ok(['shell'], { stdin })).toBe('OK\np\n1\np\n1\n');
 });
 
 it.each([
@@ -61,7 +61,7 @@ it.each([
   ['get a 127.0.0.1:2379 --prefix', '--endpoints=A,B'],
 ])('%s gets a hint at a terminal, and in a script only for an invalid flag', async (line, hint) => {
   const hints = async (options: object): Promise<string> =>
-    (await desk.run(line.split(' '), options)).stderr.match(/^hint: .*/gm)?.join('\n') ?? '';
+    (await cli.run(line.split(' '), options)).stderr.match(/^hint: .*/gm)?.join('\n') ?? '';
   expect(await hints({ terminal: true })).toContain(hint);
   const hasInvalidFlag = / (--prefix=|-r|-1)/.test(line);
   expect(await hints({})).toEqual(hasInvalidFlag ? expect.stringContaining(hint) : '');
@@ -75,8 +75,8 @@ it('diagnoseEndpointTypo flags mistyped endpoints and accepts valid ones', () =>
 });
 
 it('`watch -- COMMAND` prints a one-line error when the value is too large to pass', async () => {
-  const revision = await desk.put({ large: 'x'.repeat(1_100_000) });
-  const { code, stderr } = await desk.run(['watch', 'large', `--rev=${revision}`, '--', 'true']);
+  const revision = await cli.put({ large: 'x'.repeat(1_100_000) });
+  const { code, stderr } = await cli.run(['watch', 'large', `--rev=${revision}`, '--', 'true']);
   expect({ code, lines: stderr.trimEnd().split('\n') }).toEqual({
     code: 1,
     lines: [expect.stringContaining('argument list too long')],
@@ -88,8 +88,8 @@ it.each([
   ['lease revoke 1234', '`lease revoke`'],
   ['lease timetolive zz', 'missing or malformed argument'],
 ])('the exit status of `%s` is the one in the manual', async (line, words) => {
-  const { code } = await desk.run(line.split(' '));
-  const rows = readFileSync(join(top, 'docs/reference/errors.md'), 'utf8').split('\n');
+  const { code } = await cli.run(line.split(' '));
+  const rows = readFileSync(join(repoRoot, 'docs/reference/errors.md'), 'utf8').split('\n');
   expect(rows.find((row) => row.startsWith(`| ${code} |`))).toContain(words);
 });
 
@@ -98,9 +98,9 @@ describe('files from Windows', () => {
 
   it('edit does not store a byte order mark that the editor adds', async () => {
     writeFileSync(join(dir, 'saved'), '\ufeffnew');
-    await desk.put({ marked: 'old' });
-    await desk.ok(['edit', 'marked'], { env: { PATH: process.env['PATH'], EDITOR: `cp '${join(dir, 'saved')}'` } });
-    expect(await desk.pairs('marked')).toEqual({ marked: 'new' });
+    await cli.put({ marked: 'old' });
+    await cli.ok(['edit', 'marked'], { env: { PATH: process.env['PATH'], EDITOR: `cp '${join(dir, 'saved')}'` } });
+    expect(await cli.pairs('marked')).toEqual({ marked: 'new' });
   });
 
   it('--proto-file may be UTF-16', async () => {
@@ -108,7 +108,7 @@ describe('files from Windows', () => {
       join(dir, 'a.proto'),
       Buffer.from('\ufeffsyntax = "proto3";\r\nmessage A { string name = 1; }\r\n', 'utf16le'),
     );
-    await desk.put({ proto: '\n\x01x' });
-    expect(await desk.ok(['get', 'proto', `--proto-file=${join(dir, 'a.proto')}`])).toContain('name: x');
+    await cli.put({ proto: '\n\x01x' });
+    expect(await cli.ok(['get', 'proto', `--proto-file=${join(dir, 'a.proto')}`])).toContain('name: x');
   });
 });

@@ -11,35 +11,35 @@ import {
 } from '../../../../src/ops/replace/removal-record.ts';
 import { formatMemberStartCommands } from '../../../../src/ops/start-commands.ts';
 import { renderTopLines } from '../../../../src/commands/cluster/top/view.ts';
-import { commandLine, Desk } from '../../../support/command-line.ts';
+import { runCli, CliFixture } from '../../../support/command-line.ts';
 import { FakeCluster } from '../../../support/fake-member.ts';
-import { nobody } from '../../../support/nobody.ts';
+import { unreachableEndpoint } from '../../../support/unreachable-endpoint.ts';
 import { scratch } from '../../../support/scratch.ts';
 
-let desk: Desk;
+let cli: CliFixture;
 const dir = scratch().dir;
 beforeAll(async () => {
-  desk = await Desk.open();
+  cli = await CliFixture.open();
 });
 
 describe('doctor', () => {
   it('prints a suggested command on its own line, without a trailing comment', async () => {
-    await desk.ok(['user', 'add', 'ops', '--no-password']);
-    const { stdout } = await desk.run(['doctor']);
-    await desk.ok(['user', 'delete', 'ops']);
+    await cli.ok(['user', 'add', 'ops', '--no-password']);
+    const { stdout } = await cli.run(['doctor']);
+    await cli.ok(['user', 'delete', 'ops']);
     expect(stdout).toMatch(/ auth enable --confirm[^#\n]*\n {10}requests without a user are then rejected\n/);
   });
 
   it('prints a summary line and sets the exit status by severity', async () => {
-    expect(await desk.run(['doctor'])).toMatchObject({ code: 0, stdout: 'healthy: 1 member, 0 may fail\n' });
+    expect(await cli.run(['doctor'])).toMatchObject({ code: 0, stdout: 'healthy: 1 member, 0 may fail\n' });
     const fake = await FakeCluster.start([{ status: { version: '3.4.0' } }, {}]);
     try {
       const env = { ETCDCTL_ENDPOINTS: fake.endpoints.join(',') };
-      const ran = await commandLine(['doctor'], { env });
-      expect(ran.code).toBe(1);
-      expect(ran.stdout).toMatch(/^warning: \d warnings; 2 members, 0 may fail\nwarning {3}/);
-      expect(await commandLine(['doctor', '--fail-on=critical'], { env })).toMatchObject({ code: 0 });
-      expect(JSON.parse((await commandLine(['doctor', '-w', 'json'], { env })).stdout)).toMatchObject({
+      const result = await runCli(['doctor'], { env });
+      expect(result.code).toBe(1);
+      expect(result.stdout).toMatch(/^warning: \d warnings; 2 members, 0 may fail\nwarning {3}/);
+      expect(await runCli(['doctor', '--fail-on=critical'], { env })).toMatchObject({ code: 0 });
+      expect(JSON.parse((await runCli(['doctor', '-w', 'json'], { env })).stdout)).toMatchObject({
         verdict: 'warning',
         members: 2,
       });
@@ -49,26 +49,26 @@ describe('doctor', () => {
   });
 
   it('reports an unreachable endpoint or invalid settings as critical', async () => {
-    const away = await commandLine(['doctor', `--endpoints=${nobody}`, '--command-timeout=1s']);
+    const away = await runCli(['doctor', `--endpoints=${unreachableEndpoint}`, '--command-timeout=1s']);
     expect(away.code).toBe(2);
-    expect(away.stdout).toContain(`critical: 1 problem\ncritical  ${nobody}: nothing listens there`);
-    expect(await desk.fails(['doctor', 'x'])).toMatchObject({ code: 128 });
-    expect(await desk.fails(['doctor', '--fail-on=info'])).toMatchObject({ code: 128 });
-    expect(await desk.fails(['doctor', '-w', 'table'])).toMatchObject({ code: 4 });
-    expect(await commandLine(['doctor', '--endpoints=,'])).toMatchObject({
+    expect(away.stdout).toContain(`critical: 1 problem\ncritical  ${unreachableEndpoint}: nothing listens there`);
+    expect(await cli.fails(['doctor', 'x'])).toMatchObject({ code: 128 });
+    expect(await cli.fails(['doctor', '--fail-on=info'])).toMatchObject({ code: 128 });
+    expect(await cli.fails(['doctor', '-w', 'table'])).toMatchObject({ code: 4 });
+    expect(await runCli(['doctor', '--endpoints=,'])).toMatchObject({
       code: 2,
       stderr: 'Error: no endpoint is given\n',
     });
     const file = join(dir, 'no.pem');
-    const settings = await desk.run(['doctor', `--cacert=${file}`, '-w', 'json']);
+    const settings = await cli.run(['doctor', `--cacert=${file}`, '-w', 'json']);
     expect(JSON.parse(settings.stdout)).toMatchObject({ verdict: 'critical', findings: [{ id: 'settings' }] });
   });
 });
 
 describe('top', () => {
   it('--once prints the activity of one interval, and rejects invalid arguments', async () => {
-    const top = desk.start(['top', '--once', '--interval=1500ms', '-w', 'json']);
-    const writing = setInterval(() => void desk.put({ 'hot/a': 'x', 'hot/b': 'x' }), 20);
+    const top = cli.start(['top', '--once', '--interval=1500ms', '-w', 'json']);
+    const writing = setInterval(() => void cli.put({ 'hot/a': 'x', 'hot/b': 'x' }), 20);
     const { code, stdout } = await top.done;
     clearInterval(writing);
     expect(code).toBe(0);
@@ -79,9 +79,9 @@ describe('top', () => {
     expect(shown.changes.keys[0]).toMatchObject({ name: expect.stringMatching(/^hot\/[ab]$/) as string });
     expect(shown.changes.keys[0]?.changesPerSecond).toBeGreaterThan(0);
     expect(shown.changes.prefixes[0]).toMatchObject({ name: 'hot/' });
-    expect(await desk.fails(['top', '--interval=499ms'])).toMatchObject({ code: 128 });
-    expect(await desk.fails(['top', 'x'])).toMatchObject({ code: 128 });
-    expect(await desk.fails(['top', '-w', 'table'])).toMatchObject({ code: 4 });
+    expect(await cli.fails(['top', '--interval=499ms'])).toMatchObject({ code: 128 });
+    expect(await cli.fails(['top', 'x'])).toMatchObject({ code: 128 });
+    expect(await cli.fails(['top', '-w', 'table'])).toMatchObject({ code: 4 });
   });
 
   const hot = (name: string, changes: number) => ({ name: Buffer.from(name), changes });
@@ -175,24 +175,24 @@ describe('top', () => {
 
 describe('snapshot save', () => {
   it('writes an owner-only file, and keeps the old file when the download fails', async () => {
-    await desk.put({ a: '1' });
+    await cli.put({ a: '1' });
     const file = join(dir, 'snap.db');
-    expect(await desk.ok(['snapshot', 'save', file])).toMatch(
+    expect(await cli.ok(['snapshot', 'save', file])).toMatch(
       new RegExp(`^Snapshot saved at ${file}\\nServer version 3\\.\\d+\\.\\d+\\n$`),
     );
     expect(statSync(file).mode & 0o777).toBe(0o600);
     expect(statSync(file).size % 512).toBe(32);
     expect(readdirSync(dir)).toEqual(['snap.db']);
-    expect(await commandLine(['util', 'snapshot', 'status', file])).toMatchObject({ code: 0 });
-    expect(await desk.fails(['snapshot', 'save', join(dir, 'no/snap.db')])).toMatchObject({ code: 5 });
-    expect(await desk.fails(['snapshot', 'save'])).toMatchObject({ code: 128 });
-    const [endpoint = ''] = desk.member.endpoints;
-    expect(await commandLine(['snapshot', 'save', file, `--endpoints=${endpoint},${endpoint}`])).toMatchObject({
+    expect(await runCli(['util', 'snapshot', 'status', file])).toMatchObject({ code: 0 });
+    expect(await cli.fails(['snapshot', 'save', join(dir, 'no/snap.db')])).toMatchObject({ code: 5 });
+    expect(await cli.fails(['snapshot', 'save'])).toMatchObject({ code: 128 });
+    const [endpoint = ''] = cli.member.endpoints;
+    expect(await runCli(['snapshot', 'save', file, `--endpoints=${endpoint},${endpoint}`])).toMatchObject({
       code: 5,
     });
     writeFileSync(file, 'old');
     expect(
-      await commandLine(['snapshot', 'save', file, `--endpoints=${nobody}`, '--command-timeout=300ms']),
+      await runCli(['snapshot', 'save', file, `--endpoints=${unreachableEndpoint}`, '--command-timeout=300ms']),
     ).toMatchObject({ code: 5 });
     expect([readdirSync(dir), readFileSync(file, 'utf8')]).toEqual([['snap.db'], 'old']);
   });
@@ -308,32 +308,48 @@ describe('adding or replacing a member', () => {
 
   it('`cluster replace` validates the old member and new URL, and prints its plan with --dry-run', async () => {
     const replace = (...words: string[]) =>
-      desk.fails(['cluster', 'replace', ...words], { env: { XDG_CACHE_HOME: dir } });
-    const [own = ''] = (await desk.member.client.members())[0]?.peerURLs ?? [];
-    expect(await replace('none', '--name=n', `--peer-urls=http://${nobody}`)).toMatchObject({
+      cli.fails(['cluster', 'replace', ...words], { env: { XDG_CACHE_HOME: dir } });
+    const [own = ''] = (await cli.member.client.members())[0]?.peerURLs ?? [];
+    expect(await replace('none', '--name=n', `--peer-urls=http://${unreachableEndpoint}`)).toMatchObject({
       code: 1,
       error: expect.stringMatching(/^no member none; the cluster has embedded\./) as string,
     });
     expect(await replace('embedded', '--name=n', `--peer-urls=${own}`)).toMatchObject({ code: 128 });
-    expect(await replace('--name=n', `--peer-urls=http://${nobody}`)).toMatchObject({ code: 128 });
-    const id = desk.member.memberId.toString(16);
+    expect(await replace('--name=n', `--peer-urls=http://${unreachableEndpoint}`)).toMatchObject({ code: 128 });
+    const id = cli.member.memberId.toString(16);
     for (const name of ['embedded', id, `00${id.toUpperCase()}`])
-      expect(await desk.ok(['cluster', 'replace', name, '--name=n', `--peer-urls=http://${nobody}`, '--dry-run'])).toBe(
-        `would change a cluster of 1, in this order\n  add n at http://${nobody} as a learner, and promote it when it has caught up\n  remove ${name}\n  0 of 1 voters may fail now, 0 of 1 afterwards\n`,
+      expect(
+        await cli.ok([
+          'cluster',
+          'replace',
+          name,
+          '--name=n',
+          `--peer-urls=http://${unreachableEndpoint}`,
+          '--dry-run',
+        ]),
+      ).toBe(
+        `would change a cluster of 1, in this order\n  add n at http://${unreachableEndpoint} as a learner, and promote it when it has caught up\n  remove ${name}\n  0 of 1 voters may fail now, 0 of 1 afterwards\n`,
       );
   });
 
   it('`cluster replace --for=0s` adds the learner once and returns without waiting', async () => {
-    const words = ['cluster', 'replace', 'embedded', '--name=n', `--peer-urls=http://${nobody}`, '--for=0s'];
+    const words = [
+      'cluster',
+      'replace',
+      'embedded',
+      '--name=n',
+      `--peer-urls=http://${unreachableEndpoint}`,
+      '--for=0s',
+    ];
     for (const added of ['added n as a learner\n', '']) {
-      const ran = await desk.run(words, { env: { XDG_CACHE_HOME: dir } });
-      expect(ran).toMatchObject({
+      const result = await cli.run(words, { env: { XDG_CACHE_HOME: dir } });
+      expect(result).toMatchObject({
         code: 0,
         stderr: `0 of 1 voters may fail now, 0 of 1 afterwards\n${added}once the new member is running, run this command again: embedded stays until then\n`,
       });
-      expect(ran.stdout).toContain('tsetcd server --name n --data-dir /var/lib/n.etcd --join ');
+      expect(result.stdout).toContain('tsetcd server --name n --data-dir /var/lib/n.etcd --join ');
     }
-    const members = await desk.member.client.members();
+    const members = await cli.member.client.members();
     expect(members.map((m) => [m.name, m.isLearner])).toEqual(
       expect.arrayContaining([
         ['embedded', false],
@@ -341,9 +357,9 @@ describe('adding or replacing a member', () => {
       ]),
     );
     const learner = members.find((m) => m.isLearner)?.ID.toString(16) ?? '';
-    expect(await desk.ok(['member', 'remove', learner, '--dry-run'])).toBe(
-      `would remove member ${learner}, which has not started, from a cluster of 2\n  http://${nobody}\n  0 of 1 voters may fail now, 0 of 1 afterwards\n`,
+    expect(await cli.ok(['member', 'remove', learner, '--dry-run'])).toBe(
+      `would remove member ${learner}, which has not started, from a cluster of 2\n  http://${unreachableEndpoint}\n  0 of 1 voters may fail now, 0 of 1 afterwards\n`,
     );
-    await desk.ok(['member', 'remove', learner]);
+    await cli.ok(['member', 'remove', learner]);
   });
 });

@@ -7,10 +7,10 @@ import {
 } from '../../../../src/api/gen/etcdserverpb.ts';
 import { Cluster, KV, Maintenance } from '../../../../src/api/gen/methods.ts';
 import { Code, errors, RpcError } from '../../../../src/api/status.ts';
-import { commandLine, type LineOptions, type RanBytes } from '../../../support/command-line.ts';
-import { onlyOwnSockets } from '../../../support/own-sockets.ts';
+import { runCli, type CliOptions, type CliResult } from '../../../support/command-line.ts';
+import { installSocketGuard } from '../../../support/socket-guard.ts';
 import { ScriptedMember } from '../scripted-member.ts';
-import { exitsWith, failureOf, jsonErrors } from '../../../support/error-reason.ts';
+import { exitsWith, parseFailure, jsonErrors } from '../../../support/error-reason.ts';
 
 let a: ScriptedMember;
 let b: ScriptedMember;
@@ -40,8 +40,8 @@ beforeEach(async () => {
 });
 afterEach(() => Promise.all([a.close(), b.close()]));
 
-const line = (words: readonly string[], options: LineOptions = {}): Promise<RanBytes> =>
-  commandLine(words, { ...options, env: { ETCDCTL_ENDPOINTS: `${a.endpoint},${b.endpoint}`, ...options.env } });
+const line = (words: readonly string[], options: CliOptions = {}): Promise<CliResult> =>
+  runCli(words, { ...options, env: { ETCDCTL_ENDPOINTS: `${a.endpoint},${b.endpoint}`, ...options.env } });
 /** Times differ from run to run. */
 const timeless = (text: string): string =>
   text.replace(/took( =)? [\d.]+(ns|µs|ms|s)/g, 'took$1 T').replace(/"took":"[^"]*"/g, '"took":"T"');
@@ -55,8 +55,8 @@ describe('endpoint health', () => {
         { memberID: 3n, alarm: 9 as AlarmType },
       ],
     }));
-    const ran = await line(['endpoint', 'health']);
-    expect([ran.code, timeless(ran.stdout), ran.stderr]).toEqual([
+    const result = await line(['endpoint', 'health']);
+    expect([result.code, timeless(result.stdout), result.stderr]).toEqual([
       1,
       `${a.endpoint} is healthy: successfully committed proposal: took = T\n`,
       `${b.endpoint} is unhealthy: failed to commit proposal: Active Alarm(s): NOSPACE CORRUPT UNKNOWN \nError: unhealthy cluster\n`,
@@ -149,26 +149,26 @@ describe('endpoint status and hashkv', () => {
 describe('defrag', () => {
   it('continues with the next endpoint after one fails', async () => {
     a.on(Maintenance.defragment, refuse(errors.corrupt));
-    const ran = await line(['defrag']);
-    expect([ran.code, timeless(ran.stdout), timeless(ran.stderr)]).toEqual([
+    const result = await line(['defrag']);
+    expect([result.code, timeless(result.stdout), timeless(result.stderr)]).toEqual([
       1,
       `Finished defragmenting etcd member[${b.endpoint}]. took T\n`,
       `Failed to defragment etcd member[${a.endpoint}]. took T. (etcdserver: corrupt cluster)\n`,
     ]);
-    expect(b.asked).toEqual(['Status', 'Defragment']);
+    expect(b.requests).toEqual(['Status', 'Defragment']);
     a.on(Maintenance.defragment, () => ({}));
     expect((await line(['defrag'])).code).toBe(0);
   });
 
   it('does not start on the next member while a timed-out one may still be defragmenting', async () => {
     a.hold(Maintenance.defragment);
-    const ran = await line(['defrag', '--command-timeout=300ms']);
-    expect([ran.code, timeless(ran.stderr)]).toEqual([
+    const result = await line(['defrag', '--command-timeout=300ms']);
+    expect([result.code, timeless(result.stderr)]).toEqual([
       1,
       `Failed to defragment etcd member[${a.endpoint}]. took T. (context deadline exceeded)\n` +
         `hint: the member may still be defragmenting, and etcd does not respond until that finishes; nothing was done at ${b.endpoint}\n`,
     ]);
-    expect(b.asked).toEqual([]);
+    expect(b.requests).toEqual([]);
     // The connection breaks, and the member does not answer yet.
     const lost = { code: Code.Unavailable, message: 'transport is closing' };
     a.on(Maintenance.defragment, () => {
@@ -181,7 +181,7 @@ describe('defrag', () => {
       '',
       expect.stringContaining(`nothing was done at ${b.endpoint}`),
     ]);
-    expect(b.asked).toEqual([]);
+    expect(b.requests).toEqual([]);
     // One that answers nothing has not begun.
     a.hold(Maintenance.status);
     expect(await line(['defrag', '--command-timeout=300ms'])).toMatchObject({
@@ -210,7 +210,7 @@ it('`member remove` and `cluster replace` refuse --dry-run through a gRPC proxy'
     ['member', 'remove', 'b'],
     ['cluster', 'replace', 'm2', '--name=m4', '--peer-urls=http://127.0.0.1:9'],
   ])
-    expect(failureOf(await line([...words, '--dry-run', jsonErrors], { env }))).toEqual(
+    expect(parseFailure(await line([...words, '--dry-run', jsonErrors], { env }))).toEqual(
       exitsWith(1, 'endpointIsProxy'),
     );
 });
@@ -233,7 +233,7 @@ describe('move-leader', () => {
       stdout: 'Leadership transferred from b to fe\n',
       stderr: '',
     });
-    expect([target, a.asked, b.asked]).toEqual([0xfen, ['Status'], ['Status', 'MoveLeader']]);
+    expect([target, a.requests, b.requests]).toEqual([0xfen, ['Status'], ['Status', 'MoveLeader']]);
     expect(await line(['move-leader', 'fe'], { env: { ETCDCTL_ENDPOINTS: a.endpoint } })).toMatchObject({
       code: 128,
       stderr: `Error: no leader endpoint given at [${a.endpoint}]\n`,
@@ -360,12 +360,12 @@ describe('member', () => {
     [['update', '1'], 'member peer urls not provided'],
   ])('%j exits with status 128 and sends no request', async (words, why) => {
     expect(await line(['member', ...words])).toMatchObject({ code: 128, stdout: '', stderr: `Error: ${why}\n` });
-    expect([...a.asked, ...b.asked]).toEqual([]);
+    expect([...a.requests, ...b.requests]).toEqual([]);
   });
 
   it('`update`, `promote` and `remove` address a member by its hex id', async ({ onTestFinished }) => {
     // The commands look for the members at the addresses that these advertise.
-    const sockets = onlyOwnSockets([a, b].map(({ url }) => Number(new URL(url).port)));
+    const sockets = installSocketGuard([a, b].map(({ url }) => Number(new URL(url).port)));
     onTestFinished(() => sockets.restore());
     const asked: unknown[] = [];
     const answer = (request: unknown) => {

@@ -4,11 +4,11 @@ import { type AddressInfo, createServer } from 'node:net';
 import { expect, it } from 'vitest';
 import { Cluster, Maintenance } from '../../../../src/api/gen/methods.ts';
 import { Code, errors, RpcError } from '../../../../src/api/status.ts';
-import { commandLine, type LineOptions, type RanBytes } from '../../../support/command-line.ts';
-import { nobody } from '../../../support/nobody.ts';
-import { onlyOwnSockets } from '../../../support/own-sockets.ts';
+import { runCli, type CliOptions, type CliResult } from '../../../support/command-line.ts';
+import { unreachableEndpoint } from '../../../support/unreachable-endpoint.ts';
+import { installSocketGuard } from '../../../support/socket-guard.ts';
 import { ScriptedMember } from '../scripted-member.ts';
-import { exitsWith, failureOf, jsonErrors, mentioning } from '../../../support/error-reason.ts';
+import { exitsWith, parseFailure, jsonErrors, mentioning } from '../../../support/error-reason.ts';
 
 it.each<[string, { readonly leader: bigint; readonly hasUrl: boolean }, object]>([
   [
@@ -34,13 +34,13 @@ it.each<[string, { readonly leader: bigint; readonly hasUrl: boolean }, object]>
     .on(Cluster.memberPromote, () => {
       throw new RpcError(errors.learnerNotReady);
     });
-  const sockets = onlyOwnSockets([Number(new URL(one.url).port)]);
+  const sockets = installSocketGuard([Number(new URL(one.url).port)]);
   try {
-    const ran = await commandLine(['member', 'promote', '7', jsonErrors], {
+    const result = await runCli(['member', 'promote', '7', jsonErrors], {
       env: { ETCDCTL_ENDPOINTS: one.endpoint },
       terminal: true,
     });
-    expect(failureOf(ran)).toMatchObject({ code: 1, ...failure });
+    expect(parseFailure(result)).toMatchObject({ code: 1, ...failure });
     expect(sockets.refused).toEqual([]);
   } finally {
     sockets.restore();
@@ -60,9 +60,9 @@ it('`member promote` refuses a learner that does not respond', async () => {
   ];
   one.on(Maintenance.status, () => ({ header, leader: 7n })).on(Cluster.memberList, () => ({ header, members }));
   try {
-    const ran = await commandLine(['member', 'promote', '8', jsonErrors], { env: { ETCDCTL_ENDPOINTS: one.endpoint } });
-    expect(failureOf(ran)).toEqual(exitsWith(1, 'learnerNotParticipating', 'm8', 'does not answer'));
-    expect(one.asked).not.toContain('MemberPromote');
+    const result = await runCli(['member', 'promote', '8', jsonErrors], { env: { ETCDCTL_ENDPOINTS: one.endpoint } });
+    expect(parseFailure(result)).toEqual(exitsWith(1, 'learnerNotParticipating', 'm8', 'does not answer'));
+    expect(one.requests).not.toContain('MemberPromote');
   } finally {
     mute.close();
     await one.close();
@@ -74,11 +74,11 @@ it('`member promote --dry-run` refuses a learner that has never started', async 
   const header = { clusterId: 1n, memberId: 7n };
   const members = [
     { ID: 7n, name: 'm7', peerURLs: [], clientURLs: [one.url], isLearner: false },
-    { ID: 8n, name: '', peerURLs: [`http://${nobody}`], clientURLs: [], isLearner: true },
+    { ID: 8n, name: '', peerURLs: [`http://${unreachableEndpoint}`], clientURLs: [], isLearner: true },
   ];
   one.on(Maintenance.status, () => ({ header, leader: 7n })).on(Cluster.memberList, () => ({ header, members }));
   try {
-    const { code, stderr } = await commandLine(['member', 'promote', '8', '--dry-run'], {
+    const { code, stderr } = await runCli(['member', 'promote', '8', '--dry-run'], {
       env: { ETCDCTL_ENDPOINTS: one.endpoint },
     });
     expect([code, stderr]).toEqual([
@@ -95,20 +95,26 @@ it('`member promote` refuses a stopped learner, except as etcdctl', async () => 
   const header = { clusterId: 1n, memberId: 7n };
   const members = [
     { ID: 7n, name: 'm7', peerURLs: [], clientURLs: [one.url], isLearner: false },
-    { ID: 8n, name: 'm8', peerURLs: [`http://${nobody}`], clientURLs: [`http://${nobody}`], isLearner: true },
+    {
+      ID: 8n,
+      name: 'm8',
+      peerURLs: [`http://${unreachableEndpoint}`],
+      clientURLs: [`http://${unreachableEndpoint}`],
+      isLearner: true,
+    },
   ];
   one
     .on(Maintenance.status, () => ({ header, leader: 7n }))
     .on(Cluster.memberList, () => ({ header, members }))
     .on(Cluster.memberPromote, () => ({ header, members }));
-  const promote = (options: LineOptions, ...flags: string[]): Promise<RanBytes> =>
-    commandLine(['member', 'promote', '8', ...flags], { ...options, env: { ETCDCTL_ENDPOINTS: one.endpoint } });
+  const promote = (options: CliOptions, ...flags: string[]): Promise<CliResult> =>
+    runCli(['member', 'promote', '8', ...flags], { ...options, env: { ETCDCTL_ENDPOINTS: one.endpoint } });
   try {
     for (const [terminal, ...flags] of [[true], [false], [false, '--dry-run']] as const) {
       const { code, stderr } = await promote({ terminal }, ...flags);
       expect([code, stderr]).toEqual([1, expect.stringContaining('nothing was done: m8 is not running (')]);
     }
-    expect(one.asked).not.toContain('MemberPromote');
+    expect(one.requests).not.toContain('MemberPromote');
     // etcdctl asks nobody.
     expect((await promote({ program: 'etcdctl' })).code).toBe(0);
   } finally {
@@ -121,14 +127,14 @@ it('`member promote` through a gRPC proxy requires --yes, except as etcdctl', as
   proxy
     .on(Cluster.memberList, () => ({ members: [{ ID: 0n, name: 'proxy', clientURLs: [proxy.url] }] }))
     .on(Cluster.memberPromote, () => ({ members: [] }));
-  const promote = (program?: 'etcdctl', ...more: readonly string[]): Promise<RanBytes> =>
-    commandLine(['member', 'promote', '8', ...more], {
+  const promote = (program?: 'etcdctl', ...more: readonly string[]): Promise<CliResult> =>
+    runCli(['member', 'promote', '8', ...more], {
       env: { ETCDCTL_ENDPOINTS: proxy.endpoint },
       ...(program && { program }),
     });
   try {
-    expect(failureOf(await promote(undefined, jsonErrors))).toEqual(exitsWith(1, 'endpointIsProxy'));
-    expect(proxy.asked).not.toContain('MemberPromote');
+    expect(parseFailure(await promote(undefined, jsonErrors))).toEqual(exitsWith(1, 'endpointIsProxy'));
+    expect(proxy.requests).not.toContain('MemberPromote');
     expect((await promote('etcdctl')).code).toBe(0);
     expect((await promote(undefined, '--yes')).code).toBe(0);
   } finally {
@@ -157,8 +163,8 @@ it('`member promote` retries on the leader when the request forwarded by a follo
   });
   leader.on(Cluster.memberPromote, () => ({ header: { clusterId: 9n }, members }));
   try {
-    const promote = (program?: 'etcdctl'): Promise<RanBytes> =>
-      commandLine(['member', 'promote', '1'], {
+    const promote = (program?: 'etcdctl'): Promise<CliResult> =>
+      runCli(['member', 'promote', '1'], {
         env: { ETCDCTL_ENDPOINTS: follower.endpoint },
         ...(program && { program }),
       });

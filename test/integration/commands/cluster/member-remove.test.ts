@@ -1,10 +1,10 @@
 // `member remove` of a voter that the others need, where the cluster's own check would let it pass.
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { Cluster, Maintenance } from '../../../../src/api/gen/methods.ts';
-import { commandLine, type LineOptions, type RanBytes } from '../../../support/command-line.ts';
+import { runCli, type CliOptions, type CliResult } from '../../../support/command-line.ts';
 import { freePorts } from '../../../support/free-ports.mjs';
 import { ScriptedMember } from '../scripted-member.ts';
-import { exitsWith, failureOf, jsonErrors } from '../../../support/error-reason.ts';
+import { exitsWith, parseFailure, jsonErrors } from '../../../support/error-reason.ts';
 
 let three: ScriptedMember[];
 let removed: bigint[];
@@ -33,13 +33,13 @@ beforeEach(async () => {
 });
 afterEach(() => Promise.all(three.map((m) => m.close())));
 
-const remove = (words: readonly string[], options: LineOptions = {}): Promise<RanBytes> =>
-  commandLine(['member', 'remove', ...words, `--endpoints=${three[0]?.url}`], options);
+const remove = (words: readonly string[], options: CliOptions = {}): Promise<CliResult> =>
+  runCli(['member', 'remove', ...words, `--endpoints=${three[0]?.url}`], options);
 
 it.each([[[]], [['--yes']], [['--dry-run']]])(
   '`member remove` refuses a removal that would lose quorum: %j',
   async (more) => {
-    expect(failureOf(await remove(['2', ...more, jsonErrors]))).toEqual(
+    expect(parseFailure(await remove(['2', ...more, jsonErrors]))).toEqual(
       exitsWith(1, 'quorumAtRisk', '--writes-may-stop'),
     );
     expect(removed).toEqual([]);
@@ -63,7 +63,7 @@ it('`member remove` avoids sending the request to a partitioned endpoint', async
     [2, 0],
   ]) {
     const endpoints = order.map((i) => three[i]?.url).join();
-    expect((await commandLine(['member', 'remove', '3', `--endpoints=${endpoints}`])).code).toBe(0);
+    expect((await runCli(['member', 'remove', '3', `--endpoints=${endpoints}`])).code).toBe(0);
   }
   expect(removed).toEqual([3n, 3n]);
 }, 30_000);

@@ -7,11 +7,11 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { Member } from '../../../../src/api/gen/etcdserverpb.ts';
 import { Cluster, Maintenance } from '../../../../src/api/gen/methods.ts';
 import { Code, errors, RpcError, type Status } from '../../../../src/api/status.ts';
-import { commandLine, type RanBytes, startLine } from '../../../support/command-line.ts';
+import { runCli, type CliResult, startCli } from '../../../support/command-line.ts';
 import { speedUpProcessClock } from '../../../support/fast-clock.ts';
 import { freePorts } from '../../../support/free-ports.mjs';
 import { ScriptedMember } from '../scripted-member.ts';
-import { exitsWith, failureOf, jsonErrors, withReason, type Failure } from '../../../support/error-reason.ts';
+import { exitsWith, parseFailure, jsonErrors, withReason, type Failure } from '../../../support/error-reason.ts';
 
 const [first = 0, second = 0, third = 0, fourth = 0] = await freePorts(4);
 /** Peer URLs where nobody listens. */
@@ -82,8 +82,8 @@ afterEach(async () => {
   rmSync(dir, { recursive: true });
 });
 
-const replace = (...words: string[]): Promise<RanBytes> =>
-  commandLine(['cluster', 'replace', 'm2', '--name=m4', `--peer-urls=${newUrl}`, ...words], {
+const replace = (...words: string[]): Promise<CliResult> =>
+  runCli(['cluster', 'replace', 'm2', '--name=m4', `--peer-urls=${newUrl}`, ...words], {
     env: { ETCDCTL_ENDPOINTS: one.endpoint, XDG_CACHE_HOME: dir },
   });
 /** The member that is to go has stopped. */
@@ -100,12 +100,12 @@ describe('`cluster replace` of a running member', () => {
       stderr: `${may(0)}added m4 as a learner\nremoved m2 (2)\n`,
     });
     expect(ids()).toEqual(['1 m1', '3 m3', '4 m4']);
-    expect(one.asked.filter((name) => /^Member(?!List)/.test(name))).toEqual([
+    expect(one.requests.filter((name) => /^Member(?!List)/.test(name))).toEqual([
       'MemberAdd',
       'MemberPromote',
       'MemberRemove',
     ]);
-    expect([old.asked.includes('MoveLeader'), movedTo]).toEqual([false, undefined]);
+    expect([old.requests.includes('MoveLeader'), movedTo]).toEqual([false, undefined]);
   });
 
   it('still removes it last if it was only briefly leaderless', async () => {
@@ -124,16 +124,16 @@ describe('`cluster replace` of a running member', () => {
   it('transfers leadership to the new member before removing the leader', async () => {
     leader = 2n;
     expect((await replace()).code).toBe(0);
-    expect([old.asked.at(-1), movedTo]).toEqual(['MoveLeader', 4n]);
+    expect([old.requests.at(-1), movedTo]).toEqual(['MoveLeader', 4n]);
   });
 
   it('keeps it until the stopped new member is running again', async () => {
     runs = false;
-    const line = startLine(['cluster', 'replace', 'm2', '--name=m4', `--peer-urls=${newUrl}`], {
+    const line = startCli(['cluster', 'replace', 'm2', '--name=m4', `--peer-urls=${newUrl}`], {
       env: { ETCDCTL_ENDPOINTS: one.endpoint, XDG_CACHE_HOME: dir },
     });
     const lists = (): number =>
-      one.asked.slice(one.asked.indexOf('MemberAdd')).filter((name) => name === 'MemberList').length;
+      one.requests.slice(one.requests.indexOf('MemberAdd')).filter((name) => name === 'MemberList').length;
     await vi.waitFor(() => expect(lists()).toBeGreaterThan(3), 20_000);
     expect(ids()).toEqual(['1 m1', '2 m2', '3 m3', '4 m4, a learner']);
     openDoor(newUrl);
@@ -147,7 +147,7 @@ describe('`cluster replace` of a running member', () => {
       members = members.filter((m) => m.ID !== 3n);
       return answer;
     });
-    const ran = await commandLine(
+    const result = await runCli(
       ['cluster', 'replace', 'm2', '--name=m4', `--peer-urls=${newUrl}`, '--confirm', jsonErrors],
       {
         env: { ETCDCTL_ENDPOINTS: one.endpoint, XDG_CACHE_HOME: dir },
@@ -156,8 +156,8 @@ describe('`cluster replace` of a running member', () => {
       },
     );
     // The answer is not echoed, so the error follows the prompt on the same line.
-    const stderr = ran.stderr.replace('[y/N] ', '\n');
-    expect(failureOf({ ...ran, stderr })).toEqual(exitsWith(1, 'clusterChangedMeanwhile'));
+    const stderr = result.stderr.replace('[y/N] ', '\n');
+    expect(parseFailure({ ...result, stderr })).toEqual(exitsWith(1, 'clusterChangedMeanwhile'));
     expect(ids()).toEqual(['1 m1', '2 m2']);
   });
 
@@ -171,16 +171,16 @@ describe('`cluster replace` of a running member', () => {
       openDoor(peerURLs[0] ?? '');
       return { members };
     });
-    const ran = await replace();
-    expect(ran).toMatchObject({ code: 0, stdout: 'm4 has replaced m2\n' });
-    expect(ran.stderr).toMatch(/removed m2 \(2\)\nadded m4 as a learner\n$/);
+    const result = await replace();
+    expect(result).toMatchObject({ code: 0, stdout: 'm4 has replaced m2\n' });
+    expect(result.stderr).toMatch(/removed m2 \(2\)\nadded m4 as a learner\n$/);
     expect(ids()).toEqual(['1 m1', '3 m3', '4 m4']);
   });
 
   it('waits and names another member whose outage blocks MemberAdd', async () => {
     refusals = [errors.unhealthy, errors.unhealthy];
-    const ran = await replace();
-    expect(ran.stderr).toMatch(
+    const result = await replace();
+    expect(result.stderr).toMatch(
       /^.*\nm3 is down \(.*\), and until it is running the cluster accepts no new member: start it, or replace that one first\nadded m4/,
     );
     expect(ids()).toEqual(['1 m1', '3 m3', '4 m4']);
@@ -211,7 +211,7 @@ describe('`cluster replace` of a dead member', () => {
       stdout: 'm4 has replaced m2\n',
       stderr: `${may(0)}removed m2 (2)\nadded m4 as a learner\n`,
     });
-    expect(one.asked.filter((name) => /^Member(?!List)/.test(name))).toEqual([
+    expect(one.requests.filter((name) => /^Member(?!List)/.test(name))).toEqual([
       'MemberRemove',
       'MemberAdd',
       'MemberPromote',
@@ -243,18 +243,18 @@ it.each(['is running', 'is down'])(
     const wrong = 'http://127.0.0.1:1';
     const env = { ETCDCTL_ENDPOINTS: one.endpoint, XDG_CACHE_HOME: dir };
     runs = false;
-    await commandLine(['cluster', 'replace', 'm2', '--name=m4', `--peer-urls=${wrong}`, '--for=0s'], { env });
+    await runCli(['cluster', 'replace', 'm2', '--name=m4', `--peer-urls=${wrong}`, '--for=0s'], { env });
     expect(ids()).toContain('4 , a learner');
     // The new member still gets the client port of the old one, which clients know.
-    const again = await commandLine(['cluster', 'replace', 'm2', '--name=m4', `--peer-urls=${newUrl}`, '--for=0s'], {
+    const again = await runCli(['cluster', 'replace', 'm2', '--name=m4', `--peer-urls=${newUrl}`, '--for=0s'], {
       env,
     });
     if (state === 'is down') expect(again.stdout).toContain(`--listen-client-urls ${url}`);
-    await commandLine(['cluster', 'replace', 'm2', '--name=m4', `--peer-urls=${wrong}`, '--for=0s'], { env });
+    await runCli(['cluster', 'replace', 'm2', '--name=m4', `--peer-urls=${wrong}`, '--for=0s'], { env });
     [startsAs, runs] = ['m4', true];
-    const ran = await replace();
-    expect(ran).toMatchObject({ code: 0, stdout: 'm4 has replaced m2\n' });
-    expect(ran.stderr).toContain(
+    const result = await replace();
+    expect(result).toMatchObject({ code: 0, stdout: 'm4 has replaced m2\n' });
+    expect(result.stderr).toContain(
       `removed 4 at ${wrong}, which was added before and never started\nadded m4 as a learner\n`,
     );
     expect([ids(), notes()]).toEqual([['1 m1', '3 m3', '4 m4'], []]);
@@ -276,15 +276,15 @@ describe('cluster replace', () => {
     };
     refusals.push(unknown);
     expect((await replace()).code).toBe(0);
-    expect(one.asked.filter((name) => name === 'MemberAdd')).toHaveLength(5);
+    expect(one.requests.filter((name) => name === 'MemberAdd')).toHaveLength(5);
   });
 
   it('prints the start command, times out after --for, and resumes when rerun', async () => {
     startsAs = '';
-    const ran = await replace('--for=100ms', jsonErrors);
-    expect(failureOf(ran)).toEqual(exitsWith(1, 'replacementTimedOut', '0 s', 'm4 to start'));
-    expect(ran.stderr.replace(/.*\n$/, '')).toBe(`${may(0)}added m4 as a learner\n`);
-    expect(ran.stdout).toContain(
+    const result = await replace('--for=100ms', jsonErrors);
+    expect(parseFailure(result)).toEqual(exitsWith(1, 'replacementTimedOut', '0 s', 'm4 to start'));
+    expect(result.stderr.replace(/.*\n$/, '')).toBe(`${may(0)}added m4 as a learner\n`);
+    expect(result.stdout).toContain(
       `  tsetcd server --name m4 --data-dir /var/lib/m4.etcd --join ${one.url},${old.url} --listen-peer-urls ${newUrl} `,
     );
     // It was added already, and has started meanwhile.
@@ -307,18 +307,18 @@ describe('cluster replace', () => {
 
   it('rejects an old member name that several members share', async () => {
     members = [...members, named(5n, 'm2', [])];
-    expect(failureOf(await replace(jsonErrors))).toEqual(exitsWith(128, 'ambiguousMemberName', 'm2', ' 2 '));
+    expect(parseFailure(await replace(jsonErrors))).toEqual(exitsWith(128, 'ambiguousMemberName', 'm2', ' 2 '));
   });
 });
 
 describe('`cluster replace` safety checks', () => {
   const refusal = async (...words: string[]): Promise<Failure> => {
     const before = ids();
-    const ran = await commandLine(['cluster', 'replace', 'm2', ...words, jsonErrors], {
+    const result = await runCli(['cluster', 'replace', 'm2', ...words, jsonErrors], {
       env: { ETCDCTL_ENDPOINTS: one.endpoint, XDG_CACHE_HOME: dir },
     });
-    expect([ran.code, ids()]).toEqual([128, before]);
-    return failureOf(ran);
+    expect([result.code, ids()]).toEqual([128, before]);
+    return parseFailure(result);
   };
   it.each([
     ['is running', false],
@@ -337,10 +337,10 @@ describe('`cluster replace` safety checks', () => {
   it('reject an empty member name, even if an unnamed member exists', async () => {
     members = [...members, { ...named(5n, '', []), peerURLs: ['http://127.0.0.1:1'] }];
     const before = ids();
-    const ran = await commandLine(['cluster', 'replace', '', '--name=m4', `--peer-urls=${newUrl}`], {
+    const result = await runCli(['cluster', 'replace', '', '--name=m4', `--peer-urls=${newUrl}`], {
       env: { ETCDCTL_ENDPOINTS: one.endpoint, XDG_CACHE_HOME: dir },
     });
-    expect([ran.code, ids()]).toEqual([128, before]);
+    expect([result.code, ids()]).toEqual([128, before]);
   });
   it('reject endpoints that include a rescued member leading its own cluster', async () => {
     const own = { clusterId: 0xc1n, memberId: 2n };
@@ -348,8 +348,8 @@ describe('`cluster replace` safety checks', () => {
       .on(Maintenance.status, () => ({ header: own, leader: 2n }))
       .on(Cluster.memberList, () => ({ header: own, members: [two] }));
     const [two, before] = [members[1] as Member, ids()];
-    const at = async (...endpoints: string[]): Promise<RanBytes> =>
-      commandLine(['cluster', 'replace', 'm2', '--name=m4', `--peer-urls=${newUrl}`, jsonErrors], {
+    const at = async (...endpoints: string[]): Promise<CliResult> =>
+      runCli(['cluster', 'replace', 'm2', '--name=m4', `--peer-urls=${newUrl}`, jsonErrors], {
         env: { ETCDCTL_ENDPOINTS: endpoints.join(), XDG_CACHE_HOME: dir },
       });
     // Whichever of both answers first.
@@ -357,10 +357,10 @@ describe('`cluster replace` safety checks', () => {
       [one.endpoint, old.endpoint],
       [old.endpoint, one.endpoint],
     ])
-      expect(failureOf(await at(...endpoints))).toEqual(exitsWith(1, 'clusterSplit'));
+      expect(parseFailure(await at(...endpoints))).toEqual(exitsWith(1, 'clusterSplit'));
     expect(ids()).toEqual(before);
     expect((await at(one.endpoint)).code).toBe(0);
-    expect(old.asked).not.toContain('MemberAdd');
+    expect(old.requests).not.toContain('MemberAdd');
   });
   it('reject reusing the URL or name of an old member that is still running', async () => {
     expect(await refusal('--name=m4', `--peer-urls=${peerUrls[1]}`)).toEqual(
@@ -378,8 +378,8 @@ it("`cluster replace` lets the new member reuse a dead member's name and URLs", 
   const again = ['cluster', 'replace', 'm2', '--name=m2', `--peer-urls=${peerUrls[1]}`];
   const env = { ETCDCTL_ENDPOINTS: one.endpoint, XDG_CACHE_HOME: dir };
   refusals = [errors.memberBadURLs];
-  expect((await commandLine(again, { env })).code).toBe(1);
-  expect(await commandLine(again, { env })).toMatchObject({ code: 0, stdout: 'm2 has replaced m2\n' });
+  expect((await runCli(again, { env })).code).toBe(1);
+  expect(await runCli(again, { env })).toMatchObject({ code: 0, stdout: 'm2 has replaced m2\n' });
   expect(ids()).toEqual(['1 m1', '3 m3', '4 m2']);
 });
 
@@ -390,13 +390,13 @@ describe('`cluster replace` with a stale record of an earlier run', () => {
     await away();
     const words = ['cluster', 'replace', 'm2', '--name=m2', `--peer-urls=${peerUrls[1]}`];
     [startsAs, runs] = ['', false];
-    expect((await commandLine([...words, '--for=0s'], { env: env() })).code).toBe(0);
+    expect((await runCli([...words, '--for=0s'], { env: env() })).code).toBe(0);
     // It was started with --join, got its vote by itself, and is gone again.
     members = members.map((m) => (m.ID === 4n ? { ...m, name: 'm2', isLearner: false } : m));
-    one.asked.length = 0;
+    one.requests.length = 0;
     [startsAs, runs] = ['m2', true];
-    expect(await commandLine(words, { env: env() })).toMatchObject({ code: 0, stdout: 'm2 has replaced m2\n' });
-    const steps = one.asked.filter((name) => /^Member(?!List)/.test(name));
+    expect(await runCli(words, { env: env() })).toMatchObject({ code: 0, stdout: 'm2 has replaced m2\n' });
+    const steps = one.requests.filter((name) => /^Member(?!List)/.test(name));
     expect([steps, notes()]).toEqual([['MemberRemove', 'MemberAdd', 'MemberPromote'], []]);
   });
 
@@ -412,8 +412,8 @@ describe('`cluster replace` with a stale record of an earlier run', () => {
 });
 
 describe('`cluster replace` of the only member', () => {
-  const typed = (endpoint: string): Promise<RanBytes> =>
-    commandLine(['cluster', 'replace', 'm2', '--name=m4', `--peer-urls=${newUrl}`, '--command-timeout=1s'], {
+  const typed = (endpoint: string): Promise<CliResult> =>
+    runCli(['cluster', 'replace', 'm2', '--name=m4', `--peer-urls=${newUrl}`, '--command-timeout=1s'], {
       env: { ETCDCTL_ENDPOINTS: endpoint, XDG_CACHE_HOME: dir },
     });
   /** Where the new member serves clients. */
@@ -454,8 +454,8 @@ describe('`cluster replace` of the only member', () => {
     expect(ids()).toEqual(['4 m4']);
     await old.close();
     expect(await typed(endpoint)).toMatchObject({ code: 0, stdout: 'm4 has replaced m2\n' });
-    one.asked.length = 0;
+    one.requests.length = 0;
     expect((await typed(`127.0.0.1:${first}`)).code).toBe(1);
-    expect(one.asked).toEqual([]);
+    expect(one.requests).toEqual([]);
   });
 });

@@ -8,22 +8,22 @@ import * as peerListener from '../../../../src/ops/peer-listener.ts';
 import { otherSettingsHint } from '../../../../src/ops/start-commands.ts';
 import * as offline from '../../../../src/commands/util/offline.ts';
 import type { SurvivingMember } from '../../../../src/commands/util/offline.ts';
-import { commandLine, type LineOptions, type RanBytes } from '../../../support/command-line.ts';
+import { runCli, type CliOptions, type CliResult } from '../../../support/command-line.ts';
 import { speedUpProcessClock } from '../../../support/fast-clock.ts';
-import { nobody } from '../../../support/nobody.ts';
+import { unreachableEndpoint } from '../../../support/unreachable-endpoint.ts';
 import { ScriptedMember } from '../scripted-member.ts';
-import { exitsWith, failureOf, jsonErrors, withReason, type Failure } from '../../../support/error-reason.ts';
+import { exitsWith, parseFailure, jsonErrors, withReason, type Failure } from '../../../support/error-reason.ts';
 
 type Members = SurvivingMember['members'];
 const member = (id: bigint, name: string, more: Partial<Members[number]> = {}): Members[number] => ({
   id,
   name,
-  peerUrls: [`http://${nobody}`],
+  peerUrls: [`http://${unreachableEndpoint}`],
   clientUrls: [],
   isLearner: false,
   ...more,
 });
-const served = [`http://${nobody}`, `https://${nobody}`];
+const served = [`http://${unreachableEndpoint}`, `https://${unreachableEndpoint}`];
 const three: Members = [member(1n, 'm1', { clientUrls: served }), member(2n, 'm2'), member(3n, 'm3')];
 
 /** What lies in `/mN`: a log with entries of these terms. */
@@ -65,13 +65,13 @@ beforeEach(() => {
 afterEach(() => {
   vi.restoreAllMocks();
 });
-const rescue = (words: readonly string[], options: LineOptions = {}): Promise<RanBytes> =>
-  commandLine(['cluster', 'rescue', ...words], options);
+const rescue = (words: readonly string[], options: CliOptions = {}): Promise<CliResult> =>
+  runCli(['cluster', 'rescue', ...words], options);
 /** Runs a rescue that must fail before it prints a result. */
 async function refusal(...words: string[]): Promise<Failure> {
-  const ran = await rescue([...words, '--yes', jsonErrors]);
-  expect(ran.stdout).toBe('');
-  return failureOf(ran);
+  const result = await rescue([...words, '--yes', jsonErrors]);
+  expect(result.stdout).toBe('');
+  return parseFailure(result);
 }
 
 describe('the report of `cluster rescue`', () => {
@@ -158,7 +158,7 @@ Forcing a new cluster from m1:
 });
 
 describe('cluster rescue', () => {
-  const sole = { dataDir: '/m1', walDir: '', copy: '/m1.before-rescue', peerUrls: [`http://${nobody}`] };
+  const sole = { dataDir: '/m1', walDir: '', copy: '/m1.before-rescue', peerUrls: [`http://${unreachableEndpoint}`] };
   beforeEach(() => {
     logs = [log(1n, [1, 2]), log(2n, [1])];
   });
@@ -191,7 +191,9 @@ ${otherSettingsHint}
   });
 
   it('changes nothing without --yes or interactive confirmation', async () => {
-    expect(failureOf(await rescue(['/m1', '/m2', jsonErrors]))).toEqual(exitsWith(1, 'confirmationRequired', '--yes'));
+    expect(parseFailure(await rescue(['/m1', '/m2', jsonErrors]))).toEqual(
+      exitsWith(1, 'confirmationRequired', '--yes'),
+    );
     const no = await rescue(['/m1', '/m2'], { terminal: true, stdin: 'n\n' });
     expect([no.code, no.stderr, made]).toEqual([0, 'Force a new cluster with m1 as its only member? [y/N] ', []]);
     expect((await rescue(['/m1', '/m2'], { terminal: true, stdin: 'y\n' })).code).toBe(0);
@@ -206,7 +208,7 @@ ${otherSettingsHint}
     const late = await rescue(['/m1', jsonErrors], { terminal: true, stdin: 'y\n' });
     // The answer is not echoed, so the error follows the prompt on the same line.
     const stderr = late.stderr.replace('[y/N] ', '\n');
-    expect([failureOf({ ...late, stderr }), made]).toEqual([exitsWith(1, 'memberStartedMeanwhile', 'm1 (/m1)'), []]);
+    expect([parseFailure({ ...late, stderr }), made]).toEqual([exitsWith(1, 'memberStartedMeanwhile', 'm1 (/m1)'), []]);
   });
 });
 
@@ -270,7 +272,7 @@ describe('`cluster rescue` safety checks', () => {
         running.on(Maintenance.status, () => {
           throw new RpcError(status);
         });
-        expect(failureOf(await rescue(['/m1', '--yes', jsonErrors]))).toEqual(
+        expect(parseFailure(await rescue(['/m1', '--yes', jsonErrors]))).toEqual(
           exitsWith(1, 'membersMayBeRunning', `\n  m3: ${status.message}\n`),
         );
         expect(made).toEqual([]);
@@ -383,7 +385,7 @@ describe('`cluster rescue` safety checks', () => {
       running.on(Maintenance.status, () => {
         throw new RpcError(errors.userEmpty);
       });
-      expect(failureOf(await rescue(['/m1', '--yes', named, jsonErrors]))).toEqual(
+      expect(parseFailure(await rescue(['/m1', '--yes', named, jsonErrors]))).toEqual(
         withReason('membersMayBeRunning', `${running.endpoint}: ${errors.userEmpty.message}`),
       );
       expect(made).toEqual([]);

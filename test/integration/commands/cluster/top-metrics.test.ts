@@ -10,8 +10,8 @@ import { errors, RpcError } from '../../../../src/api/status.ts';
 import { Client } from '../../../../src/client/client.ts';
 import { type ClusterLoad, ClusterLoadSampler } from '../../../../src/ops/top/load-sampler.ts';
 import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
-import { Desk, replace } from '../../../support/command-line.ts';
-import { nobody } from '../../../support/nobody.ts';
+import { CliFixture, stubModule } from '../../../support/command-line.ts';
+import { unreachableEndpoint } from '../../../support/unreachable-endpoint.ts';
 import { ScriptedMember } from '../scripted-member.ts';
 import { sleep } from '../../../support/wait.mjs';
 
@@ -48,7 +48,7 @@ describe('`top` metrics', () => {
   beforeEach(async () => {
     [one, two] = [await ScriptedMember.start(), await ScriptedMember.start()];
     // Another address than it tells of itself leads to it from here.
-    members = [member(2n, 'm2', two.url), member(1n, 'm1', `http://${nobody}`), member(3n, 'm3')];
+    members = [member(2n, 'm2', two.url), member(1n, 'm1', `http://${unreachableEndpoint}`), member(3n, 'm3')];
     samples = {
       process_start_time_seconds: 5,
       etcd_debugging_mvcc_watcher_total: 7,
@@ -224,18 +224,18 @@ describe('`top` on a terminal', () => {
       this.emit('data', Buffer.from(keys));
     }
   }
-  let desk: Desk;
+  let cli: CliFixture;
   let restore = (): void => undefined;
   const { rows, columns } = process.stdout;
   beforeEach(async () => {
-    desk = await Desk.open();
+    cli = await CliFixture.open();
     const { openSync } = fs;
     const undo = [
-      replace(fs, {
+      stubModule(fs, {
         openSync: ((name: string, ...rest: unknown[]) =>
           name === '/dev/tty' ? -7 : (openSync as (...args: unknown[]) => number)(name, ...rest)) as typeof openSync,
       }),
-      replace(tty, { ReadStream: Keyboard as unknown as typeof tty.ReadStream }),
+      stubModule(tty, { ReadStream: Keyboard as unknown as typeof tty.ReadStream }),
     ];
     restore = () => undo.forEach((one) => one());
     Object.assign(process.stdout, { rows: 12, columns: 90 });
@@ -243,23 +243,25 @@ describe('`top` on a terminal', () => {
   afterEach(async () => {
     Object.assign(process.stdout, { rows, columns });
     restore();
-    await desk.close();
+    await cli.close();
   });
 
   it('redraws in place, pauses on p, and restores the terminal on q', async () => {
     const listeners = process.stdout.listenerCount('resize');
-    const top = desk.start(['top', '--interval=500ms'], { terminal: true });
-    await top.says('\x1b[?1049h\x1b[?25l\x1b[?7l\x1b[Hreading …\x1b[K\r\nevery 0.5 s: p pauses, q quits\x1b[K\x1b[J');
-    await top.says(/\x1b\[Hmembers: 1 {2}revision: \d+ {2}leases: 0\x1b\[K\r\n\x1b\[K\r\nmember +role/);
+    const top = cli.start(['top', '--interval=500ms'], { terminal: true });
+    await top.waitForOutput(
+      '\x1b[?1049h\x1b[?25l\x1b[?7l\x1b[Hreading …\x1b[K\r\nevery 0.5 s: p pauses, q quits\x1b[K\x1b[J',
+    );
+    await top.waitForOutput(/\x1b\[Hmembers: 1 {2}revision: \d+ {2}leases: 0\x1b\[K\r\n\x1b\[K\r\nmember +role/);
     Keyboard.last.type('xp');
     expect(top.stdout).toMatch(/\r\npaused: p resumes, q quits\x1b\[K\x1b\[J$/);
     const halted = top.stdout;
-    await desk.put({ a: '1' });
+    await cli.put({ a: '1' });
     await sleep(700);
     expect(top.stdout).toBe(halted);
     Keyboard.last.type('p');
     expect(top.stdout).toMatch(/every 0\.5 s: p pauses, q quits\x1b\[K\x1b\[J$/);
-    await top.says(/\x1b\[K\r\n +0\.\d {2}a\x1b\[K/);
+    await top.waitForOutput(/\x1b\[K\r\n +0\.\d {2}a\x1b\[K/);
     // No page has more lines than the terminal.
     for (const page of top.stdout.split('\x1b[H').slice(1)) expect(page.split('\r\n').length).toBeLessThanOrEqual(12);
     Keyboard.last.type('qq');
@@ -271,12 +273,12 @@ describe('`top` on a terminal', () => {
   });
 
   it('exits with status 130 on a typed Ctrl-C or SIGINT', async () => {
-    const typed = desk.start(['top'], { terminal: true });
-    await typed.says('reading');
+    const typed = cli.start(['top'], { terminal: true });
+    await typed.waitForOutput('reading');
     Keyboard.last.type('\x03');
     expect((await typed.done).code).toBe(130);
-    const sent = desk.start(['top'], { terminal: true });
-    await sent.says('reading');
+    const sent = cli.start(['top'], { terminal: true });
+    await sent.waitForOutput('reading');
     sent.interrupt();
     expect((await sent.done).code).toBe(130);
   });

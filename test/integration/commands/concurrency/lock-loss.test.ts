@@ -4,49 +4,49 @@ import { join } from 'node:path';
 import { afterEach, beforeAll, expect, it, vi } from 'vitest';
 import { Lease } from '../../../../src/api/gen/methods.ts';
 import { Session } from '../../../../src/client/concurrency/session.ts';
-import { Desk } from '../../../support/command-line.ts';
+import { CliFixture } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/scratch.ts';
-import { exitsWith, failureOf, jsonErrors } from '../../../support/error-reason.ts';
+import { exitsWith, parseFailure, jsonErrors } from '../../../support/error-reason.ts';
 
-let desk: Desk;
+let cli: CliFixture;
 const dir = scratch().dir;
 const stop = join(dir, 'stop');
 beforeAll(async () => {
-  desk = await Desk.open();
+  cli = await CliFixture.open();
 });
 afterEach(() => void vi.restoreAllMocks());
 
 /** The lease of the first key there. */
 const leaseAt = async (prefix: string): Promise<bigint> =>
-  (await desk.member.client.get(prefix, { prefix: true })).kvs[0]?.lease ?? 0n;
+  (await cli.member.client.get(prefix, { prefix: true })).kvs[0]?.lease ?? 0n;
 const grantedTo = async (ID: bigint): Promise<number> =>
-  (await desk.member.client.call(Lease.leaseTimeToLive, { ID })).grantedTTL;
+  (await cli.member.client.call(Lease.leaseTimeToLive, { ID })).grantedTTL;
 
 it.each([
   [[], 10],
   [['--ttl=30'], 30],
   [['--ttl=2m'], 120],
 ])('`lock` with flags %j uses a lease TTL of %d seconds', async (words, seconds) => {
-  const held = desk.start(['lock', 'l', ...words]);
-  await held.says(/^l\/[0-9a-f]+\n\n$/);
+  const held = cli.start(['lock', 'l', ...words]);
+  await held.waitForOutput(/^l\/[0-9a-f]+\n\n$/);
   expect(await grantedTo(await leaseAt('l/'))).toBe(seconds);
   held.interrupt();
   expect(await held.done).toMatchObject({ code: 0, stderr: '' });
 });
 
 it('`lock` exits with "session expired" when its lease is revoked', async () => {
-  const held = desk.start(['lock', 'l', '--ttl=2']);
-  await held.says('l/');
-  await desk.member.client.call(Lease.leaseRevoke, { ID: await leaseAt('l/') });
+  const held = cli.start(['lock', 'l', '--ttl=2']);
+  await held.waitForOutput('l/');
+  await cli.member.client.call(Lease.leaseRevoke, { ID: await leaseAt('l/') });
   expect(await held.done).toMatchObject({ code: 1, stderr: 'Error: session expired\n' });
 });
 
 it('`elect` exits with "session expired" when its lease is revoked', async () => {
   const create = Session.create.bind(Session);
   vi.spyOn(Session, 'create').mockImplementation((client) => create(client, { ttlSeconds: 2 }));
-  const leader = desk.start(['elect', 'e', 'me']);
-  await leader.says(/^e\/[0-9a-f]+\nme\n$/);
-  await desk.member.client.call(Lease.leaseRevoke, { ID: await leaseAt('e/') });
+  const leader = cli.start(['elect', 'e', 'me']);
+  await leader.waitForOutput(/^e\/[0-9a-f]+\nme\n$/);
+  await cli.member.client.call(Lease.leaseRevoke, { ID: await leaseAt('e/') });
   expect(await leader.done).toMatchObject({ code: 1, stderr: 'Error: elect: session expired\n' });
 });
 
@@ -54,56 +54,56 @@ it.each([
   [['lock', 'gone'], ''],
   [['elect', 'gone', 'me'], 'elect: '],
 ])('%j exits with status 1 when its key is deleted', async (words, what) => {
-  const held = desk.start([jsonErrors, ...words]);
-  await held.says('gone/');
-  await desk.member.client.delete('gone/', { prefix: true });
-  expect(failureOf(await held.done)).toEqual(exitsWith(1, 'lockKeyDeleted', what));
+  const held = cli.start([jsonErrors, ...words]);
+  await held.waitForOutput('gone/');
+  await cli.member.client.delete('gone/', { prefix: true });
+  expect(parseFailure(await held.done)).toEqual(exitsWith(1, 'lockKeyDeleted', what));
 });
 
 it('`elect` removes its candidate key when interrupted while waiting', async () => {
-  const { ID } = await desk.member.client.grantLease(600);
-  await desk.member.client.put(`e/${ID.toString(16)}`, 'other', { lease: ID });
-  const waiting = desk.start(['elect', 'e', 'me']);
+  const { ID } = await cli.member.client.grantLease(600);
+  await cli.member.client.put(`e/${ID.toString(16)}`, 'other', { lease: ID });
+  const waiting = cli.start(['elect', 'e', 'me']);
   await expect
-    .poll(async () => Object.values(await desk.pairs('e/')).sort(), { timeout: 30_000 })
+    .poll(async () => Object.values(await cli.pairs('e/')).sort(), { timeout: 30_000 })
     .toEqual(['me', 'other']);
   waiting.interrupt();
   expect(await waiting.done).toMatchObject({ code: 1, stdout: '', stderr: 'Error: context canceled\n' });
-  expect(Object.values(await desk.pairs('e/'))).toEqual(['other']);
+  expect(Object.values(await cli.pairs('e/'))).toEqual(['other']);
 });
 
 it('`lock --try` and `--timeout` do not run the command while the lock is held', async () => {
-  const held = desk.start(['lock', 'l']);
-  await held.says('l/');
-  const { kvs } = await desk.member.client.get('l/', { prefix: true });
+  const held = cli.start(['lock', 'l']);
+  await held.waitForOutput('l/');
+  const { kvs } = await cli.member.client.get('l/', { prefix: true });
   const command = ['--', 'sh', '-c', 'echo ran'];
   // One line at a time: the one that holds the lock goes on by itself.
   held.interrupt();
   await held.done;
-  const { ID } = await desk.member.client.grantLease(600);
-  await desk.member.client.put(kvs[0]?.key ?? 'l/1', '', { lease: ID });
+  const { ID } = await cli.member.client.grantLease(600);
+  await cli.member.client.put(kvs[0]?.key ?? 'l/1', '', { lease: ID });
   for (const [flag, failure] of [
     ['--try', exitsWith(1, 'lockHeld')],
     ['--timeout=0s', exitsWith(1, 'lockHeld')],
     ['--timeout=200ms', exitsWith(1, 'lockTimedOut', '0.2 s')],
   ] as const) {
-    const ran = await desk.run([jsonErrors, 'lock', flag, 'l', ...command]);
-    expect([failureOf(ran), ran.stdout]).toEqual([failure, '']);
-    expect(Object.keys(await desk.pairs('l/'))).toHaveLength(1);
+    const result = await cli.run([jsonErrors, 'lock', flag, 'l', ...command]);
+    expect([parseFailure(result), result.stdout]).toEqual([failure, '']);
+    expect(Object.keys(await cli.pairs('l/'))).toHaveLength(1);
   }
-  await desk.member.client.revokeLease(ID);
-  for (const flag of ['--try', '--timeout=1m']) expect(await desk.ok(['lock', flag, 'l', ...command])).toBe('ran\n');
+  await cli.member.client.revokeLease(ID);
+  for (const flag of ['--try', '--timeout=1m']) expect(await cli.ok(['lock', flag, 'l', ...command])).toBe('ran\n');
 });
 
 it('`lock` warns when the lock is lost while its command runs', async () => {
-  const running = desk.start(
+  const running = cli.start(
     ['lock', 'l', '--', 'sh', '-c', 'echo runs; while [ ! -e "$STOP" ]; do sleep 0.05; done; exit 3'],
     {
       env: { PATH: process.env['PATH'], STOP: stop },
     },
   );
-  await running.says('runs');
-  await desk.member.client.delete('l/', { prefix: true });
+  await running.waitForOutput('runs');
+  await cli.member.client.delete('l/', { prefix: true });
   await expect
     .poll(() => running.stderr, { timeout: 30_000 })
     .toContain('the lock "l" was lost while the command was running');

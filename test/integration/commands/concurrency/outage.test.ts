@@ -1,8 +1,8 @@
 // Commands that wait, while the cluster is down.
 import { expect, it, onTestFinished } from 'vitest';
 import { startCluster } from '../../../../src/testing/index.ts';
-import { commandLine, startLine } from '../../../support/command-line.ts';
-import { nobody } from '../../../support/nobody.ts';
+import { runCli, startCli } from '../../../support/command-line.ts';
+import { unreachableEndpoint } from '../../../support/unreachable-endpoint.ts';
 import { until } from '../../../support/wait.mjs';
 
 it.each([
@@ -13,8 +13,8 @@ it.each([
   ['wait k --command-timeout=100ms', 'deadline exceeded'],
   ['watch k --for=1s', 'no member accepted the watch'],
 ])('%s exits with status 1 if no member answers', async (line, message) => {
-  const ran = await commandLine([`--endpoints=${nobody}`, ...line.split(' ')]);
-  expect(ran).toMatchObject({ code: 1, stdout: '', stderr: expect.stringContaining(message) });
+  const result = await runCli([`--endpoints=${unreachableEndpoint}`, ...line.split(' ')]);
+  expect(result).toMatchObject({ code: 1, stdout: '', stderr: expect.stringContaining(message) });
 });
 
 it('wait outlasts the command timeout and a failed login while the cluster is starting', async () => {
@@ -22,7 +22,7 @@ it('wait outlasts the command timeout and a failed login while the cluster is st
   onTestFinished(() => cluster.close());
   await cluster.client.put('ready', '');
   await cluster.stop('m1');
-  const waiting = startLine([
+  const waiting = startCli([
     `--endpoints=${cluster.endpoints.join()}`,
     ...'wait ready --for=1m --user=a:b --dial-timeout=100ms --command-timeout=500ms'.split(' '),
   ]);

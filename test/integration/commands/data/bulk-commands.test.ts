@@ -15,18 +15,18 @@ import {
 import { join } from 'node:path';
 import { beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import { CommandInvocation } from '../../../../src/commands/cli/invocation.ts';
-import { Desk } from '../../../support/command-line.ts';
+import { CliFixture } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/scratch.ts';
-import { exitsWith, failureOf, jsonErrors } from '../../../support/error-reason.ts';
+import { exitsWith, parseFailure, jsonErrors } from '../../../support/error-reason.ts';
 
-let desk: Desk;
+let cli: CliFixture;
 const dir = scratch().dir;
 const at = (name: string): string => join(dir, name);
 beforeAll(async () => {
-  desk = await Desk.open();
+  cli = await CliFixture.open();
 });
 beforeEach(async () => {
-  await desk.member.client.delete('', { prefix: true });
+  await cli.member.client.delete('', { prefix: true });
 });
 
 const many = (n: number, prefix: string, value = 'v'): Record<string, string> =>
@@ -34,11 +34,11 @@ const many = (n: number, prefix: string, value = 'v'): Record<string, string> =>
 
 describe('export', () => {
   it('writes a header with prefix and revision, each record with its lease, and an end marker', async () => {
-    const { client } = desk.member;
+    const { client } = cli.member;
     const { ID } = await client.grantLease(600);
     await client.put('x/a', 'ü', { lease: ID });
-    const last = await desk.put({ 'x/b': '', y: 'other' });
-    const lines = (await desk.ok(['export', 'x/']))
+    const last = await cli.put({ 'x/b': '', y: 'other' });
+    const lines = (await cli.ok(['export', 'x/']))
       .trimEnd()
       .split('\n')
       .map((l) => JSON.parse(l) as unknown);
@@ -49,19 +49,19 @@ describe('export', () => {
       { key: 'x/b', value: '', create_revision: last - 1, mod_revision: last - 1, version: 1 },
       { end: true },
     ]);
-    const before = (await desk.ok(['export', 'x/', `--rev=${last - 2}`])).split('\n');
+    const before = (await cli.ok(['export', 'x/', `--rev=${last - 2}`])).split('\n');
     expect(JSON.parse(before[0] ?? '')).toMatchObject({ revision: last - 2 });
     expect(before).toHaveLength(4);
   });
 
   it('--format=yaml writes YAML, even for an empty prefix', async () => {
-    const revision = await desk.put({ a: '1', b: 'two\nlines' });
-    expect(await desk.ok(['export', '--format=yaml'])).toMatch(
+    const revision = await cli.put({ a: '1', b: 'two\nlines' });
+    expect(await cli.ok(['export', '--format=yaml'])).toMatch(
       new RegExp(
         `^export: 1\\nrevision: ${revision}\\nkeys:\\n  - key: a\\n    value: "?1"?\\n[^]*  - key: b\\n[^]*\\nend: true\\n$`,
       ),
     );
-    expect(await desk.ok(['export', 'none/', '--format=yaml'])).toBe(
+    expect(await cli.ok(['export', 'none/', '--format=yaml'])).toBe(
       `export: 1\nprefix: none/\nrevision: ${revision}\nkeys: []\nend: true\n`,
     );
   });
@@ -84,43 +84,43 @@ describe('export', () => {
     const pairs = Object.fromEntries(
       Array.from({ length: 900 }, (_, i) => [`t/${i}`, (tricky[i % tricky.length] ?? '') + 'x'.repeat(i)]),
     );
-    await desk.ok(['import'], {
+    await cli.ok(['import'], {
       stdin: Object.entries(pairs)
         .map(([key, value]) => `${JSON.stringify({ key, value })}\n`)
         .join(''),
     });
-    const stdin = await desk.ok(['export', 't/', '--format=yaml']);
-    await desk.member.client.delete('', { prefix: true });
-    expect(await desk.ok(['import'], { stdin })).toContain('created 900, changed 0\n');
-    expect(await desk.pairs('')).toEqual(pairs);
-    expect(await desk.fails(['import'], { stdin: stdin.slice(0, -'end: true\n'.length) })).toMatchObject({ code: 3 });
+    const stdin = await cli.ok(['export', 't/', '--format=yaml']);
+    await cli.member.client.delete('', { prefix: true });
+    expect(await cli.ok(['import'], { stdin })).toContain('created 900, changed 0\n');
+    expect(await cli.pairs('')).toEqual(pairs);
+    expect(await cli.fails(['import'], { stdin: stdin.slice(0, -'end: true\n'.length) })).toMatchObject({ code: 3 });
   });
 
   it('ignores -w and suggests --format', async () => {
-    expect(await desk.run(['export', '-w', 'yaml'])).toMatchObject({
+    expect(await cli.run(['export', '-w', 'yaml'])).toMatchObject({
       code: 0,
       stderr: 'hint: export ignores -w; use --format to choose jsonl or yaml\n',
     });
   });
 
   it('-o writes an owner-only file atomically, following symlinks', async () => {
-    const revision = await desk.put({ a: '1' });
+    const revision = await cli.put({ a: '1' });
     const file = at('out.jsonl');
     writeFileSync(at('behind'), 'old');
     symlinkSync(at('behind'), at('link'));
     for (const name of [file, at('link')]) {
-      const ran = await desk.run(['export', '-o', name]);
-      expect(ran).toMatchObject({
+      const result = await cli.run(['export', '-o', name]);
+      expect(result).toMatchObject({
         code: 0,
         stdout: '',
         stderr: `1 key as of revision ${revision} written to ${name}\n`,
       });
-      expect(readFileSync(name, 'utf8')).toBe(await desk.ok(['export']));
+      expect(readFileSync(name, 'utf8')).toBe(await cli.ok(['export']));
     }
     expect(statSync(file).mode & 0o777).toBe(0o600);
-    expect(await desk.fails(['export', '-o', at('new'), '--rev=999999'])).toMatchObject({ code: 1 });
-    expect(await desk.fails(['export', '-o', dir])).toEqual({ code: 6, error: `open ${dir}: is a directory` });
-    expect(await desk.fails(['export', '-o', at('no/file')])).toEqual({
+    expect(await cli.fails(['export', '-o', at('new'), '--rev=999999'])).toMatchObject({ code: 1 });
+    expect(await cli.fails(['export', '-o', dir])).toEqual({ code: 6, error: `open ${dir}: is a directory` });
+    expect(await cli.fails(['export', '-o', at('no/file')])).toEqual({
       code: 6,
       error: `open ${at('no/file')}.part: no such file or directory`,
     });
@@ -128,7 +128,7 @@ describe('export', () => {
   });
 
   it('-o fails when another export starts writing the same file', async () => {
-    await desk.put({ a: '1' });
+    await cli.put({ a: '1' });
     const file = at('both.jsonl');
     // The other one begins when this one has opened its file, and is still writing when it ends.
     let other = 0;
@@ -143,7 +143,7 @@ describe('export', () => {
       return client;
     });
     try {
-      expect(await desk.failure(['export', '-o', file])).toEqual(exitsWith(6, 'concurrentFileWrite', file));
+      expect(await cli.failure(['export', '-o', file])).toEqual(exitsWith(6, 'concurrentFileWrite', file));
       expect([existsSync(file), readFileSync(`${file}.part`, 'utf8')]).toEqual([false, 'half']);
     } finally {
       vi.restoreAllMocks();
@@ -153,10 +153,10 @@ describe('export', () => {
   });
 
   it('rejects an unknown format and extra arguments', async () => {
-    expect(await desk.failure(['export', '--format=xml'])).toEqual(
+    expect(await cli.failure(['export', '--format=xml'])).toEqual(
       exitsWith(4, 'unknownExportFormat', 'xml', 'jsonl', 'yaml'),
     );
-    expect(await desk.fails(['export', 'a', 'b'])).toMatchObject({ code: 128 });
+    expect(await cli.fails(['export', 'a', 'b'])).toMatchObject({ code: 128 });
   });
 });
 
@@ -168,48 +168,50 @@ describe('import', () => {
   const plan = (text: string): string => text.replace(/revision \d+/, 'revision R');
 
   it('writes nothing when values conflict, unless a flag resolves the conflict', async () => {
-    await desk.put({ b: 'mine', c: 'same' });
+    await cli.put({ b: 'mine', c: 'same' });
     const stdin = lines({ a: '1', b: '2', c: 'same' });
-    expect(plan(await desk.ok(['import', '--dry-run'], { stdin }))).toBe(
+    expect(plan(await cli.ok(['import', '--dry-run'], { stdin }))).toBe(
       '+ a\n! b\nplan as of revision R: create 1, change 0, unchanged 1, in the way 1\n',
     );
     const file = at('conflicting.jsonl');
     writeFileSync(file, stdin);
-    expect(await desk.ok(['import', '--dry-run', file], { terminal: true })).toContain('unchanged 1, conflicting 1');
-    const refused = await desk.run([jsonErrors, 'import'], { stdin });
-    expect(failureOf(refused)).toEqual(exitsWith(1, 'conflictingValues', '1 key ', '--overwrite', '--skip-existing'));
+    expect(await cli.ok(['import', '--dry-run', file], { terminal: true })).toContain('unchanged 1, conflicting 1');
+    const refused = await cli.run([jsonErrors, 'import'], { stdin });
+    expect(parseFailure(refused)).toEqual(
+      exitsWith(1, 'conflictingValues', '1 key ', '--overwrite', '--skip-existing'),
+    );
     expect(refused.stderr.split('\n').slice(0, -2)).toEqual(['  b']);
-    expect(await desk.pairs('')).toEqual({ b: 'mine', c: 'same' });
-    expect(await desk.ok(['import', '--skip-existing'], { stdin })).toContain('\ncreated 1, changed 0\n');
-    expect(await desk.pairs('')).toEqual({ a: '1', b: 'mine', c: 'same' });
-    expect(plan(await desk.ok(['import', '--overwrite', '--dry-run'], { stdin }))).toBe(
+    expect(await cli.pairs('')).toEqual({ b: 'mine', c: 'same' });
+    expect(await cli.ok(['import', '--skip-existing'], { stdin })).toContain('\ncreated 1, changed 0\n');
+    expect(await cli.pairs('')).toEqual({ a: '1', b: 'mine', c: 'same' });
+    expect(plan(await cli.ok(['import', '--overwrite', '--dry-run'], { stdin }))).toBe(
       '~ b\nplan as of revision R: create 0, change 1, unchanged 2, in the way 0\n',
     );
-    expect(await desk.ok(['import', '--overwrite'], { stdin })).toContain('\ncreated 0, changed 1\n');
-    expect(await desk.pairs('')).toEqual({ a: '1', b: '2', c: 'same' });
+    expect(await cli.ok(['import', '--overwrite'], { stdin })).toContain('\ncreated 0, changed 1\n');
+    expect(await cli.pairs('')).toEqual({ a: '1', b: '2', c: 'same' });
   });
 
   it('lists 20 conflicting keys and counts the rest', async () => {
-    await desk.put(many(21, 'w/'));
-    const ran = await desk.run([jsonErrors, 'import'], { stdin: lines(many(21, 'w/', 'new')) });
-    const named = ran.stderr.split('\n').filter((l) => l.startsWith('  w/'));
+    await cli.put(many(21, 'w/'));
+    const result = await cli.run([jsonErrors, 'import'], { stdin: lines(many(21, 'w/', 'new')) });
+    const named = result.stderr.split('\n').filter((l) => l.startsWith('  w/'));
     expect(named).toHaveLength(20);
-    expect(ran.stderr).toContain('  … and 1 more\n');
-    expect(failureOf(ran)).toEqual(exitsWith(1, 'conflictingValues', 21));
-    await desk.member.client.delete('w/0020');
-    expect((await desk.run(['import'], { stdin: lines(many(20, 'w/', 'new')) })).stderr).not.toContain('more\n');
+    expect(result.stderr).toContain('  … and 1 more\n');
+    expect(parseFailure(result)).toEqual(exitsWith(1, 'conflictingValues', 21));
+    await cli.member.client.delete('w/0020');
+    expect((await cli.run(['import'], { stdin: lines(many(20, 'w/', 'new')) })).stderr).not.toContain('more\n');
   });
 
   it('splits many keys into transactions, even with a low --max-txn-ops', async () => {
-    const small = await Desk.open({ 'max-txn-ops': 3 });
+    const small = await CliFixture.open({ 'max-txn-ops': 3 });
     try {
       const pairs = many(205, 'n/');
-      for (const one of [desk, small]) {
+      for (const one of [cli, small]) {
         expect(await one.ok(['import'], { stdin: lines(pairs) })).toContain('created 205, changed 0\n');
         expect(await one.pairs('n/')).toEqual(pairs);
       }
       // Each transaction is a revision: 100 pairs at a time.
-      const { kvs } = await desk.member.client.get('n/', { prefix: true });
+      const { kvs } = await cli.member.client.get('n/', { prefix: true });
       expect(new Set(kvs.map((kv) => kv.modRevision)).size).toBe(3);
     } finally {
       await small.close();
@@ -218,8 +220,8 @@ describe('import', () => {
 
   it('splits large values across transactions', async () => {
     const value = 'v'.repeat(300 * 1024);
-    await desk.ok(['import'], { stdin: lines({ a: value, b: value, c: value }) });
-    const { kvs } = await desk.member.client.get('', { prefix: true });
+    await cli.ok(['import'], { stdin: lines({ a: value, b: value, c: value }) });
+    const { kvs } = await cli.member.client.get('', { prefix: true });
     expect(kvs.map((kv) => kv.modRevision - (kvs[0]?.modRevision ?? 0))).toEqual([0, 0, 1]);
   });
 
@@ -232,75 +234,75 @@ describe('import', () => {
     ]
       .map((o) => `${JSON.stringify(o)}\n`)
       .join('');
-    expect(await desk.ok(['import'], { stdin })).toContain('created 4, changed 0, under 2 new leases\n');
-    const { client } = desk.member;
+    expect(await cli.ok(['import'], { stdin })).toContain('created 4, changed 0, under 2 new leases\n');
+    const { client } = cli.member;
     const leases = (await client.get('', { prefix: true })).kvs.map((kv) => kv.lease);
     expect(leases[0]).toBe(leases[1]);
     expect(leases[2]).not.toBe(leases[0]);
     expect(leases[3]).toBe(0n);
     expect((await client.leaseTimeToLive(leases[2] ?? 0n)).grantedTTL).toBe(600);
     await client.delete('', { prefix: true });
-    expect(await desk.ok(['import', '--leases=skip'], { stdin })).toMatch(
+    expect(await cli.ok(['import', '--leases=skip'], { stdin })).toMatch(
       /in the way 0, 3 with a lease left out\ncreated 1, changed 0\n$/,
     );
-    expect(await desk.pairs('')).toEqual({ d: '1' });
-    expect(await desk.ok(['import', '--leases=none'], { stdin })).toContain('created 3, changed 0\n');
+    expect(await cli.pairs('')).toEqual({ d: '1' });
+    expect(await cli.ok(['import', '--leases=none'], { stdin })).toContain('created 3, changed 0\n');
     expect((await client.get('', { prefix: true })).kvs.map((kv) => kv.lease)).toEqual([0n, 0n, 0n, 0n]);
-    expect(await desk.fails(['import', '--leases=old'], { stdin })).toMatchObject({ code: 4 });
+    expect(await cli.fails(['import', '--leases=old'], { stdin })).toMatchObject({ code: 4 });
   });
 
   it('--overwrite detaches a key from its lease when the file has none', async () => {
-    const { client } = desk.member;
+    const { client } = cli.member;
     const { ID } = await client.grantLease(600);
     await client.put('a', '1', { lease: ID });
     writeFileSync(at('stays.json'), '{"a":"1"}');
-    expect(await desk.ok(['import', at('stays.json')])).toContain('unchanged 1');
-    expect(await desk.ok(['import', at('stays.json'), '--overwrite'])).toContain('changed 1');
+    expect(await cli.ok(['import', at('stays.json')])).toContain('unchanged 1');
+    expect(await cli.ok(['import', at('stays.json'), '--overwrite'])).toContain('changed 1');
     expect((await client.get('a')).kvs[0]).toMatchObject({ lease: 0n });
-    expect(await desk.ok(['import', at('stays.json'), '--overwrite'])).toContain('unchanged 1');
+    expect(await cli.ok(['import', at('stays.json'), '--overwrite'])).toContain('unchanged 1');
   });
 
   it('rejects a duplicate key and reports both line numbers', async () => {
     const twice = '{"key":"b","value":"1"}\n{"key":"a","value":"1"}\n{"key":"b","value":"2"}\n';
-    expect(await desk.failure(['import'], { stdin: twice })).toEqual(
+    expect(await cli.failure(['import'], { stdin: twice })).toEqual(
       exitsWith(3, 'duplicateKeyInInput', 'standard input:3:', 'key b', 'line 1'),
     );
     const beside = '{"key":"b","value":"1"}\n{"key":"b","value":"2"}\n';
-    expect(await desk.failure(['import'], { stdin: beside })).toEqual(
+    expect(await cli.failure(['import'], { stdin: beside })).toEqual(
       exitsWith(3, 'duplicateKeyInInput', 'standard input:2:', 'key b', 'line 1'),
     );
-    expect(await desk.ok(['import'], { stdin: lines({ b: '1', a: '1' }) })).toContain('created 2');
+    expect(await cli.ok(['import'], { stdin: lines({ b: '1', a: '1' }) })).toContain('created 2');
   });
 
   it('--to replaces the exported prefix', async () => {
-    await desk.put({ 'x/a': '1' });
+    await cli.put({ 'x/a': '1' });
     const file = at('x.jsonl');
-    await desk.run(['export', 'x/', '-o', file]);
-    await desk.ok(['import', file, '--to=deep/y/']);
-    expect(await desk.pairs('deep/')).toEqual({ 'deep/y/a': '1' });
-    expect(await desk.fails(['import', '--to=z/'], { stdin: lines({ a: '1' }) })).toMatchObject({ code: 128 });
+    await cli.run(['export', 'x/', '-o', file]);
+    await cli.ok(['import', file, '--to=deep/y/']);
+    expect(await cli.pairs('deep/')).toEqual({ 'deep/y/a': '1' });
+    expect(await cli.fails(['import', '--to=z/'], { stdin: lines({ a: '1' }) })).toMatchObject({ code: 128 });
     const foreign = '{"export":1,"prefix":"x/","revision":1}\n{"key":"w/a","value":"1"}\n{"end":true}\n';
-    expect(await desk.failure(['import', '--to=z/'], { stdin: foreign })).toEqual(
+    expect(await cli.failure(['import', '--to=z/'], { stdin: foreign })).toEqual(
       exitsWith(3, 'keyOutsidePrefix', 'w/a'),
     );
-    expect(await desk.fails(['import', '--overwrite', '--skip-existing'], { stdin: lines({ a: '1' }) })).toMatchObject({
+    expect(await cli.fails(['import', '--overwrite', '--skip-existing'], { stdin: lines({ a: '1' }) })).toMatchObject({
       code: 128,
     });
-    expect(await desk.fails(['import', file, file])).toMatchObject({ code: 128 });
+    expect(await cli.fails(['import', file, file])).toMatchObject({ code: 128 });
   });
 
   it('prompts before writing with --confirm or TSETCD_CONFIRM', async () => {
     const file = at('asked.jsonl');
     writeFileSync(file, lines({ a: '1' }));
-    expect(await desk.run(['import', file, '--confirm'], { terminal: true, stdin: 'n\n' })).toMatchObject({
+    expect(await cli.run(['import', file, '--confirm'], { terminal: true, stdin: 'n\n' })).toMatchObject({
       code: 0,
       stderr: 'Continue? [y/N] ',
     });
-    expect(await desk.pairs('')).toEqual({});
+    expect(await cli.pairs('')).toEqual({});
     expect(
-      (await desk.run(['import', file], { terminal: true, stdin: 'y\n', env: { TSETCD_CONFIRM: '1' } })).stdout,
+      (await cli.run(['import', file], { terminal: true, stdin: 'y\n', env: { TSETCD_CONFIRM: '1' } })).stdout,
     ).toContain('created 1');
-    expect(await desk.pairs('')).toEqual({ a: '1' });
+    expect(await cli.pairs('')).toEqual({ a: '1' });
   });
 });
 
@@ -322,15 +324,15 @@ describe('apply', () => {
       'notes.txt': 'app/t: 1\n',
       '.env': 'Z=9\n',
     });
-    await desk.put({ 'app/a': 'old', 'app/b': '2', 'app/c': '3' });
-    const [before] = (await desk.member.client.get('app/b')).kvs;
-    expect(await desk.ok(['apply', '-f', folder, '--dry-run'])).toBe('would create 1, change 1\n  + Z\n  ~ app/a\n');
-    expect(await desk.ok(['apply', '-f', folder])).toBe('created 1, changed 1\n');
-    expect(await desk.pairs('')).toEqual({ Z: '9', 'app/a': '1', 'app/b': '2', 'app/c': '3' });
-    expect((await desk.member.client.get('app/b')).kvs).toEqual([before]);
-    expect(await desk.ok(['apply', '-f', folder])).toBe('nothing to do\n');
-    expect(await desk.ok(['apply', '-f', folder, '--prune=app/'])).toBe('deleted 1\n');
-    expect(await desk.pairs('')).toEqual({ Z: '9', 'app/a': '1', 'app/b': '2' });
+    await cli.put({ 'app/a': 'old', 'app/b': '2', 'app/c': '3' });
+    const [before] = (await cli.member.client.get('app/b')).kvs;
+    expect(await cli.ok(['apply', '-f', folder, '--dry-run'])).toBe('would create 1, change 1\n  + Z\n  ~ app/a\n');
+    expect(await cli.ok(['apply', '-f', folder])).toBe('created 1, changed 1\n');
+    expect(await cli.pairs('')).toEqual({ Z: '9', 'app/a': '1', 'app/b': '2', 'app/c': '3' });
+    expect((await cli.member.client.get('app/b')).kvs).toEqual([before]);
+    expect(await cli.ok(['apply', '-f', folder])).toBe('nothing to do\n');
+    expect(await cli.ok(['apply', '-f', folder, '--prune=app/'])).toBe('deleted 1\n');
+    expect(await cli.pairs('')).toEqual({ Z: '9', 'app/a': '1', 'app/b': '2' });
   });
 
   it('--prune does not delete keys defined in a file that the directory scan skips', async () => {
@@ -339,57 +341,57 @@ describe('apply', () => {
     writeFileSync(join(folder, 'a.yaml'), 'm/a: 1\n');
     writeFileSync(join(folder, 'more.csv'), 'key,value\nm/b,2\n');
     writeFileSync(join(folder, 'report.csv'), 'month,sum\nMay,"2\n');
-    await desk.put({ 'm/b': '2', 'm/c': '3' });
-    const refused = await desk.failure(['apply', '-f', folder, '--prune=m/']);
+    await cli.put({ 'm/b': '2', 'm/c': '3' });
+    const refused = await cli.failure(['apply', '-f', folder, '--prune=m/']);
     expect(refused).toEqual(exitsWith(128, 'pruneOfSkippedFile', 'more.csv:2:', '--prune', 'm/b'));
-    expect(await desk.pairs('m/')).toEqual({ 'm/b': '2', 'm/c': '3' });
-    await desk.ok(['apply', '-f', folder, '-f', join(folder, 'more.csv'), '--prune=m/']);
-    expect(await desk.pairs('m/')).toEqual({ 'm/a': '1', 'm/b': '2' });
+    expect(await cli.pairs('m/')).toEqual({ 'm/b': '2', 'm/c': '3' });
+    await cli.ok(['apply', '-f', folder, '-f', join(folder, 'more.csv'), '--prune=m/']);
+    expect(await cli.pairs('m/')).toEqual({ 'm/a': '1', 'm/b': '2' });
   });
 
   it('detaches a key from its lease even if the value is unchanged', async () => {
-    const { client } = desk.member;
+    const { client } = cli.member;
     const { ID } = await client.grantLease(600);
     await client.put('k', 'v', { lease: ID });
     write({ 'a.yaml': 'k: v\n' });
-    expect(await desk.ok(['apply', '-f', join(folder, 'a.yaml')])).toBe('changed 1\n');
+    expect(await cli.ok(['apply', '-f', join(folder, 'a.yaml')])).toBe('changed 1\n');
     expect((await client.get('k')).kvs[0]?.lease).toBe(0n);
   });
 
   it('rejects duplicate keys, leases and a directory without input files', async () => {
     write({ 'a.yaml': 'k: v\n', 'b.yaml': 'k: w\n', 'c.txt': '' });
     const first = join(folder, 'a.yaml');
-    expect(await desk.failure(['apply', '-f', folder])).toEqual(
+    expect(await cli.failure(['apply', '-f', folder])).toEqual(
       exitsWith(3, 'duplicateKeyInInput', `${join(folder, 'b.yaml')}:1: k `, `${first}:1`),
     );
-    expect(await desk.fails(['apply', '-f', first, '--prune=other/'])).toMatchObject({ code: 128 });
-    expect(await desk.fails(['apply', '-f', first, 'more'])).toMatchObject({ code: 128 });
-    expect(await desk.fails(['apply', '-f', join(folder, 'none')])).toMatchObject({ code: 6 });
+    expect(await cli.fails(['apply', '-f', first, '--prune=other/'])).toMatchObject({ code: 128 });
+    expect(await cli.fails(['apply', '-f', first, 'more'])).toMatchObject({ code: 128 });
+    expect(await cli.fails(['apply', '-f', join(folder, 'none')])).toMatchObject({ code: 6 });
     write({ 'c.txt': '' });
-    expect(await desk.failure(['apply', '-f', folder])).toEqual(exitsWith(3, 'noInputFiles'));
-    expect(await desk.fails(['apply', '-f', '-'], { stdin: '{"key":"k","value":"v","lease":"1"}\n' })).toMatchObject({
+    expect(await cli.failure(['apply', '-f', folder])).toEqual(exitsWith(3, 'noInputFiles'));
+    expect(await cli.fails(['apply', '-f', '-'], { stdin: '{"key":"k","value":"v","lease":"1"}\n' })).toMatchObject({
       code: 3,
     });
   });
 
   it('splits 201 keys into three transactions', async () => {
     write({ 'a.json': JSON.stringify(many(201, 'm/')) });
-    expect(await desk.ok(['apply', '-f', folder])).toBe('created 201\n');
-    expect(Object.keys(await desk.pairs('m/'))).toHaveLength(201);
-    const { kvs } = await desk.member.client.get('m/', { prefix: true });
+    expect(await cli.ok(['apply', '-f', folder])).toBe('created 201\n');
+    expect(Object.keys(await cli.pairs('m/'))).toHaveLength(201);
+    const { kvs } = await cli.member.client.get('m/', { prefix: true });
     expect(new Set(kvs.map((kv) => kv.modRevision)).size).toBe(3);
-    expect(await desk.ok(['apply', '-f', folder])).toBe('nothing to do\n');
+    expect(await cli.ok(['apply', '-f', folder])).toBe('nothing to do\n');
   });
 
   it('--prune prompts on a terminal and lists up to 20 keys', async () => {
     write({ 'a.yaml': 'p/kept: v\n' });
-    await desk.put(many(21, 'p/'));
-    const { stderr, code } = await desk.run(['apply', '-f', folder, '--prune=p/'], { terminal: true, stdin: '\n' });
+    await cli.put(many(21, 'p/'));
+    const { stderr, code } = await cli.run(['apply', '-f', folder, '--prune=p/'], { terminal: true, stdin: '\n' });
     expect(code).toBe(0);
     expect(stderr).toContain('This will create 1, delete 21:\n  + p/kept\n  - p/0000\n');
     expect(stderr).toMatch(/ {2}- p\/0018\n {2}… and 2 more\nContinue\? \[y\/N\] $/);
-    expect(Object.keys(await desk.pairs('p/'))).toHaveLength(21);
-    expect((await desk.run(['apply', '-f', folder, '--prune=p/', '--yes'], { terminal: true })).stdout).toBe(
+    expect(Object.keys(await cli.pairs('p/'))).toHaveLength(21);
+    expect((await cli.run(['apply', '-f', folder, '--prune=p/', '--yes'], { terminal: true })).stdout).toBe(
       'created 1, deleted 21\n',
     );
   });
@@ -407,110 +409,108 @@ async function withUser(rights: Readonly<Record<string, readonly string[]>>, wor
     ['user', 'grant-role', 'u', 'some'],
     ['auth', 'enable'],
   ])
-    await desk.ok(line);
+    await cli.ok(line);
   try {
     await work();
   } finally {
-    await desk.ok(['auth', 'disable', '--user=root:r']);
+    await cli.ok(['auth', 'disable', '--user=root:r']);
     for (const line of [
       ['user', 'delete', 'u'],
       ['user', 'delete', 'root'],
       ['role', 'delete', 'some'],
     ])
-      await desk.ok(line);
+      await cli.ok(line);
   }
 }
 
 describe('copy and rename', () => {
   it('copy keeps the source keys, preserves leases and skips identical destination keys', async () => {
-    const { client } = desk.member;
+    const { client } = cli.member;
     const { ID } = await client.grantLease(600);
     await client.put('a/1', 'x', { lease: ID });
-    await desk.put({ 'a/2': 'y', 'b/2': 'y', 'b/3': 'z' });
-    expect(await desk.ok(['copy', 'a/', 'b/', '--dry-run'])).toBe('would create 1\n  + b/1\n');
-    expect(await desk.ok(['copy', 'a/', 'b/'])).toBe('created 1\n');
-    expect(await desk.pairs('')).toEqual({ 'a/1': 'x', 'a/2': 'y', 'b/1': 'x', 'b/2': 'y', 'b/3': 'z' });
+    await cli.put({ 'a/2': 'y', 'b/2': 'y', 'b/3': 'z' });
+    expect(await cli.ok(['copy', 'a/', 'b/', '--dry-run'])).toBe('would create 1\n  + b/1\n');
+    expect(await cli.ok(['copy', 'a/', 'b/'])).toBe('created 1\n');
+    expect(await cli.pairs('')).toEqual({ 'a/1': 'x', 'a/2': 'y', 'b/1': 'x', 'b/2': 'y', 'b/3': 'z' });
     expect((await client.get('b/1')).kvs[0]?.lease).toBe(ID);
   });
 
   it('replace a different destination value only with --overwrite', async () => {
-    await desk.put({ 'a/1': 'new', 'b/1': 'old' });
+    await cli.put({ 'a/1': 'new', 'b/1': 'old' });
     for (const command of ['copy', 'rename']) {
-      expect(await desk.failure([command, 'a/', 'b/'])).toEqual(
-        exitsWith(1, 'conflictingValues', 'b/1', '--overwrite'),
-      );
-      expect(await desk.pairs('')).toEqual({ 'a/1': 'new', 'b/1': 'old' });
+      expect(await cli.failure([command, 'a/', 'b/'])).toEqual(exitsWith(1, 'conflictingValues', 'b/1', '--overwrite'));
+      expect(await cli.pairs('')).toEqual({ 'a/1': 'new', 'b/1': 'old' });
     }
-    expect(await desk.ok(['copy', 'a/', 'b/', '--overwrite'])).toBe('changed 1\n');
-    await desk.put({ 'b/1': 'old' });
-    expect(await desk.ok(['rename', 'a/', 'b/', '--overwrite'])).toBe('moved 1\n');
-    expect(await desk.pairs('')).toEqual({ 'b/1': 'new' });
+    expect(await cli.ok(['copy', 'a/', 'b/', '--overwrite'])).toBe('changed 1\n');
+    await cli.put({ 'b/1': 'old' });
+    expect(await cli.ok(['rename', 'a/', 'b/', '--overwrite'])).toBe('moved 1\n');
+    expect(await cli.pairs('')).toEqual({ 'b/1': 'new' });
   });
 
   it('rename moves keys, including those already copied to the destination', async () => {
-    await desk.put({ 'a/1': 'x', 'a/2': 'y', 'b/2': 'y' });
-    const { client } = desk.member;
-    expect(await desk.ok(['rename', 'a/', 'b/', '--dry-run'])).toBe('would move 2\n  > a/1\n  > a/2\n');
-    expect(await desk.ok(['rename', 'a/', 'b/'])).toBe('moved 2\n');
-    expect(await desk.pairs('')).toEqual({ 'b/1': 'x', 'b/2': 'y' });
+    await cli.put({ 'a/1': 'x', 'a/2': 'y', 'b/2': 'y' });
+    const { client } = cli.member;
+    expect(await cli.ok(['rename', 'a/', 'b/', '--dry-run'])).toBe('would move 2\n  > a/1\n  > a/2\n');
+    expect(await cli.ok(['rename', 'a/', 'b/'])).toBe('moved 2\n');
+    expect(await cli.pairs('')).toEqual({ 'b/1': 'x', 'b/2': 'y' });
     expect((await client.get('b/2')).kvs[0]?.version).toBe(1);
-    expect(await desk.ok(['rename', 'a/', 'b/'])).toBe('nothing to do\n');
+    expect(await cli.ok(['rename', 'a/', 'b/'])).toBe('nothing to do\n');
   });
 
   it('rename requires --overwrite when the destination key has a different lease', async () => {
-    const { client } = desk.member;
+    const { client } = cli.member;
     const { ID } = await client.grantLease(600);
-    await desk.put({ 'a/1': 'x' });
+    await cli.put({ 'a/1': 'x' });
     await client.put('b/1', 'x', { lease: ID });
-    expect(await desk.ok(['copy', 'a/', 'b/'])).toBe('nothing to do\n');
-    expect(await desk.failure(['rename', 'a/', 'b/'])).toEqual(exitsWith(1, 'conflictingLeases', 'b/1', '--overwrite'));
-    expect(await desk.ok(['rename', 'a/', 'b/', '--overwrite'])).toBe('moved 1\n');
+    expect(await cli.ok(['copy', 'a/', 'b/'])).toBe('nothing to do\n');
+    expect(await cli.failure(['rename', 'a/', 'b/'])).toEqual(exitsWith(1, 'conflictingLeases', 'b/1', '--overwrite'));
+    expect(await cli.ok(['rename', 'a/', 'b/', '--overwrite'])).toBe('moved 1\n');
     await client.revokeLease(ID);
-    expect(await desk.pairs('')).toEqual({ 'b/1': 'x' });
+    expect(await cli.pairs('')).toEqual({ 'b/1': 'x' });
   });
 
   it('skip only keys whose lease also has keys that the user may not write', async () => {
-    const { client } = desk.member;
+    const { client } = cli.member;
     const { ID } = await client.grantLease(600);
     await client.put('a/1', '1', { lease: ID });
     await client.put('other', '1', { lease: ID });
-    await desk.put({ 'a/2': '2', 'a/3': '3' });
+    await cli.put({ 'a/2': '2', 'a/3': '3' });
     const skipped = exitsWith(1, 'leaseShared', 1);
     await withUser({ read: [''], readwrite: ['a/', 'b/'] }, async () => {
-      const copied = await desk.run([jsonErrors, 'copy', 'a/', 'b/', '--user=u:u']);
+      const copied = await cli.run([jsonErrors, 'copy', 'a/', 'b/', '--user=u:u']);
       expect(copied).toMatchObject({ code: 1, stdout: 'created 2\n' });
-      expect(failureOf(copied)).toEqual(skipped);
-      const moved = await desk.run([jsonErrors, 'rename', 'a/', 'b/', '--user=u:u']);
+      expect(parseFailure(copied)).toEqual(skipped);
+      const moved = await cli.run([jsonErrors, 'rename', 'a/', 'b/', '--user=u:u']);
       expect(moved).toMatchObject({ code: 1, stdout: 'moved 2\n' });
-      expect(failureOf(moved)).toEqual(skipped);
+      expect(parseFailure(moved)).toEqual(skipped);
       // Without the right to write the new keys, nothing is left out: the command fails.
-      expect((await desk.run(['copy', 'a/', 'c/', '--user=u:u'])).stderr).toContain('permission denied');
+      expect((await cli.run(['copy', 'a/', 'c/', '--user=u:u'])).stderr).toContain('permission denied');
     });
-    expect(await desk.pairs('')).toEqual({ 'a/1': '1', 'b/2': '2', 'b/3': '3', other: '1' });
+    expect(await cli.pairs('')).toEqual({ 'a/1': '1', 'b/2': '2', 'b/3': '3', other: '1' });
   });
 
   it('act on a single key with --one, and reject overlapping prefixes', async () => {
-    await desk.put({ one: '1', oneMore: '2' });
-    expect(await desk.ok(['rename', 'one', 'two', '--one'])).toBe('moved 1\n');
-    expect(await desk.pairs('')).toEqual({ oneMore: '2', two: '1' });
-    expect(await desk.ok(['rename', 'two', 'two-old', '--one'])).toBe('moved 1\n');
-    expect(await desk.ok(['copy', 'two-old', 'two', '--one'])).toBe('created 1\n');
-    expect(await desk.pairs('two')).toEqual({ two: '1', 'two-old': '1' });
-    expect(await desk.fails(['rename', 'two', 'two', '--one'])).toMatchObject({ code: 128 });
+    await cli.put({ one: '1', oneMore: '2' });
+    expect(await cli.ok(['rename', 'one', 'two', '--one'])).toBe('moved 1\n');
+    expect(await cli.pairs('')).toEqual({ oneMore: '2', two: '1' });
+    expect(await cli.ok(['rename', 'two', 'two-old', '--one'])).toBe('moved 1\n');
+    expect(await cli.ok(['copy', 'two-old', 'two', '--one'])).toBe('created 1\n');
+    expect(await cli.pairs('two')).toEqual({ two: '1', 'two-old': '1' });
+    expect(await cli.fails(['rename', 'two', 'two', '--one'])).toMatchObject({ code: 128 });
     for (const args of [
       ['a', 'ab'],
       ['ab', 'a'],
     ])
-      expect(await desk.failure(['copy', ...args])).toEqual(exitsWith(128, 'overlappingPrefixes'));
+      expect(await cli.failure(['copy', ...args])).toEqual(exitsWith(128, 'overlappingPrefixes'));
     for (const args of [['a'], ['a', 'b', 'c'], ['', 'b'], ['a', '']])
-      expect(await desk.fails(['copy', ...args])).toMatchObject({ code: 128 });
+      expect(await cli.fails(['copy', ...args])).toMatchObject({ code: 128 });
   });
 
   it('rename splits 101 keys into three transactions', async () => {
-    await desk.put(many(101, 'a/'));
-    expect(await desk.ok(['rename', 'a/', 'b/'])).toBe('moved 101\n');
-    expect(await desk.pairs('')).toEqual(many(101, 'b/'));
-    const { kvs } = await desk.member.client.get('b/', { prefix: true });
+    await cli.put(many(101, 'a/'));
+    expect(await cli.ok(['rename', 'a/', 'b/'])).toBe('moved 101\n');
+    expect(await cli.pairs('')).toEqual(many(101, 'b/'));
+    const { kvs } = await cli.member.client.get('b/', { prefix: true });
     // Two operations each, a hundred in one transaction.
     expect(new Set(kvs.map((kv) => kv.modRevision)).size).toBe(3);
   });
@@ -518,57 +518,57 @@ describe('copy and rename', () => {
 
 describe('rollback and undelete', () => {
   it('restore keys with their lease; if it expired, rollback skips and undelete warns', async () => {
-    const { client } = desk.member;
+    const { client } = cli.member;
     const [{ ID: alive }, { ID: ended }] = [await client.grantLease(600), await client.grantLease(600)];
     await client.put('l/mine', '1', { lease: alive });
     const { header } = await client.put('l/gone', '1', { lease: ended });
     await client.delete('l/mine');
     await client.revokeLease(ended);
-    expect(await desk.run(['rollback', 'l/', `--to=${header.revision}`])).toMatchObject({
+    expect(await cli.run(['rollback', 'l/', `--to=${header.revision}`])).toMatchObject({
       stdout: 'created 1\n',
       stderr: '1 key skipped, because their lease has expired\n',
     });
     expect((await client.list('l/')).map(({ key, lease }) => [String(key), lease])).toEqual([['l/mine', alive]]);
     await client.delete('l/mine');
-    await desk.ok(['undelete', 'l/mine']);
-    expect((await desk.run(['undelete', 'l/gone'])).stderr).toContain('no longer expires');
+    await cli.ok(['undelete', 'l/mine']);
+    expect((await cli.run(['undelete', 'l/gone'])).stderr).toContain('no longer expires');
     expect((await client.list('l/')).map(({ lease }) => lease)).toEqual([0n, alive]);
   });
 
   it('do not reuse a lease that has keys the user may not read', async () => {
-    const { client } = desk.member;
+    const { client } = cli.member;
     const { ID } = await client.grantLease(600);
     await client.put('l/a', '1', { lease: ID });
     await client.put('other', '1', { lease: ID });
-    const then = await desk.put({ 'l/b': '2' });
+    const then = await cli.put({ 'l/b': '2' });
     await client.delete('l/', { prefix: true });
     await withUser({ readwrite: ['l/'] }, async () => {
-      expect(await desk.run(['rollback', 'l/', `--to=${then}`, '--user=u:u'])).toMatchObject({
+      expect(await cli.run(['rollback', 'l/', `--to=${then}`, '--user=u:u'])).toMatchObject({
         stdout: 'created 1\n',
         stderr: '1 key skipped, because their lease is shared with keys that you may not read\n',
       });
-      expect((await desk.run(['undelete', 'l/a', '--user=u:u'])).stderr).toContain('no longer expires');
+      expect((await cli.run(['undelete', 'l/a', '--user=u:u'])).stderr).toContain('no longer expires');
     });
-    expect(await desk.pairs('l/')).toEqual({ 'l/a': '1', 'l/b': '2' });
+    expect(await cli.pairs('l/')).toEqual({ 'l/a': '1', 'l/b': '2' });
   });
 
   it('rollback restores changed and deleted keys, and deletes newer ones', async () => {
-    const { client } = desk.member;
-    const then = await desk.put({ 'r/a': '1', 'r/b': '2', 'r/c': '3', other: 'x' });
-    await desk.put({ 'r/a': 'changed', 'r/new': 'n', other: 'y' });
+    const { client } = cli.member;
+    const then = await cli.put({ 'r/a': '1', 'r/b': '2', 'r/c': '3', other: 'x' });
+    await cli.put({ 'r/a': 'changed', 'r/new': 'n', other: 'y' });
     await client.delete('r/b');
-    expect(await desk.ok(['rollback', 'r/', `--to=${then}`, '--dry-run'])).toBe(
+    expect(await cli.ok(['rollback', 'r/', `--to=${then}`, '--dry-run'])).toBe(
       'would create 1, delete 1, change 1\n  ~ r/a\n  + r/b\n  - r/new\n',
     );
-    expect(await desk.ok(['rollback', 'r/', `--to=${then}`])).toBe('created 1, deleted 1, changed 1\n');
-    expect(await desk.pairs('')).toEqual({ other: 'y', 'r/a': '1', 'r/b': '2', 'r/c': '3' });
+    expect(await cli.ok(['rollback', 'r/', `--to=${then}`])).toBe('created 1, deleted 1, changed 1\n');
+    expect(await cli.pairs('')).toEqual({ other: 'y', 'r/a': '1', 'r/b': '2', 'r/c': '3' });
     expect((await client.get('r/c')).kvs[0]?.version).toBe(1);
-    expect(await desk.failure(['rollback', 'r/', '--to=0'])).toEqual(exitsWith(128, 'invalidRevision'));
-    expect(await desk.fails(['rollback', '--to=1'])).toMatchObject({ code: 128 });
+    expect(await cli.failure(['rollback', 'r/', '--to=0'])).toEqual(exitsWith(128, 'invalidRevision'));
+    expect(await cli.fails(['rollback', '--to=1'])).toMatchObject({ code: 128 });
   });
 
   it("rollback restores a key's former lease, or none, even if the value is unchanged", async () => {
-    const { client } = desk.member;
+    const { client } = cli.member;
     const [own, expired, faulty] = [
       await client.grantLease(600),
       await client.grantLease(600),
@@ -576,10 +576,10 @@ describe('rollback and undelete', () => {
     ];
     await client.put('expired', '1', { lease: expired.ID });
     await client.put('leased', '1', { lease: own.ID });
-    const then = await desk.put({ other: '1', same: '2' });
+    const then = await cli.put({ other: '1', same: '2' });
     for (const key of ['expired', 'leased', 'other', 'same']) await client.put(key, '2', { lease: faulty.ID });
     await client.revokeLease(expired.ID);
-    expect(await desk.run(['rollback', '', `--to=${then}`])).toMatchObject({
+    expect(await cli.run(['rollback', '', `--to=${then}`])).toMatchObject({
       code: 0,
       stderr: expect.stringContaining('1 key') as string,
     });
@@ -592,40 +592,40 @@ describe('rollback and undelete', () => {
   });
 
   it('neither restore nor delete lock keys', async () => {
-    const { client } = desk.member;
+    const { client } = cli.member;
     const [before, since] = [(await client.grantLease(600)).ID, (await client.grantLease(600)).ID];
     const keyOf = (lease: bigint): string => `locks/job/${lease.toString(16)}`;
     const { header } = await client.put(keyOf(before), '', { lease: before });
     await client.delete(keyOf(before));
     await client.put(keyOf(since), '', { lease: since });
-    const ran = await desk.run(['rollback', 'locks/', `--to=${header.revision}`]);
-    expect(ran).toMatchObject({ code: 0, stderr: expect.stringContaining('2 keys') as string });
-    expect(await desk.fails(['undelete', keyOf(before)])).toMatchObject({ code: 1 });
-    expect(await desk.pairs('locks/')).toEqual({ [keyOf(since)]: '' });
+    const result = await cli.run(['rollback', 'locks/', `--to=${header.revision}`]);
+    expect(result).toMatchObject({ code: 0, stderr: expect.stringContaining('2 keys') as string });
+    expect(await cli.fails(['undelete', keyOf(before)])).toMatchObject({ code: 1 });
+    expect(await cli.pairs('locks/')).toEqual({ [keyOf(since)]: '' });
   });
 
   it("undelete restores a deleted key's last value", async () => {
-    await desk.put({ u: '1', there: 'x' });
-    await desk.put({ u: '2' });
-    await desk.member.client.delete('u');
-    expect(await desk.ok(['undelete', 'u'])).toBe('OK\n');
-    expect(await desk.pairs('u')).toEqual({ u: '2' });
-    expect(await desk.failure(['undelete', 'u'])).toEqual(exitsWith(1, 'keyExists'));
-    expect(await desk.failure(['undelete', 'never'])).toEqual(exitsWith(1, 'noValueInHistory'));
-    expect(await desk.fails(['undelete', ''])).toMatchObject({ code: 128 });
-    expect(await desk.fails(['undelete', 'a', 'b'])).toMatchObject({ code: 128 });
+    await cli.put({ u: '1', there: 'x' });
+    await cli.put({ u: '2' });
+    await cli.member.client.delete('u');
+    expect(await cli.ok(['undelete', 'u'])).toBe('OK\n');
+    expect(await cli.pairs('u')).toEqual({ u: '2' });
+    expect(await cli.failure(['undelete', 'u'])).toEqual(exitsWith(1, 'keyExists'));
+    expect(await cli.failure(['undelete', 'never'])).toEqual(exitsWith(1, 'noValueInHistory'));
+    expect(await cli.fails(['undelete', ''])).toMatchObject({ code: 128 });
+    expect(await cli.fails(['undelete', 'a', 'b'])).toMatchObject({ code: 128 });
   });
 });
 
 describe('diff', () => {
   it('prints added, removed and changed keys, and exits with status 1', async () => {
-    await desk.put({ 'l/a': '1', 'l/b': '2', 'l/s': '=', 'r/b': '3', 'r/c': '4', 'r/s': '=' });
-    const all = await desk.run(['diff', 'l/', 'r/']);
+    await cli.put({ 'l/a': '1', 'l/b': '2', 'l/s': '=', 'r/b': '3', 'r/c': '4', 'r/s': '=' });
+    const all = await cli.run(['diff', 'l/', 'r/']);
     expect(all).toMatchObject({ code: 1, stderr: '', stdout: '- a\n    - 1\n~ b\n    - 2\n    + 3\n+ c\n    + 4\n' });
-    expect((await desk.run(['diff', 'l/', 'r/', '--keys-only'], { terminal: true })).stderr).toBe(
+    expect((await cli.run(['diff', 'l/', 'r/', '--keys-only'], { terminal: true })).stderr).toBe(
       '1 added, 1 removed, 1 changed\n',
     );
-    const json = (await desk.run(['diff', 'l/', 'r/', '-w', 'jsonl', '--utf8'])).stdout
+    const json = (await cli.run(['diff', 'l/', 'r/', '-w', 'jsonl', '--utf8'])).stdout
       .trimEnd()
       .split('\n')
       .map((l) => JSON.parse(l) as object);
@@ -635,32 +635,32 @@ describe('diff', () => {
       { change: 'added', new: { key: 'r/c' } },
     ]);
     expect(json[0]).not.toHaveProperty('new');
-    expect(await desk.run(['diff', 'l/', 'l/'])).toMatchObject({ code: 0, stdout: '', stderr: '' });
-    expect((await desk.run(['diff', 'r/', 'l/', '--keys-only'])).stdout).toBe('+ a\n~ b\n- c\n');
+    expect(await cli.run(['diff', 'l/', 'l/'])).toMatchObject({ code: 0, stdout: '', stderr: '' });
+    expect((await cli.run(['diff', 'r/', 'l/', '--keys-only'])).stdout).toBe('+ a\n~ b\n- c\n');
   });
 
   it('compares two revisions or two clusters', async () => {
-    const then = await desk.put({ a: '1' });
-    await desk.put({ b: '2' });
-    expect((await desk.run(['diff', `--rev=${then}`])).stdout).toBe('+ b\n    + 2\n');
-    expect((await desk.run(['diff', `--other-rev=${then}`])).stdout).toBe('- b\n    - 2\n');
-    expect((await desk.run(['diff', '', `--other-endpoints=${desk.member.endpoints.join(',')}`])).code).toBe(0);
-    expect(await desk.failure(['diff', 'a'])).toEqual(exitsWith(128, 'nothingToCompare'));
-    expect(await desk.fails(['diff', 'a', 'b', 'c'])).toMatchObject({ code: 128 });
-    expect(await desk.failure(['diff', '--rev=-1'])).toEqual(exitsWith(128, 'invalidRevision', '--rev'));
-    expect(await desk.fails(['diff', 'a', 'b', '-w', 'table'])).toMatchObject({ code: 4 });
+    const then = await cli.put({ a: '1' });
+    await cli.put({ b: '2' });
+    expect((await cli.run(['diff', `--rev=${then}`])).stdout).toBe('+ b\n    + 2\n');
+    expect((await cli.run(['diff', `--other-rev=${then}`])).stdout).toBe('- b\n    - 2\n');
+    expect((await cli.run(['diff', '', `--other-endpoints=${cli.member.endpoints.join(',')}`])).code).toBe(0);
+    expect(await cli.failure(['diff', 'a'])).toEqual(exitsWith(128, 'nothingToCompare'));
+    expect(await cli.fails(['diff', 'a', 'b', 'c'])).toMatchObject({ code: 128 });
+    expect(await cli.failure(['diff', '--rev=-1'])).toEqual(exitsWith(128, 'invalidRevision', '--rev'));
+    expect(await cli.fails(['diff', 'a', 'b', '-w', 'table'])).toMatchObject({ code: 4 });
   });
 
   it('--decode prints only the changed lines with context', async () => {
     const lines = Array.from({ length: 20 }, (_, i) => `"l${String(i).padStart(2, '0')}": ${i}`);
     const text = (some: readonly string[]): string => `{${some.join(', ')}}`;
-    await desk.put({
+    await cli.put({
       'l/a': text(lines),
       'r/a': text([...lines.slice(0, 10), '"l10": 99', ...lines.slice(11)]),
       'l/same': '{"a": 1}',
       'r/same': '{"a":1}',
     });
-    const { stdout, code } = await desk.run(['diff', 'l/', 'r/', '--decode=json']);
+    const { stdout, code } = await cli.run(['diff', 'l/', 'r/', '--decode=json']);
     expect(code).toBe(1);
     expect(stdout.split('\n').filter((l) => /^ {4}[-+]/.test(l))).toEqual(['    -   "l10": 10,', '    +   "l10": 99,']);
     expect(stdout).not.toContain('same');
@@ -672,11 +672,11 @@ describe('diff', () => {
 describe('history, du and find', () => {
   /** What `history --times` prints, with T for each time. */
   const history = async (...words: string[]): Promise<string> =>
-    (await desk.ok(['history', '--times', ...words])).replaceAll(/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ/g, 'T');
+    (await cli.ok(['history', '--times', ...words])).replaceAll(/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ/g, 'T');
 
   it('history prints changes in columns, and only the newest with --limit', async () => {
-    const first = await desk.put({ h: 'one' });
-    const { client } = desk.member;
+    const first = await cli.put({ h: 'one' });
+    const { client } = cli.member;
     const { ID } = await client.grantLease(600);
     await client.put('h', 'two', { lease: ID });
     await client.delete('h');
@@ -685,32 +685,32 @@ describe('history, du and find', () => {
       `${first}  put     version 1  T  one\n${first + 1}  put     version 2  T  two (lease ${lease})\n${first + 2}  delete             T\n`,
     );
     expect(await history('h', '--limit=1')).toBe(`${first + 2}  delete    T\n`);
-    expect(await desk.ok(['history', 'h', '--limit=1'])).toBe(`${first + 2}  delete\n`);
-    expect(await desk.ok(['history', 'h', '-w', 'grid', `--to-rev=${first + 1}`, '--limit=1'])).toMatch(
+    expect(await cli.ok(['history', 'h', '--limit=1'])).toBe(`${first + 2}  delete\n`);
+    expect(await cli.ok(['history', 'h', '-w', 'grid', `--to-rev=${first + 1}`, '--limit=1'])).toMatch(
       new RegExp(`put +│ 2 +│ two +│ ${lease}`),
     );
-    expect(JSON.parse(await desk.ok(['history', 'h', '-w', 'jsonl', '--utf8', '--limit=1']))).toMatchObject({
+    expect(JSON.parse(await cli.ok(['history', 'h', '-w', 'jsonl', '--utf8', '--limit=1']))).toMatchObject({
       type: 'DELETE',
       kv: { key: 'h' },
     });
-    expect(await desk.fails(['history', ''])).toMatchObject({ code: 128 });
-    expect(await desk.fails(['history', 'a', 'b'])).toMatchObject({ code: 128 });
-    expect(await desk.fails(['history', 'a', '-w', 'table'])).toMatchObject({ code: 4 });
+    expect(await cli.fails(['history', ''])).toMatchObject({ code: 128 });
+    expect(await cli.fails(['history', 'a', 'b'])).toMatchObject({ code: 128 });
+    expect(await cli.fails(['history', 'a', '-w', 'table'])).toMatchObject({ code: 4 });
   });
 
   it('history prints the surviving version after a compaction at the latest revision', async () => {
-    const last = await desk.put({ h: '1', other: 'x' });
-    await desk.member.client.compact(last);
+    const last = await cli.put({ h: '1', other: 'x' });
+    await cli.member.client.compact(last);
     expect(await history('h')).toBe(`${last - 1}  put  version 1  T  1\n`);
-    expect(await desk.ok(['history', 'h', `--to-rev=${last - 2}`])).toBe('');
-    expect(await desk.failure(['undelete', 'h'])).toEqual(exitsWith(1, 'keyExists'));
+    expect(await cli.ok(['history', 'h', `--to-rev=${last - 2}`])).toBe('');
+    expect(await cli.failure(['undelete', 'h'])).toEqual(exitsWith(1, 'keyExists'));
   });
 
   it('du sums key and value sizes by prefix, with and without history', async () => {
-    await desk.put({ 'd/a/1': '12345', 'd/a/2': '1', 'd/b/x/1': '1', 'd/top': '' });
-    const last = await desk.put({ 'd/a/1': '1' });
+    await cli.put({ 'd/a/1': '12345', 'd/a/2': '1', 'd/b/x/1': '1', 'd/top': '' });
+    const last = await cli.put({ 'd/a/1': '1' });
     const json = async (...words: string[]): Promise<unknown> =>
-      JSON.parse(await desk.ok(['du', 'd/', '-w', 'json', ...words]));
+      JSON.parse(await cli.ok(['du', 'd/', '-w', 'json', ...words]));
     expect(await json()).toEqual({
       total: { name: 'd/', keys: 4, bytes: 6 + 6 + 8 + 5, historyBytes: 6 + 6 + 8 + 5 + 10 },
       folders: [
@@ -727,7 +727,7 @@ describe('history, du and find', () => {
         { name: 'd/top' },
       ],
     });
-    const rows = (await desk.ok(['du', 'd/']))
+    const rows = (await cli.ok(['du', 'd/']))
       .trimEnd()
       .split('\n')
       .map((l) => l.trim().split(/ {2,}/));
@@ -738,21 +738,21 @@ describe('history, du and find', () => {
       ['5 B', '5 B', '1', 'd/top'],
       ['25 B', '35 B', '4', 'total'],
     ]);
-    await desk.member.client.compact(last, { physical: true });
+    await cli.member.client.compact(last, { physical: true });
     expect(await json()).toMatchObject({ total: { bytes: 25, historyBytes: 25 } });
     // What compaction kept of a key is there, too, when the key has been replaced since.
-    await desk.put({ 'd/a/1': '123' });
+    await cli.put({ 'd/a/1': '123' });
     expect(await json()).toMatchObject({
       total: { bytes: 27, historyBytes: 27 + 6 },
       folders: [{ name: 'd/a/', historyBytes: 20 }, {}, {}],
     });
-    expect((await desk.ok(['du', '--now'])).split('\n')[0]?.trim()).toMatch(/^now +keys$/);
-    expect(await desk.failure(['du', '--depth=0'])).toEqual(exitsWith(128, 'invalidDepth', '--depth'));
-    expect(await desk.fails(['du', 'a', 'b'])).toMatchObject({ code: 128 });
+    expect((await cli.ok(['du', '--now'])).split('\n')[0]?.trim()).toMatch(/^now +keys$/);
+    expect(await cli.failure(['du', '--depth=0'])).toEqual(exitsWith(128, 'invalidDepth', '--depth'));
+    expect(await cli.fails(['du', 'a', 'b'])).toMatchObject({ code: 128 });
   });
 
   it('find prints the keys that match all given conditions', async () => {
-    await desk.put({
+    await cli.put({
       's/a/port': '80',
       's/b/port': '8080',
       's/b/host': '10.0.0.7',
@@ -760,7 +760,7 @@ describe('history, du and find', () => {
       big: 'x'.repeat(1001),
     });
     const found = async (...words: string[]): Promise<string[]> =>
-      (await desk.ok(['find', ...words])).split('\n').slice(0, -1);
+      (await cli.ok(['find', ...words])).split('\n').slice(0, -1);
     expect(await found('--name=s/*/port')).toEqual(['s/a/port', 's/b/port']);
     expect(await found('--name=**port', '--value=80')).toEqual(['s/a/port', 's/b/port', 't/c/port']);
     expect(await found('t/', '--value=80')).toEqual(['t/c/port']);
@@ -775,17 +775,17 @@ describe('history, du and find', () => {
     expect(await found('--larger=1001')).toEqual([]);
     expect(await found('--larger=0.5ki')).toEqual(['big']);
     expect(await found('s/')).toEqual(['s/a/port', 's/b/host', 's/b/port']);
-    expect(await desk.fails(['find', '--larger=much'])).toMatchObject({ code: 128 });
-    expect(await desk.fails(['find', 'a', 'b'])).toMatchObject({ code: 128 });
+    expect(await cli.fails(['find', '--larger=much'])).toMatchObject({ code: 128 });
+    expect(await cli.fails(['find', 'a', 'b'])).toMatchObject({ code: 128 });
   });
 });
 
 describe('edit', () => {
-  const edit = (script: string, ...words: string[]): ReturnType<Desk['run']> =>
-    desk.run(['edit', ...words], { env: { PATH: process.env['PATH'], EDITOR: `sh -c '${script}' sh` } });
+  const edit = (script: string, ...words: string[]): ReturnType<CliFixture['run']> =>
+    cli.run(['edit', ...words], { env: { PATH: process.env['PATH'], EDITOR: `sh -c '${script}' sh` } });
 
   it("writes the edited value and keeps the key's lease", async () => {
-    const { client } = desk.member;
+    const { client } = cli.member;
     const { ID } = await client.grantLease(600);
     await client.put('e/app.yaml', 'old', { lease: ID });
     expect(
@@ -795,14 +795,14 @@ describe('edit', () => {
       stdout: 'OK\n',
     });
     expect((await client.get('e/app.yaml')).kvs[0]).toMatchObject({ lease: ID, version: 2 });
-    expect(await desk.pairs('e/')).toEqual({ 'e/app.yaml': 'new' });
+    expect(await cli.pairs('e/')).toEqual({ 'e/app.yaml': 'new' });
     expect(await edit('printf made > "$1"', 'e/new')).toMatchObject({ code: 0 });
     expect(await edit('true', 'e/new')).toMatchObject({ code: 0, stdout: '', stderr: 'nothing was changed\n' });
-    expect(await desk.pairs('e/new')).toEqual({ 'e/new': 'made' });
+    expect(await cli.pairs('e/new')).toEqual({ 'e/new': 'made' });
   });
 
   it('preserves whether the value ends with a newline', async () => {
-    const { client } = desk.member;
+    const { client } = cli.member;
     /** As vim and nano save: each line has an end. */
     const saving = (change: string): string => `sed -i -e "${change}" -e "\\$a\\\\" "$1"`;
     for (const [value, changed] of [
@@ -823,41 +823,41 @@ describe('edit', () => {
       expect(Buffer.from((await client.get('e/port')).kvs[0]?.value ?? []).toString('latin1')).toBe(changed);
     }
     expect(await edit('echo 9090 > "$1"', 'e/new')).toMatchObject({ code: 0 });
-    expect(await desk.pairs('e/new')).toEqual({ 'e/new': '9090\n' });
+    expect(await cli.pairs('e/new')).toEqual({ 'e/new': '9090\n' });
   });
 
   it('accepts keys that are not valid file names', async () => {
     const keys = ['e/..', 'e/.', `e/${'k'.repeat(300)}.yaml`];
     for (const key of keys) expect(await edit('printf new > "$1"', key)).toMatchObject({ code: 0, stdout: 'OK\n' });
-    expect(Object.keys(await desk.pairs('e/')).sort()).toEqual(keys.sort());
+    expect(Object.keys(await cli.pairs('e/')).sort()).toEqual(keys.sort());
   });
 
   it('writes nothing but keeps the saved file when the editor fails, and prefers VISUAL', async () => {
-    await desk.put({ e: 'old' });
+    await cli.put({ e: 'old' });
     const failed = await edit('exit 3', 'e', jsonErrors);
-    expect(failureOf(failed)).toEqual(exitsWith(1, 'editorFailed', 3));
+    expect(parseFailure(failed)).toEqual(exitsWith(1, 'editorFailed', 3));
     expect(failed.stderr.split('\n').slice(0, -2)).toEqual([]);
     const killed = await edit('printf new > "$1"; kill -9 $$', 'e', jsonErrors);
     const [, kept = ''] = /^Your text is in (.*)\n/.exec(killed.stderr) ?? [];
-    expect(failureOf(killed)).toEqual(exitsWith(1, 'editorFailed'));
+    expect(parseFailure(killed)).toEqual(exitsWith(1, 'editorFailed'));
     expect(readFileSync(kept, 'utf8')).toBe('new');
     rmSync(join(kept, '..'), { recursive: true });
     const env = { PATH: process.env['PATH'], EDITOR: 'false', VISUAL: 'true' };
-    expect(await desk.run(['edit', 'e'], { env })).toMatchObject({ code: 0, stderr: 'nothing was changed\n' });
-    expect(await desk.pairs('e')).toEqual({ e: 'old' });
-    expect(await desk.fails(['edit'])).toMatchObject({ code: 128 });
-    expect(await desk.fails(['edit', ''])).toMatchObject({ code: 128 });
+    expect(await cli.run(['edit', 'e'], { env })).toMatchObject({ code: 0, stderr: 'nothing was changed\n' });
+    expect(await cli.pairs('e')).toEqual({ e: 'old' });
+    expect(await cli.fails(['edit'])).toMatchObject({ code: 128 });
+    expect(await cli.fails(['edit', ''])).toMatchObject({ code: 128 });
   });
 
   it('--decode=json pretty-prints for the editor, stores one line, and rejects invalid JSON', async () => {
-    await desk.put({ 'e/j': '{"a":1,"b":2}' });
+    await cli.put({ 'e/j': '{"a":1,"b":2}' });
     expect(await edit('sed -i "s/2/3/" "$1"; test $(wc -l < "$1") -gt 2', 'e/j', '--decode=json')).toMatchObject({
       code: 0,
     });
-    expect(await desk.pairs('e/j')).toEqual({ 'e/j': '{"a":1,"b":3}' });
-    const ran = await edit('echo "{" > "$1"', 'e/j', '--decode=json', jsonErrors);
-    const [, kept = ''] = /^Your text is in (.*)\n/.exec(ran.stderr) ?? [];
-    expect(failureOf(ran)).toEqual(exitsWith(1, 'editRejected'));
+    expect(await cli.pairs('e/j')).toEqual({ 'e/j': '{"a":1,"b":3}' });
+    const result = await edit('echo "{" > "$1"', 'e/j', '--decode=json', jsonErrors);
+    const [, kept = ''] = /^Your text is in (.*)\n/.exec(result.stderr) ?? [];
+    expect(parseFailure(result)).toEqual(exitsWith(1, 'editRejected'));
     expect(readFileSync(kept, 'utf8')).toBe('{\n');
     rmSync(join(kept, '..'), { recursive: true });
   });

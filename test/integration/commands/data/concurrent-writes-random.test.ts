@@ -8,7 +8,7 @@ import { beforeAll, expect, it, vi } from 'vitest';
 import { KV, type MethodDef } from '../../../../src/api/gen/methods.ts';
 import { forEachHistoryEvent, type KeyChange } from '../../../../src/bulk/key-history.ts';
 import { CommandInvocation } from '../../../../src/commands/cli/invocation.ts';
-import { Desk } from '../../../support/command-line.ts';
+import { CliFixture } from '../../../support/command-line.ts';
 import { random } from '../../../support/random.ts';
 import { scratch } from '../../../support/scratch.ts';
 
@@ -19,10 +19,10 @@ const dir = scratch().dir;
 const file = join(dir, 'wanted.json');
 const names = Array.from({ length: keys }, (_, i) => String(10 + i));
 
-let desk: Desk;
+let cli: CliFixture;
 beforeAll(async () => {
   // Few operations at once: more moments for others to write.
-  desk = await Desk.open({ 'max-txn-ops': 5 });
+  cli = await CliFixture.open({ 'max-txn-ops': 5 });
 });
 
 type Pairs = Readonly<Record<string, string>>;
@@ -81,7 +81,7 @@ class Others {
   }
 
   async write(): Promise<void> {
-    const { client } = desk.member;
+    const { client } = cli.member;
     const key = `${this.#next() < 0.5 ? 'a/' : 'b/'}${names[Math.floor(this.#next() * keys)] ?? ''}`;
     // A deletion of what is not there would be no revision of its own.
     const deletes = this.#next() < 0.3 && (await client.getOne(key)) !== undefined;
@@ -94,20 +94,20 @@ it.each(Object.keys(jobs).flatMap((name) => Array.from({ length: rounds }, (_, i
   '%s loses no concurrent write, and completes when rerun (seed %d)',
   async (name, seed) => {
     const next = random(seed);
-    const { client } = desk.member;
+    const { client } = cli.member;
     const some = (prefix: string, value: string): Pairs =>
       Object.fromEntries(names.filter(() => next() < 0.7).map((n) => [prefix + n, `${value} ${n}`]));
     await client.delete('', { prefix: true });
-    await desk.put({ 'a/10': 'then', ...some('a/', 'then'), ...some('b/', 'then') });
-    const then = { pairs: await desk.pairs(''), revision: (await client.get('a/10')).header?.revision ?? 0 };
-    await desk.put({ 'a/11': 'now', ...some('a/', 'now') });
+    await cli.put({ 'a/10': 'then', ...some('a/', 'then'), ...some('b/', 'then') });
+    const then = { pairs: await cli.pairs(''), revision: (await client.get('a/10')).header?.revision ?? 0 };
+    await cli.put({ 'a/11': 'now', ...some('a/', 'now') });
     if (name === 'undelete') await client.delete('a/10');
     const wanted = { 'a/11': 'wanted', ...some('a/', 'wanted') };
     writeFileSync(file, JSON.stringify(wanted));
     const job = jobs[name]?.(then, wanted);
     if (job === undefined) throw new Error(name);
 
-    const there = await desk.pairs('');
+    const there = await cli.pairs('');
     /** Keys that the plan may have found missing. */
     const absent = new Set(
       ['a/', 'b/'].flatMap((prefix) => names.map((n) => prefix + n)).filter((key) => !Object.hasOwn(there, key)),
@@ -124,7 +124,7 @@ it.each(Object.keys(jobs).flatMap((name) => Array.from({ length: rounds }, (_, i
       if (method.path === KV.txn.path) while (next() < 0.5) await others.write();
       return call.call(this, method, request as object, options);
     } as typeof call);
-    const ran = await desk.run(job.words, { env: job.env ?? {} });
+    const result = await cli.run(job.words, { env: job.env ?? {} });
     calls.mockRestore();
 
     const to = (await client.get('a/10')).header?.revision ?? 0;
@@ -149,19 +149,19 @@ it.each(Object.keys(jobs).flatMap((name) => Array.from({ length: rounds }, (_, i
     if (to >= from)
       await forEachHistoryEvent(client, { key: all, rangeEnd: all }, { from, to, timeoutMs: 10_000 }, see);
     // Whatever the command did not do it tells.
-    const named = [...ran.stderr.matchAll(/^ {2}(\S+)$/gm)].map(([, key = '']) => key);
-    expect(ran.code, ran.stderr).toBe(ran.stderr === '' || ran.stderr === 'nothing was changed\n' ? 0 : 1);
+    const named = [...result.stderr.matchAll(/^ {2}(\S+)$/gm)].map(([, key = '']) => key);
+    expect(result.code, result.stderr).toBe(result.stderr === '' || result.stderr === 'nothing was changed\n' ? 0 : 1);
     for (const key of named) expect(ours.has(key), `${key} was left alone`).toBe(false);
 
     if (ofOneKey.includes(name)) {
-      if (name === 'edit' && ran.code === 1)
-        rmSync(join(/^Your text is in (.*)$/m.exec(ran.stderr)?.[1] ?? '', '..'), { recursive: true });
+      if (name === 'edit' && result.code === 1)
+        rmSync(join(/^Your text is in (.*)$/m.exec(result.stderr)?.[1] ?? '', '..'), { recursive: true });
       return;
     }
     // Nobody is there any more: what is left is done now, and then there is nothing to do.
-    const before = await desk.pairs('');
-    expect(await desk.run(job.words)).toMatchObject({ code: 0, stderr: '' });
-    expect(await desk.pairs('')).toEqual(job.result(before));
-    expect(await desk.ok(job.words)).toMatch(/nothing to do|created 0, changed 0/);
+    const before = await cli.pairs('');
+    expect(await cli.run(job.words)).toMatchObject({ code: 0, stderr: '' });
+    expect(await cli.pairs('')).toEqual(job.result(before));
+    expect(await cli.ok(job.words)).toMatch(/nothing to do|created 0, changed 0/);
   },
 );

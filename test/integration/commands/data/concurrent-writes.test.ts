@@ -6,18 +6,18 @@ import { KV, type MethodDef } from '../../../../src/api/gen/methods.ts';
 import type { TxnRequest } from '../../../../src/api/gen/etcdserverpb.ts';
 import type { MessageInit } from '../../../../src/api/proto-io.ts';
 import { CommandInvocation } from '../../../../src/commands/cli/invocation.ts';
-import { Desk } from '../../../support/command-line.ts';
-import type { Ran } from '../../../support/member.ts';
+import { CliFixture } from '../../../support/command-line.ts';
+import type { RunResult } from '../../../support/member.ts';
 import { scratch } from '../../../support/scratch.ts';
-import { exitsWith, failureOf, jsonErrors } from '../../../support/error-reason.ts';
+import { exitsWith, parseFailure, jsonErrors } from '../../../support/error-reason.ts';
 
-let desk: Desk;
+let cli: CliFixture;
 const dir = scratch().dir;
 beforeAll(async () => {
-  desk = await Desk.open();
+  cli = await CliFixture.open();
 });
 beforeEach(async () => {
-  await desk.member.client.delete('', { prefix: true });
+  await cli.member.client.delete('', { prefix: true });
 });
 afterEach(() => {
   vi.restoreAllMocks();
@@ -48,47 +48,47 @@ const lines = (pairs: Readonly<Record<string, string>>): string =>
     .join('');
 
 /** The lines of standard error above the error. */
-const listed = ({ stderr }: Ran): string[] => stderr.split('\n').slice(0, -2);
+const listed = ({ stderr }: RunResult): string[] => stderr.split('\n').slice(0, -2);
 
 describe('a key written concurrently by another client', () => {
   it('is skipped by `import`, which writes the other keys', async () => {
-    before(once(writes), () => desk.put({ b: 'theirs' }));
-    const ran = await desk.run([jsonErrors, 'import'], { stdin: lines({ a: '1', b: '2', c: '3' }) });
-    expect([ran.stdout.split('\n')[1], listed(ran)]).toEqual(['created 2, changed 0', ['  b']]);
-    expect(failureOf(ran)).toEqual(exitsWith(1, 'changedKeysSkipped', '1 key ', 'import'));
-    expect(await desk.pairs('')).toEqual({ a: '1', b: 'theirs', c: '3' });
+    before(once(writes), () => cli.put({ b: 'theirs' }));
+    const result = await cli.run([jsonErrors, 'import'], { stdin: lines({ a: '1', b: '2', c: '3' }) });
+    expect([result.stdout.split('\n')[1], listed(result)]).toEqual(['created 2, changed 0', ['  b']]);
+    expect(parseFailure(result)).toEqual(exitsWith(1, 'changedKeysSkipped', '1 key ', 'import'));
+    expect(await cli.pairs('')).toEqual({ a: '1', b: 'theirs', c: '3' });
   });
 
   it('is skipped by `apply` and `copy`', async () => {
     const file = join(dir, 'a.env');
     writeFileSync(file, 'A=1\nB=2\n');
-    before(once(writes), () => desk.put({ A: 'theirs', B: 'theirs' }));
-    const applied = await desk.run([jsonErrors, 'apply', '-f', file]);
+    before(once(writes), () => cli.put({ A: 'theirs', B: 'theirs' }));
+    const applied = await cli.run([jsonErrors, 'apply', '-f', file]);
     expect([applied.stdout, listed(applied)]).toEqual(['nothing to do\n', ['  A', '  B']]);
-    expect(failureOf(applied)).toEqual(exitsWith(1, 'changedKeysSkipped', 2));
+    expect(parseFailure(applied)).toEqual(exitsWith(1, 'changedKeysSkipped', 2));
     vi.restoreAllMocks();
-    await desk.put({ 'from/a': '1', 'from/b': '2' });
-    before(once(writes), () => desk.put({ 'to/b': 'theirs' }));
-    const copied = await desk.run([jsonErrors, 'copy', 'from/', 'to/']);
+    await cli.put({ 'from/a': '1', 'from/b': '2' });
+    before(once(writes), () => cli.put({ 'to/b': 'theirs' }));
+    const copied = await cli.run([jsonErrors, 'copy', 'from/', 'to/']);
     expect([copied.stdout, listed(copied)]).toEqual(['created 1\n', ['  to/b']]);
-    expect(failureOf(copied)).toEqual(exitsWith(1, 'changedKeysSkipped', 1));
-    expect(await desk.pairs('to/')).toEqual({ 'to/a': '1', 'to/b': 'theirs' });
+    expect(parseFailure(copied)).toEqual(exitsWith(1, 'changedKeysSkipped', 1));
+    expect(await cli.pairs('to/')).toEqual({ 'to/a': '1', 'to/b': 'theirs' });
   });
 
   it('is not moved by `rename`', async () => {
-    await desk.put({ 'from/a': '1' });
-    before(once(writes), () => desk.put({ 'from/a': 'newer' }));
-    expect(await desk.run(['rename', 'from/', 'to/'])).toMatchObject({ code: 1, stdout: 'nothing to do\n' });
-    expect(await desk.pairs('')).toEqual({ 'from/a': 'newer' });
+    await cli.put({ 'from/a': '1' });
+    before(once(writes), () => cli.put({ 'from/a': 'newer' }));
+    expect(await cli.run(['rename', 'from/', 'to/'])).toMatchObject({ code: 1, stdout: 'nothing to do\n' });
+    expect(await cli.pairs('')).toEqual({ 'from/a': 'newer' });
   });
 
   it('is not overwritten by `edit`, which keeps the edited text in a file', async () => {
-    await desk.put({ k: 'old' });
-    before(once(writes), () => desk.put({ k: 'theirs' }));
+    await cli.put({ k: 'old' });
+    before(once(writes), () => cli.put({ k: 'theirs' }));
     const env = { PATH: process.env['PATH'], EDITOR: `sh -c 'printf mine > "$1"' sh` };
-    const ran = await desk.run([jsonErrors, 'edit', 'k'], { env });
-    expect([failureOf(ran), await desk.pairs('')]).toEqual([exitsWith(1, 'keyChanged'), { k: 'theirs' }]);
-    const [, kept = ''] = /^Your text is in (.*\/k)\n/.exec(ran.stderr) ?? [];
+    const result = await cli.run([jsonErrors, 'edit', 'k'], { env });
+    expect([parseFailure(result), await cli.pairs('')]).toEqual([exitsWith(1, 'keyChanged'), { k: 'theirs' }]);
+    const [, kept = ''] = /^Your text is in (.*\/k)\n/.exec(result.stderr) ?? [];
     expect(kept).not.toBe('');
     rmSync(join(kept, '..'), { recursive: true });
   });
@@ -96,15 +96,15 @@ describe('a key written concurrently by another client', () => {
   it('is listed by `import`, up to 20 keys', async () => {
     const pairs = Object.fromEntries(Array.from({ length: 21 }, (_, i) => [`k${10 + i}`, '1']));
     before(once(writes), async () => {
-      for (const key of Object.keys(pairs)) await desk.put({ [key]: 'theirs' });
+      for (const key of Object.keys(pairs)) await cli.put({ [key]: 'theirs' });
     });
-    const ran = await desk.run([jsonErrors, 'import'], { stdin: lines(pairs) });
-    expect(listed(ran)).toEqual(
+    const result = await cli.run([jsonErrors, 'import'], { stdin: lines(pairs) });
+    expect(listed(result)).toEqual(
       Object.keys(pairs)
         .slice(0, 20)
         .map((key) => `  ${key}`),
     );
-    expect(failureOf(ran)).toEqual(exitsWith(1, 'changedKeysSkipped', 21));
+    expect(parseFailure(result)).toEqual(exitsWith(1, 'changedKeysSkipped', 21));
   });
 });
 
@@ -116,32 +116,32 @@ describe('an import', () => {
     let looks = 0;
     before(
       (txn) => !writes(txn) && ++looks === 2,
-      async () => desk.member.client.compact(await act()),
+      async () => cli.member.client.compact(await act()),
     );
   };
 
   it('continues when the revision of its plan is compacted', async () => {
-    await desk.put({ k100: 'old', k249: 'old' });
-    atSecondLook(() => desk.put({ elsewhere: '' }));
-    expect(await desk.run(['import', '--overwrite'], { stdin: lines(many(150)) })).toMatchObject({
+    await cli.put({ k100: 'old', k249: 'old' });
+    atSecondLook(() => cli.put({ elsewhere: '' }));
+    expect(await cli.run(['import', '--overwrite'], { stdin: lines(many(150)) })).toMatchObject({
       code: 0,
       stdout: expect.stringMatching(/\ncreated 148, changed 2\n$/) as string,
       stderr: '',
     });
-    expect(await desk.pairs('')).toEqual({ ...many(150), elsewhere: '' });
+    expect(await cli.pairs('')).toEqual({ ...many(150), elsewhere: '' });
   });
 
   it('skips keys changed after planning, even if the history was compacted since', async () => {
-    await desk.put({ k100: 'old', k101: 'old' });
+    await cli.put({ k100: 'old', k101: 'old' });
     atSecondLook(async () => {
-      await desk.member.client.delete('k101');
-      return desk.put({ k100: 'theirs' });
+      await cli.member.client.delete('k101');
+      return cli.put({ k100: 'theirs' });
     });
-    const ran = await desk.run([jsonErrors, 'import', '--overwrite'], { stdin: lines(many(150)) });
-    expect(listed(ran)).toEqual(['  k100', '  k101']);
-    expect(failureOf(ran)).toEqual(exitsWith(1, 'changedKeysSkipped', 2, 'import'));
+    const result = await cli.run([jsonErrors, 'import', '--overwrite'], { stdin: lines(many(150)) });
+    expect(listed(result)).toEqual(['  k100', '  k101']);
+    expect(parseFailure(result)).toEqual(exitsWith(1, 'changedKeysSkipped', 2, 'import'));
     const { k101: _, ...others } = many(150);
-    expect(await desk.pairs('')).toEqual({ ...others, k100: 'theirs' });
+    expect(await cli.pairs('')).toEqual({ ...others, k100: 'theirs' });
   });
 
   it('grants one lease per lease id in the file, with a TTL of at least one second', async () => {
@@ -160,7 +160,7 @@ describe('an import', () => {
       if (method.name === 'LeaseGrant') granted.push(request);
       return call.call(this, method, request as object, options);
     } as typeof call);
-    expect(await desk.ok(['import'], { stdin: stdin.map((o) => `${JSON.stringify(o)}\n`).join('') })).toContain(
+    expect(await cli.ok(['import'], { stdin: stdin.map((o) => `${JSON.stringify(o)}\n`).join('') })).toContain(
       'created 2, changed 0, under 1 new lease\n',
     );
     expect(granted).toEqual([{ TTL: 1 }]);

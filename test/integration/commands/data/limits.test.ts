@@ -4,11 +4,11 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { parseByteSizeFlag } from '../../../../src/commands/data/find.ts';
 import { badArgsError } from '../../../../src/commands/process/exit.ts';
-import { Desk } from '../../../support/command-line.ts';
+import { CliFixture } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/member.ts';
 import { exitsWith } from '../../../support/error-reason.ts';
 
-const place = scratch();
+const temp = scratch();
 
 it.each([
   ['0', 0],
@@ -30,16 +30,16 @@ it.each(['', 'k', '1g', '-1', '1.', '.5k', '1 k', '1kk'])('parseByteSizeFlag rej
 });
 
 it('`apply` reads directories up to 32 levels deep and rejects deeper ones', async () => {
-  const desk = await Desk.open();
+  const cli = await CliFixture.open();
   try {
-    const folder = (deep: number): string => join(place.dir, ...Array<string>(deep).fill('d'));
+    const folder = (deep: number): string => join(temp.dir, ...Array<string>(deep).fill('d'));
     mkdirSync(folder(33), { recursive: true });
     writeFileSync(join(folder(32), 'a.yaml'), 'k: v\n');
-    expect(await desk.failure(['apply', '-f', place.dir])).toEqual(
+    expect(await cli.failure(['apply', '-f', temp.dir])).toEqual(
       exitsWith(6, 'directoryTooDeep', `${folder(33)}:`, ' 32 '),
     );
-    expect(await desk.ok(['apply', '-f', folder(1)])).toBe('created 1\n');
+    expect(await cli.ok(['apply', '-f', folder(1)])).toBe('created 1\n');
   } finally {
-    await desk.close();
+    await cli.close();
   }
 });

@@ -10,9 +10,9 @@ import { Client } from '../../../../src/client/client.ts';
 import { canPaginateRange, readRangeInParts } from '../../../../src/commands/kv/range-parts.ts';
 import { drainStdout } from '../../../../src/commands/process/output.ts';
 import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
-import { commandLine, Desk, type RanBytes, type RunningLine } from '../../../support/command-line.ts';
+import { runCli, CliFixture, type CliResult, type RunningCli } from '../../../support/command-line.ts';
 import { ScriptedMember } from '../scripted-member.ts';
-import { exitsWith, failureOf, jsonErrors } from '../../../support/error-reason.ts';
+import { exitsWith, parseFailure, jsonErrors } from '../../../support/error-reason.ts';
 
 describe('paginated range reads', () => {
   let member: ScriptedMember;
@@ -118,8 +118,8 @@ describe('resolving a time to a revision', () => {
       });
   });
   afterEach(() => Promise.all([a.close(), b.close()]));
-  const get = (...words: string[]): Promise<RanBytes> =>
-    commandLine(['get', 'k', ...words], { env: { ETCDCTL_ENDPOINTS: `${a.endpoint},${b.endpoint}` } });
+  const get = (...words: string[]): Promise<CliResult> =>
+    runCli(['get', 'k', ...words], { env: { ETCDCTL_ENDPOINTS: `${a.endpoint},${b.endpoint}` } });
 
   it('takes the newest revision that any member reports', async () => {
     const known = (revision: number, since: string) => (): string => JSON.stringify({ revision, since });
@@ -136,12 +136,12 @@ describe('resolving a time to a revision', () => {
       expect(await get(`--at=2026-03-01T10:00:${second}Z`)).toMatchObject({ code: 0 });
     expect(read).toEqual([9, 3, 3]);
     a.pages['/revision?ago=7200'] = known(0, '2026-01-02');
-    expect(failureOf(await get('--at=2h', jsonErrors))).toEqual(exitsWith(1, 'timeNotRecorded', '2h', '2026-01-01'));
+    expect(parseFailure(await get('--at=2h', jsonErrors))).toEqual(exitsWith(1, 'timeNotRecorded', '2h', '2026-01-01'));
   });
 
   it('names the unreachable members when no other member knows the time', async () => {
     await b.close();
-    expect(failureOf(await get('--at=10m', jsonErrors))).toEqual(
+    expect(parseFailure(await get('--at=10m', jsonErrors))).toEqual(
       exitsWith(1, 'revisionTimeUnanswered', `${b.endpoint}: `),
     );
   });
@@ -155,7 +155,7 @@ describe('resolving a time to a revision', () => {
     });
     await new Promise<void>((resolve) => hung.listen(0, '127.0.0.1', resolve));
     const { port } = hung.address() as AddressInfo;
-    expect(await commandLine(['get', 'k', '--at=10m', `--endpoints=${a.endpoint},127.0.0.1:${port}`])).toMatchObject({
+    expect(await runCli(['get', 'k', '--at=10m', `--endpoints=${a.endpoint},127.0.0.1:${port}`])).toMatchObject({
       code: 0,
     });
     expect(waiting.size).toBe(1);
@@ -166,7 +166,7 @@ describe('resolving a time to a revision', () => {
   it('ignores members that have no leader', async () => {
     const behind = (): string => '{"revision":0,"since":"2026-01-01","inDoubt":true,"isBehind":true}';
     a.pages['/revision?ago=600'] = behind;
-    expect(failureOf(await get('--at=10m', jsonErrors))).toEqual(exitsWith(1, 'noLeader'));
+    expect(parseFailure(await get('--at=10m', jsonErrors))).toEqual(exitsWith(1, 'noLeader'));
     b.pages['/revision?ago=600'] = () => '{"revision":5,"since":"2026-01-01"}';
     expect(await get('--at=10m')).toMatchObject({ code: 0 });
     expect(read).toEqual([5]);
@@ -174,7 +174,7 @@ describe('resolving a time to a revision', () => {
 
   it("fails when the members' clocks differ", async () => {
     a.pages['/revision?ago=600'] = () => '{"revision":0,"since":"2026-01-01","inDoubt":true,"isApart":true}';
-    expect(failureOf(await get('--at=10m', jsonErrors))).toEqual(exitsWith(1, 'memberClocksDiffer'));
+    expect(parseFailure(await get('--at=10m', jsonErrors))).toEqual(exitsWith(1, 'memberClocksDiffer'));
   });
 
   it('interprets HH:MM as its most recent occurrence', async () => {
@@ -198,7 +198,7 @@ describe('resolving a time to a revision', () => {
     const text = at.toTimeString().slice(0, 5);
     at.setDate(at.getDate() - 1);
     a.pages[`/revision?at=${at.getTime() / 1000}`] = () => '{"revision":5,"since":"2026-01-01"}';
-    expect(await commandLine(['rollback', 'k', `--to=${text}`, `--endpoints=${a.endpoint}`])).toMatchObject({
+    expect(await runCli(['rollback', 'k', `--to=${text}`, `--endpoints=${a.endpoint}`])).toMatchObject({
       code: 0,
       stderr: `using revision 5, the newest at ${at.toISOString()}\n`,
     });
@@ -206,18 +206,18 @@ describe('resolving a time to a revision', () => {
 
   it('makes `rollback` print when the selected revision was written', async () => {
     a.pages['/revision?ago=600'] = () => '{"revision":5,"written":"2026-01-02T10:00:00.000Z","since":"2026-01-01"}';
-    expect(await commandLine(['rollback', 'k', '--to=10m', `--endpoints=${a.endpoint}`])).toMatchObject({
+    expect(await runCli(['rollback', 'k', '--to=10m', `--endpoints=${a.endpoint}`])).toMatchObject({
       code: 0,
       stderr: 'using revision 5, the newest 10m ago; it was written at 2026-01-02T10:00:00.000Z\n',
     });
   });
 
   it('fails with noRevisionTimes against a server without /revision, such as etcd', async () => {
-    expect(failureOf(await get('--at=10m', jsonErrors))).toEqual(
+    expect(parseFailure(await get('--at=10m', jsonErrors))).toEqual(
       exitsWith(1, 'noRevisionTimes', '--listen-client-http-urls', '--endpoints'),
     );
     a.pages['/revision?ago=600'] = () => '{"revision":"5","since":"x"}';
-    expect(failureOf(await get('--at=10m', jsonErrors))).toEqual(exitsWith(1, 'noRevisionTimes'));
+    expect(parseFailure(await get('--at=10m', jsonErrors))).toEqual(exitsWith(1, 'noRevisionTimes'));
     expect(read).toEqual([]);
   });
 });
@@ -240,10 +240,10 @@ it('watch --times does not wait at each event for members that do not answer', a
     '--command-timeout=100ms',
     `--endpoints=${endpoints}`,
   ];
-  const { stdout } = await commandLine(words);
+  const { stdout } = await runCli(words);
   expect(String(stdout).match(/^# .*$/gm)).toEqual([2, 3, 4].map((revision) => `# revision ${revision}, time unknown`));
   // The connected member each time, and all of them once.
-  expect(members.flatMap(({ asked }) => asked.filter((name) => name === 'Written'))).toHaveLength(5);
+  expect(members.flatMap(({ requests }) => requests.filter((name) => name === 'Written'))).toHaveLength(5);
   await Promise.all(members.map((member) => member.close()));
 });
 
@@ -261,21 +261,22 @@ it('watch --times does not repeat the login or the time lookup for each event', 
       .onStream(Watch.watch, () => ({ messages: [{ header, created: true }, events(2), events(3), events(4)] }));
   const endpoints = members.map(({ endpoint }) => endpoint).join();
   const words = ['watch', 'k', '--prefix', '--rev=2', '--times', '--count=6', '--user=u:p', `--endpoints=${endpoints}`];
-  const { stdout } = await commandLine(words);
+  const { stdout } = await runCli(words);
   expect(String(stdout).match(/^# .*$/gm)).toEqual(
     [2, 2, 3, 3, 4, 4].map((revision) => `# revision ${revision}, time unknown`),
   );
-  const count = (name: string): number => members.flatMap(({ asked }) => asked.filter((one) => one === name)).length;
+  const count = (name: string): number =>
+    members.flatMap(({ requests }) => requests.filter((one) => one === name)).length;
   expect([count('Authenticate'), count('Written')]).toEqual([3, 9]);
   await Promise.all(members.map((member) => member.close()));
 });
 
 describe('interactive watch', () => {
-  let desk: Desk;
+  let cli: CliFixture;
   let typed: PassThrough;
   const own = Object.getOwnPropertyDescriptor(process, 'stdin') as PropertyDescriptor;
   beforeAll(async () => {
-    desk = await Desk.open();
+    cli = await CliFixture.open();
   });
   beforeEach(() => {
     typed = new PassThrough();
@@ -284,16 +285,16 @@ describe('interactive watch', () => {
   afterEach(() => {
     Object.defineProperty(process, 'stdin', own);
   });
-  const watching = (env: NodeJS.ProcessEnv = {}): RunningLine => desk.start(['watch', '--interactive'], { env });
+  const watching = (env: NodeJS.ProcessEnv = {}): RunningCli => cli.start(['watch', '--interactive'], { env });
 
   it('runs several watches, and prints the revision on `progress`', async () => {
-    const revision = await desk.put({ a: '1', b: '2' });
+    const revision = await cli.put({ a: '1', b: '2' });
     const line = watching();
     typed.write(`watch a --rev=${revision - 1}\r\nwatch b c --rev=${revision}\n`);
-    await line.says('PUT\na\n1\n');
-    await line.says('PUT\nb\n2\n');
+    await line.waitForOutput('PUT\na\n1\n');
+    await line.waitForOutput('PUT\nb\n2\n');
     typed.write('progress\n');
-    await line.says(`progress notify: ${revision}\n`);
+    await line.waitForOutput(`progress notify: ${revision}\n`);
     typed.end();
     expect(await line.done).toMatchObject({ code: 3, stderr: 'Error: error reading watch request line: EOF\n' });
   });
@@ -321,7 +322,7 @@ describe('interactive watch', () => {
   });
 
   it('takes the key from ETCDCTL_WATCH_KEY and runs a command for each event', async () => {
-    const revision = await desk.put({ a: '1' });
+    const revision = await cli.put({ a: '1' });
     const line = watching({ ETCDCTL_WATCH_KEY: 'a', PATH: process.env['PATH'] });
     typed.write(`watch --rev=${revision} -- sh -c 'echo "$ETCD_WATCH_REVISION"; exit 3'\n`);
     expect(await line.done).toMatchObject({

@@ -5,12 +5,12 @@ import { join } from 'node:path';
 import tty from 'node:tty';
 import { afterEach, expect, it } from 'vitest';
 import { printWithPager, resolvePagerCommand } from '../../../../src/commands/process/pager.ts';
-import { replace } from '../../../support/command-line.ts';
+import { stubModule } from '../../../support/command-line.ts';
 
 let restore = (): void => undefined;
 afterEach(() => restore());
 const chosen = (env: NodeJS.ProcessEnv, wanted = true, terminal = true): string | undefined => {
-  restore = replace(tty, { isatty: () => terminal });
+  restore = stubModule(tty, { isatty: () => terminal });
   try {
     return resolvePagerCommand({ env, wanted });
   } finally {

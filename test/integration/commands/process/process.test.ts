@@ -20,11 +20,11 @@ import { byteExactCommand, readRawEnv } from '../../../../src/host/platform/raw-
 import { waitForAbort, removeSignalHandlers, createStopSignal } from '../../../../src/commands/process/signals.ts';
 import { resolveAtomicWriteTarget } from '../../../../src/commands/process/atomic-write-target.ts';
 import { bytesToArgument } from '../../../../src/base/text/quote.ts';
-import { freshInput, replace } from '../../../support/command-line.ts';
+import { resetStdin, stubModule } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/member.ts';
 
-const place = scratch();
-const at = (name: string): string => join(place.dir, name);
+const temp = scratch();
+const at = (name: string): string => join(temp.dir, name);
 let restore = (): void => undefined;
 afterEach(() => {
   restore();
@@ -165,7 +165,7 @@ describe('askPassword', () => {
     restore();
     const { openSync, readSync, writeSync } = fs;
     const undo = [
-      replace(fs, {
+      stubModule(fs, {
         openSync: ((name: string, ...rest: unknown[]) =>
           name === '/dev/tty' ? -7 : (openSync as (...args: unknown[]) => number)(name, ...rest)) as typeof openSync,
         writeSync: ((fd: number, bytes: Uint8Array, from: number = 0, ...rest: number[]) => {
@@ -181,10 +181,10 @@ describe('askPassword', () => {
           return n;
         }) as typeof readSync,
       }),
-      replace(tty, { isatty: () => terminal, ReadStream: Keyboard as unknown as typeof tty.ReadStream }),
+      stubModule(tty, { isatty: () => terminal, ReadStream: Keyboard as unknown as typeof tty.ReadStream }),
     ];
     restore = () => undo.forEach((one) => one());
-    freshInput();
+    resetStdin();
   };
   const asked = async (...typed: (string | number)[]): Promise<unknown> => {
     standIn(true);
@@ -254,9 +254,9 @@ describe('server process helpers', () => {
   });
 
   it('notifySystemdReady only logs when NOTIFY_SOCKET is unset', () => {
-    const told: string[] = [];
-    notifySystemdReady({ ...silentLog, info: (text: string) => void told.push(text) } as Log, {});
-    expect(told).toEqual(['notifying init daemon', 'successfully notified init daemon']);
+    const reported: string[] = [];
+    notifySystemdReady({ ...silentLog, info: (text: string) => void reported.push(text) } as Log, {});
+    expect(reported).toEqual(['notifying init daemon', 'successfully notified init daemon']);
   });
 
   it('formatToolLogLine writes timestamps with six fractional digits', () => {
@@ -273,7 +273,7 @@ describe('files', () => {
     symlinkSync('file', at('to-file'));
     symlinkSync('to-none', at('to-link'));
     symlinkSync('folder/none', at('to-none'));
-    const real = realpathSync(place.dir);
+    const real = realpathSync(temp.dir);
     expect(['file', 'to-file', 'to-link', 'none', 'folder'].map((name) => resolveAtomicWriteTarget(at(name)))).toEqual([
       join(real, 'file'),
       join(real, 'file'),

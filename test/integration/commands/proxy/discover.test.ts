@@ -9,11 +9,11 @@ import { discoverSrvEndpoints } from '../../../../src/commands/cli/srv-endpoints
 import { CommandError, ExitCode } from '../../../../src/commands/process/exit.ts';
 import { discoverProxyEndpoints } from '../../../../src/commands/proxy/discover.ts';
 import * as srv from '../../../../src/host/srv.ts';
-import { Authority } from '../../../support/certificates.ts';
+import { TestCA } from '../../../support/certificates.ts';
 import { scratch } from '../../../support/member.ts';
-import { nobody } from '../../../support/nobody.ts';
+import { unreachableEndpoint } from '../../../support/unreachable-endpoint.ts';
 
-const place = scratch();
+const temp = scratch();
 const servers: Server[] = [];
 let ca: string;
 /** With a certificate for the domain, with one for another, with none, and nobody. */
@@ -25,10 +25,10 @@ const at = (url: string): srv.DiscoveredEndpoint => {
 };
 
 beforeAll(async () => {
-  const authority = new Authority(join(place.dir, 'ca'));
-  ({ ca } = authority);
+  const testCA = new TestCA(join(temp.dir, 'ca'));
+  ({ ca } = testCA);
   for (const name of ['cluster.test', 'other.test']) {
-    const { cert, key } = authority.issue(name, { san: `DNS:${name}` });
+    const { cert, key } = testCA.issue(name, { san: `DNS:${name}` });
     const server = createServer({ cert: readFileSync(cert), key: readFileSync(key) });
     server.on('tlsClientError', () => undefined);
     server.on('secureConnection', (socket) => socket.on('error', () => undefined));
@@ -36,7 +36,11 @@ beforeAll(async () => {
     servers.push(server);
   }
   const ports = servers.map((s) => (s.address() as AddressInfo).port);
-  urls = [...ports.map((port) => `https://127.0.0.1:${port}`), `http://127.0.0.1:${ports[0]}`, `https://${nobody}`];
+  urls = [
+    ...ports.map((port) => `https://127.0.0.1:${port}`),
+    `http://127.0.0.1:${ports[0]}`,
+    `https://${unreachableEndpoint}`,
+  ];
   found = urls.map(at);
 });
 afterEach(() => void vi.restoreAllMocks());

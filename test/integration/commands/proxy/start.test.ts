@@ -11,21 +11,21 @@ import { startGrpcProxy } from '../../../../src/commands/proxy/grpc-proxy-start.
 import * as hostLog from '../../../../src/host/log/log.ts';
 import * as hostProcess from '../../../../src/host/process.ts';
 import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
-import { Authority } from '../../../support/certificates.ts';
-import { Desk } from '../../../support/command-line.ts';
+import { TestCA } from '../../../support/certificates.ts';
+import { CliFixture } from '../../../support/command-line.ts';
 import { freePorts, httpGet, scratch } from '../../../support/member.ts';
-import { nobody } from '../../../support/nobody.ts';
-import { written, type Written } from '../../../unit/commands/written.ts';
+import { unreachableEndpoint } from '../../../support/unreachable-endpoint.ts';
+import { captureOutput, type CapturedOutput } from '../../../unit/commands/capture-output.ts';
 
-const place = scratch();
-let desk: Desk;
+const temp = scratch();
+let cli: CliFixture;
 beforeAll(async () => {
-  desk = await Desk.open();
+  cli = await CliFixture.open();
 });
 
 /** How what was started is stopped, as a signal would. */
 let stops: (() => Promise<void>)[];
-let said: Written;
+let said: CapturedOutput;
 beforeEach(() => {
   stops = [];
   vi.spyOn(hostLog, 'createLog').mockReturnValue({
@@ -36,7 +36,7 @@ beforeEach(() => {
   });
   vi.spyOn(hostProcess, 'exitOnUncaughtError').mockReturnValue(undefined);
   vi.spyOn(hostProcess, 'onStopSignal').mockImplementation((_log, stop) => void stops.push(stop));
-  said = written();
+  said = captureOutput();
 });
 afterEach(async () => {
   said.restore();
@@ -49,7 +49,7 @@ const invocation = ({ commands }: typeof gatewayCommand, words: readonly string[
   flags.parse(words);
   return { flags } as CommandInvocation;
 };
-const own = (): string => new URL(desk.member.endpoints[0] ?? '').host;
+const own = (): string => new URL(cli.member.endpoints[0] ?? '').host;
 /** Puts and reads a key there. */
 async function serves(endpoint: string): Promise<void> {
   const client = new Client({ endpoints: [endpoint], connect: connectHttp2 });
@@ -77,8 +77,8 @@ describe('the gateway', () => {
     [['--listen-addr=nowhere'], 'failed to validate listen address: nowhere\n'],
     [['--endpoints='], 'no endpoints found\n'],
     [
-      [`--endpoints=${nobody}`, `--listen-addr=${nobody}`],
-      `SRV or endpoint (${nobody}->${nobody}) should not resolve to the gateway listen addr (${nobody})\n`,
+      [`--endpoints=${unreachableEndpoint}`, `--listen-addr=${unreachableEndpoint}`],
+      `SRV or endpoint (${unreachableEndpoint}->${unreachableEndpoint}) should not resolve to the gateway listen addr (${unreachableEndpoint})\n`,
     ],
   ])('does not start with %j', async (words, why) => {
     expect(await start(...words)).toBe(1);
@@ -86,7 +86,7 @@ describe('the gateway', () => {
   });
 
   it('exits with status 1 when its port is in use', async () => {
-    expect(await start(`--listen-addr=${own()}`, `--endpoints=${nobody}`)).toBe(1);
+    expect(await start(`--listen-addr=${own()}`, `--endpoints=${unreachableEndpoint}`)).toBe(1);
     expect(said.err).toBe(`listen tcp ${own()}: bind: address already in use\n`);
   });
 });
@@ -105,7 +105,7 @@ describe('the gRPC proxy', () => {
     void start(...words, `--endpoints=${own()}`, '--namespace=ns/');
     await vi.waitFor(() => expect(stops).toHaveLength(1), { timeout: 10_000 });
     await serves(address);
-    expect(await desk.pairs('ns/')).toEqual({ 'ns/through': 'it' });
+    expect(await cli.pairs('ns/')).toEqual({ 'ns/through': 'it' });
     for (const from of [port, metricsPort]) {
       const page = (path: string): ReturnType<typeof httpGet> => httpGet(`http://127.0.0.1:${from}${path}`);
       expect((await page('/metrics')).body).toContain('etcd_server_has_leader 1');
@@ -116,9 +116,9 @@ describe('the gRPC proxy', () => {
   });
 
   it('exits with status 1 on an invalid address, unusable TLS files or no endpoints', async () => {
-    const authority = new Authority(join(place.dir, 'ca'));
-    const named = authority.issue('named');
-    const none = join(place.dir, 'none');
+    const ca = new TestCA(join(temp.dir, 'ca'));
+    const named = ca.issue('named');
+    const none = join(temp.dir, 'none');
     const refused: readonly (readonly [readonly string[], string])[] = [
       [['--listen-addr=nowhere'], 'listen tcp: address nowhere: missing port in address'],
       [['--endpoints='], 'etcdclient: no available endpoints'],

@@ -5,15 +5,15 @@ import { discoverCluster, DiscoveryError } from '../../../../src/ops/join/discov
 import { discoveryClientOptions } from '../../../../src/commands/server/discovery-client.ts';
 import type { ServerConfig, TokenDiscoveryConfig } from '../../../../src/server/config/config.ts';
 import { formatIdAsHex, computeMemberId } from '../../../../src/server/membership/ids.ts';
-import { Desk } from '../../../support/command-line.ts';
+import { CliFixture } from '../../../support/command-line.ts';
 import { processClock } from '../../../../src/host/process-clock.ts';
 
-let desk: Desk;
+let cli: CliFixture;
 beforeAll(async () => {
-  desk = await Desk.open();
+  cli = await CliFixture.open();
 });
 beforeEach(async () => {
-  await desk.member.client.delete('', { prefix: true });
+  await cli.member.client.delete('', { prefix: true });
 });
 
 const registry = '/_etcd/registry/tok';
@@ -24,7 +24,7 @@ function config(more: Partial<ServerConfig> = {}): ServerConfig {
   const discovery = {
     kind: 'token',
     token: '/tok/',
-    endpoints: desk.member.endpoints,
+    endpoints: cli.member.endpoints,
     dialTimeoutMs: 5000,
     requestTimeoutMs: 5000,
     keepaliveMs: 0,
@@ -54,7 +54,7 @@ const found = async (more?: Partial<ServerConfig>): Promise<unknown> => {
 const me = ['me', ['http://127.0.0.1:3', 'http://127.0.0.1:4']];
 
 it('discovery forms the cluster from the first members to register, up to its size', async () => {
-  await desk.put({
+  await cli.put({
     [`${registry}/_config/size`]: '3',
     [`${registry}/members/z`]: 'one=http://127.0.0.1:1',
     [`${registry}/members/nonsense`]: 'no member',
@@ -62,19 +62,19 @@ it('discovery forms the cluster from the first members to register, up to its si
   });
   const cluster = [['one', ['http://127.0.0.1:1']], ['two', ['http://127.0.0.1:2']], me];
   expect(await found()).toEqual(cluster);
-  expect(await desk.pairs(ownKey)).toEqual({ [ownKey]: 'me=http://127.0.0.1:3,me=http://127.0.0.1:4' });
+  expect(await cli.pairs(ownKey)).toEqual({ [ownKey]: 'me=http://127.0.0.1:3,me=http://127.0.0.1:4' });
   // Later ones change nothing, also for one that starts again.
-  await desk.put({ [`${registry}/members/b`]: 'late=http://127.0.0.1:9' });
+  await cli.put({ [`${registry}/members/b`]: 'late=http://127.0.0.1:9' });
   expect(await found()).toEqual(cluster);
 });
 
 it('discovery waits until enough members have registered', async () => {
-  await desk.put({ [`${registry}/_config/size`]: '2' });
+  await cli.put({ [`${registry}/_config/size`]: '2' });
   let over = false;
   const cluster = found().finally(() => (over = true));
-  await expect.poll(() => desk.pairs(ownKey)).not.toEqual({});
+  await expect.poll(() => cli.pairs(ownKey)).not.toEqual({});
   expect(over).toBe(false);
-  await desk.put({ [`${registry}/members/a`]: 'two=http://127.0.0.1:2' });
+  await cli.put({ [`${registry}/members/a`]: 'two=http://127.0.0.1:2' });
   expect(await cluster).toEqual([me, ['two', ['http://127.0.0.1:2']]]);
 });
 
@@ -85,7 +85,7 @@ it.each([
   ['has a negative size', { '_config/size': '-1' }, 'discovery: size key is bad'],
   ['names a member without a URL', { '_config/size': '2', 'members/a': 'one=nowhere' }, 'discovery: invalid peer URL'],
 ])('discovery fails with a DiscoveryError when the registry %s', async (_what, pairs, why) => {
-  await desk.put(Object.fromEntries(Object.entries(pairs).map(([key, value]) => [`${registry}/${key}`, value])));
+  await cli.put(Object.fromEntries(Object.entries(pairs).map(([key, value]) => [`${registry}/${key}`, value])));
   const failure = await found().catch((error: unknown) => error);
   expect(failure).toBeInstanceOf(DiscoveryError);
   expect(failure).toMatchObject({
@@ -96,7 +96,7 @@ it.each([
 
 it('discovery is skipped for a member that joins an existing cluster', async () => {
   expect(await found({ initialClusterState: 'existing' })).toEqual([['me', own]]);
-  expect(await desk.pairs('')).toEqual({});
+  expect(await cli.pairs('')).toEqual({});
   const plain = config({ discovery: undefined });
   expect(await discoverCluster(plain, silentLog, discoveryClientOptions, processClock)).toBe(plain);
 });

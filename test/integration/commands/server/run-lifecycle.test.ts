@@ -21,13 +21,13 @@ import { BootstrapError } from '../../../../src/server/bootstrap/bootstrap.ts';
 import { UnusableDataError } from '../../../../src/server/bootstrap/data-dir.ts';
 import * as server from '../../../../src/server/server.ts';
 import * as headerTrace from '../../../../src/wire/header-trace.ts';
-import { replace } from '../../../support/command-line.ts';
+import { stubModule } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/member.ts';
-import { nobody } from '../../../support/nobody.ts';
+import { unreachableEndpoint } from '../../../support/unreachable-endpoint.ts';
 
 class Exit extends Error {}
 
-const place = scratch();
+const temp = scratch();
 
 let count = 0;
 let dir: string;
@@ -48,7 +48,7 @@ const running = {
 } as unknown as server.RunningServer;
 
 beforeEach(() => {
-  dir = join(place.dir, String(count++));
+  dir = join(temp.dir, String(count++));
   [stopped, exits, fatal, said, stop] = [0, [], [], '', undefined];
   start = async () => running;
   argvBefore = process.argv;
@@ -83,7 +83,7 @@ beforeEach(() => {
     said += String(text);
     return true;
   });
-  restore = replace(tty, { isatty: (fd: number) => fd === 2 });
+  restore = stubModule(tty, { isatty: (fd: number) => fd === 2 });
 });
 afterEach(() => {
   restore();
@@ -177,7 +177,7 @@ describe('the ready message on a terminal', () => {
     await ran();
     expect([said, given.upgradesEtcd]).toEqual(['', true]);
     process.argv = ['node', '/usr/bin/tsetcd'];
-    replace(tty, { isatty: () => false });
+    stubModule(tty, { isatty: () => false });
     await ran();
     expect(said).toBe('');
   });
@@ -232,10 +232,10 @@ describe('a member that fails to start', () => {
     await ran(['--auth-token=jwt,sign-method=RS256,pub-key=/nowhere/at/all,priv-key=/nowhere/at/all']);
     const why = { error: 'auth: invalid auth options', detail: expect.stringContaining('/nowhere/at/all') as string };
     expect(fatal).toMatchObject([['discovery failed', why]]);
-    dir = join(place.dir, 'n'.repeat(300));
+    dir = join(temp.dir, 'n'.repeat(300));
     await ran();
     expect(fatal.at(-1)).toMatchObject(['failed to list data directory', { dir }]);
-    dir = place.dir;
+    dir = temp.dir;
     await ran([], { GOFAIL_FAILPOINTS: 'nothing' });
     expect(fatal.at(-1)).toMatchObject([expect.any(String), { event: 'failpointsInvalid' }]);
     expect(exits).toEqual([1, 1, 1]);
@@ -312,7 +312,7 @@ describe('cluster bootstrap', () => {
   };
 
   it('--join joins on the first start, and only rechecks the cluster once a WAL exists', async () => {
-    const words = ['--name=me', `--join=http://${nobody}`];
+    const words = ['--name=me', `--join=http://${unreachableEndpoint}`];
     await ran(words);
     expect([given.config.name, asked.splice(0)]).toEqual(['joined', ['joined', 'votes']]);
     wal(0);
@@ -321,7 +321,7 @@ describe('cluster bootstrap', () => {
   });
 
   it('discovery runs only on the first start', async () => {
-    const words = ['--name=me', '--discovery-token=t', `--discovery-endpoints=http://${nobody}`];
+    const words = ['--name=me', '--discovery-token=t', `--discovery-endpoints=http://${unreachableEndpoint}`];
     await ran(words);
     expect(given.config.name).toBe('discovered');
     wal(0);

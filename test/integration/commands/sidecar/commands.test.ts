@@ -1,10 +1,10 @@
 import { spawnSync } from 'node:child_process';
 import { chmodSync, lstatSync, readdirSync, rmSync, statSync, symlinkSync } from 'node:fs';
-import { commandLine } from '../../../support/command-line.ts';
+import { runCli } from '../../../support/command-line.ts';
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { connect, op, type Client } from '../../../../src/client/index.ts';
-import { atEnd } from '../../../support/at-end.ts';
-import { command, oneMember, type MemberProcess } from '../../../support/member.ts';
+import { atFileEnd } from '../../../support/teardown.ts';
+import { command, startSingleMember, type MemberProcess } from '../../../support/member.ts';
 import { Workspace } from '../../../support/sidecar/workspace.ts';
 import { until } from '../../../support/wait.mjs';
 
@@ -12,9 +12,9 @@ let member: MemberProcess;
 let client: Client;
 let work: Workspace;
 beforeAll(async () => {
-  member = await oneMember();
+  member = await startSingleMember();
   client = connect(member.endpoint);
-  atEnd(() => client.close());
+  atFileEnd(() => client.close());
 });
 beforeEach(async () => {
   work = new Workspace(member.endpoint);
@@ -44,13 +44,13 @@ it.each([
   'render a/ --template-file tmpl --to tmpl',
   'render a/ --template-file tmpl --to .',
 ])('`%s` exits with status 128', async (line) => {
-  expect(await commandLine(line.split(' '), { cwd: work.dir, env: work.env })).toMatchObject({ code: 128 });
+  expect(await runCli(line.split(' '), { cwd: work.dir, env: work.env })).toMatchObject({ code: 128 });
 });
 
 describe('register', () => {
   it('keeps all keys with one lease, only while the check passes', async () => {
     const job = work.tsetcd('register a h:1 --interval 20ms --put a/x={"b":1,"c":"="} --check-command', 'test -e up');
-    await job.prints('the health check fails');
+    await job.waitForOutput('the health check fails');
     expect(await client.list('a/')).toEqual([]);
     work.write('up');
     await hasKeys(2);
@@ -65,19 +65,19 @@ describe('register', () => {
 
   it('kills a hung check with its descendants', async () => {
     const job = work.tsetcd('register a h:1 --fall 1 --check-timeout 100ms --check-command', 'sleep 200; true');
-    await job.prints('was killed after 100ms');
+    await job.waitForOutput('was killed after 100ms');
     expect(await job.stop()).toBe(0);
   });
 
   it('fails a check that gets an HTTP error', async () => {
-    await work.tsetcd(`register a h:1 --fall 1 --check ${member.url}/missing`).prints('HTTP status 404');
+    await work.tsetcd(`register a h:1 --fall 1 --check ${member.url}/missing`).waitForOutput('HTTP status 404');
     expect(await client.list('a/')).toEqual([]);
   });
 
   it('does not delete the key on exit after another instance has taken it over', async () => {
     const old = work.tsetcd('register a h:1');
-    await old.prints('registered');
-    await work.tsetcd(`register a h:1 --check tcp://${member.endpoint}`).prints('registered');
+    await old.waitForOutput('registered');
+    await work.tsetcd(`register a h:1 --check tcp://${member.endpoint}`).waitForOutput('registered');
     const before = await client.getOne('a/h:1');
     expect(await old.stop()).toBe(0);
     expect(await client.getOne('a/h:1')).toEqual(before);
@@ -125,7 +125,7 @@ describe('render', () => {
   it('retries a failed reload, and reloads once for a transaction', async () => {
     work.write('tmpl', '{{.count}};');
     const job = work.tsetcd(`${render} --watch --reload`, 'test -e up && cat out >>log');
-    await job.prints('cannot update out');
+    await job.waitForOutput('cannot update out');
     work.write('up');
     await fileIs('log', '0;');
     await client
@@ -168,9 +168,9 @@ describe('exec', () => {
     const job = work.tsetcd('exec a/ --restart --splay 10ms --settle 0s -- sh -c', script);
     await fileIs('log', 'start 1\n');
     await client.put('a/ld/preload', 'x');
-    await job.prints('may not set LD_PRELOAD');
+    await job.waitForOutput('may not set LD_PRELOAD');
     await client.put('a/x', '\0');
-    await job.prints('keeps its old variables');
+    await job.waitForOutput('keeps its old variables');
     await client.put('a/x', '2');
     await fileIs('log', 'start 1\nstop 1\nstart 2\n');
   });
@@ -181,17 +181,17 @@ it('sidecar commands report an outage, can start and stop during it, and recover
   work.env['ETCDCTL_COMMAND_TIMEOUT'] = '1s';
   const leaving = work.tsetcd('register b h:1 --drain 0s -- sleep 200');
   const renderer = work.tsetcd(`${render} --watch`);
-  await leaving.prints('registered');
+  await leaving.waitForOutput('registered');
   await fileIs('out', 'x=1;');
   await member.stop('SIGKILL');
   const arriving = work.tsetcd('register c h:1 -- sh -c', 'echo ready; sleep 200');
   const program = work.tsetcd('exec a/ --restart -- printenv X');
   expect(await leaving.stop()).toBe(143);
-  await arriving.prints('ready');
-  for (const job of [renderer, arriving, program]) await job.prints('retrying a failed request');
+  await arriving.waitForOutput('ready');
+  for (const job of [renderer, arriving, program]) await job.waitForOutput('retrying a failed request');
   expect(work.read('out')).toBe('x=1;');
   await member.start();
-  await arriving.prints('registered');
-  await renderer.prints('reconnected');
+  await arriving.waitForOutput('registered');
+  await renderer.waitForOutput('reconnected');
   expect(await program.exit).toBe(0);
 });

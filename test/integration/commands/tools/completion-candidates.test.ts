@@ -1,21 +1,21 @@
 // What completes a command line: commands, flags, their values, and what a member has.
 import { beforeAll, expect, it } from 'vitest';
-import { commandLine, Desk } from '../../../support/command-line.ts';
-import { nobody } from '../../../support/nobody.ts';
+import { runCli, CliFixture } from '../../../support/command-line.ts';
+import { unreachableEndpoint } from '../../../support/unreachable-endpoint.ts';
 
-let desk: Desk;
+let cli: CliFixture;
 beforeAll(async () => {
-  desk = await Desk.open();
-  const { client } = desk.member;
-  await desk.put({ 'app/a': '1', 'app/b': '2', 'two\nlines': '3', z: '4' });
+  cli = await CliFixture.open();
+  const { client } = cli.member;
+  await cli.put({ 'app/a': '1', 'app/b': '2', 'two\nlines': '3', z: '4' });
   await client.grantLease(600, 0xabcn);
-  await desk.ok(['role', 'add', 'reader']);
-  await desk.ok(['user', 'add', 'ann', '--no-password']);
+  await cli.ok(['role', 'add', 'reader']);
+  await cli.ok(['user', 'add', 'ann', '--no-password']);
 });
 
 /** The values offered for the last word. */
 const offered = async (...words: string[]): Promise<string[]> =>
-  (await desk.ok(['__complete', ...words]))
+  (await cli.ok(['__complete', ...words]))
     .split('\n')
     .slice(0, -1)
     .map((l) => l.split('\t')[0] ?? '');
@@ -73,12 +73,12 @@ it.each<readonly [readonly string[], readonly string[]]>([
 });
 
 it('shell completion offers member ids with their names as descriptions', async () => {
-  const id = desk.member.memberId.toString(16);
-  expect(await desk.ok(['__complete', 'member', 'remove', ''])).toBe(`${id}\tembedded\n`);
+  const id = cli.member.memberId.toString(16);
+  expect(await cli.ok(['__complete', 'member', 'remove', ''])).toBe(`${id}\tembedded\n`);
 });
 
 it('shell completion prints nothing when the cluster is unreachable', async () => {
-  expect(await commandLine(['__complete', 'get', `--endpoints=${nobody}`, ''])).toMatchObject({
+  expect(await runCli(['__complete', 'get', `--endpoints=${unreachableEndpoint}`, ''])).toMatchObject({
     code: 0,
     stdout: '',
     stderr: '',
@@ -86,14 +86,14 @@ it('shell completion prints nothing when the cluster is unreachable', async () =
 });
 
 it('`tree` prints keys as a hierarchy split at slashes, limited by --depth', async () => {
-  await desk.put({ 'tree/a/1': '', 'tree/a/2': '', 'tree/a': '', 'tree/b': '' });
-  expect(await desk.ok(['tree', 'tree/'])).toBe('tree/ (4)\n├── a\n├── a/ (2)\n│   ├── 1\n│   └── 2\n└── b\n');
-  expect(await desk.ok(['tree', 'tree/', '--depth=1'])).toBe('tree/ (4)\n├── a\n├── a/ (2)\n└── b\n');
-  expect(await desk.fails(['tree', 'a', 'b'])).toMatchObject({ code: 128 });
+  await cli.put({ 'tree/a/1': '', 'tree/a/2': '', 'tree/a': '', 'tree/b': '' });
+  expect(await cli.ok(['tree', 'tree/'])).toBe('tree/ (4)\n├── a\n├── a/ (2)\n│   ├── 1\n│   └── 2\n└── b\n');
+  expect(await cli.ok(['tree', 'tree/', '--depth=1'])).toBe('tree/ (4)\n├── a\n├── a/ (2)\n└── b\n');
+  expect(await cli.fails(['tree', 'a', 'b'])).toMatchObject({ code: 128 });
 });
 
 it('`shell` stops at the first failing line of a script, or at `exit`', async () => {
-  const shell = (stdin: string): ReturnType<Desk['run']> => desk.run(['shell'], { stdin });
+  const shell = (stdin: string): ReturnType<CliFixture['run']> => cli.run(['shell'], { stdin });
   expect(
     await shell('# comment\n\nput s/a "1 2"\nget s/a\nget s/a -w json --hex\nexit\nput s/never 1\n'),
   ).toMatchObject({
@@ -103,10 +103,12 @@ it('`shell` stops at the first failing line of a script, or at `exit`', async ()
   expect(await shell('put\nput s/never 1\n')).toMatchObject({ code: 128 });
   expect(await shell('shell\nput s/never 1\n')).toMatchObject({ code: 1, stderr: 'Error: already in a shell\n' });
   expect(await shell('put "\\q"\nput s/never 1\n')).toMatchObject({ code: 3, stderr: 'Error: invalid syntax\n' });
-  expect(await desk.pairs('s/never')).toEqual({});
-  expect(await shell(`get s/a --endpoints=${nobody} --command-timeout=100ms --dial-timeout=100ms`)).toMatchObject({
+  expect(await cli.pairs('s/never')).toEqual({});
+  expect(
+    await shell(`get s/a --endpoints=${unreachableEndpoint} --command-timeout=100ms --dial-timeout=100ms`),
+  ).toMatchObject({
     code: 1,
   });
   // Flags of the shell hold for its lines.
-  expect((await desk.run(['shell', '-w', 'fields'], { stdin: 'get s/a\n' })).stdout).toContain('"Value" : "1 2"');
+  expect((await cli.run(['shell', '-w', 'fields'], { stdin: 'get s/a\n' })).stdout).toContain('"Value" : "1 2"');
 });

@@ -9,27 +9,27 @@ import { formatPerfVerdicts } from '../../../../src/commands/tools/check.ts';
 import { processClock } from '../../../../src/host/process-clock.ts';
 import { runWriteLoad } from '../../../../src/ops/write-load.ts';
 import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
-import { Desk, type RunningLine } from '../../../support/command-line.ts';
+import { CliFixture, type RunningCli } from '../../../support/command-line.ts';
 import { exitsWith } from '../../../support/error-reason.ts';
-import { nobody } from '../../../support/nobody.ts';
+import { unreachableEndpoint } from '../../../support/unreachable-endpoint.ts';
 
 /** How long may pass on a machine that is busy otherwise. */
 const soon = { timeout: 15_000 };
-let from: Desk;
-let to: Desk;
+let from: CliFixture;
+let to: CliFixture;
 beforeAll(async () => {
-  from = await Desk.open();
+  from = await CliFixture.open();
   // Members in memory have the same name and place: the token makes another cluster of this one.
-  to = await Desk.open({ 'initial-cluster-token': 'other' });
+  to = await CliFixture.open({ 'initial-cluster-token': 'other' });
 });
 beforeEach(async () => {
   for (const { member } of [from, to]) await member.client.delete('', { prefix: true });
 });
 
 describe('make-mirror', () => {
-  const mirror = (...words: string[]): RunningLine => from.start(['make-mirror', ...words, ...to.member.endpoints]);
-  const ended = async (line: RunningLine): Promise<void> => {
-    line.hangUp();
+  const mirror = (...words: string[]): RunningCli => from.start(['make-mirror', ...words, ...to.member.endpoints]);
+  const ended = async (line: RunningCli): Promise<void> => {
+    line.disconnect();
     expect((await line.done).code).toBe(1);
   };
 
@@ -48,7 +48,7 @@ describe('make-mirror', () => {
     await from.put({ a: 'first' });
     const calls = vi.spyOn(FailoverConnection.prototype, 'call');
     onTestFinished(() => calls.mockRestore());
-    const line = from.start(['make-mirror', `${to.member.endpoints.join()},${nobody}`]);
+    const line = from.start(['make-mirror', `${to.member.endpoints.join()},${unreachableEndpoint}`]);
     await expect.poll(() => to.pairs(''), soon).toEqual({ a: 'first' });
     const writes = calls.mock.calls.filter(([{ name }]) => name === 'Put' || name === 'Txn');
     expect(writes).not.toEqual([]);
@@ -120,8 +120,8 @@ describe('make-mirror', () => {
   it('requires confirmation for a protected destination, but not a protected source', async () => {
     const home = mkdtempSync(join(tmpdir(), 'tsetcd-mirror-'));
     const env = { HOME: home };
-    const protect = (desk: Desk): Promise<unknown> =>
-      desk.run(['context', 'add', 'prod', '--protected', `--endpoints=${desk.member.endpoints.join(',')}`], { env });
+    const protect = (cli: CliFixture): Promise<unknown> =>
+      cli.run(['context', 'add', 'prod', '--protected', `--endpoints=${cli.member.endpoints.join(',')}`], { env });
     try {
       await from.put({ 'a/1': 'x' });
       await protect(to);
@@ -165,10 +165,10 @@ describe('the write load of `check`', () => {
   });
 
   it('writes each key once, and reports progress and latency', async () => {
-    const told: number[] = [];
-    const result = await runWriteLoad(options(), { ...load, onProgress: (done) => told.push(done) }, processClock);
+    const reported: number[] = [];
+    const result = await runWriteLoad(options(), { ...load, onProgress: (done) => reported.push(done) }, processClock);
     expect(result).toMatchObject({ done: 40, errors: new Map() });
-    expect(told).toEqual(Array.from({ length: 40 }, (_, i) => i + 1));
+    expect(reported).toEqual(Array.from({ length: 40 }, (_, i) => i + 1));
     const pairs = Object.entries(await from.pairs('load/'));
     expect(pairs).toHaveLength(40);
     expect(pairs.every(([, value]) => value === 'v'.repeat(10))).toBe(true);

@@ -4,11 +4,11 @@ import { afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vite
 // Loaded now, and not while a test waits for the prompt.
 import '../../../../src/commands/cli/line-editor.ts';
 import * as load from '../../../../src/ops/write-load.ts';
-import { Desk, type RunningLine } from '../../../support/command-line.ts';
+import { CliFixture, type RunningCli } from '../../../support/command-line.ts';
 
-let desk: Desk;
+let cli: CliFixture;
 beforeAll(async () => {
-  desk = await Desk.open();
+  cli = await CliFixture.open();
 });
 afterEach(() => {
   vi.restoreAllMocks();
@@ -42,16 +42,16 @@ describe('the interactive shell', () => {
     await vi.waitFor(() => expect(prompts()).toBeGreaterThanOrEqual(n), { timeout: 10_000 });
     typed.write(text);
   };
-  const shell = (): RunningLine => desk.start(['shell'], { terminal: true });
+  const shell = (): RunningCli => cli.start(['shell'], { terminal: true });
 
   it('continues after an unknown command, until `quit`', async () => {
     const line = shell();
     await at(1, 'put s 1\n');
-    await line.says('OK\n');
+    await line.waitForOutput('OK\n');
     await at(2, 'nope\n');
     await vi.waitFor(() => expect(line.stderr).toContain('unknown command "nope"'));
     await at(3, 'get s\n');
-    await line.says('s\n1\n');
+    await line.waitForOutput('s\n1\n');
     await at(4, 'quit\n');
     expect(await line.done).toMatchObject({ code: 0, stdout: 'OK\ns\n1\n' });
     // Each command has the terminal as it was; the prompt takes it back.
@@ -63,7 +63,7 @@ describe('the interactive shell', () => {
     await at(1, 'leas\t');
     await vi.waitFor(() => expect(shown).toContain('lease'));
     typed.write('\x03');
-    await line.says('^C\n');
+    await line.waitForOutput('^C\n');
     await at(2, 'exit\n');
     expect((await line.done).code).toBe(0);
     const another = shell();
@@ -79,17 +79,17 @@ describe('check', () => {
     const loads: unknown[] = [];
     vi.spyOn(load, 'runWriteLoad').mockImplementation(async (_options, { onProgress: _, ...asked }) => {
       loads.push(asked);
-      await desk.put({ [`${asked.prefix}1`]: 'x' });
+      await cli.put({ [`${asked.prefix}1`]: 'x' });
       return good;
     });
     const words = ['check', 'perf', '--prefix=p/'];
-    expect(await desk.run(words)).toMatchObject({
+    expect(await cli.run(words)).toMatchObject({
       code: 0,
       stdout:
         'PASS: Throughput is 150 writes/s\nPASS: Slowest request took 0.100000s\nPASS: Stddev is 0.010000s\nPASS\n',
     });
-    expect(await desk.pairs('p/')).toEqual({});
-    const slow = await desk.run([...words, '--load=medium', '--namespace=n/', '--auto-compact', '--auto-defrag']);
+    expect(await cli.pairs('p/')).toEqual({});
+    const slow = await cli.run([...words, '--load=medium', '--namespace=n/', '--auto-compact', '--auto-defrag']);
     expect(slow.code).toBe(1);
     expect(slow.stdout).toMatch(
       /^Compacted with revision \d+\nDefragmented "http:\/\/127[^"]*"\nFAIL: Throughput too low: 150 writes\/s\nPASS: .*\nPASS: .*\nFAIL\n$/,
@@ -104,7 +104,7 @@ describe('check', () => {
   it('perf and datascale fail when any write fails', async () => {
     vi.spyOn(load, 'runWriteLoad').mockResolvedValue({ ...good, errors: new Map([['no', 3]]) });
     for (const name of ['perf', 'datascale']) {
-      const { code, stdout } = await desk.run(['check', name, '--prefix=p/']);
+      const { code, stdout } = await cli.run(['check', name, '--prefix=p/']);
       expect([code, stdout.slice(stdout.indexOf('FAIL'))]).toEqual([
         1,
         'FAIL: too many errors\nFAIL: ERROR(no) -> 3\n',
@@ -118,7 +118,7 @@ describe('check', () => {
       loads.push(asked);
       return good;
     });
-    const { code, stdout } = await desk.run(['check', 'datascale', '--load=s']);
+    const { code, stdout } = await cli.run(['check', 'datascale', '--load=s']);
     expect(code).toBe(0);
     expect(stdout).toMatch(
       /^Start data scale check for work load \[10000 key-value pairs, 1024 bytes per key-value, 50 concurrent clients\]\.\nPASS: Approximate system memory used : -?\d+\.\d\d MB\.\n$/,

@@ -5,22 +5,22 @@ import { connect as connectTls } from 'node:tls';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
 import { serveConsole, type ServeConsoleOptions } from '../../../../src/commands/ui/serve.ts';
-import { Authority, type Pair } from '../../../support/certificates.ts';
-import { Desk, type RunningLine } from '../../../support/command-line.ts';
+import { TestCA, type CertKeyPair } from '../../../support/certificates.ts';
+import { CliFixture, type RunningCli } from '../../../support/command-line.ts';
 import { httpGet, scratch } from '../../../support/member.ts';
-import { exitsWith, failureOf, jsonErrors, withReason } from '../../../support/error-reason.ts';
+import { exitsWith, parseFailure, jsonErrors, withReason } from '../../../support/error-reason.ts';
 
-const place = scratch();
-let desk: Desk;
-let pair: Pair;
+const temp = scratch();
+let cli: CliFixture;
+let pair: CertKeyPair;
 beforeAll(async () => {
-  desk = await Desk.open();
-  pair = new Authority(join(place.dir, 'ca')).issue('page', { san: 'IP:127.0.0.1' });
+  cli = await CliFixture.open();
+  pair = new TestCA(join(temp.dir, 'ca')).issue('page', { san: 'IP:127.0.0.1' });
 });
 
-const served = async (...words: string[]): Promise<{ readonly line: RunningLine; readonly url: string }> => {
-  const line = desk.start(['ui', ...words]);
-  await line.says('\n');
+const served = async (...words: string[]): Promise<{ readonly line: RunningCli; readonly url: string }> => {
+  const line = cli.start(['ui', ...words]);
+  await line.waitForOutput('\n');
   return { line, url: line.stdout.trimEnd() };
 };
 
@@ -46,8 +46,8 @@ describe('tsetcd ui', () => {
   });
 
   it('prints instructions on a terminal', async () => {
-    const line = desk.start(['ui'], { terminal: true });
-    await line.says('\n');
+    const line = cli.start(['ui'], { terminal: true });
+    await line.waitForOutput('\n');
     line.interrupt();
     expect((await line.done).stderr).toBe('Open this address in a browser. Ctrl-C stops it.\n');
   });
@@ -71,14 +71,14 @@ describe('tsetcd ui', () => {
     [['--listen-cert=a'], exitsWith(128, 'incompleteKeyPair', '--listen-cert', '--listen-key')],
     [['--listen-key=a'], exitsWith(128, 'incompleteKeyPair', '--listen-cert', '--listen-key')],
   ])('%j is refused', async (words, failure) => {
-    const ran = await desk.run([jsonErrors, 'ui', ...words]);
-    expect([failureOf(ran), ran.stdout]).toEqual([failure, '']);
+    const result = await cli.run([jsonErrors, 'ui', ...words]);
+    expect([parseFailure(result), result.stdout]).toEqual([failure, '']);
   });
 });
 
 describe("the console's HTTP server", () => {
   const options = (more: Partial<ServeConsoleOptions> = {}): ServeConsoleOptions => ({
-    client: { endpoints: desk.member.endpoints, connect: connectHttp2 },
+    client: { endpoints: cli.member.endpoints, connect: connectHttp2 },
     address: { host: '127.0.0.1', port: 0 },
     ...{
       cert: '',
@@ -108,8 +108,8 @@ describe("the console's HTTP server", () => {
   });
 
   it('serves a renewed certificate without a restart', async () => {
-    const [cert, key] = [join(place.dir, 'renewed.pem'), join(place.dir, 'renewed.key')];
-    const use = (one: Pair): void => {
+    const [cert, key] = [join(temp.dir, 'renewed.pem'), join(temp.dir, 'renewed.key')];
+    const use = (one: CertKeyPair): void => {
       copyFileSync(one.cert, cert);
       copyFileSync(one.key, key);
     };
@@ -127,7 +127,7 @@ describe("the console's HTTP server", () => {
       });
     try {
       expect(await nameShown()).toBe('page');
-      use(new Authority(join(place.dir, 'later')).issue('later', { san: 'IP:127.0.0.1' }));
+      use(new TestCA(join(temp.dir, 'later')).issue('later', { san: 'IP:127.0.0.1' }));
       expect(await nameShown()).toBe('later');
     } finally {
       await page.close();
@@ -135,13 +135,13 @@ describe("the console's HTTP server", () => {
   });
 
   it('fails on an unusable certificate or a port in use', async () => {
-    const none = join(place.dir, 'none');
+    const none = join(temp.dir, 'none');
     await expect(addressOf({ cert: none, key: none })).rejects.toEqual(
       withReason('unusableCertificate', `open ${none}: no such file`),
     );
     writeFileSync(none, 'text');
     await expect(addressOf({ cert: none, key: pair.key })).rejects.toEqual(withReason('unusableCertificate'));
-    const port = Number(new URL(desk.member.endpoints[0] ?? '').port);
+    const port = Number(new URL(cli.member.endpoints[0] ?? '').port);
     await expect(addressOf({ address: { host: '127.0.0.1', port } })).rejects.toEqual(
       withReason('listenFailed', `127.0.0.1:${port}`, 'EADDRINUSE'),
     );

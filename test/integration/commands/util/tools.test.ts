@@ -2,13 +2,13 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { BoltFormatError } from '../../../../src/store/bbolt/bolt-reader.ts';
 import * as offline from '../../../../src/commands/util/offline.ts';
-import { commandLine, type LineOptions, type RanBytes } from '../../../support/command-line.ts';
+import { runCli, type CliOptions, type CliResult } from '../../../support/command-line.ts';
 
 afterEach(() => {
   vi.restoreAllMocks();
 });
-const util = (words: readonly string[], options: LineOptions = {}): Promise<RanBytes> =>
-  commandLine(['util', ...words], options);
+const util = (words: readonly string[], options: CliOptions = {}): Promise<CliResult> =>
+  runCli(['util', ...words], options);
 const said = async (...words: string[]): Promise<string> => {
   const { code, stdout, stderr } = await util(words);
   return code === 0 ? stdout : `${code}: ${stderr}`;
@@ -56,7 +56,7 @@ describe('`util` output', () => {
     );
     expect(status).not.toHaveBeenCalled();
     // Under the name that it had in older releases.
-    expect((await commandLine(['snapshot', 'status', 'x.db', '-w=json'])).stdout).toMatch(/^\{"hash":2748,/);
+    expect((await runCli(['snapshot', 'status', 'x.db', '-w=json'])).stdout).toMatch(/^\{"hash":2748,/);
   });
 
   it('`hashkv` prints the hash and revisions as simple text, JSON and fields', async () => {

@@ -59,7 +59,7 @@ class FakeWorker extends EventEmitter {
   }
 }
 
-const place = scratch();
+const temp = scratch();
 const disk = new RealDisk();
 let made = 0;
 let path: string;
@@ -68,7 +68,7 @@ let worker: FakeWorker;
 let ends: number;
 let handle: DiskThread;
 let shared: SharedDiskThread;
-let told: string[];
+let reported: string[];
 
 const make = (options: Partial<SharedDiskThreadOptions> = {}): void => {
   ends = 0;
@@ -96,14 +96,14 @@ const write = (bytes: string | Uint8Array, position = 0): DiskOp => ({
 const submit = (name: string, ops: readonly DiskOp[], brief = false): void =>
   handle.submit(
     ops,
-    (error: DiskError | undefined) => told.push(error === undefined ? name : `${name}: ${error.message}`),
+    (error: DiskError | undefined) => reported.push(error === undefined ? name : `${name}: ${error.message}`),
     brief,
   );
 
 beforeEach(() => {
-  path = join(place.dir, `file${++made}`);
+  path = join(temp.dir, `file${++made}`);
   file = disk.open(path, { write: true, create: true });
-  told = [];
+  reported = [];
   make();
 });
 afterEach(() => {
@@ -116,9 +116,9 @@ it('SharedDiskThread completes jobs in order and keeps the process alive until t
   expect(worker.held).toBe(false);
   submit('a', [write('abc'), write('X', 1)]);
   submit('b', []);
-  expect([told, handle.pending, worker.held]).toEqual([[], 2, true]);
+  expect([reported, handle.pending, worker.held]).toEqual([[], 2, true]);
   expect(worker.run()).toBe(1);
-  expect([told, handle.pending, worker.held, text()]).toEqual([['a', 'b'], 0, false, 'aXc']);
+  expect([reported, handle.pending, worker.held, text()]).toEqual([['a', 'b'], 0, false, 'aXc']);
 });
 
 it('SharedDiskThread runs write, truncate, allocate, sync, unlink, rename and syncDir', () => {
@@ -130,17 +130,17 @@ it('SharedDiskThread runs write, truncate, allocate, sync, unlink, rename and sy
     { kind: 'sync', file },
     { kind: 'unlink', path: `${path}.gone` },
     { kind: 'rename', from: path, to: `${path}.new` },
-    { kind: 'syncDir', path: place.dir },
+    { kind: 'syncDir', path: temp.dir },
   ]);
   worker.runAll();
   path += '.new';
-  expect([told, text(), disk.stat(other.path)]).toEqual([['all'], 'abc\0\0', undefined]);
+  expect([reported, text(), disk.stat(other.path)]).toEqual([['all'], 'abc\0\0', undefined]);
   other.close();
 });
 
 it("SharedDiskThread reports a job's total sync time, or 0 if it has no sync", () => {
   const took: number[] = [];
-  handle.submit([{ kind: 'sync', file }, write('a'), { kind: 'syncDir', path: place.dir }], (_, ms) => took.push(ms));
+  handle.submit([{ kind: 'sync', file }, write('a'), { kind: 'syncDir', path: temp.dir }], (_, ms) => took.push(ms));
   handle.submit([write('a')], (_, ms) => took.push(ms));
   let now = 0;
   vi.spyOn(performance, 'now').mockImplementation(() => (now += 3));
@@ -156,7 +156,7 @@ it('SharedDiskThread omits sync and syncDir with skipSyncs', () => {
     { kind: 'syncDir', path: `${path}/none` },
   ]);
   worker.runAll();
-  expect(told).toEqual(['a']);
+  expect(reported).toEqual(['a']);
 });
 
 describe('SharedDiskThread with a large job', () => {
@@ -169,7 +169,7 @@ describe('SharedDiskThread with a large job', () => {
     let runs = 0;
     while (worker.run() > 0) runs++;
     // 255 at a time: one slot is kept for the end.
-    expect([told, runs, text()]).toEqual([['long', 'next'], 3, `x${'0123456789'.repeat(60).slice(1)}`]);
+    expect([reported, runs, text()]).toEqual([['long', 'next'], 3, `x${'0123456789'.repeat(60).slice(1)}`]);
   });
 
   it('copies a large write through at most 16 reused buffers of 256 KiB', () => {
@@ -178,7 +178,7 @@ describe('SharedDiskThread with a large job', () => {
       submit('long', [{ kind: 'write', file, bytes, position: 0 }]);
       worker.runAll();
     }
-    expect(told).toEqual(['long', 'long']);
+    expect(reported).toEqual(['long', 'long']);
     expect(readFileSync(path).equals(bytes)).toBe(true);
     expect([worker.buffers.size <= 16, [...worker.buffers].every((b) => b.byteLength === 2 ** 18)]).toEqual([
       true,
@@ -192,7 +192,7 @@ describe('SharedDiskThread with a large job', () => {
       submit(String(round), [{ kind: 'write', file, bytes, position: 0 }]);
       worker.runAll();
     }
-    expect(told).toHaveLength(20);
+    expect(reported).toHaveLength(20);
   });
 
   it('abandons the job after a failed write and still runs the next job', () => {
@@ -201,7 +201,7 @@ describe('SharedDiskThread with a large job', () => {
     submit('long', [{ kind: 'write', file: full, bytes, position: 0 }, write('behind')]);
     submit('next', [write('next')]);
     worker.runAll();
-    expect([told, text()]).toEqual([['long: write /dev/full: ENOSPC', 'next'], 'next']);
+    expect([reported, text()]).toEqual([['long: write /dev/full: ENOSPC', 'next'], 'next']);
     full.close();
   });
 });
@@ -225,14 +225,14 @@ it('SharedDiskThread writes the right bytes from 100 different shared buffers', 
   worker.runAll();
   submit('b', ops.toReversed());
   worker.runAll();
-  expect([told, [...readFileSync(path)]]).toEqual([['a', 'b'], Array.from({ length: 100 }, (_, i) => i + 1)]);
+  expect([reported, [...readFileSync(path)]]).toEqual([['a', 'b'], Array.from({ length: 100 }, (_, i) => i + 1)]);
 });
 
 it('SharedDiskThread completes a queued write after its file is closed', () => {
   submit('a', [write('abc')]);
   file.close();
   worker.runAll();
-  expect([told, text()]).toEqual([['a'], 'abc']);
+  expect([reported, text()]).toEqual([['a'], 'abc']);
 });
 
 describe('SharedDiskThread with brief jobs', () => {
@@ -241,13 +241,13 @@ describe('SharedDiskThread with brief jobs', () => {
   let syncMs: number;
   /** Whether a brief job was run at once. */
   const inPlace = async (): Promise<boolean> => {
-    told = [];
+    reported = [];
     submit('brief', brief(), true);
-    expect([told, handle.pending]).toEqual([[], 1]);
+    expect([reported, handle.pending]).toEqual([[], 1]);
     await nextTurn();
-    const atOnce = told.length === 1;
+    const atOnce = reported.length === 1;
     worker.runAll();
-    expect([told, handle.pending]).toEqual([['brief'], 0]);
+    expect([reported, handle.pending]).toEqual([['brief'], 0]);
     return atOnce;
   };
   const after = async (n: number, ms = syncMs): Promise<boolean> => {
@@ -291,13 +291,13 @@ describe('SharedDiskThread with brief jobs', () => {
     submit('long', [write('a')]);
     submit('behind', brief(), true);
     await nextTurn();
-    expect(told).toEqual([]);
+    expect(reported).toEqual([]);
     worker.runAll();
-    expect(told).toEqual(['long', 'behind']);
+    expect(reported).toEqual(['long', 'behind']);
     const full = disk.open('/dev/full', { write: true });
     submit('bad', [{ kind: 'write', file: full, bytes: Buffer.from('x'), position: 0 }, write('not')], true);
     await nextTurn();
-    expect([told[2], text()]).toEqual(['bad: write /dev/full: ENOSPC', 'b']);
+    expect([reported[2], text()]).toEqual(['bad: write /dev/full: ENOSPC', 'b']);
     full.close();
   });
 });
@@ -318,7 +318,7 @@ describe('SharedDiskThread termination', () => {
     submit('a', [write('a')]);
     handle.close();
     worker.run();
-    expect([told, ends, worker.ended]).toEqual([['a'], 1, false]);
+    expect([reported, ends, worker.ended]).toEqual([['a'], 1, false]);
     worker.run();
     expect(worker.ended).toBe(true);
     expect(() => submit('b', [])).toThrow('open thread');
@@ -327,7 +327,7 @@ describe('SharedDiskThread termination', () => {
   it('fails jobs with EMFILE when the worker cannot start for lack of descriptors', () => {
     submit('a', [write('a')]);
     worker.emit('error', new Error('Worker initialization failure: EMFILE'));
-    expect(told).toEqual(['a: thread t: EMFILE']);
+    expect(reported).toEqual(['a: thread t: EMFILE']);
     handle.close();
   });
 
@@ -341,11 +341,11 @@ describe('SharedDiskThread termination', () => {
     worker.emit('error', new Error('out of memory'));
     worker.emit('exit', 1);
     const failed = (name: string): string => `${name}: thread t: EIO`;
-    expect([told, handle.pending, worker.held]).toEqual([['done', 'long', 'waiting'].map(failed), 0, false]);
+    expect([reported, handle.pending, worker.held]).toEqual([['done', 'long', 'waiting'].map(failed), 0, false]);
     submit('late', [write('d')]);
-    expect(told.length).toBe(3);
+    expect(reported.length).toBe(3);
     await new Promise((resolve) => setImmediate(resolve));
-    expect([told[3], handle.pending]).toEqual([failed('late'), 0]);
+    expect([reported[3], handle.pending]).toEqual([failed('late'), 0]);
     handle.close();
   });
 });

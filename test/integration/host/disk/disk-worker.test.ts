@@ -8,8 +8,8 @@ import * as ring from '../../../../src/host/disk/disk-ring.ts';
 import { DiskWorker } from '../../../../src/host/disk/disk-worker.ts';
 import { scratch } from '../../../support/member.ts';
 
-const place = scratch();
-const path = join(place.dir, 'file');
+const temp = scratch();
+const path = join(temp.dir, 'file');
 let memory: SharedArrayBuffer;
 let r: ring.DiskRing;
 let port: MessageChannel;
@@ -90,7 +90,7 @@ it('DiskWorker uses the new buffer after a buffer slot is replaced', () => {
 });
 
 it('DiskWorker syncs files and directories and records each duration', () => {
-  tell({ paths: [place.dir] });
+  tell({ paths: [temp.dir] });
   submit({ code: sync }, { code: syncDir }, { code: nothing, last: ofJob });
   expect(run()).toEqual([0, 0, 0]);
   const [file = -1, dir = -1, none] = r.durations;
@@ -115,7 +115,7 @@ it('DiskWorker leaves a file unchanged on allocate if it is already long enough'
 });
 
 it('DiskWorker renames and unlinks the paths in the order they were sent', () => {
-  const [from, to, gone] = ['from', 'to', 'gone'].map((name) => join(place.dir, name)) as [string, string, string];
+  const [from, to, gone] = ['from', 'to', 'gone'].map((name) => join(temp.dir, name)) as [string, string, string];
   for (const name of [from, gone]) writeFileSync(name, name);
   tell({ paths: [from, to] });
   tell({ paths: [gone] });
@@ -125,9 +125,9 @@ it('DiskWorker renames and unlinks the paths in the order they were sent', () =>
 });
 
 it('DiskWorker skips the rest of a job after a failure and runs the next job', () => {
-  const [a, b] = [join(place.dir, 'a'), join(place.dir, 'b')];
+  const [a, b] = [join(temp.dir, 'a'), join(temp.dir, 'b')];
   mkdirSync(a);
-  const none = join(place.dir, 'none');
+  const none = join(temp.dir, 'none');
   tell({ paths: [none] });
   share('skipped', 0, 1);
   tell({ paths: [a, none] });

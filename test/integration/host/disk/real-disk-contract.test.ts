@@ -19,24 +19,24 @@ diskContract({
   'RealDisk with urgent threads alone': () => new WithWorkers({ quickSyncMs: 0 }),
 });
 
-const place = scratch();
+const temp = scratch();
 
 it('RealDisk creates files with mode 0600 by default, and stat omits file type bits', () => {
   const disk = new RealDisk();
-  const path = join(place.dir, 'file');
+  const path = join(temp.dir, 'file');
   disk.open(path, { write: true, create: true }).close();
   disk.open(`${path}2`, { write: true, create: true, mode: 0o640 }).close();
   expect([statSync(path).mode & 0o777, disk.stat(path)?.mode, disk.stat(`${path}2`)?.mode]).toEqual([
     0o600, 0o600, 0o640,
   ]);
-  mkdirSync(join(place.dir, 'dir'), { mode: 0o700 });
-  expect(disk.stat(join(place.dir, 'dir'))).toMatchObject({ isDirectory: true, mode: 0o700 });
+  mkdirSync(join(temp.dir, 'dir'), { mode: 0o700 });
+  expect(disk.stat(join(temp.dir, 'dir'))).toMatchObject({ isDirectory: true, mode: 0o700 });
 });
 
 it('RealDisk reports free space in bytes and names the operation in its errors', () => {
   const disk = new RealDisk();
-  expect(disk.freeBytes(place.dir)).toBeGreaterThan(2 ** 20);
-  const none = join(place.dir, 'none', 'x');
+  expect(disk.freeBytes(temp.dir)).toBeGreaterThan(2 ** 20);
+  const none = join(temp.dir, 'none', 'x');
   expect(() => disk.freeBytes(none)).toThrow(`statfs ${none}: ENOENT`);
   expect(() => disk.syncDir(none)).toThrow(`syncDir ${none}: ENOENT`);
   expect(() => disk.lock(none)).toThrow(`lock ${none}: ENOENT`);
@@ -45,7 +45,7 @@ it('RealDisk reports free space in bytes and names the operation in its errors',
 
 it("releasing a RealDisk lock twice does not release the next holder's lock", () => {
   const disk = new RealDisk();
-  const path = join(place.dir, 'lock');
+  const path = join(temp.dir, 'lock');
   const first = disk.lock(path);
   expect(disk.lock(path)).toBeUndefined();
   first?.release();

@@ -6,7 +6,7 @@ import { openAuditFile } from '../../../../src/host/log/audit-file.ts';
 import { readEmbeddedAsset } from '../../../../src/host/single-executable.ts';
 import { scratch } from '../../../support/member.ts';
 
-const place = scratch();
+const temp = scratch();
 afterEach(() => vi.restoreAllMocks());
 
 it('openAuditFile flushes buffered lines when the process exits', () => {
@@ -16,7 +16,7 @@ it('openAuditFile flushes buffered lines when the process exits', () => {
     return process;
   };
   vi.spyOn(process, 'once').mockImplementation(once as never);
-  const file = join(place.dir, 'audit', 'log');
+  const file = join(temp.dir, 'audit', 'log');
   const rotation = { bytesMax: 1000, daysMax: 0, filesMax: 0, localTime: false, compress: false };
   const sink = openAuditFile({ file, rotation });
   for (const line of ['a\n', 'b\n', 'c\n']) sink.write(line);

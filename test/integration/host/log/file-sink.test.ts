@@ -9,7 +9,7 @@ import { until } from '../../../support/wait.mjs';
 import type { LogSink } from '../../../../src/host/log/log-sink.ts';
 import { mentioning } from '../../../support/error-reason.ts';
 
-const place = scratch();
+const temp = scratch();
 
 /** Bytes that the disk still takes. */
 let room = Infinity;
@@ -72,7 +72,7 @@ it.each([
   ['between lines', 16],
   ['before the first line', 0],
 ])('a log file keeps lines intact and counts dropped ones when the disk fills %s', async (_where, bytes) => {
-  const path = join(place.dir, `full-${bytes}`);
+  const path = join(temp.dir, `full-${bytes}`);
   const sink = openLogSink(path, bytes === 12 ? rotation : undefined, undefined, losses);
   room = bytes;
   await put(sink, 1);
@@ -97,7 +97,7 @@ it.each([
 });
 
 it('a log file counts dropped lines exactly if the disk fills again while reporting them', async () => {
-  const path = join(place.dir, 'twice');
+  const path = join(temp.dir, 'twice');
   const sink = openLogSink(path, undefined, undefined, losses);
   room = 0;
   await put(sink, 1);
@@ -117,7 +117,7 @@ it('a log file counts dropped lines exactly if the disk fills again while report
 });
 
 it("a log file ends an earlier process's partial line before appending", async () => {
-  const path = join(place.dir, 'unfinished');
+  const path = join(temp.dir, 'unfinished');
   appendFileSync(path, `${line(1)}{"n":`);
   const sink = openLogSink(path);
   await put(sink, 2);
@@ -128,7 +128,7 @@ it("a log file ends an earlier process's partial line before appending", async (
 it.each([false, true])(
   'a log file deleted while open is recreated without losing later lines (rotated: %s)',
   async (isRotated) => {
-    const dir = join(place.dir, `deleted-${isRotated}`);
+    const dir = join(temp.dir, `deleted-${isRotated}`);
     mkdirSync(dir);
     const path = join(dir, 'log');
     const sink = openLogSink(path, isRotated ? rotation : undefined, undefined, losses);
@@ -146,7 +146,7 @@ it.each([false, true])(
 );
 
 it('a deleted log file reports the lines dropped while it could not be recreated', async () => {
-  const dir = join(place.dir, 'gone');
+  const dir = join(temp.dir, 'gone');
   mkdirSync(dir);
   const path = join(dir, 'log');
   const sink = openLogSink(path, undefined, undefined, losses);

@@ -20,7 +20,7 @@ import { openLogSink, PipeLogSink, SocketLogSink } from '../../../../src/host/lo
 import { scratch } from '../../../support/member.ts';
 import { until } from '../../../support/wait.mjs';
 
-const place = scratch();
+const temp = scratch();
 afterEach(() => {
   vi.useRealTimers();
   vi.restoreAllMocks();
@@ -40,7 +40,7 @@ describe('PipeLogSink', () => {
 
   beforeEach(() => {
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
-    const path = join(place.dir, `pipe${++made}`);
+    const path = join(temp.dir, `pipe${++made}`);
     execFileSync('mkfifo', [path]);
     reader = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
     writer = openSync(path, constants.O_WRONLY | constants.O_NONBLOCK);
@@ -186,10 +186,10 @@ describe('SocketLogSink', () => {
 });
 
 it('a closed PipeLogSink does not write to a reused descriptor number', () => {
-  const fd = openSync(join(place.dir, 'closed'), 'w');
+  const fd = openSync(join(temp.dir, 'closed'), 'w');
   const sink = new PipeLogSink(fd, true);
   sink.close();
-  const other = join(place.dir, 'other');
+  const other = join(temp.dir, 'other');
   const next = openSync(other, 'w');
   sink.write('late\n');
   sink.flush();
@@ -208,7 +208,7 @@ describe('openLogSink with a file', () => {
     });
 
   it('appends to an existing file and closes it after the last write', async () => {
-    const path = join(place.dir, 'file');
+    const path = join(temp.dir, 'file');
     writeFileSync(path, 'before\n', { mode: 0o600 });
     const sink = openLogSink(path);
     sink.write('a\n');
@@ -225,14 +225,14 @@ describe('openLogSink with a file', () => {
   });
 
   it('uses mode 0600 and creates a missing directory only with rotation', () => {
-    const path = join(place.dir, 'none', 'file');
+    const path = join(temp.dir, 'none', 'file');
     expect(() => openLogSink(path)).toThrow('ENOENT');
     openLogSink(path, { bytesMax: 100, daysMax: 0, filesMax: 0, localTime: false, compress: false }).close();
-    expect([statSync(path).mode & 0o777, statSync(join(place.dir, 'none')).mode & 0o777]).toEqual([0o600, 0o700]);
+    expect([statSync(path).mode & 0o777, statSync(join(temp.dir, 'none')).mode & 0o777]).toEqual([0o600, 0o700]);
   });
 
   it('buffers lines for a slow disk up to a limit and reports the dropped ones', async () => {
-    const path = join(place.dir, 'slow');
+    const path = join(temp.dir, 'slow');
     const sink = openLogSink(path, undefined, 100);
     // The first is on its way at once; ten more are held.
     for (const n of upTo(30)) sink.write(line(n, 10));
@@ -253,7 +253,7 @@ describe('openLogSink with a file', () => {
   });
 
   it('rotates at line boundaries and gives an oversized line its own file', async () => {
-    const dir = join(place.dir, 'rotates');
+    const dir = join(temp.dir, 'rotates');
     mkdirSync(dir);
     const path = join(dir, 'log');
     const sink = openLogSink(path, { bytesMax: 100, daysMax: 0, filesMax: 0, localTime: false, compress: false });

@@ -18,11 +18,11 @@ import { RotatingLogFile } from '../../../../src/host/log/rotating-log-file.ts';
 import { scratch } from '../../../support/member.ts';
 import { until } from '../../../support/wait.mjs';
 
-const place = scratch();
+const temp = scratch();
 let dir: string;
 let made = 0;
 beforeEach(() => {
-  dir = join(place.dir, String(++made));
+  dir = join(temp.dir, String(++made));
   mkdirSync(dir);
 });
 afterEach(() => vi.restoreAllMocks());

@@ -4,10 +4,10 @@ import { expect, it } from 'vitest';
 import { loadSystemCAs } from '../../../../src/host/platform/system-cas.ts';
 import { scratch } from '../../../support/member.ts';
 
-const place = scratch();
+const temp = scratch();
 const block = (text: string): string => `-----BEGIN CERTIFICATE-----\n${text}\n-----END CERTIFICATE-----`;
 function file(name: string, text: string): string {
-  const path = join(place.dir, name);
+  const path = join(temp.dir, name);
   writeFileSync(path, text);
   return path;
 }
@@ -15,7 +15,7 @@ function file(name: string, text: string): string {
 it('loadSystemCAs finds CA certificates in the same locations as Go', () => {
   const one = file('one.pem', `# a comment\n${block('one')}\n${block('two')}\n`);
   const extra = file('extra.pem', block('extra'));
-  const [dir, other] = [join(place.dir, 'dir'), join(place.dir, 'other')];
+  const [dir, other] = [join(temp.dir, 'dir'), join(temp.dir, 'other')];
   for (const d of [dir, other]) mkdirSync(d);
   writeFileSync(join(dir, 'a.crt'), block('two'));
   writeFileSync(join(dir, 'b'), block('three'));

@@ -7,7 +7,7 @@ import { notifySystemd } from '../../../../src/host/platform/systemd.ts';
 import { scratch } from '../../../support/member.ts';
 import { until } from '../../../support/wait.mjs';
 
-const place = scratch();
+const temp = scratch();
 const path = process.env['PATH'];
 afterEach(() => {
   process.env['PATH'] = path;
@@ -29,7 +29,7 @@ describe.runIf(process.platform === 'linux' && python !== '')('notifySystemd', (
     ['python3', python, '@', 'READY=1'],
   ])("notifies under this process's PID through %s (%s, socket %s, %s)", async (name, program, kind, state) => {
     if (program === '') return;
-    const dir = join(place.dir, `${name}${kind}`);
+    const dir = join(temp.dir, `${name}${kind}`);
     mkdirSync(dir);
     symlinkSync(program, join(dir, name));
     const socket = kind === '@' ? `@tsetcd-test-${process.pid}` : join(dir, kind);
@@ -50,7 +50,7 @@ describe.runIf(process.platform === 'linux' && python !== '')('notifySystemd', (
   });
 
   it('rejects when the notification cannot be sent', async () => {
-    process.env['PATH'] = place.dir;
-    await expect(notifySystemd(join(place.dir, 'nobody'))).rejects.toThrow();
+    process.env['PATH'] = temp.dir;
+    await expect(notifySystemd(join(temp.dir, 'nobody'))).rejects.toThrow();
   });
 });

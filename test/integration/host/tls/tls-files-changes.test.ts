@@ -5,25 +5,25 @@ import type { TLSSocket } from 'node:tls';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { type Log, silentLog } from '../../../../src/base/log.ts';
 import { TlsFiles, type TlsFilesOptions } from '../../../../src/host/tls/tls-files.ts';
-import { Authority } from '../../../support/certificates.ts';
+import { TestCA } from '../../../support/certificates.ts';
 import { scratch } from '../../../support/member.ts';
 import { withReason } from '../../../support/error-reason.ts';
 
-const place = scratch();
-const authority = new Authority(`${place.dir}/ca`);
-const a = authority.issue('a');
-const b = authority.issue('b');
-const [certFile, keyFile, crlFile] = [`${place.dir}/cert`, `${place.dir}/key`, `${place.dir}/crl`];
+const temp = scratch();
+const ca = new TestCA(`${temp.dir}/ca`);
+const a = ca.issue('a');
+const b = ca.issue('b');
+const [certFile, keyFile, crlFile] = [`${temp.dir}/cert`, `${temp.dir}/key`, `${temp.dir}/crl`];
 
-const told: unknown[] = [];
+const reported: unknown[] = [];
 const log: Log = {
   ...silentLog,
-  info: (message) => void told.push(message),
-  warn: (_, fields) => void told.push(fields?.['event']),
+  info: (message) => void reported.push(message),
+  warn: (_, fields) => void reported.push(fields?.['event']),
 };
 let now: number;
 beforeEach(() => {
-  told.length = 0;
+  reported.length = 0;
   copyFileSync(a.cert, certFile);
   copyFileSync(a.key, keyFile);
   // A second later, at which nothing of a file is fresh any more.
@@ -38,7 +38,7 @@ const filesOf = (over: Partial<TlsFilesOptions> = {}): TlsFiles =>
     keyFile,
     clientCertFile: '',
     clientKeyFile: '',
-    trustedCaFile: authority.ca,
+    trustedCaFile: ca.ca,
     crlFile: '',
     clientCertAuth: false,
     allowedCommonNames: [],
@@ -62,13 +62,13 @@ describe('TlsFiles reloading', () => {
   it('reloads a changed certificate and logs it, but ignores unchanged content', () => {
     const files = filesOf();
     const listener = files.listenerTls();
-    expect([listener.refresh(), told]).toEqual([undefined, []]);
+    expect([listener.refresh(), reported]).toEqual([undefined, []]);
     change(certFile, readFileSync(b.cert));
     change(keyFile, readFileSync(b.key));
     expect(listener.refresh()?.cert).toEqual(readFileSync(b.cert));
     // The same content under a new time is nothing new.
     change(keyFile, readFileSync(b.key));
-    expect([listener.refresh(), told]).toEqual([undefined, ['reloaded TLS files']]);
+    expect([listener.refresh(), reported]).toEqual([undefined, ['reloaded TLS files']]);
   });
 
   it('logs a failed reload once per distinct error', () => {
@@ -78,15 +78,15 @@ describe('TlsFiles reloading', () => {
     listener.refresh();
     change(certFile, 'junk');
     listener.refresh();
-    expect(told).toEqual([failed]);
+    expect(reported).toEqual([failed]);
     change(certFile, readFileSync(b.cert));
     listener.refresh();
-    expect(told).toEqual([failed, failed]);
+    expect(reported).toEqual([failed, failed]);
     change(certFile, readFileSync(a.cert));
     listener.refresh();
     change(certFile, readFileSync(b.cert));
     listener.refresh();
-    expect(told).toEqual([failed, failed, failed]);
+    expect(reported).toEqual([failed, failed, failed]);
   });
 
   it('reloads a changed CRL and rejects connections while it is malformed', () => {
@@ -102,9 +102,9 @@ describe('TlsFiles reloading', () => {
       } as unknown as TLSSocket;
     };
     const files = filesOf({ crlFile });
-    change(crlFile, readFileSync(authority.revoke().pem));
+    change(crlFile, readFileSync(ca.revoke().pem));
     expect(files.verifyServer(peer(a.cert, b.cert))).toBeUndefined();
-    change(crlFile, readFileSync(authority.revoke(b).pem));
+    change(crlFile, readFileSync(ca.revoke(b).pem));
     const revoked = `transport: certificate serial ${BigInt(`0x${serial(b.cert)}`)} revoked`;
     expect([
       files.verifyServer(peer(b.cert)),
@@ -132,7 +132,7 @@ it('TlsFiles.dialOptions reuses one secure context until the files change', () =
 it('TlsFiles.dialOptions presents the separate client certificate if one is configured', () => {
   const read = (path: string): Buffer => readFileSync(path);
   const one = filesOf();
-  expect(one.dialOptions()).toMatchObject({ cert: read(a.cert), key: read(a.key), ca: read(authority.ca) });
+  expect(one.dialOptions()).toMatchObject({ cert: read(a.cert), key: read(a.key), ca: read(ca.ca) });
   const two = filesOf({ clientCertFile: b.cert, clientKeyFile: b.key, maxVersion: 'TLSv1.3' });
   expect(two.dialOptions()).toMatchObject({
     cert: read(b.cert),
@@ -155,8 +155,8 @@ it('TlsFiles.dialOptions presents the separate client certificate if one is conf
 });
 
 it('TlsFiles rejects a CA bundle over 4 MiB or with a malformed certificate', () => {
-  const large = `${place.dir}/large`;
-  const pem = readFileSync(authority.ca, 'latin1');
+  const large = `${temp.dir}/large`;
+  const pem = readFileSync(ca.ca, 'latin1');
   const bytesMax = 4 * 1024 * 1024;
   writeFileSync(large, pem.padEnd(bytesMax, '\n'));
   filesOf({ trustedCaFile: large });

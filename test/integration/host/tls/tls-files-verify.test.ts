@@ -7,15 +7,15 @@ import type { PeerCertificate, TLSSocket } from 'node:tls';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
 import { TlsFiles, type TlsFilesOptions } from '../../../../src/host/tls/tls-files.ts';
-import { Authority, type Pair } from '../../../support/certificates.ts';
+import { TestCA, type CertKeyPair } from '../../../support/certificates.ts';
 import { scratch } from '../../../support/member.ts';
 
-const place = scratch();
-const authority = new Authority(`${place.dir}/ca`);
-const own = authority.issue('own', { san: 'IP:127.0.0.1' });
-const named = authority.issue('named', { san: 'DNS:host.test,DNS:*.wild.test,IP:10.0.0.1' });
-const hosts = authority.issue('hosts', { san: 'DNS:host.test,DNS:*.wild.test' });
-const plain = authority.issue('plain', { usage: 'serverAuth' });
+const temp = scratch();
+const ca = new TestCA(`${temp.dir}/ca`);
+const own = ca.issue('own', { san: 'IP:127.0.0.1' });
+const named = ca.issue('named', { san: 'DNS:host.test,DNS:*.wild.test,IP:10.0.0.1' });
+const hosts = ca.issue('hosts', { san: 'DNS:host.test,DNS:*.wild.test' });
+const plain = ca.issue('plain', { usage: 'serverAuth' });
 afterEach(() => vi.restoreAllMocks());
 
 const filesOf = (over: Partial<TlsFilesOptions> = {}): TlsFiles =>
@@ -24,7 +24,7 @@ const filesOf = (over: Partial<TlsFilesOptions> = {}): TlsFiles =>
     keyFile: own.key,
     clientCertFile: '',
     clientKeyFile: '',
-    trustedCaFile: authority.ca,
+    trustedCaFile: ca.ca,
     crlFile: '',
     clientCertAuth: false,
     allowedCommonNames: [],
@@ -43,7 +43,7 @@ interface Peer {
   readonly from?: string | undefined;
 }
 /** A connection as Node has it after the handshake; `error`: why OpenSSL has refused the other side. */
-function socket(pair: Pair | undefined, { error, cn, from = '127.0.0.1' }: Peer = {}): TLSSocket {
+function socket(pair: CertKeyPair | undefined, { error, cn, from = '127.0.0.1' }: Peer = {}): TLSSocket {
   const certificate = pair === undefined ? undefined : new X509Certificate(readFileSync(pair.cert));
   return {
     authorized: error === undefined && pair !== undefined,
@@ -96,16 +96,16 @@ describe('TlsFiles client verification', () => {
   );
 
   it('rejects a revoked certificate, and all certificates if the CRL is unreadable', () => {
-    const crlFile = `${place.dir}/crl`;
+    const crlFile = `${temp.dir}/crl`;
     const files = filesOf({ crlFile }).listenerTls();
     const old = (file: string): void => {
       copyFileSync(file, crlFile);
       utimesSync(crlFile, 1, 1);
     };
     expect(files.verify(socket(named))).toBe(`open ${crlFile}: no such file or directory`);
-    old(authority.revoke().pem);
+    old(ca.revoke().pem);
     expect(files.verify(socket(named))).toBeUndefined();
-    old(authority.revoke(named).der);
+    old(ca.revoke(named).der);
     const serial = BigInt(`0x${new X509Certificate(readFileSync(named.cert)).serialNumber}`);
     expect(files.verify(socket(named))).toBe(`transport: certificate serial ${serial} revoked`);
     expect(files.verify(socket(hosts))).toBeUndefined();
@@ -126,7 +126,7 @@ describe('TlsFiles peer SAN verification', () => {
     else done(null, [{ address: '10.9.9.9' }, { address }]);
   }) as unknown as LookupFunction;
   const from = async (
-    pair: Pair,
+    pair: CertKeyPair,
     address: string | undefined,
     back: readonly string[] | Error = [],
   ): Promise<unknown> => {
@@ -186,7 +186,7 @@ describe('TlsFiles server verification', () => {
     expect(verify({ allowedCommonNames: ['a'] }, socket(named, { cn: 'b' }), 'host.test')).toBe(
       'client certificate authentication failed',
     );
-    expect(verify({ crlFile: `${place.dir}/none` }, socket(named), 'host.test')).toContain('no such file');
+    expect(verify({ crlFile: `${temp.dir}/none` }, socket(named), 'host.test')).toContain('no such file');
   });
 
   it('matches the host against SANs only, never the common name', () => {

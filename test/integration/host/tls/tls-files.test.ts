@@ -6,18 +6,18 @@ import { SeededRandom } from '../../../../src/base/random.ts';
 import { normalizeCertSerial, parseRevokedSerials } from '../../../../src/host/tls/crl.ts';
 import { ensureSelfSignedCert } from '../../../../src/host/tls/self-signed.ts';
 import { findNamesInHostsFile, TlsFiles, type TlsFilesOptions } from '../../../../src/host/tls/tls-files.ts';
-import { Authority } from '../../../support/certificates.ts';
+import { TestCA } from '../../../support/certificates.ts';
 import { scratch } from '../../../support/member.ts';
 import { withReason } from '../../../support/error-reason.ts';
 
-const place = scratch();
-const authority = new Authority(`${place.dir}/ca`);
-const a = authority.issue('a', { san: 'IP:127.0.0.1' });
-const b = authority.issue('b');
-const locked = `${place.dir}/locked.key`;
+const temp = scratch();
+const ca = new TestCA(`${temp.dir}/ca`);
+const a = ca.issue('a', { san: 'IP:127.0.0.1' });
+const b = ca.issue('b');
+const locked = `${temp.dir}/locked.key`;
 const key = createPrivateKey(readFileSync(a.key));
 writeFileSync(locked, key.export({ type: 'pkcs8', format: 'pem', cipher: 'aes-256-cbc', passphrase: 'x' }));
-const torn = `${place.dir}/torn.key`;
+const torn = `${temp.dir}/torn.key`;
 writeFileSync(torn, readFileSync(a.key, 'latin1').replace(/\n.{20}/, '\n'));
 
 function options(over: Partial<TlsFilesOptions> = {}): TlsFilesOptions {
@@ -26,7 +26,7 @@ function options(over: Partial<TlsFilesOptions> = {}): TlsFilesOptions {
     keyFile: a.key,
     clientCertFile: '',
     clientKeyFile: '',
-    trustedCaFile: authority.ca,
+    trustedCaFile: ca.ca,
     crlFile: '',
     clientCertAuth: true,
     allowedCommonNames: [],
@@ -80,7 +80,7 @@ describe('TlsFiles', () => {
   );
 
   it('reloads changed files and keeps the previous ones if the new are invalid', () => {
-    const dir = `${place.dir}/live`;
+    const dir = `${temp.dir}/live`;
     mkdirSync(dir);
     const [certFile, keyFile, trustedCaFile] = [`${dir}/c`, `${dir}/k`, `${dir}/ca`];
     const use = (cert: string, key: string): void => {
@@ -88,7 +88,7 @@ describe('TlsFiles', () => {
       copyFileSync(key, keyFile);
     };
     use(a.cert, a.key);
-    copyFileSync(authority.ca, trustedCaFile);
+    copyFileSync(ca.ca, trustedCaFile);
     const files = new TlsFiles(options({ certFile, keyFile, trustedCaFile }));
     const first = files.listenerTls();
     const second = files.listenerTls();
@@ -103,7 +103,7 @@ describe('TlsFiles', () => {
     expect(first.refresh()).toBeUndefined();
     expect(second.refresh()?.cert).toEqual(readFileSync(b.cert));
     expect(files.dialOptions()).toMatchObject({ cert: readFileSync(b.cert), rejectUnauthorized: true });
-    const other = new Authority(`${place.dir}/other`);
+    const other = new TestCA(`${temp.dir}/other`);
     copyFileSync(other.ca, trustedCaFile);
     expect(first.refresh()?.ca).toEqual(readFileSync(other.ca));
   });
@@ -113,13 +113,13 @@ describe('parseRevokedSerials', () => {
   const serial = (path: string): string => normalizeCertSerial(new X509Certificate(readFileSync(path)).serialNumber);
 
   it('reads serial numbers from PEM and DER CRLs', () => {
-    expect(parseRevokedSerials(readFileSync(authority.revoke().der)).size).toBe(0);
-    const { pem, der } = authority.revoke(b);
+    expect(parseRevokedSerials(readFileSync(ca.revoke().der)).size).toBe(0);
+    const { pem, der } = ca.revoke(b);
     for (const path of [pem, der]) expect([...parseRevokedSerials(readFileSync(path))]).toEqual([serial(b.cert)]);
   });
 
   it('S-007: parses a randomly corrupted CRL or rejects it as malformed', () => {
-    const whole = readFileSync(authority.revoke().der);
+    const whole = readFileSync(ca.revoke().der);
     const random = new SeededRandom(7);
     const below = (n: number): number => Math.floor(random.float() * n);
     let refused = 0;
@@ -139,7 +139,7 @@ describe('parseRevokedSerials', () => {
 
 describe('ensureSelfSignedCert', () => {
   it('S-098: sets hosts, file modes and validity, and reuses a certificate until it expires', async () => {
-    const dir = `${place.dir}/made`;
+    const dir = `${temp.dir}/made`;
     const now = Date.now();
     const paths = await ensureSelfSignedCert(
       dir,

@@ -11,7 +11,7 @@ import { joinClientOptions } from '../../../../src/commands/server/join-client.t
 import { buildServerConfig } from '../../../../src/server/config/build-config.ts';
 import { readServerOptions } from '../../../../src/server/config/options.ts';
 import { freePorts } from '../../../support/free-ports.mjs';
-import { nobody } from '../../../support/nobody.ts';
+import { unreachableEndpoint } from '../../../support/unreachable-endpoint.ts';
 import { ScriptedMember } from '../../commands/scripted-member.ts';
 import { processClock } from '../../../../src/host/process-clock.ts';
 import { mentioning, withReason } from '../../../support/error-reason.ts';
@@ -22,7 +22,7 @@ let members: Member[];
 /** With what the cluster refuses another member, one answer after the other. */
 let refusals: Status[];
 let added: unknown[];
-let told: unknown[];
+let reported: unknown[];
 let own: string;
 let peerUrl: string;
 let config: JoinOptions['config'];
@@ -34,7 +34,7 @@ const configOf = (...more: string[]): JoinOptions['config'] => {
 };
 beforeEach(async () => {
   member = await ScriptedMember.start();
-  [refusals, added, told] = [[], [], []];
+  [refusals, added, reported] = [[], [], []];
   peer = createServer((request, response) => {
     response.setHeader('X-Etcd-Cluster-Id', '7');
     const known = members.map(({ ID, name, peerURLs, clientURLs }) => ({ id: Number(ID), name, peerURLs, clientURLs }));
@@ -68,7 +68,7 @@ afterEach(async () => {
 });
 const log = {
   ...silentLog,
-  info: (_text: string, fields?: { readonly reason?: unknown }) => void (fields?.reason && told.push(fields)),
+  info: (_text: string, fields?: { readonly reason?: unknown }) => void (fields?.reason && reported.push(fields)),
 } as Log;
 const join = async (): Promise<unknown> => [
   ...(await joinCluster({ config, log, clock: processClock, clientOptions: () => joinClientOptions(config, {}) }))
@@ -108,7 +108,7 @@ describe('joinCluster', () => {
   it('retries temporary refusals and logs each reason once', async () => {
     refusals = [errors.tooManyLearners, errors.tooManyLearners, errors.memberNotEnoughStarted, errors.notLeader];
     expect(await join()).toEqual(cluster());
-    expect(told).toEqual([
+    expect(reported).toEqual([
       { event: 'tooManyLearners', reason: mentioning('--max-learners') },
       { event: 'quorumAtRisk', reason: mentioning('not enough started members', 'All its members respond') },
       { event: 'clusterUnavailable', reason: mentioning(member.url, 'not leader') },
@@ -126,14 +126,14 @@ describe('joinCluster', () => {
     });
     const alone = members;
     // It is away, comes back, and is taken out.
-    const phases = [[...alone, learner(`http://${nobody}`)], [...alone, learner(peerUrl)], alone];
+    const phases = [[...alone, learner(`http://${unreachableEndpoint}`)], [...alone, learner(peerUrl)], alone];
     member.on(Cluster.memberList, () => {
       members = phases.shift() ?? members;
       return { header: { clusterId: 7n }, members };
     });
     expect(await join()).toEqual(cluster());
-    expect(told.slice(0, 2)).toEqual([
-      { event: 'learnerDown', reason: mentioning('m2', `http://${nobody}`, 'tsetcd member remove ab') },
+    expect(reported.slice(0, 2)).toEqual([
+      { event: 'learnerDown', reason: mentioning('m2', `http://${unreachableEndpoint}`, 'tsetcd member remove ab') },
       { event: 'tooManyLearners', reason: mentioning('m2', 1, '--max-learners', 'tsetcd member promote ab') },
     ]);
   });

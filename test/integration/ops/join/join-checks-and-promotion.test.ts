@@ -19,7 +19,7 @@ import { readServerOptions } from '../../../../src/server/config/options.ts';
 import type { PeerReachability } from '../../../../src/server/consensus/peer-transport.ts';
 import { FakeCluster } from '../../../support/fake-member.ts';
 import { freePorts } from '../../../support/free-ports.mjs';
-import { nobody } from '../../../support/nobody.ts';
+import { unreachableEndpoint } from '../../../support/unreachable-endpoint.ts';
 import { sleep } from '../../../support/wait.mjs';
 import { joinClientOptions } from '../../../../src/commands/server/join-client.ts';
 import type { RunningServer } from '../../../../src/server/server-types.ts';
@@ -137,7 +137,7 @@ it('joinCluster gives up after 20 s on a cluster that has not agreed on a versio
 });
 
 it('fetchCurrentMembership keeps the configuration when the cluster is unreachable', async () => {
-  const argv = ['--name=late', `--join=${nobody}`, '--listen-peer-urls=http://127.0.0.1:0'];
+  const argv = ['--name=late', `--join=${unreachableEndpoint}`, '--listen-peer-urls=http://127.0.0.1:0'];
   const { config } = buildServerConfig(
     readServerOptions({ argv, env: {}, readFile: () => '', parseYaml: () => undefined }),
   );
@@ -177,7 +177,7 @@ describe('requestPromotionToVoter', () => {
   function asked(
     isLearner: boolean,
     ...answers: (Status | undefined)[]
-  ): { readonly told: string[]; readonly times: () => number } {
+  ): { readonly reported: string[]; readonly times: () => number } {
     return askedIn([voter(1n), voter(2n), learner(5n)], isLearner, ...answers);
   }
   const voter = (id: bigint) => ({ id, name: `m${id}`, peerUrls: [`http://h${id}:2380`], isLearner: false });
@@ -199,11 +199,11 @@ describe('requestPromotionToVoter', () => {
     members: readonly ReturnType<typeof voter>[],
     isLearner: boolean,
     ...answers: (Status | undefined)[]
-  ): { readonly told: string[]; readonly times: () => number } {
-    const told: string[] = [];
+  ): { readonly reported: string[]; readonly times: () => number } {
+    const reported: string[] = [];
     let times = 0;
     const tell = (text: string, fields: { event?: string; reason?: string } = {}): void =>
-      void told.push([fields.event ?? text, fields.reason].join(' ').trim());
+      void reported.push([fields.event ?? text, fields.reason].join(' ').trim());
     const log = { ...silentLog, info: tell, warn: tell } as Log;
     const member = {
       clock: new RealClock(),
@@ -225,31 +225,31 @@ describe('requestPromotionToVoter', () => {
       advertised,
       ...more,
     });
-    return { told, times: () => times };
+    return { reported, times: () => times };
   }
 
   it('sends no request while the member is on hold or shutting down', async () => {
     const shutdown = new AbortController();
     const holds = ['a scale-down'];
     more = { signal: shutdown.signal, findHold: async () => holds.pop() ?? void shutdown.abort() };
-    const { told, times } = asked(true, undefined);
+    const { reported, times } = asked(true, undefined);
     await expect.poll(() => shutdown.signal.aborted, { timeout: 15_000 }).toBe(true);
-    expect({ requests: times(), last: told.at(-1) }).toEqual({ requests: 0, last: 'joinOnHold a scale-down' });
+    expect({ requests: times(), last: reported.at(-1) }).toEqual({ requests: 0, last: 'joinOnHold a scale-down' });
   });
 
   it('retries until promoted and logs each refusal reason once', async () => {
-    const { told, times } = asked(true, errors.learnerNotReady, errors.learnerNotReady, undefined);
-    await expect.poll(() => told.at(-1), { timeout: 15_000 }).toBe('promotedToVoter');
-    expect([times(), told.length]).toEqual([3, 3]);
+    const { reported, times } = asked(true, errors.learnerNotReady, errors.learnerNotReady, undefined);
+    await expect.poll(() => reported.at(-1), { timeout: 15_000 }).toBe('promotedToVoter');
+    expect([times(), reported.length]).toEqual([3, 3]);
   });
 
   it('delays becoming the second voter unless a third member is running', async () => {
     const began = performance.now();
-    const { told } = askedIn([voter(1n), learner(5n)], true, undefined);
-    await expect.poll(() => told.at(-1), { timeout: 15_000 }).toBe('twoVoters');
-    expect([performance.now() - began > 1200, told.at(-2)]).toEqual([true, 'promotedToVoter']);
+    const { reported } = askedIn([voter(1n), learner(5n)], true, undefined);
+    await expect.poll(() => reported.at(-1), { timeout: 15_000 }).toBe('twoVoters');
+    expect([performance.now() - began > 1200, reported.at(-2)]).toEqual([true, 'promotedToVoter']);
     const third = askedIn([voter(1n), learner(5n), learner(6n)], true, undefined);
-    await expect.poll(() => third.told.at(-1)).toBe('promotedToVoter');
+    await expect.poll(() => third.reported.at(-1)).toBe('promotedToVoter');
     // One that never started, or has failed since, is no third member.
     expect(askedIn([voter(1n), learner(5n), learner(absent)], true, undefined).times()).toBe(0);
   });
@@ -257,37 +257,37 @@ describe('requestPromotionToVoter', () => {
   it('waits until every running voter is connected in both directions', async () => {
     const [there, back] = ['http://h2:2380', 'http://late:2380'];
     /** The event of the last line, and the peer URLs that it names as unreachable. */
-    const named = (): unknown => told.at(-1)?.match(/^\w+|http:\/\/\w+:\d+/g);
+    const named = (): unknown => reported.at(-1)?.match(/^\w+|http:\/\/\w+:\d+/g);
     links.set(2n, { reaches: false, isReached: false });
     present = [{ id: 2n, takesPart: true }];
-    const { told, times } = asked(true, undefined);
+    const { reported, times } = asked(true, undefined);
     await expect.poll(named, { timeout: 15_000 }).toEqual(['voterNotConnected', there, back]);
-    expect(told.at(-1)).toEqual(mentioning(' m2 '));
+    expect(reported.at(-1)).toEqual(mentioning(' m2 '));
     links.set(2n, { reaches: false, isReached: true });
     await expect.poll(named).toEqual(['voterNotConnected', there]);
     links.set(2n, { reaches: true, isReached: false });
     await expect.poll(named).toEqual(['voterNotConnected', back]);
     expect(times()).toBe(0);
     links.clear();
-    await expect.poll(() => told.at(-1)).toBe('promotedToVoter');
+    await expect.poll(() => reported.at(-1)).toBe('promotedToVoter');
   });
 
   it('suggests `member update` when a wrong peer URL was corrected only in the flags', async () => {
     links.set(2n, { reaches: true, isReached: false });
     advertised = ['http://right:2380'];
-    const { told } = asked(true, undefined);
+    const { reported } = asked(true, undefined);
     await expect
-      .poll(() => told.at(-1), { timeout: 15_000 })
+      .poll(() => reported.at(-1), { timeout: 15_000 })
       .toMatch(/: tsetcd member update 5 --peer-urls=http:\/\/right:2380$/);
     links.clear();
-    await expect.poll(() => told.at(-1)).toBe('promotedToVoter');
+    await expect.poll(() => reported.at(-1)).toBe('promotedToVoter');
   });
 
   it('does not wait for a disconnected voter that is down or in an unknown state', async () => {
     links.set(2n, { reaches: false, isReached: false });
     for (present of [[{ id: 2n, takesPart: false }], [], undefined]) {
-      const { told } = asked(true, undefined);
-      await expect.poll(() => told.at(-1)).toBe('promotedToVoter');
+      const { reported } = asked(true, undefined);
+      await expect.poll(() => reported.at(-1)).toBe('promotedToVoter');
     }
   });
 
@@ -296,13 +296,13 @@ describe('requestPromotionToVoter', () => {
     expect(asked(true, undefined).times()).toBe(0);
     for (const takesPart of [false, undefined]) {
       present = [{ id: 2n, takesPart }];
-      const { told } = asked(true, undefined);
-      await expect.poll(() => told.at(-1)).toBe('promotedToVoter');
+      const { reported } = asked(true, undefined);
+      await expect.poll(() => reported.at(-1)).toBe('promotedToVoter');
     }
   });
 
   it('does nothing for a voter, and does not retry after a permanent error', async () => {
-    expect(asked(false).told).toEqual([]);
+    expect(asked(false).reported).toEqual([]);
     const { times } = asked(true, errors.memberNotFound, undefined);
     await sleep(700);
     expect(times()).toBe(1);

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { formatListenAddress, ReservedPort } from '../../../../src/server/http/addresses.ts';
 import { scratch } from '../../../support/member.ts';
-import { dial, settled } from '../../wire/peers.ts';
+import { dial, flushSockets } from '../../wire/peers.ts';
 import { until } from '../../../support/wait.mjs';
 
 it('ReservedPort holds its port and serves early connections once serving starts', async () => {
@@ -16,12 +16,12 @@ it('ReservedPort holds its port and serves early connections once serving starts
   expect(port.address).toBe(formatListenAddress(port.boundUrl));
   await expect(ReservedPort.reserve(port.boundUrl)).rejects.toMatchObject({ code: 'EADDRINUSE' });
   const early = dial(port.number);
-  await settled();
-  expect(early.over).toBe(false);
+  await flushSockets();
+  expect(early.ended).toBe(false);
   port.serve((socket) => void socket.end('welcome'));
   const late = dial(port.number);
-  await until(() => early.over && late.over);
-  expect([early.said, late.said]).toEqual(['welcome', 'welcome']);
+  await until(() => early.ended && late.ended);
+  expect([early.received, late.received]).toEqual(['welcome', 'welcome']);
   port.close();
   expect([port.address, port.number]).toEqual(['', 0]);
   for (const { socket } of [early, late]) socket.destroy();
@@ -33,10 +33,10 @@ it('ReservedPort disconnects waiting clients when it is closed', async () => {
   let connected = false;
   client.socket.once('connect', () => (connected = true));
   await until(() => connected);
-  await settled();
+  await flushSockets();
   port.close();
-  await until(() => client.over);
-  expect(client.said).toBe('');
+  await until(() => client.ended);
+  expect(client.received).toBe('');
   client.socket.destroy();
 });
 

@@ -22,9 +22,9 @@ it.each([
   ['::1 localhost\n127.0.0.1 localhost m1', '127.0.0.1'],
   ['10.0.0.1 m1', '127.0.0.1'],
 ])('parseListenAddress resolves localhost with the hosts file %j', (lines, host) => {
-  const place = scratch();
-  const file = join(place.dir, 'hosts');
+  const temp = scratch();
+  const file = join(temp.dir, 'hosts');
   writeFileSync(file, `${lines}\n`);
   expect(parseListenAddress('http://localhost:2379', file)).toEqual({ host, port: 2379 });
-  place.remove();
+  temp.remove();
 });

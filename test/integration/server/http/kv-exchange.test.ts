@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { rpc } from '../../../../src/client/index.ts';
 import { startMember, type EmbeddedMember } from '../../../../src/server/embed.ts';
-import { atTestEnd } from '../../../support/at-end.ts';
+import { atTestEnd } from '../../../support/teardown.ts';
 import { scratch } from '../../../support/scratch.ts';
 import { until } from '../../../support/wait.mjs';
 

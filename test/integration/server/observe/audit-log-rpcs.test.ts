@@ -179,8 +179,8 @@ const readOnly: readonly { readonly path: string }[] = [
   ...[Auth.authenticate, Auth.authStatus, Auth.userGet, Auth.userList, Auth.roleGet, Auth.roleList],
 ];
 
-const place = scratch();
-const file = join(place.dir, 'audit.jsonl');
+const temp = scratch();
+const file = join(temp.dir, 'audit.jsonl');
 let member: EmbeddedMember;
 let root: Client;
 let token: string;

@@ -26,10 +26,10 @@ import {
   openAt,
   restoreDefaults,
   sample,
-  snapshotOf,
-  store,
-  toolOn,
-  tree,
+  buildSnapshot,
+  writeDiskFile,
+  toolContext,
+  readTree,
 } from '../../../unit/server/offline/harness.ts';
 import { outdatedDataCopyMessage } from '../../../../src/server/fencing/start-checks.ts';
 import { withReason } from '../../../support/error-reason.ts';
@@ -85,15 +85,15 @@ async function serve(dataDir: string): Promise<void> {
 /** What is in a directory but its lock. */
 const contentOf = (dir: string): Record<string, string> =>
   Object.fromEntries(
-    Object.entries(tree(disk, dir)).flatMap(([name, hash]) =>
+    Object.entries(readTree(disk, dir)).flatMap(([name, hash]) =>
       name.endsWith('/lock') ? [] : [[name.slice(dir.length), hash]],
     ),
   );
 
 beforeEach(async () => {
   disk = newDisk();
-  tool = toolOn(disk);
-  store(disk, '/s.db', await snapshotOf(sample));
+  tool = toolContext(disk);
+  writeDiskFile(disk, '/s.db', await buildSnapshot(sample));
 });
 
 describe('readSurvivingMember', () => {
@@ -244,7 +244,7 @@ describe('forceSingleMemberCluster', () => {
     await member('m1', [1, 2], 3);
     const dir = '/m1/member/wal';
     markLostEntries({ disk, dir, log: silentLog }, 'its disk was set back');
-    store(disk, '/m1/member/others-ran', Buffer.from('x'));
+    writeDiskFile(disk, '/m1/member/others-ran', Buffer.from('x'));
     expect(await readSurvivingMember(tool, '/m1', '')).toMatchObject({ lost: 'its disk was set back', lastIndex: 5 });
     expect(() => throwIfWalLostEntries(disk, dir)).toThrow('its disk was set back');
     await forceSingleMemberCluster(tool, options);
@@ -265,11 +265,11 @@ describe('forceSingleMemberCluster', () => {
   it('does not overwrite a directory at the backup path, and backs up a separate WAL too', async () => {
     await member('m1', [2], 3, '/wal');
     disk.mkdir('/copy', 0o700);
-    store(disk, '/copy/mine', Buffer.from('x'));
-    const log = Object.values(tree(disk, '/wal'));
+    writeDiskFile(disk, '/copy/mine', Buffer.from('x'));
+    const log = Object.values(readTree(disk, '/wal'));
     expect(await forceSingleMemberCluster(tool, { ...options, walDir: '/wal' })).toBe('/copy.2');
-    expect(Object.keys(tree(disk, '/copy'))).toEqual(['/copy/mine']);
-    expect(Object.values(tree(disk, '/copy.2.wal'))).toEqual(log);
+    expect(Object.keys(readTree(disk, '/copy'))).toEqual(['/copy/mine']);
+    expect(Object.values(readTree(disk, '/copy.2.wal'))).toEqual(log);
     expect(await readSurvivingMember(tool, '/m1', '/wal')).toMatchObject({ lastIndex: 6, commit: 6 });
     expect(await forceSingleMemberCluster(tool, { ...options, walDir: '/wal' })).toBe('/copy.2');
   });
@@ -277,8 +277,8 @@ describe('forceSingleMemberCluster', () => {
   it('puts the backup copy inside a data directory that is a mount point', async () => {
     const volume = new FaultyDisk(new RealClock());
     volume.fault = (op, path) => (op === 'rename' && path === '/m1/before-rescue.try' ? 'EXDEV' : undefined);
-    [disk, tool] = [volume, toolOn(volume)];
-    store(disk, '/s.db', await snapshotOf(sample));
+    [disk, tool] = [volume, toolContext(volume)];
+    writeDiskFile(disk, '/s.db', await buildSnapshot(sample));
     await member('m1', [1, 2], 3);
     disk.mkdir('/m1/lost+found', 0o700);
     const before = contentOf('/m1');

@@ -19,7 +19,7 @@ import { forwardLeaseRenew, forwardLeaseTimeToLive } from '../../../../src/serve
 import { scratch } from '../../../support/member.ts';
 import { until } from '../../../support/wait.mjs';
 
-const place = scratch();
+const temp = scratch();
 let server: Server;
 let unix: NetServer;
 let port: number;
@@ -29,7 +29,7 @@ let answer: (request: IncomingMessage, response: ServerResponse, body: string) =
 let client: PeerClient;
 /** Answers of all kinds that questions of this test got. */
 let answered: number;
-const socketPath = join(place.dir, 'peer');
+const socketPath = join(temp.dir, 'peer');
 
 beforeAll(async () => {
   sockets = new Set();
@@ -194,12 +194,12 @@ it('PeerClient waits for a late response without a timeout, and never calls back
   await until('the question', () => reply !== undefined);
   reply?.();
   expect(String((await got).answer?.body)).toBe('late');
-  const told: unknown[] = [];
-  const question = client.request(get, (...args) => told.push(args));
+  const reported: unknown[] = [];
+  const question = client.request(get, (...args) => reported.push(args));
   await until('the second question', () => asked.length === 2);
   question.cancel();
   await until('the connection to end', () => sockets.size === 0);
-  expect(told).toEqual([]);
+  expect(reported).toEqual([]);
 });
 
 it('PeerClient fails a request to an invalid URL and switches to the next URL', async () => {

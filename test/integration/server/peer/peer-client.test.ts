@@ -5,11 +5,11 @@ import { type AddressInfo, createServer as createNetServer } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
 import { type PeerHttpResponse, PeerClient } from '../../../../src/server/peer/peer-client.ts';
-import { Authority } from '../../../support/certificates.ts';
+import { TestCA } from '../../../support/certificates.ts';
 import { scratch } from '../../../support/member.ts';
 import { until } from '../../../support/wait.mjs';
 
-const place = scratch();
+const temp = scratch();
 let server: Server;
 /** What was asked of the server, by how many connections. */
 let paths: string[];
@@ -17,7 +17,7 @@ let connections: number;
 let ended: number;
 
 beforeAll(async () => {
-  const { cert, key } = new Authority(join(place.dir, 'ca')).issue('peer', { san: 'IP:127.0.0.1' });
+  const { cert, key } = new TestCA(join(temp.dir, 'ca')).issue('peer', { san: 'IP:127.0.0.1' });
   server = createServer({ cert: readFileSync(cert), key: readFileSync(key) }, (request, response) => {
     paths.push(request.url ?? '');
     response.end('here');

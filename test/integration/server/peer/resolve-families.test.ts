@@ -6,14 +6,14 @@ import { createPeerDnsLookup } from '../../../../src/server/peer/resolve.ts';
 import { DnsServer } from '../../../support/net/dns.ts';
 import { scratch } from '../../../support/member.ts';
 
-let place: ReturnType<typeof scratch>;
+let temp: ReturnType<typeof scratch>;
 let dns: DnsServer;
 let lookup: ReturnType<typeof createPeerDnsLookup>;
 
 beforeEach(async () => {
-  place = scratch();
+  temp = scratch();
   dns = await DnsServer.start();
-  const files = { hosts: join(place.dir, 'hosts'), resolv: join(place.dir, 'resolv.conf') };
+  const files = { hosts: join(temp.dir, 'hosts'), resolv: join(temp.dir, 'resolv.conf') };
   writeFileSync(files.hosts, '');
   writeFileSync(files.resolv, `nameserver ${dns.address}\n`);
   lookup = createPeerDnsLookup(() => 0, files);
@@ -22,7 +22,7 @@ beforeEach(async () => {
 afterEach(() => {
   vi.useRealTimers();
   dns.close();
-  place.remove();
+  temp.remove();
 });
 
 const find = (name: string): Promise<string> =>

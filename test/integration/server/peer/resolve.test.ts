@@ -7,15 +7,15 @@ import { DnsServer } from '../../../support/net/dns.ts';
 import { scratch } from '../../../support/member.ts';
 import { until } from '../../../support/wait.mjs';
 
-const place = scratch();
-const files = { hosts: join(place.dir, 'hosts'), resolv: join(place.dir, 'resolv.conf') };
+const temp = scratch();
+const files = { hosts: join(temp.dir, 'hosts'), resolv: join(temp.dir, 'resolv.conf') };
 let dns: DnsServer;
 beforeAll(async () => {
   dns = await DnsServer.start();
 });
 beforeEach(() => {
   dns.addresses.clear();
-  dns.asked.length = 0;
+  dns.queries.length = 0;
   dns.late.length = 0;
   dns.silentOnIpv6 = false;
   dns.silentFor = 0;
@@ -68,7 +68,10 @@ describe('createPeerDnsLookup', () => {
         'etcd-0.etcd',
       ),
     ).toBe('127.0.0.5');
-    expect([...new Set(dns.asked)]).toEqual(['etcd-0.etcd.default.svc.cluster.local', 'etcd-0.etcd.svc.cluster.local']);
+    expect([...new Set(dns.queries)]).toEqual([
+      'etcd-0.etcd.default.svc.cluster.local',
+      'etcd-0.etcd.svc.cluster.local',
+    ]);
   });
 
   it('returns IPv4 and IPv6 addresses, or only IPv4 if the IPv6 query is unanswered', async () => {
@@ -167,7 +170,7 @@ describe('createPeerDnsLookup', () => {
   it('merges concurrent lookups, caches the result and reloads a changed resolv.conf', async () => {
     let now = 0;
     // An earlier test's question may still be repeated.
-    const asked = (): number => dns.asked.filter((name) => name.startsWith('m.')).length;
+    const asked = (): number => dns.queries.filter((name) => name.startsWith('m.')).length;
     const lookup = createPeerDnsLookup(() => now, files);
     dns.addresses.set('m.default.svc.cluster.local', ['127.0.0.7']);
     expect(await Promise.all(['m', 'm', 'm'].map((name) => find(lookup, name)))).toEqual([
@@ -177,7 +180,7 @@ describe('createPeerDnsLookup', () => {
     ]);
     expect(asked()).toBe(2);
     await find(lookup, 'm');
-    expect(dns.asked.length).toBe(2);
+    expect(dns.queries.length).toBe(2);
     now = 10_000;
     writeFileSync(files.resolv, `search elsewhere\nnameserver ${dns.address}\n`);
     dns.addresses.set('m.elsewhere', ['127.0.0.8']);

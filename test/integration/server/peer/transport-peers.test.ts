@@ -13,7 +13,7 @@ import { PeerMetrics } from '../../../../src/server/peer/peer-metrics.ts';
 import { HttpTransport } from '../../../../src/server/peer/transport.ts';
 import type { BackendView } from '../../../../src/store/backend.ts';
 import type { HttpResponse } from '../../../../src/wire/http.ts';
-import { nobody } from '../../../support/nobody.ts';
+import { unreachableEndpoint } from '../../../support/unreachable-endpoint.ts';
 import { until } from '../../../support/wait.mjs';
 
 const [self, other, third, gone] = [1n, 2n, 3n, 5n];
@@ -224,7 +224,7 @@ describe('HttpTransport', () => {
   const send = (to: bigint): void => transport.send([{ ...newRaftMessage(MessageType.MsgVote, to), from: self }]);
 
   it("sends to a peer's new URL after it changes", async () => {
-    transport.addPeer(third, [`http://${nobody}`]);
+    transport.addPeer(third, [`http://${unreachableEndpoint}`]);
     send(third);
     await until('the failure', () => events.some(([, id]) => id === third));
     transport.addPeer(third, urls);

@@ -12,7 +12,7 @@ import { type Message, MessageType } from '../../../../src/raft/types.ts';
 import { PeerMetrics } from '../../../../src/server/peer/peer-metrics.ts';
 import { HttpTransport, wrongReceiverMessage, removedSenderMessage } from '../../../../src/server/peer/transport.ts';
 import type { BackendView } from '../../../../src/store/backend.ts';
-import { nobody } from '../../../support/nobody.ts';
+import { unreachableEndpoint } from '../../../support/unreachable-endpoint.ts';
 import { until } from '../../../support/wait.mjs';
 
 const [self, other, gone] = [1n, 2n, 3n];
@@ -102,7 +102,7 @@ it('HttpTransport.receive rejects messages from removed members, for others, or 
 });
 
 describe('HttpTransport membership', () => {
-  const urls = [`http://${nobody}`];
+  const urls = [`http://${unreachableEndpoint}`];
 
   it('knows a member only between addPeer and removePeer, and never itself', () => {
     expect(transport.knows(other)).toBe(false);

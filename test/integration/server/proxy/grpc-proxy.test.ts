@@ -11,9 +11,9 @@ import { freePorts } from '../../../support/member.ts';
 import type { Clock } from '../../../../src/base/clock.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
-import { keptLog } from '../../../unit/server/bootstrap/harness.ts';
+import { recordingLog } from '../../../unit/server/bootstrap/harness.ts';
 import { until } from '../../../support/wait.mjs';
-import { proxyBefore, startMember, type ProxyUnderTest } from './support.ts';
+import { startProxyFor, startMember, type ProxyUnderTest } from './support.ts';
 
 let member: EmbeddedMember;
 let proxy: ProxyUnderTest;
@@ -23,8 +23,8 @@ beforeAll(async () => {
 });
 afterAll(() => member.close());
 
-const open = async (options: Parameters<typeof proxyBefore>[1] = {}): Promise<ProxyUnderTest> => {
-  proxy = await proxyBefore(member, options);
+const open = async (options: Parameters<typeof startProxyFor>[1] = {}): Promise<ProxyUnderTest> => {
+  proxy = await startProxyFor(member, options);
   more.push(proxy);
   return proxy;
 };
@@ -406,8 +406,8 @@ describe('gRPC proxy', () => {
     const other = await startMember({ listen: url });
     const before = { endpoints: [`127.0.0.1:${port}`], connect: connectHttp2, failFast: true };
     const [synced, left] = [
-      await proxyBefore(other, { client: before, autoSyncMs: 20 }),
-      await proxyBefore(other, { client: before }),
+      await startProxyFor(other, { client: before, autoSyncMs: 20 }),
+      await startProxyFor(other, { client: before }),
     ];
     await until('its address', () => synced.proxy.client.endpoints.join() === url);
     expect(left.proxy.client.endpoints).toEqual(before.endpoints);
@@ -417,9 +417,9 @@ describe('gRPC proxy', () => {
 
   it('waits at start for a reachable member when serializable ordering is enabled', async () => {
     const [port] = await freePorts(1);
-    const { log, lines } = keptLog();
+    const { log, lines } = recordingLog();
     const client = { endpoints: [`http://127.0.0.1:${port}`], connect: connectHttp2, failFast: true };
-    const opening = proxyBefore(member, { client, serializableOrdering: true, log });
+    const opening = startProxyFor(member, { client, serializableOrdering: true, log });
     await until('a try', () => lines.some((l) => l.message.startsWith('ordering recovery failed')));
     const other = await startMember({ listen: `http://127.0.0.1:${port}` });
     const ordered = await opening;

@@ -24,7 +24,7 @@ export interface ProxyUnderTest {
   close(): Promise<void>;
 }
 
-export async function proxyBefore(
+export async function startProxyFor(
   member: EmbeddedMember,
   options: Partial<GrpcProxyOptions> = {},
 ): Promise<ProxyUnderTest> {
@@ -62,8 +62,8 @@ export async function proxyBefore(
       clients.push(client);
       return client;
     },
-    metric: (name) => sample(proxy.metrics.registry.text(), name),
-    memberMetric: (name) => sample(member.metrics(), name),
+    metric: (name) => metricValue(proxy.metrics.registry.text(), name),
+    memberMetric: (name) => metricValue(member.metrics(), name),
     async close() {
       for (const client of clients) client.close();
       await listener.close(0);
@@ -72,7 +72,7 @@ export async function proxyBefore(
   };
 }
 
-export function sample(text: string, name: string): number {
+export function metricValue(text: string, name: string): number {
   const line = text.split('\n').find((l) => l.startsWith(`${name} `) || l.startsWith(`${name}{`));
   return line === undefined ? 0 : Number(line.slice(line.lastIndexOf(' ') + 1));
 }

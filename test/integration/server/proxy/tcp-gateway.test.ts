@@ -5,7 +5,7 @@ import { type Random, SeededRandom } from '../../../../src/base/random.ts';
 import { silentLog, type Log } from '../../../../src/base/log.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import { TcpGateway, type TcpGatewayTarget } from '../../../../src/server/proxy/tcp-gateway.ts';
-import { CountedClock } from '../../../support/counted.ts';
+import { TrackingClock } from '../../../support/resource-tracking.ts';
 import { freePorts } from '../../../support/member.ts';
 import { connectedTo, hasTcpTable, probedConnections } from '../../../support/net/tcp-table.ts';
 import { until } from '../../../support/wait.mjs';
@@ -175,7 +175,7 @@ describe('TcpGateway', () => {
   it('closes open connections and cancels its retry timer on close', async () => {
     const [away = 0] = await freePorts(1);
     const a = await member('a');
-    const clock = new CountedClock();
+    const clock = new TrackingClock();
     const gateway = await gatewayTo([{ port: away }, { port: a.port }], 20, silentLog, { clock });
     const client = connect(gateway.port, '127.0.0.1');
     client.on('error', () => undefined);

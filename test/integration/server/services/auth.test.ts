@@ -10,14 +10,19 @@ import { registerAuthService } from '../../../../src/server/services/auth.ts';
 import { ServiceContext } from '../../../../src/server/services/context.ts';
 import { GrpcHandlerTable } from '../../../../src/wire/call.ts';
 import { InProcessChannel } from '../../../../src/wire/in-process.ts';
-import { LoneMember, noAuth, refusal, ZeroSnapshot } from '../../../unit/server/services/lone-member.ts';
+import {
+  RaftlessMember,
+  noAuth,
+  rejectionStatus,
+  ZeroSnapshot,
+} from '../../../unit/server/services/raftless-member.ts';
 import { until } from '../../../support/wait.mjs';
 
 type Done = (error: Status | undefined, request: RaftRequest | undefined) => void;
 
 function server(auth: Partial<AuthStore> & { revision?: number }) {
   const store = { ...noAuth, ...auth };
-  const member = new LoneMember({ auth: store });
+  const member = new RaftlessMember({ auth: store });
   const table = new GrpcHandlerTable();
   const context = new ServiceContext(table, member, { snapshots: new ZeroSnapshot(0) });
   registerAuthService(context);
@@ -53,9 +58,9 @@ it('each Auth RPC proposes the prepared raft request of the matching type', asyn
 it('an Auth RPC returns the error from preparing or applying its request', async () => {
   let done: [Status | undefined, RaftRequest | undefined] = [errors.requestTooManyRequests, undefined];
   const { channel } = server({ prepare: (_request, told) => told(...done) });
-  expect(await refusal(channel.unary(Auth.userAdd, { name: 'a' }))).toEqual(errors.requestTooManyRequests);
+  expect(await rejectionStatus(channel.unary(Auth.userAdd, { name: 'a' }))).toEqual(errors.requestTooManyRequests);
   done = [undefined, { authUserAdd: { name: 'a' } }];
-  expect(await refusal(channel.unary(Auth.userAdd, { name: 'a' }))).toEqual(errors.authNotEnabled);
+  expect(await rejectionStatus(channel.unary(Auth.userAdd, { name: 'a' }))).toEqual(errors.authNotEnabled);
 });
 
 describe('Authenticate', () => {
@@ -80,7 +85,7 @@ describe('Authenticate', () => {
     expect(asked).toEqual([{ name: 'ann', password: 'secret', simpleToken: '' }, 'in-process']);
     expect(proposed).toEqual([proposal, undefined]);
     member.loseLeader();
-    expect(await refusal(login())).toEqual(errors.noLeader);
+    expect(await rejectionStatus(login())).toEqual(errors.noLeader);
     expect(asked).toHaveLength(2);
     expect([context.logins.remembered, context.logins.waiting]).toEqual([0, 0]);
   });
@@ -91,10 +96,10 @@ describe('Authenticate', () => {
       enabled: true,
       prepare: (_request, done) => done(refused, undefined),
     });
-    expect(await refusal(login())).toEqual(refused);
+    expect(await rejectionStatus(login())).toEqual(refused);
     expect(context.logins.remembered).toBe(0);
     refused = errors.authFailed;
-    expect(await refusal(login())).toEqual(refused);
+    expect(await rejectionStatus(login())).toEqual(refused);
     expect(context.logins.remembered).toBe(3);
     // One that is right clears its connection.
     store.prepare = (_request, done) => done(undefined, proposal);
@@ -106,7 +111,7 @@ describe('Authenticate', () => {
   it('fails with "too many requests" when the login queue is full', async () => {
     const { login, context } = server({ enabled: true, prepare: () => expect.unreachable() });
     context.logins.enter = () => false;
-    expect(await refusal(login())).toEqual(errors.requestTooManyRequests);
+    expect(await rejectionStatus(login())).toEqual(errors.requestTooManyRequests);
   });
 
   it('does not throttle failed logins while auth is disabled', async () => {
@@ -114,7 +119,7 @@ describe('Authenticate', () => {
       enabled: false,
       prepare: (_request, done) => done(errors.authFailed, undefined),
     });
-    for (let i = 0; i < 20; i++) expect(await refusal(login())).toEqual(errors.authFailed);
+    for (let i = 0; i < 20; i++) expect(await rejectionStatus(login())).toEqual(errors.authFailed);
     expect(context.logins.remembered).toBe(0);
   });
 
@@ -140,7 +145,7 @@ describe('Authenticate', () => {
     changes = Infinity;
     looked = 0;
     // The password may be an old one.
-    expect(await refusal(login())).toEqual(errors.authOldRevision);
+    expect(await rejectionStatus(login())).toEqual(errors.authOldRevision);
     expect(looked).toBe(10);
     expect(context.logins.waiting).toBe(0);
   });
@@ -152,7 +157,7 @@ describe('Authenticate', () => {
     const { login, member } = server({ enabled: true, prepare: (_request, done) => done(undefined, proposal) });
     member.propose = (_request, _auth, completion) =>
       completion.complete(...(answer as [Status | undefined, typeof result | undefined]));
-    expect(await refusal(login())).toEqual(answer[0] ?? errors.authFailed);
+    expect(await rejectionStatus(login())).toEqual(answer[0] ?? errors.authFailed);
   });
 
   it('starts the next queued login when one finishes, skipping cancelled ones', async () => {
@@ -171,7 +176,7 @@ describe('Authenticate', () => {
       channel.unary(Auth.authenticate, { name, password: 'p' }, { signal });
     const first = ['a', 'b', 'c', 'd'].map((name) => login(name));
     await until(() => atWork.length === 4);
-    const gone = refusal(login('e', abort.signal));
+    const gone = rejectionStatus(login('e', abort.signal));
     const last = login('f');
     expect(context.logins.waiting).toBe(2);
     abort.abort();

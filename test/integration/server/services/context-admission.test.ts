@@ -7,7 +7,7 @@ import { authorizeRpc, assertHasAuthRule, rpcAuthRequirement } from '../../../..
 import { ServiceContext } from '../../../../src/server/services/context.ts';
 import { GrpcHandlerTable } from '../../../../src/wire/call.ts';
 import { InProcessChannel } from '../../../../src/wire/in-process.ts';
-import { LoneMember } from '../../../unit/server/services/lone-member.ts';
+import { RaftlessMember } from '../../../unit/server/services/raftless-member.ts';
 
 /** Auth on, every caller unknown. */
 const strict = {
@@ -36,7 +36,7 @@ describe('ServiceContext admission', () => {
   });
 
   function server(register: (context: ServiceContext) => void): InProcessChannel {
-    const member = new LoneMember({ auth: strict });
+    const member = new RaftlessMember({ auth: strict });
     const table = new GrpcHandlerTable();
     register(
       new ServiceContext(table, member, { snapshots: { open: () => Promise.reject(new Error('none')) } as never }),

@@ -7,11 +7,17 @@ import { errors, type Status } from '../../../../src/api/status.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { failCallOnError, ServiceContext, type EncodedUnaryCall } from '../../../../src/server/services/context.ts';
 import { GrpcHandlerTable } from '../../../../src/wire/call.ts';
-import { LoneMember, noAuth, refusal, Services, ZeroSnapshot } from '../../../unit/server/services/lone-member.ts';
+import {
+  RaftlessMember,
+  noAuth,
+  rejectionStatus,
+  ServicesFixture,
+  ZeroSnapshot,
+} from '../../../unit/server/services/raftless-member.ts';
 import { until } from '../../../support/wait.mjs';
 
 const contextOf = (of: object): ServiceContext =>
-  new ServiceContext(new GrpcHandlerTable(), Object.assign(Object.create(new LoneMember()) as LoneMember, of), {
+  new ServiceContext(new GrpcHandlerTable(), Object.assign(Object.create(new RaftlessMember()) as RaftlessMember, of), {
     snapshots: new ZeroSnapshot(0),
   });
 
@@ -76,7 +82,7 @@ it('a proposed call gets one response: header and body, or the error', () => {
 it('a unary call waits for the member to catch up if its token is ahead of the applied index', async () => {
   let index = 4;
   const auth = { ...noAuth, enabled: true, tokenIndex: () => index };
-  const { channel, member } = new Services({ auth });
+  const { channel, member } = new ServicesFixture({ auth });
   let rounds = 0;
   let answer: ((error: Status | undefined) => void) | undefined;
   member.linearizableRead = (done) => {
@@ -90,14 +96,14 @@ it('a unary call waits for the member to catch up if its token is ahead of the a
   expect(rounds).toBe(1);
   answer?.(undefined);
   await waits;
-  const fails = refusal(channel.unary(Maintenance.status, {}));
+  const fails = rejectionStatus(channel.unary(Maintenance.status, {}));
   answer?.(errors.noLeader);
   expect(await fails).toEqual(errors.noLeader);
   // Who has gone meanwhile is not looked after.
   const abort = new AbortController();
   let served = 0;
   Object.defineProperty(member.cluster, 'members', { value: () => (served++, []) });
-  const gone = refusal(channel.unary(Cluster.memberList, {}, { signal: abort.signal }));
+  const gone = rejectionStatus(channel.unary(Cluster.memberList, {}, { signal: abort.signal }));
   abort.abort();
   await gone;
   answer?.(undefined);
@@ -109,31 +115,35 @@ it('a unary call waits for the member to catch up if its token is ahead of the a
 
 it('a stream buffers its requests until the member has applied its auth token', async () => {
   const auth = { ...noAuth, enabled: true, tokenIndex: () => 5 };
-  const { channel, member } = new Services({ auth });
+  const { channel, member } = new ServicesFixture({ auth });
   const answers: ((error: Status | undefined) => void)[] = [];
   member.linearizableRead = (done) => void answers.push(done);
-  const open = (): { readonly told: unknown[]; readonly cancel: () => void } => {
-    const told: unknown[] = [];
+  const open = (): { readonly reported: unknown[]; readonly cancel: () => void } => {
+    const reported: unknown[] = [];
     const stream = channel.stream(Watch.watch, {});
-    stream.onMessage = (m) => told.push(m.created);
-    stream.onEnd = (status) => told.push(status.message);
+    stream.onMessage = (m) => reported.push(m.created);
+    stream.onEnd = (status) => reported.push(status.message);
     stream.send({ createRequest: { key: utf8Bytes('k') } });
-    return { told, cancel: () => stream.cancel() };
+    return { reported, cancel: () => stream.cancel() };
   };
   const [known, refused, gone] = [open(), open(), open()];
   await until(() => answers.length === 3);
-  expect(known.told).toEqual([]);
+  expect(known.reported).toEqual([]);
   gone.cancel();
   answers[0]?.(undefined);
   answers[1]?.(errors.noLeader);
   answers[2]?.(undefined);
-  await until(() => known.told.length > 0 && refused.told.length > 0);
-  expect([known.told, refused.told, member.kv.watchers.watcherCount]).toEqual([[true], [errors.noLeader.message], 1]);
+  await until(() => known.reported.length > 0 && refused.reported.length > 0);
+  expect([known.reported, refused.reported, member.kv.watchers.watcherCount]).toEqual([
+    [true],
+    [errors.noLeader.message],
+    1,
+  ]);
   known.cancel();
 });
 
 it('a Range that is cancelled while waiting for ReadIndex does not read the store', async () => {
-  const { channel, member } = new Services();
+  const { channel, member } = new ServicesFixture();
   const reads: (() => void)[] = [];
   member.linearizableRead = (done) => reads.push(() => done(undefined));
   let read = 0;
@@ -142,7 +152,7 @@ it('a Range that is cancelled while waiting for ReadIndex does not read the stor
   const abort = new AbortController();
   const [kept, gone] = [
     channel.unary(KV.range, { key: utf8Bytes('k') }),
-    refusal(channel.unary(KV.range, { key: utf8Bytes('k') }, { signal: abort.signal })),
+    rejectionStatus(channel.unary(KV.range, { key: utf8Bytes('k') }, { signal: abort.signal })),
   ];
   abort.abort();
   await gone;

@@ -8,7 +8,13 @@ import { pickUnusedLeaseId } from '../../../../src/server/services/lease.ts';
 import { registerServices } from '../../../../src/server/services/services.ts';
 import { GrpcHandlerTable } from '../../../../src/wire/call.ts';
 import { InProcessChannel } from '../../../../src/wire/in-process.ts';
-import { LoneMember, noAuth, refusal, Services, ZeroSnapshot } from '../../../unit/server/services/lone-member.ts';
+import {
+  RaftlessMember,
+  noAuth,
+  rejectionStatus,
+  ServicesFixture,
+  ZeroSnapshot,
+} from '../../../unit/server/services/raftless-member.ts';
 
 it('pickUnusedLeaseId returns a positive ID that is not in use', () => {
   const ids = [0n, 1n << 63n, 5n, (1n << 63n) | 6n];
@@ -17,30 +23,32 @@ it('pickUnusedLeaseId returns a positive ID that is not in use', () => {
 });
 
 it('LeaseGrant generates a missing ID, keeps a given one and rejects a duplicate', async () => {
-  const { channel, member } = new Services();
+  const { channel, member } = new ServicesFixture();
   const { ID } = await channel.unary(Lease.leaseGrant, { TTL: 60 });
   expect([ID > 0n, member.lessor.has(ID)]).toEqual([true, true]);
   expect((await channel.unary(Lease.leaseGrant, { ID: 7n, TTL: 60 })).ID).toBe(7n);
-  expect(await refusal(channel.unary(Lease.leaseGrant, { ID: 7n, TTL: 60 }))).toEqual(errors.leaseExist);
+  expect(await rejectionStatus(channel.unary(Lease.leaseGrant, { ID: 7n, TTL: 60 }))).toEqual(errors.leaseExist);
   await channel.unary(Lease.leaseRevoke, { ID: 7n });
-  expect(await refusal(channel.unary(Lease.leaseRevoke, { ID: 7n }))).toEqual(errors.leaseNotFound);
+  expect(await rejectionStatus(channel.unary(Lease.leaseRevoke, { ID: 7n }))).toEqual(errors.leaseNotFound);
 });
 
 it('LeaseGrant fails at leasesMax until a lease is revoked', async () => {
-  const member = new LoneMember();
+  const member = new RaftlessMember();
   const table = new GrpcHandlerTable();
   const limits = { watchersPerStreamMax: 1, watchersMax: 1, leasesMax: 2 };
   registerServices(table, member, { snapshots: new ZeroSnapshot(0), limits });
   const channel = new InProcessChannel({ table, clock: member.clock });
   for (const ID of [1n, 2n]) await channel.unary(Lease.leaseGrant, { ID, TTL: 60 });
-  expect(await refusal(channel.unary(Lease.leaseGrant, { ID: 3n, TTL: 60 }))).toEqual(errors.requestTooManyRequests);
+  expect(await rejectionStatus(channel.unary(Lease.leaseGrant, { ID: 3n, TTL: 60 }))).toEqual(
+    errors.requestTooManyRequests,
+  );
   await channel.unary(Lease.leaseRevoke, { ID: 1n });
   await channel.unary(Lease.leaseGrant, { ID: 3n, TTL: 60 });
 });
 
 describe('LeaseTimeToLive', () => {
   it('returns the remaining and granted TTL, and the keys on request', async () => {
-    const services = new Services();
+    const services = new ServicesFixture();
     const { channel, member } = services;
     await channel.unary(Lease.leaseGrant, { ID: 5n, TTL: 60 });
     const txn = member.kv.write();
@@ -54,7 +62,7 @@ describe('LeaseTimeToLive', () => {
     expect((await channel.unary(Lease.leaseTimeToLive, { ID: 5n, keys: true })).keys.map(bytesToLatin1)).toEqual(['k']);
     expect(await channel.unary(Lease.leaseTimeToLive, { ID: 6n })).toMatchObject({ ID: 6n, TTL: -1, grantedTTL: 0 });
     member.leaseTimeToLive = (_id, _keys, done) => done(errors.timeout, undefined);
-    expect(await refusal(channel.unary(Lease.leaseTimeToLive, { ID: 5n }))).toEqual(errors.timeout);
+    expect(await rejectionStatus(channel.unary(Lease.leaseTimeToLive, { ID: 5n }))).toEqual(errors.timeout);
   });
 
   it('denies the keys, but not the TTL, to a user without read permission', async () => {
@@ -63,7 +71,7 @@ describe('LeaseTimeToLive', () => {
       write ? errors.permissionDenied : denied;
     const info = { username: 'ann', revision: 1 };
     const auth = { ...noAuth, enabled: true, authInfo: () => ({ error: undefined, info }), checkLease: mayRead };
-    const { channel, member } = new Services({ auth });
+    const { channel, member } = new ServicesFixture({ auth });
     member.lessor.grant(5n, 60);
     const ask = member.leaseTimeToLive.bind(member);
     // A key out of reach is attached while the leader is asked.
@@ -71,7 +79,7 @@ describe('LeaseTimeToLive', () => {
       denied = errors.permissionDenied;
       ask(id, keys, done);
     };
-    expect(await refusal(channel.unary(Lease.leaseTimeToLive, { ID: 5n, keys: true }))).toEqual(
+    expect(await rejectionStatus(channel.unary(Lease.leaseTimeToLive, { ID: 5n, keys: true }))).toEqual(
       errors.permissionDenied,
     );
     expect((await channel.unary(Lease.leaseTimeToLive, { ID: 5n })).grantedTTL).toBe(60);
@@ -80,14 +88,16 @@ describe('LeaseTimeToLive', () => {
       Object.assign(auth, { revision: 2 });
       ask(id, keys, done);
     };
-    expect(await refusal(channel.unary(Lease.leaseTimeToLive, { ID: 5n, keys: true }))).toEqual(errors.authOldRevision);
+    expect(await rejectionStatus(channel.unary(Lease.leaseTimeToLive, { ID: 5n, keys: true }))).toEqual(
+      errors.authOldRevision,
+    );
   });
 });
 
 describe('LeaseKeepAlive stream', () => {
   /** A stream whose renewals are answered when the test says so. */
   function keepAlive() {
-    const services = new Services();
+    const services = new ServicesFixture();
     const renewals: { id: bigint; done: (error: Status | undefined, ttl: number) => void }[] = [];
     services.member.renewLease = (id, done) => renewals.push({ id, done });
     const said: (string | Status)[] = [];

@@ -4,11 +4,11 @@ import { KV, Lease } from '../../../../src/api/gen/methods.ts';
 import { errors, type Status } from '../../../../src/api/status.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import type { AuthStore } from '../../../../src/server/auth/auth-store.ts';
-import { LoneMember, refusal, Services } from '../../../unit/server/services/lone-member.ts';
+import { RaftlessMember, rejectionStatus, ServicesFixture } from '../../../unit/server/services/raftless-member.ts';
 import { until } from '../../../support/wait.mjs';
 
 it('LeaseKeepAlive answers all of 3,000 renewals that wait for the leader', async () => {
-  const services = new Services();
+  const services = new ServicesFixture();
   await services.channel.unary(Lease.leaseGrant, { ID: 5n, TTL: 60 });
   const { member } = services;
   const renew = member.renewLease.bind(member);
@@ -16,8 +16,8 @@ it('LeaseKeepAlive answers all of 3,000 renewals that wait for the leader', asyn
   const opened = services.stream(Lease.leaseKeepAlive);
   const count = 3000;
   for (let i = 0; i < count; i++) opened.stream.send({ ID: 5n });
-  await until(() => opened.got.length >= count);
-  expect(opened.got.length).toBe(count);
+  await until(() => opened.received.length >= count);
+  expect(opened.received.length).toBe(count);
   opened.stream.cancel();
 });
 
@@ -27,25 +27,25 @@ it.each([
 ])('a read of %s fails if permissions change while it waits for ReadIndex', async (_, more) => {
   let revision = 7;
   const auth = {
-    ...new LoneMember().auth,
+    ...new RaftlessMember().auth,
     enabled: true,
     authInfo: () => ({ error: undefined, info: { username: 'reader', revision: 7 } }),
   } as unknown as AuthStore;
   Object.defineProperty(auth, 'revision', { get: () => revision });
-  const services = new Services({ auth });
+  const services = new ServicesFixture({ auth });
   await services.put('k', 'secret');
   const waiting: ((error: Status | undefined) => void)[] = [];
   services.member.linearizableRead = (done) => waiting.push(done);
   const read = (): Promise<unknown> => services.channel.unary(KV.range, { key: utf8Bytes('k'), ...more });
 
-  const sound = read();
+  const intact = read();
   await until(() => waiting.length === 1);
   waiting[0]?.(undefined);
-  await expect(sound).resolves.toMatchObject({ count: 1 });
+  await expect(intact).resolves.toMatchObject({ count: 1 });
 
   const late = read();
   await until(() => waiting.length === 2);
   revision++;
   waiting[1]?.(undefined);
-  expect(await refusal(late)).toEqual(errors.authOldRevision);
+  expect(await rejectionStatus(late)).toEqual(errors.authOldRevision);
 });

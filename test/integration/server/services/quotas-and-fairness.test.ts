@@ -8,7 +8,7 @@ import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { type Client, connect } from '../../../../src/client/index.ts';
 import { parsePrefixQuotas } from '../../../../src/server/config/prefix-quotas.ts';
 import { ProcessCluster } from '../../../support/cluster.ts';
-import { top } from '../../../support/member.ts';
+import { repoRoot } from '../../../support/member.ts';
 import { until } from '../../../support/wait.mjs';
 
 async function start(...args: string[]) {
@@ -21,7 +21,7 @@ async function start(...args: string[]) {
   };
   const run = (...words: string[]) =>
     new Promise<string>((resolve) =>
-      execFile(`${top}/bin/tsetcd`, [`--endpoints=${member.endpoint}`, ...words], (_error, out) => resolve(out)),
+      execFile(`${repoRoot}/bin/tsetcd`, [`--endpoints=${member.endpoint}`, ...words], (_error, out) => resolve(out)),
     );
   return { member, open, run, client: open() };
 }

@@ -5,9 +5,9 @@ import { errors, type Status } from '../../../../src/api/status.ts';
 import { ServiceContext } from '../../../../src/server/services/context.ts';
 import type { StreamCallScope } from '../../../../src/server/services/stream-scope.ts';
 import { GrpcHandlerTable } from '../../../../src/wire/call.ts';
-import { LoneMember, noAuth, ZeroSnapshot } from '../../../unit/server/services/lone-member.ts';
+import { RaftlessMember, noAuth, ZeroSnapshot } from '../../../unit/server/services/raftless-member.ts';
 
-let member: LoneMember;
+let member: RaftlessMember;
 let said: unknown[];
 beforeEach(() => {
   said = [];
@@ -19,7 +19,7 @@ function open(metadata: Record<string, string> = {}, denied?: Status) {
     denied === undefined
       ? noAuth
       : { ...noAuth, enabled: true, authInfo: () => ({ error: undefined, info }), checkUser: () => denied };
-  member = new LoneMember({ auth });
+  member = new RaftlessMember({ auth });
   const table = new GrpcHandlerTable();
   const audit = {
     requested: (_m: unknown, _peer: unknown, user: unknown, message: unknown, why: unknown) =>
@@ -94,6 +94,6 @@ it('a denied message ends the stream unless the handler handles the denial', () 
   expect([scope.over, refusals]).toEqual([false, [errors.permissionDenied]]);
   scope.onRequest = (request) => expect(request.open()).toBeUndefined();
   call.onMessage?.(message);
-  const told = ['ann', message, errors.permissionDenied.message];
-  expect([scope.over, said]).toEqual([true, [told, 'over', errors.permissionDenied, told]]);
+  const reported = ['ann', message, errors.permissionDenied.message];
+  expect([scope.over, said]).toEqual([true, [reported, 'over', errors.permissionDenied, reported]]);
 });

@@ -8,24 +8,30 @@ import { bytesToLatin1, utf8Bytes } from '../../../../src/base/bytes.ts';
 import { registerServices } from '../../../../src/server/services/services.ts';
 import { GrpcHandlerTable } from '../../../../src/wire/call.ts';
 import { InProcessChannel } from '../../../../src/wire/in-process.ts';
-import { LoneMember, noAuth, Opened, Services, ZeroSnapshot } from '../../../unit/server/services/lone-member.ts';
+import {
+  RaftlessMember,
+  noAuth,
+  RecordedStream,
+  ServicesFixture,
+  ZeroSnapshot,
+} from '../../../unit/server/services/raftless-member.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { until } from '../../../support/wait.mjs';
 
-type Stream = Opened<WatchRequest, WatchResponse>;
-let services: Services;
+type Stream = RecordedStream<WatchRequest, WatchResponse>;
+let services: ServicesFixture;
 let w: Stream;
 beforeEach(() => {
-  services = new Services();
+  services = new ServicesFixture();
   w = services.stream(Watch.watch);
 });
 
 /** Sends a request, and gives the next message. */
 async function ask(request: MessageInit<WatchRequest>, of: Stream = w): Promise<WatchResponse> {
-  const before = of.got.length;
+  const before = of.received.length;
   of.stream.send(request);
-  await until(() => of.got.length > before);
-  return of.got[before]!;
+  await until(() => of.received.length > before);
+  return of.received[before]!;
 }
 const create = (key: string, more: object = {}) => ask({ createRequest: { key: utf8Bytes(key), ...more } });
 const events = (m: WatchResponse | undefined): string[] =>
@@ -35,10 +41,10 @@ const events = (m: WatchResponse | undefined): string[] =>
   );
 /** What is told of a change: so many events, each with its watcher. */
 async function eventsOf(change: () => void, count: number): Promise<string[]> {
-  const before = w.got.length;
+  const before = w.received.length;
   change();
-  await until(() => w.got.slice(before).flatMap(events).length >= count);
-  return w.got.slice(before).flatMap((m) => events(m).map((e) => `${m.watchId}: ${e}`));
+  await until(() => w.received.slice(before).flatMap(events).length >= count);
+  return w.received.slice(before).flatMap((m) => events(m).map((e) => `${m.watchId}: ${e}`));
 }
 function write(change: (txn: ReturnType<typeof services.member.kv.write>) => void): void {
   const txn = services.member.kv.write();
@@ -54,7 +60,7 @@ describe('a watcher', () => {
     expect((await create('b', { rangeEnd: Buffer.of(0) })).watchId).toBe(3);
     expect((await create('', { rangeEnd: utf8Bytes('b') })).watchId).toBe(4);
     write((txn) => txn.put(utf8Bytes('a'), utf8Bytes('1'), 0n));
-    await until(() => w.got.flatMap(events).length === 3);
+    await until(() => w.received.flatMap(events).length === 3);
     const seen = await eventsOf(
       () =>
         write((txn) => {
@@ -71,8 +77,8 @@ describe('a watcher', () => {
   it('replays events from its start revision', async () => {
     for (const value of ['1', '2', '3']) await services.put('a', value);
     await create('a', { startRevision: 3 });
-    await until(() => w.got.flatMap((m) => m.events).length === 2);
-    expect(w.got.flatMap((m) => m.events.map((e) => e.kv?.modRevision))).toEqual([3, 4]);
+    await until(() => w.received.flatMap((m) => m.events).length === 2);
+    expect(w.received.flatMap((m) => m.events.map((e) => e.kv?.modRevision))).toEqual([3, 4]);
   });
 
   it('can choose its ID unless an active watcher already has it', async () => {
@@ -103,23 +109,23 @@ describe('a watcher', () => {
     services.member.kv.compact(4, () => {});
     for (const watchId of [3, -3]) {
       await create('a', { startRevision: 2, watchId });
-      await until(() => w.got.at(-1)?.canceled === true);
-      expect(w.got.at(-1)).toMatchObject({ watchId, canceled: true, compactRevision: 4, header: { revision: 0 } });
+      await until(() => w.received.at(-1)?.canceled === true);
+      expect(w.received.at(-1)).toMatchObject({ watchId, canceled: true, compactRevision: 4, header: { revision: 0 } });
     }
   });
 });
 
 it('Watch fragments a large response only for watchers that set `fragment`', async () => {
-  services = new Services({ config: { maxRequestBytes: 1000 } });
+  services = new ServicesFixture({ config: { maxRequestBytes: 1000 } });
   w = services.stream(Watch.watch);
   await create('a', { rangeEnd: utf8Bytes('c'), fragment: true });
   await create('a', { rangeEnd: utf8Bytes('c') });
   write((txn) => {
     for (const key of ['a', 'b']) txn.put(utf8Bytes(key), new Uint8Array(300_000), 0n);
   });
-  await until(() => w.got.flatMap((m) => m.events).length === 4);
-  const told = w.got.slice(2).map((m) => [m.watchId, m.events.length, m.fragment]);
-  expect(told.sort()).toEqual([
+  await until(() => w.received.flatMap((m) => m.events).length === 4);
+  const reported = w.received.slice(2).map((m) => [m.watchId, m.events.length, m.fragment]);
+  expect(reported.sort()).toEqual([
     [0, 1, false],
     [0, 1, true],
     [1, 2, false],
@@ -136,36 +142,36 @@ it.each([true, false])(
     });
     write((txn) => txn.put(utf8Bytes('k'), utf8Bytes('later'), 0n));
     w.stream.send({ createRequest: { key: utf8Bytes('x') } });
-    if (reads) await until(() => w.got.length > 1);
+    if (reads) await until(() => w.received.length > 1);
     // Long enough for all that goes on without the client.
     else for (let i = 0; i < 20; i++) await new Promise((resolve) => setImmediate(resolve));
-    expect(w.got.length > 1).toBe(reads);
+    expect(w.received.length > 1).toBe(reads);
     w.stream.resume();
-    await until(() => w.got.length === 4);
+    await until(() => w.received.length === 4);
     // The answer for another watcher may come before them.
-    const told = w.got.slice(1).filter((m) => !m.created);
-    expect(told.map((m) => m.events.length)).toEqual([1100, 1]);
-    expect(events(told[1]!)).toEqual(['put k']);
+    const reported = w.received.slice(1).filter((m) => !m.created);
+    expect(reported.map((m) => m.events.length)).toEqual([1100, 1]);
+    expect(events(reported[1]!)).toEqual(['put k']);
     write((txn) => txn.put(utf8Bytes('k'), utf8Bytes('last'), 0n));
-    await until(() => w.got.length === 5);
+    await until(() => w.received.length === 5);
     w.stream.cancel();
     await until(() => services.member.kv.watchers.watcherCount === 0);
   },
 );
 
 it('Watch records send durations separately for control, progress and event responses', async () => {
-  const told: string[] = [];
+  const reported: string[] = [];
   /** Between nothing and what the few looks at the clock take. */
   const sound = (seconds: number): string => (seconds > 0 && seconds < 1 ? '' : ` ${seconds} s`);
-  const kind = (name: string) => ({ observe: (seconds: number) => told.push(name + sound(seconds)) });
+  const kind = (name: string) => ({ observe: (seconds: number) => reported.push(name + sound(seconds)) });
   const watchTimes = {
     control: kind('control'),
     progress: kind('progress'),
-    delivered: (events: number, ms: number) => told.push(`${events} events${sound(ms / 1000)}`),
+    delivered: (events: number, ms: number) => reported.push(`${events} events${sound(ms / 1000)}`),
   };
   const clock = new FakeClock({ startMs: 1000, defer: setImmediate });
   clock.msPerRead = 1;
-  const member = new LoneMember({ clock, config: { watchProgressNotifyMs: 10_000 } });
+  const member = new RaftlessMember({ clock, config: { watchProgressNotifyMs: 10_000 } });
   const table = new GrpcHandlerTable();
   registerServices(table, member, { snapshots: new ZeroSnapshot(0), watchTimes: watchTimes as never });
   const stream = new InProcessChannel({ table, clock }).stream(Watch.watch);
@@ -186,7 +192,7 @@ it('Watch records send durations separately for control, progress and event resp
   member.kv.compact(3, () => {});
   stream.send({ createRequest: { key: utf8Bytes('a'), startRevision: 1 } });
   await until(() => got.at(-1)?.compactRevision === 3);
-  expect(told).toEqual(['control', 'progress', '1 events', '1 events', 'control', 'control']);
+  expect(reported).toEqual(['control', 'progress', '1 events', '1 events', 'control', 'control']);
 });
 
 describe('a negative watch ID', () => {
@@ -202,7 +208,7 @@ describe('a negative watch ID', () => {
     await new Promise((resolve) => services.member.kv.compact(3, resolve));
     await create('a');
     await create('a', { watchId: -7, startRevision: 1 });
-    await until(() => w.got.some((m) => m.watchId === -7 && m.compactRevision === 3));
+    await until(() => w.received.some((m) => m.watchId === -7 && m.compactRevision === 3));
     expect((await create('a', { watchId: -7 })).cancelReason).toContain('duplicate');
     expect(await ask({ cancelRequest: { watchId: -7 } })).toMatchObject({ watchId: -7, canceled: true });
     expect(await ask({ progressRequest: {} })).toMatchObject({ watchId: -1, header: { revision: 3 } });
@@ -228,7 +234,7 @@ describe('Watch create request', () => {
 
   it('is rejected without read permission, and the stream stays open', async () => {
     const info = { username: 'ann', revision: 1 };
-    services = new Services({
+    services = new ServicesFixture({
       auth: {
         ...noAuth,
         enabled: true,
@@ -247,7 +253,7 @@ describe('Watch create request', () => {
     [{ watchersPerStreamMax: 2, watchersMax: 9 }, [true, true, false, true]],
     [{ watchersPerStreamMax: 9, watchersMax: 2 }, [true, true, false, false]],
   ])('is rejected over the watcher limits %o', async (most, wanted) => {
-    const member = new LoneMember();
+    const member = new RaftlessMember();
     const table = new GrpcHandlerTable();
     registerServices(table, member, { snapshots: new ZeroSnapshot(0), limits: { ...most, leasesMax: 1 } });
     const channel = new InProcessChannel({ table, clock: member.clock });
@@ -275,10 +281,10 @@ describe('Watch create request', () => {
     await new Promise((resolve) => member.kv.compact(3, resolve));
     // The second stream gets the room that the first one had.
     for (let streams = 0; streams < 2; streams++) {
-      w = new Opened(channel.stream(Watch.watch));
+      w = new RecordedStream(channel.stream(Watch.watch));
       for (const watchId of [7, -7]) {
         await create('a', { watchId, startRevision: 1 });
-        await until(() => w.got.some((m) => m.watchId === watchId && m.compactRevision === 3));
+        await until(() => w.received.some((m) => m.watchId === watchId && m.compactRevision === 3));
       }
       expect((await create('a')).cancelReason).toBe('etcdserver: too many watchers');
       await ask({ cancelRequest: { watchId: -7 } });
@@ -323,15 +329,15 @@ describe('a watch progress notification', () => {
     await create('a');
     for (const value of ['1', '2']) write((txn) => txn.put(utf8Bytes('a'), utf8Bytes(value), 0n));
     for (const { stream } of [w, idle]) stream.send({ progressRequest: {} });
-    await until(() => [w, idle].every(({ got }) => got.some((m) => m.watchId === -1)));
-    expect(idle.got.at(-1)).toMatchObject({ watchId: -1, header: { revision: 3 } });
-    expect(w.got.at(-1)).toMatchObject({ watchId: -1, header: { revision: 3 } });
-    expect(w.got.flatMap(events)).toEqual(['put a', 'put a']);
+    await until(() => [w, idle].every(({ received }) => received.some((m) => m.watchId === -1)));
+    expect(idle.received.at(-1)).toMatchObject({ watchId: -1, header: { revision: 3 } });
+    expect(w.received.at(-1)).toMatchObject({ watchId: -1, header: { revision: 3 } });
+    expect(w.received.flatMap(events)).toEqual(['put a', 'put a']);
   });
 
   it('is sent to a progress_notify watcher after an interval without events', async () => {
     const clock = new FakeClock({ startMs: 1000, defer: setImmediate });
-    services = new Services({ clock, config: { watchProgressNotifyMs: 10_000 } });
+    services = new ServicesFixture({ clock, config: { watchProgressNotifyMs: 10_000 } });
     w = services.stream(Watch.watch);
     const timers = clock.timers.size;
     await create('a', { progressNotify: true });
@@ -339,16 +345,16 @@ describe('a watch progress notification', () => {
     await create('c', { fragment: true });
     expect(clock.timers.size).toBe(timers + 1);
     const told = async (ms: number): Promise<number[]> => {
-      const before = w.got.length;
+      const before = w.received.length;
       clock.advance(ms);
       await new Promise((resolve) => setImmediate(resolve));
-      return w.got.slice(before).map((m) => m.watchId);
+      return w.received.slice(before).map((m) => m.watchId);
     };
     expect(await told(9999)).toEqual([]);
     // Streams are spread over a tenth of the interval.
     expect(await told(1001)).toEqual([0, 1]);
     write((txn) => txn.put(utf8Bytes('a'), utf8Bytes('1'), 0n));
-    await until(() => w.got.at(-1)?.events.length === 1);
+    await until(() => w.received.at(-1)?.events.length === 1);
     expect(await told(11_000)).toEqual([1]);
     expect(await told(11_000)).toEqual([0, 1]);
     w.stream.cancel();

@@ -12,9 +12,9 @@ import { Client } from '../../../../src/client/client.ts';
 import type { WebConsole } from '../../../../src/console/console.ts';
 import { type EmbeddedMember, startMember } from '../../../../src/server/embed.ts';
 import { createMemberClusterAccess, openMemberConsole } from '../../../../src/member-console.ts';
-import { Authority } from '../../../support/certificates.ts';
-import { clock, configOf } from '../../../unit/server/bootstrap/harness.ts';
-import { request, type Reply, type RequestOptions } from '../../console/visitor.ts';
+import { TestCA } from '../../../support/certificates.ts';
+import { clock, configFromArgs } from '../../../unit/server/bootstrap/harness.ts';
+import { request, type Reply, type RequestOptions } from '../../console/console-client.ts';
 
 let member: EmbeddedMember;
 beforeAll(async () => {
@@ -27,7 +27,7 @@ afterAll(() => open.forEach((console) => console.close()));
 function consoleOf(...args: readonly string[]): WebConsole {
   const channel = () => member.channel();
   const console = openMemberConsole({
-    config: configOf(args),
+    config: configFromArgs(args),
     clock,
     log: silentLog,
     channel,
@@ -131,7 +131,7 @@ describe('member console with auth enabled', () => {
   it('shows each user only the keys that their roles permit', async () => {
     const guarded = await startMember({ flags: { 'bcrypt-cost': 4 } });
     const console = openMemberConsole({
-      config: configOf(),
+      config: configFromArgs(),
       clock,
       log: silentLog,
       channel: () => guarded.channel(),
@@ -186,13 +186,13 @@ describe('createMemberClusterAccess', () => {
   let ca: string;
   const files: Record<string, string> = {};
   beforeAll(async () => {
-    const authority = new Authority(dir);
-    ca = authority.ca;
+    const testCA = new TestCA(dir);
+    ca = testCA.ca;
     for (const name of ['shown', 'called']) {
-      const pair = authority.issue(name, { san: 'IP:127.0.0.1' });
+      const pair = testCA.issue(name, { san: 'IP:127.0.0.1' });
       [files[`${name}.cert`], files[`${name}.key`]] = [pair.cert, pair.key];
     }
-    const own = authority.issue('other', { san: 'IP:127.0.0.1' });
+    const own = testCA.issue('other', { san: 'IP:127.0.0.1' });
     const tls = { cert: readFileSync(own.cert), key: readFileSync(own.key), ca: readFileSync(ca), requestCert: true };
     other = createServer(tls, (request, response) => {
       response.end(`${request.url} for ${(request.socket as TLSSocket).getPeerCertificate().subject.CN}`);
@@ -214,7 +214,7 @@ describe('createMemberClusterAccess', () => {
       [[...shown, ...called], 'called'],
     ] as const) {
       const access = createMemberClusterAccess(
-        configOf([...own, ...args]),
+        configFromArgs([...own, ...args]),
         () => member.channel(),
         () => 'own metrics',
         {},

@@ -16,7 +16,7 @@ import {
 import type { CleanupStack } from '../../../../src/server/start/cleanup-stack.ts';
 import { defaultWireLimits } from '../../../../src/wire/limits.ts';
 import { until } from '../../../support/wait.mjs';
-import { configOf as parsedConfig } from '../../../unit/server/bootstrap/harness.ts';
+import { configFromArgs as parsedConfig } from '../../../unit/server/bootstrap/harness.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import type { ServerOptions } from '../../../../src/server/server-types.ts';
 

@@ -5,7 +5,7 @@ import { FaultyDisk } from '../../../support/faulty-disk.ts';
 import { withReason } from '../../../support/error-reason.ts';
 import { random } from '../../../support/random.ts';
 import { clock, type Member, startOn } from '../../../unit/server/bootstrap/harness.ts';
-import { load, store } from '../../../unit/server/offline/harness.ts';
+import { readDiskFile, writeDiskFile } from '../../../unit/server/offline/harness.ts';
 
 type Files = ReadonlyMap<string, Uint8Array>;
 const db = 'data/member/snap/db';
@@ -19,7 +19,9 @@ class Machine {
     return new Map(
       this.disk.list(dir).flatMap((name) => {
         const path = `${dir}/${name}`;
-        return this.disk.stat(path)?.isDirectory === true ? [...this.files(path)] : [[path, load(this.disk, path)]];
+        return this.disk.stat(path)?.isDirectory === true
+          ? [...this.files(path)]
+          : [[path, readDiskFile(this.disk, path)]];
       }),
     );
   }
@@ -32,7 +34,7 @@ class Machine {
     for (const [path, bytes] of files) {
       this.disk.mkdir(path.slice(0, path.lastIndexOf('/')), 0o700);
       this.disk.removeTree(path);
-      store(this.disk, path, bytes);
+      writeDiskFile(this.disk, path, bytes);
     }
   }
 

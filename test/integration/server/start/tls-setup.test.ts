@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
 import { loadClientTlsFiles, loadPeerTlsFiles } from '../../../../src/server/start/tls-setup.ts';
-import { configOf } from '../../../unit/server/bootstrap/harness.ts';
+import { configFromArgs } from '../../../unit/server/bootstrap/harness.ts';
 
 let dir: string;
 beforeEach(() => {
@@ -16,7 +16,7 @@ afterEach(() => rmSync(dir, { recursive: true }));
 
 describe('--auto-tls and --peer-auto-tls', () => {
   it('generate certificates for the listen hosts and skip server verification', async () => {
-    const config = configOf([
+    const config = configFromArgs([
       `--data-dir=${dir}`,
       '--auto-tls',
       '--peer-auto-tls',
@@ -45,12 +45,12 @@ describe('--auto-tls and --peer-auto-tls', () => {
       '--peer-cert-file=/none.pem',
       '--peer-key-file=/none.key',
     ];
-    const config = configOf([...both, ...files]);
+    const config = configFromArgs([...both, ...files]);
     await expect(loadClientTlsFiles(config, silentLog)).rejects.toMatchObject({
       message: 'open /none.pem: no such file or directory',
     });
     await expect(loadPeerTlsFiles(config, silentLog)).rejects.toThrow('/none.pem');
-    const half = configOf([...both, '--cert-file=/none.pem', '--peer-key-file=/none.key']);
+    const half = configFromArgs([...both, '--cert-file=/none.pem', '--peer-key-file=/none.key']);
     await expect(loadClientTlsFiles(half, silentLog)).rejects.toThrow(
       'KeyFile and CertFile must both be present[key: , cert: /none.pem]',
     );
@@ -61,7 +61,12 @@ describe('--auto-tls and --peer-auto-tls', () => {
   });
 
   it("report generation and loading failures with etcd's messages", async () => {
-    const config = configOf([`--data-dir=${dir}`, '--auto-tls', '--peer-auto-tls', '--self-signed-cert-validity=0']);
+    const config = configFromArgs([
+      `--data-dir=${dir}`,
+      '--auto-tls',
+      '--peer-auto-tls',
+      '--self-signed-cert-validity=0',
+    ]);
     const why = 'selfSignedCertValidity is invalid,it should be greater than 0';
     await expect(loadClientTlsFiles(config, silentLog)).rejects.toMatchObject({
       message: why,
@@ -71,7 +76,7 @@ describe('--auto-tls and --peer-auto-tls', () => {
       message: why,
       summary: 'failed to get peer self-signed certs',
     });
-    const missing = configOf([
+    const missing = configFromArgs([
       '--cert-file=/none',
       '--key-file=/none',
       '--peer-cert-file=/none',

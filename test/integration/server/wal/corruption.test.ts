@@ -5,18 +5,18 @@ import { WalError } from '../../../../src/server/wal/errors.ts';
 import { WAL, type OpenedWal } from '../../../../src/server/wal/wal.ts';
 import { WalSegmentReader } from '../../../../src/server/wal/segment-reader.ts';
 import {
-  closed,
+  closeAndWait,
   confState,
   contentOf,
   dir,
   entries,
   entry,
-  machine,
+  createMachine,
   metadata,
   noSnapshot,
   putFile,
   readFile,
-  saved,
+  saveAndWait,
   state,
   type Machine,
 } from '../../../unit/server/wal/harness.ts';
@@ -26,7 +26,7 @@ const first = `${dir}/${firstName}`;
 
 /** A machine with these segments and nothing else. */
 function withSegments(files: Readonly<Record<string, Uint8Array>>, segmentBytes = 16_384): Machine {
-  const m = machine({ segmentBytes });
+  const m = createMachine({ segmentBytes });
   m.disk.mkdir(dir, 0o700);
   for (const [name, bytes] of Object.entries(files)) putFile(m, `${dir}/${name}`, bytes);
   return m;
@@ -55,10 +55,10 @@ async function build(
   write: (m: Machine, wal: WAL) => Promise<void>,
   segmentBytes = 16_384,
 ): Promise<Record<string, Uint8Array>> {
-  const m = machine({ segmentBytes });
+  const m = createMachine({ segmentBytes });
   const wal = WAL.create(m.options, metadata);
   await write(m, wal);
-  await closed(m, wal);
+  await closeAndWait(m, wal);
   return Object.fromEntries(m.disk.list(dir).map((n) => [n, readFile(m, `${dir}/${n}`)]));
 }
 
@@ -67,8 +67,8 @@ describe('opening a WAL with a torn tail', () => {
   let offsets: number[];
   beforeAll(async () => {
     const files = await build(async (m, wal) => {
-      await saved(m, wal, entries(1, 4), state(1, 2));
-      await saved(m, wal, [entry(5, 1, Buffer.alloc(1500, 0xa5))]);
+      await saveAndWait(m, wal, entries(1, 4), state(1, 2));
+      await saveAndWait(m, wal, [entry(5, 1, Buffer.alloc(1500, 0xa5))]);
     });
     bytes = files[firstName] as Uint8Array;
     offsets = offsetsOf(bytes);
@@ -85,8 +85,8 @@ describe('opening a WAL with a torn tail', () => {
       expect(opened.hardState.commit).toBe(2);
       expect(opened.repair?.bytesRemoved).toBe(cut === start ? undefined : lastNonZero(bytes, cut) - start);
       // The log goes on, and a reader finds what was written then.
-      await saved(m, opened.wal, [entry(5, 2, Buffer.alloc(700, 1)), entry(6, 2)], state(2, 6));
-      await closed(m, opened.wal);
+      await saveAndWait(m, opened.wal, [entry(5, 2, Buffer.alloc(700, 1)), entry(6, 2)], state(2, 6));
+      await closeAndWait(m, opened.wal);
       if (cut !== start) expect(m.disk.list(dir)).toEqual([firstName, `${firstName}.broken`]);
       if (cut !== start) expect(m.disk.stat(`${first}.broken`)?.bytes).toBe(lastNonZero(bytes, cut));
       m.disk.faults.crashKeeps = 'nothing';
@@ -107,7 +107,7 @@ describe('opening a WAL with a torn tail', () => {
     expect(opened.lastIndex).toBe(4);
     expect(m.disk.list(dir)).toEqual([firstName]);
     expect(m.warnings).toContain('tornSegmentNotKept');
-    await closed(m, opened.wal);
+    await closeAndWait(m, opened.wal);
   });
 
   test('drops the last record when any of its sectors are zeroed', () => {
@@ -138,7 +138,7 @@ describe('opening a WAL with a torn tail', () => {
 
   test('rejects a torn record in a segment other than the last', async () => {
     const files = await build(async (m, wal) => {
-      for (let i = 1; i <= 20; i++) await saved(m, wal, [entry(i, 1, Buffer.alloc(600, i))], state(1, i - 1));
+      for (let i = 1; i <= 20; i++) await saveAndWait(m, wal, [entry(i, 1, Buffer.alloc(600, i))], state(1, i - 1));
     }, 4096);
     const names = Object.keys(files);
     expect(names.length).toBeGreaterThan(2);
@@ -160,9 +160,9 @@ describe('opening a WAL with a torn tail', () => {
 
   test('rejects a log that ends below its commit index (rule F-6)', async () => {
     const files = await build(async (m, wal) => {
-      await saved(m, wal, entries(1, 4), state(1, 2));
-      await saved(m, wal, entries(5, 5, 1, 1500), state(1, 2));
-      await saved(m, wal, [], state(1, 5));
+      await saveAndWait(m, wal, entries(1, 4), state(1, 2));
+      await saveAndWait(m, wal, entries(5, 5, 1, 1500), state(1, 2));
+      await saveAndWait(m, wal, [], state(1, 5));
     });
     const all = files[firstName] as Uint8Array;
     const at = offsetsOf(all);
@@ -176,9 +176,9 @@ describe('opening a WAL with a torn tail', () => {
     expect((opened as OpenedWal).lastIndex).toBe(4);
     // But where the commit index came first, it tells.
     const early = await build(async (m, wal) => {
-      await saved(m, wal, entries(1, 4), state(1, 2));
+      await saveAndWait(m, wal, entries(1, 4), state(1, 2));
       wal.save([], state(1, 6), false, () => {});
-      await saved(m, wal, entries(5, 6, 1, 1500));
+      await saveAndWait(m, wal, entries(5, 6, 1, 1500));
     });
     const cut = early[firstName] as Uint8Array;
     const error = open(withSegments({ [firstName]: cut.slice(0, (offsetsOf(cut).at(-1) as number) - 9) }));
@@ -188,8 +188,8 @@ describe('opening a WAL with a torn tail', () => {
   test('recovers a record whose length field was lost with the preceding sector', async () => {
     // Enough entries of many sizes that some frames begin in the last 8 bytes of a sector.
     const files = await build(async (m, wal) => {
-      for (let i = 1; i <= 200; i++) await saved(m, wal, [entry(i, 1, Buffer.alloc((i * 7) % 60, 5))]);
-      await saved(m, wal, [entry(201, 1, Buffer.alloc(2000, 3))]);
+      for (let i = 1; i <= 200; i++) await saveAndWait(m, wal, [entry(i, 1, Buffer.alloc((i * 7) % 60, 5))]);
+      await saveAndWait(m, wal, [entry(201, 1, Buffer.alloc(2000, 3))]);
     });
     const all = files[firstName] as Uint8Array;
     const hit = offsetsOf(all).filter((o) => o % 512 === 504);
@@ -225,17 +225,17 @@ describe('opening a WAL with a torn tail', () => {
 describe('opening a WAL with bit rot', () => {
   test('fails or returns the original content for every single-bit flip', async () => {
     const files = await build(async (m, wal) => {
-      await saved(m, wal, [{ Type: 1, Term: 1, Index: 1, Data: Buffer.from('join') }], state(1, 1));
-      await saved(m, wal, entries(2, 4, 2), state(2, 3));
-      await saved(m, wal, [entry(5, 2, Buffer.alloc(300, 9))], state(2, 5));
+      await saveAndWait(m, wal, [{ Type: 1, Term: 1, Index: 1, Data: Buffer.from('join') }], state(1, 1));
+      await saveAndWait(m, wal, entries(2, 4, 2), state(2, 3));
+      await saveAndWait(m, wal, [entry(5, 2, Buffer.alloc(300, 9))], state(2, 5));
       wal.saveSnapshot({ index: 3, term: 2, confState }, () => {});
-      await saved(
+      await saveAndWait(
         m,
         wal,
         [{ Type: 2, Term: 3, Index: 6, Data: new Uint8Array(0) }, ...entries(7, 12, 3, 130)],
         state(3, 9, 0n),
       );
-      await saved(m, wal, entries(13, 14, 4), state(4, 12));
+      await saveAndWait(m, wal, entries(13, 14, 4), state(4, 12));
     }, 1024);
     const names = Object.keys(files);
     expect(names.length).toBe(2);
@@ -264,7 +264,7 @@ describe('opening a WAL with bit rot', () => {
   });
 
   test('S-015: rejects corrupt and huge length fields with a WalError', async () => {
-    const files = await build((m, wal) => saved(m, wal, entries(1, 6), state(1, 6)));
+    const files = await build((m, wal) => saveAndWait(m, wal, entries(1, 6), state(1, 6)));
     const bytes = files[firstName] as Uint8Array;
     for (const offset of offsetsOf(bytes).slice(0, -1)) {
       for (const value of [0n, 2n ** 64n - 1n, 2n ** 31n, 2n ** 56n - 1n, 2n ** 56n - 8n, 1n, 8n, 16_000n, 2n ** 63n]) {
@@ -280,7 +280,7 @@ describe('opening a WAL with bit rot', () => {
     const random = new SeededRandom(11);
     const files = await build(async (m, wal) => {
       for (let i = 1; i <= 12; i++)
-        await saved(m, wal, [entry(i, 1, random.bytes(40 + (i % 5) * 100))], state(1, i - 1));
+        await saveAndWait(m, wal, [entry(i, 1, random.bytes(40 + (i % 5) * 100))], state(1, i - 1));
     });
     const bytes = files[firstName] as Uint8Array;
     const want = open(withSegments(files)) as OpenedWal;

@@ -9,7 +9,7 @@ import {
   confState,
   dir,
   entry,
-  machine,
+  createMachine,
   metadata,
   noSnapshot,
   state,
@@ -165,7 +165,7 @@ describe('WAL crash recovery', () => {
       let crashes = 0;
       for (let seed = 1; seed <= seeds; seed++) {
         for (let k = 1; ; k++) {
-          const m = machine({ seed: seed * 1000 + k, segmentBytes, faults: { crashKeeps } });
+          const m = createMachine({ seed: seed * 1000 + k, segmentBytes, faults: { crashKeeps } });
           const ledger = newLedger();
           try {
             const more = crashAt(m, ledger, new SeededRandom(seed), k, 24);
@@ -190,7 +190,7 @@ describe('WAL crash recovery', () => {
 
   test('keeps acknowledged entries across repeated crashes on one disk', () => {
     for (let seed = 1; seed <= 40; seed++) {
-      const m = machine({ seed, segmentBytes });
+      const m = createMachine({ seed, segmentBytes });
       const ledger = newLedger();
       const random = new SeededRandom(seed);
       try {
@@ -204,7 +204,7 @@ describe('WAL crash recovery', () => {
   test("the test's checker detects data loss on a disk that ignores syncs", () => {
     let noticed = 0;
     for (let seed = 1; seed <= 20; seed++) {
-      const m = machine({ seed, segmentBytes, faults: { crashKeeps: 'nothing' } });
+      const m = createMachine({ seed, segmentBytes, faults: { crashKeeps: 'nothing' } });
       const ledger = newLedger();
       try {
         crashAt(m, ledger, new SeededRandom(seed), 10_000, 10);
@@ -224,7 +224,7 @@ describe('WAL on a failing disk', () => {
   test.each(['writeError', 'syncError'] as const)('stops at a random %s and loses no acknowledged entry', (fault) => {
     let failed = 0;
     for (let seed = 1; seed <= 120; seed++) {
-      const m = machine({ seed, segmentBytes });
+      const m = createMachine({ seed, segmentBytes });
       const ledger = newLedger();
       epochOf.set(m, m.disk.epoch);
       open(m, ledger);
@@ -252,7 +252,7 @@ describe('WAL on a failing disk', () => {
     let failed = 0;
     let restarts = 0;
     for (let seed = 1; seed <= 200; seed++) {
-      const m = machine({ seed, segmentBytes });
+      const m = createMachine({ seed, segmentBytes });
       const ledger = newLedger();
       epochOf.set(m, m.disk.epoch);
       open(m, ledger);

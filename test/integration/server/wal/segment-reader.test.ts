@@ -4,14 +4,14 @@ import { RealDisk } from '../../../../src/host/disk/real-disk.ts';
 import { WalRecordWriter } from '../../../../src/server/wal/record-writer.ts';
 import { WalSegmentReader } from '../../../../src/server/wal/segment-reader.ts';
 import { scratch } from '../../../support/member.ts';
-import { entry, machine, metadata, putFile } from '../../../unit/server/wal/harness.ts';
+import { entry, createMachine, metadata, putFile } from '../../../unit/server/wal/harness.ts';
 import { withReason } from '../../../support/error-reason.ts';
 
 const megabyte = 1 << 20;
 
 /** Reads three records out of a file of `bytes` with something else in it. */
 function outcomeOf(bytes: number, at: number | undefined, isLast = true): unknown {
-  const m = machine();
+  const m = createMachine();
   const w = new WalRecordWriter(4096);
   w.crcRecord();
   w.record(1, metadata);
@@ -29,7 +29,7 @@ function outcomeOf(bytes: number, at: number | undefined, isLast = true): unknow
 it("WalSegmentReader treats a record past the file's end as torn only if its lengths agree", () => {
   const bytes = 2 ** 28 + 5;
   const outcome = (data: number): unknown => {
-    const m = machine();
+    const m = createMachine();
     const length: number[] = [];
     for (let n = data; n > 127; n = Math.floor(n / 128)) length.push((n % 128) + 128);
     length.push(Math.floor(data / 128 ** length.length));
@@ -72,7 +72,7 @@ describe('WalSegmentReader after the last record', () => {
   it('distinguishes a clean end from a torn write when less than a frame remains', () => {
     const whole = outcomeOf(4096, undefined);
     expect(whole).toBe('end');
-    const m = machine();
+    const m = createMachine();
     const w = new WalRecordWriter(4096);
     w.crcRecord();
     for (const [rest, isLast, outcome] of [
@@ -96,7 +96,7 @@ it('WalSegmentReader checksums large records beyond the first MiB up to their la
     ends.push(w.bytes.subarray(0, w.length).findLastIndex((byte) => byte !== 0));
   }
   const soundRecords = (changedAt?: number): number => {
-    const m = machine();
+    const m = createMachine();
     const content = Buffer.from(w.bytes.subarray(0, w.length));
     if (changedAt !== undefined) content[changedAt] = 1;
     putFile(m, '/data/segment', content);

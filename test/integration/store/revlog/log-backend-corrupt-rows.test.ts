@@ -6,7 +6,7 @@ import { StoreCorruptError, type RowScan, type StoredVersion } from '../../../..
 import { readKeyValueFields, recordHeaderBytes, rowValue } from '../../../../src/store/revlog/format.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
-import { kvBytes, open, settle, turns } from '../../../unit/store/revlog/harness.ts';
+import { kvBytes, open, settle, runTurns } from '../../../unit/store/revlog/harness.ts';
 
 const dir = '/data/snap/db';
 const last = 600;
@@ -33,7 +33,7 @@ async function make(): Promise<{
       lease: 0n,
     });
     backend.setConsistentIndex(main, 1);
-    if (main % 40 === 0) await turns(clock, 20);
+    if (main % 40 === 0) await runTurns(clock, 20);
   }
   await settle(clock, backend.close());
   const places = new Map<number, { path: string; offset: number; size: number }>();
@@ -343,7 +343,7 @@ describe('LogBackend with a corrupt metadata record', () => {
     for (let i = 0; i < 100; i++) {
       backend.put(i === 50 ? 'auth' : 'lease', Buffer.from(`entry${i}.`), Buffer.from(`value${i}.`));
       backend.setConsistentIndex(i + 1, 1);
-      if (i % 10 === 0) await turns(clock, 20);
+      if (i % 10 === 0) await runTurns(clock, 20);
     }
     await settle(clock, backend.close());
     const path = `${dir}/${disk.list(dir).find((name) => name.endsWith('.seg')) as string}`;
@@ -443,7 +443,7 @@ describe('LogBackend.view', () => {
       const key = Buffer.from('busy');
       backend.append({ main, sub: 0, tombstone: false, key, kv: kvBytes(key, main, Buffer.alloc(9), 0n), lease: 0n });
       backend.setConsistentIndex(main, 1);
-      await turns(clock, 10);
+      await runTurns(clock, 10);
     }
     expect(count, 'after hours').toBe(last - 1);
     expect(() => idle.rows().next()).toThrow('nothing was read');

@@ -4,7 +4,16 @@ import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import type { BackendView } from '../../../../src/store/backend.ts';
-import { Model, compare, compareView, drawOp, drive, open, settle, turns } from '../../../unit/store/revlog/harness.ts';
+import {
+  Model,
+  compare,
+  compareView,
+  randomOp,
+  applyOp,
+  open,
+  settle,
+  runTurns,
+} from '../../../unit/store/revlog/harness.ts';
 import type { Op } from '../../../unit/store/revlog/harness.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
@@ -52,12 +61,12 @@ async function run(
   for (let step = 0; step < steps; step++) {
     const dice = random.u32() % 1000;
     if (dice < 940) {
-      const op = drawOp(random, model, options);
+      const op = randomOp(random, model, options);
       model.apply(op);
       history.push(op);
-      drive(backend, op, model.index);
+      applyOp(backend, op, model.index);
     } else if (dice < 945) void backend.releaseMemory();
-    else if (dice < 960) await turns(clock, random.u32() % 40);
+    else if (dice < 960) await runTurns(clock, random.u32() % 40);
     else if (dice < 970) {
       if (views.length < 3) views.push({ view: backend.view(), model: replayed(history.length) });
     } else if (dice < 975) {

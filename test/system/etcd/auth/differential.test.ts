@@ -4,20 +4,20 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { connectGrpcJs } from '../../../../src/wire/grpc-js-channel.ts';
 import type { Channel } from '../../../../src/wire/channel.ts';
-import { oneMember, reference, type MemberProcess } from '../../../support/member.ts';
-import { Steps, Subject, type Step } from './steps.ts';
+import { startSingleMember, referenceProgram, type MemberProcess } from '../../../support/member.ts';
+import { StepGenerator, ServerUnderTest, type Step } from './steps.ts';
 
 const count = Number(process.env['TSETCD_AUTH_STEPS'] ?? 700);
 const seed = Number(process.env['TSETCD_SEED'] ?? 11);
 
-describe.skipIf(reference('etcd') === undefined)('S-083, S-096: auth compared with etcd', () => {
+describe.skipIf(referenceProgram('etcd') === undefined)('S-083, S-096: auth compared with etcd', () => {
   const members: (MemberProcess & { remove(): Promise<void> })[] = [];
   const channels: Channel[] = [];
-  const subjects: Subject[] = [];
+  const subjects: ServerUnderTest[] = [];
 
   beforeAll(async () => {
     for (const kind of ['etcd', 'tsetcd'] as const) {
-      const member = await oneMember({ kind, args: ['--bcrypt-cost', '4', '--auth-token-ttl', '3000'] });
+      const member = await startSingleMember({ kind, args: ['--bcrypt-cost', '4', '--auth-token-ttl', '3000'] });
       members.push(member);
       const channel = connectGrpcJs(
         { text: member.endpoint, address: member.endpoint, secure: false, unix: false },
@@ -31,7 +31,7 @@ describe.skipIf(reference('etcd') === undefined)('S-083, S-096: auth compared wi
         },
       );
       channels.push(channel);
-      subjects.push(new Subject(kind, channel));
+      subjects.push(new ServerUnderTest(kind, channel));
     }
   });
   afterAll(async () => {
@@ -40,12 +40,12 @@ describe.skipIf(reference('etcd') === undefined)('S-083, S-096: auth compared wi
   });
 
   it(`returns the same responses to ${count} random requests`, async () => {
-    const steps = new Steps(new SeededRandom(seed), Math.ceil(count / 350));
-    const [theirs, ours] = subjects as [Subject, Subject];
+    const steps = new StepGenerator(new SeededRandom(seed), Math.ceil(count / 350));
+    const [theirs, ours] = subjects as [ServerUnderTest, ServerUnderTest];
     const outcomes = new Map<string, number>();
     const differences: string[] = [];
     const take = async (step: Step, at: number): Promise<void> => {
-      const [a, b] = await Promise.all([theirs.take(step), ours.take(step)]);
+      const [a, b] = await Promise.all([theirs.execute(step), ours.execute(step)]);
       steps.slots = Math.min(theirs.tokens.length, ours.tokens.length);
       outcomes.set(`${step.method.name} ${a.slice(0, 60)}`, at);
       if (a !== b)

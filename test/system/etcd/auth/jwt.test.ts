@@ -8,11 +8,11 @@ import { KV } from '../../../../src/api/gen/methods.ts';
 import type { RpcError } from '../../../../src/api/status.ts';
 import { connectGrpcJs } from '../../../../src/wire/grpc-js-channel.ts';
 import type { Channel } from '../../../../src/wire/channel.ts';
-import { oneMember, reference, scratch } from '../../../support/member.ts';
+import { startSingleMember, referenceProgram, scratch } from '../../../support/member.ts';
 import { methodOf } from './steps.ts';
 
-const place = scratch();
-const ends: (() => Promise<void> | void)[] = [() => place.remove()];
+const temp = scratch();
+const ends: (() => Promise<void> | void)[] = [() => temp.remove()];
 afterAll(async () => {
   for (const end of ends.reverse()) await end();
 });
@@ -29,12 +29,12 @@ interface Method {
   readonly sign: (content: string) => Buffer;
 }
 function keyFiles(name: string, pair: { publicKey: KeyObject; privateKey: KeyObject }): string {
-  const [pub, priv] = [join(place.dir, `${name}.pub`), join(place.dir, `${name}.key`)];
+  const [pub, priv] = [join(temp.dir, `${name}.pub`), join(temp.dir, `${name}.key`)];
   writeFileSync(pub, pem(pair.publicKey, 'spki'));
   writeFileSync(priv, pem(pair.privateKey, 'pkcs8'));
   return `pub-key=${pub},priv-key=${priv}`;
 }
-const secretFile = join(place.dir, 'secret');
+const secretFile = join(temp.dir, 'secret');
 writeFileSync(secretFile, secret);
 const methods: readonly Method[] = [
   { name: 'HS256', option: `priv-key=${secretFile}`, sign: (c) => createHmac('sha256', secret).update(c).digest() },
@@ -141,14 +141,14 @@ function tokens(m: Method, revision: number): [string, string][] {
 /** The one difference that is meant. */
 const endless = new Set(['no end', 'an end of zero']);
 
-describe.skipIf(reference('etcd') === undefined)('JWT validation compared with etcd', () => {
+describe.skipIf(referenceProgram('etcd') === undefined)('JWT validation compared with etcd', () => {
   it.each(methods.slice(0, process.env['TSETCD_JWT'] === 'all' ? 4 : 2).map((m) => [m.name, m] as const))(
     'accepts and rejects the same unusual %s tokens',
     async (_name, m) => {
       const channels: Channel[] = [];
       let revision = 0;
       for (const kind of ['etcd', 'tsetcd'] as const) {
-        const member = await oneMember({
+        const member = await startSingleMember({
           kind,
           args: [
             '--bcrypt-cost',

@@ -7,7 +7,7 @@ import { rpcAuthRequirement } from '../../../../src/server/auth/rpc-auth-rules.t
 import { messageToJson } from '../../../../src/server/http/proto-json.ts';
 import type { Channel } from '../../../../src/wire/channel.ts';
 import { connectGrpcJs } from '../../../../src/wire/grpc-js-channel.ts';
-import { oneMember, reference, type MemberProcess } from '../../../support/member.ts';
+import { startSingleMember, referenceProgram, type MemberProcess } from '../../../support/member.ts';
 import { methodOf } from './steps.ts';
 
 const b = (text: string): Uint8Array => Buffer.from(text, 'latin1');
@@ -325,11 +325,14 @@ describe('S-001, S-003, S-006, S-049: the authorization matrix', () => {
     expect(methods.map((m) => m.name).filter((name) => !questions.some((q) => q.method === name))).toEqual([]);
   });
 
-  it.each((['tsetcd', 'etcd'] as const).filter((k) => k === 'tsetcd' || reference('etcd') !== undefined))(
+  it.each((['tsetcd', 'etcd'] as const).filter((k) => k === 'tsetcd' || referenceProgram('etcd') !== undefined))(
     'matches what %s allows for every user and request form',
     async (kind) => {
       const server = new Server(
-        await oneMember({ kind, args: ['--bcrypt-cost', '4', '--auth-token-ttl', '3000', '--log-level', 'error'] }),
+        await startSingleMember({
+          kind,
+          args: ['--bcrypt-cost', '4', '--auth-token-ttl', '3000', '--log-level', 'error'],
+        }),
       );
       servers.push(server);
       await server.prepare();

@@ -28,7 +28,7 @@ const b = (text: string): Uint8Array => Buffer.from(text, 'latin1');
 const keys = ['a', 'b', 'c', 'd', 'k', '\0', 'a\0', '', '\xff'];
 const ends = ['', '', '', 'b', 'c', 'd', 'z', '\0', 'a', 'k\0', '\xff'];
 
-export class Steps {
+export class StepGenerator {
   readonly #r: SeededRandom;
   /** Tokens so far. */
   slots = 0;
@@ -280,7 +280,7 @@ export class Steps {
 }
 
 /** A server under comparison, with the tokens it gave. */
-export class Subject {
+export class ServerUnderTest {
   readonly name: string;
   readonly channel: Channel;
   readonly tokens: string[] = [];
@@ -291,7 +291,7 @@ export class Subject {
   }
 
   /** Sends the step; what came back, without what differs from server to server. */
-  async take(step: Step): Promise<string> {
+  async execute(step: Step): Promise<string> {
     const { method, request } = step;
     const token = typeof step.token === 'number' ? this.tokens[step.token] : step.token;
     const options = {

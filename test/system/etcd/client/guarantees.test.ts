@@ -2,7 +2,7 @@
 // killed members. TSETCD_WATCH_EVENTS sets the number of events for each release, TSETCD_SEED the random choices.
 import { expect, it } from 'vitest';
 import { connect } from '../../../../src/client/index.ts';
-import { reference } from '../../../support/member.ts';
+import { referenceProgram } from '../../../support/member.ts';
 import { startProxy } from '../../../support/proxy.ts';
 import { random } from '../../../support/random.ts';
 import { until } from '../../../support/wait.mjs';
@@ -17,7 +17,7 @@ const roundSteps = 60;
 const watchesMax = 24;
 
 for (const release of releases)
-  it.skipIf(reference(release) === undefined)(
+  it.skipIf(referenceProgram(release) === undefined)(
     `${release}: watches deliver the history, and a lock has one owner (seed ${seed})`,
     async ({ onTestFinished }) => {
       const next = random(seed);

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { type Client, connect } from '../../../../src/client/index.ts';
 import { etcdHistoryRevisionsMax, readKeyHistory } from '../../../../src/bulk/key-history.ts';
-import { command, type Ran, reference, run } from '../../../support/member.ts';
+import { command, type RunResult, referenceProgram, run } from '../../../support/member.ts';
 import { releases, startRelease } from './releases.ts';
 
 async function putOften(client: Client, key: string, times: number): Promise<void> {
@@ -11,7 +11,7 @@ async function putOften(client: Client, key: string, times: number): Promise<voi
 }
 
 for (const release of releases)
-  it.skipIf(reference(release) === undefined)(
+  it.skipIf(referenceProgram(release) === undefined)(
     `${release}: the history of a deleted key is complete`,
     async ({ onTestFinished }) => {
       const cluster = await startRelease(release, 1);
@@ -28,7 +28,7 @@ for (const release of releases)
     },
   );
 
-it.skipIf(reference('etcd') === undefined)(
+it.skipIf(referenceProgram('etcd') === undefined)(
   'du and history read a long history from etcd only when explicitly requested',
   async ({ onTestFinished }) => {
     const cluster = await startRelease('etcd', 1);
@@ -38,7 +38,7 @@ it.skipIf(reference('etcd') === undefined)(
     const changes = etcdHistoryRevisionsMax + 100;
     await putOften(client, 'k', changes);
     const [file = '', ...words] = command;
-    const tsetcd = (...args: string[]): Promise<Ran> =>
+    const tsetcd = (...args: string[]): Promise<RunResult> =>
       run(file, [...words, `--endpoints=${cluster.endpoints.join()}`, ...args]);
     const du = async (...flags: string[]): Promise<unknown> => {
       const { stdout, stderr } = await tsetcd('du', '-w', 'json', ...flags);

@@ -1,7 +1,7 @@
 // The recovery table (`test/support/recovery`) against processes. TSETCD_SEED selects one column for each target;
 // TSETCD_FULL=1 runs them all.
 import { describe, expect, it } from 'vitest';
-import { reference } from '../../../support/member.ts';
+import { referenceProgram } from '../../../support/member.ts';
 import { startProcessTarget } from '../../../support/recovery/process-target.ts';
 import { columns, runColumn } from '../../../support/recovery/table.ts';
 
@@ -13,7 +13,7 @@ const targets = [
 ] as const;
 
 for (const [i, [title, server, proxy]] of targets.entries())
-  describe.skipIf(server === 'etcd' && reference('etcd') === undefined)(
+  describe.skipIf(server === 'etcd' && referenceProgram('etcd') === undefined)(
     `client recovery: ${title}, seed ${seed}`,
     () => {
       const sample = Object.keys(columns).filter(

@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
 import { join } from 'node:path';
-import { atEnd } from '../../../support/at-end.ts';
+import { atFileEnd } from '../../../support/teardown.ts';
 import { freePorts, MemberProcess, referenceBin, scratch } from '../../../support/member.ts';
 
 /** Names of the programs; `etcd` is the reference. */
@@ -34,7 +34,7 @@ export interface ReleaseCluster {
 }
 
 export async function startRelease(release: string, size: number): Promise<ReleaseCluster> {
-  const place = scratch();
+  const temp = scratch();
   const ports = await freePorts(2 * size);
   const own = Array.from({ length: size }, (_, i) => ({
     name: `m${i}`,
@@ -43,11 +43,11 @@ export async function startRelease(release: string, size: number): Promise<Relea
   }));
   const initialCluster = own.map(({ name, peerPort }) => `${name}=http://127.0.0.1:${peerPort}`).join(',');
   const members = own.map(
-    (options) => new ReleaseMember({ ...options, initialCluster, dataDir: join(place.dir, options.name) }),
+    (options) => new ReleaseMember({ ...options, initialCluster, dataDir: join(temp.dir, options.name) }),
   );
-  const remove = atEnd(async () => {
+  const remove = atFileEnd(async () => {
     await Promise.all(members.map((member) => member.stop('SIGKILL')));
-    place.remove();
+    temp.remove();
   });
   for (const member of members) {
     member.program = join(referenceBin, release);

@@ -2,13 +2,13 @@
 import { beforeAll, describe, expect, it } from 'vitest';
 import { op, rpc } from '../../../../src/client/index.ts';
 import { fetchRevisionTimesAndUsers } from '../../../../src/client/revision-metadata.ts';
-import { type Kind, ProcessCluster } from '../../../support/cluster.ts';
-import { type MemberProcess, reference } from '../../../support/member.ts';
+import { type ServerKind, ProcessCluster } from '../../../support/cluster.ts';
+import { type MemberProcess, referenceProgram } from '../../../support/member.ts';
 import { until } from '../../../support/wait.mjs';
 
-const etcd = reference('etcd');
+const etcd = referenceProgram('etcd');
 /** Each member in turn leads, falls behind by a little and by a lot. */
-const clusters: readonly (readonly Kind[])[] = [
+const clusters: readonly (readonly ServerKind[])[] = [
   ['etcd', 'tsetcd', 'tsetcd'],
   ['tsetcd', 'etcd', 'etcd'],
 ];
@@ -35,7 +35,8 @@ describe.skipIf(etcd === undefined).each(clusters)('a mixed cluster of %s, %s, %
     });
   }, 60_000);
 
-  const first = (kind: Kind): MemberProcess => cluster.members.find((m) => m.options.kind === kind) as MemberProcess;
+  const first = (kind: ServerKind): MemberProcess =>
+    cluster.members.find((m) => m.options.kind === kind) as MemberProcess;
 
   /** Puts, deletes, txns and leases through each member. */
   const writes = async (n: number): Promise<void> => {
@@ -184,7 +185,7 @@ describe.skipIf(etcd === undefined).each(clusters)('a mixed cluster of %s, %s, %
     cluster.members.splice(0, 1);
     await cluster.leader();
     const kind = old.options.kind === 'etcd' ? 'tsetcd' : 'etcd';
-    const joiner = await cluster.joiner('m3', kind, async (url) => {
+    const joiner = await cluster.addMember('m3', kind, async (url) => {
       await until('the members to be connected', () =>
         cluster
           .client(other)

@@ -3,11 +3,19 @@ import { copyFileSync, existsSync, readFileSync, statSync, truncateSync, writeFi
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, op, rpc, type Client } from '../../../../src/client/index.ts';
-import { freePorts, MemberProcess, program, reference, run, scratch, type Ran } from '../../../support/member.ts';
+import {
+  freePorts,
+  MemberProcess,
+  program,
+  referenceProgram,
+  run,
+  scratch,
+  type RunResult,
+} from '../../../support/member.ts';
 
-const etcd = reference('etcd');
-const etcdctl = reference('etcdctl') ?? '';
-const etcdutl = reference('etcdutl') ?? '';
+const etcd = referenceProgram('etcd');
+const etcdctl = referenceProgram('etcdctl') ?? '';
+const etcdutl = referenceProgram('etcdutl') ?? '';
 
 type Kind = 'tsetcd' | 'etcd';
 
@@ -18,12 +26,13 @@ const width = 16;
 const leaseId = 0x1234567890abcdefn;
 const login = { username: 'root', password: 'rootpw' };
 
-const place = scratch();
-const path = (name: string): string => join(place.dir, name);
-const util = (...args: string[]): Promise<Ran> => run(process.execPath, [program, 'util', ...args], { cwd: place.dir });
-const realUtil = (...args: string[]): Promise<Ran> => run(etcdutl, args, { cwd: place.dir });
+const temp = scratch();
+const path = (name: string): string => join(temp.dir, name);
+const util = (...args: string[]): Promise<RunResult> =>
+  run(process.execPath, [program, 'util', ...args], { cwd: temp.dir });
+const realUtil = (...args: string[]): Promise<RunResult> => run(etcdutl, args, { cwd: temp.dir });
 
-async function ok(ran: Promise<Ran>): Promise<string> {
+async function ok(ran: Promise<RunResult>): Promise<string> {
   const { code, stdout, stderr } = await ran;
   expect(code, stderr).toBe(0);
   return stdout;

@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { random } from '../../../support/random.ts';
-import { releasedChart, renderChart, top } from '../render.ts';
+import { releasedChart, renderChart, repoRoot } from '../render.ts';
 import { peerDomain, prepareNode } from './pod-process.ts';
 import { Release, waitFor } from './release.ts';
 import { Writer } from './writer.ts';
@@ -111,7 +111,7 @@ const scenarios: Record<string, () => Promise<void>> = {
 
 function createSecrets(): void {
   for (const words of [['init'], ['issue', 'tls', `--host=etcd.default.svc.cluster.local,*.${peerDomain}`]])
-    execFileSync(join(top, 'bin/tsetcd'), ['cert', ...words, '--dir=tls'], { stdio: 'pipe' });
+    execFileSync(join(repoRoot, 'bin/tsetcd'), ['cert', ...words, '--dir=tls'], { stdio: 'pipe' });
   mkdirSync('auth', { recursive: true });
   writeFileSync('auth/password', 'two words\n');
 }

@@ -5,7 +5,7 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type ContainerSpec, type Pod, resolveContainer } from '../pod.ts';
-import { top } from '../render.ts';
+import { repoRoot } from '../render.ts';
 
 export const peerDomain = 'etcd-headless.default.svc.cluster.local';
 const restartMs = 2000;
@@ -120,7 +120,7 @@ export class PodProcess {
     const script = `${binds.map(([path, source]) => `mount --bind ${source} ${path};`).join('')} exec "$@"`;
     const isolate = [`--net=/run/netns/pod${this.#id}`, 'unshare', '--mount-proc', '--pid', '--kill-child'];
     const child = spawn('nsenter', [...isolate, 'sh', '-ec', script, 'sh', ...entrypoint, ...command], {
-      env: { ...env, HOME: resolve('tmp'), PATH: `${join(top, 'bin')}:${process.env['PATH']}` },
+      env: { ...env, HOME: resolve('tmp'), PATH: `${join(repoRoot, 'bin')}:${process.env['PATH']}` },
       stdio: ['ignore', 'pipe', 'pipe'],
     });
     for (const stream of [child.stdout, child.stderr]) stream.on('data', (text) => (this.log += text));

@@ -133,7 +133,7 @@ describe('snapshot catch-up under load', () => {
     for (let i = 0; i < 20; i++)
       await Promise.all(Array.from({ length: 200 }, (_, n) => client.put(`there/${i}/${n}`, 'v'.repeat(256))));
     await besidePuts(leader, async () => {
-      const joiner = await there.joiner('m3', 'tsetcd', async (url) => {
+      const joiner = await there.addMember('m3', 'tsetcd', async (url) => {
         // Members connected for less than five seconds count as unhealthy.
         await until('the learner to be added', () =>
           client.call(rpc.Cluster.memberAdd, { peerURLs: [url], isLearner: true }).then(

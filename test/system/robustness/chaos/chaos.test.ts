@@ -3,12 +3,12 @@
 // TSETCD_CHAOS_SECONDS=600 TSETCD_CHAOS_KINDS=etcd+tsetcd+tsetcd,etcd+etcd+tsetcd npm test test/system/robustness/chaos/chaos.test.ts
 // One fault again and again: TSETCD_CHAOS_FAULTS='deafen leader*20,kill leader*20'
 import { describe, expect, it } from 'vitest';
-import type { Kind } from '../../../support/cluster.ts';
-import { reference } from '../../../support/member.ts';
-import { experiment, type Fault, quantile } from './experiment.ts';
+import type { ServerKind } from '../../../support/cluster.ts';
+import { referenceProgram } from '../../../support/member.ts';
+import { runExperiment, type Fault, quantile } from './experiment.ts';
 
 const seconds = Number(process.env['TSETCD_CHAOS_SECONDS'] ?? 0);
-const mixed = reference('etcd') === undefined ? '' : ',etcd+tsetcd+tsetcd,etcd+etcd+tsetcd';
+const mixed = referenceProgram('etcd') === undefined ? '' : ',etcd+tsetcd+tsetcd,etcd+etcd+tsetcd';
 /** One kind of all members, or each one's own. */
 const clusters = (process.env['TSETCD_CHAOS_KINDS'] ?? `tsetcd${mixed}`).split(',');
 const seed = Number(process.env['TSETCD_SEED'] ?? Date.now() % 1_000_000);
@@ -25,8 +25,8 @@ describe(`a cluster under faults (seed ${seed})`, () => {
   it.each(clusters)(
     'keeps a consistent history and recovers its leader with %s members',
     async (cluster) => {
-      const [first, second, third] = cluster.split('+') as [Kind, Kind?, Kind?];
-      const r = await experiment({
+      const [first, second, third] = cluster.split('+') as [ServerKind, ServerKind?, ServerKind?];
+      const r = await runExperiment({
         kinds: [first, second ?? first, third ?? first],
         seed,
         seconds,

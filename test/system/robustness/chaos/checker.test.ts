@@ -1,6 +1,6 @@
 // The checker of histories, on histories that are wrong in one way each.
 import { describe, expect, it } from 'vitest';
-import { check, type Operation, type Revision } from './checker.ts';
+import { checkHistory, type Operation, type Revision } from './checker.ts';
 
 const log: Revision[] = [
   { revision: 2, events: [{ key: 'a', value: 'v1', createRevision: 2, version: 1 }] },
@@ -49,19 +49,19 @@ const get = (
 const a3 = { key: 'a', value: 'v3', createRevision: 2, modRevision: 4, version: 2 };
 const a1 = { key: 'a', value: 'v1', createRevision: 2, modRevision: 2, version: 1 };
 /** At 10, 20, 30 and 40. */
-const sound = (): Operation[] => [
+const validHistory = (): Operation[] => [
   put('a', 'v1', 2, 10),
   put('b', 'v2', 3, 20),
   put('a', 'v3', 4, 30),
   remove('b', 5, 40),
 ];
-const others = (...more: Operation[]): Operation[] => [...sound(), ...more];
+const others = (...more: Operation[]): Operation[] => [...validHistory(), ...more];
 const without = (i: number, ...more: Operation[]): Operation[] =>
-  [...sound().filter((_, n) => n !== i), ...more].sort((x, y) => x.began - y.began);
+  [...validHistory().filter((_, n) => n !== i), ...more].sort((x, y) => x.began - y.began);
 
 describe('history checker on valid histories', () => {
   it.each<[string, Operation[], Revision[]?]>([
-    ['acknowledged writes that match the log', sound()],
+    ['acknowledged writes that match the log', validHistory()],
     [
       'reads that match the state at their revision',
       others(get('a', 4, 41, [a3]), get('b', 5, 50, []), get('b', 5, 50, [])),
@@ -80,7 +80,7 @@ describe('history checker on valid histories', () => {
     ['a delete of a missing key', others(remove('c', 5, 60, { deleted: false }))],
     [
       'writes by clients outside the history',
-      sound(),
+      validHistory(),
       [...log, { revision: 6, events: [{ key: 'other', value: 'x', createRevision: 6, version: 1 }] }],
     ],
     [
@@ -92,7 +92,7 @@ describe('history checker on valid histories', () => {
       others(put('a', 'v9', 5, 60, { kind: 'cas', expects: { key: 'a', modRevision: 2 }, succeeded: false })),
     ],
   ])('accepts %s', (_name, operations, there = log) => {
-    expect(check(operations, there, (key) => key === 'other')).toEqual([]);
+    expect(checkHistory(operations, there, (key) => key === 'other')).toEqual([]);
   });
 });
 
@@ -118,7 +118,7 @@ describe('history checker on invalid histories', () => {
     [
       'a write done twice',
       /the value v3 was written at 4 and 6/,
-      sound(),
+      validHistory(),
       [...log, { revision: 6, events: [{ key: 'a', value: 'v3', createRevision: 2, version: 3 }] }],
     ],
     ['a stale read', /is stale: 5 had been told before it began/, others(get('a', 2, 60, [a1]))],
@@ -160,11 +160,11 @@ describe('history checker on invalid histories', () => {
         ],
       }),
     ],
-    ['a gap in the revisions', /the log goes from 2 to 4/, sound(), log.filter((r) => r.revision !== 3)],
+    ['a gap in the revisions', /the log goes from 2 to 4/, validHistory(), log.filter((r) => r.revision !== 3)],
     [
       'a wrong version',
       /has create revision 2 and version 1, not 2 and 2/,
-      sound(),
+      validHistory(),
       log.map((r) => (r.revision === 4 ? { ...r, events: r.events.map((e) => ({ ...e, version: 1 })) } : r)),
     ],
     [
@@ -174,6 +174,6 @@ describe('history checker on invalid histories', () => {
     ],
   ])('detects %s', (_name, rule, operations, there = log) => {
     // Others may follow from it.
-    expect(check(operations, there, (key) => key === 'other')[0]).toMatch(rule);
+    expect(checkHistory(operations, there, (key) => key === 'other')[0]).toMatch(rule);
   });
 });

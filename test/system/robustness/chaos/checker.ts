@@ -61,7 +61,7 @@ const problemsMax = 20;
  * @param others      keys that are written by others than these operations
  * @returns what is wrong; empty when the history is accepted.
  */
-export function check(
+export function checkHistory(
   operations: readonly Operation[],
   log: readonly Revision[],
   others: (key: string) => boolean = () => false,

@@ -3,10 +3,10 @@
  * same for tsetcd, for a real etcd, and for clusters of both.
  */
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { ProcessCluster, type Kind } from '../../../support/cluster.ts';
+import { ProcessCluster, type ServerKind } from '../../../support/cluster.ts';
 import { type MemberProcess } from '../../../support/member.ts';
 import { sleep, until } from '../../../support/wait.mjs';
-import { check, type Revision } from './checker.ts';
+import { checkHistory, type Revision } from './checker.ts';
 import { LeadershipProbe } from './leadership.ts';
 import { prefix, Traffic, WatchLog } from './traffic.ts';
 
@@ -40,7 +40,7 @@ const weights: Readonly<Record<Fault, number>> = {
 
 export interface ExperimentOptions {
   /** Of the three members. */
-  readonly kinds: readonly [Kind, Kind, Kind];
+  readonly kinds: readonly [ServerKind, ServerKind, ServerKind];
   readonly seed: number;
   readonly seconds: number;
   /** All of these in turn instead of random ones, however long it takes. */
@@ -65,7 +65,7 @@ export interface ExperimentResult {
   readonly errors: ReadonlyMap<string, number>;
 }
 
-export async function experiment(options: ExperimentOptions): Promise<ExperimentResult> {
+export async function runExperiment(options: ExperimentOptions): Promise<ExperimentResult> {
   const random = new SeededRandom(options.seed);
   // Apart from the traffic's, so that a seed means the same faults for every kind of member.
   const dice = new SeededRandom(options.seed);
@@ -114,7 +114,7 @@ export async function experiment(options: ExperimentOptions): Promise<Experiment
       const difference = firstDifference(log.revisions, w.revisions);
       if (difference !== undefined) problems.push(`watches differ: ${difference}`);
     }
-    problems.push(...check(traffic.operations, log.revisions, (key) => !key.startsWith(prefix)));
+    problems.push(...checkHistory(traffic.operations, log.revisions, (key) => !key.startsWith(prefix)));
     return {
       problems,
       faults: run.faults,

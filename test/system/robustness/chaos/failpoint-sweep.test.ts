@@ -9,7 +9,7 @@ import { failpointNames } from '../../../../src/host/failpoints.ts';
 import { ProcessCluster } from '../../../support/cluster.ts';
 import { freePorts, type MemberProcess } from '../../../support/member.ts';
 import { sleep, until } from '../../../support/wait.mjs';
-import { check } from './checker.ts';
+import { checkHistory } from './checker.ts';
 import { prefix, Traffic, WatchLog } from './traffic.ts';
 
 const all = process.env['TSETCD_FAILPOINTS'] === 'all';
@@ -300,7 +300,9 @@ describe.each([1, 3])(`a cluster of %d with a crashing member (seed ${seed})`, (
           true,
         );
       }
-      expect(check(traffic.operations, watches[0]?.revisions ?? [], (key) => !key.startsWith(prefix))).toEqual([]);
+      expect(checkHistory(traffic.operations, watches[0]?.revisions ?? [], (key) => !key.startsWith(prefix))).toEqual(
+        [],
+      );
       if (all) {
         const ms = [stopped - began, told - stopped, performance.now() - told].map((t) => t.toFixed(0));
         console.log(

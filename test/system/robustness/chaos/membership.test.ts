@@ -5,7 +5,7 @@ import { rpc, type Client } from '../../../../src/client/index.ts';
 import { ProcessCluster } from '../../../support/cluster.ts';
 import { type MemberProcess } from '../../../support/member.ts';
 import { until } from '../../../support/wait.mjs';
-import { check } from './checker.ts';
+import { checkHistory } from './checker.ts';
 import { prefix, Traffic, WatchLog } from './traffic.ts';
 
 const seed = Number(process.env['TSETCD_SEED'] ?? Date.now() % 1_000_000);
@@ -52,7 +52,7 @@ describe(`membership changes under load (seed ${seed})`, () => {
       60_000,
     );
   const add = async (name: string, isLearner: boolean): Promise<MemberProcess> => {
-    const joiner = await cluster.joiner(name, 'tsetcd', async (url) => {
+    const joiner = await cluster.addMember(name, 'tsetcd', async (url) => {
       // What is refused may have been done after all, and would be refused as known the second time.
       await accepted('the addition', async (client) => {
         const there = (await client.members()).some((m) => m.peerURLs.includes(url));
@@ -119,6 +119,6 @@ describe(`membership changes under load (seed ${seed})`, () => {
     const end = await cluster.converged();
     await until('the watch to be told everything', () => watch.last >= end || watch.problems.length > 0);
     expect(watch.problems).toEqual([]);
-    expect(check(traffic.operations, watch.revisions, (key) => !key.startsWith(prefix))).toEqual([]);
+    expect(checkHistory(traffic.operations, watch.revisions, (key) => !key.startsWith(prefix))).toEqual([]);
   }, 180_000);
 });

@@ -17,7 +17,7 @@ const members = new AsyncLocalStorage<Member>();
 export const asMember = <T>(member: Member, run: () => T): T => members.run(member, run);
 
 /** To be called with each socket that begins to connect. */
-export function noteDial(socket: Socket): void {
+export function recordDial(socket: Socket): void {
   const member = members.getStore();
-  if (member !== undefined) socket.once('connect', () => member.net.dialled(socket.localPort ?? 0, member.name));
+  if (member !== undefined) socket.once('connect', () => member.net.registerDial(socket.localPort ?? 0, member.name));
 }

@@ -1,7 +1,7 @@
 /** Operators ask `doctor`, with any of the ways to log in, and paste what it advises. */
 import { AlarmRequest_AlarmAction as AlarmAction, AlarmType } from '../../../../src/api/gen/etcdserverpb.ts';
 import { Maintenance } from '../../../../src/api/gen/methods.ts';
-import { type Deed, type Scene, shuffled, type } from './typing.ts';
+import { type OperatorAction, type DrillContext, shuffled, runCommand } from './run-command.ts';
 
 interface Finding {
   readonly id: string;
@@ -18,20 +18,21 @@ interface Report {
   readonly unseen: readonly string[];
 }
 
-export const doctor: Deed = async (scene) => {
-  const { stage, dice } = scene;
-  await stage.noticed();
-  const at = shuffled(dice, stage.up);
-  const isCorrupt = dice(5) === 0 && stage.health.spare >= 0 && (await corruptAlarm(scene, AlarmAction.ACTIVATE));
+export const doctor: OperatorAction = async (context) => {
+  const { cluster, randomInt } = context;
+  await cluster.waitForFailureDetection();
+  const at = shuffled(randomInt, cluster.up);
+  const isCorrupt =
+    randomInt(5) === 0 && cluster.health.spare >= 0 && (await corruptAlarm(context, AlarmAction.ACTIVATE));
   // The member that troubles the operator is often the only one that is asked.
   const lone = at
     .filter((s) => s.cut)
     .concat(at)
     .slice(0, 1);
-  const asked = dice(2) === 0 ? lone : at;
-  const through = dice(3) === 0 ? await stage.balancer(asked) : undefined;
-  const options = { at: asked, through, passwordFile: dice(2) === 0 };
-  const { code, stdout, stderr } = await type(scene, ['doctor', '-w', 'json'], options);
+  const asked = randomInt(2) === 0 ? lone : at;
+  const through = randomInt(3) === 0 ? await cluster.balancer(asked) : undefined;
+  const options = { at: asked, through, passwordFile: randomInt(2) === 0 };
+  const { code, stdout, stderr } = await runCommand(context, ['doctor', '-w', 'json'], options);
   let report: Report;
   try {
     report = JSON.parse(stdout) as Report;
@@ -44,12 +45,12 @@ export const doctor: Deed = async (scene) => {
   // Without an answer, or a way to any peer port, nobody can see them; the report says so.
   const isHidden =
     report.members === 0 || report.unseen.some((what) => /presents to its peers: the handshake failed/.test(what));
-  if (stage.options.tls === 'peers end soon' && !isTold && !isHidden)
+  if (cluster.options.tls === 'peers end soon' && !isTold && !isHidden)
     return { fault: 'doctor does not tell that the certificates which members show each other end tomorrow' };
-  const badAdvice = await pasted(scene, report.findings);
+  const badAdvice = await pasted(context, report.findings);
   if (badAdvice !== undefined) return { fault: badAdvice };
-  if (!isCorrupt) return { fault: untrue(scene, code, report) };
-  await corruptAlarm(scene, AlarmAction.DEACTIVATE);
+  if (!isCorrupt) return { fault: untrue(context, code, report) };
+  await corruptAlarm(context, AlarmAction.DEACTIVATE);
   // A member that is cut off from the others can let nobody in who would ask for alarms.
   if (report.unseen.some((what) => what.startsWith('alarms: '))) return {};
   const said = report.findings.find((f) => f.id === 'corrupt');
@@ -62,8 +63,8 @@ export const doctor: Deed = async (scene) => {
 };
 
 /** Members raise it for member 0 when they cannot tell whose data is wrong. */
-async function corruptAlarm({ stage, note }: Scene, action: AlarmAction): Promise<boolean> {
-  const client = stage.client([...stage.health.fit]);
+async function corruptAlarm({ cluster, note }: DrillContext, action: AlarmAction): Promise<boolean> {
+  const client = cluster.client([...cluster.health.fit]);
   try {
     await client.call(Maintenance.alarm, { action, alarm: AlarmType.CORRUPT, memberID: 0n });
     note(`the alarm for data that differ is ${action === AlarmAction.ACTIVATE ? 'raised' : 'taken back'}`);
@@ -74,8 +75,8 @@ async function corruptAlarm({ stage, note }: Scene, action: AlarmAction): Promis
 }
 
 /** What was wrong with a verdict. */
-function untrue({ stage }: Scene, code: number | null, report: Report): string | undefined {
-  const { spare, fit, voters } = stage.health;
+function untrue({ cluster }: DrillContext, code: number | null, report: Report): string | undefined {
+  const { spare, fit, voters } = cluster.health;
   const critical = report.findings
     .filter((f) => f.severity === 'critical' && f.id !== 'certificate-ends')
     .map((f) => f.what);
@@ -95,15 +96,15 @@ function untrue({ stage }: Scene, code: number | null, report: Report): string |
 }
 
 /** Pastes the commands of the remedies into the same shell, those that change members with `--dry-run`. */
-async function pasted(scene: Scene, findings: readonly Finding[]): Promise<string | undefined> {
+async function pasted(context: DrillContext, findings: readonly Finding[]): Promise<string | undefined> {
   for (const { remedy } of findings)
     for (const line of remedy.replace(/ {2}#.*/, '').split(/; | && /)) {
       const [, place, rest] = /^(?:ETCDCTL_ENDPOINTS=(\S+) )?tsetcd (.+)$/.exec(line) ?? [];
       if (rest === undefined) continue;
       if (/^member add (?!.*--learner)/.test(rest)) return `doctor advises to add a voter that does not run: ${line}`;
       const words = [...rest.split(' '), ...(rest.startsWith('member') ? ['--dry-run'] : [])];
-      const at = scene.stage.seats.filter((s) => place?.split(',').includes(s.clientUrl));
-      const { code, stderr } = await type(scene, words, at.length === 0 ? {} : { at });
+      const at = context.cluster.machines.filter((s) => place?.split(',').includes(s.clientUrl));
+      const { code, stderr } = await runCommand(context, words, at.length === 0 ? {} : { at });
       if (code === 128 || /conflicting|user name is empty/.test(stderr))
         return `what doctor advises cannot be pasted: ${line}: ${stderr}`;
     }

@@ -2,14 +2,14 @@
  * One drill: a random cluster, an accident or none, then an operator who types commands. After each command no acknowledged write is lost, no member
  * that served has stopped, and the cluster can lose as many members as before, unless the command said so.
  */
-import { onlyOwnSockets } from '../../../support/own-sockets.ts';
+import { installSocketGuard } from '../../../support/socket-guard.ts';
 import { random } from '../../../support/random.ts';
-import { noteDial } from './dials.ts';
+import { recordDial } from './dials.ts';
 import { Load } from './load.ts';
-import { deeds } from './operator.ts';
+import { operatorActions } from './operator.ts';
 import { etcdProgram } from './etcd.ts';
-import { type Program, type Seat, Stage } from './stage.ts';
-import type { Dice, Outcome } from './typing.ts';
+import { type Program, type Machine, DrillCluster } from './drill-cluster.ts';
+import type { RandomInt, Outcome } from './run-command.ts';
 
 export interface Result {
   readonly seed: number;
@@ -46,14 +46,14 @@ function programsOf(seed: number): readonly Program[] {
 /** @param steps  gets each step when it begins, for the report of a drill that hangs */
 export async function drill(seed: number, only: readonly string[] | undefined, steps: string[]): Promise<Result> {
   const next = random(seed);
-  const dice: Dice = (n) => Math.floor(next() * n);
+  const randomInt: RandomInt = (n) => Math.floor(next() * n);
   const start = performance.now();
   const note = (text: string): void =>
     void steps.push(`${((performance.now() - start) / 1000).toFixed(1).padStart(5)} s  ${text}`);
-  const members = [1, 1, 2, 3, 3, 3, 3, 4, 5][dice(9)] ?? 3;
-  const hidden = dice(4) === 0;
-  const users = dice(3) === 0;
-  const tls = (['none', 'none', 'none', 'good', 'peers end soon'] as const)[dice(5)] ?? 'none';
+  const members = [1, 1, 2, 3, 3, 3, 3, 4, 5][randomInt(9)] ?? 3;
+  const hidden = randomInt(4) === 0;
+  const users = randomInt(3) === 0;
+  const tls = (['none', 'none', 'none', 'good', 'peers end soon'] as const)[randomInt(5)] ?? 'none';
   const programs = programsOf(seed);
   const options = { members, hidden, users, tls, programs };
   note(
@@ -61,34 +61,34 @@ export async function drill(seed: number, only: readonly string[] | undefined, s
   );
   const ports: number[] = [];
   // Whatever a command takes for an endpoint, it reaches nobody else's server.
-  const sockets = onlyOwnSockets(ports, noteDial);
-  const stage = await Stage.open(options, ports).catch((error: unknown) => {
+  const sockets = installSocketGuard(ports, recordDial);
+  const cluster = await DrillCluster.open(options, ports).catch((error: unknown) => {
     sockets.restore();
     throw error;
   });
-  const load = new Load(stage);
+  const load = new Load(cluster);
   try {
-    await stage.settled();
-    await accident(stage, dice, note);
+    await cluster.settled();
+    await accident(cluster, randomInt, note);
     // Those that a member which is cut off does not have, too.
-    await load.further(3);
-    const wanted = Object.entries(deeds).filter(([name]) => only === undefined || only.includes(name));
-    for (let n = 1 + dice(commandsMax); n > 0; n--) {
-      const [, deed] = wanted[dice(wanted.length)] ?? [];
-      if (deed === undefined) throw new Error('nothing to do');
-      const before = { ...stage.health, up: stage.up };
-      const outcome = await deed({
-        stage,
-        dice,
+    await load.waitForWrites(3);
+    const wanted = Object.entries(operatorActions).filter(([name]) => only === undefined || only.includes(name));
+    for (let n = 1 + randomInt(commandsMax); n > 0; n--) {
+      const [, action] = wanted[randomInt(wanted.length)] ?? [];
+      if (action === undefined) throw new Error('nothing to do');
+      const before = { ...cluster.health, up: cluster.up };
+      const outcome = await action({
+        cluster,
+        randomInt,
         note,
         acknowledged: load.acknowledged,
-        further: (n) => load.further(n),
+        waitForWrites: (n) => load.waitForWrites(n),
       });
-      await stage.look();
+      await cluster.refresh();
       const stranger = sockets.refused.find((address) => !former.has(Number(address.split(':').at(-1))));
       if (stranger !== undefined)
         return { seed, steps, fault: `a command asks ${stranger}, which is none of this cluster`, isCertain: true };
-      const fault = outcome.fault ?? (await changed(stage, before, outcome)) ?? (await lost(stage, load));
+      const fault = outcome.fault ?? (await changed(cluster, before, outcome)) ?? (await lost(cluster, load));
       if (fault !== undefined) return { seed, steps, fault };
     }
     return { seed, steps, fault: undefined };
@@ -96,68 +96,68 @@ export async function drill(seed: number, only: readonly string[] | undefined, s
     note('over');
     await load.stop();
     note('load stopped');
-    await stage.close();
+    await cluster.close();
     note('closed');
     sockets.restore();
     for (const port of ports) former.add(port);
   }
 }
 
-async function accident(stage: Stage, dice: Dice, note: (text: string) => void): Promise<void> {
-  const drawn = (['none', 'stop', 'stop', 'cut', 'cut', 'data', 'all'] as const)[dice(7)];
+async function accident(cluster: DrillCluster, randomInt: RandomInt, note: (text: string) => void): Promise<void> {
+  const drawn = (['none', 'stop', 'stop', 'cut', 'cut', 'data', 'all'] as const)[randomInt(7)];
   // The network between members cannot tell who an etcd is that talks TLS.
-  const isHidden = stage.options.tls !== 'none' && stage.options.programs.includes('etcd');
+  const isHidden = cluster.options.tls !== 'none' && cluster.options.programs.includes('etcd');
   const kind = drawn === 'cut' && isHidden ? 'stop' : drawn;
-  const seat = stage.seats[dice(stage.seats.length)];
-  if (seat === undefined || kind === 'none' || stage.seats.length === 1) return;
+  const machine = cluster.machines[randomInt(cluster.machines.length)];
+  if (machine === undefined || kind === 'none' || cluster.machines.length === 1) return;
   if (kind === 'cut') {
-    note(`${seat.name} is cut off from the others, and serves clients`);
-    stage.cut(seat);
+    note(`${machine.name} is cut off from the others, and serves clients`);
+    cluster.cut(machine);
   } else if (kind === 'all') {
     note('all members are stopped');
-    await Promise.all(stage.seats.map((s) => stage.stop(s)));
+    await Promise.all(cluster.machines.map((s) => cluster.stop(s)));
   } else {
-    note(`${seat.name} is stopped${kind === 'data' ? ', and its data is lost' : ''}`);
-    await stage.stop(seat);
-    if (kind === 'data') stage.loseData(seat);
+    note(`${machine.name} is stopped${kind === 'data' ? ', and its data is lost' : ''}`);
+    await cluster.stop(machine);
+    if (kind === 'data') cluster.loseData(machine);
   }
-  await stage.settled();
+  await cluster.settled();
 }
 
 interface Before {
-  readonly up: readonly Seat[];
+  readonly up: readonly Machine[];
   readonly spare: number;
 }
 
 async function changed(
-  stage: Stage,
+  cluster: DrillCluster,
   before: Before,
-  { mayEnd = [], mayCost = false }: Outcome,
+  { mayStop = [], mayReduceTolerance = false }: Outcome,
 ): Promise<string | undefined> {
-  const ended = before.up.find((s) => s.fatal !== undefined && !mayEnd.includes(s));
+  const ended = before.up.find((s) => s.fatal !== undefined && !mayStop.includes(s));
   if (ended !== undefined) return `${ended.name} served, and has ended: ${ended.fatal?.message}`;
-  if (mayCost || stage.health.spare >= before.spare) return undefined;
-  await stage.settled(before.spare);
-  const { spare, fit, voters } = stage.health;
+  if (mayReduceTolerance || cluster.health.spare >= before.spare) return undefined;
+  await cluster.settled(before.spare);
+  const { spare, fit, voters } = cluster.health;
   if (spare >= before.spare) return undefined;
   return `${before.spare < 0 ? 'no' : before.spare} members could fail before, and now ${spare < 0 ? 'the cluster takes no writes' : spare}: ${fit.length} of ${voters} voters take part`;
 }
 
 /** Asks as long as there is a leader. */
-async function lost(stage: Stage, load: Load): Promise<string | undefined> {
-  for (let tries = 0; stage.leader !== undefined && stage.health.spare >= 0; tries++)
+async function lost(cluster: DrillCluster, load: Load): Promise<string | undefined> {
+  for (let tries = 0; cluster.leader !== undefined && cluster.health.spare >= 0; tries++)
     try {
-      return await missing(stage, load, stage.leader);
+      return await missing(cluster, load, cluster.leader);
     } catch (error) {
       if (tries > 3) return `the cluster has a leader and answers no read: ${(error as Error).message}`;
-      await stage.settled();
+      await cluster.settled();
     }
   return undefined;
 }
 
-async function missing(stage: Stage, load: Load, leader: Seat): Promise<string | undefined> {
+async function missing(cluster: DrillCluster, load: Load, leader: Machine): Promise<string | undefined> {
   const wanted = [...load.acknowledged];
-  const client = stage.client([leader]);
+  const client = cluster.client([leader]);
   try {
     const { kvs } = await client.get('w/', { prefix: true, keysOnly: true });
     const there = new Set(kvs.map((kv) => Buffer.from(kv.key).toString()));

@@ -5,11 +5,11 @@ import { get as getPlain } from 'node:http';
 import { get as getSecure } from 'node:https';
 import { Cluster, Maintenance } from '../../../../src/api/gen/methods.ts';
 import type { Client } from '../../../../src/client/client.ts';
-import { reference, spawnServer } from '../../../support/member.ts';
+import { referenceProgram, spawnServer } from '../../../support/member.ts';
 import { sleep } from '../../../support/wait.mjs';
 
 /** What the drill knows of a running member, whichever program it is. */
-export interface Running {
+export interface RunningMember {
   readonly member: {
     readonly isLeader: boolean;
     /** 0 when it knows none. */
@@ -21,7 +21,7 @@ export interface Running {
   readonly metrics: { readonly registry: { text(): string } };
   stop(): Promise<void>;
   /** Asks it anew, where it does not live in this process. */
-  look?(): Promise<void>;
+  refresh?(): Promise<void>;
 }
 
 export interface EtcdOptions {
@@ -36,13 +36,13 @@ export interface EtcdOptions {
   readonly onEnd: (error: Error) => void;
 }
 
-export const etcdProgram = reference('etcd');
+export const etcdProgram = referenceProgram('etcd');
 const pauseMs = 200;
 const answerMs = 2000;
 const startMs = 60_000;
 const stopMs = 20_000;
 
-export class EtcdMember implements Running {
+export class EtcdMember implements RunningMember {
   readonly #options: EtcdOptions;
   readonly #child: ChildProcess;
   readonly #exit: Promise<void>;
@@ -51,7 +51,7 @@ export class EtcdMember implements Running {
   #leader = 0n;
   #members: readonly { readonly id: bigint; readonly name: string; readonly isLearner: boolean }[] = [];
   #metrics = '';
-  readonly member: Running['member'];
+  readonly member: RunningMember['member'];
   readonly metrics = { registry: { text: () => this.#metrics } };
 
   /** Starts it, and waits until it knows a leader. */
@@ -64,7 +64,7 @@ export class EtcdMember implements Running {
         await etcd.stop();
         throw new Error(`etcd does not serve: ${etcd.#lastWords()}`);
       }
-      await etcd.look();
+      await etcd.refresh();
     }
     void etcd.#watch();
     return etcd;
@@ -108,7 +108,7 @@ export class EtcdMember implements Running {
     return (lines.findLast((l) => /removed|"level":"(fatal|panic|error)"/.test(l)) ?? lines.at(-1) ?? '').slice(0, 500);
   }
 
-  async look(): Promise<void> {
+  async refresh(): Promise<void> {
     const { client } = this.#options;
     const [status, list, metrics] = await Promise.all([
       client.call(Maintenance.status, {}, { timeoutMs: answerMs }).catch(() => undefined),
@@ -125,7 +125,7 @@ export class EtcdMember implements Running {
   }
 
   async #watch(): Promise<void> {
-    for (; this.#state === 'runs'; await sleep(pauseMs)) await this.look();
+    for (; this.#state === 'runs'; await sleep(pauseMs)) await this.refresh();
   }
 
   #readMetrics(): Promise<string> {

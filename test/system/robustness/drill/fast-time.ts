@@ -4,17 +4,17 @@
  * more time than the clock says.
  */
 import timers from 'node:timers/promises';
-import { replace } from '../../../support/command-line.ts';
+import { stubModule } from '../../../support/command-line.ts';
 
 /** Returns the way back. */
-export function liveFaster(factor: number): () => void {
+export function speedUpTime(factor: number): () => void {
   const { setTimeout: later } = globalThis;
   const { setTimeout: pause } = timers;
   const timeout = AbortSignal.timeout.bind(AbortSignal);
   const now = performance.now.bind(performance);
   const start = now();
   const restore = [
-    replace(globalThis, {
+    stubModule(globalThis, {
       setTimeout: Object.assign(
         (fn: (...args: unknown[]) => void, ms = 0, ...args: unknown[]) => later(fn, ms / factor, ...args),
         {
@@ -22,9 +22,9 @@ export function liveFaster(factor: number): () => void {
         },
       ) as typeof setTimeout,
     }),
-    replace(timers, { setTimeout: (ms = 0, value, options) => pause(ms / factor, value, options) }),
-    replace(AbortSignal, { timeout: (ms) => timeout(Math.ceil(ms / factor)) }),
-    replace(performance, { now: () => start + (now() - start) * factor }),
+    stubModule(timers, { setTimeout: (ms = 0, value, options) => pause(ms / factor, value, options) }),
+    stubModule(AbortSignal, { timeout: (ms) => timeout(Math.ceil(ms / factor)) }),
+    stubModule(performance, { now: () => start + (now() - start) * factor }),
   ];
   return () => {
     for (const undo of restore) undo();

@@ -1,7 +1,7 @@
 /** A small load of writes while an operator works. What was acknowledged has to be there in the end. */
 import type { Client } from '../../../../src/client/client.ts';
 import { sleep } from '../../../support/wait.mjs';
-import type { Seat, Stage } from './stage.ts';
+import type { Machine, DrillCluster } from './drill-cluster.ts';
 
 const pauseMs = 100;
 const waitMs = 10;
@@ -9,13 +9,13 @@ const furtherMs = 20_000;
 
 export class Load {
   readonly acknowledged = new Set<string>();
-  readonly #stage: Stage;
-  readonly #clients = new Map<Seat, Client>();
+  readonly #stage: DrillCluster;
+  readonly #clients = new Map<Machine, Client>();
   readonly #done: Promise<void>;
   #over = false;
 
-  constructor(stage: Stage) {
-    this.#stage = stage;
+  constructor(cluster: DrillCluster) {
+    this.#stage = cluster;
     this.#done = this.#write();
   }
 
@@ -29,7 +29,7 @@ export class Load {
   }
 
   /** Waits no longer than the member leads: one that is stopped or cut off would hold the write until its timeout. */
-  async #put(key: string, leader: Seat): Promise<void> {
+  async #put(key: string, leader: Machine): Promise<void> {
     let isDone = false;
     const done = (): void => void (isDone = true);
     void this.#clientOf(leader)
@@ -41,16 +41,16 @@ export class Load {
   }
 
   /** Waits for `n` more writes, as long as the cluster takes any. */
-  async further(n: number): Promise<void> {
+  async waitForWrites(n: number): Promise<void> {
     const wanted = this.acknowledged.size + n;
     const end = performance.now() + furtherMs;
     while (this.acknowledged.size < wanted && this.#stage.health.spare >= 0 && performance.now() < end)
       await sleep(pauseMs);
   }
 
-  #clientOf(seat: Seat): Client {
-    const client = this.#clients.get(seat) ?? this.#stage.client([seat]);
-    this.#clients.set(seat, client);
+  #clientOf(machine: Machine): Client {
+    const client = this.#clients.get(machine) ?? this.#stage.client([machine]);
+    this.#clients.set(machine, client);
     return client;
   }
 

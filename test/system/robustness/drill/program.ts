@@ -5,7 +5,7 @@
 import { availableParallelism, loadavg } from 'node:os';
 import { runControl } from '../../../../src/commands/control.ts';
 import { drill, hasEtcd, type Result } from './drill.ts';
-import { liveFaster } from './fast-time.ts';
+import { speedUpTime } from './fast-time.ts';
 
 /** How much faster than the clock a drill lives on an idle machine, and on one that has far more to do than it can. */
 const fastest = 5;
@@ -40,7 +40,7 @@ async function drilled(seed: number, only: readonly string[] | undefined): Promi
   const doubtful: string[] = [];
   let result: Result = { seed, steps: [], fault: undefined };
   for (const pace of paces(seed)) {
-    const back = liveFaster(pace);
+    const back = speedUpTime(pace);
     const steps: string[] = [];
     try {
       result = await unlessStuck(seed, steps, drill(seed, only, steps));

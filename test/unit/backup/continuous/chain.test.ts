@@ -19,7 +19,7 @@ import {
   newBackupId,
 } from '../../../../src/backup/catalog.ts';
 import type { StorageFileInfo } from '../../../../src/backup/storage/storage.ts';
-import { MemoryPlace } from '../../../support/backup/backup-place.ts';
+import { MemoryStorage } from '../../../support/backup/memory-storage.ts';
 import { random } from '../../../support/random.ts';
 import { findExpiredFiles, pruneBackups } from '../../../../src/backup/retention/prune.ts';
 
@@ -164,51 +164,51 @@ it('chain retention keeps a 3-day window for 60 days when one backup in five is 
 
 it('chain retention keeps the segments that follow a backup without a manifest', async () => {
   const lone = 'etcd-20260102T030405Z-0000000a.db';
-  const place = new MemoryPlace('place', () => 0);
+  const storage = new MemoryStorage('place', () => 0);
   const state = {
     ...buildChainState(new ChainTailChecksums(20), false, { clusterId: 'c', timeMs: now, idle: 0 }),
     bases: [lone],
   };
-  place.put(chainStateFileName(line), Buffer.from(JSON.stringify(state)));
+  storage.put(chainStateFileName(line), Buffer.from(JSON.stringify(state)));
   const entries = [base('next', 20, now)];
   const needs = async (): Promise<number> => {
-    const incomplete = await findChainsMissingManifest(place, await place.list(), entries);
+    const incomplete = await findChainsMissingManifest(storage, await storage.list(), entries);
     return planChainRetention(entries, [file(6, 20, now - 9 * day)], [{ unit: 'd', count: 1 }], incomplete).expired
       .length;
   };
   expect(await needs()).toBe(1);
-  place.put(lone, Buffer.from('x'));
+  storage.put(lone, Buffer.from('x'));
   expect(await needs()).toBe(0);
 });
 
 it('chain retention keeps a base backup whose rebuilt manifest lacks the chain ID', async () => {
-  const place = new MemoryPlace('place', () => 0);
+  const storage = new MemoryStorage('place', () => 0);
   const [first] = [now, now + 10 * day].map((timeMs, i) => {
     const id = newBackupId(timeMs);
     const name = backupDataFileName(id);
     const fields = { clusterId: 'c', memberId: 'm', host: 'h', version: 'v', sha256: String(i), bytes: 1 };
-    place.put(name, Buffer.from('x'));
+    storage.put(name, Buffer.from('x'));
     const manifest = { ...fields, format: 1, name, time: new Date(timeMs).toISOString(), timeMs, revision: 5 + i };
-    place.put(manifestFileName(id), encodeManifest(manifest as Manifest));
+    storage.put(manifestFileName(id), encodeManifest(manifest as Manifest));
     return name;
   });
   const findExpired = async (): Promise<string[]> => {
     const options = { clusterId: '', report: () => undefined };
-    const { entries } = await findExpiredFiles(backups, place, [{ unit: 'd', count: 1 }], options);
+    const { entries } = await findExpiredFiles(backups, storage, [{ unit: 'd', count: 1 }], options);
     return entries.map(({ name }) => name);
   };
   expect(await findExpired()).toEqual([first]);
-  place.put(file(6, 20, now).name, Buffer.from('x'));
+  storage.put(file(6, 20, now).name, Buffer.from('x'));
   expect(await findExpired()).toEqual([]);
 });
 
 it('pruneBackups counts removed segments even when it keeps every full backup', async () => {
-  const place = new MemoryPlace('place', () => 0);
+  const storage = new MemoryStorage('place', () => 0);
   for (const [i, timeMs] of [now, now + 10 * day, now + 11 * day].entries()) {
     const stem = newBackupId(timeMs);
     const ids = { clusterId: 'c', memberId: 'm', host: 'h', version: 'v', sha256: String(i) };
-    place.put(backupDataFileName(stem), Buffer.from('x'));
-    place.put(
+    storage.put(backupDataFileName(stem), Buffer.from('x'));
+    storage.put(
       manifestFileName(stem),
       encodeManifest({
         ...ids,
@@ -220,14 +220,14 @@ it('pruneBackups counts removed segments even when it keeps every full backup', 
       }),
     );
   }
-  place.put(file(11, 20, now + day).name, Buffer.from('x'));
+  storage.put(file(11, 20, now + day).name, Buffer.from('x'));
   expect(
-    await pruneBackups(backups, place, backups.parseRetentionRules(['1d', '4w']), {
+    await pruneBackups(backups, storage, backups.parseRetentionRules(['1d', '4w']), {
       clusterId: 'c',
       report: () => undefined,
     }),
   ).toBe(1);
-  expect([...place.files.keys()].filter((name) => name.endsWith('.db'))).toHaveLength(3);
+  expect([...storage.files.keys()].filter((name) => name.endsWith('.db'))).toHaveLength(3);
 });
 
 it('chain retention keeps the segments before the backup of a corrupt member', () => {

@@ -8,10 +8,10 @@ import { ChangeStream, BackupChainEnded, HistoryDiverged } from '../../../../src
 import { type RowWatchResponse, storedRowsWatchMethod } from '../../../../src/backup/continuous/stored-rows.ts';
 import { ChainTailChecksums } from '../../../../src/backup/continuous/tail-checksums.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
-import { ScriptLayer } from '../../client/script-layer.ts';
+import { ScriptedLayer } from '../../client/scripted-layer.ts';
 
 const clock = new RealClock();
-let script: ScriptLayer<WatchRequest, RowWatchResponse>;
+let script: ScriptedLayer<WatchRequest, RowWatchResponse>;
 let link: { bytesRead: number };
 let tail: ChainTailChecksums;
 let follower: ChangeStream;
@@ -19,7 +19,7 @@ let taken: (readonly [number, number])[];
 
 beforeEach(() => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'setInterval', 'clearInterval', 'performance'] });
-  script = new ScriptLayer();
+  script = new ScriptedLayer();
   link = { bytesRead: 500 };
   script.slot = { ...script.slot, channel: link } as unknown as BalancerEndpoint;
   tail = new ChainTailChecksums(10);
@@ -123,7 +123,7 @@ it('ChangeStream.switchMember ends the watch and marks the endpoint as failed', 
 it('ChangeStream leaves an unresponsive member within seconds if there is another endpoint', async () => {
   /** Follows for a minute. Returns how long it took until the watch ended. */
   const msUntilLeft = async (endpoints: readonly string[], isAlive: boolean, bytesAMs = 0): Promise<number> => {
-    script = new ScriptLayer();
+    script = new ScriptedLayer();
     script.endpoints = endpoints;
     let ms = 0;
     let leftMs = Infinity;

@@ -22,7 +22,7 @@ import { ChainTailChecksums } from '../../../../src/backup/continuous/tail-check
 import { DecryptionKeyRing } from '../../../../src/backup/crypto/key-ring.ts';
 import { createOfflineToolContext } from '../../../../src/commands/util/offline.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
-import { MemoryPlace } from '../../../support/backup/backup-place.ts';
+import { MemoryStorage } from '../../../support/backup/memory-storage.ts';
 import { random } from '../../../support/random.ts';
 import { withReason } from '../../../support/error-reason.ts';
 
@@ -39,7 +39,7 @@ const rowsOf = (main: number): { tombstone: boolean; value: Uint8Array }[] => [
 ];
 
 /** Revisions that a restore reads behind revision 10, each with the right value. */
-async function restorable(place: MemoryPlace): Promise<number> {
+async function restorable(storage: MemoryStorage): Promise<number> {
   const keys = await DecryptionKeyRing.of({
     key: undefined,
     identities: [],
@@ -48,10 +48,10 @@ async function restorable(place: MemoryPlace): Promise<number> {
   });
   const scratch = new SegmentScratchFile(createOfflineToolContext(0).disk);
   let last = 10;
-  for (const { name } of contiguousSegmentsAfter(groupSegmentsByChain(await place.list()).get(line) ?? [], last))
+  for (const { name } of contiguousSegmentsAfter(groupSegmentsByChain(await storage.list()).get(line) ?? [], last))
     for (const record of decodeSegmentRecords(
       decompressSegmentRecords(
-        await decryptSegment(parseSegmentFile(await readWholeStorageFile(place, name), name), name, keys, scratch),
+        await decryptSegment(parseSegmentFile(await readWholeStorageFile(storage, name), name), name, keys, scratch),
       ),
       name,
     )) {
@@ -69,10 +69,10 @@ async function restorable(place: MemoryPlace): Promise<number> {
 
 it('SegmentWriter loses no written revision when it is killed repeatedly', { timeout: 60_000 }, async () => {
   const next = random(3);
-  const place = new MemoryPlace('place', () => 0);
+  const storage = new MemoryStorage('place', () => 0);
   let fewest = Infinity;
   for (let life = 0, written = 10; life < 3; life++) {
-    const state = (await readChainStates(place, await place.list())).get(line);
+    const state = (await readChainStates(storage, await storage.list())).get(line);
     const tail = new ChainTailChecksums(state?.revision ?? 10, state?.tail);
     expect(tail.last).toBeGreaterThanOrEqual(written);
     let isDead = false;
@@ -84,12 +84,12 @@ it('SegmentWriter loses no written revision when it is killed repeatedly', { tim
       goOn();
       return new Promise(() => undefined);
     };
-    const mortal = Object.assign(Object.create(place) as MemoryPlace, {
+    const mortal = Object.assign(Object.create(storage) as MemoryStorage, {
       write: async (name: string, bytes: Uint8Array) => {
-        await change(() => place.write(name, bytes));
+        await change(() => storage.write(name, bytes));
         if ((parseSegmentName(name)?.to ?? 0) >= tail.last) goOn();
       },
-      remove: (name: string) => change(() => place.remove(name)),
+      remove: (name: string) => change(() => storage.remove(name)),
     });
     const writer = writerOf(mortal, tail);
     for (let pieces = 0; pieces < 205 && !isDead; pieces++) {
@@ -101,8 +101,8 @@ it('SegmentWriter loses no written revision when it is killed repeatedly', { tim
       await isWritten;
       if (!isDead) written = main;
     }
-    fewest = Math.min(fewest, place.files.size);
-    expect(await restorable(place)).toBeGreaterThanOrEqual(written);
+    fewest = Math.min(fewest, storage.files.size);
+    expect(await restorable(storage)).toBeGreaterThanOrEqual(written);
   }
   expect(fewest).toBeLessThan(100);
 });
@@ -114,14 +114,14 @@ function fail(error: unknown): void {
 const refusedRemovals: string[] = [];
 
 const writerOf = (
-  place: MemoryPlace,
+  storage: MemoryStorage,
   tail: ChainTailChecksums,
   bases: readonly string[] = [],
   failed = fail,
   stored?: (revision: number) => void,
 ): SegmentWriter =>
   new SegmentWriter({
-    storage: place,
+    storage,
     seal: undefined,
     line,
     clusterId: 'c',
@@ -136,25 +136,25 @@ const writerOf = (
   });
 
 it('SegmentWriter promptly stores changes that were made while no backup was running', async () => {
-  const place = new MemoryPlace('place', () => 0);
+  const storage = new MemoryStorage('place', () => 0);
   const tail = new ChainTailChecksums(10);
-  const writer = writerOf(place, tail);
+  const writer = writerOf(storage, tail);
   writer.addLate(0, 11);
   tail.add(rowsOf(11));
   writer.add(11, rowsOf(11));
   vi.advanceTimersByTime(pieceMs / 4);
   vi.useRealTimers();
-  await vi.waitFor(() => expect([...place.files.keys()]).toEqual([expect.stringMatching(/11-11\.changes$/)]), 10_000);
+  await vi.waitFor(() => expect([...storage.files.keys()]).toEqual([expect.stringMatching(/11-11\.changes$/)]), 10_000);
 });
 
 it('SegmentWriter batches changes into few files while the storage is unresponsive', async () => {
-  const place = new MemoryPlace('place', () => 0);
+  const storage = new MemoryStorage('place', () => 0);
   let answer = (): void => undefined;
   const back = new Promise<void>((resolve) => (answer = resolve));
-  const slow = Object.assign(Object.create(place) as MemoryPlace, {
+  const slow = Object.assign(Object.create(storage) as MemoryStorage, {
     write: async (name: string, bytes: Uint8Array) => {
       await back;
-      return place.write(name, bytes);
+      return storage.write(name, bytes);
     },
   });
   const tail = new ChainTailChecksums(10);
@@ -166,63 +166,63 @@ it('SegmentWriter batches changes into few files while the storage is unresponsi
   }
   vi.useRealTimers();
   answer();
-  await vi.waitFor(async () => expect(await restorable(place)).toBe(510), 10_000);
-  expect(place.files.size).toBe(2);
+  await vi.waitFor(async () => expect(await restorable(storage)).toBe(510), 10_000);
+  expect(storage.files.size).toBe(2);
 });
 
 it('SegmentWriter writes nothing while its directory is replaced by an empty one', async () => {
-  const place = new MemoryPlace('place', () => 0);
+  const storage = new MemoryStorage('place', () => 0);
   const tail = new ChainTailChecksums(10);
   let refused: (error: unknown) => void = () => undefined;
   const refusal = new Promise<unknown>((resolve) => (refused = resolve));
-  const writer = writerOf(place, tail, [], (error) => refused(error));
+  const writer = writerOf(storage, tail, [], (error) => refused(error));
   await writer.cover(0);
-  const disk = new Map(place.files);
-  place.files.clear();
+  const disk = new Map(storage.files);
+  storage.files.clear();
   tail.add(rowsOf(11));
   writer.add(11, rowsOf(11));
   vi.advanceTimersByTime(pieceMs);
   expect(await refusal).toEqual(withReason('storageReplaced'));
-  expect(place.files.size).toBe(0);
-  for (const [name, file] of disk) place.files.set(name, file);
+  expect(storage.files.size).toBe(0);
+  for (const [name, file] of disk) storage.files.set(name, file);
   await vi.advanceTimersByTimeAsync(pieceMs);
   await writer.end(new AbortController().signal);
-  expect(await restorable(place)).toBe(11);
+  expect(await restorable(storage)).toBe(11);
 });
 
 it('SegmentWriter stores pending changes within 5 s after a long storage outage', async () => {
-  const place = new MemoryPlace('place', () => 0);
+  const storage = new MemoryStorage('place', () => 0);
   const tail = new ChainTailChecksums(10);
   let refused: () => void = () => undefined;
   const refusal = new Promise<void>((resolve) => (refused = resolve));
   const stored: number[] = [];
   const writer = writerOf(
-    place,
+    storage,
     tail,
     [],
     () => refused(),
     (revision) => stored.push(revision),
   );
   await writer.cover(0);
-  const write = place.write.bind(place);
-  place.write = () => Promise.reject(new BackupError('the bucket does not answer'));
+  const write = storage.write.bind(storage);
+  storage.write = () => Promise.reject(new BackupError('the bucket does not answer'));
   tail.add(rowsOf(11));
   writer.add(11, rowsOf(11));
   vi.advanceTimersByTime(pieceMs);
   await refusal;
   await vi.advanceTimersByTimeAsync(610_000);
-  place.write = write;
+  storage.write = write;
   await vi.advanceTimersByTimeAsync(5000);
-  expect(await restorable(place)).toBe(11);
+  expect(await restorable(storage)).toBe(11);
   expect(stored).toEqual([11]);
   await writer.end(new AbortController().signal);
 });
 
 it('SegmentWriter.end reports changes that could not be stored', async () => {
-  const place = new MemoryPlace('place', () => 0);
+  const storage = new MemoryStorage('place', () => 0);
   const tail = new ChainTailChecksums(10);
-  const writer = writerOf(place, tail, [], () => undefined);
-  place.write = () =>
+  const writer = writerOf(storage, tail, [], () => undefined);
+  storage.write = () =>
     Promise.reject(Object.assign(new Error('full'), { code: 'ENOSPC', syscall: 'write', path: 'x.changes' }));
   tail.add(rowsOf(11));
   writer.add(11, rowsOf(11));
@@ -231,52 +231,53 @@ it('SegmentWriter.end reports changes that could not be stored', async () => {
 });
 
 it('SegmentWriter writes nothing to an outdated copy of the storage, which would leave a gap', async () => {
-  const place = new MemoryPlace('place', () => 0);
+  const storage = new MemoryStorage('place', () => 0);
   const tail = new ChainTailChecksums(10);
   let refused: (error: unknown) => void = () => undefined;
   const refusal = new Promise<unknown>((resolve) => (refused = resolve));
-  const writer = writerOf(place, tail, [], (error) => refused(error));
+  const writer = writerOf(storage, tail, [], (error) => refused(error));
   const add = async (main: number): Promise<void> => {
     tail.add(rowsOf(main));
     writer.add(main, rowsOf(main));
     await vi.advanceTimersByTimeAsync(pieceMs);
   };
-  const isStored = (main: number): Promise<void> => vi.waitFor(async () => expect(await restorable(place)).toBe(main));
+  const isStored = (main: number): Promise<void> =>
+    vi.waitFor(async () => expect(await restorable(storage)).toBe(main));
   await writer.cover(0);
   await add(11);
   await isStored(11);
-  const copy = new Map(place.files);
+  const copy = new Map(storage.files);
   await add(12);
   await isStored(12);
-  const disk = new Map(place.files);
-  place.files.clear();
-  for (const [name, file] of copy) place.files.set(name, file);
+  const disk = new Map(storage.files);
+  storage.files.clear();
+  for (const [name, file] of copy) storage.files.set(name, file);
   await add(13);
   expect(await refusal).toEqual(withReason('storageReplaced'));
-  expect([...place.files.keys()]).toEqual([...copy.keys()]);
-  for (const [name, file] of disk) place.files.set(name, file);
+  expect([...storage.files.keys()]).toEqual([...copy.keys()]);
+  for (const [name, file] of disk) storage.files.set(name, file);
   await vi.advanceTimersByTimeAsync(pieceMs);
   await writer.end(new AbortController().signal);
-  expect(await restorable(place)).toBe(13);
+  expect(await restorable(storage)).toBe(13);
 });
 
 it('SegmentWriter continues when its last segment was pruned because a backup contains it', async () => {
-  const place = new MemoryPlace('place', () => 0);
+  const storage = new MemoryStorage('place', () => 0);
   const tail = new ChainTailChecksums(10);
-  const writer = writerOf(place, tail);
+  const writer = writerOf(storage, tail);
   const add = async (main: number): Promise<void> => {
     tail.add(rowsOf(main));
     writer.add(main, rowsOf(main));
     await vi.advanceTimersByTimeAsync(pieceMs);
   };
-  const piece = (): string | undefined => [...place.files.keys()].find((name) => name.endsWith('.changes'));
+  const piece = (): string | undefined => [...storage.files.keys()].find((name) => name.endsWith('.changes'));
   await add(11);
   await vi.waitFor(() => expect(piece()).toContain('11-11'));
-  await place.remove(piece() ?? '');
+  await storage.remove(piece() ?? '');
   const stem = newBackupId(1000);
   const ids = { clusterId: 'c', memberId: 'm', host: 'h', version: 'v', sha256: 's' };
-  place.put(backupDataFileName(stem), Buffer.from('x'));
-  place.put(
+  storage.put(backupDataFileName(stem), Buffer.from('x'));
+  storage.put(
     manifestFileName(stem),
     encodeManifest({
       ...ids,
@@ -288,9 +289,9 @@ it('SegmentWriter continues when its last segment was pruned because a backup co
     }),
   );
   // A cluster without changes is not worth reading the whole catalogue every few seconds.
-  const list = place.list.bind(place);
+  const list = storage.list.bind(storage);
   let lists = 0;
-  place.list = () => (lists++, list());
+  storage.list = () => (lists++, list());
   for (let i = 0; i < 3; i++) await writer.checkStorage();
   expect(lists).toBe(1);
   await add(12);
@@ -299,38 +300,38 @@ it('SegmentWriter continues when its last segment was pruned because a backup co
 });
 
 it('SegmentWriter never records a covered time earlier than its last change', async () => {
-  const place = new MemoryPlace('place', () => 0);
+  const storage = new MemoryStorage('place', () => 0);
   const tail = new ChainTailChecksums(10);
-  const writer = writerOf(place, tail);
+  const writer = writerOf(storage, tail);
   const beganMs = Date.now();
   tail.add(rowsOf(11));
   writer.add(11, rowsOf(11));
   await writer.end(new AbortController().signal);
   await writer.cover(beganMs - 60_000);
-  expect((await readChainStates(place, await place.list())).get(line)?.timeMs).toBeGreaterThanOrEqual(beganMs);
+  expect((await readChainStates(storage, await storage.list())).get(line)?.timeMs).toBeGreaterThanOrEqual(beganMs);
 });
 
 it('SegmentWriter merges the base backups of all writers into the chain state', async () => {
-  const place = new MemoryPlace('place', () => 0);
+  const storage = new MemoryStorage('place', () => 0);
   for (const bases of [['a'], ['a', 'c'], ['a', 'b']])
-    await writerOf(place, new ChainTailChecksums(10), bases).cover(0);
-  expect((await readChainStates(place, await place.list())).get(line)?.bases).toEqual(['a', 'b', 'c']);
+    await writerOf(storage, new ChainTailChecksums(10), bases).cover(0);
+  expect((await readChainStates(storage, await storage.list())).get(line)?.bases).toEqual(['a', 'b', 'c']);
 });
 
 it('SegmentWriter stores new changes during a slow merge of earlier segments', { timeout: 60_000 }, async () => {
-  const place = new MemoryPlace('place', () => 0);
+  const storage = new MemoryStorage('place', () => 0);
   const tail = new ChainTailChecksums(10);
   let written = (): void => undefined;
   let merge = (): void => undefined;
   const isMerged = new Promise<void>((resolve) => (merge = resolve));
-  const slow = Object.assign(Object.create(place) as MemoryPlace, {
+  const slow = Object.assign(Object.create(storage) as MemoryStorage, {
     write: async (name: string, bytes: Uint8Array) => {
       const { from = 0, to = 0 } = parseSegmentName(name) ?? {};
-      if (from < to) return isMerged.then(() => place.write(name, bytes));
-      await place.write(name, bytes);
+      if (from < to) return isMerged.then(() => storage.write(name, bytes));
+      await storage.write(name, bytes);
       written();
     },
-    remove: (name: string) => place.remove(name),
+    remove: (name: string) => storage.remove(name),
   });
   const writer = writerOf(slow, tail);
   for (let pieces = 0; pieces < 203; pieces++) {
@@ -341,10 +342,10 @@ it('SegmentWriter stores new changes during a slow merge of earlier segments', {
     vi.advanceTimersByTime(pieceMs);
     await isWritten;
   }
-  expect([place.files.size, await restorable(place)]).toEqual([203, 213]);
+  expect([storage.files.size, await restorable(storage)]).toEqual([203, 213]);
   merge();
   await writer.end(new AbortController().signal);
-  expect([place.files.size, await restorable(place)]).toEqual([4, 213]);
+  expect([storage.files.size, await restorable(storage)]).toEqual([4, 213]);
 });
 
 it(
@@ -355,20 +356,20 @@ it(
       count: number,
       fails: (what: 'write' | 'remove', merges: number) => boolean,
     ): Promise<number> => {
-      const place = new MemoryPlace('place', () => 0);
+      const storage = new MemoryStorage('place', () => 0);
       const tail = new ChainTailChecksums(10);
       let merges = 0;
       let goOn = (): void => undefined;
-      const failing = Object.assign(Object.create(place) as MemoryPlace, {
+      const failing = Object.assign(Object.create(storage) as MemoryStorage, {
         write: async (name: string, bytes: Uint8Array) => {
           const { from = 0, to = 0 } = parseSegmentName(name) ?? {};
           if (from < to && fails('write', ++merges)) throw Object.assign(new Error('full'), { code: 'ENOSPC' });
-          await place.write(name, bytes);
+          await storage.write(name, bytes);
           if (to >= tail.last) goOn();
         },
         remove: async (name: string) => {
           if (fails('remove', merges)) throw Object.assign(new Error('denied'), { code: 'EACCES' });
-          await place.remove(name);
+          await storage.remove(name);
         },
       });
       const writer = writerOf(failing, tail);
@@ -381,8 +382,8 @@ it(
         await isWritten;
       }
       await writer.end(new AbortController().signal);
-      expect(await restorable(place)).toBe(10 + count);
-      return place.files.size;
+      expect(await restorable(storage)).toBe(10 + count);
+      return storage.files.size;
     };
     expect(await filesAfter(400, (what, merges) => merges === 1 && what === 'write')).toBe(201);
     expect(await filesAfter(400, (what, merges) => merges === 1 && what === 'remove')).toBe(202);

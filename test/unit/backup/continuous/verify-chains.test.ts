@@ -9,7 +9,7 @@ import {
   formatSegmentName,
 } from '../../../../src/backup/continuous/segment.ts';
 import { ChainTailChecksums } from '../../../../src/backup/continuous/tail-checksums.ts';
-import { MemoryPlace } from '../../../support/backup/backup-place.ts';
+import { MemoryStorage } from '../../../support/backup/memory-storage.ts';
 
 const line = '0000000a';
 const base = (revision: number): Manifest =>
@@ -17,22 +17,22 @@ const base = (revision: number): Manifest =>
 
 /** What is said of changes from and to these revisions. */
 async function said(pieces: readonly (readonly [number, number])[], bases: readonly Manifest[]): Promise<string[]> {
-  const place = new MemoryPlace('place', () => 0);
+  const storage = new MemoryStorage('place', () => 0);
   const packed = await compressSegmentRecords(Buffer.alloc(0));
   for (const [from, to] of pieces) {
     const note = buildChainState(new ChainTailChecksums(to), false, { clusterId: 'c', timeMs: to, idle: 0 });
-    place.put(formatSegmentName({ line, from, to, timeMs: to * 1000 }), encodeSegmentFile([packed], note, undefined));
+    storage.put(formatSegmentName({ line, from, to, timeMs: to * 1000 }), encodeSegmentFile([packed], note, undefined));
   }
   const texts: string[] = [];
-  for await (const { isSound, text } of verifyBackupChains(place, await place.list(), bases, 0))
+  for await (const { isSound, text } of verifyBackupChains(storage, await storage.list(), bases, 0))
     texts.push(`${isSound} ${text}`);
   return texts;
 }
 
 it('backup verify reports a gap between segments, even if a later backup covers it', async () => {
-  const sound = 'true changes from revision 2 to 50: sound';
+  const intact = 'true changes from revision 2 to 50: sound';
   const bases = [base(1), base(30)];
-  expect(await said([[2, 10], [11, 20], [21, 50]], bases)).toEqual([sound]); // prettier-ignore
+  expect(await said([[2, 10], [11, 20], [21, 50]], bases)).toEqual([intact]); // prettier-ignore
   expect(
     await said(
       [
@@ -74,20 +74,20 @@ it.each([
   'backup verify decides whether a stalled chain is an error, given %s',
   async (_what, isContinuous, clusterId, seconds, isSound) => {
     let nowMs = 0;
-    const place = new MemoryPlace('place', () => nowMs);
+    const storage = new MemoryStorage('place', () => nowMs);
     const putState = (id: string, fields: object): void => {
       const state = buildChainState(new ChainTailChecksums(1), false, { clusterId: 'c', timeMs: 5, idle: 0 });
-      place.put(chainStateFileName(id), Buffer.from(JSON.stringify({ ...state, ...fields })));
+      storage.put(chainStateFileName(id), Buffer.from(JSON.stringify({ ...state, ...fields })));
     };
     putState(line, { fault: 'refused' });
     const later = { name: 'later', revision: 9, timeMs: 9, clusterId, ...(isContinuous && { line: '0000000b' }) };
-    place.put(later.name, Buffer.alloc(1));
+    storage.put(later.name, Buffer.alloc(1));
     if (later.line !== undefined) putState(later.line, { clusterId, timeMs: 9 });
     const entries = [later, base(1), { name: 'other', revision: 1, timeMs: 1, clusterId: 'other' }] as Manifest[];
     // All files have one modification time, as in a copy of the location.
     nowMs += seconds * 1000;
     const stalls: boolean[] = [];
-    for await (const check of verifyBackupChains(place, await place.list(), entries, nowMs))
+    for await (const check of verifyBackupChains(storage, await storage.list(), entries, nowMs))
       if (check.text.includes('refused')) stalls.push(check.isSound);
     expect(stalls).toEqual([isSound]);
   },

@@ -6,7 +6,7 @@ import type { DiskFile } from '../../../../src/base/disk.ts';
 import { AgeEncryption, isAgeFile, openAgeFile } from '../../../../src/backup/crypto/age-file.ts';
 import { DecryptionKeyRing } from '../../../../src/backup/crypto/key-ring.ts';
 import { BackupSecretKey } from '../../../../src/backup/crypto/encrypted-file.ts';
-import { fileOf } from '../../../support/store/bytes-file.ts';
+import { readOnlyFile } from '../../../support/store/bytes-file.ts';
 import { withReason } from '../../../support/error-reason.ts';
 
 const chunk = 65536;
@@ -36,7 +36,7 @@ async function encrypted(text: Uint8Array, by = encryption): Promise<Buffer> {
   writer.end();
   const bytes = Buffer.concat(parts);
   parts = [];
-  expect(whole(seal.reader(fileOf(bytes))).equals(text)).toBe(true);
+  expect(whole(seal.reader(readOnlyFile(bytes))).equals(text)).toBe(true);
   return bytes;
 }
 
@@ -45,11 +45,11 @@ it.each([0, 1, chunk - 1, chunk, chunk + 1, 3 * chunk])(
   async (size) => {
     const text = randomBytes(size);
     const bytes = await encrypted(text);
-    expect(isAgeFile(fileOf(bytes))).toBe(true);
+    expect(isAgeFile(readOnlyFile(bytes))).toBe(true);
     for (const one of [identity, other]) {
-      expect(whole(await openAgeFile(fileOf(bytes), { identities: [one], passphrase: undefined })).equals(text)).toBe(
-        true,
-      );
+      expect(
+        whole(await openAgeFile(readOnlyFile(bytes), { identities: [one], passphrase: undefined })).equals(text),
+      ).toBe(true);
       const decrypter = new Decrypter();
       decrypter.addIdentity(one);
       expect(Buffer.from(await decrypter.decrypt(bytes)).equals(text)).toBe(true);
@@ -62,14 +62,14 @@ it('age encryption with a passphrase round-trips, and rejects a wrong passphrase
     Buffer.from('text'),
     new AgeEncryption({ passphrase: 'correct horse', workFactor: 10 }),
   );
-  expect(whole(await openAgeFile(fileOf(bytes), { identities: [], passphrase: 'correct horse' })).toString()).toBe(
-    'text',
-  );
+  expect(
+    whole(await openAgeFile(readOnlyFile(bytes), { identities: [], passphrase: 'correct horse' })).toString(),
+  ).toBe('text');
   for (const wrong of [
     { identities: [identity], passphrase: undefined },
     { identities: [], passphrase: 'battery staple' },
   ])
-    await expect(openAgeFile(fileOf(bytes), wrong)).rejects.toThrow(withReason('ageDecryptionFailed'));
+    await expect(openAgeFile(readOnlyFile(bytes), wrong)).rejects.toThrow(withReason('ageDecryptionFailed'));
   const decrypter = new Decrypter();
   decrypter.addPassphrase('correct horse');
   expect(await decrypter.decrypt(bytes, 'text')).toBe('text');
@@ -91,7 +91,7 @@ it('age encryption for 17 recipients leaves the manifest small and usable', asyn
 
 it('isAgeFile rejects an ASCII-armored file with a specific error', () => {
   const text = armor.encode(Buffer.from('age-encryption.org/v1\n'));
-  expect(() => isAgeFile(fileOf(Buffer.from(text)))).toThrow(withReason('armoredAgeFile', '--armor'));
+  expect(() => isAgeFile(readOnlyFile(Buffer.from(text)))).toThrow(withReason('armoredAgeFile', '--armor'));
 });
 
 it('age decryption rejects modified, truncated or reordered data', async () => {
@@ -114,7 +114,7 @@ it('age decryption rejects modified, truncated or reordered data', async () => {
   };
   for (const [what, b] of Object.entries(wrong))
     await expect(
-      openAgeFile(fileOf(b), { identities: [identity], passphrase: undefined }).then(whole),
+      openAgeFile(readOnlyFile(b), { identities: [identity], passphrase: undefined }).then(whole),
       what,
     ).rejects.toMatchObject({
       reason: expect.toBeOneOf(['backupFileCorrupt', 'ageDecryptionFailed', 'ageHeaderIncomplete']),

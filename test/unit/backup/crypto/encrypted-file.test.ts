@@ -5,7 +5,7 @@ import {
   SecretKeyDecryptingFile,
   SecretKeyEncryptingWriter,
 } from '../../../../src/backup/crypto/encrypted-file.ts';
-import { fileOf } from '../../../support/store/bytes-file.ts';
+import { readOnlyFile } from '../../../support/store/bytes-file.ts';
 import { withReason } from '../../../support/error-reason.ts';
 
 const secret = 'f'.repeat(64);
@@ -22,7 +22,7 @@ function seal(text: Uint8Array, pieces = 10_000): Buffer {
 }
 
 function all(bytes: Uint8Array, by = key): Buffer {
-  const file = new SecretKeyDecryptingFile(fileOf(bytes), by);
+  const file = new SecretKeyDecryptingFile(readOnlyFile(bytes), by);
   const out = Buffer.alloc(file.size() + 1);
   expect(file.read(out, 0)).toBe(file.size());
   return out.subarray(0, -1);
@@ -36,7 +36,7 @@ describe('an encrypted file', () => {
 
   it('can be read at any offset', () => {
     const text = randomBytes(3 * chunk + 17);
-    const file = new SecretKeyDecryptingFile(fileOf(seal(text)), key);
+    const file = new SecretKeyDecryptingFile(readOnlyFile(seal(text)), key);
     for (const [at, n] of [
       [chunk - 5, 10],
       [0, 3 * chunk],

@@ -6,7 +6,7 @@ import {
   type FullBackupRef,
 } from '../../../../src/backup/differential/differential-backup.ts';
 import { RetainedRowSet } from '../../../../src/backup/differential/retained-rows.ts';
-import { fileOf } from '../../../support/store/bytes-file.ts';
+import { readOnlyFile } from '../../../support/store/bytes-file.ts';
 import { withReason } from '../../../support/error-reason.ts';
 
 const since: FullBackupRef = { name: 'etcd-20260102T030405Z-0000000a.db', bytes: 1, sha256: '', revision: 20 };
@@ -19,7 +19,7 @@ function rows(...all: readonly (readonly [main: number, sub: number])[]): Retain
 
 /** What a compaction at 10 left: 3.0, 5.1 and all from 10 on. */
 const head = encodeDifferentialHeader(since, 10, rows([5, 1], [3, 0]));
-const difference = DifferentialBackup.in(fileOf(head, 'later.db'));
+const difference = DifferentialBackup.in(readOnlyFile(head, 'later.db'));
 
 it.each([
   ['exactly the required rows', rows([3, 0], [5, 1], [10, 0], [20, 0])],
@@ -45,10 +45,10 @@ it('DifferentialBackup never accepts a row list that a flipped bit has changed',
     const bytes = Buffer.from(whole);
     const at = from + (bit >>> 3);
     bytes[at] = (bytes[at] as number) ^ (1 << (bit & 7));
-    expect(() => DifferentialBackup.in(fileOf(bytes))).toThrow('corrupt');
+    expect(() => DifferentialBackup.in(readOnlyFile(bytes))).toThrow('corrupt');
   }
   const compacted = Buffer.from(whole.toString('latin1').replace('"compacted":700', '"compacted":300'), 'latin1');
-  expect(() => DifferentialBackup.in(fileOf(compacted))).toThrow('corrupt');
+  expect(() => DifferentialBackup.in(readOnlyFile(compacted))).toThrow('corrupt');
 });
 
 describe('DifferentialBackup.in', () => {
@@ -59,10 +59,10 @@ describe('DifferentialBackup.in', () => {
   };
 
   it('returns undefined for a file without the differential header', () => {
-    expect([DifferentialBackup.in(fileOf(changed(0, 0))), DifferentialBackup.in(fileOf(head.subarray(0, 9)))]).toEqual([
-      undefined,
-      undefined,
-    ]);
+    expect([
+      DifferentialBackup.in(readOnlyFile(changed(0, 0))),
+      DifferentialBackup.in(readOnlyFile(head.subarray(0, 9))),
+    ]).toEqual([undefined, undefined]);
   });
 
   it.each([
@@ -71,6 +71,6 @@ describe('DifferentialBackup.in', () => {
     ['with an altered header', changed(16, 0), 'backupFileCorrupt'],
     ['with an oversized header', changed(15, 1), 'backupFileCorrupt'],
   ])('rejects a file %s', (_what, bytes, why) => {
-    expect(() => DifferentialBackup.in(fileOf(bytes))).toThrow(withReason(why, 'x '));
+    expect(() => DifferentialBackup.in(readOnlyFile(bytes))).toThrow(withReason(why, 'x '));
   });
 });

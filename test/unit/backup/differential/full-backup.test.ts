@@ -8,7 +8,7 @@ import { RetainedRowSet } from '../../../../src/backup/differential/retained-row
 import { filterRemovableBackups, chooseBaseFullBackup } from '../../../../src/backup/differential/full-backup.ts';
 import type { BackupStorage } from '../../../../src/backup/storage/storage.ts';
 import type { Fingerprinter } from '../../../../src/backup/lineage/fingerprint.ts';
-import { MemoryPlace } from '../../../support/backup/backup-place.ts';
+import { MemoryStorage } from '../../../support/backup/memory-storage.ts';
 import { ModelStore } from '../../../support/store/model-store.ts';
 import { random } from '../../../support/random.ts';
 import { pruneBackups } from '../../../../src/backup/retention/prune.ts';
@@ -86,16 +86,16 @@ it('retention keeps a full backup as long as a differential backup needs it', ()
   // One without an entry may need any that was there before it.
   const lone = { name: 'etcd-20260102T013000Z-0000000a.db', bytes: 1, changedMs: 0 };
   expect(names([whole, one, other, last], [...files, lone])).toEqual([one.name, other.name, last.name]);
-  const told: string[] = [];
-  filterRemovableBackups([whole, one, other, last], all, [...files, lone], (line) => told.push(line));
-  filterRemovableBackups([last], all, [...files, lone], (line) => told.push(line));
-  expect(told).toEqual([
+  const reported: string[] = [];
+  filterRemovableBackups([whole, one, other, last], all, [...files, lone], (line) => reported.push(line));
+  filterRemovableBackups([last], all, [...files, lone], (line) => reported.push(line));
+  expect(reported).toEqual([
     `kept 1 old backup: ${lone.name} has no manifest, and may be a differential backup that needs one of them\n`,
   ]);
 });
 
 /** The place with pauses, so that two runs come between one another at any point. */
-function slow(place: BackupStorage, next: () => number): BackupStorage {
+function slow(storage: BackupStorage, next: () => number): BackupStorage {
   const slowness = 1 + 9 * next();
   const pause = async (): Promise<void> => {
     for (let n = Math.floor(next() * slowness); n > 0; n--) await new Promise((resolve) => setImmediate(resolve));
@@ -109,14 +109,14 @@ function slow(place: BackupStorage, next: () => number): BackupStorage {
       return result;
     };
   return {
-    name: place.name,
-    list: after(() => place.list()),
-    stat: after((name) => place.stat(name)),
-    read: after((name) => place.read(name)),
-    write: after((name, bytes) => place.write(name, bytes)),
-    remove: after((name) => place.remove(name)),
-    stage: after((name) => place.stage(name)),
-    open: after((name) => place.open(name)),
+    name: storage.name,
+    list: after(() => storage.list()),
+    stat: after((name) => storage.stat(name)),
+    read: after((name) => storage.read(name)),
+    write: after((name, bytes) => storage.write(name, bytes)),
+    remove: after((name) => storage.remove(name)),
+    stage: after((name) => storage.stage(name)),
+    open: after((name) => storage.open(name)),
   };
 }
 
@@ -125,7 +125,7 @@ it('concurrent pruning never leaves a differential backup without its full backu
   for (let seed = 1; seed <= 150; seed++) {
     const next = random(seed);
     let nowMs = Date.UTC(2026, 0, 5);
-    const place = new MemoryPlace('place', () => nowMs);
+    const storage = new MemoryStorage('place', () => nowMs);
     const store = new ModelStore();
     const states: ModelStore[] = [];
     const check = async (file: DecryptedBackup, tracer: Fingerprinter): Promise<{ readonly revision: number }> => {
@@ -155,15 +155,15 @@ it('concurrent pruning never leaves a differential backup without its full backu
       return made;
     };
     store.put('a', '1');
-    const whole = await run(place, 0);
+    const whole = await run(storage, 0);
     nowMs += 60_000;
     store.put('b', '1');
-    const making = run(slow(place, next), hourMs).catch((error: unknown) => {
+    const making = run(slow(storage, next), hourMs).catch((error: unknown) => {
       if (!(error instanceof backups.BaseMismatch)) throw error;
     });
     const clearing = (async () => {
       // Another whole one takes the place of the first.
-      const at = slow(place, next);
+      const at = slow(storage, next);
       const made = await run(at, 0);
       await pruneBackups(backups, at, backups.parseRetentionRules(['1h']), {
         clusterId: 'c',
@@ -172,7 +172,7 @@ it('concurrent pruning never leaves a differential backup without its full backu
       });
     })();
     await Promise.all([making, clearing]);
-    const { entries, problems } = await backups.readBackupCatalog(place);
+    const { entries, problems } = await backups.readBackupCatalog(storage);
     expect(problems, `seed ${seed}`).toEqual([]);
     if (entries.some((e) => e.since === whole.name)) counts.continued++;
     if (!entries.some((e) => e.name === whole.name)) counts.removed++;

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import type { Manifest } from '../../../../src/backup/catalog.ts';
 import { formatSegmentName } from '../../../../src/backup/continuous/segment.ts';
 import { planRestore, RestoreGraph } from '../../../../src/backup/restore/restore-planner.ts';
-import { choose } from '../../../support/backup/restore-plans.ts';
+import { chooseBase } from '../../../support/backup/restore-plans.ts';
 
 const minute = 60_000;
 const start = Date.UTC(2026, 5, 1);
@@ -44,21 +44,21 @@ it('the restore planner prefers a backup chain that extends past a newer manual 
   // The clock of the other machine was ahead.
   const ahead = entry('ahead', 15, 99_999);
   const latest = (nowMs = Infinity): string =>
-    choose({ entries: [ahead, first], problems: [] }, '', { clusterId: '', nowMs }, files).name;
+    chooseBase({ entries: [ahead, first], problems: [] }, '', { clusterId: '', nowMs }, files).name;
   expect([latest(start + 71 * minute), latest()]).toEqual(['first', 'ahead']);
   for (const other of [{ history: 'i' }, { corrupt: true }])
     expect(taken(files, undefined, hand, entry('first', 10, 0, { line: a, ...other }))[0]).toBe('hand');
 });
 
 it("the restore planner prefers a healthy chain to a corrupt member's backup if it reaches as far", () => {
-  const [corrupt, sound] = [entry('corrupt', 15, 20, { line: a, corrupt: true }), entry('sound', 10, 0, { line: a })];
+  const [corrupt, intact] = [entry('corrupt', 15, 20, { line: a, corrupt: true }), entry('sound', 10, 0, { line: a })];
   const files = [changes(a, 11, 20, 30), changes(a, 21, 30, 70)];
   for (const at of [undefined, 25, 80]) {
-    expect(taken(files, at, corrupt, sound)[0]).toBe('sound');
-    expect(taken(files, at, { ...corrupt, line: undefined } as unknown as Manifest, sound)[0]).toBe('sound');
+    expect(taken(files, at, corrupt, intact)[0]).toBe('sound');
+    expect(taken(files, at, { ...corrupt, line: undefined } as unknown as Manifest, intact)[0]).toBe('sound');
   }
   // Nothing else has its last changes.
-  expect(taken([changes(a, 11, 14, 10)], undefined, corrupt, sound)[0]).toBe('corrupt');
+  expect(taken([changes(a, 11, 14, 10)], undefined, corrupt, intact)[0]).toBe('corrupt');
 });
 
 it('the restore planner uses a chain even if some of its segments have wrong timestamps', () => {
@@ -66,7 +66,7 @@ it('the restore planner uses a chain even if some of its segments have wrong tim
   const year = 366 * 24 * 60;
   const now = start + 100 * minute;
   const latest = (at: number | undefined, ...files: ReturnType<typeof changes>[]): string =>
-    choose(
+    chooseBase(
       { entries: [hand, first], problems: [] },
       '',
       { clusterId: '', nowMs: now, atMs: at === undefined ? undefined : start + at * minute },

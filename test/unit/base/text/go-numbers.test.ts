@@ -1,6 +1,6 @@
 // Numbers, durations, sizes, quoted bytes and words of interactive lines, as etcd's tools write and read them.
 import { describe, expect, it } from 'vitest';
-import { fc } from '../../commands/property.ts';
+import { fc } from '../../commands/seeded-fast-check.ts';
 import { humanBytes } from '../../../../src/base/text/human-bytes.ts';
 import { formatDuration } from '../../../../src/base/duration.ts';
 import { parseDuration, parseInt64 } from '../../../../src/base/text/go-numbers.ts';

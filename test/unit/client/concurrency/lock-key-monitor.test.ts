@@ -6,10 +6,10 @@ import type { MessageInit } from '../../../../src/api/proto-io.ts';
 import { Client } from '../../../../src/client/client.ts';
 import { LockKeyMonitor } from '../../../../src/client/concurrency/lock-key-monitor.ts';
 import type { Session } from '../../../../src/client/concurrency/session.ts';
-import { ScriptLayer } from '../script-layer.ts';
+import { ScriptedLayer } from '../scripted-layer.ts';
 import { errors, RpcError } from '../../../../src/api/status.ts';
 
-let script: ScriptLayer<WatchRequest, WatchResponse>;
+let script: ScriptedLayer<WatchRequest, WatchResponse>;
 let session: AbortController;
 let held: LockKeyMonitor;
 const key = Buffer.from('k');
@@ -23,7 +23,7 @@ const compacted = async (): Promise<void> => {
 
 beforeEach(async () => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
-  script = new ScriptLayer();
+  script = new ScriptedLayer();
   session = new AbortController();
   held = new LockKeyMonitor({ client: new Client(script.layer), lost: session.signal } as Session, key, 7);
 });
@@ -65,7 +65,7 @@ it('LockKeyMonitor passes on the reason of a lost session, even one lost earlier
   session.abort(why);
   expect([lost.reason, script.last.cancelled]).toEqual([why, true]);
   const late = new LockKeyMonitor({ client: new Client(script.layer), lost: session.signal } as Session, key, 7);
-  expect([late.lost.reason, script.asked.length]).toEqual([why, 1]);
+  expect([late.lost.reason, script.streamRequests.length]).toEqual([why, 1]);
 });
 
 it('LockKeyMonitor leaves no watch, timer or listener after the lock is released', async () => {
@@ -84,7 +84,7 @@ it('LockKeyMonitor rereads the key after a compaction and resumes watching', asy
   const lost = await watched();
   script.answers.push({ header: { revision: 30 }, kvs: [{ key, createRevision: 7 }] });
   await compacted();
-  expect([lost.aborted, script.called.length, script.last.sent.at(-1)?.createRequest?.startRevision]).toEqual([
+  expect([lost.aborted, script.calls.length, script.last.sent.at(-1)?.createRequest?.startRevision]).toEqual([
     false,
     1,
     31,
@@ -105,7 +105,7 @@ it('LockKeyMonitor treats the lock as lost when the server cancels the watch', a
   const lost = await watched();
   answer({ watchId: 0, canceled: true, cancelReason: 'no' });
   await settled();
-  expect([String(lost.reason), script.called]).toEqual([
+  expect([String(lost.reason), script.calls]).toEqual([
     "LeaseExpiredError: the lock's key can no longer be watched",
     [],
   ]);

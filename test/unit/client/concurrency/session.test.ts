@@ -4,19 +4,19 @@ import { errors, RpcError } from '../../../../src/api/status.ts';
 import { Client } from '../../../../src/client/client.ts';
 import { EtcdError, LeaseExpiredError } from '../../../../src/client/errors.ts';
 import { rethrowAsLeaseExpired, Session } from '../../../../src/client/concurrency/session.ts';
-import { ScriptLayer } from '../script-layer.ts';
+import { ScriptedLayer } from '../scripted-layer.ts';
 
-let script: ScriptLayer<object, object>;
+let script: ScriptedLayer<object, object>;
 let client: Client;
 beforeEach(() => {
-  script = new ScriptLayer();
+  script = new ScriptedLayer();
   client = new Client(script.layer);
 });
 const made = async (): Promise<Session> => {
   script.answers.push({ ID: 7n, TTL: 60 });
   return Session.create(client);
 };
-const calls = (): string[] => script.called.map(({ method }) => method);
+const calls = (): string[] => script.calls.map(({ method }) => method);
 
 it('Session.close does not revoke the lease when the client is already closed', async () => {
   const session = await made();
@@ -27,14 +27,14 @@ it('Session.close does not revoke the lease when the client is already closed', 
 
 it('Session.lost is aborted after the TTL, even before timers run after a process pause', async () => {
   const session = await made();
-  const told: string[] = [];
-  session.lost.addEventListener('abort', () => told.push('lost'));
+  const reported: string[] = [];
+  session.lost.addEventListener('abort', () => reported.push('lost'));
   const now = performance.now();
   const clock = vi.spyOn(performance, 'now').mockReturnValue(now + 59_000);
   try {
     expect(session.lost.aborted).toBe(false);
     clock.mockReturnValue(now + 60_000);
-    expect([session.lost.aborted, told]).toEqual([true, ['lost']]);
+    expect([session.lost.aborted, reported]).toEqual([true, ['lost']]);
   } finally {
     clock.mockRestore();
     client.close();

@@ -4,10 +4,10 @@ import { errors, RpcError } from '../../../../src/api/status.ts';
 import { Client } from '../../../../src/client/client.ts';
 import { EtcdError } from '../../../../src/client/errors.ts';
 import { stm } from '../../../../src/client/concurrency/stm.ts';
-import { ScriptLayer } from '../script-layer.ts';
+import { ScriptedLayer } from '../scripted-layer.ts';
 import { withReason } from '../../../support/error-reason.ts';
 
-let script: ScriptLayer<object, object>;
+let script: ScriptedLayer<object, object>;
 let client: Client;
 const b = (text: string): Buffer => Buffer.from(text);
 const pair = (key: string, value: string, modRevision: number): object => ({
@@ -15,7 +15,7 @@ const pair = (key: string, value: string, modRevision: number): object => ({
   kvs: [{ key: b(key), value: b(value), modRevision }],
 });
 beforeEach(() => {
-  script = new ScriptLayer();
+  script = new ScriptedLayer();
   client = new Client(script.layer);
 });
 
@@ -32,13 +32,13 @@ it('stm reads each key once at one revision, and sees its own writes', async () 
     { timeoutMs: 9 },
   );
   expect(result).toEqual(['1', '1', undefined, '2', undefined]);
-  expect(script.called.map(({ method, options }) => [method, options?.timeoutMs])).toEqual([
+  expect(script.calls.map(({ method, options }) => [method, options?.timeoutMs])).toEqual([
     ['Range', 9],
     ['Range', 9],
     ['Txn', 9],
   ]);
-  expect(script.called.slice(0, 2).map(({ request }) => (request as { revision: number }).revision)).toEqual([0, 50]);
-  expect(script.called[2]?.request).toMatchObject({
+  expect(script.calls.slice(0, 2).map(({ request }) => (request as { revision: number }).revision)).toEqual([0, 50]);
+  expect(script.calls[2]?.request).toMatchObject({
     compare: [
       { key: b('a'), target: 2, result: 0, modRevision: 7 },
       { key: b('none'), target: 2, result: 0, modRevision: 0 },
@@ -50,13 +50,13 @@ it('stm reads each key once at one revision, and sees its own writes', async () 
 it('stm skips the commit for a single read, but not for two reads or a write', async () => {
   script.answers.push({ kvs: [] });
   await stm(client, (view) => view.get('a'));
-  expect(script.called.length).toBe(1);
+  expect(script.calls.length).toBe(1);
   script.answers.push({ kvs: [] }, { kvs: [] }, { succeeded: true });
   await stm(client, async (view) => [await view.get('a'), await view.get('b')]);
-  expect(script.called.length).toBe(4);
+  expect(script.calls.length).toBe(4);
   script.answers.push({ succeeded: true });
   await stm(client, async (view) => view.put('a', '1'));
-  expect(script.called.length).toBe(5);
+  expect(script.calls.length).toBe(5);
 });
 
 it('stm retries after a conflict, for up to 1,000 attempts', async () => {

@@ -6,7 +6,7 @@ import type { MessageInit } from '../../../../src/api/proto-io.ts';
 import { Client } from '../../../../src/client/client.ts';
 import type { CallLayer } from '../../../../src/client/layers/layer.ts';
 import { NamespaceTranslator, withNamespace } from '../../../../src/client/layers/namespace.ts';
-import { ScriptLayer } from '../script-layer.ts';
+import { ScriptedLayer } from '../scripted-layer.ts';
 
 const b = (text: string): Buffer => Buffer.from(text);
 /** Bytes as text, at any depth. */
@@ -179,20 +179,20 @@ describe('withNamespace on responses', () => {
 });
 
 it('withNamespace adds the prefix to a unary request and strips it from the response', async () => {
-  const script = new ScriptLayer<object, object>();
+  const script = new ScriptedLayer<object, object>();
   script.answers.push({ kvs: [{ ...pair }] });
   expect(await withNamespace(new Client(script.layer), 'p/').getOne('k', { timeoutMs: 5 })).toEqual(inner);
-  expect(readable(script.called)).toMatchObject([
+  expect(readable(script.calls)).toMatchObject([
     { method: 'Range', request: { key: 'p/k' }, options: { timeoutMs: 5 } },
   ]);
 });
 
 it('withNamespace maps stream keys in both directions, and forwards stream controls', async () => {
-  const script = new ScriptLayer<object, object>();
+  const script = new ScriptedLayer<object, object>();
   const outer = new Client(script.layer);
   const layer: CallLayer = withNamespace(outer, 'p/').connection;
   const { stream } = await layer.stream(rpc.Watch.watch, { timeoutMs: 5 });
-  expect(script.asked).toMatchObject([{ path: rpc.Watch.watch.path, options: { timeoutMs: 5 } }]);
+  expect(script.streamRequests).toMatchObject([{ path: rpc.Watch.watch.path, options: { timeoutMs: 5 } }]);
   const calls: string[] = [];
   for (const name of ['halfClose', 'cancel', 'pause', 'resume'] as const)
     Object.assign(script.last, { [name]: () => calls.push(name) });

@@ -2,9 +2,9 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { Client } from '../../../../src/client/client.ts';
 import { OrderingLayer, OrderViolationError } from '../../../../src/client/layers/ordering.ts';
-import { ScriptLayer } from '../script-layer.ts';
+import { ScriptedLayer } from '../scripted-layer.ts';
 
-let script: ScriptLayer<object, object>;
+let script: ScriptedLayer<object, object>;
 let layer: OrderingLayer;
 let client: Client;
 const revisions = (...all: number[]): number =>
@@ -13,7 +13,7 @@ const revisions = (...all: number[]): number =>
 beforeEach(async () => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
   vi.advanceTimersByTime(10_000);
-  script = new ScriptLayer();
+  script = new ScriptedLayer();
   layer = new OrderingLayer(script.layer);
   client = new Client(layer);
   revisions(5);
@@ -26,12 +26,12 @@ it('the ordering layer retries a stale read every 20 ms with the remaining timeo
   revisions(4, 3, 6);
   const read = client.get('a', { timeoutMs: 100 });
   await vi.advanceTimersByTimeAsync(19);
-  expect(script.called.length).toBe(2);
+  expect(script.calls.length).toBe(2);
   await vi.advanceTimersByTimeAsync(1);
-  expect(script.called.length).toBe(3);
+  expect(script.calls.length).toBe(3);
   await vi.advanceTimersByTimeAsync(20);
   expect((await read).header?.revision).toBe(6);
-  expect(script.called.map(({ options }) => options?.timeoutMs)).toEqual([undefined, 100, 80, 60]);
+  expect(script.calls.map(({ options }) => options?.timeoutMs)).toEqual([undefined, 100, 80, 60]);
   expect(layer.revision).toBe(6);
 });
 
@@ -40,7 +40,7 @@ it('the ordering layer gives up on a stale read after five rounds, or when abort
   const read = expect(client.get('a')).rejects.toBeInstanceOf(OrderViolationError);
   await vi.advanceTimersByTimeAsync(1000);
   await read;
-  expect([script.called.length, layer.revision]).toEqual([6, 5]);
+  expect([script.calls.length, layer.revision]).toEqual([6, 5]);
   const abort = new AbortController();
   const ended = expect(client.get('a', { signal: abort.signal })).rejects.toThrow('context canceled');
   await vi.advanceTimersByTimeAsync(1);
@@ -53,5 +53,5 @@ it('the ordering layer does not retry writes or check MemberList responses', asy
   await client.put('a', '2');
   await client.delete('a');
   await client.members();
-  expect([script.called.length, layer.revision]).toEqual([4, 5]);
+  expect([script.calls.length, layer.revision]).toEqual([4, 5]);
 });

@@ -3,7 +3,7 @@ import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import type { RangeRequest, RangeResponse, WatchRequest, WatchResponse } from '../../../../src/api/gen/etcdserverpb.ts';
 import { Client } from '../../../../src/client/client.ts';
 import { type GrpcModule, registerGrpcResolver } from '../../../../src/client/recipes/grpc-resolver.ts';
-import { ScriptLayer } from '../script-layer.ts';
+import { ScriptedLayer } from '../scripted-layer.ts';
 
 interface Resolver {
   updateResolution(): void;
@@ -20,9 +20,9 @@ type ResolverClass = {
   getDefaultAuthority(target: { path: string }): string;
 };
 
-let script: ScriptLayer<WatchRequest, WatchResponse> & ScriptLayer<RangeRequest, RangeResponse>;
+let script: ScriptedLayer<WatchRequest, WatchResponse> & ScriptedLayer<RangeRequest, RangeResponse>;
 let schemes: Map<string, ResolverClass>;
-let told: [Outcome, string][];
+let reported: [Outcome, string][];
 let resolver: Resolver;
 const grpc: GrpcModule = {
   Metadata: class {},
@@ -39,12 +39,12 @@ const pass = (ms: number): Promise<unknown> => vi.advanceTimersByTimeAsync(ms);
 
 beforeEach(() => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
-  script = new ScriptLayer() as typeof script;
-  [schemes, told] = [new Map(), []];
+  script = new ScriptedLayer() as typeof script;
+  [schemes, reported] = [new Map(), []];
   registerGrpcResolver(grpc, new Client(script.layer));
   const Made = schemes.get('etcd') as ResolverClass;
   expect(Made.getDefaultAuthority({ path: '/s' })).toBe('s');
-  resolver = new Made({ path: '/s' }, (outcome, _, __, note) => told.push([outcome, note]) > 0);
+  resolver = new Made({ path: '/s' }, (outcome, _, __, note) => reported.push([outcome, note]) > 0);
 });
 afterEach(() => {
   resolver.destroy();
@@ -63,8 +63,8 @@ it('the gRPC resolver reports registered addresses to grpc-js, and updates them 
     { path: '/tmp/a' },
     { path: '/tmp/b' },
   ];
-  expect(told).toEqual([[{ ok: true, value: addresses.map((a) => ({ addresses: [a] })) }, '']]);
-  expect(script.called.map(({ request }) => String((request as RangeRequest).key))).toEqual(['s/']);
+  expect(reported).toEqual([[{ ok: true, value: addresses.map((a) => ({ addresses: [a] })) }, '']]);
+  expect(script.calls.map(({ request }) => String((request as RangeRequest).key))).toEqual(['s/']);
   expect(script.last.sent.map((m) => m.createRequest?.startRevision)).toEqual([6]);
   const base = {
     header: undefined,
@@ -85,27 +85,27 @@ it('the gRPC resolver reports registered addresses to grpc-js, and updates them 
     })),
   });
   await pass(0);
-  expect(told[1]).toEqual([{ ok: true, value: [] }, 'no endpoint of "s" is registered']);
+  expect(reported[1]).toEqual([{ ok: true, value: [] }, 'no endpoint of "s" is registered']);
 });
 
 it('the gRPC resolver reports a failed lookup, and retries after 1 s until destroyed', async () => {
   script.answers.push(new Error('no luck'));
   resolver.updateResolution();
   await pass(0);
-  expect(told[0]?.[0]).toMatchObject({
+  expect(reported[0]?.[0]).toMatchObject({
     ok: false,
     error: { code: 14, details: 'the endpoints of "s" cannot be looked up: Error: no luck' },
   });
   registered('a:1');
   await pass(999);
-  expect(told.length).toBe(1);
+  expect(reported.length).toBe(1);
   await pass(1);
-  expect(told[1]?.[0]).toMatchObject({ ok: true });
+  expect(reported[1]?.[0]).toMatchObject({ ok: true });
   resolver.destroy();
   await pass(5000);
-  expect([told.length, vi.getTimerCount()]).toEqual([2, 0]);
+  expect([reported.length, vi.getTimerCount()]).toEqual([2, 0]);
   registered('a:1');
   resolver.updateResolution();
   await pass(0);
-  expect(told.length).toBe(3);
+  expect(reported.length).toBe(3);
 });

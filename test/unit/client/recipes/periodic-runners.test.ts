@@ -4,10 +4,10 @@ import { Code, errors, RpcError } from '../../../../src/api/status.ts';
 import { Client } from '../../../../src/client/client.ts';
 import { EtcdError } from '../../../../src/client/errors.ts';
 import { runPeriodically } from '../../../../src/client/recipes/periodic.ts';
-import { ScriptLayer } from '../script-layer.ts';
+import { ScriptedLayer } from '../scripted-layer.ts';
 
-let script: ScriptLayer<object, object>;
-const calls = (): string[] => script.called.map(({ method }) => method);
+let script: ScriptedLayer<object, object>;
+const calls = (): string[] => script.calls.map(({ method }) => method);
 const failure = (status: { readonly code: Code; readonly message: string }): EtcdError =>
   new EtcdError(new RpcError(status), 'script');
 /** Answers up to the question whether the lock is still held, and that. */
@@ -20,7 +20,7 @@ const round = (lease: bigint, isOwner: boolean): object[] => [
 
 beforeEach(() => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
-  script = new ScriptLayer();
+  script = new ScriptedLayer();
 });
 afterEach(() => vi.useRealTimers());
 

@@ -3,12 +3,12 @@ import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import type { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '../../../../src/api/gen/etcdserverpb.ts';
 import { Client } from '../../../../src/client/client.ts';
 import { listService, registerService } from '../../../../src/client/recipes/services.ts';
-import { ScriptLayer } from '../script-layer.ts';
+import { ScriptedLayer } from '../scripted-layer.ts';
 
-let script: ScriptLayer<LeaseKeepAliveRequest, LeaseKeepAliveResponse>;
+let script: ScriptedLayer<LeaseKeepAliveRequest, LeaseKeepAliveResponse>;
 let client: Client;
 const sent = (): unknown[] =>
-  script.called.splice(0).map(({ method, request }) => {
+  script.calls.splice(0).map(({ method, request }) => {
     const { TTL, ID, key, value, lease } = request as {
       TTL?: number;
       ID?: bigint;
@@ -22,7 +22,7 @@ const pass = (ms: number): Promise<unknown> => vi.advanceTimersByTimeAsync(ms);
 
 beforeEach(() => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
-  script = new ScriptLayer();
+  script = new ScriptedLayer();
   client = new Client(script.layer);
 });
 afterEach(() => vi.useRealTimers());
@@ -37,7 +37,7 @@ it('registerService uses a 10 s lease, re-registers if it is lost, and revokes i
   ]);
   await pass(1);
   script.answers.push(new Error('away'), { ID: 8n, TTL: 10 });
-  const renewals = script.streams[script.asked.findIndex(({ path }) => path.endsWith('LeaseKeepAlive'))];
+  const renewals = script.streams[script.streamRequests.findIndex(({ path }) => path.endsWith('LeaseKeepAlive'))];
   renewals?.answer({ header: undefined, ID: 7n, TTL: 0 });
   await pass(999);
   expect(sent()).toEqual([['LeaseGrant', 10]]);

@@ -4,9 +4,9 @@ import { WatchResponse, type WatchRequest } from '../../../../src/api/gen/etcdse
 import type { MessageInit } from '../../../../src/api/proto-io.ts';
 import { Client } from '../../../../src/client/client.ts';
 import { type Message, Topic } from '../../../../src/client/index.ts';
-import { ScriptLayer } from '../script-layer.ts';
+import { ScriptedLayer } from '../scripted-layer.ts';
 
-let script: ScriptLayer<WatchRequest, WatchResponse>;
+let script: ScriptedLayer<WatchRequest, WatchResponse>;
 let abort: AbortController;
 let news: AsyncGenerator<Message, void, void>;
 let first: Promise<IteratorResult<Message, void>>;
@@ -30,15 +30,15 @@ async function watched(stream: number): Promise<number | undefined> {
 const written = (revision: number): object => ({ succeeded: true, header: { revision } });
 
 beforeEach(async () => {
-  script = new ScriptLayer();
+  script = new ScriptedLayer();
   abort = new AbortController();
   // It has dealt with everything up to 5, and takes that over.
   script.answers.push({ header: { revision: 9 }, kvs: [{ value: b('5'), modRevision: 4 }] }, written(10));
   news = new Topic(new Client(script.layer), 't').subscribe('s', { signal: abort.signal });
   first = news.next();
   expect(await watched(1)).toBe(6);
-  expect(script.called.map(({ method }) => method)).toEqual(['Range', 'Txn']);
-  expect(script.called[1]?.request).toMatchObject({
+  expect(script.calls.map(({ method }) => method)).toEqual(['Range', 'Txn']);
+  expect(script.calls[1]?.request).toMatchObject({
     compare: [{ key: b('t/positions/s'), modRevision: 4 }],
     success: [{ requestPut: { key: b('t/positions/s'), value: b('5') } }],
   });
@@ -56,19 +56,19 @@ describe('a Topic subscriber', () => {
       written(31),
     );
     const second = news.next();
-    await vi.waitFor(() => expect(script.called.length).toBe(3));
-    expect(script.called[2]?.request).toMatchObject({
+    await vi.waitFor(() => expect(script.calls.length).toBe(3));
+    expect(script.calls[2]?.request).toMatchObject({
       compare: [{ modRevision: 10 }],
       success: [{ requestPut: { value: b('12') } }],
     });
     await new Promise((resolve) => setImmediate(resolve));
     answer({ canceled: true, compactRevision: 25 });
     expect((await second).value).toMatchObject({ text: 'kept', revision: 20 });
-    expect(script.called[4]?.request).toMatchObject({ minModRevision: 13, sortOrder: 1, sortTarget: 3 });
+    expect(script.calls[4]?.request).toMatchObject({ minModRevision: 13, sortOrder: 1, sortTarget: 3 });
     const third = news.next();
     // Behind all that there was when it looked.
     expect(await watched(2)).toBe(31);
-    expect(script.called[5]?.request).toMatchObject({
+    expect(script.calls[5]?.request).toMatchObject({
       compare: [{ modRevision: 13 }],
       success: [{ requestPut: { value: b('20') } }],
     });

@@ -5,7 +5,7 @@ import { ParsedFlags } from '../../../../src/commands/cli/flags.ts';
 import { allGlobalFlags } from '../../../../src/commands/cli/globals.ts';
 import { CommandInvocation } from '../../../../src/commands/cli/invocation.ts';
 import { startProgressIndicator } from '../../../../src/commands/cli/progress.ts';
-import { replace } from '../../../support/command-line.ts';
+import { stubModule } from '../../../support/command-line.ts';
 import type { ProgressIndicator } from '../../../../src/ops/reporter.ts';
 
 /** Stands in for the spinner of `ora`: the texts that it would show. */
@@ -52,7 +52,7 @@ let restore = (): void => undefined;
 const { columns } = process.stderr;
 beforeEach(() => {
   terminal = true;
-  restore = replace(tty, { isatty: () => terminal });
+  restore = stubModule(tty, { isatty: () => terminal });
   process.stderr.columns = 80;
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'setInterval', 'clearInterval', 'performance'] });
 });

@@ -10,12 +10,12 @@ import { Auth, Cluster, KV, Lease, Maintenance, type MethodDef, Watch } from '..
 import type { MessageInit } from '../../../../src/api/proto-io.ts';
 import type { ResponseKind, ResponsesByKind } from '../../../../src/commands/printers/response-kinds.ts';
 import { makePrinter } from '../../../../src/commands/printers/printer.ts';
-import { written, type Written } from '../written.ts';
+import { captureOutput, type CapturedOutput } from '../capture-output.ts';
 import type { PrintOptions } from '../../../../src/commands/printers/print-options.ts';
 
-let said: Written;
+let said: CapturedOutput;
 beforeEach(() => {
-  said = written();
+  said = captureOutput();
 });
 afterEach(() => {
   said.restore();

@@ -6,7 +6,7 @@ import { AlarmType } from '../../../../src/api/gen/etcdserverpb.ts';
 import { Auth, Cluster, KV, Lease, Maintenance, type MethodDef } from '../../../../src/api/gen/methods.ts';
 import type { MessageInit } from '../../../../src/api/proto-io.ts';
 import fs from 'node:fs';
-import { replace } from '../../../support/command-line.ts';
+import { stubModule } from '../../../support/command-line.ts';
 import type { PrintOptions } from '../../../../src/commands/printers/print-options.ts';
 
 const options = (more: Partial<PrintOptions> = {}): PrintOptions => ({
@@ -28,7 +28,7 @@ async function printed<K extends ResponseKind>(
 ): Promise<string> {
   const parts: Buffer[] = [];
   const { writeSync } = fs;
-  restore = replace(fs, {
+  restore = stubModule(fs, {
     writeSync: ((fd: number, bytes: Uint8Array, at: number = 0, ...rest: number[]) =>
       fd === 1
         ? parts.push(Buffer.from(bytes.subarray(at))) && bytes.length - at

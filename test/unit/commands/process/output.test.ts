@@ -8,7 +8,7 @@ import {
   writeStderr,
   writeStdout,
 } from '../../../../src/commands/process/output.ts';
-import { freshInput, replace } from '../../../support/command-line.ts';
+import { resetStdin, stubModule } from '../../../support/command-line.ts';
 import { withReason } from '../../../support/error-reason.ts';
 
 const errno = (code: string): Error => Object.assign(new Error(`${code}: it failed`), { code });
@@ -16,7 +16,7 @@ const errno = (code: string): Error => Object.assign(new Error(`${code}: it fail
 let restore = (): void => undefined;
 function stand(parts: Partial<typeof fs>): void {
   restore();
-  restore = replace(fs, parts);
+  restore = stubModule(fs, parts);
 }
 afterEach(async () => {
   await drainStdout().catch(() => undefined);
@@ -126,7 +126,7 @@ describe('asynchronous output', () => {
 
 describe('standard input', () => {
   /** Standard input that gives these pieces; `EAGAIN` and `EOF` are errors. */
-  function give(...pieces: (string | Buffer)[]): ReturnType<typeof freshInput> {
+  function give(...pieces: (string | Buffer)[]): ReturnType<typeof resetStdin> {
     const next = (chunk: Uint8Array): number => {
       const piece = pieces.shift() ?? '';
       if (piece === 'EAGAIN' || piece === 'EOF') throw errno(piece);
@@ -152,7 +152,7 @@ describe('standard input', () => {
         }
       }) as unknown as typeof fs.read,
     });
-    return freshInput();
+    return resetStdin();
   }
 
   it('next() reads lines across chunks, and leaves an unterminated line to rest()', () => {

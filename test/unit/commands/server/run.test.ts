@@ -8,7 +8,7 @@ import { AuthTokenOptionsError } from '../../../../src/server/auth/token-options
 import { BootstrapError } from '../../../../src/server/bootstrap/bootstrap.ts';
 import { DataDirLockedError, UnusableDataError } from '../../../../src/server/bootstrap/data-dir.ts';
 import { WalError } from '../../../../src/server/wal/errors.ts';
-import { replace } from '../../../support/command-line.ts';
+import { stubModule } from '../../../support/command-line.ts';
 
 class Exit extends Error {
   readonly code: unknown;
@@ -32,7 +32,7 @@ beforeEach(() => {
     throw new Exit(code);
   });
   const { fstatSync, write, writeSync } = fs;
-  restore = replace(fs, {
+  restore = stubModule(fs, {
     // A log to a file is written at once.
     fstatSync: ((fd: number) => (fd === 2 ? { isFile: () => true, size: 0 } : fstatSync(fd))) as typeof fstatSync,
     writeSync: ((fd: number, data: Uint8Array | string, ...rest: number[]) => {

@@ -10,7 +10,7 @@ import {
   type Scenario,
   type Variables,
 } from '../../../conformance/api/corpus.ts';
-import { difference, valueAt } from '../../../conformance/api/match.ts';
+import { findDifference, valueAt } from '../../../conformance/api/match.ts';
 import { MiniMember } from './mini-member.ts';
 
 const areas = [
@@ -67,7 +67,7 @@ function replay(scenario: Scenario): void {
       actual = { response };
     }
     const expected: Json = error !== undefined ? { error } : { response: step['response'] ?? {} };
-    expect(difference(expected, actual, variables, 0), at).toBeUndefined();
+    expect(findDifference(expected, actual, variables, 0), at).toBeUndefined();
   }
 }
 

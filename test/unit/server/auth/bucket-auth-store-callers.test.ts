@@ -10,11 +10,11 @@ import type { TokenProvider } from '../../../../src/server/auth/token-provider.t
 import { plainHasher } from '../apply/mini-member.ts';
 import { ModelBackend } from '../mvcc/model-backend.ts';
 
-let told: string[];
+let reported: string[];
 let costs: number[];
 let closed: number;
 beforeEach(() => {
-  [told, costs, closed] = [[], [], 0];
+  [reported, costs, closed] = [[], [], 0];
 });
 
 const tokens: TokenProvider = {
@@ -25,9 +25,9 @@ const tokens: TokenProvider = {
   }),
   info: (token, revision) => (token.startsWith('of-') ? { username: token.slice(3), revision } : undefined),
   indexOf: (token) => token.length,
-  invalidateUser: (name) => void told.push(`without ${name}`),
-  enable: () => void told.push('on'),
-  disable: () => void told.push('off'),
+  invalidateUser: (name) => void reported.push(`without ${name}`),
+  enable: () => void reported.push('on'),
+  disable: () => void reported.push('off'),
 };
 
 function makeStore(options: Partial<BucketAuthStoreOptions> = {}): BucketAuthStore {
@@ -68,8 +68,8 @@ function enabled(options: Partial<BucketAuthStoreOptions> = {}): BucketAuthStore
     { authEnable: {} },
   ])
     expect(apply(store, step).error).toBeUndefined();
-  expect(told.at(-1)).toBe('on');
-  told.length = 0;
+  expect(reported.at(-1)).toBe('on');
+  reported.length = 0;
   return store;
 }
 
@@ -144,24 +144,24 @@ describe('BucketAuthStore tokens', () => {
     apply(store, { authUserChangePassword: { name: 'ann', password: 'new' } });
     apply(store, { authUserDelete: { name: 'ann' } });
     apply(store, { authRoleAdd: { name: 'r' } });
-    expect(told).toEqual(['without ann', 'without ann']);
+    expect(reported).toEqual(['without ann', 'without ann']);
     const before = store.revision;
     apply(store, { authDisable: {} });
     apply(store, { authDisable: {} });
-    expect([told.slice(2), store.enabled, store.revision]).toEqual([['off'], false, before + 1]);
+    expect([reported.slice(2), store.enabled, store.revision]).toEqual([['off'], false, before + 1]);
     expect(makeStore({ backend }).enabled).toBe(false);
-    told.pop();
+    reported.pop();
     store.close();
-    expect([told.slice(3), closed]).toEqual([['off'], 1]);
+    expect([reported.slice(3), closed]).toEqual([['off'], 1]);
   });
 
   it('are enabled at startup only if the stored state has auth enabled', () => {
     const backend = new ModelBackend();
     makeStore({ backend });
-    expect(told).toEqual(['off']);
+    expect(reported).toEqual(['off']);
     enabled({ backend });
     makeStore({ backend });
-    expect(told).toEqual(['on']);
+    expect(reported).toEqual(['on']);
   });
 
   it('are issued at login with the index that precedes the Authenticate entry', () => {

@@ -184,10 +184,10 @@ describe('BucketAuthStore: logins and lease access', () => {
   it('fails logins and password changes when the hasher is busy or stopped', () => {
     store = makeStore({ hash: (_p, _c, done) => done('busy', ''), compare: (_p, _h, done) => done('stopped', false) });
     expect([login('nobody'), login('ann')]).toEqual([errors.requestTooManyRequests, errors.stopped]);
-    const told: unknown[] = [];
-    store.prepare({ authUserAdd: { name: 'n', password: 'x' } }, (...answer) => told.push(answer));
-    store.prepare({ authUserChangePassword: { name: 'n', password: 'x' } }, (...answer) => told.push(answer));
-    expect(told).toEqual([
+    const reported: unknown[] = [];
+    store.prepare({ authUserAdd: { name: 'n', password: 'x' } }, (...answer) => reported.push(answer));
+    store.prepare({ authUserChangePassword: { name: 'n', password: 'x' } }, (...answer) => reported.push(answer));
+    expect(reported).toEqual([
       [errors.requestTooManyRequests, undefined],
       [errors.requestTooManyRequests, undefined],
     ]);

@@ -19,8 +19,8 @@ import { BoltReader } from '../../../../src/store/bbolt/bolt-reader.ts';
 import { BoltStore } from '../../../../src/store/bbolt/bolt-store.ts';
 import { contentOfBackend, openAt, sample } from '../offline/harness.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
-import { plain } from '../../store/bbolt/harness.ts';
-import { keptLog, startOn } from './harness.ts';
+import { toComparable } from '../../store/bbolt/harness.ts';
+import { recordingLog, startOn } from './harness.ts';
 import { buildBackend } from '../../../../src/store/revlog/build-backend.ts';
 import { NewerFormatError } from '../../../../src/store/revlog/format-error.ts';
 import {
@@ -59,7 +59,7 @@ function namesAt(disk: Disk): string[][] {
 
 function contentAt(disk: Disk): unknown {
   const backend = openAt(disk, storeDir);
-  const content = plain(contentOfBackend(backend));
+  const content = toComparable(contentOfBackend(backend));
   backend.abandon();
   return content;
 }
@@ -315,7 +315,7 @@ describe('the bbolt export (snap/db)', () => {
       await first.client.put(Buffer.from('k'), Buffer.from('v'));
       await first.stop();
       how(disk);
-      const { log, lines } = keptLog();
+      const { log, lines } = recordingLog();
       const again = await startOn(disk, { log });
       expect(await again.client.getText(Buffer.from('k')), name).toBe('v');
       expect(
@@ -336,7 +336,7 @@ describe('the bbolt export (snap/db)', () => {
     ];
     for (const [name, fault] of faults) {
       const disk = new FaultyDisk(clock);
-      const { log, lines } = keptLog();
+      const { log, lines } = recordingLog();
       const first = await startOn(disk, { log });
       await first.client.put(Buffer.from('k'), Buffer.from('v'));
       disk.fault = fault;

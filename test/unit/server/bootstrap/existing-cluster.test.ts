@@ -12,7 +12,7 @@ import {
   computeMemberId as makeMemberId,
 } from '../../../../src/server/membership/ids.ts';
 import { openAt } from '../offline/harness.ts';
-import { clock, configOf } from './harness.ts';
+import { clock, configFromArgs } from './harness.ts';
 import type { ClusterMember } from '../../../../src/server/membership/member-json.ts';
 import { withReason } from '../../../support/error-reason.ts';
 
@@ -60,7 +60,7 @@ async function join(there: There = {}, args: readonly string[] = [], resolve?: H
     hasBegun: () => Promise.resolve(there.hasBegun ?? false),
     serves: (_id, [url]) => Promise.resolve(there.serves === false ? undefined : url),
   };
-  const config = configOf([
+  const config = configFromArgs([
     '--name=b',
     '--initial-cluster-state=existing',
     '--initial-cluster=a=http://10.0.0.1:2380,b=http://10.0.0.2:2380',

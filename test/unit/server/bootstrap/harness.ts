@@ -15,15 +15,15 @@ import type { RunningServer, ServerOptions } from '../../../../src/server/server
 
 export const clock = new RealClock();
 
-export interface Line {
+export interface LogLine {
   readonly level: string;
   readonly message: string;
   readonly fields: Readonly<Record<string, unknown>>;
 }
 
 /** A log that keeps what it is told. */
-export function keptLog(): { readonly log: Log; readonly lines: Line[] } {
-  const lines: Line[] = [];
+export function recordingLog(): { readonly log: Log; readonly lines: LogLine[] } {
+  const lines: LogLine[] = [];
   const at =
     (level: string) =>
     (message: string, fields: Readonly<Record<string, unknown>> = {}): void =>
@@ -44,7 +44,7 @@ const noFiles = (): never => {
 
 const url = 'http://127.0.0.1:0';
 
-export function configOf(args: readonly string[] = []): ServerConfig {
+export function configFromArgs(args: readonly string[] = []): ServerConfig {
   const argv = [
     '--data-dir=data',
     `--listen-client-urls=${url}`,
@@ -65,7 +65,7 @@ export async function startOn(
   const random = new RealRandom();
   const { args, log, ...more } = options;
   const server = await startServer({
-    config: configOf(args),
+    config: configFromArgs(args),
     disk,
     clock,
     random,

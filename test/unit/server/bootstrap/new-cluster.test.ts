@@ -17,14 +17,14 @@ import { computeClusterId, computeMemberId } from '../../../../src/server/member
 import { decodeMember, type ClusterMember } from '../../../../src/server/membership/member-json.ts';
 import type { RemoteClusterSource } from '../../../../src/server/membership/remote-cluster.ts';
 import { openAt } from '../offline/harness.ts';
-import { clock, configOf } from './harness.ts';
+import { clock, configFromArgs } from './harness.ts';
 
 const urls = new PeerUrlComparer(clock, undefined);
 const names = ['a', 'b', 'c'] as const;
 const urlOf = (name: string): string => `http://10.0.0.${names.indexOf(name as 'a') + 1}:2380`;
 const initialCluster = `--initial-cluster=${names.map((name) => `${name}=${urlOf(name)}`).join(',')}`;
 const configFor = (name: string, ...args: readonly string[]): ServerConfig =>
-  configOf([`--name=${name}`, initialCluster, `--initial-advertise-peer-urls=${urlOf(name)}`, ...args]);
+  configFromArgs([`--name=${name}`, initialCluster, `--initial-advertise-peer-urls=${urlOf(name)}`, ...args]);
 
 it('computeNewClusterState commits one ConfChange per member, sorted by ID', async () => {
   const all: NewClusterState[] = [];

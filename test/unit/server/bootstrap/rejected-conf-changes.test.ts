@@ -7,8 +7,8 @@ import { isPlaceholderPath } from '../../../../src/server/bootstrap/database-pla
 import { defragDataDir } from '../../../../src/server/offline/defrag.ts';
 import { migrateFromEtcd } from '../../../../src/server/offline/migrate-data-dir.ts';
 import { migrateStorageVersion } from '../../../../src/server/offline/storage-version.ts';
-import { openAt, toolOn } from '../offline/harness.ts';
-import { clock, keptLog, type Member, startOn } from './harness.ts';
+import { openAt, toolContext } from '../offline/harness.ts';
+import { clock, recordingLog, type Member, startOn } from './harness.ts';
 
 const key = Buffer.from('k');
 const peerUrl = 'http://localhost:2380';
@@ -44,13 +44,13 @@ describe('committed but rejected ConfChanges', () => {
     await first.client.put(key, Buffer.from('v'));
     await first.stop();
     expect(isPlaceholderPath(disk, 'data/member/snap/db')).toBe(false);
-    const tool = toolOn(disk);
+    const tool = toolContext(disk);
     // Another program's write: the file counts from now on.
     if (version === '3.7') await defragDataDir(tool, 'data');
     else await migrateStorageVersion(tool, { dataDir: 'data', target: { major: 3, minor: 5 }, force: false });
     await migrateFromEtcd(tool, { dataDir: 'data', walDir: '', to: 'moved', toWalDir: '' });
     for (const dataDir of ['data', 'moved']) {
-      const { log, lines } = keptLog();
+      const { log, lines } = recordingLog();
       const again = await startOn(disk, { args: [...args, `--data-dir=${dataDir}`], log });
       expect(lines.some((l) => l.message.startsWith('importing etcd'))).toBe(dataDir === 'data');
       expect(votersOf(again)).toEqual(expected);
@@ -75,7 +75,7 @@ describe('committed but rejected ConfChanges', () => {
         autoLeave: false,
       });
       await store.close();
-      const { log, lines } = keptLog();
+      const { log, lines } = recordingLog();
       const again = await startOn(disk, { args: [...args, ...more], log });
       expect(lines.find((l) => l.message.includes('are not members'))?.fields['unknown-member-ids']).toEqual([
         'a56d',
@@ -85,7 +85,7 @@ describe('committed but rejected ConfChanges', () => {
       expect((await again.client.get(key)).kvs[0]?.value).toEqual(Buffer.from('v'));
       await again.stop();
     }
-    const quiet = keptLog();
+    const quiet = recordingLog();
     await (await startOn(disk, { args, log: quiet.log })).stop();
     expect(quiet.lines.some((l) => l.message.includes('are not members'))).toBe(false);
   });

@@ -16,7 +16,7 @@ import { Snapshotter } from '../../../../src/server/snap/snapshotter.ts';
 import { WAL } from '../../../../src/server/wal/wal.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
 import { openAt } from '../offline/harness.ts';
-import { clock, configOf } from './harness.ts';
+import { clock, configFromArgs } from './harness.ts';
 import { withReason } from '../../../support/error-reason.ts';
 
 const paths = resolveDataDirPaths({ dataDir: 'data', walDir: '' });
@@ -104,7 +104,7 @@ class Directory {
     };
     try {
       const started = await bootstrap({
-        config: configOf(args),
+        config: configFromArgs(args),
         serverVersion: '3.7.1',
         disk,
         clock,

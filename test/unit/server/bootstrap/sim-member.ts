@@ -7,7 +7,7 @@ import { SimpleTokenProvider } from '../../../../src/server/auth/simple-tokens.t
 import { startServer } from '../../../../src/server/server.ts';
 import { SimCrash, SimDisk } from '../../../simulation/sim-disk.ts';
 import { FakeClock, whileAlive } from '../../../support/fake-clock.ts';
-import { configOf } from './harness.ts';
+import { configFromArgs } from './harness.ts';
 import type { RunningServer } from '../../../../src/server/server-types.ts';
 
 /** A disk as overlayfs shows it: directories that came with the image cannot be renamed. */
@@ -65,7 +65,7 @@ export class SimMember {
     const random = new SeededRandom(epoch + 1);
     this.#server = await this.#until(() =>
       startServer({
-        config: configOf(options.args),
+        config: configFromArgs(options.args),
         disk: untilCrash(disk),
         clock,
         random,

@@ -107,10 +107,10 @@ describe('buildServerConfig: startup notices', () => {
     ['ignoring peer auto TLS since certs given', ['--peer-auto-tls', '--peer-key-file=k'], ['--peer-auto-tls']],
     ['scheme is HTTP while key and cert files are present', ['--peer-cert-file=c'], []],
     ['scheme is HTTP while --peer-client-cert-auth is enabled', ['--peer-client-cert-auth'], []],
-  ])('logs “%s” only for the flags that cause it', (message, told, silent) => {
+  ])('logs “%s” only for the flags that cause it', (message, reported, silent) => {
     const count = (argv: readonly string[]): number =>
       built(...argv).remarks.filter((r) => r.message.startsWith(message)).length;
-    expect([count(told), count(silent)]).toEqual([1, 0]);
+    expect([count(reported), count(silent)]).toEqual([1, 0]);
   });
 });
 

@@ -7,13 +7,13 @@ import { FakeClock } from '../../../support/fake-clock.ts';
 const electionMs = 1000;
 let clock: FakeClock;
 let leadership: LeaderTracker;
-let told: unknown[];
+let reported: unknown[];
 
 beforeEach(() => {
   clock = new FakeClock();
   leadership = new LeaderTracker(clock, electionMs);
   leadership.start();
-  told = [];
+  reported = [];
 });
 
 const follow = (lead: bigint): boolean => leadership.update({ lead, state: StateType.Follower });
@@ -25,27 +25,27 @@ const runFor = (ms: number): void => {
 
 describe('LeaderTracker.wait', () => {
   it('calls back once, as soon as a leader is known', () => {
-    leadership.wait(500, (lead) => told.push(lead));
+    leadership.wait(500, (lead) => reported.push(lead));
     expect(follow(0n)).toBe(false);
-    expect(told).toEqual([]);
+    expect(reported).toEqual([]);
     expect(follow(2n)).toBe(true);
-    leadership.wait(500, (lead) => told.push(lead));
-    expect(told).toEqual([2n, 2n]);
+    leadership.wait(500, (lead) => reported.push(lead));
+    expect(reported).toEqual([2n, 2n]);
     // Neither comes again with the time that it had, nor with the next leader.
     runFor(600);
     follow(3n);
-    expect(told).toEqual([2n, 2n]);
+    expect(reported).toEqual([2n, 2n]);
   });
 
   it('calls back with no leader on timeout or stop', () => {
-    leadership.wait(500, (lead) => told.push(lead));
+    leadership.wait(500, (lead) => reported.push(lead));
     runFor(499);
-    expect(told).toEqual([]);
+    expect(reported).toEqual([]);
     runFor(1);
-    expect(told).toEqual([0n]);
-    leadership.wait(500, (lead) => told.push(lead));
+    expect(reported).toEqual([0n]);
+    leadership.wait(500, (lead) => reported.push(lead));
     leadership.stop();
-    expect(told).toEqual([0n, 0n]);
+    expect(reported).toEqual([0n, 0n]);
     expect(clock.step()).toBe(false);
   });
 });
@@ -61,8 +61,8 @@ it('LeaderTracker counts leader changes in total and for the last hour', () => {
 
 describe('LeaderTracker.onLost', () => {
   it('notifies each listener once after three consecutive checks without a leader', () => {
-    leadership.onLost(() => told.push('lost'));
-    const keep = leadership.onLost(() => told.push('gone before'));
+    leadership.onLost(() => reported.push('lost'));
+    const keep = leadership.onLost(() => reported.push('gone before'));
     keep();
     runFor(2 * electionMs);
     // One that is found between two checks begins the count anew.
@@ -70,15 +70,15 @@ describe('LeaderTracker.onLost', () => {
     runFor(electionMs);
     follow(0n);
     runFor(2 * electionMs);
-    expect(told).toEqual([]);
+    expect(reported).toEqual([]);
     runFor(electionMs);
-    expect(told).toEqual(['lost']);
+    expect(reported).toEqual(['lost']);
     runFor(5 * electionMs);
-    expect(told).toEqual(['lost']);
+    expect(reported).toEqual(['lost']);
     // Without a leader still: who comes now is told at the next check.
-    leadership.onLost(() => told.push('late'));
+    leadership.onLost(() => reported.push('late'));
     runFor(electionMs);
-    expect(told).toEqual(['lost', 'late']);
+    expect(reported).toEqual(['lost', 'late']);
   });
 });
 

@@ -354,15 +354,15 @@ describe('Member request timeouts', () => {
   });
 
   it('without a leader, a linearizable read times out and onLeaderLost fires', () => {
-    const told: unknown[] = [];
+    const reported: unknown[] = [];
     member.start(() => undefined);
-    member.onLeaderLost(() => told.push('lost'));
+    member.onLeaderLost(() => reported.push('lost'));
     runFor(3 * electionMs);
-    expect(told).toEqual(['lost']);
-    member.linearizableRead((error) => told.push(error));
+    expect(reported).toEqual(['lost']);
+    member.linearizableRead((error) => reported.push(error));
     member.feed();
     runFor(7100);
-    expect(told).toEqual(['lost', errors.timeout]);
+    expect(reported).toEqual(['lost', errors.timeout]);
   });
 });
 
@@ -564,15 +564,15 @@ it('Member publishes its attributes again after installing a snapshot', () => {
 });
 
 it('Member.stop notifies stop listeners and fails pending requests', () => {
-  const told: unknown[] = [];
-  member.onStop(() => told.push('stop'));
-  member.onStop(() => told.push('never'))();
+  const reported: unknown[] = [];
+  member.onStop(() => reported.push('stop'));
+  member.onStop(() => reported.push('never'))();
   propose({ put: { key: Buffer.from('k') } });
-  member.linearizableRead((error) => told.push(error));
+  member.linearizableRead((error) => reported.push(error));
   member.stop();
-  expect([told, member.proposals.pending]).toEqual([['stop', errors.stopped], 0]);
-  member.onStop(() => told.push('late'));
-  expect(told.at(-1)).toBe('late');
+  expect([reported, member.proposals.pending]).toEqual([['stop', errors.stopped], 0]);
+  member.onStop(() => reported.push('late'));
+  expect(reported.at(-1)).toBe('late');
 });
 
 it('Member counts late heartbeats and slow applies, and records when the last apply began', () => {

@@ -24,14 +24,14 @@ it.each([
 });
 
 it('nullPeerTransport releases snapshots, reports no peers and fails forwarded requests', () => {
-  const told: unknown[] = [];
+  const reported: unknown[] = [];
   nullPeerTransport.sendSnapshot(newRaftMessage(MessageType.MsgSnap, 2n), {
-    release: () => told.push('released'),
+    release: () => reported.push('released'),
   } as unknown as BackendView);
-  nullPeerTransport.versions((versions) => told.push(versions.size));
-  nullPeerTransport.hashes(1, (hashes) => told.push(hashes.size));
-  nullPeerTransport.renewLease(2n, 7n, (error, ttl) => told.push(error, ttl));
-  nullPeerTransport.leaseTimeToLive(2n, 7n, true, (error) => told.push(error));
-  nullPeerTransport.promoteMember(2n, 3n, (error) => told.push(error));
-  expect(told).toEqual(['released', 0, 0, errors.noLeader, 0, errors.noLeader, errors.noLeader]);
+  nullPeerTransport.versions((versions) => reported.push(versions.size));
+  nullPeerTransport.hashes(1, (hashes) => reported.push(hashes.size));
+  nullPeerTransport.renewLease(2n, 7n, (error, ttl) => reported.push(error, ttl));
+  nullPeerTransport.leaseTimeToLive(2n, 7n, true, (error) => reported.push(error));
+  nullPeerTransport.promoteMember(2n, 3n, (error) => reported.push(error));
+  expect(reported).toEqual(['released', 0, 0, errors.noLeader, 0, errors.noLeader, errors.noLeader]);
 });

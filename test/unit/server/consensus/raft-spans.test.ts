@@ -4,21 +4,21 @@ import type { TraceSpan } from '../../../../src/base/trace.ts';
 import type { Entry } from '../../../../src/raft/types.ts';
 import { RaftTraceSpans } from '../../../../src/server/consensus/raft-spans.ts';
 
-let told: string[];
+let reported: string[];
 let spans: RaftTraceSpans;
 const work: TraceSpan = {
   child: (name, attributes, startMs) => {
-    told.push(`${name} ${JSON.stringify(attributes ?? {})}${startMs === undefined ? '' : ` from ${startMs}`}`);
-    return { ...work, end: (endMs) => void told.push(`${name} ends${endMs === undefined ? '' : ` at ${endMs}`}`) };
+    reported.push(`${name} ${JSON.stringify(attributes ?? {})}${startMs === undefined ? '' : ` from ${startMs}`}`);
+    return { ...work, end: (endMs) => void reported.push(`${name} ends${endMs === undefined ? '' : ` at ${endMs}`}`) };
   },
-  event: (name) => void told.push(name),
+  event: (name) => void reported.push(name),
   end: () => undefined,
 };
 const entry = (data: string): Entry => ({ Type: 0, Term: 1, Index: 7, Data: Buffer.from(data) });
-const take = (): string[] => told.splice(0);
+const take = (): string[] => reported.splice(0);
 
 beforeEach(() => {
-  told = [];
+  reported = [];
   spans = new RaftTraceSpans();
 });
 

@@ -43,7 +43,7 @@ let stepResult: StepResult;
 /** Messages that raft was given, ticks of its, calls to feed it, timers taken back. */
 let counts: { stepped: number; ticks: number; feeds: number; cancelled: number };
 /** What the loop tells of other than by steps: ends of slices, late heartbeats, own snapshots, the log. */
-let told: string[];
+let reported: string[];
 let lead: bigint;
 let isLone: boolean;
 let firstIndex: number;
@@ -105,7 +105,7 @@ function build(
   state = StateType.Leader;
   stepResult = 'ok';
   counts = { stepped: 0, ticks: 0, feeds: 0, cancelled: 0 };
-  [told, lead, isLone, firstIndex, instant, spans] = [[], 1n, false, 1, false, new RaftTraceSpans()];
+  [reported, lead, isLone, firstIndex, instant, spans] = [[], 1n, false, 1, false, new RaftTraceSpans()];
   const ask = (what: string, done: () => void): void => {
     if (instant) return done();
     disk.push({ what, done: () => (steps.push(`${what} durable`), done()) });
@@ -182,7 +182,7 @@ function build(
     feed: () => void counts.feeds++,
     softState: () => void steps.push('softState'),
     readStates: () => void steps.push('readStates'),
-    beginApplySlice: (ms) => void told.push(`slice at ${ms}`),
+    beginApplySlice: (ms) => void reported.push(`slice at ${ms}`),
     applyNormal(e) {
       steps.push(`apply ${e.Index}`);
       now += applyMs;
@@ -190,10 +190,10 @@ function build(
     },
     applyConfChange: (e) => void steps.push(`conf ${e.Index}`),
     entryApplied: (e) => void steps.push(`answer ${e.Index}`),
-    appliedTo: (index) => void told.push(`applied to ${index}`),
+    appliedTo: (index) => void reported.push(`applied to ${index}`),
     installSnapshot: (s, done) => ask(`install ${s.metadata!.index}`, () => ((consistent = s.metadata!.index), done())),
-    snapshotOf: (index, term) => (told.push(`snapshot ${index} of term ${term}`), snapshot(index)),
-    heartbeatLate: (to, ms) => void told.push(`heartbeat to ${to} late by ${ms}`),
+    snapshotOf: (index, term) => (reported.push(`snapshot ${index} of term ${term}`), snapshot(index)),
+    heartbeatLate: (to, ms) => void reported.push(`heartbeat to ${to} late by ${ms}`),
     suspended: (ms) => void steps.push(`suspended ${ms}`),
     diskWait: (ms) => void (walWaitMs = ms),
     confChangeInStore: (e) => void steps.push(`conf in store ${e.Index}`),
@@ -226,7 +226,7 @@ function build(
     spans,
     logger: {
       ...silentLog,
-      warn: (text: string, fields: object) => told.push(`${text.slice(0, 21)} ${JSON.stringify(fields)}`),
+      warn: (text: string, fields: object) => reported.push(`${text.slice(0, 21)} ${JSON.stringify(fields)}`),
     } as Log,
     memberId: 1n,
     heartbeatMs: 100,
@@ -446,11 +446,11 @@ describe('ReadyLoop: snapshots', () => {
     turn();
     applyMs = 0.5;
     commit = 60;
-    told = [];
+    reported = [];
     answer('install 10');
     expect(loop.applied).toBe(110);
     expect(later).toHaveLength(0);
-    expect(told.filter((what) => what.startsWith('slice')).length).toBeGreaterThan(5);
+    expect(reported.filter((what) => what.startsWith('slice')).length).toBeGreaterThan(5);
   });
 
   it('D-9: throws on a snapshot that is not newer than the applied index', () => {
@@ -659,7 +659,7 @@ describe('ReadyLoop: an iteration', () => {
     expect(counts.stepped).toBe(4096);
     tick();
     tick();
-    expect(told.filter((line) => line.startsWith('dropped'))).toEqual([
+    expect(reported.filter((line) => line.startsWith('dropped'))).toEqual([
       'dropped raft messages {"dropped":4,"max":4096}',
     ]);
   });
@@ -761,7 +761,7 @@ it('ReadyLoop reports a late heartbeat per peer after a gap of more than two int
       }),
     );
     turn();
-    late.push(...told.splice(0).filter((line) => line.startsWith('heartbeat')));
+    late.push(...reported.splice(0).filter((line) => line.startsWith('heartbeat')));
   }
   expect(late).toEqual(['heartbeat to 3 late by 10']);
 });
@@ -778,7 +778,7 @@ describe('ReadyLoop: applying in time slices', () => {
     oneTurn();
     expect([applied(), deferred.length]).toEqual([16, 1]);
     deferred.shift()!();
-    expect([applied(), deferred.length, told]).toEqual([
+    expect([applied(), deferred.length, reported]).toEqual([
       28,
       0,
       ['slice at 0', 'applied to 16', 'slice at 8', 'applied to 20', 'applied to 28'],
@@ -957,7 +957,7 @@ describe('ReadyLoop: a local snapshot', () => {
       expect(asked()).toBe(due);
       if (due > 0) save(index);
     }
-    expect(told.filter((line) => line.startsWith('snapshot'))).toEqual([
+    expect(reported.filter((line) => line.startsWith('snapshot'))).toEqual([
       'snapshot 3 of term 3',
       'snapshot 6 of term 3',
     ]);
@@ -1017,8 +1017,8 @@ describe('ReadyLoop: snapshot transfer', () => {
     commit = 10;
     answer('install 10');
     expect([loop.installing, loop.snapshotIndex, loop.applied, loop.unappliedBytes]).toEqual([0, 10, 10, 0]);
-    expect(told.at(-1)).toMatch(/^slice/);
-    expect(told).toContain('applied to 10');
+    expect(reported.at(-1)).toMatch(/^slice/);
+    expect(reported).toContain('applied to 10');
     loop.snapshotNow();
     expect(disk).toEqual([]);
   });

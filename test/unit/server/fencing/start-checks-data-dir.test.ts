@@ -8,7 +8,7 @@ import { type BootstrapOptions, refuseStartIf } from '../../../../src/server/boo
 import { computeClusterId, formatIdAsHex } from '../../../../src/server/membership/ids.ts';
 import { formatMemberJson, type ClusterMember } from '../../../../src/server/membership/member-json.ts';
 import type { RemoteClusterSource } from '../../../../src/server/membership/remote-cluster.ts';
-import { configOf } from '../bootstrap/harness.ts';
+import { configFromArgs } from '../bootstrap/harness.ts';
 import { type LogFields } from '../../../../src/base/log.ts';
 import { withReason } from '../../../support/error-reason.ts';
 
@@ -47,7 +47,7 @@ async function start(
     findRunningUrl: ({ memberId }, urls) =>
       Promise.resolve((asked.push(...urls), urls.find((url) => running[url] === memberId))),
   };
-  const config = configOf(args);
+  const config = configFromArgs(args);
   const join = found === undefined ? config.join : { endpoints: [], user: '', passwordFile: '', found };
   const entries = members.map((m) => [utf8Bytes(formatIdAsHex(m.id)), utf8Bytes(formatMemberJson(m))]);
   const backend = {

@@ -11,7 +11,7 @@ import { checkForcedStart } from '../../../../src/server/fencing/start-checks.ts
 import { formatIdAsHex } from '../../../../src/server/membership/ids.ts';
 import { formatMemberJson, type ClusterMember } from '../../../../src/server/membership/member-json.ts';
 import type { RemoteClusterSource } from '../../../../src/server/membership/remote-cluster.ts';
-import { configOf } from '../bootstrap/harness.ts';
+import { configFromArgs } from '../bootstrap/harness.ts';
 import { mentioning, withReason } from '../../../support/error-reason.ts';
 
 const url = (id: bigint): string => `http://127.0.0.1:${id}`;
@@ -67,7 +67,7 @@ function start(how: Case): Promise<void> {
   };
   const entries = known.map((m) => [utf8Bytes(formatIdAsHex(m.id)), utf8Bytes(formatMemberJson(m))]);
   const backend = { entries: (bucket: string) => (bucket === 'members' ? entries : []) };
-  const config = { ...configOf(flags), initialAdvertisePeerUrls: [at], dataDir: how.dataDir ?? '/data' };
+  const config = { ...configFromArgs(flags), initialAdvertisePeerUrls: [at], dataDir: how.dataDir ?? '/data' };
   const log = { ...silentLog, info: (_: string, fields?: LogFields) => void how.said?.push(fields?.['event']) };
   const own = { memberId: 1n, clusterId: 7n, left: how.left ?? [] };
   const { disk = newDisk() } = how;

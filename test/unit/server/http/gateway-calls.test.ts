@@ -6,7 +6,7 @@ import { callOptionsFromHeaders, JsonGateway } from '../../../../src/server/http
 import { GrpcHandlerTable, type StreamCall, type UnaryCall } from '../../../../src/wire/call.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { nextTurn } from '../../../support/wait.mjs';
-import { type AskedFor, FakeRequest, FakeResponse } from './support.ts';
+import { type FakeRequestOptions, FakeRequest, FakeResponse } from './support.ts';
 
 type RangeCall = UnaryCall<{ readonly key: Uint8Array }>;
 type LeaseCall = StreamCall<{ readonly ID: bigint }, { ID: bigint }>;
@@ -43,15 +43,15 @@ beforeEach(() => {
   gateway = new JsonGateway({ table, clock: new FakeClock({ startMs: 1000, defer: setImmediate }), requestBytesMax });
 });
 
-function begin(path: string, asked?: AskedFor): { request: FakeRequest; response: FakeResponse } {
+function begin(path: string, asked?: FakeRequestOptions): { request: FakeRequest; response: FakeResponse } {
   const [request, response] = [new FakeRequest(path, { method: 'POST', ...asked }), new FakeResponse()];
   gateway.handle(request, response);
   return { request, response };
 }
-async function post(path: string, body: string | Uint8Array, asked?: AskedFor): Promise<FakeResponse> {
+async function post(path: string, body: string | Uint8Array, asked?: FakeRequestOptions): Promise<FakeResponse> {
   const { request, response } = begin(path, asked);
   request.body(body);
-  await response.over;
+  await response.finished;
   return response;
 }
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
@@ -203,7 +203,7 @@ describe('JsonGateway: unary calls', () => {
     const { request, response } = begin('/v3/kv/range');
     request.body(`{"key":"${base64('later')}"}`);
     ranges[0]?.fail({ code, message: 'why' });
-    await response.over;
+    await response.finished;
     expect(response).toMatchObject({ status, headers: json, text: `{"code":${code},"message":"why"}` });
   });
 
@@ -224,7 +224,7 @@ describe('JsonGateway: unary calls', () => {
     const { request, response } = begin('/v3/kv/range');
     request.body(`{"key":"${base64('later')}"}`);
     gateway.close();
-    await response.over;
+    await response.finished;
     expect(response.status).toBe(499);
   });
 });
@@ -241,7 +241,7 @@ describe('JsonGateway: streaming calls', () => {
     request.onData?.(Buffer.from('D":2}'));
     request.onData?.(Buffer.from(' \n'));
     request.onEnd?.();
-    await response.over;
+    await response.finished;
     expect(response.text).toBe(line(1) + line(2));
   });
 
@@ -256,7 +256,7 @@ describe('JsonGateway: streaming calls', () => {
     await nextTurn();
     expect(observed).toEqual(['a']);
     observer?.end();
-    await response.over;
+    await response.finished;
     expect(response.status).toBe(200);
   });
 
@@ -264,22 +264,22 @@ describe('JsonGateway: streaming calls', () => {
     const { request, response } = begin(path);
     const body = Buffer.from('{"é":0,"ID":1}');
     request.body(body.subarray(0, 3), body.subarray(3));
-    await response.over;
+    await response.finished;
     expect(response.text).toBe(line(1));
   });
 
   it('pauses responses until a slow client drains', async () => {
     const { request, response } = begin(path);
-    response.room = false;
+    response.writable = false;
     request.onData?.(Buffer.from('{"ID":1}{"ID":2}'));
     await nextTurn();
     expect(response.text).toBe(line(1));
-    response.room = true;
+    response.writable = true;
     response.onDrain?.();
     await nextTurn();
     expect(response.text).toBe(line(1) + line(2));
     request.onEnd?.();
-    await response.over;
+    await response.finished;
   });
 
   it('writes an error as the last line of the stream', async () => {
@@ -288,7 +288,7 @@ describe('JsonGateway: streaming calls', () => {
       request.onData?.(Buffer.from(first));
       await nextTurn();
       leases.at(-1)?.fail(errors.noLeader);
-      await response.over;
+      await response.finished;
       const text = `${first === '' ? '' : line(1)}{"error":{"code":14,"message":"etcdserver: no leader"}}\n`;
       expect(response).toMatchObject({
         status: first === '' ? 503 : 200,
@@ -320,7 +320,7 @@ describe('JsonGateway: streaming calls', () => {
     request.onData?.(Buffer.from(`{"ID":1${' '.repeat(193)}`));
     expect(response.headSent).toBe(false);
     request.body('}');
-    await response.over;
+    await response.finished;
     expect(response.text).toBe(line(1));
   });
 
@@ -328,14 +328,14 @@ describe('JsonGateway: streaming calls', () => {
     const { request, response } = begin(path);
     request.onData?.(Buffer.from('{"ID":1}x'));
     expect([request.onData, request.onEnd]).toEqual([undefined, undefined]);
-    await response.over;
+    await response.finished;
     expect(response).toMatchObject({ status: 200, text: line(1) });
   });
 
   it('ignores request data that arrives after the call has failed', async () => {
     const { request, response } = begin(path);
     leases[0]?.fail(errors.noLeader);
-    await response.over;
+    await response.finished;
     request.body('x');
     expect(response.text).toContain('no leader');
   });
@@ -344,7 +344,7 @@ describe('JsonGateway: streaming calls', () => {
     const { request, response } = begin(path);
     request.onAbort?.();
     expect(leases[0]?.cancelled).toBe(true);
-    await response.over;
+    await response.finished;
     expect(response.status).toBe(499);
   });
 });

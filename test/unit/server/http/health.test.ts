@@ -4,7 +4,7 @@ import { errors, type Status } from '../../../../src/api/status.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { HealthPages } from '../../../../src/server/http/health.ts';
 import { openEndedKeyRange } from '../../../../src/store/key-ranges.ts';
-import { type AskedFor, FakeRequest, FakeResponse } from './support.ts';
+import { type FakeRequestOptions, FakeRequest, FakeResponse } from './support.ts';
 import { CompactedError, CorruptRowError } from '../../../../src/server/mvcc/errors.ts';
 
 type Parts = ConstructorParameters<typeof HealthPages>;
@@ -50,7 +50,7 @@ const metrics = {
 } as unknown as Parts[2];
 
 /** Undefined for a path that is not one of these pages. */
-function ask(path: string, query = '', asked?: AskedFor): FakeResponse | undefined {
+function ask(path: string, query = '', asked?: FakeRequestOptions): FakeResponse | undefined {
   const response = new FakeResponse();
   const served = new HealthPages(member, silentLog, metrics, () => servesClients).serve(
     path,

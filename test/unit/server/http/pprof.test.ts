@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { createPprofHandler } from '../../../../src/server/http/pprof.ts';
 import { sleep } from '../../../support/wait.mjs';
-import { type AskedFor, FakeRequest, FakeResponse } from './support.ts';
+import { type FakeRequestOptions, FakeRequest, FakeResponse } from './support.ts';
 
 let level = 'info';
 const log = {
@@ -14,7 +14,7 @@ const log = {
 };
 const serve = createPprofHandler({ argv: ['etcd', '--name=a'], log });
 
-function begin(path: string, asked?: AskedFor): { request: FakeRequest; response: FakeResponse } {
+function begin(path: string, asked?: FakeRequestOptions): { request: FakeRequest; response: FakeResponse } {
   const [request, response] = [new FakeRequest(path, asked), new FakeResponse()];
   serve(request, response);
   return { request, response };
@@ -33,7 +33,7 @@ describe('/debug/pprof/', () => {
     ['heap?seconds=x', 400, 'seconds must be'],
   ])('answers GET "%s" with %i and POST with 405', (kind, status, text) => {
     const { response } = begin(`/debug/pprof/${kind}`);
-    expect(response.seen).toEqual({ status, text: expect.stringContaining(text) as string });
+    expect(response.result).toEqual({ status, text: expect.stringContaining(text) as string });
     expect(response.headers['content-type']).toBe(
       kind === '' ? 'text/html; charset=utf-8' : 'text/plain; charset=utf-8',
     );
@@ -47,10 +47,10 @@ describe('/debug/pprof/', () => {
   ])('records "%s" until the client disconnects, and rejects a concurrent profile', async (kind, file, part) => {
     const { request, response } = begin(`/debug/pprof/${kind}${kind === 'heap' ? '' : '?seconds=600'}`);
     const other = begin('/debug/pprof/heap?seconds=0.01').response;
-    expect(other.seen).toEqual({ status: 503, text: 'another profile is being taken\n' });
-    expect(await Promise.race([response.over, sleep(30).then(() => 'waits')])).toBe('waits');
+    expect(other.result).toEqual({ status: 503, text: 'another profile is being taken\n' });
+    expect(await Promise.race([response.finished, sleep(30).then(() => 'waits')])).toBe('waits');
     request.onAbort?.();
-    await response.over;
+    await response.finished;
     expect([response.status, response.headers]).toEqual([
       200,
       {
@@ -66,7 +66,7 @@ describe('/debug/pprof/', () => {
 
   it('finishes a profile after the requested duration', async () => {
     const { response } = begin('/debug/pprof/heap?seconds=0.001');
-    await response.over;
+    await response.finished;
     expect(response.status).toBe(200);
   });
 });
@@ -85,7 +85,7 @@ describe('/debug/log/level', () => {
     ] as const) {
       const { request, response } = begin(path, { method });
       request.body('{"lev', `el":"${to}"}`);
-      expect([response.seen, level]).toEqual([{ status: 200, text: `{"level":"${to}"}\n` }, to]);
+      expect([response.result, level]).toEqual([{ status: 200, text: `{"level":"${to}"}\n` }, to]);
     }
     expect(begin(path, { method: 'DELETE' }).response.status).toBe(405);
   });
@@ -93,7 +93,7 @@ describe('/debug/log/level', () => {
   it.each(['{"level":"loud"}', '{"level":1}', '{}', 'null', '{', ''])('rejects the body %s with 400', (body) => {
     const { request, response } = begin('/debug/log/level', { method: 'PUT' });
     request.body(body);
-    expect(response.seen).toEqual({ status: 400, text: expect.stringContaining('must specify a level') as string });
+    expect(response.result).toEqual({ status: 400, text: expect.stringContaining('must specify a level') as string });
     expect(level).toBe('info');
   });
 });

@@ -9,7 +9,7 @@ import {
   type HttpRoutesOptions,
 } from '../../../../src/server/http/routes.ts';
 import type { HttpHandler } from '../../../../src/wire/http.ts';
-import { type AskedFor, FakeRequest, FakeResponse } from './support.ts';
+import { type FakeRequestOptions, FakeRequest, FakeResponse } from './support.ts';
 
 const metrics = 'etcd_server_has_leader 1\n'.repeat(100);
 const plain = 'text/plain; charset=utf-8';
@@ -50,13 +50,13 @@ const options = {
   argv: ['etcd', '--name=a'],
 } as unknown as HttpRoutesOptions;
 
-async function answer(routes: HttpHandler, path: string, asked?: AskedFor): Promise<FakeResponse> {
+async function answer(routes: HttpHandler, path: string, asked?: FakeRequestOptions): Promise<FakeResponse> {
   const response = new FakeResponse();
   routes(new FakeRequest(path, asked), response);
-  await response.over;
+  await response.finished;
   return response;
 }
-const ask = (path: string, asked?: AskedFor, more: Partial<HttpRoutesOptions> = {}): Promise<FakeResponse> =>
+const ask = (path: string, asked?: FakeRequestOptions, more: Partial<HttpRoutesOptions> = {}): Promise<FakeResponse> =>
   answer(createClientHttpHandler({ ...options, ...more }), path, asked);
 
 describe('the metrics endpoint', () => {
@@ -75,7 +75,7 @@ describe('the metrics endpoint', () => {
     const response = new FakeResponse();
     response.write = (chunk) => sent.push(chunk) > 0;
     createMetricsHttpHandler(options)(new FakeRequest('/metrics', { headers }), response);
-    await response.over;
+    await response.finished;
     expect([response.status, response.headers['content-encoding']]).toEqual([
       200,
       encoding === 'gzip' ? 'gzip' : undefined,
@@ -177,7 +177,7 @@ describe('CORS handling', () => {
         expect(response.onDrain).toBe(raw.onDrain);
         expect(response.write('a')).toBe(true);
         expect(response.headSent).toBe(true);
-        raw.room = false;
+        raw.writable = false;
         expect(response.write('b')).toBe(false);
         response.abort();
         response.end('c');
@@ -238,7 +238,7 @@ describe('HTTP routing', () => {
     ['/debug/log/level', 'profiles /debug/log/level'],
     ['/health?serializable=true', 'well serializable=true'],
   ])('serves %s', async (path, text) => {
-    expect((await ask(path, {}, { gateway, profiles })).seen).toEqual({ status: 200, text });
+    expect((await ask(path, {}, { gateway, profiles })).result).toEqual({ status: 200, text });
   });
 
   it.each([

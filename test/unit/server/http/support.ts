@@ -2,7 +2,7 @@
 import type { CallPeerInfo } from '../../../../src/wire/call.ts';
 import type { HttpHeaders, HttpRequest, HttpResponse } from '../../../../src/wire/http.ts';
 
-export interface AskedFor {
+export interface FakeRequestOptions {
   readonly method?: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly host?: string;
@@ -21,7 +21,10 @@ export class FakeRequest implements HttpRequest {
   onEnd: (() => void) | undefined = undefined;
   onAbort: (() => void) | undefined = undefined;
 
-  constructor(path: string, { method = 'GET', headers = {}, host = 'localhost:2379', secure = false }: AskedFor = {}) {
+  constructor(
+    path: string,
+    { method = 'GET', headers = {}, host = 'localhost:2379', secure = false }: FakeRequestOptions = {},
+  ) {
     this.method = method;
     this.path = path;
     this.headers = new Map(Object.entries(headers));
@@ -46,14 +49,14 @@ export class FakeResponse implements HttpResponse {
   ended = false;
   aborted = false;
   /** What `write` answers. */
-  room = true;
+  writable = true;
   readonly bufferedBytes = 7;
   onDrain: (() => void) | undefined = undefined;
-  readonly over: Promise<void>;
+  readonly finished: Promise<void>;
   #end: () => void = () => {};
 
   constructor() {
-    this.over = new Promise((resolve) => (this.#end = resolve));
+    this.finished = new Promise((resolve) => (this.#end = resolve));
   }
 
   get headSent(): boolean {
@@ -68,7 +71,7 @@ export class FakeResponse implements HttpResponse {
 
   write(chunk: Uint8Array | string): boolean {
     this.text += Buffer.from(chunk as string).toString();
-    return this.room;
+    return this.writable;
   }
 
   end(chunk: Uint8Array | string = ''): void {
@@ -82,7 +85,7 @@ export class FakeResponse implements HttpResponse {
     this.aborted = true;
   }
 
-  get seen(): { readonly status: number; readonly text: string } {
+  get result(): { readonly status: number; readonly text: string } {
     return { status: this.status, text: this.text };
   }
 }

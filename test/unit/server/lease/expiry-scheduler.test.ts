@@ -8,13 +8,13 @@ function ends(
   { extendMs = 0, step = 10_000 } = {},
 ): number[] {
   const leases = ttls.flatMap(([ttl, count]) => Array.from({ length: count }, () => ({ owedTtl: ttl })));
-  const told: number[] = [];
-  const work = new LeaseExpiryScheduler(new Map(leases.entries()), extendMs, (_, ms) => told.push(ms / 1000));
+  const reported: number[] = [];
+  const work = new LeaseExpiryScheduler(new Map(leases.entries()), extendMs, (_, ms) => reported.push(ms / 1000));
   let calls = 1;
   while (!work.advance(step)) calls++;
   // Each lease is looked at twice, to sort it and to give it its end.
   expect(calls).toBe(Math.ceil((2 * leases.length + 2) / step));
-  return told;
+  return reported;
 }
 
 describe('LeaseExpiryScheduler with simultaneous expiries', () => {
@@ -23,28 +23,28 @@ describe('LeaseExpiryScheduler with simultaneous expiries', () => {
   });
 
   it('delays leases beyond the first 750 at a rate of 750 per second', () => {
-    const told = ends([[60, 1500]]);
-    expect(new Set(told.slice(0, 750))).toEqual(new Set([60]));
-    expect(told[750]).toBeCloseTo(60 + 751 / 750, 6);
-    expect([told[1124], told[1499]]).toEqual([61.5, 62]);
+    const reported = ends([[60, 1500]]);
+    expect(new Set(reported.slice(0, 750))).toEqual(new Set([60]));
+    expect(reported[750]).toBeCloseTo(60 + 751 / 750, 6);
+    expect([reported[1124], reported[1499]]).toEqual([61.5, 62]);
   });
 
   it('also delays a later lease that expires within the spread-out period', () => {
-    const told = ends([
+    const reported = ends([
       [13, 1],
       [11, 2],
       [10, 900],
       [20, 800],
       [12, 1],
     ]);
-    expect(told).toHaveLength(1704);
+    expect(reported).toHaveLength(1704);
     // The run that began at 10 s goes on for 1.2 s: the first one at 11 s is the 901st in it. It is pushed back by little, and the run ends with it.
-    expect(told[900]).toBeCloseTo(10 + 901 / 750, 6);
-    expect(told[901]).toBe(11);
+    expect(reported[900]).toBeCloseTo(10 + 901 / 750, 6);
+    expect(reported[901]).toBe(11);
     // Then new ones begin.
-    expect(told.slice(902, 904)).toEqual([12, 13]);
-    expect([told[904], told[904 + 749]]).toEqual([20, 20]);
-    expect(told[904 + 750]).toBeCloseTo(20 + 751 / 750, 6);
+    expect(reported.slice(902, 904)).toEqual([12, 13]);
+    expect([reported[904], reported[904 + 749]]).toEqual([20, 20]);
+    expect(reported[904 + 750]).toBeCloseTo(20 + 751 / 750, 6);
   });
 });
 

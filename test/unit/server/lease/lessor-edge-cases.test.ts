@@ -68,13 +68,13 @@ it('Lessor does not revoke, renew, checkpoint or expire an unknown lease', () =>
 it('Lessor notifies all waiters of a revoked lease once, in order', () => {
   store.promote(0);
   store.grant(1n, 10);
-  const told: number[] = [];
-  for (let i = 0; i < 3; i++) store.whenRevokedOrDemoted(1n, () => told.push(i));
+  const reported: number[] = [];
+  for (let i = 0; i < 3; i++) store.whenRevokedOrDemoted(1n, () => reported.push(i));
   store.revoke(1n);
   store.grant(1n, 10);
   store.revoke(1n);
   store.demote();
-  expect(told).toEqual([0, 1, 2]);
+  expect(reported).toEqual([0, 1, 2]);
 });
 
 it('Lessor lists leases by expiry, with renewed leases last among equals', () => {

@@ -226,16 +226,16 @@ describe('Lessor.whenRevokedOrDemoted', () => {
     b.store.grant(1n, 10);
     b.store.grant(2n, 10);
     b.pass(10);
-    const told: string[] = [];
-    b.store.whenRevokedOrDemoted(1n, () => told.push('one'));
-    b.store.whenRevokedOrDemoted(2n, () => told.push('two'));
-    expect(told).toEqual([]);
+    const reported: string[] = [];
+    b.store.whenRevokedOrDemoted(1n, () => reported.push('one'));
+    b.store.whenRevokedOrDemoted(2n, () => reported.push('two'));
+    expect(reported).toEqual([]);
     b.store.revoke(1n);
-    expect(told).toEqual(['one']);
+    expect(reported).toEqual(['one']);
     b.store.demote();
-    expect(told).toEqual(['one', 'two']);
-    b.store.whenRevokedOrDemoted(2n, () => told.push('at once'));
-    expect(told).toEqual(['one', 'two', 'at once']);
+    expect(reported).toEqual(['one', 'two']);
+    b.store.whenRevokedOrDemoted(2n, () => reported.push('at once'));
+    expect(reported).toEqual(['one', 'two', 'at once']);
   });
 });
 

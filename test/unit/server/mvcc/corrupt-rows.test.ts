@@ -19,7 +19,7 @@ import { CorruptRowError, type MvccReadError } from '../../../../src/server/mvcc
 interface Damage {
   readonly h: Harness;
   /** What the member was told of. */
-  readonly told: StoreCorruptError[];
+  readonly reported: StoreCorruptError[];
   /** Rows with this value cannot be read. */
   value: string;
 }
@@ -29,11 +29,11 @@ function setUp({
   isFetched,
   ...options
 }: { readonly goesOn?: boolean; readonly isFetched?: boolean; readonly hashedKeysMax?: number } = {}): Damage {
-  const told: StoreCorruptError[] = [];
+  const reported: StoreCorruptError[] = [];
   const h = new Harness(
-    goesOn === false ? options : { ...options, reportCorruptRow: (error) => (told.push(error), isFetched) },
+    goesOn === false ? options : { ...options, reportCorruptRow: (error) => (reported.push(error), isFetched) },
   );
-  const damage: Damage = { h, told, value: 'bad' };
+  const damage: Damage = { h, reported, value: 'bad' };
   const error = (): StoreCorruptError => new StoreCorruptError({ path: 'x.seg', offset: 7, what: 'a wrong checksum' });
   const read = h.backend.read.bind(h.backend);
   h.backend.read = (version) => {
@@ -73,24 +73,24 @@ describe('a range over a corrupt row', () => {
     ['that key', keyRange('b')],
     ['all keys', everything],
   ])('throws CorruptRowError when it reads %s, while other reads succeed', (_, range) => {
-    const { h, told } = setUp();
+    const { h, reported } = setUp();
     for (const [key, value] of ['a1', 'bbad', 'c3'].map((t) => [t[0] as string, t.slice(1)] as const))
       h.put(key, value);
     expect(() => h.range(range)).toThrow(CorruptRowError);
-    expect(told.map((e) => e.message)).toEqual(['x.seg: offset 7: a wrong checksum']);
-    expect(sliced(h, range).error).toMatchObject({ code: 'damaged-row', cause: told[1] });
+    expect(reported.map((e) => e.message)).toEqual(['x.seg: offset 7: a wrong checksum']);
+    expect(sliced(h, range).error).toMatchObject({ code: 'damaged-row', cause: reported[1] });
     expect(rangeText(h.range(keyRange('c')))).toEqual(['c=3 4/4/1']);
     // Nobody reads a row to count it.
     expect(h.range(range, { countOnly: true }).count).toBe(range === everything ? 3 : 1);
-    expect(told).toHaveLength(2);
+    expect(reported).toHaveLength(2);
   });
 
   test('does not block compaction after failing in a later time slice', () => {
-    const { h, told } = setUp();
+    const { h, reported } = setUp();
     for (let i = 0; i < 500; i++) h.put(`k${String(i).padStart(3, '0')}`, i === 400 ? 'bad' : 'v');
     h.clock.msPerRead = 1;
     expect(sliced(h, everything)).toMatchObject({ error: { code: 'damaged-row' }, result: undefined });
-    expect(told).toHaveLength(1);
+    expect(reported).toHaveLength(1);
     h.clock.msPerRead = 0;
     h.compact(400);
     expect(h.store.compactRev).toBe(400);
@@ -107,18 +107,18 @@ describe('a range over a corrupt row', () => {
       throw new RangeError('out of bounds');
     };
     expect(() => other.h.range(keyRange('a'))).toThrow(RangeError);
-    expect(other.told).toEqual([]);
+    expect(other.reported).toEqual([]);
   });
 });
 
 describe('writes with a corrupt row', () => {
   test('a put over the corrupt row makes the key readable again with a new create_revision', () => {
-    const { h, told } = setUp();
+    const { h, reported } = setUp();
     h.put('a', '1');
     h.put('a', 'bad');
     h.put('a', '2');
     expect(rangeText(h.range(keyRange('a')))).toEqual(['a=2 4/4/2']);
-    expect(told).toHaveLength(1);
+    expect(reported).toHaveLength(1);
     h.put('a', '3');
     expect(rangeText(h.range(keyRange('a')))).toEqual(['a=3 4/5/3']);
   });
@@ -190,7 +190,7 @@ describe.each([
 });
 
 test('a watcher receives an event without prevKv if the previous row is corrupt', () => {
-  const { h, told } = setUp();
+  const { h, reported } = setUp();
   const events: string[] = [];
   const stream = h.store.watchers.open((d) => (events.push(...d.events.map(eventText)), true));
   stream.watch(watchOptions(everything, { prevKv: true }), 0);
@@ -199,7 +199,7 @@ test('a watcher receives an event without prevKv if the previous row is corrupt'
   h.delete('a');
   h.put('b', '2');
   expect(events).toEqual(['a=bad@2', 'b=1@3', '-a@4', 'b=2@5(1)']);
-  expect(told).toHaveLength(1);
+  expect(reported).toHaveLength(1);
 });
 
 test.each([1, 2])('a watcher waits for a corrupt prevKv to be repaired, in a revision of %d changes', (changes) => {
@@ -223,19 +223,19 @@ test.each([1, 2])('a watcher waits for a corrupt prevKv to be repaired, in a rev
 });
 
 test('hashByRev reads no rows after the store is closed', () => {
-  const { h, told } = setUp();
+  const { h, reported } = setUp();
   h.put('a', 'bad');
   h.store.close();
   h.store.hashByRev(0, () => undefined);
   h.clock.drain();
-  expect(told).toEqual([]);
+  expect(reported).toEqual([]);
 });
 
 test('hashByRev fails on a corrupt row and leaves no scan open', () => {
-  const { h, told } = setUp();
+  const { h, reported } = setUp();
   h.put('a', 'bad');
   const answers: unknown[] = [];
   h.store.hashByRev(0, (error, hash) => answers.push([error?.code, hash]));
   h.clock.drain();
-  expect([answers, told.length, h.backend.openScans]).toEqual([[['damaged-row', undefined]], 1, 0]);
+  expect([answers, reported.length, h.backend.openScans]).toEqual([[['damaged-row', undefined]], 1, 0]);
 });

@@ -100,14 +100,14 @@ describe('a compaction', () => {
 });
 
 test('LazyRangeRows stops reading on a corrupt row or after a store restore', () => {
-  const told: StoreCorruptError[] = [];
-  const h = filled((error) => void told.push(error));
+  const reported: StoreCorruptError[] = [];
+  const h = filled((error) => void reported.push(error));
   const { unread } = ask(h);
   const { read } = h.backend;
   h.backend.read = () => {
     throw new StoreCorruptError({ path: 'x.seg', offset: 7, what: 'a wrong checksum' });
   };
-  expect([unread.read(Infinity), told.length]).toEqual([undefined, 1]);
+  expect([unread.read(Infinity), reported.length]).toEqual([undefined, 1]);
   unread.close();
   h.backend.read = read;
   const other = ask(h).unread;

@@ -22,19 +22,19 @@ it('ReadRevisionPins unblocks a compaction when the last pin below its revision 
 it('ReadRevisionPins notifies a blocking reader once and lets it release in the callback', () => {
   const pins = new ReadRevisionPins();
   const [first, second] = [pins.pin(1), pins.pin(2)];
-  const told: string[] = [];
+  const reported: string[] = [];
   first.onAwaited = () => {
-    told.push('first');
+    reported.push('first');
     pins.release(first);
   };
-  second.onAwaited = () => told.push('second');
-  pins.whenNoneBelow(2, () => told.push('2'));
-  expect(told).toEqual(['first', '2']);
-  pins.whenNoneBelow(3, () => told.push('3'));
-  pins.whenNoneBelow(4, () => told.push('4'));
-  expect(told).toEqual(['first', '2', 'second']);
+  second.onAwaited = () => reported.push('second');
+  pins.whenNoneBelow(2, () => reported.push('2'));
+  expect(reported).toEqual(['first', '2']);
+  pins.whenNoneBelow(3, () => reported.push('3'));
+  pins.whenNoneBelow(4, () => reported.push('4'));
+  expect(reported).toEqual(['first', '2', 'second']);
   pins.release(second);
-  expect(told).toEqual(['first', '2', 'second', '3', '4']);
+  expect(reported).toEqual(['first', '2', 'second', '3', '4']);
 });
 
 it('ReadRevisionPins.clear drops all pins and waiters', () => {

@@ -276,12 +276,12 @@ describe('WatchHub fan-out to hundreds of watchers', () => {
       [false, 0],
       [false, 1],
     ]);
-    const told = [a, b].map((stream) => {
+    const reported = [a, b].map((stream) => {
       const deliver = vi.spyOn(stream, 'deliver');
       expect(stream.requestProgress(0)).toBe(true);
       return deliver.mock.lastCall?.[0].rev;
     });
-    expect(told).toEqual([2, 1]);
+    expect(reported).toEqual([2, 1]);
     b.cancel(7);
     h.clock.drain();
     expect([h.store.watchers.owesEvents, a.progressRev > 0, b.progressRev > 0, got.size, got.has('b7')]).toEqual([

@@ -346,12 +346,12 @@ it('AuditLog attributes internal writes to the outer call and skips internal rea
 });
 
 it('AuditLog forwards all events to the observer that it wraps', () => {
-  const told: unknown[] = [];
+  const reported: unknown[] = [];
   const inner: MethodObserver = {
-    started: () => told.push('started'),
-    handled: (_call, code, ms) => told.push([code, ms]),
-    received: (bytes) => told.push(['received', bytes]),
-    sent: (bytes) => told.push(['sent', bytes]),
+    started: () => reported.push('started'),
+    handled: (_call, code, ms) => reported.push([code, ms]),
+    received: (bytes) => reported.push(['received', bytes]),
+    sent: (bytes) => reported.push(['sent', bytes]),
   };
   const method = KV.put as unknown as MethodDef;
   const observer = audit()
@@ -361,5 +361,5 @@ it('AuditLog forwards all events to the observer that it wraps', () => {
   observer.received(3);
   observer.sent(4);
   observer.handled({ method, peer, request: undefined, requestBytes: new Uint8Array(0) }, Code.Canceled, 5);
-  expect(told).toEqual(['started', ['received', 3], ['sent', 4], [Code.Canceled, 5]]);
+  expect(reported).toEqual(['started', ['received', 3], ['sent', 4], [Code.Canceled, 5]]);
 });

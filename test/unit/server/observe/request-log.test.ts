@@ -344,12 +344,12 @@ describe('SlowRequestLog: request details', () => {
 });
 
 it('SlowRequestLog forwards events to the wrapped observer and does not wrap streams', () => {
-  const told: unknown[] = [];
+  const reported: unknown[] = [];
   const inner: MethodObserver = {
-    started: () => told.push('started'),
-    handled: (_call, code, ms) => told.push([code, ms]),
-    received: (bytes) => told.push(['received', bytes]),
-    sent: (bytes) => told.push(['sent', bytes]),
+    started: () => reported.push('started'),
+    handled: (_call, code, ms) => reported.push([code, ms]),
+    received: (bytes) => reported.push(['received', bytes]),
+    sent: (bytes) => reported.push(['sent', bytes]),
   };
   const options = {
     log: silentLog,
@@ -361,6 +361,6 @@ it('SlowRequestLog forwards events to the wrapped observer and does not wrap str
   };
   const log = new SlowRequestLog({ method: () => inner }, options);
   ended(log, KV.put, 5, { key: utf8Bytes('k') }, { header });
-  expect(told).toEqual(['started', ['received', 3], ['sent', 4], [Code.OK, 5]]);
+  expect(reported).toEqual(['started', ['received', 3], ['sent', 4], [Code.OK, 5]]);
   for (const method of [Watch.watch, KV.rangeStream]) expect(log.method(method as unknown as MethodDef)).toBe(inner);
 });

@@ -144,8 +144,8 @@ describe('Tracer', () => {
   ])('derives the server attributes of a span from the address %j', (address, expected) => {
     const { tracer, done } = setUp(1_000_000);
     tracer.call(path, none, address, 0)?.finish(0);
-    const told = Object.entries(Object.fromEntries(done[0]?.attributes ?? []));
-    expect(Object.fromEntries(told.filter(([name]) => name.startsWith('server.')))).toEqual(expected);
+    const reported = Object.entries(Object.fromEntries(done[0]?.attributes ?? []));
+    expect(Object.fromEntries(reported.filter(([name]) => name.startsWith('server.')))).toEqual(expected);
   });
 
   it.each([

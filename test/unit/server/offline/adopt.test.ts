@@ -13,8 +13,8 @@ import { migrateFromEtcd } from '../../../../src/server/offline/migrate-data-dir
 import type { OfflineToolContext } from '../../../../src/server/offline/tool-context.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
 import { startOn } from '../bootstrap/harness.ts';
-import { etcdAt } from './etcd-dir.ts';
-import { load, openAt, put, store, toolOn } from './harness.ts';
+import { writeEtcdDir } from './etcd-dir.ts';
+import { readDiskFile, openAt, put, writeDiskFile, toolContext } from './harness.ts';
 import { mentioning, withReason } from '../../../support/error-reason.ts';
 
 const paths: DataDirPaths = resolveDataDirPaths({ dataDir: '/e', walDir: '' });
@@ -27,22 +27,22 @@ let warned: (Readonly<Record<string, unknown>> | undefined)[];
 beforeEach(() => {
   disk = new FaultyDisk(new RealClock());
   warned = [];
-  const log: Log = { ...toolOn(disk).log, warn: (_, fields) => void warned.push(fields) };
-  tool = { ...toolOn(disk), log };
+  const log: Log = { ...toolContext(disk).log, warn: (_, fields) => void warned.push(fields) };
+  tool = { ...toolContext(disk), log };
 });
 
 /** What an orderly stop leaves beside the file. */
 function leaveStore(): void {
   disk.mkdir(`${db}.store`, 0o700);
-  store(disk, `${db}.store/mine`, utf8Bytes('store'));
+  writeDiskFile(disk, `${db}.store/mine`, utf8Bytes('store'));
 }
 
 describe('convertEtcdDatabaseInPlace', () => {
   it.each([
-    ['is corrupt', () => store(disk, db, Buffer.alloc(16_384, 1))],
+    ['is corrupt', () => writeDiskFile(disk, db, Buffer.alloc(16_384, 1))],
     ['cannot be opened', () => (disk.fault = (op, path) => (op === 'open' && path === db ? 'EACCES' : undefined))],
   ])('fails and keeps both the bbolt file and the store when the file %s', async (_, spoil) => {
-    await etcdAt(disk, '/e', { index: 3 }, logged);
+    await writeEtcdDir(disk, '/e', { index: 3 }, logged);
     leaveStore();
     spoil();
     await expect(convertEtcdDatabaseInPlace(tool, paths)).rejects.toThrow(db);
@@ -52,13 +52,13 @@ describe('convertEtcdDatabaseInPlace', () => {
   });
 
   it('fails on a corrupt received snapshot or an unreadable snap directory', async () => {
-    await etcdAt(disk, '/e', { index: 1 }, logged);
+    await writeEtcdDir(disk, '/e', { index: 1 }, logged);
     leaveStore();
     // The snapshot’s own database, which would count here.
-    store(disk, `${paths.snapDir}/0000000000000002.snap.db`, Buffer.alloc(16_384, 1));
-    const before = load(disk, db);
+    writeDiskFile(disk, `${paths.snapDir}/0000000000000002.snap.db`, Buffer.alloc(16_384, 1));
+    const before = readDiskFile(disk, db);
     await expect(convertEtcdDatabaseInPlace(tool, paths)).rejects.toBeInstanceOf(UnusableDataError);
-    expect(load(disk, db)).toEqual(before);
+    expect(readDiskFile(disk, db)).toEqual(before);
     disk.unlink(`${paths.snapDir}/0000000000000002.snap.db`);
     disk.fault = (op, path) => (op === 'list' && path === paths.snapDir ? 'EIO' : undefined);
     await expect(convertEtcdDatabaseInPlace(tool, paths)).rejects.toMatchObject({ code: 'EIO', path: paths.snapDir });
@@ -67,7 +67,7 @@ describe('convertEtcdDatabaseInPlace', () => {
 });
 
 it('in-place conversion rejects a database ahead of the WAL without suggesting the old store', async () => {
-  await etcdAt(disk, '/e', { index: 9 }, logged);
+  await writeEtcdDir(disk, '/e', { index: 9 }, logged);
   const refused = { code: 'data-refused', reason: 'walBehindStore' };
   await expect(convertEtcdDatabaseInPlace(tool, paths)).rejects.toMatchObject({
     ...refused,
@@ -84,16 +84,16 @@ it.each([
   ['storage', { version: '3.8.0' }],
   ['cluster', { version: '3.7.0', cluster: '3.8.0' }],
 ])('conversion rejects a database with %s version 3.8 and leaves it unchanged', async (_, versions) => {
-  await etcdAt(disk, '/e', { index: 3, ...versions }, { ...logged, snapshots: [] });
-  const before = load(disk, db);
+  await writeEtcdDir(disk, '/e', { index: 3, ...versions }, { ...logged, snapshots: [] });
+  const before = readDiskFile(disk, db);
   const refusal = withReason('etcdTooNew', 'etcd 3.8', 'downgrade enable 3.7');
   await expect(startOn(disk, { args: ['--data-dir=/e'], upgradesEtcd: true })).rejects.toThrow(refusal);
   await expect(migrateFromEtcd(tool, { dataDir: '/e', walDir: '', to: '/n', toWalDir: '' })).rejects.toThrow(refusal);
-  expect([load(disk, db), disk.stat('/n')]).toEqual([before, undefined]);
+  expect([readDiskFile(disk, db), disk.stat('/n')]).toEqual([before, undefined]);
 });
 
 it('in-place conversion replaces the existing store with the content of a valid bbolt file', async () => {
-  await etcdAt(disk, '/e', { index: 3, rows: [put(2, 0, 'k', 'v')] }, logged);
+  await writeEtcdDir(disk, '/e', { index: 3, rows: [put(2, 0, 'k', 'v')] }, logged);
   leaveStore();
   await convertEtcdDatabaseInPlace(tool, paths);
   expect(disk.list(paths.snapDir).filter((name) => !name.endsWith('.snap'))).toEqual(['db', 'db.store']);

@@ -29,7 +29,7 @@ import { encodeConfStateJson, encodeMetaIndex } from '../../../../src/store/revl
 import { WAL } from '../../../../src/server/wal/wal.ts';
 import { type Entry, EntryType } from '../../../../src/raft/types.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
-import { plain } from '../../store/bbolt/harness.ts';
+import { toComparable } from '../../store/bbolt/harness.ts';
 import {
   contentOfBackend,
   newDisk,
@@ -37,17 +37,17 @@ import {
   put,
   restoreDefaults,
   sample,
-  snapshotOf,
-  store,
-  toolOn,
-  tree,
+  buildSnapshot,
+  writeDiskFile,
+  toolContext,
+  readTree,
 } from './harness.ts';
 import { withReason } from '../../../support/error-reason.ts';
 
-async function members(): Promise<{ disk: ReturnType<typeof newDisk>; tool: ReturnType<typeof toolOn> }> {
+async function members(): Promise<{ disk: ReturnType<typeof newDisk>; tool: ReturnType<typeof toolContext> }> {
   const disk = newDisk();
-  store(disk, '/s.db', await snapshotOf(sample));
-  const tool = toolOn(disk);
+  writeDiskFile(disk, '/s.db', await buildSnapshot(sample));
+  const tool = toolContext(disk);
   await restoreSnapshot(tool, { ...restoreDefaults, dataDir: '/ts' });
   await migrateToEtcd(tool, { dataDir: '/ts', walDir: '', to: '/etcd', toWalDir: '' });
   return { disk, tool };
@@ -58,23 +58,23 @@ const plainMove = { walDir: '', toWalDir: '' };
 describe('data directory migration', () => {
   it('preserves all data to etcd and back, and leaves the source unchanged', async () => {
     const { disk, tool } = await members();
-    const before = tree(disk, '/ts');
-    const etcdBefore = tree(disk, '/etcd');
+    const before = readTree(disk, '/ts');
+    const etcdBefore = readTree(disk, '/etcd');
     const there = await migrateToEtcd(tool, { dataDir: '/ts', ...plainMove, to: '/etcd2' });
-    expect(tree(disk, '/ts')).toEqual(before);
+    expect(readTree(disk, '/ts')).toEqual(before);
     expect(disk.stat('/etcd/member/snap/db')?.isDirectory).toBe(false);
     const back = await migrateFromEtcd(tool, { dataDir: '/etcd/', walDir: '', to: '/back', toWalDir: '/walback' });
-    expect(tree(disk, '/etcd')).toEqual(etcdBefore);
+    expect(readTree(disk, '/etcd')).toEqual(etcdBefore);
     expect(back).toEqual(there);
     expect(back).toMatchObject({ revision: 6, rows: 7, consistentIndex: 1 });
-    expect(Object.values(tree(disk, '/walback'))).toEqual(Object.values(tree(disk, '/ts/member/wal')));
+    expect(Object.values(readTree(disk, '/walback'))).toEqual(Object.values(readTree(disk, '/ts/member/wal')));
     const [a, b] = ['/ts', '/back'].map((d) => {
       const backend = openAt(disk, `${d}/member/snap/db.store`);
       const content = contentOfBackend(backend);
       backend.abandon();
       return content;
     });
-    expect(plain(b ?? sample)).toEqual(plain(a ?? sample));
+    expect(toComparable(b ?? sample)).toEqual(toComparable(a ?? sample));
     expect(await computeOfflineHashKv(tool, '/back', 0)).toEqual(await computeOfflineHashKv(tool, '/s.db', 0));
     openDataDir(disk, resolveDataDirPaths({ dataDir: '/back', walDir: '/walback' }), silentLog).release();
   });
@@ -228,7 +228,7 @@ describe('data directory migration', () => {
     expect(disk.list(paths.snapDir).filter((n) => n.startsWith('db'))).toEqual(['db', 'db.store']);
     const backend = openAt(disk, paths.backendDir);
     const original = openAt(disk, '/ts/member/snap/db.store');
-    expect(plain(contentOfBackend(backend))).toEqual(plain(contentOfBackend(original)));
+    expect(toComparable(contentOfBackend(backend))).toEqual(toComparable(contentOfBackend(original)));
     for (const b of [backend, original]) b.abandon();
 
     const rotten = resolveDataDirPaths({ dataDir: '/rotten', walDir: '/etcd/member/wal' });
@@ -258,8 +258,8 @@ class ClosedDisk extends MemoryDisk {
 describe('offline tools on a read-only data directory', () => {
   it.each(['EROFS', 'EACCES'])('read it but fail to defragment it (%s)', async (code) => {
     const disk = new ClosedDisk(new RealClock());
-    store(disk, '/s.db', await snapshotOf(sample));
-    const tool = toolOn(disk);
+    writeDiskFile(disk, '/s.db', await buildSnapshot(sample));
+    const tool = toolContext(disk);
     await restoreSnapshot(tool, { ...restoreDefaults, dataDir: '/ts' });
     disk.lock('/ts/member/lock')?.release();
     disk.closed = code;

@@ -12,8 +12,8 @@ import type { RevisionRow } from '../../../../src/store/backend.ts';
 import { encodeMetaIndex } from '../../../../src/store/revlog/meta.ts';
 import { Snapshotter } from '../../../../src/server/snap/snapshotter.ts';
 import { WAL } from '../../../../src/server/wal/wal.ts';
-import { type Content, fileOf } from '../../store/bbolt/harness.ts';
-import { store } from './harness.ts';
+import { type Content, buildBoltFile } from '../../store/bbolt/harness.ts';
+import { writeDiskFile } from './harness.ts';
 
 const clock = new RealClock();
 /** Whose directory it is. */
@@ -27,7 +27,7 @@ export const member = (id: bigint, isLearner = false): ClusterMember => ({
   isLearner,
 });
 
-export interface Stored {
+export interface DatabaseSpec {
   readonly index: number;
   /** Absent: as etcd 3.4 and older, which stored none. */
   readonly term?: number;
@@ -47,7 +47,7 @@ export function database({
   cluster,
   removed = [],
   rows = [],
-}: Stored): Content {
+}: DatabaseSpec): Content {
   const entry = (key: string, value: Uint8Array | undefined): [Uint8Array, Uint8Array][] =>
     value === undefined ? [] : [[utf8Bytes(key), value]];
   return {
@@ -66,7 +66,7 @@ export function database({
   };
 }
 
-export interface Logged {
+export interface WalSpec {
   /** Of the entries from index 1 on. */
   readonly terms: readonly number[];
   /** What entries hold, by index. */
@@ -79,7 +79,7 @@ export interface Logged {
 }
 
 /** An etcd's directory: its database, its log, and the snapshots that the log knows. */
-export async function etcdAt(disk: Disk, dataDir: string, stored: Stored, logged: Logged): Promise<void> {
+export async function writeEtcdDir(disk: Disk, dataDir: string, stored: DatabaseSpec, logged: WalSpec): Promise<void> {
   const {
     terms,
     holding = {},
@@ -90,7 +90,7 @@ export async function etcdAt(disk: Disk, dataDir: string, stored: Stored, logged
   } = logged;
   const paths = resolveDataDirPaths({ dataDir, walDir: '' });
   disk.mkdir(paths.snapDir, 0o700);
-  store(disk, paths.databaseFile, await fileOf(database(stored)));
+  writeDiskFile(disk, paths.databaseFile, await buildBoltFile(database(stored)));
   const options = { disk, clock, dir: paths.walDir, log: silentLog, onFatal: () => undefined, segmentBytes };
   const wal = WAL.create(options, Metadata.encode({ NodeID: own, ClusterID: 99n }));
   const entries = terms.map((Term, i): Entry => ({

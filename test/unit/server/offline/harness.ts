@@ -12,11 +12,11 @@ import type { RevisionRow } from '../../../../src/store/backend.ts';
 import { encodeRevisionKey } from '../../../../src/store/bbolt/revision-key.ts';
 import { defaultBackendOptions, type LogBackend, openBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { encodeConfStateJson, encodeMetaIndex } from '../../../../src/store/revlog/meta.ts';
-import { type Content, fileOf } from '../../store/bbolt/harness.ts';
+import { type Content, buildBoltFile } from '../../store/bbolt/harness.ts';
 
 const clock = new RealClock();
 
-export function toolOn(disk: Disk): OfflineToolContext {
+export function toolContext(disk: Disk): OfflineToolContext {
   return { disk, clock, log: silentLog, storageLog: silentLog, lockTimeoutMs: 100 };
 }
 
@@ -69,18 +69,18 @@ export const sample: Content = {
   },
 };
 
-export async function snapshotOf(content: Content): Promise<Buffer> {
-  const file = await fileOf(content);
+export async function buildSnapshot(content: Content): Promise<Buffer> {
+  const file = await buildBoltFile(content);
   return Buffer.concat([file, createHash('sha256').update(file).digest()]);
 }
 
-export function store(disk: Disk, path: string, bytes: Uint8Array): void {
+export function writeDiskFile(disk: Disk, path: string, bytes: Uint8Array): void {
   const file = disk.open(path, { write: true, create: true, truncate: true });
   file.write(bytes, 0);
   file.close();
 }
 
-export function load(disk: Disk, path: string): Buffer {
+export function readDiskFile(disk: Disk, path: string): Buffer {
   const file = disk.open(path, { write: false });
   const bytes = Buffer.alloc(file.size());
   file.read(bytes, 0);
@@ -89,11 +89,11 @@ export function load(disk: Disk, path: string): Buffer {
 }
 
 /** Every file below a folder, by path. */
-export function tree(disk: Disk, path: string, into: Record<string, string> = {}): Record<string, string> {
+export function readTree(disk: Disk, path: string, into: Record<string, string> = {}): Record<string, string> {
   for (const name of disk.list(path)) {
     const below = path === '/' ? `/${name}` : `${path}/${name}`;
-    if (disk.stat(below)?.isDirectory === true) tree(disk, below, into);
-    else into[below] = createHash('sha256').update(load(disk, below)).digest('hex');
+    if (disk.stat(below)?.isDirectory === true) readTree(disk, below, into);
+    else into[below] = createHash('sha256').update(readDiskFile(disk, below)).digest('hex');
   }
   return into;
 }

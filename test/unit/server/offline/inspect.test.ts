@@ -13,19 +13,19 @@ import { readSnapshotStatus } from '../../../../src/server/offline/snapshot-stat
 import type { RevisionRow } from '../../../../src/store/backend.ts';
 import { encodeRevisionKey } from '../../../../src/store/bbolt/revision-key.ts';
 import { readKeyValueFields } from '../../../../src/store/revlog/format.ts';
-import { below, type Content } from '../../store/bbolt/harness.ts';
+import { randomBelow, type Content } from '../../store/bbolt/harness.ts';
 import {
   del,
-  load,
+  readDiskFile,
   newDisk,
   openAt,
   put,
   restoreDefaults,
   sample,
-  snapshotOf,
-  store,
-  toolOn,
-  tree,
+  buildSnapshot,
+  writeDiskFile,
+  toolContext,
+  readTree,
 } from './harness.ts';
 
 /** HashKV word for word as it is defined. */
@@ -48,28 +48,32 @@ function hashKvOf(rows: readonly RevisionRow[], rev: number, compactRev: number)
 describe('snapshot status', () => {
   it('reports the same revision and key count for a snapshot and its restored directory', async () => {
     const disk = newDisk();
-    store(disk, '/s.db', await snapshotOf(sample));
-    const tool = toolOn(disk);
+    writeDiskFile(disk, '/s.db', await buildSnapshot(sample));
+    const tool = toolContext(disk);
     const status = await readSnapshotStatus(tool, '/s.db');
     expect(status).toMatchObject({
       revision: 6,
       totalKey: 3,
-      totalSize: load(disk, '/s.db').length - 32,
+      totalSize: readDiskFile(disk, '/s.db').length - 32,
       version: '3.7.0',
     });
     await restoreSnapshot(tool, restoreDefaults);
-    const before = tree(disk, '/out');
+    const before = readTree(disk, '/out');
     const ofDir = await readSnapshotStatus(tool, '/out');
     expect(ofDir).toMatchObject({ revision: 6, totalKey: 3, version: '3.7.0' });
     expect(await readSnapshotStatus(tool, '/out/member/snap/db/')).toEqual(ofDir);
-    expect(tree(disk, '/out')).toEqual(before);
+    expect(readTree(disk, '/out')).toEqual(before);
   });
 
   it('reports revision 0 and no keys for an empty store', async () => {
     const disk = newDisk();
-    store(disk, '/s.db', await snapshotOf({ rows: [], entries: {} }));
-    expect(await readSnapshotStatus(toolOn(disk), '/s.db')).toMatchObject({ revision: 0, totalKey: 0, version: '' });
-    expect(await computeOfflineHashKv(toolOn(disk), '/s.db', 0)).toEqual({
+    writeDiskFile(disk, '/s.db', await buildSnapshot({ rows: [], entries: {} }));
+    expect(await readSnapshotStatus(toolContext(disk), '/s.db')).toMatchObject({
+      revision: 0,
+      totalKey: 0,
+      version: '',
+    });
+    expect(await computeOfflineHashKv(toolContext(disk), '/s.db', 0)).toEqual({
       hash: crc32c(0, utf8Bytes('key')),
       hashRevision: 1,
       compactRevision: -1,
@@ -79,9 +83,9 @@ describe('snapshot status', () => {
 
   it('rejects a path that is not a valid database', async () => {
     const disk = newDisk();
-    const tool = toolOn(disk);
-    store(disk, '/junk.db', utf8Bytes('this is not a database'));
-    store(disk, '/empty.db', new Uint8Array(0));
+    const tool = toolContext(disk);
+    writeDiskFile(disk, '/junk.db', utf8Bytes('this is not a database'));
+    writeDiskFile(disk, '/empty.db', new Uint8Array(0));
     disk.mkdir('/dir', 0o700);
     for (const [path, text] of [
       ['/none.db', 'stat /none.db: no such file or directory'],
@@ -92,7 +96,7 @@ describe('snapshot status', () => {
       for (const look of [readSnapshotStatus(tool, path), computeOfflineHashKv(tool, path, 0)])
         expect(await look.catch((e: unknown) => e)).toMatchObject({ message: text, exitCode: 1 });
     }
-    store(disk, '/cut.db', (await snapshotOf(sample)).subarray(0, 9000));
+    writeDiskFile(disk, '/cut.db', (await buildSnapshot(sample)).subarray(0, 9000));
     const error = (await readSnapshotStatus(tool, '/cut.db').catch((e: unknown) => e)) as OfflineToolError;
     expect(error).toBeInstanceOf(OfflineToolError);
     expect(error.message).toContain('/cut.db');
@@ -106,9 +110,9 @@ describe('hashkv', () => {
       const rows: RevisionRow[] = [];
       const live = new Set<string>();
       for (let main = 2; main < 60; main++)
-        for (let sub = 0; sub <= below(random, 3); sub++) {
-          const key = `k${below(random, 12)}`;
-          if (live.has(key) && below(random, 3) === 0) {
+        for (let sub = 0; sub <= randomBelow(random, 3); sub++) {
+          const key = `k${randomBelow(random, 12)}`;
+          if (live.has(key) && randomBelow(random, 3) === 0) {
             live.delete(key);
             rows.push(del(main, sub, key));
           } else {
@@ -137,12 +141,12 @@ describe('hashkv', () => {
             ];
       const content: Content = { rows: left, entries: { meta } };
       const disk = newDisk();
-      store(disk, '/s.db', await snapshotOf(content));
-      const tool = toolOn(disk);
-      const sound = half ? rows.filter((r) => !gone(r) && !(r.main <= 30 && isDead(r, rows))) : left;
+      writeDiskFile(disk, '/s.db', await buildSnapshot(content));
+      const tool = toolContext(disk);
+      const intact = half ? rows.filter((r) => !gone(r) && !(r.main <= 30 && isDead(r, rows))) : left;
       for (let rev = compactRev ?? 1; rev < 60; rev++)
         expect(await computeOfflineHashKv(tool, '/s.db', rev)).toMatchObject({
-          hash: hashKvOf(sound, rev, compactRev ?? -1),
+          hash: hashKvOf(intact, rev, compactRev ?? -1),
           hashRevision: rev,
           compactRevision: compactRev ?? -1,
         });
@@ -168,20 +172,20 @@ describe('hashkv', () => {
 
   it('is the same for a snapshot and for the directory made from it, and changes neither', async () => {
     const disk = newDisk();
-    store(disk, '/s.db', await snapshotOf(sample));
-    const tool = toolOn(disk);
+    writeDiskFile(disk, '/s.db', await buildSnapshot(sample));
+    const tool = toolContext(disk);
     await restoreSnapshot(tool, restoreDefaults);
-    const before = tree(disk, '/');
+    const before = readTree(disk, '/');
     const hash = await computeOfflineHashKv(tool, '/s.db', 0);
     expect(hash).toMatchObject({ hashRevision: 6, compactRevision: 3, hash: hashKvOf(sample.rows, 6, 3) });
     expect(await computeOfflineHashKv(tool, '/out', 0)).toEqual(hash);
-    expect(tree(disk, '/')).toEqual(before);
+    expect(readTree(disk, '/')).toEqual(before);
   });
 
   it('waits for the data directory lock until the timeout', async () => {
     const disk = newDisk();
-    store(disk, '/s.db', await snapshotOf(sample));
-    const tool = toolOn(disk);
+    writeDiskFile(disk, '/s.db', await buildSnapshot(sample));
+    const tool = toolContext(disk);
     await restoreSnapshot(tool, restoreDefaults);
     const lock = disk.lock('/out/member/lock');
     await expect(computeOfflineHashKv(tool, '/out', 0)).rejects.toThrow('timeout');
@@ -200,8 +204,8 @@ describe('hashkv', () => {
 describe('OverlayDisk', () => {
   it('lets a store recover without writing to the underlying disk', async () => {
     const disk = newDisk();
-    store(disk, '/s.db', await snapshotOf(sample));
-    const tool = toolOn(disk);
+    writeDiskFile(disk, '/s.db', await buildSnapshot(sample));
+    const tool = toolContext(disk);
     await restoreSnapshot(tool, restoreDefaults);
     const dir = '/out/member/snap/db.store';
     // A torn tail and a lost index: opening cuts the one and makes the other anew.
@@ -209,12 +213,12 @@ describe('OverlayDisk', () => {
     const file = disk.open(`${dir}/${segment}`, { write: true });
     file.write(Buffer.alloc(500, 0xab), file.size());
     for (const name of disk.list(dir)) if (!name.endsWith('.seg')) disk.unlink(`${dir}/${name}`);
-    const before = tree(disk, '/out');
+    const before = readTree(disk, '/out');
     expect((await computeOfflineHashKv(tool, '/out', 0)).hash).toBe(hashKvOf(sample.rows, 6, 3));
-    expect(tree(disk, '/out')).toEqual(before);
+    expect(readTree(disk, '/out')).toEqual(before);
     const backend = openAt(disk, dir);
     backend.abandon();
-    expect(tree(disk, '/out')).not.toEqual(before);
+    expect(readTree(disk, '/out')).not.toEqual(before);
   });
 
   it('behaves like an ordinary disk under random operations', () => {
@@ -222,12 +226,12 @@ describe('OverlayDisk', () => {
     const base = newDisk();
     const model = newDisk();
     const initial = Buffer.alloc(200_000, 3);
-    for (const d of [base, model]) for (const name of ['/a', '/b']) store(d, name, initial);
-    const before = tree(base, '/');
+    for (const d of [base, model]) for (const name of ['/a', '/b']) writeDiskFile(d, name, initial);
+    const before = readTree(base, '/');
     const overlay = new OverlayDisk(base, new RealClock());
     const names = ['/a', '/b', '/c', '/d'];
     for (let i = 0; i < 3000; i++) {
-      const [x, y] = [names[below(random, 4)] as string, names[below(random, 4)] as string];
+      const [x, y] = [names[randomBelow(random, 4)] as string, names[randomBelow(random, 4)] as string];
       const both = (run: (d: typeof model | OverlayDisk) => unknown): void => {
         const results = [model, overlay].map((d) => {
           try {
@@ -238,10 +242,13 @@ describe('OverlayDisk', () => {
         });
         expect(results[1]).toEqual(results[0]);
       };
-      const kind = below(random, 20);
-      const at = below(random, 250_000);
-      const bytes = Buffer.alloc(below(random, 3) === 0 ? below(random, 100_000) : below(random, 100), i);
-      const create = below(random, 2) === 0;
+      const kind = randomBelow(random, 20);
+      const at = randomBelow(random, 250_000);
+      const bytes = Buffer.alloc(
+        randomBelow(random, 3) === 0 ? randomBelow(random, 100_000) : randomBelow(random, 100),
+        i,
+      );
+      const create = randomBelow(random, 2) === 0;
       if (kind < 8) both((d) => d.open(x, { write: true, create }).write(bytes, at));
       else if (kind < 10) both((d) => d.open(x, { write: true }).truncate(at));
       else if (kind < 11) both((d) => d.open(x, { write: true }).allocate(at));
@@ -256,8 +263,8 @@ describe('OverlayDisk', () => {
       else if (kind < 18) both((d) => d.list('/'));
       else both((d) => d.stat(x)?.bytes);
     }
-    expect(tree(overlay, '/')).toEqual(tree(model, '/'));
-    expect(tree(base, '/')).toEqual(before);
+    expect(readTree(overlay, '/')).toEqual(readTree(model, '/'));
+    expect(readTree(base, '/')).toEqual(before);
   });
 });
 
@@ -268,7 +275,9 @@ describe('KeyInternTable', () => {
     const numbers = new PerKeyNumberArray();
     const model = new Map<string, number>();
     for (let i = 0; i < 30_000; i++) {
-      const key = Buffer.from(`k${below(random, 12_000)}`.padEnd(below(random, 10_000) === 0 ? 5_000_000 : 0, 'x'));
+      const key = Buffer.from(
+        `k${randomBelow(random, 12_000)}`.padEnd(randomBelow(random, 10_000) === 0 ? 5_000_000 : 0, 'x'),
+      );
       const name = key.toString().slice(0, 20) + key.length;
       const n = table.add(key);
       expect(n).toBe(model.get(name) ?? model.size);

@@ -29,9 +29,18 @@ import type { OfflineToolProgress } from '../../../../src/server/offline/tool-co
 import { Snapshotter } from '../../../../src/server/snap/snapshotter.ts';
 import { readWal } from '../../../../src/server/wal/replay.ts';
 import { SimDisk } from '../../../simulation/sim-disk.ts';
-import { fileOf } from '../../store/bbolt/harness.ts';
-import { database, etcdAt, type Logged, member, type Stored } from './etcd-dir.ts';
-import { contentOfBackend, load, newDisk, openAt, put, store, toolOn, tree } from './harness.ts';
+import { buildBoltFile } from '../../store/bbolt/harness.ts';
+import { database, writeEtcdDir, type WalSpec, member, type DatabaseSpec } from './etcd-dir.ts';
+import {
+  contentOfBackend,
+  readDiskFile,
+  newDisk,
+  openAt,
+  put,
+  writeDiskFile,
+  toolContext,
+  readTree,
+} from './harness.ts';
 import { withReason } from '../../../support/error-reason.ts';
 
 const clock = new RealClock();
@@ -51,13 +60,18 @@ describe('migration of the raft position', () => {
     [8, 4, undefined],
   ])('takes index %i with term %i from the WAL, with or without a stored term', async (index, term, named) => {
     const disk = newDisk();
-    await etcdAt(disk, '/e', { index, rows, ...(named === undefined ? {} : { term: named }) }, { terms, snapshots });
+    await writeEtcdDir(
+      disk,
+      '/e',
+      { index, rows, ...(named === undefined ? {} : { term: named }) },
+      { terms, snapshots },
+    );
     const moved = { memberId: a, clusterId: 99n, revision: 3, rows: 2, consistentIndex: index };
-    expect(await migrateFromEtcd(toolOn(disk), fromEtcd)).toEqual(moved);
+    expect(await migrateFromEtcd(toolContext(disk), fromEtcd)).toEqual(moved);
     const backend = openAt(disk, '/n/member/snap/db.store');
     expect([backend.consistentIndex, backend.consistentTerm]).toEqual([index, term]);
     backend.abandon();
-    expect(await migrateToEtcd(toolOn(disk), { ...fromEtcd, dataDir: '/n', to: '/again' })).toEqual(moved);
+    expect(await migrateToEtcd(toolContext(disk), { ...fromEtcd, dataDir: '/n', to: '/again' })).toEqual(moved);
   });
 
   it.each([
@@ -67,15 +81,15 @@ describe('migration of the raft position', () => {
     [9, 4, withReason('walBehindStore', 'index 8', '/e/member/snap/db', 9)],
   ])('rejects a store at index %i and term %i that does not match the WAL', async (index, term, error) => {
     const disk = newDisk();
-    await etcdAt(disk, '/e', { index, term }, { terms, snapshots });
-    await expect(migrateFromEtcd(toolOn(disk), fromEtcd)).rejects.toThrow(error);
+    await writeEtcdDir(disk, '/e', { index, term }, { terms, snapshots });
+    await expect(migrateFromEtcd(toolContext(disk), fromEtcd)).rejects.toThrow(error);
   });
 
   it('reports revision 1 for an empty store', async () => {
     const disk = newDisk();
-    await etcdAt(disk, '/e', { index: 3 }, { terms, snapshots });
-    expect(await migrateFromEtcd(toolOn(disk), fromEtcd)).toMatchObject({ revision: 1, rows: 0 });
-    expect(await migrateToEtcd(toolOn(disk), { ...fromEtcd, dataDir: '/n', to: '/again' })).toMatchObject({
+    await writeEtcdDir(disk, '/e', { index: 3 }, { terms, snapshots });
+    expect(await migrateFromEtcd(toolContext(disk), fromEtcd)).toMatchObject({ revision: 1, rows: 0 });
+    expect(await migrateToEtcd(toolContext(disk), { ...fromEtcd, dataDir: '/n', to: '/again' })).toMatchObject({
       revision: 1,
       rows: 0,
     });
@@ -112,12 +126,12 @@ describe('migration of the membership', () => {
   const atThree = [{ index: 3, term: 1, confState: { ...emptyConfState(), voters: [a], learners: [b, c] } }];
 
   async function moved(
-    stored: Stored,
-    log: Logged,
+    stored: DatabaseSpec,
+    log: WalSpec,
   ): Promise<{ confState: ConfState | undefined; members: ClusterMember[] }> {
     const disk = newDisk();
-    await etcdAt(disk, '/e', stored, log);
-    await migrateFromEtcd(toolOn(disk), fromEtcd);
+    await writeEtcdDir(disk, '/e', stored, log);
+    await migrateFromEtcd(toolContext(disk), fromEtcd);
     const backend = openAt(disk, '/n/member/snap/db.store');
     const members = (contentOfBackend(backend).entries.members ?? []).map(([, value]) => decodeMember(value));
     const { confState } = backend;
@@ -192,13 +206,13 @@ describe('migration of the membership', () => {
     async (cluster, count, refused) => {
       const disk = newDisk();
       const members = [member(a), member(b)].slice(0, count);
-      await etcdAt(
+      await writeEtcdDir(
         disk,
         '/e',
         { index: 2, members, version: '3.7.0', ...(cluster === undefined ? {} : { cluster }) },
         { terms },
       );
-      const move = migrateFromEtcd(toolOn(disk), fromEtcd);
+      const move = migrateFromEtcd(toolContext(disk), fromEtcd);
       if (refused) await expect(move).rejects.toThrow(withReason('clusterTooOld', '3.6', '--whole-cluster'));
       else expect(await move).toMatchObject({ memberId: a });
     },
@@ -215,10 +229,10 @@ describe('migrateFromEtcd', () => {
     // The term of one that is replaced is nobody's concern.
     const term = index === 3 ? 9 : 3;
     const log = { terms: [1, 1, 2, 2, 3, 3], snapshots: [{ index: 5, term: 3 }] };
-    await etcdAt(disk, '/e', { index, term, rows: [put(2, 0, 'is', 'current')] }, log);
+    await writeEtcdDir(disk, '/e', { index, term, rows: [put(2, 0, 'is', 'current')] }, log);
     const received = database({ index: 5, term: 3, rows: [put(2, 0, 'is', 'received')] });
-    store(disk, '/e/member/snap/0000000000000005.snap.db', await fileOf(received));
-    await migrateFromEtcd(toolOn(disk), fromEtcd);
+    writeDiskFile(disk, '/e/member/snap/0000000000000005.snap.db', await buildBoltFile(received));
+    await migrateFromEtcd(toolContext(disk), fromEtcd);
     const backend = openAt(disk, '/n/member/snap/db.store');
     expect(Buffer.from(contentOfBackend(backend).rows[0]?.value ?? []).toString('latin1')).toContain(expected);
     backend.abandon();
@@ -226,11 +240,11 @@ describe('migrateFromEtcd', () => {
 
   it('rejects a database with a malformed member record', async () => {
     const disk = newDisk();
-    await etcdAt(disk, '/e', { index: 2, version: '3.7.0' }, { terms });
-    const file = load(disk, '/e/member/snap/db');
+    await writeEtcdDir(disk, '/e', { index: 2, version: '3.7.0' }, { terms });
+    const file = readDiskFile(disk, '/e/member/snap/db');
     file.write('!', file.indexOf('{"id":10'));
-    store(disk, '/e/member/snap/db', file);
-    await expect(migrateFromEtcd(toolOn(disk), fromEtcd)).rejects.toMatchObject({
+    writeDiskFile(disk, '/e/member/snap/db', file);
+    await expect(migrateFromEtcd(toolContext(disk), fromEtcd)).rejects.toMatchObject({
       code: 'offline',
       message: expect.stringMatching(/^invalid database: \/e\/member\/snap\/db: bucket members: /) as string,
     });
@@ -239,8 +253,8 @@ describe('migrateFromEtcd', () => {
   it('reports progress while it copies the database', async () => {
     const disk = newDisk();
     const large = [2, 3, 4].map((main) => put(main, 0, 'k', 'x'.repeat(70_000 * main)));
-    await etcdAt(disk, '/e', { index: 2, rows: large }, { terms });
-    const told: OfflineToolProgress[] = [];
+    await writeEtcdDir(disk, '/e', { index: 2, rows: large }, { terms });
+    const reported: OfflineToolProgress[] = [];
     // Each look at the clock finds the time of a slice used up.
     let now = 0;
     const hurried = Object.assign(Object.create(clock) as RealClock, {
@@ -248,45 +262,51 @@ describe('migrateFromEtcd', () => {
       defer: (fn: () => void) => void setImmediate(fn),
     });
     const tool = {
-      ...toolOn(disk),
+      ...toolContext(disk),
       lockTimeoutMs: 0,
       clock: hurried,
-      progress: (p: OfflineToolProgress) => told.push(p),
+      progress: (p: OfflineToolProgress) => reported.push(p),
     };
     await migrateFromEtcd(tool, fromEtcd);
-    const totalBytes = load(disk, '/e/member/snap/db').length;
+    const totalBytes = readDiskFile(disk, '/e/member/snap/db').length;
     const sizes = large.map((row) => row.value.length);
     const reached = sizes.map((_, i) => sizes.slice(0, i + 1).reduce((sum, n) => sum + n, 0));
-    expect(told).toEqual(reached.map((bytes) => ({ what: 'copy', bytes, totalBytes })));
+    expect(reported).toEqual(reached.map((bytes) => ({ what: 'copy', bytes, totalBytes })));
   });
 });
 
 describe("migration of a stopped member's directory", () => {
   it('migrates to etcd from the bbolt file exported at graceful shutdown', async () => {
     const disk = newDisk();
-    await etcdAt(disk, '/e', { index: 5, rows }, { terms, snapshots });
-    await expect(migrateToEtcd(toolOn(disk), fromEtcd)).rejects.toThrow(withReason('alreadyMigrated', '/e ', ' etcd '));
+    await writeEtcdDir(disk, '/e', { index: 5, rows }, { terms, snapshots });
+    await expect(migrateToEtcd(toolContext(disk), fromEtcd)).rejects.toThrow(
+      withReason('alreadyMigrated', '/e ', ' etcd '),
+    );
     disk.mkdir('/e/member/snap/db.store', 0o700);
-    expect(await migrateToEtcd(toolOn(disk), fromEtcd)).toMatchObject({ rows: 2, revision: 3, consistentIndex: 5 });
-    expect(await computeOfflineHashKv(toolOn(disk), '/n', 0)).toEqual(
-      await computeOfflineHashKv(toolOn(disk), '/e', 0),
+    expect(await migrateToEtcd(toolContext(disk), fromEtcd)).toMatchObject({
+      rows: 2,
+      revision: 3,
+      consistentIndex: 5,
+    });
+    expect(await computeOfflineHashKv(toolContext(disk), '/n', 0)).toEqual(
+      await computeOfflineHashKv(toolContext(disk), '/e', 0),
     );
   });
 
   it('copies certificates, WAL segments and snapshots, and no other files', async () => {
     const disk = newDisk();
     const large = { Type: EntryType.EntryNormal, Data: Buffer.alloc(70_000, 'x') };
-    await etcdAt(disk, '/e', { index: 5 }, { terms, snapshots, holding: { 3: large }, segmentBytes: 65_536 });
+    await writeEtcdDir(disk, '/e', { index: 5 }, { terms, snapshots, holding: { 3: large }, segmentBytes: 65_536 });
     disk.mkdir('/e/fixtures/peer', 0o700);
-    store(disk, '/e/fixtures/peer/cert.pem', utf8Bytes('certificate'));
+    writeDiskFile(disk, '/e/fixtures/peer/cert.pem', utf8Bytes('certificate'));
     for (const other of ['0000000000000001-0000000000000001.snap.broken', '0000000000000001.snap.db', 'tmp-1'])
-      store(disk, `/e/member/snap/${other}`, utf8Bytes('other'));
-    const from = tree(disk, '/e');
+      writeDiskFile(disk, `/e/member/snap/${other}`, utf8Bytes('other'));
+    const from = readTree(disk, '/e');
     const segments = disk.list('/e/member/wal').filter((name) => name.endsWith('.wal'));
     expect(segments.length).toBe(2);
-    await migrateFromEtcd(toolOn(disk), { dataDir: '/e/', walDir: '/e/member/wal/', to: '/n/', toWalDir: '/w/' });
+    await migrateFromEtcd(toolContext(disk), { dataDir: '/e/', walDir: '/e/member/wal/', to: '/n/', toWalDir: '/w/' });
     const snap = 'member/snap/0000000000000001-0000000000000002.snap';
-    const copied = Object.entries({ ...tree(disk, '/n'), ...tree(disk, '/w') }).filter(
+    const copied = Object.entries({ ...readTree(disk, '/n'), ...readTree(disk, '/w') }).filter(
       ([path]) => !path.startsWith('/n/member/snap/db'),
     );
     expect(Object.fromEntries(copied)).toEqual({
@@ -299,14 +319,14 @@ describe("migration of a stopped member's directory", () => {
 
   it('survives a power loss right after it completes', async () => {
     const disk = new SimDisk({ clock, random: new SeededRandom(1), faults: { crashKeeps: 'nothing' } });
-    const tool = toolOn(disk);
+    const tool = toolContext(disk);
     const former = { Type: EntryType.EntryNormal, Data: Buffer.from([0x08, 1, 0x12, 0]) };
-    await etcdAt(disk, '/e', { index: 5, rows }, { terms, snapshots });
-    await etcdAt(disk, '/old', { index: 5, rows }, { terms, snapshots, holding: { 4: former } });
+    await writeEtcdDir(disk, '/e', { index: 5, rows }, { terms, snapshots });
+    await writeEtcdDir(disk, '/old', { index: 5, rows }, { terms, snapshots, holding: { 4: former } });
     disk.mkdir('/old/member/snap/db.store', 0o700);
     disk.settle();
     const hash = await computeOfflineHashKv(tool, '/e', 0);
-    const sound = async (dataDir: string, walDir: string): Promise<void> => {
+    const expectIntact = async (dataDir: string, walDir: string): Promise<void> => {
       disk.crash();
       const paths = resolveDataDirPaths({ dataDir, walDir });
       expect(readRaftState(tool, paths).wal.lastIndex).toBe(8);
@@ -314,45 +334,46 @@ describe("migration of a stopped member's directory", () => {
       openDataDir(disk, paths, silentLog).release();
     };
     await migrateFromEtcd(tool, { ...fromEtcd, to: '/n/', toWalDir: '/w/' });
-    await sound('/n', '/w');
+    await expectIntact('/n', '/w');
     await migrateToEtcd(tool, { dataDir: '/n', walDir: '/w', to: '/back/', toWalDir: '' });
-    await sound('/back', '');
+    await expectIntact('/back', '');
     await migrateToEtcd(tool, { dataDir: '/old', ...plain, to: '/short/', toWalDir: '/short.wal' });
-    await sound('/short', '/short.wal');
+    await expectIntact('/short', '/short.wal');
   });
 
   it('syncs newly created parent directories and copied certificates', async () => {
     const disk = new SimDisk({ clock, random: new SeededRandom(1), faults: { crashKeeps: 'nothing' } });
-    const tool = toolOn(disk);
-    await etcdAt(disk, '/e', { index: 5, rows }, { terms, snapshots });
+    const tool = toolContext(disk);
+    await writeEtcdDir(disk, '/e', { index: 5, rows }, { terms, snapshots });
     disk.mkdir('/e/fixtures/peer', 0o700);
-    store(disk, '/e/fixtures/peer/cert.pem', utf8Bytes('PEM'));
+    writeDiskFile(disk, '/e/fixtures/peer/cert.pem', utf8Bytes('PEM'));
     disk.settle();
     await migrateFromEtcd(tool, { ...fromEtcd, to: '/a/b/n', toWalDir: '/x/y/w' });
     disk.crash();
     expect(readRaftState(tool, resolveDataDirPaths({ dataDir: '/a/b/n', walDir: '/x/y/w' })).wal.lastIndex).toBe(8);
-    expect(Object.keys(tree(disk, '/a/b/n'))).toContain('/a/b/n/fixtures/peer/cert.pem');
+    expect(Object.keys(readTree(disk, '/a/b/n'))).toContain('/a/b/n/fixtures/peer/cert.pem');
   });
 
   it('preserves the marker files that control whether the member may start', async () => {
     const disk = newDisk();
     const notes = ['forced-out', 'sole-by-choice', 'others-ran', 'split-off', 'gone-on-without', 'wal/entries-lost'];
-    await etcdAt(disk, '/e', { index: 5, rows }, { terms, snapshots });
-    for (const name of notes) store(disk, `/e/member/${name}`, utf8Bytes(name));
-    await migrateFromEtcd(toolOn(disk), fromEtcd);
-    await migrateToEtcd(toolOn(disk), { ...fromEtcd, dataDir: '/n', to: '/again' });
+    await writeEtcdDir(disk, '/e', { index: 5, rows }, { terms, snapshots });
+    for (const name of notes) writeDiskFile(disk, `/e/member/${name}`, utf8Bytes(name));
+    await migrateFromEtcd(toolContext(disk), fromEtcd);
+    await migrateToEtcd(toolContext(disk), { ...fromEtcd, dataDir: '/n', to: '/again' });
     for (const dir of ['/n', '/again'])
-      for (const name of notes) expect(load(disk, `${dir}/member/${name}`)).toEqual(load(disk, `/e/member/${name}`));
+      for (const name of notes)
+        expect(readDiskFile(disk, `${dir}/member/${name}`)).toEqual(readDiskFile(disk, `/e/member/${name}`));
   });
 });
 
 describe('migration of the WAL', () => {
   it('fails with the path when the WAL directory is missing or empty', async () => {
     const disk = newDisk();
-    await etcdAt(disk, '/e', { index: 5 }, { terms });
+    await writeEtcdDir(disk, '/e', { index: 5 }, { terms });
     disk.removeTree('/e/member/wal');
     for (let i = 0; i < 2; i++) {
-      await expect(migrateFromEtcd(toolOn(disk), fromEtcd)).rejects.toMatchObject({
+      await expect(migrateFromEtcd(toolContext(disk), fromEtcd)).rejects.toMatchObject({
         code: 'offline',
         message: 'stat /e/member/wal: no such file or directory',
       });
@@ -366,7 +387,7 @@ describe('migration of the WAL', () => {
       { index: 2, term: 1 },
       { index: 4, term: 2 },
     ];
-    await etcdAt(disk, '/e', { index: 5 }, { terms, snapshots: known });
+    await writeEtcdDir(disk, '/e', { index: 5 }, { terms, snapshots: known });
     const paths = resolveDataDirPaths({ dataDir: '/e', walDir: '' });
     const snapshotter = new Snapshotter({ disk, dir: paths.snapDir, log: silentLog });
     // Without a record in the log they are nothing.
@@ -375,11 +396,11 @@ describe('migration of the WAL', () => {
       { index: 4, term: 3 },
     ])
       snapshotter.saveSync({ metadata: { ...place, confState: emptyConfState() }, data: utf8Bytes('{}') });
-    const found = readRaftState(toolOn(disk), paths);
+    const found = readRaftState(toolContext(disk), paths);
     expect([found.snapshotIndex, found.snapshotTerm, found.snapshot?.metadata?.index]).toEqual([4, 2, 4]);
     expect(found.wal.entries.map((e) => e.Index)).toEqual([5, 6, 7, 8]);
     for (const name of disk.list(paths.snapDir)) if (name.endsWith('.snap')) disk.unlink(`${paths.snapDir}/${name}`);
-    const whole = readRaftState(toolOn(disk), paths);
+    const whole = readRaftState(toolContext(disk), paths);
     expect([whole.snapshotIndex, whole.snapshotTerm, whole.snapshot, whole.wal.entries.length]).toEqual([
       0,
       0,
@@ -396,7 +417,7 @@ describe('migration of the WAL', () => {
       holding: Object.fromEntries(Array.from({ length: 12 }, (_, i) => [i + 1, large])),
     };
     const after = { index: 12, term: 1 };
-    await etcdAt(
+    await writeEtcdDir(
       disk,
       '/e',
       { index: 12, term: 1, version: '3.7.0' },
@@ -407,15 +428,15 @@ describe('migration of the WAL', () => {
     const old = `/e/member/wal/${segments[1] as string}`;
     if (how === 'is missing') disk.unlink(old);
     else {
-      const bytes = load(disk, old);
+      const bytes = readDiskFile(disk, old);
       bytes.fill(0xff, 100, 200);
-      store(disk, old, bytes);
+      writeDiskFile(disk, old, bytes);
     }
-    expect(readRaftState(toolOn(disk), resolveDataDirPaths({ dataDir: '/e', walDir: '' }))).toMatchObject({
+    expect(readRaftState(toolContext(disk), resolveDataDirPaths({ dataDir: '/e', walDir: '' }))).toMatchObject({
       snapshotIndex: 12,
     });
-    await migrateFromEtcd(toolOn(disk), { ...fromEtcd, to: '/n' });
-    await migrateToEtcd(toolOn(disk), { dataDir: '/n', ...plain, to: '/back' });
+    await migrateFromEtcd(toolContext(disk), { ...fromEtcd, to: '/n' });
+    await migrateToEtcd(toolContext(disk), { dataDir: '/n', ...plain, to: '/back' });
     // etcd reads all segments at each start.
     const { snapshots: known } = readWal(disk, '/back/member/wal', after);
     expect(known.at(-1)).toMatchObject(after);
@@ -424,21 +445,21 @@ describe('migration of the WAL', () => {
 
   it('fails with an error message when the WAL or a snapshot file is corrupt', async () => {
     const disk = newDisk();
-    await etcdAt(disk, '/e', { index: 5 }, { terms, snapshots });
+    await writeEtcdDir(disk, '/e', { index: 5 }, { terms, snapshots });
     const spoil = (path: string, at: number): void => {
-      const bytes = load(disk, path);
+      const bytes = readDiskFile(disk, path);
       bytes[at] = (bytes[at] as number) ^ 1;
-      store(disk, path, bytes);
+      writeDiskFile(disk, path, bytes);
     };
     const snapshot = '/e/member/snap/0000000000000001-0000000000000002.snap';
     spoil(snapshot, 12);
-    await expect(migrateFromEtcd(toolOn(disk), fromEtcd)).rejects.toMatchObject({
+    await expect(migrateFromEtcd(toolContext(disk), fromEtcd)).rejects.toMatchObject({
       code: 'offline',
       message: `snap: crc mismatch (${snapshot})`,
     });
     spoil(snapshot, 12);
     spoil(`/e/member/wal/${disk.list('/e/member/wal')[0] as string}`, 36);
-    await expect(migrateFromEtcd(toolOn(disk), fromEtcd)).rejects.toMatchObject({
+    await expect(migrateFromEtcd(toolContext(disk), fromEtcd)).rejects.toMatchObject({
       code: 'offline',
       message: expect.stringMatching(/^wal: /) as string,
     });
@@ -469,11 +490,11 @@ describe('legacy v2 requests in the WAL', () => {
       const former = { Type: EntryNormal, Data: Buffer.from([0x08, 1, 0x12, 0]) };
       const stored = { index: 4, members, removed: ['f'], rows, ...(cluster === undefined ? {} : { cluster }) };
       // The commit index had not reached the disk as far as the store.
-      await etcdAt(disk, '/e', stored, { terms, snapshots, holding: { 4: former }, commit: 3 });
+      await writeEtcdDir(disk, '/e', stored, { terms, snapshots, holding: { 4: former }, commit: 3 });
       disk.mkdir('/e/member/snap/db.store', 0o700);
-      expect(await migrateToEtcd(toolOn(disk), fromEtcd)).toMatchObject({ consistentIndex: 4, rows: 2 });
+      expect(await migrateToEtcd(toolContext(disk), fromEtcd)).toMatchObject({ consistentIndex: 4, rows: 2 });
       const paths = resolveDataDirPaths({ dataDir: '/n', walDir: '' });
-      const { wal, snapshot } = readRaftState(toolOn(disk), paths);
+      const { wal, snapshot } = readRaftState(toolContext(disk), paths);
       const confState = { ...emptyConfState(), voters: [a], learners: [c] };
       expect(snapshot?.metadata).toEqual({ index: 4, term: 2, confState });
       expect(Buffer.from(snapshot?.data ?? []).toString()).toBe(

@@ -5,7 +5,7 @@ import type { DiskError } from '../../../../src/base/disk.ts';
 import type { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import { OverlayDisk } from '../../../../src/server/offline/overlay-disk.ts';
-import { load, newDisk, store, tree } from './harness.ts';
+import { readDiskFile, newDisk, writeDiskFile, readTree } from './harness.ts';
 
 let base: MemoryDisk;
 let overlay: OverlayDisk;
@@ -13,8 +13,8 @@ let overlay: OverlayDisk;
 beforeEach(() => {
   base = newDisk();
   base.mkdir('/d/e', 0o750);
-  store(base, '/d/a', utf8Bytes('below'));
-  store(base, '/d/e/f', utf8Bytes('deep'));
+  writeDiskFile(base, '/d/a', utf8Bytes('below'));
+  writeDiskFile(base, '/d/e/f', utf8Bytes('deep'));
   overlay = new OverlayDisk(base, new RealClock());
 });
 
@@ -34,9 +34,9 @@ it('OverlayDisk lists both underlying directories and those created in the overl
   overlay.mkdir('/new');
   expect(overlay.stat('/new')).toEqual({ bytes: 0, isDirectory: true, mode: 0o700 });
   expect(overlay.list('/new')).toEqual([]);
-  store(overlay, '/new/b', utf8Bytes('here'));
-  store(overlay, '/new/a', utf8Bytes('here'));
-  store(overlay, '/d/b', utf8Bytes('here'));
+  writeDiskFile(overlay, '/new/b', utf8Bytes('here'));
+  writeDiskFile(overlay, '/new/a', utf8Bytes('here'));
+  writeDiskFile(overlay, '/d/b', utf8Bytes('here'));
   expect([overlay.list('/new'), overlay.list('/d')]).toEqual([
     ['a', 'b'],
     ['a', 'b', 'e'],
@@ -47,7 +47,7 @@ it('OverlayDisk lists both underlying directories and those created in the overl
   overlay.removeTree('/d/e');
   overlay.removeTree('/none');
   expect(overlay.list('/d/e')).toEqual([]);
-  expect(Object.keys(tree(base, '/'))).toEqual(['/d/a', '/d/e/f']);
+  expect(Object.keys(readTree(base, '/'))).toEqual(['/d/a', '/d/e/f']);
   expect(overlay.freeBytes('/d')).toBe(base.freeBytes());
 });
 
@@ -58,7 +58,7 @@ it('OverlayDisk honours the create, exclusive and truncate options of open', () 
   expect(codeOf(() => overlay.rename('/d/x', '/d/y'))).toBe('ENOENT');
   overlay.open('/d/x', { write: true, create: true, exclusive: true }).write(utf8Bytes('x'), 0);
   overlay.open('/d/a', { write: true, create: true }).write(utf8Bytes('B'), 0);
-  expect(utf8Text(load(overlay, '/d/a'))).toBe('Below');
+  expect(utf8Text(readDiskFile(overlay, '/d/a'))).toBe('Below');
   overlay.open('/d/a', { write: true, truncate: true });
   expect([overlay.stat('/d/a')?.bytes, base.stat('/d/a')?.bytes]).toEqual([0, 5]);
 });
@@ -66,9 +66,9 @@ it('OverlayDisk honours the create, exclusive and truncate options of open', () 
 it("OverlayDisk runs thread jobs at once and reports each job's first error asynchronously", async () => {
   const thread = overlay.thread();
   const file = overlay.open('/d/a', { write: true });
-  const told: unknown[] = [];
+  const reported: unknown[] = [];
   thread.submit([{ kind: 'write', file, bytes: utf8Bytes('X'), position: 0 }], (error, syncMs) =>
-    told.push(error, syncMs),
+    reported.push(error, syncMs),
   );
   const done = new Promise<void>((resolve) =>
     thread.submit(
@@ -77,13 +77,13 @@ it("OverlayDisk runs thread jobs at once and reports each job's first error asyn
         { kind: 'unlink', path: '/d/a' },
       ],
       (error, syncMs) => {
-        told.push(error?.code, syncMs);
+        reported.push(error?.code, syncMs);
         resolve();
       },
     ),
   );
-  expect([told, thread.pending, utf8Text(load(overlay, '/d/a'))]).toEqual([[], 2, 'Xelow']);
+  expect([reported, thread.pending, utf8Text(readDiskFile(overlay, '/d/a'))]).toEqual([[], 2, 'Xelow']);
   await done;
-  expect([told, thread.pending]).toEqual([[undefined, 0, 'ENOENT', 0], 0]);
+  expect([reported, thread.pending]).toEqual([[undefined, 0, 'ENOENT', 0], 0]);
   expect(() => thread.submit([{ kind: 'sync', file: undefined as never }], () => undefined)).toThrow(TypeError);
 });

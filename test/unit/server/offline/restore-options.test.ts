@@ -12,28 +12,28 @@ import { parseRevisionKey } from '../../../../src/store/bbolt/revision-key.ts';
 import { Snapshotter } from '../../../../src/server/snap/snapshotter.ts';
 import {
   contentOfBackend,
-  load,
+  readDiskFile,
   newDisk,
   openAt,
   put,
   restoreDefaults,
   sample,
-  snapshotOf,
-  store,
-  toolOn,
+  buildSnapshot,
+  writeDiskFile,
+  toolContext,
 } from './harness.ts';
 
 let disk: MemoryDisk;
 beforeEach(async () => {
   disk = newDisk();
-  store(disk, '/s.db', await snapshotOf(sample));
+  writeDiskFile(disk, '/s.db', await buildSnapshot(sample));
 });
 
 it.each([
   ['m1=http://10.0.0.2:2380,m1=http://10.0.0.1:2380', ['http://10.0.0.1:2380', 'http://10.0.0.2:2380']],
   [',m1=http://10.0.0.3:2380,', ['http://10.0.0.3:2380']],
 ])('restoreSnapshot derives the members from the initial cluster %s', async (initialCluster, peerUrls) => {
-  const restored = await restoreSnapshot(toolOn(disk), {
+  const restored = await restoreSnapshot(toolContext(disk), {
     ...restoreDefaults,
     initialCluster,
     initialAdvertisePeerUrls: peerUrls.toReversed().join(','),
@@ -58,14 +58,14 @@ it.each([
 
 it('restoreSnapshot defaults to NAME.etcd, accepts an empty directory and rejects a file', async () => {
   disk.mkdir('/there', 0o700);
-  expect(await restoreSnapshot(toolOn(disk), { ...restoreDefaults, dataDir: '/there' })).toMatchObject({
+  expect(await restoreSnapshot(toolContext(disk), { ...restoreDefaults, dataDir: '/there' })).toMatchObject({
     walDir: '/there/member/wal',
   });
-  expect(await restoreSnapshot(toolOn(disk), { ...restoreDefaults, dataDir: '' })).toMatchObject({
+  expect(await restoreSnapshot(toolContext(disk), { ...restoreDefaults, dataDir: '' })).toMatchObject({
     dataDir: 'm1.etcd',
   });
   expect(disk.list('/m1.etcd')).toEqual(['member']);
-  await expect(restoreSnapshot(toolOn(disk), { ...restoreDefaults, dataDir: '/s.db' })).rejects.toThrow(
+  await expect(restoreSnapshot(toolContext(disk), { ...restoreDefaults, dataDir: '/s.db' })).rejects.toThrow(
     'data-dir "/s.db" not empty',
   );
 });
@@ -78,19 +78,23 @@ it.each(['token', 'another'])(
       clusterToken: 'token',
     });
     const members = [former, 7n].map((id): [Uint8Array, Uint8Array] => [utf8Bytes(formatIdAsHex(id)), utf8Bytes('{}')]);
-    store(disk, '/s.db', await snapshotOf({ rows: [], entries: { members } }));
-    const told: string[] = [];
-    const log = { ...silentLog, warn: (message: string) => told.push(message) };
-    await restoreSnapshot({ ...toolOn(disk), log }, { ...restoreDefaults, initialClusterToken });
-    expect(told.filter((text) => text.includes('the same ID as'))).toHaveLength(
+    writeDiskFile(disk, '/s.db', await buildSnapshot({ rows: [], entries: { members } }));
+    const reported: string[] = [];
+    const log = { ...silentLog, warn: (message: string) => reported.push(message) };
+    await restoreSnapshot({ ...toolContext(disk), log }, { ...restoreDefaults, initialClusterToken });
+    expect(reported.filter((text) => text.includes('the same ID as'))).toHaveLength(
       initialClusterToken === 'token' ? 1 : 0,
     );
   },
 );
 
 it('restoreSnapshot writes a row at the bumped revision of an empty store', async () => {
-  store(disk, '/s.db', await snapshotOf({ rows: [], entries: {} }));
-  const restored = await restoreSnapshot(toolOn(disk), { ...restoreDefaults, bumpRevision: 2, markCompacted: true });
+  writeDiskFile(disk, '/s.db', await buildSnapshot({ rows: [], entries: {} }));
+  const restored = await restoreSnapshot(toolContext(disk), {
+    ...restoreDefaults,
+    bumpRevision: 2,
+    markCompacted: true,
+  });
   expect(restored).toMatchObject({ revision: 2, rows: 0 });
   const backend = openAt(disk, '/out/member/snap/db.store');
   expect([backend.lastMain, backend.rowCount]).toEqual([2, 1]);
@@ -98,7 +102,7 @@ it('restoreSnapshot writes a row at the bumped revision of an empty store', asyn
 });
 
 it('restoreSnapshot keeps the compaction revisions when the revision is not bumped', async () => {
-  await restoreSnapshot(toolOn(disk), restoreDefaults);
+  await restoreSnapshot(toolContext(disk), restoreDefaults);
   const backend = openAt(disk, '/out/member/snap/db.store');
   const at = (name: string): number | undefined =>
     parseRevisionKey(backend.get('meta', utf8Bytes(name)) ?? new Uint8Array(0))?.main;
@@ -107,20 +111,20 @@ it('restoreSnapshot keeps the compaction revisions when the revision is not bump
 });
 
 it('restoreSnapshot reports verification progress, then copy progress', async () => {
-  const told: OfflineToolProgress[] = [];
+  const reported: OfflineToolProgress[] = [];
   let now = 0;
-  const tool = toolOn(disk);
+  const tool = toolContext(disk);
   // Each look at the clock finds the time of a slice used up.
   const clock = Object.assign(Object.create(tool.clock) as typeof tool.clock, {
     mono: () => (now += 100),
     defer: (fn: () => void) => void setImmediate(fn),
   });
   const large = [2, 3, 4].map((main) => put(main, 0, 'k', 'x'.repeat(70_000 * main)));
-  store(disk, '/s.db', await snapshotOf({ rows: large, entries: {} }));
-  await restoreSnapshot({ ...tool, clock, progress: (p) => told.push(p) }, restoreDefaults);
-  const totalBytes = load(disk, '/s.db').length - 32;
+  writeDiskFile(disk, '/s.db', await buildSnapshot({ rows: large, entries: {} }));
+  await restoreSnapshot({ ...tool, clock, progress: (p) => reported.push(p) }, restoreDefaults);
+  const totalBytes = readDiskFile(disk, '/s.db').length - 32;
   const sizes = large.map((row) => row.value.length);
-  expect(told).toEqual([
+  expect(reported).toEqual([
     { what: 'verify', bytes: totalBytes, totalBytes },
     ...sizes.map((_, i) => ({ what: 'copy', bytes: sizes.slice(0, i + 1).reduce((sum, n) => sum + n, 0), totalBytes })),
   ]);

@@ -23,26 +23,26 @@ import { Snapshotter } from '../../../../src/server/snap/snapshotter.ts';
 import { readWal } from '../../../../src/server/wal/replay.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import { SimCrash, SimDisk } from '../../../simulation/sim-disk.ts';
-import { plain, randomContent } from '../../store/bbolt/harness.ts';
+import { toComparable, randomContent } from '../../store/bbolt/harness.ts';
 import {
   contentOfBackend,
-  load,
+  readDiskFile,
   newDisk,
   openAt,
   restoreDefaults,
   sample,
-  snapshotOf,
-  store,
-  toolOn,
+  buildSnapshot,
+  writeDiskFile,
+  toolContext,
 } from './harness.ts';
 import { withReason } from '../../../support/error-reason.ts';
 
 async function prepared(
   content = sample,
-): Promise<{ disk: ReturnType<typeof newDisk>; tool: ReturnType<typeof toolOn> }> {
+): Promise<{ disk: ReturnType<typeof newDisk>; tool: ReturnType<typeof toolContext> }> {
   const disk = newDisk();
-  store(disk, '/s.db', await snapshotOf(content));
-  return { disk, tool: toolOn(disk) };
+  writeDiskFile(disk, '/s.db', await buildSnapshot(content));
+  return { disk, tool: toolContext(disk) };
 }
 
 async function problem(
@@ -50,7 +50,7 @@ async function problem(
   change?: (file: Buffer) => Buffer,
 ): Promise<OfflineToolError> {
   const { disk, tool } = await prepared();
-  if (change !== undefined) store(disk, '/s.db', change(load(disk, '/s.db')));
+  if (change !== undefined) writeDiskFile(disk, '/s.db', change(readDiskFile(disk, '/s.db')));
   const error = await restoreSnapshot(tool, { ...restoreDefaults, ...options }).catch((e: unknown) => e);
   expect(error).toBeInstanceOf(OfflineToolError);
   return error as OfflineToolError;
@@ -71,7 +71,7 @@ describe('restoreSnapshot', () => {
 
     const backend = openAt(disk, '/out/member/snap/db.store');
     const got = contentOfBackend(backend);
-    expect(plain({ rows: got.rows, entries: {} })).toEqual(plain({ rows: sample.rows, entries: {} }));
+    expect(toComparable({ rows: got.rows, entries: {} })).toEqual(toComparable({ rows: sample.rows, entries: {} }));
     for (const bucket of ['auth', 'authUsers', 'cluster', 'lease'] as const)
       expect(got.entries[bucket]).toEqual(sample.entries[bucket]);
     expect(got.entries.members?.map(([key, value]) => [Buffer.from(key).toString(), decodeMember(value)])).toEqual([
@@ -177,7 +177,9 @@ describe('restoreSnapshot', () => {
       await restoreSnapshot(tool, restoreDefaults);
       const backend = openAt(disk, '/out/member/snap/db.store');
       const got = contentOfBackend(backend);
-      expect(plain({ rows: got.rows, entries: { ...got.entries, meta: [], members: [] } })).toEqual(plain(content));
+      expect(toComparable({ rows: got.rows, entries: { ...got.entries, meta: [], members: [] } })).toEqual(
+        toComparable(content),
+      );
       backend.abandon();
     }
   });
@@ -211,7 +213,7 @@ describe('restoreSnapshot', () => {
 
   it('accepts a plain database copy with --skip-hash-check', async () => {
     const { disk, tool } = await prepared();
-    store(disk, '/plain.db', load(disk, '/s.db').subarray(0, -32));
+    writeDiskFile(disk, '/plain.db', readDiskFile(disk, '/s.db').subarray(0, -32));
     await restoreSnapshot(tool, { ...restoreDefaults, path: '/plain.db', skipHashCheck: true });
     // … and a store of our own.
     await restoreSnapshot(tool, { ...restoreDefaults, path: '/out', dataDir: '/again', skipHashCheck: true });
@@ -243,7 +245,7 @@ describe('restoreSnapshot', () => {
   it('rejects a copy of the placeholder db file and names what to copy instead', async () => {
     const { disk, tool } = await prepared();
     await restoreSnapshot(tool, restoreDefaults);
-    store(disk, '/copy.db', load(disk, '/out/member/snap/db'));
+    writeDiskFile(disk, '/copy.db', readDiskFile(disk, '/out/member/snap/db'));
     const again = { ...restoreDefaults, path: '/copy.db', skipHashCheck: true, dataDir: '/again' };
     const explanation = withReason('placeholderFile', '/copy.db', 'snapshot save', 'member/snap/db.store');
     await expect(restoreSnapshot(tool, again)).rejects.toThrow(explanation);
@@ -254,7 +256,7 @@ describe('restoreSnapshot', () => {
   it('exports a bbolt file for etcd that tsetcd need not convert at start-up', async () => {
     const { disk, tool } = await prepared();
     await restoreSnapshot(tool, { ...restoreDefaults, exportsBbolt: true });
-    store(disk, '/copy.db', load(disk, '/out/member/snap/db'));
+    writeDiskFile(disk, '/copy.db', readDiskFile(disk, '/out/member/snap/db'));
     const { hash, revision } = await readSnapshotStatus(tool, '/out/member/snap/db.store');
     expect(await readSnapshotStatus(tool, '/copy.db')).toMatchObject({ hash, revision });
     expect(reconcileDatabaseFile(disk, '/out/member/snap')).toBe('store');
@@ -268,13 +270,13 @@ describe('restoreSnapshot', () => {
     };
     await restoreAt(1000, {});
     await restoreAt(2000, { dataDir: '/bumped', bumpRevision: 1000, markCompacted: true });
-    store(disk, '/out/member/snap/db', load(disk, '/bumped/member/snap/db'));
+    writeDiskFile(disk, '/out/member/snap/db', readDiskFile(disk, '/bumped/member/snap/db'));
     expect(reconcileDatabaseFile(disk, '/out/member/snap')).toBe('changed');
   });
 
   it('rejects a non-empty directory, and leaves a failed restore marked as incomplete', async () => {
     const { disk, tool } = await prepared();
-    store(disk, '/s.db', load(disk, '/s.db').subarray(0, -100));
+    writeDiskFile(disk, '/s.db', readDiskFile(disk, '/s.db').subarray(0, -100));
     await expect(restoreSnapshot(tool, restoreDefaults)).rejects.toThrow('missing hash');
     expect(disk.stat('/out/member/snap/db')).toBeDefined();
     const message = 'data-dir "/out" not empty or could not be read';
@@ -314,7 +316,7 @@ it('openDataDir treats a restore in progress as in use, not as an abandoned rest
 
 describe('a crash in the middle of a restore', () => {
   it('leaves a data directory that is either complete or rejected at start-up', async () => {
-    const snapshot = await snapshotOf(sample);
+    const snapshot = await buildSnapshot(sample);
     const real = new RealClock();
     let whole = 0;
     let refused = 0;
@@ -335,7 +337,7 @@ describe('a crash in the middle of a restore', () => {
         random: new SeededRandom(n),
         faults: { crashKeeps: n % 2 === 0 ? 'random' : 'all' },
       });
-      store(disk, '/s.db', snapshot);
+      writeDiskFile(disk, '/s.db', snapshot);
       const synced = disk.open('/s.db', { write: true });
       synced.sync();
       disk.syncDir('/');
@@ -345,7 +347,7 @@ describe('a crash in the middle of a restore', () => {
       const down = new Promise<'crashed'>((resolve) => (gone = () => resolve('crashed')));
       disk.onCrash = () => gone?.();
       const outcome = await Promise.race([
-        restoreSnapshot({ ...toolOn(disk), clock }, restoreDefaults).then(
+        restoreSnapshot({ ...toolContext(disk), clock }, restoreDefaults).then(
           () => 'done' as const,
           (error: unknown) => {
             if (!(error instanceof SimCrash)) throw error;
@@ -386,8 +388,8 @@ describe('a crash in the middle of a restore', () => {
       return false;
     }
     const backend = openAt(disk, paths.backendDir);
-    expect(plain({ rows: contentOfBackend(backend).rows, entries: {} })).toEqual(
-      plain({ rows: sample.rows, entries: {} }),
+    expect(toComparable({ rows: contentOfBackend(backend).rows, entries: {} })).toEqual(
+      toComparable({ rows: sample.rows, entries: {} }),
     );
     expect(backend.consistentIndex).toBe(1);
     backend.abandon();

@@ -12,15 +12,15 @@ import { trailerRecordBytes } from '../../../../src/store/revlog/format.ts';
 import { defaultBackendOptions, openBackend } from '../../../../src/store/revlog/log-backend.ts';
 import {
   contentOfBackend,
-  load,
+  readDiskFile,
   newDisk,
   openAt,
   put,
   restoreDefaults,
   sample,
-  snapshotOf,
-  store,
-  toolOn,
+  buildSnapshot,
+  writeDiskFile,
+  toolContext,
 } from './harness.ts';
 import { mentioning, withReason } from '../../../support/error-reason.ts';
 
@@ -34,11 +34,11 @@ function spoil(disk: Disk, dir: string, text: string, change = (byte: number) =>
   for (const name of disk.list(dir)) {
     const path = `${dir}/${name}`;
     if (disk.stat(path)?.isDirectory === true) continue;
-    const bytes = load(disk, path);
+    const bytes = readDiskFile(disk, path);
     const at = bytes.indexOf(text);
     if (at < 0) continue;
     bytes[at + shift] = change(bytes[at + shift] as number);
-    store(disk, path, bytes);
+    writeDiskFile(disk, path, bytes);
     return;
   }
   throw new Error(`nobody holds ${text}`);
@@ -51,8 +51,8 @@ async function restored(): Promise<{
   lines: string[];
 }> {
   const disk = newDisk();
-  store(disk, '/s.db', await snapshotOf({ rows: [...rows], entries: sample.entries }));
-  const tool = toolOn(disk);
+  writeDiskFile(disk, '/s.db', await buildSnapshot({ rows: [...rows], entries: sample.entries }));
+  const tool = toolContext(disk);
   await restoreSnapshot(tool, { ...restoreDefaults, dataDir: '/ts' });
   const lines: string[] = [];
   return {
@@ -131,7 +131,7 @@ describe('salvage during log replay', () => {
     backend.abandon();
     for (const name of disk.list('/d/db')) if (!name.endsWith('.seg')) disk.unlink(`/d/db/${name}`);
     spoil(disk, '/d/db', 'value 100 ', change, shift);
-    const tool = toolOn(disk);
+    const tool = toolContext(disk);
     await expect(readSnapshotStatus(tool, '/d/db')).rejects.toThrow('--skip-corrupt');
     const lines: string[] = [];
     const { totalKey, revision } = await readSnapshotStatus(
@@ -151,10 +151,10 @@ it.each([
   const dir = '/ts/member/snap/db.store';
   for (const name of disk.list(dir)) if (!name.endsWith('.seg')) disk.unlink(`${dir}/${name}`);
   const path = `${dir}/${disk.list(dir)[0] as string}`;
-  const file = load(disk, path);
+  const file = readDiskFile(disk, path);
   const held = file.subarray(from, from + bytes).toString('latin1');
   file.fill(0, from, from + bytes);
-  store(disk, path, file);
+  writeDiskFile(disk, path, file);
   await expect(readSnapshotStatus(tool, '/ts')).rejects.toThrow('--skip-corrupt');
   await restoreSnapshot(salvaging(), { ...restoreDefaults, path: dir, skipHashCheck: true, dataDir: '/new' });
   expect(lines.length).toBeGreaterThan(0);
@@ -173,7 +173,7 @@ describe('salvage', () => {
     options: { readonly segmentBytes?: number; readonly rewritten?: boolean; readonly crashed?: boolean } = {},
   ): Promise<Disk> {
     const disk = newDisk();
-    const { clock, log } = toolOn(disk);
+    const { clock, log } = toolContext(disk);
     disk.mkdir(dir, 0o700);
     const backend = openBackend({ ...defaultBackendOptions, disk, clock, log, dir, ...options });
     for (let main = 2; main <= 201; main++) {
@@ -204,14 +204,14 @@ describe('salvage', () => {
   /** Changes the first segment. */
   function damage(disk: Disk, change: (file: Buffer, rowAt: (main: number) => number) => unknown): void {
     const path = `${dir}/${disk.list(dir).sort()[0] as string}`;
-    const file = load(disk, path);
+    const file = readDiskFile(disk, path);
     change(file, (main) => file.indexOf(keyOf(main)) - 31);
-    store(disk, path, file);
+    writeDiskFile(disk, path, file);
   }
 
   async function salvaged(disk: Disk): Promise<{ lost: number[]; lines: string[] }> {
     const lines: string[] = [];
-    const tool = { ...toolOn(disk), salvage: new SkippedCorruptionReporter((line) => lines.push(line)) };
+    const tool = { ...toolContext(disk), salvage: new SkippedCorruptionReporter((line) => lines.push(line)) };
     await restoreSnapshot(tool, { ...restoreDefaults, path: dir, skipHashCheck: true, dataDir: '/new' });
     const found = keysIn(disk, '/new/member/snap/db.store');
     return { lost: Array.from({ length: 200 }, (_, i) => i + 2).filter((main) => !found.includes(main)), lines };
@@ -303,11 +303,11 @@ describe('salvage of a corrupt bbolt file', () => {
     const { disk, tool, salvaging, lines } = await restored();
     await migrateToEtcd(tool, { dataDir: '/ts', ...plain, to: '/etcd' });
     const path = '/etcd/member/snap/db';
-    const file = load(disk, path);
+    const file = readDiskFile(disk, path);
     // The page that holds this value says that it is another one.
     const page = Math.floor(file.indexOf('value 200 ') / 4096);
     file.writeUInt32LE(1, page * 4096);
-    store(disk, path, file);
+    writeDiskFile(disk, path, file);
     await expect(readSnapshotStatus(tool, path)).rejects.toThrow(withReason('pageIdMismatch', `page ${page}:`));
     await restoreSnapshot(salvaging(), { ...restoreDefaults, path, skipHashCheck: true, dataDir: '/new' });
     expect(lines).toEqual([mentioning(`${path}: page ${page}:`, 'ID 1')]);
@@ -320,11 +320,11 @@ describe('salvage of a corrupt bbolt file', () => {
     const { disk, tool, salvaging, lines } = await restored();
     await migrateToEtcd(tool, { dataDir: '/ts', ...plain, to: '/etcd' });
     const path = '/etcd/member/snap/db';
-    const file = load(disk, path);
+    const file = readDiskFile(disk, path);
     const key = Buffer.from('00000000000000ca5f0000000000000000', 'hex');
     const at = file.indexOf(key);
     file[at + 2] = 0x70;
-    store(disk, path, file);
+    writeDiskFile(disk, path, file);
     await restoreSnapshot(salvaging(), { ...restoreDefaults, path, skipHashCheck: true, dataDir: '/new' });
     expect(lines).toHaveLength(1);
     expect(keysIn(disk, '/new/member/snap/db.store')).toEqual(

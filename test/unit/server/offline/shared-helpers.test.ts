@@ -18,7 +18,7 @@ import { forceSingleMemberCluster, readSurvivingMember } from '../../../../src/s
 import type { OfflineToolContext } from '../../../../src/server/offline/tool-context.ts';
 import { parentDirPath } from '../../../../src/store/files.ts';
 import { BoltFormatError } from '../../../../src/store/bbolt/bolt-reader.ts';
-import { restoreDefaults, sample, snapshotOf, store, toolOn } from './harness.ts';
+import { restoreDefaults, sample, buildSnapshot, writeDiskFile, toolContext } from './harness.ts';
 import { withReason } from '../../../support/error-reason.ts';
 
 it('parentDirPath and stripTrailingSlashes handle relative, absolute and root paths', () => {
@@ -29,7 +29,7 @@ it('parentDirPath and stripTrailingSlashes handle relative, absolute and root pa
 describe('snapshot file reading', () => {
   const disk = new MemoryDisk(new RealClock());
   const fileOf = (bytes: Uint8Array): DiskFile => {
-    store(disk, '/f', bytes);
+    writeDiskFile(disk, '/f', bytes);
     return disk.open('/f', { write: false });
   };
 
@@ -59,18 +59,18 @@ describe('snapshot file reading', () => {
       bytes.write(begin);
       const why = withReason('backupNotSnapshot', '/f', 'tsetcd backup fetch');
       expect(() => readSnapshotFileLayout(fileOf(bytes))).toThrow(why);
-      await expect(readSnapshotStatus(toolOn(disk), '/f')).rejects.toThrow(why);
+      await expect(readSnapshotStatus(toolContext(disk), '/f')).rejects.toThrow(why);
     },
   );
 
   it('verifies the digest in chunks and reports progress', async () => {
     const database = Buffer.alloc(2 * 1024 * 1024 + 512, 'x');
-    const told: unknown[] = [];
-    const tool = { ...toolOn(disk), progress: (p: unknown) => told.push(p) };
+    const reported: unknown[] = [];
+    const tool = { ...toolContext(disk), progress: (p: unknown) => reported.push(p) };
     const file = fileOf(Buffer.concat([database, createHash('sha256').update(database).digest()]));
     await verifySnapshotDigest(tool, file, readSnapshotFileLayout(file));
     const totalBytes = database.length;
-    expect(told).toEqual(
+    expect(reported).toEqual(
       [1024 * 1024, 2 * 1024 * 1024, totalBytes].map((bytes) => ({ what: 'verify', bytes, totalBytes })),
     );
     await expect(verifySnapshotDigest(tool, file, { databaseBytes: 1e9, digest: Buffer.alloc(32) })).rejects.toThrow(
@@ -156,11 +156,11 @@ describe('offline tool cleanup', () => {
 
   it.each(tools)('%s closes all its files, on success and on failure', async (_name, run) => {
     const disk = new CountingDisk(new RealClock());
-    const tool = toolOn(disk);
-    store(disk, '/s.db', await snapshotOf(sample));
+    const tool = toolContext(disk);
+    writeDiskFile(disk, '/s.db', await buildSnapshot(sample));
     await restoreSnapshot(tool, { ...restoreDefaults, dataDir: '/ts' });
     await migrateToEtcd(tool, { dataDir: '/ts', ...plain, to: '/etcd' });
-    store(disk, '/bad', Buffer.alloc(4096, 1));
+    writeDiskFile(disk, '/bad', Buffer.alloc(4096, 1));
     expect(disk.held.size).toBe(0);
     // Each of them fits some, and is refused by the others.
     for (const at of ['/ts', '/etcd', '/s.db', '/bad', '/none', '/']) {
@@ -172,9 +172,9 @@ describe('offline tool cleanup', () => {
 
   it("checkSnapshotRestorable leaves only the caller's file open", async () => {
     const disk = new CountingDisk(new RealClock());
-    store(disk, '/s.db', await snapshotOf(sample));
+    writeDiskFile(disk, '/s.db', await buildSnapshot(sample));
     const file = disk.open('/s.db', { write: false });
-    expect(await checkSnapshotRestorable(toolOn(disk), file)).toMatchObject({ revision: 6 });
+    expect(await checkSnapshotRestorable(toolContext(disk), file)).toMatchObject({ revision: 6 });
     expect(disk.held).toEqual(new Set([file]));
   });
 });

@@ -9,7 +9,16 @@ import { bucketNames } from '../../../../src/store/backend.ts';
 import { BoltFormatError } from '../../../../src/store/bbolt/bolt-reader.ts';
 import { encodeRevisionKey } from '../../../../src/store/bbolt/revision-key.ts';
 import type { Content } from '../../store/bbolt/harness.ts';
-import { contentOfBackend, newDisk, openAt, restoreDefaults, sample, snapshotOf, store, toolOn } from './harness.ts';
+import {
+  contentOfBackend,
+  newDisk,
+  openAt,
+  restoreDefaults,
+  sample,
+  buildSnapshot,
+  writeDiskFile,
+  toolContext,
+} from './harness.ts';
 
 /** CRC-32C over the name of each bucket and its keys and values, in the order of their bytes. */
 function hashOf(content: Content): number {
@@ -26,8 +35,8 @@ function hashOf(content: Content): number {
 
 it('readSnapshotStatus hashes all buckets of a snapshot file or a data directory', async () => {
   const disk = newDisk();
-  store(disk, '/s.db', await snapshotOf(sample));
-  const tool = toolOn(disk);
+  writeDiskFile(disk, '/s.db', await buildSnapshot(sample));
+  const tool = toolContext(disk);
   expect((await readSnapshotStatus(tool, '/s.db')).hash).toBe(hashOf(sample));
   await restoreSnapshot(tool, restoreDefaults);
   const backend = openAt(disk, '/out/member/snap/db.store');

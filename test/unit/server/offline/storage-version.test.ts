@@ -7,24 +7,24 @@ import {
   type StorageMigrationResult,
   parseTargetVersion,
 } from '../../../../src/server/offline/storage-version.ts';
-import { contentOf, diskFile } from '../../store/bbolt/harness.ts';
-import { etcdAt, type Stored } from './etcd-dir.ts';
-import { load, newDisk, toolOn } from './harness.ts';
+import { readBoltContent, diskFile } from '../../store/bbolt/harness.ts';
+import { writeEtcdDir, type DatabaseSpec } from './etcd-dir.ts';
+import { readDiskFile, newDisk, toolContext } from './harness.ts';
 
 async function etcd(
-  stored: Stored,
+  stored: DatabaseSpec,
 ): Promise<{ disk: MemoryDisk; to: (version: string, force?: boolean) => Promise<StorageMigrationResult> }> {
   const disk = newDisk();
-  await etcdAt(disk, '/e', stored, { terms: [1, 1] });
+  await writeEtcdDir(disk, '/e', stored, { terms: [1, 1] });
   return {
     disk,
     to: (version, force = false) =>
-      migrateStorageVersion(toolOn(disk), { dataDir: '/e', target: parseTargetVersion(version), force }),
+      migrateStorageVersion(toolContext(disk), { dataDir: '/e', target: parseTargetVersion(version), force }),
   };
 }
 
 const metaOf = (disk: MemoryDisk): Record<string, number> => {
-  const { entries } = contentOf(diskFile(load(disk, '/e/member/snap/db')));
+  const { entries } = readBoltContent(diskFile(readDiskFile(disk, '/e/member/snap/db')));
   return Object.fromEntries((entries.meta ?? []).map(([key, value]) => [utf8Text(key), value.length]));
 };
 

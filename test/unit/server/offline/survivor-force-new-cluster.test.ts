@@ -9,8 +9,16 @@ import { restoreSnapshot } from '../../../../src/server/offline/restore.ts';
 import { forceSingleMemberCluster, readSurvivingMember } from '../../../../src/server/offline/survivor.ts';
 import { SimDisk } from '../../../simulation/sim-disk.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
-import { etcdAt, member } from './etcd-dir.ts';
-import { load, restoreDefaults, sample, snapshotOf, store, toolOn, tree } from './harness.ts';
+import { writeEtcdDir, member } from './etcd-dir.ts';
+import {
+  readDiskFile,
+  restoreDefaults,
+  sample,
+  buildSnapshot,
+  writeDiskFile,
+  toolContext,
+  readTree,
+} from './harness.ts';
 import { withReason } from '../../../support/error-reason.ts';
 
 const clock = new RealClock();
@@ -22,17 +30,17 @@ describe('forceSingleMemberCluster on an etcd directory', () => {
   let disk: FaultyDisk;
   beforeEach(async () => {
     disk = new FaultyDisk(clock);
-    await etcdAt(disk, '/e', two, logged);
+    await writeEtcdDir(disk, '/e', two, logged);
   });
 
   it('makes a full safety copy first, discarding a partial one from an earlier attempt', async () => {
-    const before = Object.entries(tree(disk, '/e')).map(([path, hash]) => [path.slice(2), hash]);
+    const before = Object.entries(readTree(disk, '/e')).map(([path, hash]) => [path.slice(2), hash]);
     disk.mkdir('/copy.part/old', 0o700);
-    await forceSingleMemberCluster(toolOn(disk), { ...options, dataDir: '/e/' });
-    expect(Object.entries(tree(disk, '/copy')).map(([path, hash]) => [path.slice(5), hash])).toEqual(before);
+    await forceSingleMemberCluster(toolContext(disk), { ...options, dataDir: '/e/' });
+    expect(Object.entries(readTree(disk, '/copy')).map(([path, hash]) => [path.slice(5), hash])).toEqual(before);
     expect(disk.list('/')).toEqual(['copy', 'e']);
     expect(disk.list('/copy')).toEqual(['member']);
-    expect(await readSurvivingMember(toolOn(disk), '/e', '')).toMatchObject({
+    expect(await readSurvivingMember(toolContext(disk), '/e', '')).toMatchObject({
       memberId: 10n,
       clusterId: 99n,
       lastIndex: 7,
@@ -42,10 +50,10 @@ describe('forceSingleMemberCluster on an etcd directory', () => {
   });
 
   it('reports in advance how much space the safety copy needs', async () => {
-    const files = Object.keys(tree(disk, '/e')).filter((path) => disk.stat(path)?.isDirectory === false);
+    const files = Object.keys(readTree(disk, '/e')).filter((path) => disk.stat(path)?.isDirectory === false);
     const bytes = files.reduce((sum, path) => sum + (disk.stat(path)?.bytes ?? 0), 0);
     disk.mkdir('/e/lost+found', 0o700);
-    expect(await measureRescueCopySpace(toolOn(disk), { dataDir: '/e', walDir: '' })).toEqual({
+    expect(await measureRescueCopySpace(toolContext(disk), { dataDir: '/e', walDir: '' })).toEqual({
       bytes,
       freeBytes: disk.freeBytes(),
     });
@@ -53,25 +61,25 @@ describe('forceSingleMemberCluster on an etcd directory', () => {
   });
 
   it('changes nothing when there is no space for the safety copy', async () => {
-    const before = tree(disk, '/');
+    const before = readTree(disk, '/');
     disk.fault = (op, path) => (op === 'write' && path.startsWith('/copy') ? 'ENOSPC' : undefined);
-    await expect(forceSingleMemberCluster(toolOn(disk), options)).rejects.toThrow(
+    await expect(forceSingleMemberCluster(toolContext(disk), options)).rejects.toThrow(
       withReason('noSpaceForCopy', ' /e ', 'write /copy', 'no space left on device'),
     );
     disk.fault = () => undefined;
-    expect(tree(disk, '/')).toEqual(before);
+    expect(readTree(disk, '/')).toEqual(before);
     expect(disk.list('/')).toEqual(['e']);
   });
 
   it('fails with an error message when the WAL is corrupt or cannot be written', async () => {
     disk.fault = (op, path) => (op === 'write' && path.startsWith('/e/member/wal') ? 'EIO' : undefined);
-    await expect(forceSingleMemberCluster(toolOn(disk), options)).rejects.toMatchObject({ code: 'offline' });
+    await expect(forceSingleMemberCluster(toolContext(disk), options)).rejects.toMatchObject({ code: 'offline' });
     disk.fault = () => undefined;
     const segment = `/e/member/wal/${disk.list('/e/member/wal').find((name) => name.endsWith('.wal')) as string}`;
-    const bytes = load(disk, segment);
+    const bytes = readDiskFile(disk, segment);
     bytes[36] = (bytes[36] as number) ^ 1;
-    store(disk, segment, bytes);
-    await expect(forceSingleMemberCluster(toolOn(disk), options)).rejects.toMatchObject({
+    writeDiskFile(disk, segment, bytes);
+    await expect(forceSingleMemberCluster(toolContext(disk), options)).rejects.toMatchObject({
       code: 'offline',
       message: expect.stringMatching(/^wal: /) as string,
     });
@@ -80,22 +88,22 @@ describe('forceSingleMemberCluster on an etcd directory', () => {
 
 it('forceSingleMemberCluster rejects a store whose received snapshot is not installed', async () => {
   const disk = new FaultyDisk(clock);
-  await etcdAt(disk, '/e', { ...two, index: 1 }, logged);
-  await expect(forceSingleMemberCluster(toolOn(disk), options)).rejects.toThrow(
+  await writeEtcdDir(disk, '/e', { ...two, index: 1 }, logged);
+  await expect(forceSingleMemberCluster(toolContext(disk), options)).rejects.toThrow(
     withReason('snapshotNotInstalled', '/e '),
   );
-  expect((await readSurvivingMember(toolOn(disk), '/e', '')).lastIndex).toBe(6);
+  expect((await readSurvivingMember(toolContext(disk), '/e', '')).lastIndex).toBe(6);
 });
 
 it('forceSingleMemberCluster makes the safety copy and the membership change durable', async () => {
   const disk = new SimDisk({ clock, random: new SeededRandom(1), faults: { crashKeeps: 'nothing' } });
-  await etcdAt(disk, '/e', two, logged);
+  await writeEtcdDir(disk, '/e', two, logged);
   disk.settle();
-  await forceSingleMemberCluster(toolOn(disk), options);
+  await forceSingleMemberCluster(toolContext(disk), options);
   disk.crash();
-  const seen = await readSurvivingMember(toolOn(disk), '/e', '');
+  const seen = await readSurvivingMember(toolContext(disk), '/e', '');
   expect([seen.lastIndex, seen.commit]).toEqual([7, 7]);
-  expect((await readSurvivingMember(toolOn(disk), '/copy', '')).lastIndex).toBe(6);
+  expect((await readSurvivingMember(toolContext(disk), '/copy', '')).lastIndex).toBe(6);
 });
 
 it('forceSingleMemberCluster holds the directory lock until the WAL is written', async () => {
@@ -112,11 +120,11 @@ it('forceSingleMemberCluster holds the directory lock until the WAL is written',
     }
   }
   const disk = new WatchedDisk(clock);
-  store(disk, '/s.db', await snapshotOf(sample));
+  writeDiskFile(disk, '/s.db', await buildSnapshot(sample));
   const initialCluster = 'm1=http://10.0.0.1:2380,m2=http://10.0.0.2:2380';
-  await restoreSnapshot(toolOn(disk), { ...restoreDefaults, dataDir: '/ts', initialCluster });
+  await restoreSnapshot(toolContext(disk), { ...restoreDefaults, dataDir: '/ts', initialCluster });
   disk.free.length = 0;
-  await forceSingleMemberCluster(toolOn(disk), { ...options, dataDir: '/ts' });
+  await forceSingleMemberCluster(toolContext(disk), { ...options, dataDir: '/ts' });
   expect(disk.free.length).toBeGreaterThan(0);
   expect(disk.free).not.toContain(true);
   expect(disk.lock('/ts/member/lock')).toBeDefined();
@@ -124,9 +132,9 @@ it('forceSingleMemberCluster holds the directory lock until the WAL is written',
 
 it('forceSingleMemberCluster writes a ConfChange for the removed member to the WAL', async () => {
   const disk = new FaultyDisk(clock);
-  await etcdAt(disk, '/e', two, logged);
-  await forceSingleMemberCluster(toolOn(disk), options);
+  await writeEtcdDir(disk, '/e', two, logged);
+  await forceSingleMemberCluster(toolContext(disk), options);
   const segment = disk.list('/e/member/wal').find((name) => name.endsWith('.wal')) as string;
   const change = ConfChangeCodec.encode({ id: 0n, type: 1, nodeId: 11n, context: new Uint8Array(0) });
-  expect(load(disk, `/e/member/wal/${segment}`).includes(Buffer.from(change))).toBe(true);
+  expect(readDiskFile(disk, `/e/member/wal/${segment}`).includes(Buffer.from(change))).toBe(true);
 });

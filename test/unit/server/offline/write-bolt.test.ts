@@ -8,9 +8,9 @@ import type { OfflineToolProgress } from '../../../../src/server/offline/tool-co
 import { writeStoreAsBoltFile } from '../../../../src/server/offline/write-bolt.ts';
 import { SimDisk } from '../../../simulation/sim-disk.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
-import { ArrayView, fileOf } from '../../store/bbolt/harness.ts';
-import { database, etcdAt } from './etcd-dir.ts';
-import { load, newDisk, put, store, toolOn } from './harness.ts';
+import { ArrayView, buildBoltFile } from '../../store/bbolt/harness.ts';
+import { database, writeEtcdDir } from './etcd-dir.ts';
+import { readDiskFile, newDisk, put, writeDiskFile, toolContext } from './harness.ts';
 import { withReason } from '../../../support/error-reason.ts';
 
 const clock = new RealClock();
@@ -19,18 +19,18 @@ const db = '/e/member/snap/db';
 
 it('writeStoreAsBoltFile reports increasing progress up to the file size', async () => {
   const disk = newDisk();
-  const told: OfflineToolProgress[] = [];
+  const reported: OfflineToolProgress[] = [];
   const content = database({ index: 2, rows });
   const bytes = await writeStoreAsBoltFile(
-    { ...toolOn(disk), progress: (p) => told.push(p) },
+    { ...toolContext(disk), progress: (p) => reported.push(p) },
     new ArrayView(content),
     '/db',
   );
-  expect(load(disk, '/db').equals(await fileOf(content))).toBe(true);
-  expect(bytes).toBe(load(disk, '/db').length);
-  expect(told.length).toBeGreaterThan(2);
-  expect(told.at(-1)).toEqual({ what: 'copy', bytes, totalBytes: bytes });
-  expect(told.map((p) => p.bytes)).toEqual([...new Set(told.map((p) => p.bytes))].sort((a, b) => a - b));
+  expect(readDiskFile(disk, '/db').equals(await buildBoltFile(content))).toBe(true);
+  expect(bytes).toBe(readDiskFile(disk, '/db').length);
+  expect(reported.length).toBeGreaterThan(2);
+  expect(reported.at(-1)).toEqual({ what: 'copy', bytes, totalBytes: bytes });
+  expect(reported.map((p) => p.bytes)).toEqual([...new Set(reported.map((p) => p.bytes))].sort((a, b) => a - b));
   expect(disk.list('/')).toEqual(['db']);
 });
 
@@ -38,39 +38,39 @@ it.each(['write', 'sync', 'rename'] as const)(
   'defragDataDir keeps the old bbolt file and no temporary file when %s fails',
   async (failing) => {
     const disk = new FaultyDisk(clock);
-    await etcdAt(disk, '/e', { index: 2, rows }, { terms: [1, 1] });
-    const before = load(disk, db);
+    await writeEtcdDir(disk, '/e', { index: 2, rows }, { terms: [1, 1] });
+    const before = readDiskFile(disk, db);
     disk.fault = (op, path) => (op === failing && path.endsWith('db.tmp.new') ? 'ENOSPC' : undefined);
-    await expect(defragDataDir(toolOn(disk), '/e')).rejects.toThrow(
+    await expect(defragDataDir(toolContext(disk), '/e')).rejects.toThrow(
       `Failed to defragment etcd data[/e] (${failing} /e/member/snap/db.tmp.new: no space left on device)`,
     );
     expect(disk.list('/e/member/snap')).toEqual(['db']);
-    expect(load(disk, db).equals(before)).toBe(true);
+    expect(readDiskFile(disk, db).equals(before)).toBe(true);
   },
 );
 
 it('defragDataDir leaves a defragmented bbolt file that survives a power loss', async () => {
   const disk = new SimDisk({ clock, random: new SeededRandom(1), faults: { crashKeeps: 'nothing' } });
-  await etcdAt(disk, '/e', { index: 2, rows }, { terms: [1, 1] });
+  await writeEtcdDir(disk, '/e', { index: 2, rows }, { terms: [1, 1] });
   // Room that nothing uses, as after deletes.
-  store(disk, db, Buffer.concat([load(disk, db), Buffer.alloc(1 << 20)]));
+  writeDiskFile(disk, db, Buffer.concat([readDiskFile(disk, db), Buffer.alloc(1 << 20)]));
   disk.settle();
-  const hash = await computeOfflineHashKv(toolOn(disk), '/e', 0);
-  const { bytesBefore, bytesAfter } = await defragDataDir(toolOn(disk), '/e');
+  const hash = await computeOfflineHashKv(toolContext(disk), '/e', 0);
+  const { bytesBefore, bytesAfter } = await defragDataDir(toolContext(disk), '/e');
   expect(bytesBefore - bytesAfter).toBe(1 << 20);
   disk.crash();
-  expect(load(disk, db).length).toBe(bytesAfter);
-  expect(await computeOfflineHashKv(toolOn(disk), '/e', 0)).toEqual(hash);
+  expect(readDiskFile(disk, db).length).toBe(bytesAfter);
+  expect(await computeOfflineHashKv(toolContext(disk), '/e', 0)).toEqual(hash);
 });
 
 it('defragDataDir rejects a bbolt file with unknown buckets and leaves it unchanged', async () => {
   const disk = newDisk();
-  await etcdAt(disk, '/e', { index: 2, rows }, { terms: [1, 1] });
-  const file = load(disk, db);
+  await writeEtcdDir(disk, '/e', { index: 2, rows }, { terms: [1, 1] });
+  const file = readDiskFile(disk, db);
   file.write('alarn', file.lastIndexOf('alarm'));
-  store(disk, db, file);
-  await expect(defragDataDir(toolOn(disk), '/e')).rejects.toThrow(
+  writeDiskFile(disk, db, file);
+  await expect(defragDataDir(toolContext(disk), '/e')).rejects.toThrow(
     withReason('unknownBuckets', 'Failed to defragment etcd data[/e]', 'alarn'),
   );
-  expect(load(disk, db).equals(file)).toBe(true);
+  expect(readDiskFile(disk, db).equals(file)).toBe(true);
 });

@@ -12,7 +12,7 @@ import { peerIdentityHeaders } from '../../../../src/server/peer/compatibility.t
 import { createPeerNetwork } from '../../../../src/server/peer/peer-network.ts';
 import { raftNotRunningMessage, removedSenderMessage } from '../../../../src/server/peer/transport.ts';
 import type { HttpRequest, HttpResponse } from '../../../../src/wire/http.ts';
-import { configOf } from '../bootstrap/harness.ts';
+import { configFromArgs } from '../bootstrap/harness.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
 it('createPeerNetwork serves its member until closed, then releases timers and threads', () => {
@@ -32,7 +32,7 @@ it('createPeerNetwork serves its member until closed, then releases timers and t
   );
   clock.now = 100_000;
   const side = createPeerNetwork({
-    config: configOf(),
+    config: configFromArgs(),
     clock,
     log: silentLog,
     disk,
@@ -81,18 +81,18 @@ it('createPeerNetwork serves its member until closed, then releases timers and t
     1,
   ]);
   // A member tells which others it has removed when it was forced to go on alone.
-  const told: unknown[] = [];
+  const reported: unknown[] = [];
   const ask = (): void =>
     side.handler(
       { method: 'GET', path: '/members/own-id', headers: new Map() } as unknown as HttpRequest,
       {
         head: (_status: number, sent: Record<string, string>) =>
-          told.push(sent['x-forced-out'], sent['x-gone-on-without']),
+          reported.push(sent['x-forced-out'], sent['x-gone-on-without']),
         end: () => undefined,
       } as unknown as HttpResponse,
     );
   ask();
-  expect(told).toEqual(['2 90', undefined]);
+  expect(reported).toEqual(['2 90', undefined]);
   // A snapshot that begins has a disk thread started.
   const headers = new Map(
     Object.entries(peerIdentityHeaders({ ...transport.own, memberId: 2n })).map(([name, value]) => [

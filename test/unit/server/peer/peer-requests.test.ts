@@ -24,7 +24,7 @@ import {
 import { StoreCorruptError } from '../../../../src/store/backend.ts';
 import { decodeRevisionTimes } from '../../../../src/store/times/times-file.ts';
 import { RevisionTimesTable } from '../../../../src/store/times/times-table.ts';
-import { own, PeerPort } from './exchange.ts';
+import { localIdentity, PeerPort } from './peer-port.ts';
 
 const timeoutMs = 1000;
 /** What `request` is told, as one value. */
@@ -73,7 +73,7 @@ describe('peer request for revision times', () => {
   const port = new PeerPort({});
   port.times.add(5, 100, 'ann');
   port.times.add(9, 200, 'bob');
-  const ask = (client: PeerClient, clusterId = own.clusterId): Buffer | 'unknown' | undefined =>
+  const ask = (client: PeerClient, clusterId = localIdentity.clusterId): Buffer | 'unknown' | undefined =>
     told<Buffer | 'unknown' | undefined>((done) =>
       fetchPeerRevisionTimes(client, { from: 3, clusterId, timeoutMs }, done),
     )[0];
@@ -106,7 +106,7 @@ describe('peer HashKV request', () => {
           ),
       },
     });
-  const ask = (client: PeerClient, clusterId = own.clusterId): unknown =>
+  const ask = (client: PeerClient, clusterId = localIdentity.clusterId): unknown =>
     told<unknown>((done) => fetchPeerHashKv(client, { rev: 5, clusterId, timeoutMs }, done))[0];
 
   it('returns the hash with its revision and compaction revision', () => {
@@ -144,7 +144,7 @@ describe('peer HashKV request', () => {
     } as unknown as PeerClient;
     const newest = (client: PeerClient, from: number): unknown =>
       told<unknown>((done) =>
-        fetchPeerRevision(client, { from, clusterId: own.clusterId, timeoutMs, readTimeoutMs: 60_000 }, done),
+        fetchPeerRevision(client, { from, clusterId: localIdentity.clusterId, timeoutMs, readTimeoutMs: 60_000 }, done),
       )[0];
     expect([newest(etcd, 10), newest(etcd, 8), newest(etcd, 2)]).toEqual([9, 9, 9]);
     expect(newest(etcd, 20)).toBe(19);
@@ -193,7 +193,7 @@ describe('peer request for a stored row', () => {
       return main === 7 ? Uint8Array.of(main, sub, 0xff) : undefined;
     },
   );
-  const ask = (main: number, client = port.client, from = own): unknown =>
+  const ask = (main: number, client = port.client, from = localIdentity): unknown =>
     told<unknown>((done) => fetchPeerRow(client, { own: from, revision: { main, sub: 2 }, timeoutMs }, done))[0];
 
   it('returns the raw bytes, or false if the row is missing or corrupt', () => {
@@ -203,7 +203,7 @@ describe('peer request for a stored row', () => {
   });
 
   it('returns no row from another cluster or from an etcd', () => {
-    expect(ask(7, port.client, { ...own, clusterId: 5n })).toBeUndefined();
+    expect(ask(7, port.client, { ...localIdentity, clusterId: 5n })).toBeUndefined();
     expect(ask(7, answering(404))).toBe(false);
   });
 

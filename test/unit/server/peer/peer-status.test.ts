@@ -8,20 +8,20 @@ import { FakeClock } from '../../../support/fake-clock.ts';
 
 it('PeerStatus is active from the first success until the next failure', () => {
   const clock = new FakeClock();
-  const told: unknown[] = [];
+  const reported: unknown[] = [];
   const log = {
     ...silentLog,
-    info: (message: string, fields?: object) => void told.push([message, fields]),
-    warn: (message: string, fields?: object) => void told.push([message, fields]),
+    info: (message: string, fields?: object) => void reported.push([message, fields]),
+    warn: (message: string, fields?: object) => void reported.push([message, fields]),
   };
   const status = new PeerStatus({ clock, log, local: 1n, id: 2n, metrics: new PeerMetrics(new MetricsRegistry()) });
   status.down('dial', 'away');
-  expect([status.since, told]).toEqual([undefined, []]);
+  expect([status.since, reported]).toEqual([undefined, []]);
   for (clock.now = 5; clock.now < 8; clock.now++) status.up();
-  expect([status.since, told]).toEqual([5, [['peer became active', { 'peer-id': 2n }]]]);
+  expect([status.since, reported]).toEqual([5, [['peer became active', { 'peer-id': 2n }]]]);
   status.down('write', 'EPIPE');
   status.down('write', 'away');
-  expect([status.since, told.slice(1)]).toEqual([
+  expect([status.since, reported.slice(1)]).toEqual([
     undefined,
     [['peer became inactive (message send to peer failed)', { 'peer-id': 2n, error: 'failed to write (EPIPE)' }]],
   ]);

@@ -6,18 +6,18 @@ import { PeerClient } from '../../../../src/server/peer/peer-client.ts';
 import { PeerMetrics } from '../../../../src/server/peer/peer-metrics.ts';
 import { Peer } from '../../../../src/server/peer/peer.ts';
 import type { HttpResponse } from '../../../../src/wire/http.ts';
-import { nobody } from '../../../support/nobody.ts';
+import { unreachableEndpoint } from '../../../support/unreachable-endpoint.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
 it('Peer becomes inactive and is reported unreachable when the remote end closes a stream', () => {
-  const told: unknown[] = [];
+  const reported: unknown[] = [];
   const warn = (message: string, fields?: Record<string, unknown>): void =>
-    void told.push([message, fields?.['error']]);
+    void reported.push([message, fields?.['error']]);
   const unreachable: bigint[] = [];
   const peer = new Peer({
     id: 2n,
     own: { memberId: 1n, clusterId: 9n, serverVersion: '3.7.1', peerUrls: () => [] },
-    client: new PeerClient({ urls: [`http://${nobody}`], dialMs: 1000, lookup: () => undefined }),
+    client: new PeerClient({ urls: [`http://${unreachableEndpoint}`], dialMs: 1000, lookup: () => undefined }),
     clock: new FakeClock(),
     log: { ...silentLog, warn },
     metrics: new PeerMetrics(new MetricsRegistry()),
@@ -37,7 +37,7 @@ it('Peer becomes inactive and is reported unreachable when the remote end closes
   expect(peer.status.since).toBe(0);
   peer.detach('message', response, 'the peer closed the stream');
   expect(peer.status.since).toBeUndefined();
-  expect(told).toEqual([
+  expect(reported).toEqual([
     ['peer became inactive (message send to peer failed)', 'failed to write stream (the peer closed the stream)'],
     ['lost TCP streaming connection with remote peer', 'the peer closed the stream'],
   ]);
@@ -45,5 +45,5 @@ it('Peer becomes inactive and is reported unreachable when the remote end closes
   // An end of its own making is no news.
   peer.attach('message', response);
   peer.stop();
-  expect(told).toHaveLength(2);
+  expect(reported).toHaveLength(2);
 });

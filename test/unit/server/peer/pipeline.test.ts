@@ -10,11 +10,11 @@ import { PeerPostPipeline } from '../../../../src/server/peer/pipeline.ts';
 type Done = (error: Error | undefined, answer: PeerHttpResponse | undefined) => void;
 
 let posts: { readonly options: PeerRequestOptions; readonly done: Done; cancelled: boolean }[];
-let told: string[];
+let reported: string[];
 let pipeline: PeerPostPipeline;
 
 beforeEach(() => {
-  [posts, told] = [[], []];
+  [posts, reported] = [[], []];
   const ask = (options: PeerRequestOptions, done: Done): { cancel(): void } => {
     const post = { options, done, cancelled: false };
     posts.push(post);
@@ -25,11 +25,11 @@ beforeEach(() => {
     peer: 2n,
     client: { request: ask } as unknown as PeerClient,
     log: silentLog,
-    onUp: () => told.push('up'),
-    onDown: (what, error) => told.push(`down: ${what} ${error}`),
-    onSent: (bytes) => told.push(`sent ${bytes > 0}`),
-    onFailed: () => told.push('failed'),
-    onRemoved: () => told.push('removed'),
+    onUp: () => reported.push('up'),
+    onDown: (what, error) => reported.push(`down: ${what} ${error}`),
+    onSent: (bytes) => reported.push(`sent ${bytes > 0}`),
+    onFailed: () => reported.push('failed'),
+    onRemoved: () => reported.push('removed'),
   });
 });
 
@@ -55,7 +55,7 @@ it('PeerPostPipeline keeps four POSTs in flight and starts the next when one com
   expect(posts.length).toBe(5);
   posts[1]?.done(new Error('away'), undefined);
   expect(posts.length).toBe(6);
-  expect(told).toEqual(['up', 'sent true', 'down: write away', 'failed']);
+  expect(reported).toEqual(['up', 'sent true', 'down: write away', 'failed']);
 });
 
 describe('PeerPostPipeline queue', () => {
@@ -82,13 +82,13 @@ it.each([
 ])('PeerPostPipeline treats %i "%s" as a failure (member removed: %s)', (status, text, removed) => {
   pipeline.send(message());
   posts[0]?.done(undefined, answer(status, text));
-  expect(told).toEqual([...(removed ? ['removed'] : []), `down: write ${text}`, 'failed']);
+  expect(reported).toEqual([...(removed ? ['removed'] : []), `down: write ${text}`, 'failed']);
 });
 
 it('PeerPostPipeline does not report this member as removed on 403 for a relayed message', () => {
   pipeline.send({ ...message(), from: 3n });
   posts[0]?.done(undefined, answer(403, 'cannot process message from removed member'));
-  expect(told).toEqual(['down: write cannot process message from removed member', 'failed']);
+  expect(reported).toEqual(['down: write cannot process message from removed member', 'failed']);
 });
 
 it('PeerPostPipeline.stop cancels requests in flight and ignores late responses', () => {
@@ -96,7 +96,7 @@ it('PeerPostPipeline.stop cancels requests in flight and ignores late responses'
   pipeline.stop();
   expect(posts.map((p) => p.cancelled)).toEqual([true, true, true, true]);
   posts[0]?.done(undefined, answer(204));
-  expect([pipeline.send(message()), posts.length, told]).toEqual([false, 4, []]);
+  expect([pipeline.send(message()), posts.length, reported]).toEqual([false, 4, []]);
 });
 
 it('PeerPostPipeline accepts another message when exactly 64 MiB are queued', () => {

@@ -8,9 +8,9 @@ import { newRaftMessage } from '../../../../src/raft/message.ts';
 import { MessageType } from '../../../../src/raft/types.ts';
 import { peerIdentityHeaders } from '../../../../src/server/peer/compatibility.ts';
 import { raftNotRunningMessage, removedSenderMessage } from '../../../../src/server/peer/transport.ts';
-import { own, PeerPort } from './exchange.ts';
+import { localIdentity, PeerPort } from './peer-port.ts';
 
-const peer = peerIdentityHeaders({ ...own, memberId: 2n });
+const peer = peerIdentityHeaders({ ...localIdentity, memberId: 2n });
 const clusterId = { 'X-Etcd-Cluster-Id': '9c' };
 
 it('GET /members returns the member list with the cluster ID header', () => {

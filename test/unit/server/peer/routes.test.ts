@@ -10,7 +10,7 @@ import {
   type RaftMessageRejection,
   removedSenderMessage,
 } from '../../../../src/server/peer/transport.ts';
-import { own, PeerPort } from './exchange.ts';
+import { localIdentity, PeerPort } from './peer-port.ts';
 import { createPeerRoutes, type PeerRoutesOptions } from '../../../../src/server/peer/routes.ts';
 import type { HttpRequest, HttpResponse } from '../../../../src/wire/http.ts';
 
@@ -33,7 +33,7 @@ it('the peer probing route returns OK and the current time', () => {
 });
 
 const from = (memberId: bigint, more: object = {}): Record<string, string> => ({
-  ...peerIdentityHeaders({ ...own, memberId }),
+  ...peerIdentityHeaders({ ...localIdentity, memberId }),
   ...more,
 });
 

@@ -15,7 +15,7 @@ import type { StoreFiles } from '../../../../src/store/backend.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
 import type { HttpRequest } from '../../../../src/wire/http.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
-import { compare, drawOp, drive, Model, open, settle } from '../../store/revlog/harness.ts';
+import { compare, randomOp, applyOp, Model, open, settle } from '../../store/revlog/harness.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
 export const snapshotOf = (index: number, term = 2): Message => ({
@@ -42,9 +42,9 @@ export class Leader {
 
   change(changes: number): void {
     for (let i = 0; i < changes; i++) {
-      const op = drawOp(this.random, this.model, { keys: 100, valueBytes: 300 });
+      const op = randomOp(this.random, this.model, { keys: 100, valueBytes: 300 });
       this.model.apply(op);
-      drive(this.backend, op, this.model.index);
+      applyOp(this.backend, op, this.model.index);
       if (i % 50 === 0) while (this.clock.step(100));
     }
   }
@@ -121,8 +121,8 @@ export class Receiver {
     });
   }
 
-  begin(): Delivered {
-    return new Delivered(this);
+  begin(): Delivery {
+    return new Delivery(this);
   }
 
   /** Has disk and timers do what is due within a second. */
@@ -142,7 +142,7 @@ export class Receiver {
 }
 
 /** One request. */
-export class Delivered {
+export class Delivery {
   readonly outcomes: Outcome[] = [];
   begun = 0;
   arrived = 0;

@@ -47,7 +47,7 @@ const url = 'http://b:1';
 let connects: boolean;
 let clock: FakeClock;
 let dials: Dial[];
-let told: string[];
+let reported: string[];
 /** Errors that the log names. */
 let warnings: unknown[];
 let messages: Message[];
@@ -57,7 +57,7 @@ let reader: PeerStreamReader;
 
 beforeEach(() => {
   clock = new FakeClock();
-  [dials, told, warnings, messages, received, refuses, connects] = [[], [], [], [], 0, undefined, true];
+  [dials, reported, warnings, messages, received, refuses, connects] = [[], [], [], [], 0, undefined, true];
   const open = (to: string, options: Dial['options']): ClientRequest => {
     expect(to).toBe(url);
     if (refuses !== undefined) throw refuses;
@@ -69,15 +69,15 @@ beforeEach(() => {
     kind: 'message',
     own: { memberId: 0x1an, clusterId: 0x9cn, serverVersion: '3.7.1', peerUrls: () => ['http://a:1'] },
     peer: 0x2bn,
-    client: { url, open, failed: (failed: string) => told.push(`failed ${failed}`) } as unknown as PeerClient,
+    client: { url, open, failed: (failed: string) => reported.push(`failed ${failed}`) } as unknown as PeerClient,
     clock,
     log: { ...silentLog, warn: (_message, fields) => void warnings.push(fields?.['error']) },
     readTimeoutMs: 5000,
     onMessage: (m) => messages.push(m),
-    onUp: () => told.push('up'),
-    onDown: (what, error) => told.push(`${what}: ${error}`),
+    onUp: () => reported.push('up'),
+    onDown: (what, error) => reported.push(`${what}: ${error}`),
     onReceived: (bytes) => (received += bytes),
-    onRemoved: () => told.push('removed'),
+    onRemoved: () => reported.push('removed'),
   });
   reader.start();
 });
@@ -98,18 +98,18 @@ const lost = (what: string): string[] => [`failed ${url}`, what];
 it('PeerStreamReader sends the sender, receiver and cluster IDs when dialling', () => {
   expect(last().options).toMatchObject({ method: 'GET', path: '/raft/stream/message/1a' });
   expect(last().options.headers).toMatchObject({ 'X-Server-From': '1a', 'X-Raft-To': '2b', 'X-Etcd-Cluster-ID': '9c' });
-  expect([last().ended, told]).toEqual([true, []]);
+  expect([last().ended, reported]).toEqual([true, []]);
 });
 
 it('PeerStreamReader delivers messages and redials when the peer ends the stream', () => {
   const stream = last().answer(200);
-  expect(told).toEqual(['up']);
+  expect(reported).toEqual(['up']);
   const bytes = framed(7);
   runTo(1000);
   stream.emit('data', bytes);
   expect([messages.map((m) => m.index), received]).toEqual([[7], bytes.length]);
   stream.emit('end');
-  expect(told).toEqual(['up', ...lost('read stream Message: EOF')]);
+  expect(reported).toEqual(['up', ...lost('read stream Message: EOF')]);
   expect([dials.length, last().destroyed]).toEqual([1, true]);
   // The last dial is long ago, so that the next one need not wait.
   runTo(1000);
@@ -118,7 +118,7 @@ it('PeerStreamReader delivers messages and redials when the peer ends the stream
   stream.emit('data', framed(8));
   stream.emit('aborted');
   dials[0]?.emit('error', new Error('late'));
-  expect([messages.length, told.length, dials.length]).toEqual([1, 3, 2]);
+  expect([messages.length, reported.length, dials.length]).toEqual([1, 3, 2]);
 });
 
 it.each<[string, (dial: Dial, stream: EventEmitter) => unknown, string]>([
@@ -132,7 +132,7 @@ it.each<[string, (dial: Dial, stream: EventEmitter) => unknown, string]>([
   ],
 ])('PeerStreamReader reports a read error when the stream %s', (_, end, error) => {
   end(last(), last().answer(200));
-  expect(told).toEqual(['up', ...lost(`read stream Message: ${error}`)]);
+  expect(reported).toEqual(['up', ...lost(`read stream Message: ${error}`)]);
 });
 
 it('PeerStreamReader dials at most ten times per second', () => {
@@ -144,7 +144,7 @@ it('PeerStreamReader dials at most ten times per second', () => {
     expect(dials).toHaveLength(i + 1);
   }
   // Two heads of one failure are one.
-  expect(told).toEqual(Array.from({ length: 3 }, () => lost(`${dialling}: away`)).flat());
+  expect(reported).toEqual(Array.from({ length: 3 }, () => lost(`${dialling}: away`)).flat());
 });
 
 it('PeerStreamReader does not apply the read timeout while it is still connecting', () => {
@@ -152,23 +152,23 @@ it('PeerStreamReader does not apply the read timeout while it is still connectin
   last().emit('error', new Error('away'));
   runTo(100);
   runTo(9000);
-  expect([dials.length, told.length]).toEqual([2, 2]);
+  expect([dials.length, reported.length]).toEqual([2, 2]);
   last().emit('socket');
   runTo(13_000);
   last().answer(200);
-  expect([dials.length, told.at(-1)]).toEqual([2, 'up']);
+  expect([dials.length, reported.at(-1)]).toEqual([2, 'up']);
 });
 
 it('PeerStreamReader reports a failure and retries when dialling throws', () => {
   last().emit('error', new Error('away'));
   refuses = new Error('Invalid URL');
   runTo(100);
-  expect(told.slice(2)).toEqual(lost(`${dialling}: Invalid URL`));
+  expect(reported.slice(2)).toEqual(lost(`${dialling}: Invalid URL`));
   refuses = undefined;
   runTo(200);
   expect(dials).toHaveLength(2);
   last().answer(200);
-  expect(told.at(-1)).toBe('up');
+  expect(reported.at(-1)).toBe('up');
 });
 
 describe('PeerStreamReader dial', () => {
@@ -181,38 +181,38 @@ describe('PeerStreamReader dial', () => {
   ])('fails on status %i with body %j', (status, text, error) => {
     const response = last().answer(status);
     response.emit('data', text);
-    expect(told).toEqual([]);
+    expect(reported).toEqual([]);
     response.emit('end');
-    expect(told).toEqual([...(status === 410 ? ['removed'] : []), ...lost(`${dialling}: ${error}`)]);
+    expect(reported).toEqual([...(status === 410 ? ['removed'] : []), ...lost(`${dialling}: ${error}`)]);
   });
 
   it('reads about 1 KiB of an error body and handles a reset while reading it', () => {
     const response = last().answer(404);
     for (const part of ['a'.repeat(1023), 'bb', 'cc']) response.emit('data', part);
     response.emit('end');
-    expect(told[1]).toBe(`${dialling}: ${'a'.repeat(1023)}bb`);
+    expect(reported[1]).toBe(`${dialling}: ${'a'.repeat(1023)}bb`);
     runTo(100);
     last().answer(404).emit('error', new Error('ECONNRESET'));
-    expect(told[3]).toBe(`${dialling}: ECONNRESET`);
+    expect(reported[3]).toBe(`${dialling}: ECONNRESET`);
   });
 
   it.each([{}, { 'x-server-version': '2.0.9' }])(
     'fails when the peer version does not support streams (%j)',
     (headers) => {
       last().answer(200, headers);
-      expect(told).toEqual(lost(`${dialling}: stream type is unsupported by the peer`));
+      expect(reported).toEqual(lost(`${dialling}: stream type is unsupported by the peer`));
     },
   );
 
   it('times out without a response and ignores a late one', () => {
     runTo(5000);
-    expect(told).toEqual([]);
+    expect(reported).toEqual([]);
     runTo(6250);
-    expect(told).toEqual(lost(`${dialling}: i/o timeout`));
+    expect(reported).toEqual(lost(`${dialling}: i/o timeout`));
     expect(dials.map((d) => d.destroyed)).toEqual([true, false]);
     // An answer to a dial that was given up is nobody's.
     dials[0]?.answer(200);
-    expect(told).toHaveLength(2);
+    expect(reported).toHaveLength(2);
   });
 });
 
@@ -223,23 +223,23 @@ describe('PeerStreamReader after a read timeout', () => {
     runTo(5000);
     expect(dials).toHaveLength(1);
     runTo(6250);
-    expect(told).toEqual(['up', ...lost('read stream Message: i/o timeout')]);
+    expect(reported).toEqual(['up', ...lost('read stream Message: i/o timeout')]);
     expect(dials.map((d) => d.destroyed)).toEqual([false, false]);
   });
 
   it('keeps reading the old stream and does not report its end as another failure', () => {
     silent.emit('data', framed(3));
     expect(messages.map((m) => m.index)).toEqual([3]);
-    const before = told.length;
+    const before = reported.length;
     silent.emit('end');
-    expect([told.length, dials.map((d) => d.destroyed)]).toEqual([before, [true, false]]);
+    expect([reported.length, dials.map((d) => d.destroyed)]).toEqual([before, [true, false]]);
     silent.emit('data', framed(4));
     expect(messages).toHaveLength(1);
   });
 
   it('closes the old stream once a new one is established', () => {
     last().answer(200);
-    expect([dials.map((d) => d.destroyed), told.at(-1)]).toEqual([[true, false], 'up']);
+    expect([dials.map((d) => d.destroyed), reported.at(-1)]).toEqual([[true, false], 'up']);
     reader.stop();
     expect(clock.step()).toBe(false);
   });
@@ -274,7 +274,7 @@ it('PeerStreamReader restarts the read timeout when response headers arrive', ()
   runTo(8000);
   stream.emit('data', framed(1));
   runTo(12_000);
-  expect([messages.length, told, dials.length]).toEqual([1, ['up'], 1]);
+  expect([messages.length, reported, dials.length]).toEqual([1, ['up'], 1]);
 });
 
 it('PeerStreamReader keeps a stream open while data arrives within the timeout', () => {
@@ -283,7 +283,7 @@ it('PeerStreamReader keeps a stream open while data arrives within the timeout',
     runTo(ms);
     stream.emit('data', framed(ms));
   }
-  expect([messages.length, told]).toEqual([10, ['up']]);
+  expect([messages.length, reported]).toEqual([10, ['up']]);
 });
 
 describe('PeerStreamReader.stop', () => {
@@ -291,7 +291,7 @@ describe('PeerStreamReader.stop', () => {
     const stream = last().answer(200);
     reader.stop();
     stream.emit('aborted');
-    expect([last().destroyed, told, clock.step(), dials.length]).toEqual([true, ['up'], false, 1]);
+    expect([last().destroyed, reported, clock.step(), dials.length]).toEqual([true, ['up'], false, 1]);
   });
 
   it('cancels a scheduled redial', () => {
@@ -311,14 +311,14 @@ it("PeerStreamReader does not apply an ended stream's timeout to the next stream
     runTo(ms);
     stream.emit('data', framed(ms));
   }
-  expect([dials.length, told]).toEqual([2, ['up', ...lost('read stream Message: EOF'), 'up']]);
+  expect([dials.length, reported]).toEqual([2, ['up', ...lost('read stream Message: EOF'), 'up']]);
 });
 
 it('PeerStreamReader closes a stream that timed out while the process was paused', () => {
   last().answer(200);
   clock.now = 7000;
   clock.step();
-  expect([last().destroyed, told]).toEqual([true, ['up', ...lost('read stream Message: i/o timeout')]]);
+  expect([last().destroyed, reported]).toEqual([true, ['up', ...lost('read stream Message: i/o timeout')]]);
 });
 
 it('PeerStreamReader logs a repeated error once, and again after a successful connection', () => {
@@ -339,5 +339,5 @@ it('PeerStreamReader decodes an error body that is split inside a UTF-8 characte
   response.write(bytes.subarray(0, 2));
   response.end(bytes.subarray(2));
   await ended;
-  expect(told).toEqual(lost(`${dialling}: für`));
+  expect(reported).toEqual(lost(`${dialling}: für`));
 });

@@ -22,7 +22,7 @@ class Response {
 }
 
 let clock: FakeClock;
-let told: string[];
+let reported: string[];
 let sent: number[];
 let writer: PeerStreamWriter;
 let response: Response;
@@ -30,13 +30,13 @@ const asHttp = (r: Response): HttpResponse => r as unknown as HttpResponse;
 
 beforeEach(() => {
   clock = new FakeClock();
-  [told, sent] = [[], []];
+  [reported, sent] = [[], []];
   writer = new PeerStreamWriter({
     kind: 'message',
     clock,
     writeTimeoutMs: 5000,
-    onUp: () => told.push('up'),
-    onDown: (error) => told.push(error),
+    onUp: () => reported.push('up'),
+    onDown: (error) => reported.push(error),
     onSent: (bytes) => sent.push(bytes),
   });
   response = new Response();
@@ -56,9 +56,9 @@ it('PeerStreamWriter rejects messages while detached and sends a heartbeat on at
   writer.flush();
   writer.heartbeat();
   writer.close('nothing');
-  expect(told).toEqual([]);
+  expect(reported).toEqual([]);
   writer.attach(asHttp(response));
-  expect([writer.attached, told, response.writes.length]).toEqual([true, ['up'], 1]);
+  expect([writer.attached, reported, response.writes.length]).toEqual([true, ['up'], 1]);
 });
 
 it('PeerStreamWriter batches messages into one write per flush', () => {
@@ -118,7 +118,7 @@ describe('PeerStreamWriter with a slow peer', () => {
     beatAt(9000, unsent());
     expect(response.aborted).toBe(false);
     beatAt(9001, unsent());
-    expect([response.aborted, writer.attached, told]).toEqual([true, false, ['up', 'i/o timeout']]);
+    expect([response.aborted, writer.attached, reported]).toEqual([true, false, ['up', 'i/o timeout']]);
   });
 
   it('keeps the stream when only the last write is buffered at each check, as with TLS', () => {
@@ -146,9 +146,9 @@ it('PeerStreamWriter replaces an old stream with a new one and ignores the old o
   writer.attach(asHttp(newer));
   expect(response.aborted).toBe(true);
   writer.detach(asHttp(response), 'closed');
-  expect([writer.attached, told]).toEqual([true, ['up', 'up']]);
+  expect([writer.attached, reported]).toEqual([true, ['up', 'up']]);
   writer.detach(asHttp(newer), 'closed');
-  expect([writer.attached, told.at(-1), newer.aborted]).toEqual([false, 'closed', false]);
+  expect([writer.attached, reported.at(-1), newer.aborted]).toEqual([false, 'closed', false]);
 });
 
 it('PeerStreamWriter restarts the write timeout for a newly attached stream', () => {
@@ -156,7 +156,7 @@ it('PeerStreamWriter restarts the write timeout for a newly attached stream', ()
   newer.bufferedBytes = 100;
   clock.now = 100_000;
   writer.attach(asHttp(newer));
-  expect([writer.attached, newer.aborted, told]).toEqual([true, false, ['up']]);
+  expect([writer.attached, newer.aborted, reported]).toEqual([true, false, ['up']]);
 });
 
 it('PeerStreamWriter keeps a stream open while 20 MB drain at 2 Mbit/s', () => {
@@ -176,7 +176,7 @@ it('PeerStreamWriter keeps a stream open while 20 MB drain at 2 Mbit/s', () => {
     }
     writer.heartbeat();
   }
-  expect(told).toEqual(['up']);
+  expect(reported).toEqual(['up']);
 });
 
 it('PeerStreamWriter waits a minute for a blocked socket while the inbound streams work', () => {

@@ -4,11 +4,11 @@ import { KV, Watch } from '../../../../src/api/gen/methods.ts';
 import { Code } from '../../../../src/api/status.ts';
 import { createGrpcCallLogger } from '../../../../src/server/proxy/call-log.ts';
 import type { CompletedCallInfo } from '../../../../src/wire/observer.ts';
-import { keptLog } from '../bootstrap/harness.ts';
+import { recordingLog } from '../bootstrap/harness.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
 it('createGrpcCallLogger logs the start and end of a call and notifies the wrapped observer', () => {
-  const { log, lines } = keptLog();
+  const { log, lines } = recordingLog();
   const counted: unknown[] = [];
   const inner = {
     started: () => void counted.push('started'),
@@ -60,7 +60,7 @@ it.each([
   ],
   ['error', [Code.Unknown, Code.Unimplemented, Code.Internal, Code.DataLoss]],
 ] as const)('createGrpcCallLogger logs at level %s for the status codes %j', (level, codes) => {
-  const { log, lines } = keptLog();
+  const { log, lines } = recordingLog();
   const inner = { started() {}, handled() {}, received() {}, sent() {} };
   const observer = createGrpcCallLogger({ method: () => inner }, log, new FakeClock({ startMs: 1000 })).method(
     KV.range as never,

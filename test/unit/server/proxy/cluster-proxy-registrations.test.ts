@@ -6,7 +6,7 @@ import { silentLog } from '../../../../src/base/log.ts';
 import { ClusterProxy } from '../../../../src/server/proxy/cluster-proxy.ts';
 import { GrpcHandlerTable } from '../../../../src/wire/call.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
-import { callAt, turns } from './fake-members.ts';
+import { callUnary, flushTasks } from './fake-members.ts';
 
 let clock: FakeClock;
 /** What the members are asked, in order. */
@@ -55,9 +55,9 @@ async function start(): Promise<{ readonly proxy: ClusterProxy; readonly members
   } as unknown as ConstructorParameters<typeof ClusterProxy>[0]);
   const table = new GrpcHandlerTable();
   proxy.register(table);
-  await turns();
+  await flushTasks();
   const members = (): string[] => {
-    const list = callAt(table, Cluster.memberList, {}).response?.['members'] as {
+    const list = callUnary(table, Cluster.memberList, {}).response?.['members'] as {
       name: string;
       clientURLs: string[];
     }[];
@@ -67,7 +67,7 @@ async function start(): Promise<{ readonly proxy: ClusterProxy; readonly members
 }
 async function tell(...events: readonly object[]): Promise<void> {
   watch.write({ events });
-  await turns();
+  await flushTasks();
 }
 
 it('ClusterProxy lists registered proxies and watches for changes from the next revision', async () => {
@@ -88,7 +88,7 @@ it('ClusterProxy lists registered proxies and watches for changes from the next 
   await tell({ type: 1, kv: kv('p/b') }, { type: 1, kv: kv('p/c') });
   expect(members()).toEqual(['edge@self:1']);
   await proxy.close();
-  await turns();
+  await flushTasks();
   expect([cancelled, asked.length]).toEqual([1, 2]);
 });
 
@@ -103,13 +103,13 @@ it('ClusterProxy reloads registrations one second after a failed read or an ende
     const before = clock.mono();
     clock.fire();
     clock.fire();
-    await turns();
+    await flushTasks();
     return clock.mono() - before;
   };
   expect([await pause(), asked.length, members()]).toEqual([1000, 3, ['ann@a:1']]);
   stored = [kv('p/b', named('b:1', 'bob'))];
   watch.end();
-  await turns();
+  await flushTasks();
   expect([asked.length, members()]).toEqual([3, ['ann@a:1']]);
   expect([await pause(), asked.length, members()]).toEqual([1000, 5, ['bob@b:1']]);
   await proxy.close();

@@ -8,17 +8,17 @@ import type { GrpcHandlerTable, CallPeerInfo, StreamCall, UnaryCall } from '../.
 import type { CallOptions, ClientStream } from '../../../../src/wire/channel.ts';
 
 /** What was begun in this turn has come as far as it can without an answer. */
-export async function turns(): Promise<void> {
+export async function flushTasks(): Promise<void> {
   for (let i = 0; i < 5; i++) await new Promise((resolve) => setImmediate(resolve));
 }
 
 /** A call that the members were asked. */
-export interface Asked {
+export interface RecordedCall {
   readonly method: string;
   readonly request: Record<string, unknown>;
   readonly options: CallOptions;
-  answer(response?: object): Promise<void>;
-  refuse(status: Status): Promise<void>;
+  respond(response?: object): Promise<void>;
+  reject(status: Status): Promise<void>;
 }
 
 /** A stream that the members were asked for. */
@@ -56,26 +56,26 @@ export class MemberStream implements ClientStream<unknown, unknown> {
   }
 
   /** A message of the member, as it would come over a network. */
-  say(message: object): void {
+  respond(message: object): void {
     const { response } = this.method;
     this.onMessage?.(response.decode(response.encode(message as never)));
   }
   async end(status: Status): Promise<void> {
     this.ended = true;
     this.onEnd?.(status);
-    await turns();
+    await flushTasks();
   }
 }
 
 export class FakeMembers implements CallLayer {
   endpoints: readonly string[] = ['member'];
   closed = false;
-  readonly calls: Asked[] = [];
+  readonly calls: RecordedCall[] = [];
   readonly streams: MemberStream[] = [];
   /** How often a stream was told to have failed. */
   failures = 0;
   /** Refuses new streams. */
-  away: Status | Error | undefined;
+  unreachable: Status | Error | undefined;
 
   call<Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>, options: CallOptions = {}): Promise<Res> {
     return new Promise((resolve, reject) => {
@@ -83,13 +83,13 @@ export class FakeMembers implements CallLayer {
         method: method.name,
         request: request as Record<string, unknown>,
         options,
-        answer: (response = {}) => {
+        respond: (response = {}) => {
           resolve(method.response.decode(method.response.encode(response as never)));
-          return turns();
+          return flushTasks();
         },
-        refuse: (status) => {
+        reject: (status) => {
           reject(new RpcError(status));
-          return turns();
+          return flushTasks();
         },
       });
     });
@@ -99,8 +99,8 @@ export class FakeMembers implements CallLayer {
     method: MethodDef<Req, Res>,
     options: CallOptions = {},
   ): Promise<{ stream: ClientStream<Req, Res>; slot: BalancerEndpoint }> {
-    if (this.away !== undefined)
-      return Promise.reject(this.away instanceof Error ? this.away : new RpcError(this.away));
+    if (this.unreachable !== undefined)
+      return Promise.reject(this.unreachable instanceof Error ? this.unreachable : new RpcError(this.unreachable));
     const stream = new MemberStream(method as MethodDef, options);
     this.streams.push(stream);
     return Promise.resolve({
@@ -126,7 +126,7 @@ export class FakeMembers implements CallLayer {
 /** A client's stream at the proxy. */
 export class ClientCall {
   /** What it was sent, read as a client reads it. */
-  readonly got: Record<string, unknown>[] = [];
+  readonly received: Record<string, unknown>[] = [];
   /** Undefined while it goes on. */
   status: Status | undefined;
   paused = false;
@@ -142,7 +142,7 @@ export class ClientCall {
   ) {
     const { response } = method as MethodDef;
     const take = (bytes: Uint8Array): boolean => {
-      if (this.status === undefined) this.got.push(response.decode(bytes) as Record<string, unknown>);
+      if (this.status === undefined) this.received.push(response.decode(bytes) as Record<string, unknown>);
       if (!this.reads) this.bufferedBytes += bytes.length;
       return this.reads;
     };
@@ -171,41 +171,41 @@ export class ClientCall {
     table.streams.get(method.path)?.handler(this.#call);
   }
 
-  async ask(...messages: readonly object[]): Promise<void> {
+  async send(...messages: readonly object[]): Promise<void> {
     const { request } = this.#call.method;
     for (const message of messages) this.#call.onMessage?.(request.decode(request.encode(message as never)));
-    await turns();
+    await flushTasks();
   }
   async halfClose(): Promise<void> {
     this.#call.onHalfClose?.();
-    await turns();
+    await flushTasks();
   }
   async cancel(): Promise<void> {
     this.status ??= { code: 1, message: 'cancelled' };
     this.#call.onCancel?.();
-    await turns();
+    await flushTasks();
   }
   /** Reads what has waited, and goes on reading. */
   async read(): Promise<void> {
     this.reads = true;
     this.bufferedBytes = 0;
     this.#call.onDrain?.();
-    await turns();
+    await flushTasks();
   }
   /** What has come since the last look. */
   take(): Record<string, unknown>[] {
-    return this.got.splice(0);
+    return this.received.splice(0);
   }
 }
 
-export interface Answered {
+export interface UnaryResult {
   readonly response: Record<string, unknown> | undefined;
   readonly failure: Status | undefined;
   cancel(): void;
 }
 
 /** A unary call of a client of the proxy; what comes of it shows in the result. */
-export function callAt<Req, Res>(
+export function callUnary<Req, Res>(
   table: GrpcHandlerTable,
   method: MethodDef<Req, Res>,
   request: MessageInit<Req>,
@@ -214,8 +214,8 @@ export function callAt<Req, Res>(
     readonly deadline?: number;
     readonly peer?: CallPeerInfo;
   } = {},
-): Answered {
-  const result: { -readonly [K in keyof Answered]: Answered[K] } = {
+): UnaryResult {
+  const result: { -readonly [K in keyof UnaryResult]: UnaryResult[K] } = {
     response: undefined,
     failure: undefined,
     cancel: () => call.onCancel?.(),

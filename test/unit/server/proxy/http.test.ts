@@ -4,7 +4,7 @@ import { Code, RpcError } from '../../../../src/api/status.ts';
 import type { Client } from '../../../../src/client/client.ts';
 import { type ProxyRoutesOptions, createProxyHttpHandler } from '../../../../src/server/proxy/http.ts';
 import type { HttpHeaders, HttpRequest, HttpResponse } from '../../../../src/wire/http.ts';
-import { keptLog, type Line } from '../bootstrap/harness.ts';
+import { recordingLog, type LogLine } from '../bootstrap/harness.ts';
 
 interface Reply {
   readonly status: number;
@@ -12,7 +12,7 @@ interface Reply {
   readonly body: string;
 }
 
-let lines: Line[];
+let lines: LogLine[];
 let asked: unknown[];
 let readError: Error | undefined;
 const reader = {
@@ -27,7 +27,7 @@ beforeEach(() => {
 });
 
 function get(path: string, more: Partial<ProxyRoutesOptions> = {}, request: Partial<HttpRequest> = {}): Promise<Reply> {
-  const kept = keptLog();
+  const kept = recordingLog();
   lines = kept.lines;
   const routes = createProxyHttpHandler({
     log: kept.log,

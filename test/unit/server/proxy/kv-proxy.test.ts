@@ -9,7 +9,7 @@ import { RangeCache } from '../../../../src/server/proxy/range-cache.ts';
 import { ProxyUpstream } from '../../../../src/server/proxy/upstream.ts';
 import { GrpcHandlerTable } from '../../../../src/wire/call.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
-import { type Answered, callAt, FakeMembers, turns } from './fake-members.ts';
+import { type UnaryResult, callUnary, FakeMembers, flushTasks } from './fake-members.ts';
 
 let members: FakeMembers;
 let table: GrpcHandlerTable;
@@ -38,8 +38,8 @@ interface Read {
   readonly token?: string;
   readonly serializable?: boolean;
 }
-function read({ key = 'k', end = '', revision = 0, token = '', serializable = true }: Read = {}): Answered {
-  return callAt(
+function read({ key = 'k', end = '', revision = 0, token = '', serializable = true }: Read = {}): UnaryResult {
+  return callUnary(
     table,
     KV.range,
     { key: b(key), rangeEnd: b(end), revision, serializable },
@@ -57,14 +57,14 @@ const isKept = (what: Read = {}): boolean => {
 /** Reads it once, so that it is kept. */
 async function keep(what: Read = {}): Promise<void> {
   read(what);
-  await members.calls.pop()?.answer({ kvs: [kv(what.key ?? 'k', 'v')], count: 1 });
+  await members.calls.pop()?.respond({ kvs: [kv(what.key ?? 'k', 'v')], count: 1 });
 }
 
 describe('KV proxy Range', () => {
   it('serves only serializable reads with the same credentials from the cache', async () => {
     // A linearizable read is kept as well, and never served from memory.
     const first = read({ serializable: false });
-    await members.calls.pop()?.answer({ kvs: [kv('k', 'v')], count: 1 });
+    await members.calls.pop()?.respond({ kvs: [kv('k', 'v')], count: 1 });
     expect(first.response).toMatchObject({ count: 1 });
     expect([isKept(), isKept({ serializable: false }), isKept({ token: 'ann' }), isKept({ key: 'other' })]).toEqual([
       true,
@@ -78,16 +78,16 @@ describe('KV proxy Range', () => {
 
   it('forwards an upstream error and caches nothing', async () => {
     const first = read();
-    await members.calls.pop()?.refuse(refused);
+    await members.calls.pop()?.reject(refused);
     expect([first.failure, isKept()]).toEqual([refused, false]);
   });
 
   it('rejects a serializable read of a compacted revision without an upstream call', async () => {
-    const compaction = callAt(table, KV.compact, { revision: 7 });
+    const compaction = callUnary(table, KV.compact, { revision: 7 });
     expect(isKept({ revision: 6 })).toBe(false);
     expect(read({ revision: 6 }).failure).toBeUndefined();
     members.calls.pop();
-    await members.calls.pop()?.answer();
+    await members.calls.pop()?.respond();
     expect(compaction.response).toBeDefined();
     expect(read({ revision: 6 }).failure).toEqual(errors.compacted);
     expect(metrics.cacheHits.value).toBe(1);
@@ -98,8 +98,8 @@ describe('KV proxy Range', () => {
   });
 
   it('does not treat a revision as compacted after a failed compaction', async () => {
-    const compaction = callAt(table, KV.compact, { revision: 7 });
-    await members.calls.pop()?.refuse(refused);
+    const compaction = callUnary(table, KV.compact, { revision: 7 });
+    await members.calls.pop()?.reject(refused);
     expect(compaction.failure).toEqual(refused);
     expect(read({ revision: 6 }).failure).toBeUndefined();
   });
@@ -110,19 +110,19 @@ const range = (key: string, revision = 0): object => ({ requestRange: { key: b(k
 
 describe('KV proxy cache', () => {
   it.each([
-    ['a put', () => callAt(table, KV.put, { key: b('k') })],
-    ['a delete of a range', () => callAt(table, KV.deleteRange, { key: b('a'), rangeEnd: b('z') })],
-    ['a txn that puts', () => callAt(table, KV.txn, { success: [put('k')] })],
-    ['a txn that puts in its failure branch', () => callAt(table, KV.txn, { failure: [put('k')] })],
+    ['a put', () => callUnary(table, KV.put, { key: b('k') })],
+    ['a delete of a range', () => callUnary(table, KV.deleteRange, { key: b('a'), rangeEnd: b('z') })],
+    ['a txn that puts', () => callUnary(table, KV.txn, { success: [put('k')] })],
+    ['a txn that puts in its failure branch', () => callUnary(table, KV.txn, { failure: [put('k')] })],
     [
       'a txn that deletes',
-      () => callAt(table, KV.txn, { success: [{ requestDeleteRange: { key: b('a'), rangeEnd: b('z') } }] }),
+      () => callUnary(table, KV.txn, { success: [{ requestDeleteRange: { key: b('a'), rangeEnd: b('z') } }] }),
     ],
-    ['a nested txn that puts', () => callAt(table, KV.txn, { success: [{ requestTxn: { failure: [put('k')] } }] })],
-    ['a txn that compares the key', () => callAt(table, KV.txn, { compare: [{ key: b('k') }] })],
-    ['a txn that puts and reads', () => callAt(table, KV.txn, { success: [put('k'), range('x')] })],
-    ['an unlock', () => callAt(table, Lock.unlock, { key: b('x') })],
-    ['UserGrantRole', () => callAt(table, Auth.userGrantRole, { user: 'u', role: 'r' })],
+    ['a nested txn that puts', () => callUnary(table, KV.txn, { success: [{ requestTxn: { failure: [put('k')] } }] })],
+    ['a txn that compares the key', () => callUnary(table, KV.txn, { compare: [{ key: b('k') }] })],
+    ['a txn that puts and reads', () => callUnary(table, KV.txn, { success: [put('k'), range('x')] })],
+    ['an unlock', () => callUnary(table, Lock.unlock, { key: b('x') })],
+    ['UserGrantRole', () => callUnary(table, Auth.userGrantRole, { user: 'u', role: 'r' })],
   ])('is invalidated both before and after forwarding %s', async (_name, write) => {
     for (const how of ['answer', 'refuse'] as const) {
       await keep();
@@ -134,9 +134,9 @@ describe('KV proxy cache', () => {
       expect(isKept()).toBe(true);
       read({ key: 'k', end: 'l' });
       const [overtaken] = members.calls.splice(0);
-      if (how === 'answer') await asked?.answer({ succeeded: true, responses: [] });
-      else await asked?.refuse(refused);
-      await overtaken?.answer({ count: 1 });
+      if (how === 'answer') await asked?.respond({ succeeded: true, responses: [] });
+      else await asked?.reject(refused);
+      await overtaken?.respond({ count: 1 });
       expect([isKept(), isKept({ key: 'k', end: 'l' })]).toEqual([false, false]);
       expect(how === 'answer' ? outcome.response : outcome.failure).toEqual(
         how === 'answer' ? expect.anything() : refused,
@@ -145,16 +145,16 @@ describe('KV proxy cache', () => {
   });
 
   it.each([
-    ['a put of another key', () => callAt(table, KV.put, { key: b('other') })],
-    ['a txn on another key', () => callAt(table, KV.txn, { success: [put('other')] })],
-    ['a login', () => callAt(table, Auth.authenticate, { name: 'a', password: 'b' })],
-    ['UserGet', () => callAt(table, Auth.userGet, { name: 'a' })],
-    ['RoleList', () => callAt(table, Auth.roleList, {})],
-    ['AuthStatus', () => callAt(table, Auth.authStatus, {})],
+    ['a put of another key', () => callUnary(table, KV.put, { key: b('other') })],
+    ['a txn on another key', () => callUnary(table, KV.txn, { success: [put('other')] })],
+    ['a login', () => callUnary(table, Auth.authenticate, { name: 'a', password: 'b' })],
+    ['UserGet', () => callUnary(table, Auth.userGet, { name: 'a' })],
+    ['RoleList', () => callUnary(table, Auth.roleList, {})],
+    ['AuthStatus', () => callUnary(table, Auth.authStatus, {})],
   ])('is not invalidated by %s', async (_name, call) => {
     await keep();
     const outcome = call();
-    await members.calls.pop()?.answer();
+    await members.calls.pop()?.respond();
     expect([isKept(), outcome.response]).toEqual([true, expect.anything()]);
   });
 });
@@ -168,8 +168,8 @@ describe('KV proxy Txn', () => {
     for (const succeeded of [true, false]) {
       cache.clear();
       const txn = { success: [range('a'), range('b', 5)], failure: [range('c')] };
-      const outcome = callAt(table, KV.txn, txn, { metadata: { token: 'ann' } });
-      await members.calls.pop()?.answer({ succeeded, ...(succeeded ? answer('a', 'b') : answer('c')) });
+      const outcome = callUnary(table, KV.txn, txn, { metadata: { token: 'ann' } });
+      await members.calls.pop()?.respond({ succeeded, ...(succeeded ? answer('a', 'b') : answer('c')) });
       expect(outcome.response).toMatchObject({ succeeded });
       const kept = [{ key: 'a' }, { key: 'b', revision: 5 }, { key: 'b' }, { key: 'c' }].map((what) =>
         isKept({ ...what, token: 'ann' }),
@@ -180,20 +180,20 @@ describe('KV proxy Txn', () => {
   });
 
   it('does not cache ranges written by the same txn or a concurrent put', async () => {
-    callAt(table, KV.txn, { success: [range('a'), put('a'), range('b'), range('c')] });
+    callUnary(table, KV.txn, { success: [range('a'), put('a'), range('b'), range('c')] });
     const [txn] = members.calls.splice(0);
-    callAt(table, KV.put, { key: b('b') });
-    await members.calls.pop()?.answer();
+    callUnary(table, KV.put, { key: b('b') });
+    await members.calls.pop()?.respond();
     const [a, bb, c] = [answer('a'), answer('b'), answer('c')].map(
       (one) => (one as { responses: object[] }).responses[0],
     );
-    await txn?.answer({ succeeded: true, responses: [a, { responsePut: {} }, bb, c] });
+    await txn?.respond({ succeeded: true, responses: [a, { responsePut: {} }, bb, c] });
     expect(['a', 'b', 'c'].map((key) => isKept({ key }))).toEqual([false, false, true]);
   });
 
   it('caches nothing when the txn fails', async () => {
-    const outcome = callAt(table, KV.txn, { success: [range('a')] });
-    await members.calls.pop()?.refuse(refused);
+    const outcome = callUnary(table, KV.txn, { success: [range('a')] });
+    await members.calls.pop()?.reject(refused);
     expect([outcome.failure, isKept({ key: 'a' })]).toEqual([refused, false]);
   });
 });
@@ -201,7 +201,7 @@ describe('KV proxy Txn', () => {
 it('the KV proxy forwards RangeStream upstream', async () => {
   const { ClientCall } = await import('./fake-members.ts');
   const client = new ClientCall(table, KV.rangeStream);
-  await client.ask({ key: b('k') });
-  await turns();
+  await client.send({ key: b('k') });
+  await flushTasks();
   expect(members.streams.map((s) => s.method.name)).toEqual(['RangeStream']);
 });

@@ -8,7 +8,7 @@ import { RangeCache } from '../../../../src/server/proxy/range-cache.ts';
 import { ProxyUpstream } from '../../../../src/server/proxy/upstream.ts';
 import { GrpcHandlerTable } from '../../../../src/wire/call.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
-import { callAt, ClientCall, FakeMembers, type MemberStream, turns } from './fake-members.ts';
+import { callUnary, ClientCall, FakeMembers, type MemberStream, flushTasks } from './fake-members.ts';
 
 const clock = new FakeClock({ startMs: 1000 });
 let members: FakeMembers;
@@ -31,42 +31,42 @@ const lost = { code: Code.Unavailable, message: 'gone' };
 describe('lease proxy keepalive', () => {
   it('coalesces concurrent renewals of one lease into one upstream request', async () => {
     const [a, b] = [client(), client()];
-    await a.ask({ ID: 5n });
-    await b.ask({ ID: 5n }, { ID: 6n });
+    await a.send({ ID: 5n });
+    await b.send({ ID: 5n }, { ID: 6n });
     expect(members.streams).toHaveLength(1);
     const [stream] = members.streams;
     expect(idsSent(stream)).toEqual([5n, 6n]);
-    stream?.say({ ID: 5n, TTL: 9 });
+    stream?.respond({ ID: 5n, TTL: 9 });
     expect([answersOf(a), answersOf(b)]).toEqual([[[5n, 9]], [[5n, 9]]]);
     // What nobody asked for is nobody's.
-    stream?.say({ ID: 5n, TTL: 8 });
-    await a.ask({ ID: 5n });
+    stream?.respond({ ID: 5n, TTL: 8 });
+    await a.send({ ID: 5n });
     expect(idsSent(stream)).toEqual([5n, 6n, 5n]);
     expect([answersOf(a), answersOf(b)]).toEqual([[], []]);
   });
 
   it('uses a separate upstream stream for each auth token', async () => {
     const [a, b] = [client({ token: 'a' }), client({ token: 'b' })];
-    await a.ask({ ID: 5n });
-    await b.ask({ ID: 5n });
+    await a.send({ ID: 5n });
+    await b.send({ ID: 5n });
     expect(members.streams.map((s) => s.options.metadata)).toEqual([{ token: 'a' }, { token: 'b' }]);
   });
 
   it('ends a half-closed stream once answered, and the upstream one with the last client', async () => {
     const [a, b] = [client(), client()];
-    await a.ask({ ID: 5n });
-    await b.ask({ ID: 5n });
+    await a.send({ ID: 5n });
+    await b.send({ ID: 5n });
     const [stream] = members.streams;
     await a.halfClose();
     expect(a.status).toBeUndefined();
-    stream?.say({ ID: 5n, TTL: 9 });
+    stream?.respond({ ID: 5n, TTL: 9 });
     expect([a.status, answersOf(a)]).toEqual([{ code: Code.OK, message: '' }, [[5n, 9]]]);
     expect(stream?.cancelled).toBe(false);
     await b.cancel();
     expect(stream?.cancelled).toBe(true);
     // The next one finds nothing left of them.
     const c = client();
-    await c.ask({ ID: 7n });
+    await c.send({ ID: 7n });
     expect(members.streams).toHaveLength(2);
     expect(idsSent(members.streams[1])).toEqual([7n]);
     await c.halfClose();
@@ -76,21 +76,21 @@ describe('lease proxy keepalive', () => {
 
   it("drops a disconnected client's pending renewals without affecting others", async () => {
     const [a, b] = [client(), client()];
-    await a.ask({ ID: 5n }, { ID: 6n });
-    await b.ask({ ID: 5n });
+    await a.send({ ID: 5n }, { ID: 6n });
+    await b.send({ ID: 5n });
     await a.cancel();
     const [stream] = members.streams;
-    stream?.say({ ID: 5n, TTL: 9 });
+    stream?.respond({ ID: 5n, TTL: 9 });
     expect(answersOf(b)).toEqual([[5n, 9]]);
     expect(a.take()).toEqual([]);
     // Nobody waits for 6 any more, so that it is a new question.
-    await b.ask({ ID: 6n });
+    await b.send({ ID: 6n });
     expect(idsSent(stream)).toEqual([5n, 6n, 6n]);
   });
 
   it('cancels the upstream stream if the client disconnects while it is opening', async () => {
     const a = client();
-    const asked = a.ask({ ID: 5n });
+    const asked = a.send({ ID: 5n });
     void a.cancel();
     await asked;
     expect(members.streams.map((s) => [s.cancelled, s.sent])).toEqual([[true, []]]);
@@ -101,19 +101,19 @@ describe('lease proxy backpressure', () => {
   it('pauses a client with 1024 pending renewals', async () => {
     const a = client();
     const ids = Array.from({ length: 1024 }, (_, i) => ({ ID: BigInt(i + 1) }));
-    await a.ask(...ids.slice(1));
+    await a.send(...ids.slice(1));
     expect(a.paused).toBe(false);
-    await a.ask(ids[0] as object);
+    await a.send(ids[0] as object);
     expect(a.paused).toBe(true);
-    members.streams[0]?.say({ ID: 1n, TTL: 9 });
+    members.streams[0]?.respond({ ID: 1n, TTL: 9 });
     expect(a.paused).toBe(false);
   });
 
   it('pauses a client until it reads its responses', async () => {
     const a = client();
-    await a.ask({ ID: 1n });
+    await a.send({ ID: 1n });
     a.reads = false;
-    members.streams[0]?.say({ ID: 1n, TTL: 9 });
+    members.streams[0]?.respond({ ID: 1n, TTL: 9 });
     expect(a.paused).toBe(true);
     await a.read();
     expect(a.paused).toBe(false);
@@ -124,16 +124,16 @@ describe('lease proxy failover', () => {
   it('tries another member after 2 s without a response and uses the first reply', async () => {
     members.endpoints = ['a', 'b', 'c'];
     const a = client();
-    await a.ask({ ID: 5n });
+    await a.send({ ID: 5n });
     const before = clock.mono();
     clock.fire();
-    await turns();
+    await flushTasks();
     expect(clock.mono() - before).toBe(2000);
     const [first, second] = members.streams;
     expect([members.streams.length, members.failures, idsSent(second), first?.cancelled]).toEqual([2, 1, [5n], false]);
-    second?.say({ ID: 5n, TTL: 9 });
+    second?.respond({ ID: 5n, TTL: 9 });
     expect([answersOf(a), first?.cancelled, second?.cancelled]).toEqual([[[5n, 9]], true, false]);
-    await a.ask({ ID: 5n });
+    await a.send({ ID: 5n });
     expect(idsSent(second)).toEqual([5n, 5n]);
     await a.cancel();
     expect(second?.cancelled).toBe(true);
@@ -143,19 +143,19 @@ describe('lease proxy failover', () => {
     'reconnects 200 ms after status %i and resends pending renewals',
     async (code) => {
       const a = client();
-      await a.ask({ ID: 5n }, { ID: 6n });
-      members.streams[0]?.say({ ID: 5n, TTL: 9 });
+      await a.send({ ID: 5n }, { ID: 6n });
+      members.streams[0]?.respond({ ID: 5n, TTL: 9 });
       const before = clock.mono();
       await members.streams[0]?.end({ code, message: 'gone' });
       expect(members.failures).toBe(1);
       // What comes meanwhile waits with the others.
-      await a.ask({ ID: 7n });
+      await a.send({ ID: 7n });
       expect(members.streams).toHaveLength(1);
       expect(clock.fire()).toBe(true);
       expect(clock.mono() - before).toBe(200);
-      await turns();
+      await flushTasks();
       expect(idsSent(members.streams[1])).toEqual([6n, 7n]);
-      members.streams[1]?.say({ ID: 6n, TTL: 9 });
+      members.streams[1]?.respond({ ID: 6n, TTL: 9 });
       expect(answersOf(a)).toEqual([
         [5n, 9],
         [6n, 9],
@@ -166,21 +166,21 @@ describe('lease proxy failover', () => {
 
   it('does not reconnect until the next renewal when none is pending', async () => {
     const a = client();
-    await a.ask({ ID: 5n });
-    members.streams[0]?.say({ ID: 5n, TTL: 9 });
+    await a.send({ ID: 5n });
+    members.streams[0]?.respond({ ID: 5n, TTL: 9 });
     await members.streams[0]?.end(lost);
     expect(clock.idle).toBe(true);
-    await a.ask({ ID: 5n });
+    await a.send({ ID: 5n });
     expect(idsSent(members.streams[1])).toEqual([5n]);
   });
 
   it('keeps retrying until the last client disconnects', async () => {
-    members.away = lost;
+    members.unreachable = lost;
     const a = client();
-    await a.ask({ ID: 5n });
+    await a.send({ ID: 5n });
     for (let i = 0; i < 3; i++) {
       expect(clock.fire()).toBe(true);
-      await turns();
+      await flushTasks();
     }
     expect(a.status).toBeUndefined();
     await a.cancel();
@@ -189,11 +189,11 @@ describe('lease proxy failover', () => {
 
   it('ignores a late status from a replaced upstream stream', async () => {
     const a = client();
-    await a.ask({ ID: 5n });
+    await a.send({ ID: 5n });
     const [first] = members.streams;
     await first?.end(lost);
     clock.fire();
-    await turns();
+    await flushTasks();
     await first?.end({ code: Code.PermissionDenied, message: 'late' });
     expect([a.status, members.failures]).toEqual([undefined, 1]);
   });
@@ -203,14 +203,14 @@ it.each([{ code: Code.Unauthenticated, message: 'who are you' }, errors.noLeader
   'the lease proxy ends all client streams with the upstream rejection %j',
   async (status) => {
     const [a, b] = [client(), client()];
-    await a.ask({ ID: 5n });
-    await b.ask({ ID: 6n });
+    await a.send({ ID: 5n });
+    await b.send({ ID: 6n });
     await members.streams[0]?.end(status);
     expect([a.status, b.status]).toEqual([status, status]);
     expect(clock.idle).toBe(true);
     // Both have left: the next client begins anew.
     const next = client();
-    await next.ask({ ID: 7n });
+    await next.send({ ID: 7n });
     await next.cancel();
     expect(members.streams.map((s) => s.cancelled)).toEqual([false, true]);
   },
@@ -220,10 +220,10 @@ it('the lease proxy clears the range cache before and after LeaseRevoke', async 
   const id = 'range';
   const keep = (): void => cache.add(cache.begin(Buffer.from('k'), new Uint8Array(0)), id, 0, Buffer.from('v'));
   keep();
-  const answer = callAt(table, Lease.leaseRevoke, { ID: 5n });
+  const answer = callUnary(table, Lease.leaseRevoke, { ID: 5n });
   expect(cache.get(id)).toBeUndefined();
   keep();
-  await turns();
-  await members.calls[0]?.answer();
+  await flushTasks();
+  await members.calls[0]?.respond();
   expect([answer.failure, answer.response, cache.get(id)]).toMatchObject([undefined, {}, undefined]);
 });

@@ -6,7 +6,7 @@ import { Code, RpcError } from '../../../../src/api/status.ts';
 import { upstreamErrorStatus, ProxyUpstream } from '../../../../src/server/proxy/upstream.ts';
 import { GrpcHandlerTable } from '../../../../src/wire/call.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
-import { callAt, ClientCall, FakeMembers } from './fake-members.ts';
+import { callUnary, ClientCall, FakeMembers } from './fake-members.ts';
 
 const clock = new FakeClock({ startMs: 1000 });
 let members: FakeMembers;
@@ -24,7 +24,7 @@ const away = { code: Code.Unavailable, message: 'away' };
 describe('ProxyUpstream unary call', () => {
   it("forwards the caller's token, remaining deadline and cancellation", async () => {
     const metadata = { token: 'ann', other: 'x' };
-    const call = callAt(table, KV.range, { limit: 3 }, { metadata, deadline: clock.mono() + 500 });
+    const call = callUnary(table, KV.range, { limit: 3 }, { metadata, deadline: clock.mono() + 500 });
     const [asked] = members.calls;
     expect([asked?.request, asked?.options]).toMatchObject([
       { limit: 3 },
@@ -33,32 +33,32 @@ describe('ProxyUpstream unary call', () => {
     expect(asked?.options.signal?.aborted).toBe(false);
     call.cancel();
     expect(asked?.options.signal?.aborted).toBe(true);
-    callAt(table, KV.range, {}, { deadline: clock.mono() - 500 });
-    callAt(table, KV.range, {});
+    callUnary(table, KV.range, {}, { deadline: clock.mono() - 500 });
+    callUnary(table, KV.range, {});
     expect(members.calls.map((c) => c.options.timeoutMs)).toEqual([500, 1, undefined]);
-    await asked?.answer({ count: 4 });
+    await asked?.respond({ count: 4 });
     expect(call.response).toMatchObject({ count: 4 });
   });
 
   it('appends the client address to x-forwarded-for', () => {
     const peer = { address: '10.0.0.1:5', commonName: undefined, viaGateway: false };
-    callAt(table, KV.range, {}, { peer });
-    callAt(table, KV.range, {}, { peer, metadata: { 'x-forwarded-for': '10.0.0.9' } });
+    callUnary(table, KV.range, {}, { peer });
+    callUnary(table, KV.range, {}, { peer, metadata: { 'x-forwarded-for': '10.0.0.9' } });
     const named = members.calls.map((c) => c.options.metadata?.['x-forwarded-for']);
     expect(named).toEqual(['10.0.0.1:5', '10.0.0.9, 10.0.0.1:5']);
   });
 
   it("returns the member's error status unchanged", async () => {
-    const call = callAt(table, KV.range, {});
-    await members.calls[0]?.refuse(away);
+    const call = callUnary(table, KV.range, {});
+    await members.calls[0]?.reject(away);
     expect([call.failure, call.response]).toEqual([away, undefined]);
   });
 
   it('passes response bytes through undecoded in raw mode', async () => {
     open(true);
-    const call = callAt(table, KV.range, {});
+    const call = callUnary(table, KV.range, {});
     // What is not decoded is the bytes of the answer.
-    await members.calls[0]?.answer(RangeResponse.encode({ count: 5 }));
+    await members.calls[0]?.respond(RangeResponse.encode({ count: 5 }));
     expect(call.response).toMatchObject({ count: 5 });
   });
 });
@@ -67,7 +67,7 @@ describe('ProxyUpstream server stream', () => {
   it.each([false, true])('pauses the upstream stream while the client is not reading (raw: %j)', async (raw) => {
     open(raw);
     const client = new ClientCall(table, Maintenance.snapshot, { token: 'ann' });
-    await client.ask({});
+    await client.send({});
     const [stream] = members.streams;
     expect([stream?.sent, stream?.halfClosed, stream?.options]).toMatchObject([
       [{}],
@@ -75,7 +75,7 @@ describe('ProxyUpstream server stream', () => {
       { metadata: { token: 'ann' } },
     ]);
     const say = (remainingBytes: number): void =>
-      stream?.say(raw ? SnapshotResponse.encode({ remainingBytes }) : { remainingBytes });
+      stream?.respond(raw ? SnapshotResponse.encode({ remainingBytes }) : { remainingBytes });
     say(2);
     expect(stream?.paused).toBe(false);
     client.reads = false;
@@ -90,8 +90,8 @@ describe('ProxyUpstream server stream', () => {
 
   it("propagates the upstream status and the client's cancellation", async () => {
     const [a, b] = [new ClientCall(table, Maintenance.snapshot), new ClientCall(table, Maintenance.snapshot)];
-    await a.ask({});
-    await b.ask({});
+    await a.send({});
+    await b.send({});
     await members.streams[0]?.end(away);
     expect(a.status).toEqual(away);
     await b.cancel();
@@ -100,13 +100,13 @@ describe('ProxyUpstream server stream', () => {
 
   it('is cancelled if the client leaves while it opens, and fails if no member is reachable', async () => {
     const client = new ClientCall(table, Maintenance.snapshot);
-    const asked = client.ask({});
+    const asked = client.send({});
     void client.cancel();
     await asked;
     expect(members.streams.map((s) => [s.cancelled, s.sent])).toEqual([[true, []]]);
-    members.away = away;
+    members.unreachable = away;
     const refused = new ClientCall(table, Maintenance.snapshot);
-    await refused.ask({});
+    await refused.send({});
     expect(refused.status).toEqual(away);
   });
 });

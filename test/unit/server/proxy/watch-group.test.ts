@@ -13,7 +13,7 @@ import {
   ProxyWatchHub,
 } from '../../../../src/server/proxy/watch-group.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
-import { FakeMembers, type MemberStream, turns } from './fake-members.ts';
+import { FakeMembers, type MemberStream, flushTasks } from './fake-members.ts';
 
 const none = new Uint8Array(0);
 const key = Buffer.from('k');
@@ -66,10 +66,10 @@ const sent = (): string[] =>
     .sent.splice(0)
     .map((m) => Object.keys(m).join());
 /** The member confirms a watch, and says how far it has come. */
-const confirm = (watchId: number): void => stream().say({ created: true, watchId, header: { revision: 10 } });
-const mark = (watchId: number, revision: number): void => stream().say({ watchId, header: { revision } });
+const confirm = (watchId: number): void => stream().respond({ created: true, watchId, header: { revision: 10 } });
+const mark = (watchId: number, revision: number): void => stream().respond({ watchId, header: { revision } });
 const events = (watchId: number, ...revisions: readonly number[]): void =>
-  stream().say({
+  stream().respond({
     watchId,
     header: { revision: revisions.at(-1) },
     events: revisions.map((modRevision) => ({ kv: { key, modRevision } })),
@@ -95,7 +95,7 @@ describe('proxy watch coalescing', () => {
 
   it("starts a new watcher at the later of its own and the shared watch's next revision", async () => {
     const first = join(11, true);
-    await turns();
+    await flushTasks();
     confirm(0);
     events(0, 11, 14);
     const late = join(12, true);
@@ -112,7 +112,7 @@ describe('proxy watch coalescing', () => {
 
   it('adds a current watcher to a historical watch that has caught up', async () => {
     const past = join(10);
-    await turns();
+    await flushTasks();
     confirm(0);
     events(0, 10);
     const now = join(11, true);
@@ -135,7 +135,7 @@ describe('proxy watch coalescing', () => {
     group = hub.group(Buffer.from('other'), none, false);
     const future = join(12);
     expect(places(future, join(11, true))).toEqual([0, 1]);
-    await turns();
+    await flushTasks();
     confirm(0);
     confirm(1);
     // It was reached by an event, or by a mark.
@@ -147,7 +147,7 @@ describe('proxy watch coalescing', () => {
 describe('upstream watches of the same range', () => {
   it('merge when the first-created watch catches up with the second', async () => {
     const [old, now] = [join(8), join(11, true)];
-    await turns();
+    await flushTasks();
     confirm(0);
     confirm(1);
     sent();
@@ -163,7 +163,7 @@ describe('upstream watches of the same range', () => {
 
   it('merge into the first-created watch when the second catches up', async () => {
     const [now, old] = [join(11, true), join(8)];
-    await turns();
+    await flushTasks();
     confirm(0);
     confirm(1);
     events(1, 8);
@@ -174,7 +174,7 @@ describe('upstream watches of the same range', () => {
 
   it('request progress with exponential backoff from 250 ms to 8 s', async () => {
     const [old, now] = [join(3), join(11, true)];
-    await turns();
+    await flushTasks();
     sent();
     const pauses: number[] = [];
     for (let i = 0; i < 7; i++) {
@@ -195,7 +195,7 @@ describe('upstream watches of the same range', () => {
 
   it('keep requesting progress when one of three is removed', async () => {
     const all = [join(3), join(2), join(11, true)] as const;
-    await turns();
+    await flushTasks();
     broadcastForReceiver(all[1])?.remove(all[1]);
     sent();
     clock.fire();
@@ -208,19 +208,19 @@ describe('upstream progress notification', () => {
     const marks: number[] = [];
     hub.onMark = (revision) => marks.push(revision);
     const [a, b] = [join(3), join(11, true)];
-    await turns();
+    await flushTasks();
     confirm(0);
     confirm(1);
     mark(-1, 12);
     expect([marks, places(a, b)]).toEqual([[12], [0, 0]]);
     mark(-1, 13);
-    await turns();
+    await flushTasks();
     expect([marks, a.told, b.told]).toEqual([[12, 13], [], []]);
   });
 
   it('does not move a watch back to an older revision', async () => {
     const a = join(11, true);
-    await turns();
+    await flushTasks();
     confirm(0);
     events(0, 15);
     mark(0, 12);
@@ -233,7 +233,7 @@ describe('upstream progress notification', () => {
 describe('shared watch cancellation', () => {
   it('cancels the upstream watch and stream when the last watcher leaves', async () => {
     const [a, b] = [join(11, true), join(11, true)];
-    await turns();
+    await flushTasks();
     confirm(0);
     sent();
     const broadcast = broadcastForReceiver(a);
@@ -253,7 +253,7 @@ describe('shared watch cancellation', () => {
 
   it('keeps delivering to other watchers when some are removed during delivery', async () => {
     const [a, b, c] = [join(11, true), join(11, true), join(11, true)];
-    await turns();
+    await flushTasks();
     confirm(0);
     a.events = () => {
       broadcastForReceiver(a)?.remove(a);
@@ -266,10 +266,10 @@ describe('shared watch cancellation', () => {
 
   it('reports an upstream cancellation only to watchers that are still attached', async () => {
     const [a, b] = [join(11, true), join(11, true)];
-    await turns();
+    await flushTasks();
     confirm(0);
     broadcastForReceiver(b)?.remove(b);
-    stream().say({ watchId: 0, canceled: true, compactRevision: 50, cancelReason: 'r' });
+    stream().respond({ watchId: 0, canceled: true, compactRevision: 50, cancelReason: 'r' });
     expect([a.told, b.told, broadcastForReceiver(a)]).toEqual([['canceled 50 r'], [], undefined]);
     expect(hub.group(key, none, false)).not.toBe(group);
   });

@@ -13,7 +13,7 @@ import { WatchProxy } from '../../../../src/server/proxy/watch-proxy.ts';
 import { GrpcHandlerTable } from '../../../../src/wire/call.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { sleep } from '../../../support/wait.mjs';
-import { ClientCall, FakeMembers, type MemberStream, turns } from './fake-members.ts';
+import { ClientCall, FakeMembers, type MemberStream, flushTasks } from './fake-members.ts';
 
 let clock: FakeClock;
 let members: FakeMembers;
@@ -34,7 +34,7 @@ beforeEach(() => {
 afterEach(async () => {
   for (const c of clients.splice(0)) await c.cancel();
   // Nothing stays of clients that have left.
-  for (let i = 0; i < 3 && clock.fire(); i++) await turns();
+  for (let i = 0; i < 3 && clock.fire(); i++) await flushTasks();
   expect([clock.idle, members.streams.every((s) => s.cancelled || s.ended), metrics.watchersCoalescing.value]).toEqual([
     true,
     true,
@@ -51,8 +51,8 @@ function client(metadata = {}): ClientCall {
 }
 /** A client's watch, with what a member at `revision` says to it. @returns what the client was told */
 async function create(call: ClientCall, request: object = {}, revision = 10): Promise<unknown> {
-  await call.ask({ createRequest: { key, ...request } });
-  await members.calls.pop()?.answer(header(revision));
+  await call.send({ createRequest: { key, ...request } });
+  await members.calls.pop()?.respond(header(revision));
   return call.take()[0];
 }
 const stream = (): MemberStream => members.streams.at(-1) as MemberStream;
@@ -67,7 +67,8 @@ const asked = (): unknown[] =>
         ? 'progress'
         : `cancel ${(m['cancelRequest'] as { watchId: number }).watchId}`;
     });
-const confirm = (watchId: number, revision = 10): void => stream().say({ created: true, watchId, ...header(revision) });
+const confirm = (watchId: number, revision = 10): void =>
+  stream().respond({ created: true, watchId, ...header(revision) });
 const put = (modRevision: number, value = ''): object => ({
   type: 0,
   kv: { key, value: Buffer.from(value), modRevision },
@@ -75,9 +76,9 @@ const put = (modRevision: number, value = ''): object => ({
 const del = (modRevision: number): object => ({ type: 1, kv: { key, modRevision } });
 const events = (watchId: number, ...list: readonly object[]): void => {
   const last = list.at(-1) as { kv: { modRevision: number } };
-  stream().say({ watchId, events: list, ...header(last.kv.modRevision) });
+  stream().respond({ watchId, events: list, ...header(last.kv.modRevision) });
 };
-const mark = (watchId: number, revision: number): void => stream().say({ watchId, ...header(revision) });
+const mark = (watchId: number, revision: number): void => stream().respond({ watchId, ...header(revision) });
 /** Messages of events as `id: type@revision`. */
 const seen = (call: ClientCall): string[] =>
   call.take().map((m) => {
@@ -89,14 +90,14 @@ const seen = (call: ClientCall): string[] =>
 describe('watch proxy create request', () => {
   it('starts after the revision in the created response when no revision is given', async () => {
     const a = client({ token: 'ann' });
-    await a.ask({ createRequest: { key } });
+    await a.send({ createRequest: { key } });
     expect(members.calls[0]).toMatchObject({
       method: 'Range',
       request: { key, serializable: true, countOnly: true, limit: 1 },
       options: { metadata: { token: 'ann' } },
     });
     expect(a.take()).toEqual([]);
-    await members.calls.pop()?.answer(header(10));
+    await members.calls.pop()?.respond(header(10));
     expect(a.take()).toMatchObject([{ created: true, canceled: false, watchId: 0, ...header(10) }]);
     // One more is asked for than is wanted, so that progress can be told.
     expect([asked(), stream().options.metadata]).toEqual([['from 10'], { token: 'ann' }]);
@@ -108,8 +109,8 @@ describe('watch proxy create request', () => {
 
   it("starts at revision 1 when the member's response has no header", async () => {
     const a = client();
-    await a.ask({ createRequest: { key } });
-    await members.calls.pop()?.answer({});
+    await a.send({ createRequest: { key } });
+    await members.calls.pop()?.respond({});
     expect([a.take(), asked()]).toMatchObject([[{ created: true, header: { revision: 0 } }], ['from 1']]);
   });
 
@@ -119,9 +120,9 @@ describe('watch proxy create request', () => {
   });
 
   it('sends an empty key upstream as a zero byte', async () => {
-    await client().ask({ createRequest: { key: new Uint8Array(0), rangeEnd: Uint8Array.of(0) } });
+    await client().send({ createRequest: { key: new Uint8Array(0), rangeEnd: Uint8Array.of(0) } });
     expect(members.calls[0]?.request).toMatchObject({ key: Buffer.of(0), rangeEnd: Buffer.of(0) });
-    await members.calls.pop()?.answer(header(10));
+    await members.calls.pop()?.respond(header(10));
     expect(stream().sent[0]).toMatchObject({
       createRequest: { key: Buffer.of(0), rangeEnd: Buffer.of(0), prevKv: false },
     });
@@ -139,7 +140,7 @@ describe('watch proxy create request', () => {
       cancelReason: 'mvcc: duplicate watch ID provided on the WatchStream',
     };
     expect(await create(a, { watchId: -5 })).toMatchObject({ ...twice, ...header(10) });
-    await a.ask({ cancelRequest: { watchId: -5 } }, { cancelRequest: { watchId: 99 } });
+    await a.send({ cancelRequest: { watchId: -5 } }, { cancelRequest: { watchId: 99 } });
     expect(a.take()).toMatchObject([{ canceled: true, created: false, watchId: -5, ...header(10) }]);
     expect(await create(a, { watchId: -5 })).toMatchObject({ created: true, canceled: false, watchId: -5 });
   });
@@ -150,7 +151,7 @@ describe('watch proxy create request', () => {
     [{ rangeEnd: Buffer.from('a') }, 'mvcc: watcher range is empty'],
   ])('rejects %j without an upstream call', async (request, cancelReason) => {
     const a = client();
-    await a.ask({ createRequest: { key, ...request } });
+    await a.send({ createRequest: { key, ...request } });
     expect(a.take()).toMatchObject([{ created: true, canceled: true, watchId: -1, cancelReason }]);
     expect([members.calls, a.status]).toEqual([[], undefined]);
   });
@@ -164,53 +165,53 @@ describe('watch proxy create request', () => {
 
   it('cancels the watch on permission denied, and ends the stream on "no leader"', async () => {
     const a = client({ hasleader: 'true' });
-    await a.ask({ createRequest: { key } });
-    await members.calls.pop()?.refuse(errors.permissionDenied);
+    await a.send({ createRequest: { key } });
+    await members.calls.pop()?.reject(errors.permissionDenied);
     expect(a.take()).toMatchObject([{ created: true, canceled: true, cancelReason: errors.permissionDenied.message }]);
-    await a.ask({ createRequest: { key } });
-    await members.calls.pop()?.refuse(errors.noLeader);
+    await a.send({ createRequest: { key } });
+    await members.calls.pop()?.reject(errors.noLeader);
     expect([a.status, a.take()]).toEqual([errors.noLeader, []]);
   });
 
   it('retries while members are unavailable, unless the proxy is closing', async () => {
     const a = client();
     const away = { code: Code.Unavailable, message: 'away' };
-    await a.ask({ createRequest: { key } });
-    await members.calls.pop()?.refuse(away);
+    await a.send({ createRequest: { key } });
+    await members.calls.pop()?.reject(away);
     while (members.calls.length === 0) await sleep(20);
     expect(a.take()).toEqual([]);
     members.closed = true;
-    await members.calls.pop()?.refuse(away);
+    await members.calls.pop()?.reject(away);
     expect(a.take()).toMatchObject([{ canceled: true, cancelReason: 'away' }]);
   });
 
   it('shares a permission check only with identical checks not yet sent', async () => {
     const [a, b, c] = [client(), client(), client()];
-    for (const call of [a, b, c]) await call.ask({ createRequest: { key } });
+    for (const call of [a, b, c]) await call.send({ createRequest: { key } });
     // What the first asked may have been answered before the others came: they share the next one.
     expect(members.calls).toHaveLength(1);
-    await members.calls.pop()?.answer(header(10));
+    await members.calls.pop()?.respond(header(10));
     expect([a, b, c].map((call) => call.take().length)).toEqual([1, 0, 0]);
     expect(members.calls).toHaveLength(1);
-    await members.calls.pop()?.answer(header(12));
+    await members.calls.pop()?.respond(header(12));
     expect([b, c].map((call) => call.take().length)).toEqual([1, 1]);
     expect(members.calls).toEqual([]);
-    await client().ask({ createRequest: { key } });
-    await client().ask({ createRequest: { key: Buffer.from('other') } });
-    await client({ token: 'ann' }).ask({ createRequest: { key } });
+    await client().send({ createRequest: { key } });
+    await client().send({ createRequest: { key: Buffer.from('other') } });
+    await client({ token: 'ann' }).send({ createRequest: { key } });
     expect(members.calls).toHaveLength(3);
-    for (const call of members.calls.splice(0)) await call.answer(header(12));
+    for (const call of members.calls.splice(0)) await call.respond(header(12));
   });
 
   it('is answered before later requests on the same stream', async () => {
     const a = client();
-    await a.ask(
+    await a.send(
       { createRequest: { key, watchId: 7 } },
       { cancelRequest: { watchId: 7 } },
       { createRequest: { key, startRevision: -1 } },
     );
     expect(a.take()).toEqual([]);
-    await members.calls.pop()?.answer(header(10));
+    await members.calls.pop()?.respond(header(10));
     expect(a.take().map((m) => [m['watchId'], m['created'], m['canceled']])).toEqual([
       [7, true, false],
       [7, false, true],
@@ -221,11 +222,11 @@ describe('watch proxy create request', () => {
   it('pauses the client while 1024 requests are queued', async () => {
     const a = client();
     const many = Array.from({ length: 1023 }, () => ({ cancelRequest: { watchId: 1 } }));
-    await a.ask({ createRequest: { key } }, ...many.slice(1));
+    await a.send({ createRequest: { key } }, ...many.slice(1));
     expect(a.paused).toBe(false);
-    await a.ask(...many.slice(0, 1));
+    await a.send(...many.slice(0, 1));
     expect(a.paused).toBe(true);
-    await members.calls.pop()?.answer(header(10));
+    await members.calls.pop()?.respond(header(10));
     expect(a.paused).toBe(false);
   });
 });
@@ -307,7 +308,7 @@ describe('watch proxy progress notifications', () => {
 
   it("are requested upstream every second until all of the client's watches are synced", async () => {
     const a = client();
-    await a.ask({ progressRequest: {} });
+    await a.send({ progressRequest: {} });
     expect(members.streams).toEqual([]);
     await create(a);
     await create(a, { key: Buffer.from('other') });
@@ -315,19 +316,19 @@ describe('watch proxy progress notifications', () => {
     confirm(0);
     confirm(1);
     const began = clock.mono();
-    await a.ask({ progressRequest: {} }, { progressRequest: {} });
+    await a.send({ progressRequest: {} }, { progressRequest: {} });
     expect(asked()).toEqual(['progress', 'progress']);
     expect(clock.fire()).toBe(true);
     expect([clock.mono() - began, asked()]).toEqual([1000, ['progress']]);
     // An answer to one watch speaks for that one alone.
     mark(0, 12);
-    await turns();
+    await flushTasks();
     expect(a.take()).toEqual([]);
     mark(-1, 12);
-    await turns();
+    await flushTasks();
     expect(a.take()).toMatchObject([{ watchId: -1, created: false, canceled: false, ...header(12) }]);
     mark(-1, 13);
-    await turns();
+    await flushTasks();
     expect(a.take()).toEqual([]);
     clock.fire();
     expect([asked(), clock.idle]).toEqual([[], true]);
@@ -338,17 +339,17 @@ describe('watch proxy progress notifications', () => {
     await create(a);
     await create(a, { key: Buffer.from('other') });
     confirm(0);
-    await a.ask({ progressRequest: {} });
+    await a.send({ progressRequest: {} });
     await create(b);
-    await b.ask({ progressRequest: {} });
+    await b.send({ progressRequest: {} });
     await b.cancel();
     // The second watch is not there yet, so that this is no answer for it.
     mark(-1, 12);
-    await turns();
+    await flushTasks();
     expect(a.take()).toEqual([]);
     confirm(1);
     mark(-1, 12);
-    await turns();
+    await flushTasks();
     expect(a.take()).toMatchObject([{ watchId: -1, ...header(12) }]);
   });
 
@@ -356,18 +357,18 @@ describe('watch proxy progress notifications', () => {
     const a = client();
     await create(a);
     confirm(0);
-    await a.ask({ progressRequest: {} });
+    await a.send({ progressRequest: {} });
     a.reads = false;
     events(0, put(11, 'x'.repeat(5 * 1024 * 1024)));
     await create(client());
     confirm(1);
     mark(-1, 12);
-    await turns();
+    await flushTasks();
     expect(seen(a)).toEqual(['0: put@11']);
     await a.read();
     confirm(2);
     mark(-1, 12);
-    await turns();
+    await flushTasks();
     expect(a.take()).toMatchObject([{ watchId: -1, ...header(12) }]);
   });
 });
@@ -410,7 +411,7 @@ describe('watch proxy with a slow client', () => {
     events(0, put(11, half), put(12, half), put(13, half));
     asked();
     expect(await create(a, { watchId: 5, startRevision: 3 })).toMatchObject({ events: expect.anything() });
-    await a.ask({ progressRequest: {} });
+    await a.send({ progressRequest: {} });
     expect(asked().filter((what) => what !== 'progress')).toEqual([]);
     await a.read();
     expect(
@@ -430,7 +431,7 @@ describe('watch proxy cancellation', () => {
     confirm(0);
     confirm(1);
     asked();
-    await a.ask({ cancelRequest: { watchId: 0 } });
+    await a.send({ cancelRequest: { watchId: 0 } });
     expect(asked()).toEqual([]);
     await b.cancel();
     expect(asked()).toEqual(['cancel 0']);
@@ -448,7 +449,7 @@ describe('watch proxy cancellation', () => {
     const [a, b] = [client(), client()];
     for (const call of [a, b]) await create(call, { startRevision: 3 });
     confirm(0);
-    stream().say({ watchId: 0, canceled: true, compactRevision: 8, ...header(10) });
+    stream().respond({ watchId: 0, canceled: true, compactRevision: 8, ...header(10) });
     for (const call of [a, b])
       expect(call.take()).toMatchObject([
         { watchId: 0, canceled: true, compactRevision: 8, cancelReason: '', ...header(10) },
@@ -460,7 +461,7 @@ describe('watch proxy cancellation', () => {
     const a = client();
     await create(a);
     confirm(0);
-    stream().say({ watchId: 0, canceled: true, cancelReason: 'why', ...header(10) });
+    stream().respond({ watchId: 0, canceled: true, cancelReason: 'why', ...header(10) });
     expect(a.take()).toMatchObject([{ canceled: true, compactRevision: 0, cancelReason: 'why' }]);
   });
 
@@ -470,7 +471,7 @@ describe('watch proxy cancellation', () => {
       const retried = { code: Code.Unavailable, message: errors.invalidAuthToken.message };
       const [a, b] = [client({ token: 'ann' }), client({ token: 'ann' })];
       for (const call of [a, b]) await create(call);
-      stream().say({
+      stream().respond({
         created: true,
         canceled: true,
         watchId: -1,
@@ -495,18 +496,18 @@ describe('watch proxy cancellation', () => {
   });
 
   it('uses the message of a non-gRPC error as the cancel reason', async () => {
-    members.away = new Error('no way there');
+    members.unreachable = new Error('no way there');
     const a = client();
-    await a.ask({ createRequest: { key } });
-    await members.calls.pop()?.answer(header(10));
+    await a.send({ createRequest: { key } });
+    await members.calls.pop()?.respond(header(10));
     expect(a.take()[1]).toMatchObject({ canceled: true, compactRevision: 0, cancelReason: 'no way there' });
   });
 
   it('opens no upstream stream if the client cancels during the permission check', async () => {
     const a = client();
-    await a.ask({ createRequest: { key } });
+    await a.send({ createRequest: { key } });
     await a.cancel();
-    await members.calls.pop()?.answer(header(10));
+    await members.calls.pop()?.respond(header(10));
     expect([a.take(), members.streams]).toEqual([[], []]);
   });
 });

@@ -5,9 +5,12 @@ import { KV } from '../../../../src/api/gen/methods.ts';
 import { Code, errors } from '../../../../src/api/status.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { until } from '../../../support/wait.mjs';
-import { type Opened, Services } from './lone-member.ts';
+import { type RecordedStream, ServicesFixture } from './raftless-member.ts';
 
-async function changesSince(services: Services, revision: number): Promise<Opened<ChangesRequest, ChangesResponse>> {
+async function changesSince(
+  services: ServicesFixture,
+  revision: number,
+): Promise<RecordedStream<ChangesRequest, ChangesResponse>> {
   const s = services.stream(Backup.changes);
   s.stream.send({ revision });
   s.stream.halfClose();
@@ -16,13 +19,13 @@ async function changesSince(services: Services, revision: number): Promise<Opene
 }
 
 /** Pairs of small numbers, as `kept` has them. */
-function keptIn(s: Opened<ChangesRequest, ChangesResponse>): string[] {
-  const bytes = s.got.flatMap((m) => [...m.kept]);
+function keptIn(s: RecordedStream<ChangesRequest, ChangesResponse>): string[] {
+  const bytes = s.received.flatMap((m) => [...m.kept]);
   return bytes.flatMap((main, i) => (i % 2 === 0 ? [`${main}.${bytes[i + 1]}`] : []));
 }
 
 it('the differential backup RPC lists rows that survived compaction and sends newer rows', async () => {
-  const services = new Services();
+  const services = new ServicesFixture();
   const { member, snapshots } = services;
   const open = snapshots.open.bind(snapshots);
   const asked: (number | undefined)[] = [];
@@ -32,22 +35,22 @@ it('the differential backup RPC lists rows that survived compaction and sends ne
   };
   for (const key of ['a', 'b', 'c', 'd', 'a']) await services.put(key);
   const all = await changesSince(services, 6);
-  expect([keptIn(all), all.end?.code, new Set(all.got.map((m) => m.compacted))]).toEqual([[], 0, new Set([0])]);
-  expect(all.got.reduce((sum, m) => sum + m.blob.length, 0)).toBe(401_408 + 32);
-  expect(all.got.at(-1)?.remainingBytes).toBe(0);
+  expect([keptIn(all), all.end?.code, new Set(all.received.map((m) => m.compacted))]).toEqual([[], 0, new Set([0])]);
+  expect(all.received.reduce((sum, m) => sum + m.blob.length, 0)).toBe(401_408 + 32);
+  expect(all.received.at(-1)?.remainingBytes).toBe(0);
   await services.channel.unary(KV.deleteRange, { key: utf8Bytes('b') });
   await services.put('c');
   await services.put('e');
   await new Promise<void>((resolve) => member.kv.compact(9, () => resolve()));
   // `a` was written again at 6, `b` deleted, `c` written again at 8, and `e` is later than 6.
   const left = await changesSince(services, 6);
-  expect([keptIn(left), left.got[0]?.compacted]).toEqual([['6.0', '5.0'], 9]);
+  expect([keptIn(left), left.received[0]?.compacted]).toEqual([['6.0', '5.0'], 9]);
   expect(keptIn(await changesSince(services, 5))).toEqual(['5.0']);
   expect([asked, snapshots.readers]).toEqual([[6, 6, 5], 0]);
 });
 
 it('the differential backup RPC rejects a base revision that the store does not have', async () => {
-  const services = new Services();
+  const services = new ServicesFixture();
   expect([(await changesSince(services, 2)).end, (await changesSince(services, 0)).end]).toEqual([
     errors.futureRev,
     errors.futureRev,
@@ -55,7 +58,7 @@ it('the differential backup RPC rejects a base revision that the store does not 
 });
 
 it('the differential backup RPC is aborted by a concurrent compaction', async () => {
-  const services = new Services();
+  const services = new ServicesFixture();
   const { member, snapshots } = services;
   for (let i = 0; i < 600; i++) await services.put(`k${i}`);
   await new Promise<void>((resolve) => member.kv.compact(300, () => resolve()));

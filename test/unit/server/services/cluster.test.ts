@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { Cluster } from '../../../../src/api/gen/methods.ts';
 import { Code, errors } from '../../../../src/api/status.ts';
-import { refusal, Services } from './lone-member.ts';
+import { rejectionStatus, ServicesFixture } from './raftless-member.ts';
 
 const peerURLs = ['http://127.0.0.1:9'];
 const self = {
@@ -14,17 +14,17 @@ const self = {
 };
 
 it('MemberList needs a leader only when it is linearizable', async () => {
-  const { channel, member } = new Services();
+  const { channel, member } = new ServicesFixture();
   const header = { clusterId: member.clusterId, memberId: member.memberId, raftTerm: 2, revision: 0 };
   for (const linearizable of [false, true])
     expect(await channel.unary(Cluster.memberList, { linearizable })).toEqual({ header, members: [self] });
   member.loseLeader();
   expect((await channel.unary(Cluster.memberList, {})).members).toEqual([self]);
-  expect(await refusal(channel.unary(Cluster.memberList, { linearizable: true }))).toEqual(errors.noLeader);
+  expect(await rejectionStatus(channel.unary(Cluster.memberList, { linearizable: true }))).toEqual(errors.noLeader);
 });
 
 it('MemberAdd and MemberUpdate return the full member list', async () => {
-  const { channel } = new Services();
+  const { channel } = new ServicesFixture();
   const added = await channel.unary(Cluster.memberAdd, {
     peerURLs: [...peerURLs, 'http://127.0.0.1:8'],
     isLearner: true,
@@ -45,14 +45,18 @@ it('MemberAdd and MemberUpdate return the full member list', async () => {
 });
 
 it("membership RPCs reject invalid changes with etcd's errors", async () => {
-  const { channel, member } = new Services();
-  expect(await refusal(channel.unary(Cluster.memberAdd, { peerURLs: ['nonsense'] }))).toEqual(errors.memberBadURLs);
-  expect(await refusal(channel.unary(Cluster.memberRemove, { ID: 5n }))).toEqual(errors.memberNotFound);
-  expect(await refusal(channel.unary(Cluster.memberUpdate, { ID: 5n, peerURLs }))).toEqual(errors.memberNotFound);
-  expect(await refusal(channel.unary(Cluster.memberPromote, { ID: self.ID }))).toEqual(errors.memberNotLearner);
+  const { channel, member } = new ServicesFixture();
+  expect(await rejectionStatus(channel.unary(Cluster.memberAdd, { peerURLs: ['nonsense'] }))).toEqual(
+    errors.memberBadURLs,
+  );
+  expect(await rejectionStatus(channel.unary(Cluster.memberRemove, { ID: 5n }))).toEqual(errors.memberNotFound);
+  expect(await rejectionStatus(channel.unary(Cluster.memberUpdate, { ID: 5n, peerURLs }))).toEqual(
+    errors.memberNotFound,
+  );
+  expect(await rejectionStatus(channel.unary(Cluster.memberPromote, { ID: self.ID }))).toEqual(errors.memberNotLearner);
   // Of its own text, but of no kind.
   const tooFew = { code: Code.Unknown, message: errors.memberNotEnoughStarted.message };
-  expect(await refusal(channel.unary(Cluster.memberRemove, { ID: self.ID }))).toEqual(tooFew);
+  expect(await rejectionStatus(channel.unary(Cluster.memberRemove, { ID: self.ID }))).toEqual(tooFew);
   member.addMember = (_urls, _isLearner, done) => done(errors.memberNotEnoughStarted, undefined);
-  expect(await refusal(channel.unary(Cluster.memberAdd, { peerURLs }))).toEqual(tooFew);
+  expect(await rejectionStatus(channel.unary(Cluster.memberAdd, { peerURLs }))).toEqual(tooFew);
 });

@@ -4,13 +4,13 @@ import { Election, KV, Lease } from '../../../../src/api/gen/methods.ts';
 import { Code, errors, type Status } from '../../../../src/api/status.ts';
 import { bytesToLatin1, utf8Bytes, utf8Text } from '../../../../src/base/bytes.ts';
 import { until } from '../../../support/wait.mjs';
-import { noAuth, refusal, Services } from './lone-member.ts';
+import { noAuth, rejectionStatus, ServicesFixture } from './raftless-member.ts';
 
 const name = utf8Bytes('e');
 
-let services: Services;
+let services: ServicesFixture;
 beforeEach(async () => {
-  services = new Services();
+  services = new ServicesFixture();
   for (const ID of [0x1an, 0x1bn]) await services.channel.unary(Lease.leaseGrant, { ID, TTL: 100 });
 });
 
@@ -52,7 +52,7 @@ describe('Election.Campaign', () => {
 
   it("fails when the candidate's lease is revoked while it waits", async () => {
     const first = await campaign(0x1an, 'a');
-    const second = refusal(campaign(0x1bn, 'b'));
+    const second = rejectionStatus(campaign(0x1bn, 'b'));
     await until(() => services.member.kv.watchers.watcherCount === 1);
     await services.channel.unary(Lease.leaseRevoke, { ID: 0x1bn });
     await services.channel.unary(Election.resign, { leader: first.leader });
@@ -79,7 +79,9 @@ describe('Election.Campaign', () => {
 describe('a cancelled Election.Campaign', () => {
   it('writes no key if it is cancelled before its lease is granted', async () => {
     const abort = new AbortController();
-    const asked = refusal(services.channel.unary(Election.campaign, { name, value: name }, { signal: abort.signal }));
+    const asked = rejectionStatus(
+      services.channel.unary(Election.campaign, { name, value: name }, { signal: abort.signal }),
+    );
     abort.abort();
     expect((await asked).code).toBe(Code.Canceled);
     await until(() => services.member.listeners === 0);
@@ -99,7 +101,7 @@ describe('a cancelled Election.Campaign', () => {
       abort.abort();
     };
     const asked = services.channel.unary(Election.campaign, { name, lease, value: name }, { signal: abort.signal });
-    expect((await refusal(asked)).code).toBe(Code.Canceled);
+    expect((await rejectionStatus(asked)).code).toBe(Code.Canceled);
     await until(() => member.listeners === 0);
     expect(await candidates()).toEqual(left);
   });
@@ -119,11 +121,11 @@ describe('election leadership', () => {
     const { leader: former } = await campaign(0x1an, 'a');
     await services.channel.unary(Election.resign, { leader: former });
     expect(await candidates()).toEqual([]);
-    expect(await refusal(services.channel.unary(Election.proclaim, { leader: former, value: name }))).toEqual(
+    expect(await rejectionStatus(services.channel.unary(Election.proclaim, { leader: former, value: name }))).toEqual(
       errors.electionNotLeader,
     );
     await campaign(0x1an, 'again');
-    expect(await refusal(services.channel.unary(Election.proclaim, { leader: former, value: name }))).toEqual(
+    expect(await rejectionStatus(services.channel.unary(Election.proclaim, { leader: former, value: name }))).toEqual(
       errors.electionNotLeader,
     );
     await services.channel.unary(Election.resign, { leader: former });
@@ -131,11 +133,11 @@ describe('election leadership', () => {
   });
 
   it('Leader fails without candidates, and Proclaim and Resign fail without a leader key', async () => {
-    expect(await refusal(services.channel.unary(Election.leader, { name }))).toEqual(errors.electionNoLeader);
-    expect(await refusal(services.channel.unary(Election.proclaim, { value: name }))).toEqual(
+    expect(await rejectionStatus(services.channel.unary(Election.leader, { name }))).toEqual(errors.electionNoLeader);
+    expect(await rejectionStatus(services.channel.unary(Election.proclaim, { value: name }))).toEqual(
       errors.electionLeaderMissing,
     );
-    expect(await refusal(services.channel.unary(Election.resign, {}))).toEqual(errors.electionLeaderMissing);
+    expect(await rejectionStatus(services.channel.unary(Election.resign, {}))).toEqual(errors.electionLeaderMissing);
   });
 
   it('Leader returns the earliest candidate, regardless of key order and later updates', async () => {
@@ -157,21 +159,21 @@ describe('Election.Observe', () => {
     return opened;
   };
   const told = (opened: ReturnType<typeof observe>): string[] =>
-    opened.got.map((m) => `${bytesToLatin1(m.kv!.value)} at ${m.header?.revision}, ${m.kv?.modRevision}`);
+    opened.received.map((m) => `${bytesToLatin1(m.kv!.value)} at ${m.header?.revision}, ${m.kv?.modRevision}`);
 
   it('streams each new leader and proclaimed value in order', async () => {
     const { leader: first } = await campaign(0x1an, 'a');
     await services.put('other');
     const opened = observe();
-    await until(() => opened.got.length === 1);
+    await until(() => opened.received.length === 1);
     await services.channel.unary(Election.proclaim, { leader: first, value: utf8Bytes('a2') });
-    await until(() => opened.got.length === 2);
+    await until(() => opened.received.length === 2);
     const second = campaign(0x1bn, 'b');
     await services.channel.unary(Election.proclaim, { leader: first, value: utf8Bytes('a3') });
-    await until(() => opened.got.length === 3);
+    await until(() => opened.received.length === 3);
     await services.channel.unary(Election.resign, { leader: first });
     await second;
-    await until(() => opened.got.length === 4);
+    await until(() => opened.received.length === 4);
     expect(told(opened)).toEqual(['a at 3, 2', 'a2 at 4, 4', 'a3 at 6, 6', 'b at 7, 5']);
     opened.stream.cancel();
     await until(() => services.member.kv.watchers.watcherCount === 0);
@@ -184,7 +186,7 @@ describe('Election.Observe', () => {
     await services.put('e');
     await services.put('e0');
     await campaign(0x1an, 'a');
-    await until(() => opened.got.length === 1);
+    await until(() => opened.received.length === 1);
     expect(told(opened)).toEqual(['a at 4, 4']);
     await until(() => services.member.kv.watchers.watcherCount === 1);
     opened.stream.cancel();
@@ -195,7 +197,7 @@ describe('Election.Observe', () => {
   it('loses no updates while the client is paused', async () => {
     const { leader: me } = await campaign(0x1an, 'a');
     const opened = observe();
-    await until(() => opened.got.length === 1);
+    await until(() => opened.received.length === 1);
     opened.stream.pause();
     // The first fills what the connection takes; the rest is more than waits for a reader at a time.
     for (let i = 0; i < 100; i++)
@@ -204,8 +206,8 @@ describe('Election.Observe', () => {
         value: utf8Bytes(`${i} `.padEnd(i === 0 ? 70_000 : 0)),
       });
     opened.stream.resume();
-    await until(() => opened.got.length === 101);
-    expect(opened.got.slice(1).map((m) => parseInt(bytesToLatin1(m.kv!.value)))).toEqual(
+    await until(() => opened.received.length === 101);
+    expect(opened.received.slice(1).map((m) => parseInt(bytesToLatin1(m.kv!.value)))).toEqual(
       Array.from({ length: 100 }, (_, i) => i),
     );
     opened.stream.cancel();
@@ -214,7 +216,7 @@ describe('Election.Observe', () => {
   it('releases its watcher when a paused client cancels', async () => {
     const { leader: me } = await campaign(0x1an, 'a');
     const opened = observe();
-    await until(() => opened.got.length === 1);
+    await until(() => opened.received.length === 1);
     opened.stream.pause();
     for (let i = 0; i < 3; i++)
       await services.channel.unary(Election.proclaim, { leader: me, value: new Uint8Array(40_000) });
@@ -226,7 +228,7 @@ describe('Election.Observe', () => {
   it('ends with "server stopped" when the member stops', async () => {
     await campaign(0x1an, 'a');
     const opened = observe();
-    await until(() => opened.got.length === 1);
+    await until(() => opened.received.length === 1);
     services.member.stop();
     await until(() => opened.end !== undefined);
     expect(opened.end).toEqual(errors.stopped);
@@ -234,9 +236,9 @@ describe('Election.Observe', () => {
 
   it('ends with OK and no messages when the caller lacks read permission', async () => {
     const denied: Status = errors.permissionDenied;
-    services = new Services({ auth: { ...noAuth, enabled: true, check: () => denied } });
+    services = new ServicesFixture({ auth: { ...noAuth, enabled: true, check: () => denied } });
     const opened = observe();
     await until(() => opened.end !== undefined);
-    expect([opened.end?.code, opened.got.length]).toEqual([0, 0]);
+    expect([opened.end?.code, opened.received.length]).toEqual([0, 0]);
   });
 });

@@ -4,13 +4,13 @@ import { KV, Lease, Lock } from '../../../../src/api/gen/methods.ts';
 import { Code, diskStalledStatus, errors } from '../../../../src/api/status.ts';
 import { bytesToLatin1, utf8Bytes } from '../../../../src/base/bytes.ts';
 import { until } from '../../../support/wait.mjs';
-import { refusal, Services } from './lone-member.ts';
+import { rejectionStatus, ServicesFixture } from './raftless-member.ts';
 
 const name = utf8Bytes('l');
 
-let services: Services;
+let services: ServicesFixture;
 beforeEach(async () => {
-  services = new Services();
+  services = new ServicesFixture();
   for (const ID of [0x1an, 0x1bn, 0x1cn]) await services.channel.unary(Lease.leaseGrant, { ID, TTL: 100 });
 });
 
@@ -53,7 +53,7 @@ it('Lock passes to the next waiter at the revision of the unlock', async () => {
 
 it('Lock fails with "session expired" when the waiter\'s lease is revoked', async () => {
   const { key } = await lock(0x1an);
-  const second = refusal(lock(0x1bn));
+  const second = rejectionStatus(lock(0x1bn));
   await waiting(1);
   await services.channel.unary(Lease.leaseRevoke, { ID: 0x1bn });
   const rev = services.member.kv.currentRev;
@@ -64,7 +64,7 @@ it('Lock fails with "session expired" when the waiter\'s lease is revoked', asyn
 });
 
 it('Lock rejects a missing lease with status Unknown and "lease not found"', async () => {
-  expect(await refusal(lock(77n))).toEqual({ code: Code.Unknown, message: errors.leaseNotFound.message });
+  expect(await rejectionStatus(lock(77n))).toEqual({ code: Code.Unknown, message: errors.leaseNotFound.message });
   expect(services.member.listeners).toBe(0);
 });
 
@@ -78,7 +78,7 @@ describe('a Lock call cancelled while acquiring a free lock', () => {
       propose(...args);
       abort.abort();
     };
-    expect((await refusal(lock(lease, abort.signal))).code).toBe(Code.Canceled);
+    expect((await rejectionStatus(lock(lease, abort.signal))).code).toBe(Code.Canceled);
     member.proposeEncoded = propose;
   };
 
@@ -106,7 +106,7 @@ describe('a Lock call cancelled while acquiring a free lock', () => {
 
 it('a Lock call cancelled before its lease is granted writes no key', async () => {
   const abort = new AbortController();
-  const asked = refusal(lock(0n, abort.signal));
+  const asked = rejectionStatus(lock(0n, abort.signal));
   abort.abort();
   expect((await asked).code).toBe(Code.Canceled);
   await until(() => services.member.listeners === 0);
@@ -117,7 +117,7 @@ describe('a Lock call cancelled just as the lock is released', () => {
   const leave = async (lease: bigint): Promise<void> => {
     const { key } = await lock(0x1an);
     const abort = new AbortController();
-    const second = refusal(lock(lease, abort.signal));
+    const second = rejectionStatus(lock(lease, abort.signal));
     await waiting(1);
     const { member } = services;
     const read = member.linearizableRead.bind(member);
@@ -146,7 +146,7 @@ describe('a Lock call cancelled just as the lock is released', () => {
 
 it('shutdown fails waiting Lock calls and deletes their keys', async () => {
   await lock(0x1an);
-  const waiters = [refusal(lock(0x1bn)), refusal(lock(0n))];
+  const waiters = [rejectionStatus(lock(0x1bn)), rejectionStatus(lock(0n))];
   await waiting(2);
   await services.endWaits();
   expect(await Promise.all(waiters)).toEqual([errors.stopped, errors.stopped]);
@@ -156,7 +156,7 @@ it('shutdown fails waiting Lock calls and deletes their keys', async () => {
 
 it('shutdown does not hang on lock keys that cannot be deleted without a quorum', async () => {
   await lock(0x1an);
-  void refusal(lock(0x1bn));
+  void rejectionStatus(lock(0x1bn));
   await waiting(1);
   const { member } = services;
   // As without a majority.
@@ -168,7 +168,7 @@ it('shutdown does not hang on lock keys that cannot be deleted without a quorum'
 it('Lock passes to the next waiter when an earlier waiter cancels', async () => {
   const { key } = await lock(0x1an);
   const abort = new AbortController();
-  const second = refusal(lock(0x1bn, abort.signal));
+  const second = rejectionStatus(lock(0x1bn, abort.signal));
   await waiting(1);
   const third = lock(0x1cn);
   await waiting(2);
@@ -183,7 +183,7 @@ it('Lock passes to the next waiter when an earlier waiter cancels', async () => 
 
 it('Lock queues a waiter last when its key is deleted and recreated', async () => {
   const { key } = await lock(0x1an);
-  const second = refusal(lock(0x1bn));
+  const second = rejectionStatus(lock(0x1bn));
   await waiting(1);
   await services.channel.unary(Lock.unlock, { key: utf8Bytes('l/1b') });
   const third = lock(0x1cn);
@@ -210,7 +210,7 @@ it('Lock keeps waiting through a leader loss, even with require-leader set', asy
 
 it('a waiting Lock call fails when the disk stalls while other members continue', async () => {
   await lock(0x1an);
-  const waiter = refusal(lock(0x1bn));
+  const waiter = rejectionStatus(lock(0x1bn));
   await waiting(1);
   const { member } = services;
   member.linearizableRead = (done) => done(errors.noLeader);

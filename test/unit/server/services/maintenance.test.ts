@@ -4,13 +4,13 @@ import { Maintenance } from '../../../../src/api/gen/methods.ts';
 import { Code, errors, RpcError, type Status } from '../../../../src/api/status.ts';
 import type { ServerConfig } from '../../../../src/server/config/config.ts';
 import { until } from '../../../support/wait.mjs';
-import { refusal, Services } from './lone-member.ts';
+import { rejectionStatus, ServicesFixture } from './raftless-member.ts';
 
 const gates = (on: boolean): Partial<ServerConfig> =>
   ({ featureGates: new Map([['StopGRPCServiceOnDefrag', on]]), dataDir: 'd' }) as never;
 
 it('Status reports store sizes, raft state and errors', async () => {
-  const services = new Services();
+  const services = new ServicesFixture();
   const { channel, member } = services;
   await services.put('k', 'v');
   Object.defineProperty(member.backend, 'sizeInUseBytes', { get: () => 5 });
@@ -39,14 +39,14 @@ it('Status reports store sizes, raft state and errors', async () => {
     errors: ['etcdserver: no leader', 'memberID:9 alarm:NOSPACE', 'alarm:CORRUPT'],
     downgradeInfo: { enabled: true, targetVersion: '3.6.0' },
   });
-  const limited = new Services({ config: { quotaBackendBytes: 12_345 } });
+  const limited = new ServicesFixture({ config: { quotaBackendBytes: 12_345 } });
   expect((await limited.channel.unary(Maintenance.status, {})).dbSizeQuota).toBe(12_345);
 });
 
 it.each([true, false])(
   'Defragment sets gRPC health to NOT_SERVING only with the feature gate (enabled: %s)',
   async (on) => {
-    const { channel, member, table } = new Services({ config: gates(on) });
+    const { channel, member, table } = new ServicesFixture({ config: gates(on) });
     const check = table.unary.get('/grpc.health.v1.Health/Check')!;
     const status = async () => ((await channel.unary(check.method, {})) as { status: number }).status;
     let end: ((error?: Error) => void) | undefined;
@@ -66,7 +66,7 @@ it.each([true, false])(
 );
 
 it('Hash and HashKV hash the store, and HashKV honours the requested revision', async () => {
-  const services = new Services();
+  const services = new ServicesFixture();
   const { channel, member } = services;
   await services.put('a');
   await services.put('a', 'b');
@@ -81,31 +81,35 @@ it('Hash and HashKV hash the store, and HashKV honours the requested revision', 
   expect(newest).toMatchObject({ header: { revision: 3 }, hashRevision: 3 });
   expect([hash.hash, old.hash, newest.hash].every((h) => h > 0)).toBe(true);
   expect(old.hash).not.toBe(newest.hash);
-  expect(await refusal(channel.unary(Maintenance.hashKV, { revision: 9 }))).toEqual(errors.futureRev);
+  expect(await rejectionStatus(channel.unary(Maintenance.hashKV, { revision: 9 }))).toEqual(errors.futureRev);
   await new Promise<void>((resolve) => member.kv.compact(3, () => resolve()));
-  expect(await refusal(channel.unary(Maintenance.hashKV, { revision: 2 }))).toEqual(errors.compacted);
+  expect(await rejectionStatus(channel.unary(Maintenance.hashKV, { revision: 2 }))).toEqual(errors.compacted);
   expect((await channel.unary(Maintenance.hashKV, {})).compactRevision).toBe(3);
 });
 
 it('MoveLeader fails on a follower and for an unknown target', async () => {
-  const { channel, member } = new Services();
+  const { channel, member } = new ServicesFixture();
   expect((await channel.unary(Maintenance.moveLeader, { targetID: member.memberId })).header).toBeUndefined();
-  expect(await refusal(channel.unary(Maintenance.moveLeader, { targetID: 7n }))).toEqual(errors.badLeaderTransferee);
+  expect(await rejectionStatus(channel.unary(Maintenance.moveLeader, { targetID: 7n }))).toEqual(
+    errors.badLeaderTransferee,
+  );
   member.leader = 7n;
-  expect(await refusal(channel.unary(Maintenance.moveLeader, { targetID: member.memberId }))).toEqual(errors.notLeader);
+  expect(await rejectionStatus(channel.unary(Maintenance.moveLeader, { targetID: member.memberId }))).toEqual(
+    errors.notLeader,
+  );
 });
 
 const [validate, enable, cancel] = [0, 1, 2];
 
 it('Downgrade allows only the previous minor version, and one downgrade at a time', async () => {
-  const { channel, member } = new Services();
+  const { channel, member } = new ServicesFixture();
   const ask = (action: number, version = '') => channel.unary(Maintenance.downgrade, { action, version });
   for (const bad of ['3', '3.x', '3.6.0.1', 'v3.6']) {
-    expect(await refusal(ask(validate, bad))).toEqual(errors.wrongDowngradeVersionFormat);
-    expect(await refusal(ask(enable, bad))).toEqual(errors.wrongDowngradeVersionFormat);
+    expect(await rejectionStatus(ask(validate, bad))).toEqual(errors.wrongDowngradeVersionFormat);
+    expect(await rejectionStatus(ask(enable, bad))).toEqual(errors.wrongDowngradeVersionFormat);
   }
   for (const far of ['3.5.0', '3.7.0', '3.8.0', '2.6.0'])
-    expect(await refusal(ask(enable, far))).toEqual(errors.invalidDowngradeTargetVersion);
+    expect(await rejectionStatus(ask(enable, far))).toEqual(errors.invalidDowngradeTargetVersion);
   for (const good of ['3.6', '3.6.0', '3.6.9-rc.1+x'])
     expect(await ask(validate, good)).toMatchObject({ version: '3.7', header: { revision: 1 } });
   expect(member.cluster.downgrade.enabled).toBe(false);
@@ -114,15 +118,15 @@ it('Downgrade allows only the previous minor version, and one downgrade at a tim
   const index = member.appliedIndex;
   expect((await ask(enable, '3.6.4')).version).toBe('3.7');
   expect(member.cluster.downgrade).toMatchObject({ enabled: true, targetVersion: '3.6.0' });
-  expect(await refusal(ask(enable, '3.6.0'))).toEqual(errors.downgradeInProcess);
-  expect(await refusal(ask(validate, '3.6.0'))).toEqual(errors.downgradeInProcess);
+  expect(await rejectionStatus(ask(enable, '3.6.0'))).toEqual(errors.downgradeInProcess);
+  expect(await rejectionStatus(ask(validate, '3.6.0'))).toEqual(errors.downgradeInProcess);
   await ask(cancel);
   expect([member.cluster.downgrade.enabled, member.appliedIndex]).toEqual([false, index + 2]);
 });
 
 it('Downgrade fails on an unknown action, a failed proposal, no cluster version or no leader', async () => {
-  const { channel, member } = new Services();
-  const ask = (action: number) => refusal(channel.unary(Maintenance.downgrade, { action, version: '3.6.0' }));
+  const { channel, member } = new ServicesFixture();
+  const ask = (action: number) => rejectionStatus(channel.unary(Maintenance.downgrade, { action, version: '3.6.0' }));
   expect([await ask(-1), await ask(3)]).toEqual([errors.unknownMethod, errors.unknownMethod]);
   member.propose = (_request, _auth, completion) => completion.complete(errors.timeout, undefined);
   expect(await ask(enable)).toEqual(errors.timeout);
@@ -136,7 +140,7 @@ it('Downgrade fails on an unknown action, a failed proposal, no cluster version 
 async function snapshotOf(
   next: (piece: number) => Uint8Array | undefined,
 ): Promise<{ blobs: number[]; end: Status; closed: number; left: number[] }> {
-  const services = new Services();
+  const services = new ServicesFixture();
   let [pieces, closed] = [0, 0];
   services.snapshots.open = () => ({
     totalBytes: () => Promise.resolve(100_000),
@@ -147,8 +151,13 @@ async function snapshotOf(
   s.stream.send({});
   s.stream.halfClose();
   await until(() => s.end !== undefined);
-  expect(s.got.every((m) => m.version === '3.7.0')).toBe(true);
-  return { blobs: s.got.map((m) => m.blob.length), left: s.got.map((m) => m.remainingBytes), end: s.end!, closed };
+  expect(s.received.every((m) => m.version === '3.7.0')).toBe(true);
+  return {
+    blobs: s.received.map((m) => m.blob.length),
+    left: s.received.map((m) => m.remainingBytes),
+    end: s.end!,
+    closed,
+  };
 }
 
 it("Snapshot streams 32 KiB chunks regardless of the reader's chunk size", async () => {

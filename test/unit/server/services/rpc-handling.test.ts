@@ -6,40 +6,44 @@ import { errors } from '../../../../src/api/status.ts';
 import { emptyBytes, latin1ToBytes, bytesToLatin1, utf8Bytes } from '../../../../src/base/bytes.ts';
 import { normalizePeerUrls } from '../../../../src/server/services/cluster.ts';
 import { until } from '../../../support/wait.mjs';
-import { refusal, Services } from './lone-member.ts';
+import { rejectionStatus, ServicesFixture } from './raftless-member.ts';
 
 const key = utf8Bytes('k');
 const openEnd = new Uint8Array(1);
 
 describe('RPC admission', () => {
   it('S-039: rejects a client API version that is not valid UTF-8', async () => {
-    const { channel } = new Services();
+    const { channel } = new ServicesFixture();
     for (const version of ['\xff\xfe', '\x80', '3.7\x80']) {
       const metadata = { 'client-api-version': version };
-      expect(await refusal(channel.unary(KV.range, { key }, { metadata }))).toEqual(errors.invalidClientAPIVersion);
+      expect(await rejectionStatus(channel.unary(KV.range, { key }, { metadata }))).toEqual(
+        errors.invalidClientAPIVersion,
+      );
     }
     await channel.unary(KV.range, { key }, { metadata: { 'client-api-version': 'caf\xc3\xa9' } });
   });
 
   it('fails with "no leader" only for calls that require a leader', async () => {
-    const { channel, member } = new Services();
+    const { channel, member } = new ServicesFixture();
     member.loseLeader();
     const metadata = { hasleader: 'true' };
-    expect(await refusal(channel.unary(KV.put, { key }, { metadata }))).toEqual(errors.noLeader);
-    expect(await refusal(channel.unary(Lock.lock, { name: key, lease: 1n }, { metadata }))).toEqual(errors.noLeader);
+    expect(await rejectionStatus(channel.unary(KV.put, { key }, { metadata }))).toEqual(errors.noLeader);
+    expect(await rejectionStatus(channel.unary(Lock.lock, { name: key, lease: 1n }, { metadata }))).toEqual(
+      errors.noLeader,
+    );
     await channel.unary(KV.range, { key, serializable: true }, { metadata: { hasleader: 'false' } });
   });
 
   it('lets a learner serve status, serializable ranges and snapshots, nothing else', async () => {
-    const services = new Services();
+    const services = new ServicesFixture();
     services.member.isLearner = true;
     const { channel } = services;
     await channel.unary(Maintenance.status, {});
     await channel.unary(KV.range, { key, serializable: true });
     const refused = errors.notSupportedForLearner;
-    expect(await refusal(channel.unary(KV.range, { key }))).toEqual(refused);
-    expect(await refusal(channel.unary(KV.put, { key }))).toEqual(refused);
-    expect(await refusal(channel.unary(Cluster.memberList, {}))).toEqual(refused);
+    expect(await rejectionStatus(channel.unary(KV.range, { key }))).toEqual(refused);
+    expect(await rejectionStatus(channel.unary(KV.put, { key }))).toEqual(refused);
+    expect(await rejectionStatus(channel.unary(Cluster.memberList, {}))).toEqual(refused);
     const keepAlive = services.stream(Lease.leaseKeepAlive);
     await until(() => keepAlive.end !== undefined);
     expect(keepAlive.end).toEqual(refused);
@@ -53,7 +57,7 @@ describe('RPC admission', () => {
 
 describe('response headers', () => {
   it('carry the cluster ID, member ID, revision and raft term', async () => {
-    const { channel, member } = new Services();
+    const { channel, member } = new ServicesFixture();
     const expected = (revision: number) => ({
       clusterId: member.clusterId,
       memberId: member.memberId,
@@ -70,7 +74,7 @@ describe('response headers', () => {
 
 describe('LeaseLeases', () => {
   it('lists thousands of leases, including extreme 64-bit IDs', async () => {
-    const services = new Services();
+    const services = new ServicesFixture();
     const ids = [
       -1n,
       -(2n ** 63n),
@@ -95,7 +99,7 @@ describe('LeaseLeases', () => {
 
 describe('Range and RangeStream', () => {
   it('S-085: return all 20,000 keys of a large range', async () => {
-    const services = new Services();
+    const services = new ServicesFixture();
     const n = 20_000;
     const txn = services.member.kv.write();
     for (let i = 0; i < n; i++) txn.put(utf8Bytes(`k${String(i).padStart(6, '0')}`), utf8Bytes(`v${i}`), 0n);
@@ -110,7 +114,7 @@ describe('Range and RangeStream', () => {
     stream.stream.send({ key: openEnd, rangeEnd: openEnd });
     await until(() => stream.end !== undefined);
     expect(stream.end?.code).toBe(0);
-    const chunks = stream.got.map((m) => m.rangeResponse!);
+    const chunks = stream.received.map((m) => m.rangeResponse!);
     expect(chunks.slice(0, 4).map((c) => c.kvs.length)).toEqual([10, 20, 40, 80]);
     expect(chunks.flatMap((c) => c.kvs)).toEqual(all.kvs);
     expect(chunks.slice(0, -1).every((c) => c.header === undefined && c.count === 0 && !c.more)).toBe(true);
@@ -118,7 +122,7 @@ describe('Range and RangeStream', () => {
   });
 
   it('fail a slow client\'s stream with "compacted" when its revision is compacted', async () => {
-    const services = new Services();
+    const services = new ServicesFixture();
     const txn = services.member.kv.write();
     for (let i = 0; i < 2000; i++) txn.put(utf8Bytes(`k${i}`), new Uint8Array(1000), 0n);
     txn.end();
@@ -131,15 +135,15 @@ describe('Range and RangeStream', () => {
     stream.stream.resume();
     await until(() => stream.end !== undefined);
     expect(stream.end).toEqual(errors.compacted);
-    expect(stream.got.length).toBeLessThan(20);
+    expect(stream.received.length).toBeLessThan(20);
   });
 
   it('handle a cancelled call without a handler error', async () => {
-    const { channel, errors: handlerErrors } = new Services();
+    const { channel, errors: handlerErrors } = new ServicesFixture();
     const abort = new AbortController();
     const call = channel.unary(KV.range, { key: openEnd, rangeEnd: openEnd }, { signal: abort.signal });
     abort.abort();
-    expect((await refusal(call)).code).toBe(1);
+    expect((await rejectionStatus(call)).code).toBe(1);
     await channel.unary(KV.range, { key });
     expect(handlerErrors).toEqual([]);
   });
@@ -147,22 +151,24 @@ describe('Range and RangeStream', () => {
 
 describe('requests that crash etcd', () => {
   it('S-040: are refused before they are proposed', async () => {
-    const { channel, member } = new Services();
+    const { channel, member } = new ServicesFixture();
     const before = member.appliedIndex;
-    expect(await refusal(channel.unary(Maintenance.alarm, { action: 3 }))).toEqual(errors.unknownAlarmAction);
-    expect(await refusal(channel.unary(Maintenance.alarm, { action: 1, alarm: 9 }))).toEqual(errors.unknownAlarmType);
+    expect(await rejectionStatus(channel.unary(Maintenance.alarm, { action: 3 }))).toEqual(errors.unknownAlarmAction);
+    expect(await rejectionStatus(channel.unary(Maintenance.alarm, { action: 1, alarm: 9 }))).toEqual(
+      errors.unknownAlarmType,
+    );
     await channel.unary(KV.put, { key });
     const txn = {
       success: [{ requestDeleteRange: { key, rangeEnd: openEnd } }, { requestPut: { key, ignoreValue: true } }],
     };
-    expect((await refusal(channel.unary(KV.txn, txn))).code).toBe(3);
+    expect((await rejectionStatus(channel.unary(KV.txn, txn))).code).toBe(3);
     expect(member.appliedIndex).toBe(before + 1);
   });
 });
 
 describe('LeaseKeepAlive', () => {
   it('answers all requests sent before the half-close, in order', async () => {
-    const services = new Services();
+    const services = new ServicesFixture();
     for (const ID of [5n, 6n]) await services.channel.unary(Lease.leaseGrant, { ID, TTL: 60 + Number(ID) });
     const s = services.stream(Lease.leaseKeepAlive);
     const ids = Array.from({ length: 3000 }, (_, i) => BigInt(5 + (i % 3)));
@@ -170,28 +176,28 @@ describe('LeaseKeepAlive', () => {
     s.stream.halfClose();
     await until(() => s.end !== undefined);
     expect(s.end?.code).toBe(0);
-    expect(s.got.map((m) => [m.ID, m.TTL])).toEqual(ids.map((id) => [id, id === 7n ? 0 : 60 + Number(id)]));
+    expect(s.received.map((m) => [m.ID, m.TTL])).toEqual(ids.map((id) => [id, id === 7n ? 0 : 60 + Number(id)]));
   });
 });
 
 describe('Snapshot RPC', () => {
   it('counts remainingBytes down to 0, ends with the SHA-256 and releases its reader', async () => {
-    const services = new Services();
+    const services = new ServicesFixture();
     const s = services.stream(Maintenance.snapshot);
     s.stream.send({});
     s.stream.halfClose();
     await until(() => s.end !== undefined);
-    const blobs = s.got.map((m) => m.blob);
+    const blobs = s.received.map((m) => m.blob);
     const data = Buffer.concat(blobs.slice(0, -1));
     expect(data.length).toBe(401_408);
     expect(Buffer.from(blobs.at(-1) ?? emptyBytes)).toEqual(createHash('sha256').update(data).digest());
-    expect(s.got.at(-2)?.remainingBytes).toBe(0);
+    expect(s.received.at(-2)?.remainingBytes).toBe(0);
     expect(blobs.slice(0, -2).every((b) => b.length === 32_768)).toBe(true);
     expect(services.snapshots.readers).toBe(0);
   });
 
   it('releases its reader when a paused client cancels', async () => {
-    const services = new Services();
+    const services = new ServicesFixture();
     const s = services.stream(Maintenance.snapshot);
     s.stream.pause();
     s.stream.send({});
@@ -205,14 +211,14 @@ describe('Snapshot RPC', () => {
 
 describe('locks and elections', () => {
   it('leave no keys or listeners behind when a waiting call is cancelled', async () => {
-    const services = new Services();
+    const services = new ServicesFixture();
     const { channel, member } = services;
     for (const ID of [1n, 2n]) await channel.unary(Lease.leaseGrant, { ID, TTL: 60 });
     const held = await channel.unary(Lock.lock, { name: key, lease: 1n });
     const abort = new AbortController();
     const waiting = channel.unary(Lock.lock, { name: key, lease: 2n }, { signal: abort.signal });
     const running = channel.unary(Election.campaign, { name: key, lease: 2n, value: key }, { signal: abort.signal });
-    const given = Promise.all([refusal(waiting), refusal(running)]);
+    const given = Promise.all([rejectionStatus(waiting), rejectionStatus(running)]);
     await until(() => member.kv.watchers.watcherCount === 2);
     abort.abort();
     await given;
@@ -227,7 +233,7 @@ describe('locks and elections', () => {
   });
 
   it('grant a lock to waiters in request order', async () => {
-    const { channel } = new Services();
+    const { channel } = new ServicesFixture();
     const leases = [1n, 2n, 3n, 4n, 5n];
     for (const ID of leases) await channel.unary(Lease.leaseGrant, { ID, TTL: 60 });
     const order: bigint[] = [];
@@ -242,10 +248,10 @@ describe('locks and elections', () => {
   });
 
   it('end with "server stopped" when the member stops', async () => {
-    const { channel, member } = new Services();
+    const { channel, member } = new ServicesFixture();
     for (const ID of [1n, 2n]) await channel.unary(Lease.leaseGrant, { ID, TTL: 60 });
     await channel.unary(Lock.lock, { name: key, lease: 1n });
-    const waiting = refusal(channel.unary(Lock.lock, { name: key, lease: 2n }));
+    const waiting = rejectionStatus(channel.unary(Lock.lock, { name: key, lease: 2n }));
     await until(() => member.kv.watchers.watcherCount === 1);
     member.stop();
     expect(await waiting).toEqual(errors.stopped);
@@ -253,9 +259,11 @@ describe('locks and elections', () => {
 });
 
 it('a stopped member refuses a read, since its store may be closed', async () => {
-  const { channel, member } = new Services();
+  const { channel, member } = new ServicesFixture();
   member.stop();
-  expect(await refusal(channel.unary(KV.range, { key: utf8Bytes('k'), serializable: true }))).toEqual(errors.stopped);
+  expect(await rejectionStatus(channel.unary(KV.range, { key: utf8Bytes('k'), serializable: true }))).toEqual(
+    errors.stopped,
+  );
 });
 
 describe('normalizePeerUrls', () => {

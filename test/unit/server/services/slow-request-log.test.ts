@@ -4,12 +4,12 @@ import { KV } from '../../../../src/api/gen/methods.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { InProcessChannel } from '../../../../src/wire/in-process.ts';
 import type { CompletedCallInfo } from '../../../../src/wire/observer.ts';
-import { Services } from './lone-member.ts';
+import { ServicesFixture } from './raftless-member.ts';
 
 let channel: InProcessChannel;
 let handled: CompletedCallInfo[];
 beforeEach(() => {
-  const { member, table } = new Services();
+  const { member, table } = new ServicesFixture();
   const txn = member.kv.write();
   for (let i = 0; i < 1100; i++) txn.put(utf8Bytes(`k${String(i).padStart(4, '0')}`), utf8Bytes('v'), 0n);
   txn.end();

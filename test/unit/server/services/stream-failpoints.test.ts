@@ -4,13 +4,13 @@ import { KV, Watch } from '../../../../src/api/gen/methods.ts';
 import { setFailpoints } from '../../../../src/base/failpoint.ts';
 import { bytesToLatin1, utf8Bytes } from '../../../../src/base/bytes.ts';
 import { until } from '../../../support/wait.mjs';
-import { Services } from './lone-member.ts';
+import { ServicesFixture } from './raftless-member.ts';
 
 let held: (() => void)[];
 let holds: boolean;
-let services: Services;
+let services: ServicesFixture;
 beforeEach(() => {
-  [held, holds, services] = [[], true, new Services()];
+  [held, holds, services] = [[], true, new ServicesFixture()];
   setFailpoints({
     hit: () => undefined,
     pass: (_name, next) => (holds ? void held.push(() => next(undefined)) : next(undefined)),
@@ -35,25 +35,25 @@ it.each([true, false])('Watch delivers responses in order through a failpoint (b
   for (const key of ['a', 'b']) w.stream.send({ createRequest: { key: utf8Bytes(key) } });
   if (waits) {
     await until(() => held.length === 1);
-    expect(w.got).toEqual([]);
+    expect(w.received).toEqual([]);
   }
-  await letGo(() => w.got.length === 2);
+  await letGo(() => w.received.length === 2);
   for (const key of ['a', 'b', 'a']) await services.put(key);
-  expect(await letGo(() => w.got.length === 5)).toBeLessThanOrEqual(1);
+  expect(await letGo(() => w.received.length === 5)).toBeLessThanOrEqual(1);
   expect(
-    w.got
+    w.received
       .slice(2)
       .map((m) => m.events[0]?.kv?.modRevision)
       .sort(),
   ).toEqual([2, 3, 4]);
   // It reads requests again.
   w.stream.send({ createRequest: { key: utf8Bytes('c') } });
-  await letGo(() => w.got.length === 6);
+  await letGo(() => w.received.length === 6);
   await services.put('a');
   w.stream.cancel();
   for (const next of held.splice(0)) next();
   // The last change waited when the client went.
-  expect(w.got).toHaveLength(waits ? 6 : 7);
+  expect(w.received).toHaveLength(waits ? 6 : 7);
   await until(() => services.member.kv.watchers.watcherCount === 0);
   expect(services.errors).toEqual([]);
 });
@@ -67,11 +67,11 @@ it.each([true, false])('RangeStream delivers all chunks in order through a failp
   stream.stream.send({ key: utf8Bytes('k'), rangeEnd: utf8Bytes('l') });
   if (waits) {
     await until(() => held.length === 1);
-    expect(stream.got).toEqual([]);
+    expect(stream.received).toEqual([]);
   }
   expect(await letGo(() => stream.end !== undefined)).toBeLessThanOrEqual(1);
-  expect(stream.got.map((m) => m.rangeResponse?.kvs.length)).toEqual([10, 20, 5]);
-  expect(bytesToLatin1(stream.got[2]!.rangeResponse!.kvs[4]!.key)).toBe('k34');
+  expect(stream.received.map((m) => m.rangeResponse?.kvs.length)).toEqual([10, 20, 5]);
+  expect(bytesToLatin1(stream.received[2]!.rangeResponse!.kvs[4]!.key)).toBe('k34');
   expect(stream.end?.code).toBe(0);
 });
 
@@ -81,5 +81,5 @@ it('RangeStream drops a chunk held at a failpoint when the client cancels', asyn
   await until(() => held.length === 1);
   stream.stream.cancel();
   held[0]?.();
-  expect([stream.got, services.errors, services.member.listeners]).toEqual([[], [], 0]);
+  expect([stream.received, services.errors, services.member.listeners]).toEqual([[], [], 0]);
 });

@@ -5,7 +5,7 @@ import type { CallSpan, TraceSpan } from '../../../../src/base/trace.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { InProcessChannel } from '../../../../src/wire/in-process.ts';
 import { until } from '../../../support/wait.mjs';
-import { Services } from './lone-member.ts';
+import { ServicesFixture } from './raftless-member.ts';
 
 class Recorded implements CallSpan {
   readonly name: string;
@@ -32,7 +32,7 @@ class Recorded implements CallSpan {
 }
 
 function traced() {
-  const services = new Services();
+  const services = new ServicesFixture();
   const { member, table } = services;
   const calls: Recorded[] = [];
   const proposed: string[] = [];

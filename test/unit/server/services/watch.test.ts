@@ -16,7 +16,7 @@ import {
 } from '../../../../src/server/services/watch-encoder.ts';
 import type { WatchEvent } from '../../../../src/server/mvcc/types.ts';
 import { until } from '../../../support/wait.mjs';
-import { Services } from './lone-member.ts';
+import { ServicesFixture } from './raftless-member.ts';
 
 const create = (key: string, more: object = {}) => ({ createRequest: { key: utf8Bytes(key), ...more } });
 const keysOf = (r: WatchResponse): string[] => r.events.map((e) => bytesToLatin1(e.kv?.key ?? new Uint8Array(0)));
@@ -41,7 +41,7 @@ describe('watch ids', () => {
   });
 
   it('above 2^53 stay distinct and can be cancelled individually', async () => {
-    const services = new Services();
+    const services = new ServicesFixture();
     const { handler } = services.table.streams.get(Watch.watch.path)!;
     const { method } = services.table.streams.get(Watch.watch.path)!;
     const sent: (readonly Uint8Array[])[] = [];
@@ -164,26 +164,26 @@ describe('watch response encoding', () => {
 
 describe('a watch stream', () => {
   it('notifies 10,000 watchers of one key within three seconds', async () => {
-    const services = new Services();
+    const services = new ServicesFixture();
     const w = services.stream(Watch.watch);
     const n = 10_000;
     for (let i = 0; i < n; i++) w.stream.send(create('k'));
-    await until(() => w.got.length === n);
+    await until(() => w.received.length === n);
     const start = performance.now();
     await services.put('k', 'v');
-    await until(() => w.got.length === 2 * n);
+    await until(() => w.received.length === 2 * n);
     // Generous: the in-process channel decodes each of them.
     expect(performance.now() - start).toBeLessThan(3000);
-    expect(new Set(w.got.slice(n).map((m) => m.watchId)).size).toBe(n);
+    expect(new Set(w.received.slice(n).map((m) => m.watchId)).size).toBe(n);
     w.stream.cancel();
     await until(() => services.member.kv.watchers.watcherCount === 0);
   });
 
   it('applies backpressure while the client is paused and loses no events', async () => {
-    const services = new Services();
+    const services = new ServicesFixture();
     const w = services.stream(Watch.watch);
     w.stream.send(create('k'));
-    await until(() => w.got.length === 1);
+    await until(() => w.received.length === 1);
     w.stream.pause();
     const revisions = 600;
     for (let i = 0; i < revisions; i++) await services.put('k', 'x'.repeat(1000));
@@ -191,20 +191,20 @@ describe('a watch stream', () => {
     expect(services.member.kv.watchers.slowWatcherCount).toBe(1);
     w.stream.send({ progressRequest: {} });
     w.stream.resume();
-    await until(() => w.got.reduce((sum, m) => sum + m.events.length, 0) === revisions);
-    const seen = w.got.flatMap((m) => m.events.map((e) => e.kv?.modRevision));
+    await until(() => w.received.reduce((sum, m) => sum + m.events.length, 0) === revisions);
+    const seen = w.received.flatMap((m) => m.events.map((e) => e.kv?.modRevision));
     expect(seen).toEqual(Array.from({ length: revisions }, (_, i) => i + 2));
     expect(
-      w.got.every((m) => (m.header?.revision ?? 0) >= Math.max(0, ...m.events.map((e) => e.kv?.modRevision ?? 0))),
+      w.received.every((m) => (m.header?.revision ?? 0) >= Math.max(0, ...m.events.map((e) => e.kv?.modRevision ?? 0))),
     ).toBe(true);
   });
 
   it('encodes 30,000 events over several event loop turns without interleaving responses', async () => {
-    const services = new Services();
+    const services = new ServicesFixture();
     const { kv } = services.member;
     const w = services.stream(Watch.watch);
     w.stream.send(create('k', { rangeEnd: utf8Bytes('l') }));
-    await until(() => w.got.length === 1);
+    await until(() => w.received.length === 1);
     const count = 30_000;
     const txn = kv.write();
     for (let i = 0; i < count; i++) txn.put(utf8Bytes(`k${i}`), utf8Bytes('v'), 0n);
@@ -213,25 +213,25 @@ describe('a watch stream', () => {
     later.put(utf8Bytes('k'), utf8Bytes('last'), 0n);
     later.end();
     w.stream.send(create('m'));
-    await until(() => w.got.length === 4);
-    const all = w.got.find((m) => m.events.length > 1);
-    const rest = w.got.slice(1).filter((m) => m !== all);
+    await until(() => w.received.length === 4);
+    const all = w.received.find((m) => m.events.length > 1);
+    const rest = w.received.slice(1).filter((m) => m !== all);
     expect(all?.events.length).toBe(count);
     expect(all?.events.every((e, i) => bytesToLatin1(e.kv?.key ?? new Uint8Array(0)) === `k${i}`)).toBe(true);
     // What came meanwhile, in either order.
     expect(rest.map((m) => (m.created ? 'created' : keysOf(m).join())).sort()).toEqual(['created', 'k']);
     w.stream.send({ cancelRequest: { watchId: 1 } });
-    await until(() => w.got.length === 5);
-    expect(w.got[4]?.canceled).toBe(true);
+    await until(() => w.received.length === 5);
+    expect(w.received[4]?.canceled).toBe(true);
     w.stream.cancel();
   });
 
   it('ends on leader loss only if require-leader is set', async () => {
-    const services = new Services();
+    const services = new ServicesFixture();
     const asked = services.stream(Watch.watch, { hasleader: 'true' });
     const plain = services.stream(Watch.watch);
     for (const w of [asked, plain]) w.stream.send(create('k'));
-    await until(() => asked.got.length + plain.got.length === 2);
+    await until(() => asked.received.length + plain.received.length === 2);
     services.member.loseLeader();
     await until(() => asked.end !== undefined);
     expect(asked.end).toEqual(errors.noLeader);
@@ -248,14 +248,14 @@ describe('a watch stream', () => {
   });
 
   it('sends periodic progress notifications only to watchers that enabled them', async () => {
-    const services = new Services({ config: { watchProgressNotifyMs: 40 } });
+    const services = new ServicesFixture({ config: { watchProgressNotifyMs: 40 } });
     const w = services.stream(Watch.watch);
     w.stream.send(create('a', { progressNotify: true }));
     w.stream.send(create('b'));
-    await until(() => w.got.length >= 2);
+    await until(() => w.received.length >= 2);
     await services.put('other');
-    await until(() => w.got.length >= 4 && w.got.at(-1)?.header?.revision === 2);
-    expect(w.got.slice(2).every((m) => m.watchId === 0 && m.events.length === 0 && !m.created)).toBe(true);
+    await until(() => w.received.length >= 4 && w.received.at(-1)?.header?.revision === 2);
+    expect(w.received.slice(2).every((m) => m.watchId === 0 && m.events.length === 0 && !m.created)).toBe(true);
     w.stream.cancel();
   });
 });
@@ -276,41 +276,41 @@ describe('watch event batching', () => {
 
   it('sends the events of several revisions in one response after the delay', async () => {
     const clock = new HeldClock();
-    const services = new Services({ clock });
+    const services = new ServicesFixture({ clock });
     const w = services.stream(Watch.watch, gather(100));
     w.stream.send(create('a', { rangeEnd: utf8Bytes('z') }));
-    await until(() => w.got.length === 1);
+    await until(() => w.received.length === 1);
     for (const key of ['a', 'b', 'a']) await services.put(key);
-    expect([w.got.length, clock.waiting.length]).toEqual([1, 1]);
+    expect([w.received.length, clock.waiting.length]).toEqual([1, 1]);
     clock.waiting[0]?.();
-    await until(() => w.got.length === 2);
+    await until(() => w.received.length === 2);
     await services.put('c');
     expect(clock.waiting.length).toBe(1);
     clock.waiting[0]?.();
-    await until(() => w.got.length === 3);
-    expect(w.got.map(shown)).toEqual(['created', ['a,b,a', 4], ['c', 5]]);
+    await until(() => w.received.length === 3);
+    expect(w.received.map(shown)).toEqual(['created', ['a,b,a', 4], ['c', 5]]);
   });
 
   it('flushes batched events before any other response and before the stream ends', async () => {
-    const services = new Services({ clock: new HeldClock() });
+    const services = new ServicesFixture({ clock: new HeldClock() });
     const w = services.stream(Watch.watch, gather(100));
     w.stream.send(create('a'));
     w.stream.send(create('b'));
-    await until(() => w.got.length === 2);
+    await until(() => w.received.length === 2);
     await services.put('a');
     await services.put('a', 'x'.repeat(100_000));
     await services.put('a');
     await services.put('b');
     await services.put('b');
     w.stream.send({ progressRequest: {} });
-    await until(() => w.got.length === 7);
+    await until(() => w.received.length === 7);
     await services.put('a');
     w.stream.send({ cancelRequest: { watchId: 0 } });
-    await until(() => w.got.length === 9);
+    await until(() => w.received.length === 9);
     await services.put('b');
     services.member.stop();
     await until(() => w.end !== undefined);
-    expect(w.got.slice(2).map(shown)).toEqual([
+    expect(w.received.slice(2).map(shown)).toEqual([
       ['a', 2],
       ['a', 3],
       ['a', 4],
@@ -325,15 +325,15 @@ describe('watch event batching', () => {
   });
 
   it('flushes a full batch early and loses no events while the client is paused', async () => {
-    const services = new Services({ clock: new HeldClock() });
+    const services = new ServicesFixture({ clock: new HeldClock() });
     const w = services.stream(Watch.watch, gather(100));
     w.stream.send(create('k', { fragment: true }));
-    await until(() => w.got.length === 1);
+    await until(() => w.received.length === 1);
     w.stream.pause();
     const revisions = 600;
     for (let i = 0; i < revisions; i++) await services.put('k', 'x'.repeat(1000));
     w.stream.resume();
-    const seen = (): unknown[] => w.got.flatMap((m) => m.events.map((e) => e.kv?.modRevision));
+    const seen = (): unknown[] => w.received.flatMap((m) => m.events.map((e) => e.kv?.modRevision));
     await until(() => seen().length > revisions - 130);
     w.stream.send({ progressRequest: {} });
     await until(() => seen().length === revisions);
@@ -341,11 +341,11 @@ describe('watch event batching', () => {
   });
 
   it('is disabled for streams beyond the limit on batching streams', async () => {
-    const services = new Services({ clock: new HeldClock() });
+    const services = new ServicesFixture({ clock: new HeldClock() });
     const streams = Array.from({ length: batchingWatchStreamsMax + 1 }, () =>
       services.stream(Watch.watch, gather(100)),
     );
-    const got = (): number[] => streams.map((w) => w.got.length);
+    const got = (): number[] => streams.map((w) => w.received.length);
     for (const w of streams) w.stream.send(create('k'));
     await until(() => got().every((n) => n === 1));
     await services.put('k');
@@ -355,18 +355,18 @@ describe('watch event batching', () => {
     await until(() => services.member.kv.watchers.watcherCount === batchingWatchStreamsMax);
     const next = services.stream(Watch.watch, gather(100));
     next.stream.send(create('k'));
-    await until(() => next.got.length === 1);
+    await until(() => next.received.length === 1);
     await services.put('k');
     await until(() => got().at(-1) === 3);
-    expect(next.got.length).toBe(1);
+    expect(next.received.length).toBe(1);
   });
 
   it.each(['0', '-5', 'soon', ''])('is disabled when the requested delay is "%s"', async (ms) => {
-    const services = new Services({ clock: new HeldClock() });
+    const services = new ServicesFixture({ clock: new HeldClock() });
     const w = services.stream(Watch.watch, { [watchBatchDelayMetadataKey]: ms });
     w.stream.send(create('k'));
-    await until(() => w.got.length === 1);
+    await until(() => w.received.length === 1);
     for (let i = 0; i < 2; i++) await services.put('k');
-    await until(() => w.got.length === 3);
+    await until(() => w.received.length === 3);
   });
 });

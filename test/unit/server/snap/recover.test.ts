@@ -2,7 +2,16 @@ import { expect, it } from 'vitest';
 import { openWalAtNewestSnapshot } from '../../../../src/server/snap/recover.ts';
 import { Snapshotter } from '../../../../src/server/snap/snapshotter.ts';
 import { WAL } from '../../../../src/server/wal/wal.ts';
-import { closed, confState, entries, machine, metadata, putFile, saved, state } from '../wal/harness.ts';
+import {
+  closeAndWait,
+  confState,
+  entries,
+  createMachine,
+  metadata,
+  putFile,
+  saveAndWait,
+  state,
+} from '../wal/harness.ts';
 
 const dir = '/data/member/snap';
 
@@ -24,34 +33,34 @@ it.each<[string, (s: Snapshotter) => void, number]>([
     5,
   ],
 ])('openWalAtNewestSnapshot picks the newest snapshot recorded in the WAL, given %s', async (_name, add, expected) => {
-  const m = machine();
+  const m = createMachine();
   const wal = WAL.create(m.options, metadata);
   const snapshotter = new Snapshotter({ disk: m.disk, dir, log: m.options.log });
-  await saved(m, wal, entries(1, 8), state(1, 8));
+  await saveAndWait(m, wal, entries(1, 8), state(1, 8));
   for (const index of [3, 5]) {
     snapshotter.saveSync({ data: Buffer.from('m'), metadata: { index, term: 1, confState } });
     wal.saveSnapshot({ index, term: 1, confState }, () => undefined);
   }
   wal.saveSnapshot({ index: 9, term: 1, confState }, () => undefined);
-  await closed(m, wal);
+  await closeAndWait(m, wal);
   add(snapshotter);
   const opened = openWalAtNewestSnapshot(m.options, snapshotter);
   expect([opened.snapshot?.metadata?.index, opened.entries[0]?.Index]).toEqual([expected, expected + 1]);
   expect(m.warnings).toHaveLength(snapshotter.names().length - 2);
   // That one stays whatever is purged; older ones may go.
   expect(snapshotter.purge(1)).toEqual(['0000000000000001-0000000000000003.snap']);
-  await closed(m, opened.wal);
+  await closeAndWait(m, opened.wal);
 });
 
 it('openWalAtNewestSnapshot reads from the start without a snapshot, and rethrows other errors', async () => {
-  const m = machine();
+  const m = createMachine();
   const snapshotter = new Snapshotter({ disk: m.disk, dir, log: m.options.log });
   const wal = WAL.create(m.options, metadata);
-  await saved(m, wal, entries(1, 3), state(1, 3));
+  await saveAndWait(m, wal, entries(1, 3), state(1, 3));
   expect(() => openWalAtNewestSnapshot(m.options, snapshotter)).toThrow(expect.objectContaining({ code: 'locked' }));
-  await closed(m, wal);
+  await closeAndWait(m, wal);
   putFile(m, `${dir}/0000000000000001-0000000000000002.snap`, Buffer.alloc(0));
   const opened = openWalAtNewestSnapshot(m.options, snapshotter);
   expect([opened.snapshot, opened.entries.length]).toEqual([undefined, 3]);
-  await closed(m, opened.wal);
+  await closeAndWait(m, opened.wal);
 });

@@ -12,14 +12,14 @@ import { WalError } from '../../../../src/server/wal/errors.ts';
 import { WAL } from '../../../../src/server/wal/wal.ts';
 import { SimCrash } from '../../../simulation/sim-disk.ts';
 import {
-  closed,
+  closeAndWait,
   confState,
   entries,
-  machine,
+  createMachine,
   metadata,
   putFile,
   readFile,
-  saved,
+  saveAndWait,
   state,
   type Machine,
 } from '../wal/harness.ts';
@@ -38,7 +38,7 @@ function snapshotterOf(m: Machine): Snapshotter {
 async function history(m: Machine, wal: WAL, at: readonly number[], last: number): Promise<Snapshotter> {
   const snapshotter = snapshotterOf(m);
   for (let i = 1; i <= last; i++) {
-    await saved(m, wal, entries(i, i), state(1, i));
+    await saveAndWait(m, wal, entries(i, i), state(1, i));
     if (!at.includes(i)) continue;
     snapshotter.saveSync(snapshot(i));
     let done = false;
@@ -58,7 +58,7 @@ const newest = (s: Snapshotter, below = Infinity) =>
 
 describe('Snapshotter', () => {
   test('saves a snapshot durably in a file named after its term and index', async () => {
-    const m = machine();
+    const m = createMachine();
     const s = snapshotterOf(m);
     let failure: unknown = 'not done';
     s.save(snapshot(0x12ab, 3, 'x'.repeat(5000)), (error) => (failure = error));
@@ -74,7 +74,7 @@ describe('Snapshotter', () => {
   });
 
   test('does not write an empty snapshot', async () => {
-    const m = machine();
+    const m = createMachine();
     const s = snapshotterOf(m);
     let done = false;
     s.save({ data: new Uint8Array(0), metadata: undefined }, () => (done = true));
@@ -85,7 +85,7 @@ describe('Snapshotter', () => {
   });
 
   test('passes a sync error to the callback and leaves no snapshot', async () => {
-    const m = machine();
+    const m = createMachine();
     m.disk.faults.syncError = 1;
     let code: string | undefined;
     snapshotterOf(m).save(snapshot(5), (error) => (code = error?.code));
@@ -95,7 +95,7 @@ describe('Snapshotter', () => {
   });
 
   test('truncates a temporary file left by an earlier attempt', async () => {
-    const m = machine();
+    const m = createMachine();
     const s = snapshotterOf(m);
     for (const index of [5, 6])
       putFile(m, `${snapDir}/tmp-0000000000000001-000000000000000${index}.snap`, Buffer.alloc(5000, 1));
@@ -107,7 +107,7 @@ describe('Snapshotter', () => {
   });
 
   test('renames corrupt files to .broken and falls back to an older snapshot', () => {
-    const m = machine();
+    const m = createMachine();
     const s = snapshotterOf(m);
     for (const i of [3, 5, 9, 12]) s.saveSync(snapshot(i));
     putFile(m, `${snapDir}/0000000000000001-000000000000000c.snap`, new Uint8Array(0));
@@ -134,7 +134,7 @@ describe('Snapshotter', () => {
   });
 
   test('ignores a file whose name does not match its content', () => {
-    const m = machine();
+    const m = createMachine();
     const s = snapshotterOf(m);
     s.saveSync(snapshot(3));
     m.disk.rename(
@@ -145,7 +145,7 @@ describe('Snapshotter', () => {
   });
 
   test('purges old snapshots, old databases and orphaned temporary files', async () => {
-    const m = machine();
+    const m = createMachine();
     const s = snapshotterOf(m);
     for (const i of [1, 2, 3, 4]) s.saveSync(snapshot(i));
     for (const i of [7, 8, 9]) putFile(m, s.databasePath(i), Buffer.from('db'));
@@ -172,7 +172,7 @@ describe('Snapshotter', () => {
   });
 
   test('purges an obsolete received store regardless of the retention count', async () => {
-    const m = machine();
+    const m = createMachine();
     const s = snapshotterOf(m);
     for (const i of [5, 9]) {
       m.disk.mkdir(s.databasePath(i), 0o700);
@@ -191,7 +191,7 @@ describe('Snapshotter', () => {
 });
 
 test('Snapshotter.releaseDatabases warns and keeps the files when listing the directory fails', () => {
-  const m = machine();
+  const m = createMachine();
   const s = snapshotterOf(m);
   putFile(m, s.databasePath(7), Buffer.from('db'));
   const disk = Object.create(m.disk, {
@@ -208,21 +208,21 @@ test('Snapshotter.releaseDatabases warns and keeps the files when listing the di
 
 describe('recovery from snapshot and WAL', () => {
   test('uses the newest intact snapshot recorded in the WAL', async () => {
-    const m = machine();
+    const m = createMachine();
     const wal = WAL.create(m.options, metadata);
     const s = await history(m, wal, [4, 8], 10);
     // Written, but the crash came before its record.
     s.saveSync(snapshot(10));
-    await closed(m, wal);
+    await closeAndWait(m, wal);
     const r = openWalAtNewestSnapshot(m.options, s);
     expect(r.snapshot?.metadata?.index).toBe(8);
     expect(r.entries.map((e) => e.Index)).toEqual([9, 10]);
-    await closed(m, r.wal);
+    await closeAndWait(m, r.wal);
     m.disk.flipBit(`${snapDir}/0000000000000001-0000000000000008.snap`, 9, 1);
     const older = openWalAtNewestSnapshot(m.options, s);
     expect(older.snapshot?.metadata?.index).toBe(4);
     expect(older.entries.map((e) => e.Index)).toEqual([5, 6, 7, 8, 9, 10]);
-    await closed(m, older.wal);
+    await closeAndWait(m, older.wal);
     for (const name of s.names()) m.disk.unlink(`${snapDir}/${name.name}`);
     const none = openWalAtNewestSnapshot(m.options, s);
     expect(none.snapshot).toBeUndefined();
@@ -230,7 +230,7 @@ describe('recovery from snapshot and WAL', () => {
   });
 
   test('ignores a recorded snapshot above the commit index (rule D-8)', async () => {
-    const m = machine();
+    const m = createMachine();
     const wal = WAL.create(m.options, metadata);
     const s = await history(m, wal, [4], 6);
     s.saveSync(snapshot(20, 2));
@@ -243,25 +243,25 @@ describe('recovery from snapshot and WAL', () => {
     expect(r.lastIndex).toBe(6);
     // The leader sends it again; this time the commit index follows.
     r.wal.saveSnapshot({ index: 20, term: 2, confState }, () => {});
-    await saved(m, r.wal, [], state(2, 20));
-    await saved(m, r.wal, entries(21, 22, 2), state(2, 21));
-    await closed(m, r.wal);
+    await saveAndWait(m, r.wal, [], state(2, 20));
+    await saveAndWait(m, r.wal, entries(21, 22, 2), state(2, 21));
+    await closeAndWait(m, r.wal);
     const after = openWalAtNewestSnapshot(m.options, s);
     expect(after.snapshot?.metadata).toMatchObject({ index: 20, term: 2 });
     expect(after.entries.map((e) => e.Index)).toEqual([21, 22]);
   });
 
   test('fails when no snapshot is usable and the start of the WAL is purged (rule F-7)', async () => {
-    const m = machine({ segmentBytes: 1024 });
+    const m = createMachine({ segmentBytes: 1024 });
     const wal = WAL.create(m.options, metadata);
     const s = await history(m, wal, [30], 40);
     wal.releaseTo(30);
     wal.purge(1);
     await m.clock.run();
-    await closed(m, wal);
+    await closeAndWait(m, wal);
     const fine = openWalAtNewestSnapshot(m.options, s);
     expect(fine.entries[0]?.Index).toBe(31);
-    await closed(m, fine.wal);
+    await closeAndWait(m, fine.wal);
     m.disk.flipBit(`${snapDir}/0000000000000001-000000000000001e.snap`, 9, 1);
     expect(() => openWalAtNewestSnapshot(m.options, s)).toThrow(WalError);
     expect(m.disk.list(snapDir)).toEqual(['0000000000000001-000000000000001e.snap.broken']);
@@ -270,9 +270,9 @@ describe('recovery from snapshot and WAL', () => {
   test('succeeds after a crash at any point of saving a snapshot and releasing the WAL', async () => {
     for (let seed = 1; seed <= 6; seed++) {
       for (let k = 1; ; k++) {
-        const m = machine({ seed: seed * 1000 + k, segmentBytes: 1024 });
+        const m = createMachine({ seed: seed * 1000 + k, segmentBytes: 1024 });
         const wal = WAL.create(m.options, metadata);
-        await saved(m, wal, entries(1, 12, 1, 100), state(1, 12));
+        await saveAndWait(m, wal, entries(1, 12, 1, 100), state(1, 12));
         m.disk.settle();
         const s = snapshotterOf(m);
         const epoch = m.disk.epoch;

@@ -9,9 +9,9 @@ import { ServerMetrics } from '../../../../src/server/observe/server-metrics.ts'
 import { CurrentStore, type StoreConsumers } from '../../../../src/server/start/current-store.ts';
 import type { Backend, BucketName } from '../../../../src/store/backend.ts';
 import { defaultBackendOptions, type LogBackend, openBackend } from '../../../../src/store/revlog/log-backend.ts';
-import { clock, configOf } from '../bootstrap/harness.ts';
-import { sample, store as write, load } from '../offline/harness.ts';
-import { fileOf } from '../../store/bbolt/harness.ts';
+import { clock, configFromArgs } from '../bootstrap/harness.ts';
+import { sample, writeDiskFile as write, readDiskFile } from '../offline/harness.ts';
+import { buildBoltFile } from '../../store/bbolt/harness.ts';
 import { until } from '../../../support/wait.mjs';
 import type { ServerOptions } from '../../../../src/server/server-types.ts';
 
@@ -36,7 +36,7 @@ function openOn(
   more: Partial<ServerOptions> = {},
   onFatal: (error: Error) => void = () => {},
 ): CurrentStore {
-  const server = { config: configOf(), disk, clock, log: silentLog, ...more } as ServerOptions;
+  const server = { config: configFromArgs(), disk, clock, log: silentLog, ...more } as ServerOptions;
   return new CurrentStore({ server, paths, metrics: new ServerMetrics('basic', clock), onFatal });
 }
 
@@ -49,7 +49,9 @@ describe('--bootstrap-defrag-threshold-megabytes', () => {
     [2, 2 * mib - 1, 0],
     [2, 2 * mib, 1],
   ])('set to %i with %i reclaimable bytes defragments %i times at start-up', async (megabytes, freeable, times) => {
-    const store = openOn(newDisk(), { config: configOf([`--bootstrap-defrag-threshold-megabytes=${megabytes}`]) });
+    const store = openOn(newDisk(), {
+      config: configFromArgs([`--bootstrap-defrag-threshold-megabytes=${megabytes}`]),
+    });
     let done = 0;
     const inUse = 10 * mib;
     Object.defineProperties(store.backend, {
@@ -98,7 +100,7 @@ describe('opening a store with a corrupt bucket entry', () => {
       const path = `${paths.backendDir}/${name}`;
       if (name.startsWith('index')) disk.unlink(path);
       if (!name.endsWith('.seg')) continue;
-      const bytes = load(disk, path);
+      const bytes = readDiskFile(disk, path);
       const at = bytes.indexOf('damaged entry');
       if (at < 0) continue;
       bytes[at] = 0;
@@ -133,7 +135,7 @@ describe('installing a received snapshot', () => {
   const snapshot: Snapshot = { data: new Uint8Array(0), metadata: { index: 900, term: 7, confState } };
 
   it('leaves the old or the new store intact when the member stops midway', async () => {
-    const received = await fileOf(sample);
+    const received = await buildBoltFile(sample);
     for (let turns = 0; turns < 4; turns++) {
       const disk = newDisk();
       write(disk, `${snapDir}/0000000000000384.snap.db`, received);
@@ -155,7 +157,7 @@ describe('installing a received snapshot', () => {
 
   it('replaces the store and reloads all consumers before apply resumes', async () => {
     const disk = newDisk();
-    write(disk, `${snapDir}/0000000000000384.snap.db`, await fileOf(sample));
+    write(disk, `${snapDir}/0000000000000384.snap.db`, await buildBoltFile(sample));
     const store = openOn(disk);
     const former = store.backend;
     const read: string[] = [];

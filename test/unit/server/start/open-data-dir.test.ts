@@ -6,14 +6,14 @@ import { isPlaceholderPath } from '../../../../src/server/bootstrap/database-pla
 import { PeerUrlComparer } from '../../../../src/server/bootstrap/url-comparer.ts';
 import { prepareDataDir } from '../../../../src/server/start/open-data-dir.ts';
 import type { CleanupStack } from '../../../../src/server/start/cleanup-stack.ts';
-import { clock, configOf, startOn } from '../bootstrap/harness.ts';
+import { clock, configFromArgs, startOn } from '../bootstrap/harness.ts';
 import type { ServerOptions } from '../../../../src/server/server-types.ts';
 import { withReason } from '../../../support/error-reason.ts';
 
 const urls = new PeerUrlComparer(clock, () => Promise.resolve(undefined));
 const runtime = { name: 'node', os: 'linux', arch: 'amd64', cpus: 1, argv: [] };
 const optionsOn = (disk: MemoryDisk, args: readonly string[] = []): ServerOptions =>
-  ({ config: configOf(args), disk, clock, log: silentLog, runtime }) as unknown as ServerOptions;
+  ({ config: configFromArgs(args), disk, clock, log: silentLog, runtime }) as unknown as ServerOptions;
 
 /** The directory of a member that was stopped in order, with only these files for its store. */
 async function leftWith(keep: RegExp): Promise<MemoryDisk> {

@@ -16,7 +16,7 @@ import { openReplicatedState, type ReplicatedState } from '../../../../src/serve
 import type { CleanupStack } from '../../../../src/server/start/cleanup-stack.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { StoreCorruptError } from '../../../../src/store/backend.ts';
-import { configOf } from '../bootstrap/harness.ts';
+import { configFromArgs } from '../bootstrap/harness.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { RowRepairPendingError } from '../../../../src/server/mvcc/errors.ts';
 import type { ServerOptions } from '../../../../src/server/server-types.ts';
@@ -42,7 +42,7 @@ function open(args: readonly string[] = [], fill: (backend: LogBackend) => void 
     throw new Error('no files');
   };
   const server = {
-    config: configOf(args),
+    config: configFromArgs(args),
     disk,
     clock,
     log: silentLog,

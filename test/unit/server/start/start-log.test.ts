@@ -2,14 +2,14 @@
 import { describe, expect, it } from 'vitest';
 import type { MemberFacade } from '../../../../src/server/consensus/facade.ts';
 import { logBackendQuota, logMemberServing, logServerStart } from '../../../../src/server/start/start-log.ts';
-import { configOf, keptLog } from '../bootstrap/harness.ts';
+import { configFromArgs, recordingLog } from '../bootstrap/harness.ts';
 import type { ServerOptions } from '../../../../src/server/server-types.ts';
 
 const runtime = { name: 'node', os: 'linux', arch: 'amd64', cpus: 4, argv: [] };
 
 function startFields(args: readonly string[] = [], initialized = false): Readonly<Record<string, unknown>> {
-  const { log, lines } = keptLog();
-  logServerStart({ config: configOf(args), log, runtime } as unknown as ServerOptions, initialized);
+  const { log, lines } = recordingLog();
+  logServerStart({ config: configFromArgs(args), log, runtime } as unknown as ServerOptions, initialized);
   expect(lines.map((l) => l.message)).toEqual(['starting an etcd server']);
   return lines[0]?.fields ?? {};
 }
@@ -85,16 +85,16 @@ it.each([
   [2 ** 31, 'enabled backend quota with default value'],
   [2 ** 31 + 1, 'enabled backend quota'],
 ])('logBackendQuota logs a quota of %i bytes as "%s"', (bytes, message) => {
-  const { log, lines } = keptLog();
-  logBackendQuota({ ...configOf(), quotaBackendBytes: bytes }, log);
+  const { log, lines } = recordingLog();
+  logBackendQuota({ ...configFromArgs(), quotaBackendBytes: bytes }, log);
   expect(lines).toMatchObject([{ message, fields: { 'quota-size-bytes': bytes } }]);
 });
 
 it('logMemberServing logs the cluster version, or to_be_decided while it is unknown', () => {
   const fieldsAt = (version: string | undefined): unknown => {
-    const { log, lines } = keptLog();
+    const { log, lines } = recordingLog();
     logMemberServing(
-      { config: configOf(), log } as ServerOptions,
+      { config: configFromArgs(), log } as ServerOptions,
       { memberId: 1n, clusterId: 9n, cluster: { version } } as unknown as MemberFacade,
     );
     return lines[0]?.fields;

@@ -22,7 +22,9 @@ export interface Machine {
   readonly options: WalOptions;
 }
 
-export function machine(setup: { seed?: number; segmentBytes?: number; faults?: Partial<DiskFaults> } = {}): Machine {
+export function createMachine(
+  setup: { seed?: number; segmentBytes?: number; faults?: Partial<DiskFaults> } = {},
+): Machine {
   const clock = new FakeClock();
   const disk = new SimDisk({
     clock,
@@ -65,14 +67,14 @@ export function state(term: number, commit: number, vote = 7n): HardState {
 }
 
 /** Saves and runs the machine until it is done. */
-export async function saved(m: Machine, wal: WAL, list: readonly Entry[], hardState?: HardState): Promise<void> {
+export async function saveAndWait(m: Machine, wal: WAL, list: readonly Entry[], hardState?: HardState): Promise<void> {
   let done = false;
   wal.save(list, hardState, list.length !== 0, () => (done = true));
   await m.clock.run(() => done);
   if (!done) throw new Error('not saved');
 }
 
-export async function closed(m: Machine, wal: WAL): Promise<void> {
+export async function closeAndWait(m: Machine, wal: WAL): Promise<void> {
   let done = false;
   void wal.close().then(() => (done = true));
   await m.clock.run(() => done);

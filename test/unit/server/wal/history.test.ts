@@ -3,7 +3,17 @@ import { expect, test } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import type { Entry } from '../../../../src/raft/types.ts';
 import { WAL } from '../../../../src/server/wal/wal.ts';
-import { closed, confState, entries, entry, machine, metadata, saved, state, type Machine } from './harness.ts';
+import {
+  closeAndWait,
+  confState,
+  entries,
+  entry,
+  createMachine,
+  metadata,
+  saveAndWait,
+  state,
+  type Machine,
+} from './harness.ts';
 
 /** All that is there from an index on, as `index/term`. */
 async function read(m: Machine, wal: WAL, from: number): Promise<string[]> {
@@ -22,48 +32,48 @@ async function read(m: Machine, wal: WAL, from: number): Promise<string[]> {
 }
 
 test('WAL history returns only committed entries, across segments', async () => {
-  const m = machine({ segmentBytes: 4096 });
+  const m = createMachine({ segmentBytes: 4096 });
   const wal = WAL.create(m.options, metadata);
-  for (let i = 1; i <= 200; i += 10) await saved(m, wal, entries(i, i + 9, 1, 100), state(1, i + 4));
+  for (let i = 1; i <= 200; i += 10) await saveAndWait(m, wal, entries(i, i + 9, 1, 100), state(1, i + 4));
   expect(wal.segmentNames.length).toBeGreaterThan(3);
   wal.releaseTo(200);
   expect(await read(m, wal, 1)).toEqual(Array.from({ length: 195 }, (_, i) => `${i + 1}/1`));
   expect(await read(m, wal, 150)).toEqual(Array.from({ length: 46 }, (_, i) => `${i + 150}/1`));
   expect(await read(m, wal, 196)).toEqual([]);
-  await closed(m, wal);
+  await closeAndWait(m, wal);
 });
 
 test('WAL history omits entries overwritten by a new leader', async () => {
-  const m = machine();
+  const m = createMachine();
   const wal = WAL.create(m.options, metadata);
-  await saved(m, wal, entries(1, 6, 1), state(1, 2));
-  await saved(m, wal, entries(4, 5, 2), state(2, 2));
-  await saved(m, wal, entries(3, 3, 3), state(3, 3));
-  await saved(m, wal, [entry(4, 3)], state(3, 4));
+  await saveAndWait(m, wal, entries(1, 6, 1), state(1, 2));
+  await saveAndWait(m, wal, entries(4, 5, 2), state(2, 2));
+  await saveAndWait(m, wal, entries(3, 3, 3), state(3, 3));
+  await saveAndWait(m, wal, [entry(4, 3)], state(3, 4));
   expect(await read(m, wal, 1)).toEqual(['1/1', '2/1', '3/3', '4/3']);
   expect(await read(m, wal, 4)).toEqual(['4/3']);
-  await closed(m, wal);
+  await closeAndWait(m, wal);
 });
 
 test('WAL history does not read across a received snapshot', async () => {
-  const m = machine();
+  const m = createMachine();
   const wal = WAL.create(m.options, metadata);
   // The last two are of a leader that did not commit them.
-  await saved(m, wal, entries(1, 6, 1), state(1, 4));
+  await saveAndWait(m, wal, entries(1, 6, 1), state(1, 4));
   let done = false;
   wal.saveSnapshot({ index: 6, term: 2, confState }, () => (done = true));
   await m.clock.run(() => done);
-  await saved(m, wal, entries(7, 9, 2), state(2, 9));
+  await saveAndWait(m, wal, entries(7, 9, 2), state(2, 9));
   expect(await read(m, wal, 2)).toEqual(['2/1', '3/1', '4/1']);
   expect(await read(m, wal, 7)).toEqual(['7/2', '8/2', '9/2']);
-  await closed(m, wal);
+  await closeAndWait(m, wal);
 });
 
 test('WAL history matches a model under random leader changes', async () => {
   for (let seed = 1; seed <= 60; seed++) {
     const random = new SeededRandom(seed);
     const below = (n: number): number => random.u32() % n;
-    const m = machine({ seed, segmentBytes: 2048 });
+    const m = createMachine({ seed, segmentBytes: 2048 });
     const wal = WAL.create(m.options, metadata);
     const model: number[] = [];
     let [term, commit] = [1, 0];
@@ -75,12 +85,12 @@ test('WAL history matches a model under random leader changes', async () => {
       const first = model.length + 1;
       for (let n = 1 + below(5); n > 0; n--) model.push(term);
       commit += below(model.length - commit + 1);
-      await saved(m, wal, entries(first, model.length, term, 1 + below(200)), state(term, commit));
+      await saveAndWait(m, wal, entries(first, model.length, term, 1 + below(200)), state(term, commit));
     }
     const from = 1 + below(commit);
     expect(await read(m, wal, from), `seed ${seed}`).toEqual(
       model.slice(from - 1, commit).map((t, i) => `${from + i}/${t}`),
     );
-    await closed(m, wal);
+    await closeAndWait(m, wal);
   }
 });

@@ -2,13 +2,13 @@
 import { describe, expect, it } from 'vitest';
 import { type DiskFile } from '../../../../src/base/disk.ts';
 import { WalSegmentPreallocator } from '../../../../src/server/wal/segment-preallocator.ts';
-import { dir, machine, type Machine } from './harness.ts';
+import { dir, createMachine, type Machine } from './harness.ts';
 
 const megabyte = 1 << 20;
 const segmentBytes = 8 * megabyte;
 
 function make(): { m: Machine; spares: WalSegmentPreallocator; open: Set<DiskFile> } {
-  const m = machine();
+  const m = createMachine();
   m.disk.mkdir(dir, 0o700);
   // Every file is given back.
   const open = new Set<DiskFile>();

@@ -2,7 +2,18 @@
 import { expect, it } from 'vitest';
 import type { DiskOp } from '../../../../src/base/disk.ts';
 import { WAL } from '../../../../src/server/wal/wal.ts';
-import { closed, dir, entries, entry, machine, metadata, noSnapshot, saved, state, type Machine } from './harness.ts';
+import {
+  closeAndWait,
+  dir,
+  entries,
+  entry,
+  createMachine,
+  metadata,
+  noSnapshot,
+  saveAndWait,
+  state,
+  type Machine,
+} from './harness.ts';
 
 interface Job {
   readonly kinds: string;
@@ -27,7 +38,7 @@ function watched(m: Machine): Job[] {
 }
 
 it('WAL flags a disk job as brief only for small saves of a single-member cluster', async () => {
-  const m = machine({ segmentBytes: 16_384 });
+  const m = createMachine({ segmentBytes: 16_384 });
   const jobs = watched(m);
   const wal = WAL.create(m.options, metadata);
   let index = 0;
@@ -46,28 +57,28 @@ it('WAL flags a disk job as brief only for small saves of a single-member cluste
   for (let i = 0; i < 8; i++) await save(1900, true);
   const cut = jobs.find((j) => j.kinds.includes('rename'));
   expect(cut).toEqual({ kinds: 'write,truncate,sync,truncate,write,sync,rename,syncDir', brief: false });
-  await closed(m, wal);
+  await closeAndWait(m, wal);
 });
 
 it('WAL reports each batch written and each sync to its metrics observer', async () => {
-  const m = machine({ faults: { latencyMinMs: 5 } });
-  const told: string[] = [];
+  const m = createMachine({ faults: { latencyMinMs: 5 } });
+  const reported: string[] = [];
   let bytes = 0;
   const observer = {
-    wrote: (n: number, ms: number) => ((bytes += n), told.push(`wrote ${ms}`)),
-    synced: (ms: number) => told.push(`synced ${ms}`),
+    wrote: (n: number, ms: number) => ((bytes += n), reported.push(`wrote ${ms}`)),
+    synced: (ms: number) => reported.push(`synced ${ms}`),
   };
   const wal = WAL.create({ ...m.options, observer }, metadata);
   const header = usedOf(m);
-  await saved(m, wal, entries(1, 3), state(1, 0));
-  expect(told).toEqual(['wrote 0', 'synced 5']);
+  await saveAndWait(m, wal, entries(1, 3), state(1, 0));
+  expect(reported).toEqual(['wrote 0', 'synced 5']);
   expect(bytes).toBe(usedOf(m) - header);
   // Hard states alone are written without a sync once there are many.
-  told.length = 0;
+  reported.length = 0;
   for (let i = 0; i < 3000; i++) wal.save([], state(1, 1), false, () => undefined);
   await m.clock.run();
-  expect(told).toEqual([expect.stringContaining('wrote')]);
-  await closed(m, wal);
+  expect(reported).toEqual([expect.stringContaining('wrote')]);
+  await closeAndWait(m, wal);
 });
 
 /** Bytes of the first segment up to its last record, which ends with a multiple of 8. */
@@ -80,27 +91,27 @@ function usedOf(m: Machine): number {
 }
 
 it('WAL completes an empty save before it closes', async () => {
-  const m = machine();
+  const m = createMachine();
   const wal = WAL.create(m.options, metadata);
   let done = false;
   wal.save([], undefined, false, () => (done = true));
-  await closed(m, wal);
+  await closeAndWait(m, wal);
   expect(done).toBe(true);
 });
 
 it('WAL.close releases its thread, files and locks, whether idle or busy', async () => {
   for (const busy of [false, true]) {
-    const m = machine({ faults: { latencyMinMs: 5 } });
+    const m = createMachine({ faults: { latencyMinMs: 5 } });
     const wal = WAL.create(m.options, metadata);
-    await saved(m, wal, entries(1, 3), state(1, 0));
+    await saveAndWait(m, wal, entries(1, 3), state(1, 0));
     let last = false;
     if (busy) wal.save([entry(4)], state(1, 3), true, () => (last = true));
-    await closed(m, wal);
-    await closed(m, wal);
+    await closeAndWait(m, wal);
+    await closeAndWait(m, wal);
     expect(last).toBe(busy);
     const opened = WAL.open(m.options, noSnapshot);
     expect([opened.lastIndex, opened.wal.lastIndex]).toEqual(busy ? [4, 4] : [3, 3]);
-    await closed(m, opened.wal);
+    await closeAndWait(m, opened.wal);
     expect(m.clock.step()).toBe(false);
   }
 });

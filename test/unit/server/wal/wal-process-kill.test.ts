@@ -3,10 +3,10 @@
 import { expect, it } from 'vitest';
 import { SimCrash } from '../../../simulation/sim-disk.ts';
 import { WAL } from '../../../../src/server/wal/wal.ts';
-import { dir, entries, machine, metadata, noSnapshot, state } from './harness.ts';
+import { dir, entries, createMachine, metadata, noSnapshot, state } from './harness.ts';
 
 /** Cuts a segment now and then. @returns false when it was killed on the way. */
-function killedAt(m: ReturnType<typeof machine>, k: number): boolean {
+function killedAt(m: ReturnType<typeof createMachine>, k: number): boolean {
   m.disk.crash = () => m.disk.kill();
   m.disk.crashAt = m.disk.operations + k;
   let down = false;
@@ -29,7 +29,7 @@ function killedAt(m: ReturnType<typeof machine>, k: number): boolean {
 it('WAL entries left unsynced by a killed process survive a power loss after reopening', () => {
   let kills = 0;
   for (let k = 1; ; k++) {
-    const m = machine({ seed: k, segmentBytes: 2048, faults: { crashKeeps: 'nothing' } });
+    const m = createMachine({ seed: k, segmentBytes: 2048, faults: { crashKeeps: 'nothing' } });
     if (!killedAt(m, k)) break;
     kills++;
     if (!WAL.exists(m.disk, dir)) continue;

@@ -11,16 +11,16 @@ import { readWal } from '../../../../src/server/wal/replay.ts';
 import { WAL } from '../../../../src/server/wal/wal.ts';
 import { WalError } from '../../../../src/server/wal/errors.ts';
 import {
-  closed,
+  closeAndWait,
   confState,
   contentOf,
   dir,
   entries,
   entry,
-  machine,
+  createMachine,
   metadata,
   noSnapshot,
-  saved,
+  saveAndWait,
   state,
   usedBytes,
 } from './harness.ts';
@@ -37,7 +37,7 @@ function codeOf(run: () => unknown): string {
 
 describe('WalRecordWriter', () => {
   test('writes the same header for a new WAL as etcd, byte for byte', () => {
-    const m = machine();
+    const m = createMachine();
     WAL.create(m.options, Buffer.from('08c0c0caafc1ba96892e1087d5edba8fd59dc104', 'hex'));
     // Recorded from etcd 3.7.1.
     expect(Buffer.from(usedBytes(m, `${dir}/0000000000000000-0000000000000000.wal`)).toString('hex')).toBe(
@@ -99,16 +99,16 @@ describe('WalRecordWriter', () => {
 
 describe('WAL save and open', () => {
   test('returns the saved entries and hard state after reopening', async () => {
-    const m = machine();
+    const m = createMachine();
     const wal = WAL.create(m.options, metadata);
-    await saved(m, wal, entries(1, 5), state(1, 3));
-    await saved(
+    await saveAndWait(m, wal, entries(1, 5), state(1, 3));
+    await saveAndWait(
       m,
       wal,
       [{ Type: 1, Term: 2, Index: 6, Data: Buffer.from('change') }, entry(7, 2, new Uint8Array(0))],
       state(2, 5),
     );
-    await closed(m, wal);
+    await closeAndWait(m, wal);
     const opened = WAL.open(m.options, noSnapshot);
     expect(contentOf(opened)).toEqual({
       metadata: metadata.toString('hex'),
@@ -126,18 +126,18 @@ describe('WAL save and open', () => {
       lastIndex: 7,
     });
     expect(opened.repair).toBeUndefined();
-    await saved(m, opened.wal, entries(8, 9, 2), state(2, 9));
-    await closed(m, opened.wal);
+    await saveAndWait(m, opened.wal, entries(8, 9, 2), state(2, 9));
+    await closeAndWait(m, opened.wal);
     expect(readWal(m.disk, dir, noSnapshot).entries.map((e) => e.Index)).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 9]);
   });
 
   test('replaces the tail when new entries overlap it', async () => {
-    const m = machine();
+    const m = createMachine();
     const wal = WAL.create(m.options, metadata);
-    await saved(m, wal, entries(1, 6, 1), state(1, 2));
-    await saved(m, wal, entries(4, 5, 2), state(2, 2));
+    await saveAndWait(m, wal, entries(1, 6, 1), state(1, 2));
+    await saveAndWait(m, wal, entries(4, 5, 2), state(2, 2));
     expect(wal.lastIndex).toBe(5);
-    await closed(m, wal);
+    await closeAndWait(m, wal);
     expect(readWal(m.disk, dir, noSnapshot).entries.map((e) => `${e.Index}/${e.Term}`)).toEqual([
       '1/1',
       '2/1',
@@ -148,33 +148,33 @@ describe('WAL save and open', () => {
   });
 
   test('preserves terms, indexes and votes beyond 32 bits', async () => {
-    const m = machine();
+    const m = createMachine();
     const wal = WAL.create(m.options, metadata);
     const big = 2 ** 40;
     let done = false;
     wal.saveSnapshot({ index: big, term: 3, confState }, () => (done = true));
     await m.clock.run(() => done);
-    await saved(m, wal, [entry(big + 1, 2 ** 33)], { term: 2 ** 33, vote: 2n ** 64n - 1n, commit: big + 1 });
-    await closed(m, wal);
+    await saveAndWait(m, wal, [entry(big + 1, 2 ** 33)], { term: 2 ** 33, vote: 2n ** 64n - 1n, commit: big + 1 });
+    await closeAndWait(m, wal);
     const { entries: got, hardState } = readWal(m.disk, dir, { index: big, term: 3 });
     expect(got.map((e) => [e.Index, e.Term])).toEqual([[big + 1, 2 ** 33]]);
     expect(hardState).toEqual({ term: 2 ** 33, vote: 2n ** 64n - 1n, commit: big + 1 });
   });
 
   test('entries at and below the start snapshot are left out', async () => {
-    const m = machine();
+    const m = createMachine();
     const wal = WAL.create(m.options, metadata);
-    await saved(m, wal, entries(1, 5), state(1, 5));
+    await saveAndWait(m, wal, entries(1, 5), state(1, 5));
     wal.saveSnapshot({ index: 4, term: 1, confState }, () => {});
-    await saved(m, wal, entries(6, 7), state(1, 6));
-    await closed(m, wal);
+    await saveAndWait(m, wal, entries(6, 7), state(1, 6));
+    await closeAndWait(m, wal);
     const opened = WAL.open(m.options, { index: 4, term: 1 });
     expect(opened.entries.map((e) => e.Index)).toEqual([5, 6, 7]);
     expect(readWal(m.disk, dir, noSnapshot).snapshots.map((s) => [s.index, s.term, s.confState?.voters])).toEqual([
       [0, 0, undefined],
       [4, 1, [7n]],
     ]);
-    await closed(m, opened.wal);
+    await closeAndWait(m, opened.wal);
     expect(codeOf(() => WAL.open(m.options, { index: 5, term: 1 }))).toBe('snapshot-not-found');
     expect(codeOf(() => WAL.open(m.options, { index: 4, term: 2 }))).toBe('snapshot-mismatch');
   });
@@ -182,40 +182,40 @@ describe('WAL save and open', () => {
   test('drops entries that conflict with a received snapshot', async () => {
     // Received: what the log holds at its index is of another term, or nothing.
     for (const last of [6, 10]) {
-      const m = machine();
+      const m = createMachine();
       const wal = WAL.create(m.options, metadata);
-      await saved(m, wal, entries(1, last, 1), state(1, 3));
+      await saveAndWait(m, wal, entries(1, last, 1), state(1, 3));
       const snapshot = { index: 7, term: 2, confState };
       wal.saveSnapshot(snapshot, () => undefined);
-      await saved(m, wal, [], state(2, 7));
-      await closed(m, wal);
+      await saveAndWait(m, wal, [], state(2, 7));
+      await closeAndWait(m, wal);
       expect(readWal(m.disk, dir, snapshot)).toMatchObject({ entries: [], lastIndex: 7 });
       const longer = readWal(m.disk, dir, noSnapshot);
       expect(longer.lastIndex).toBe(Math.min(last, 7));
       const again = WAL.open(m.options, snapshot);
-      await saved(m, again.wal, entries(8, 9, 2), state(2, 9));
-      await closed(m, again.wal);
+      await saveAndWait(m, again.wal, entries(8, 9, 2), state(2, 9));
+      await closeAndWait(m, again.wal);
       expect(readWal(m.disk, dir, snapshot).entries.map((e) => [e.Index, e.Term])).toEqual([
         [8, 2],
         [9, 2],
       ]);
     }
     // An own one: what lies behind it stays.
-    const m = machine();
+    const m = createMachine();
     const wal = WAL.create(m.options, metadata);
-    await saved(m, wal, entries(1, 10, 1), state(1, 8));
+    await saveAndWait(m, wal, entries(1, 10, 1), state(1, 8));
     wal.saveSnapshot({ index: 7, term: 1, confState }, () => undefined);
-    await closed(m, wal);
+    await closeAndWait(m, wal);
     expect(readWal(m.disk, dir, { index: 7, term: 1 }).lastIndex).toBe(10);
     expect(readWal(m.disk, dir, noSnapshot).lastIndex).toBe(10);
   });
 
   test('refuses to open at a snapshot above the commit index', async () => {
-    const m = machine();
+    const m = createMachine();
     const wal = WAL.create(m.options, metadata);
-    await saved(m, wal, entries(1, 3), state(1, 3));
+    await saveAndWait(m, wal, entries(1, 3), state(1, 3));
     wal.saveSnapshot({ index: 9, term: 1, confState }, () => {});
-    await closed(m, wal);
+    await closeAndWait(m, wal);
     expect(codeOf(() => WAL.open(m.options, { index: 9, term: 1 }))).toBe('snapshot-not-found');
     expect(codeOf(() => readWal(m.disk, dir, { index: 9, term: 1 }))).toBe('snapshot-not-found');
     // The failed open gave its locks back.
@@ -223,25 +223,25 @@ describe('WAL save and open', () => {
   });
 
   test('raises the commit index to a snapshot that matches an entry in the log', async () => {
-    const m = machine();
+    const m = createMachine();
     const wal = WAL.create(m.options, metadata);
     // The commit index was still in memory when the member was killed.
-    await saved(m, wal, entries(1, 6, 1), state(1, 4));
+    await saveAndWait(m, wal, entries(1, 6, 1), state(1, 4));
     wal.saveSnapshot({ index: 5, term: 1, confState }, () => {});
-    await closed(m, wal);
+    await closeAndWait(m, wal);
     expect(readWal(m.disk, dir, { index: 5, term: 1 }).hardState.commit).toBe(5);
     const opened = WAL.open(m.options, { index: 5, term: 1 });
     expect(opened.hardState).toEqual(state(1, 5));
     expect(opened.entries.map((e) => e.Index)).toEqual([6]);
-    await closed(m, opened.wal);
+    await closeAndWait(m, opened.wal);
     expect(readWal(m.disk, dir, noSnapshot).hardState.commit).toBe(5);
   });
 
   test('refuses to open a WAL marked as having lost entries, even after a power loss', async () => {
-    const m = machine({ faults: { crashKeeps: 'nothing' } });
+    const m = createMachine({ faults: { crashKeeps: 'nothing' } });
     const wal = WAL.create(m.options, metadata);
     m.disk.settle();
-    await saved(m, wal, entries(1, 3), state(1, 3));
+    await saveAndWait(m, wal, entries(1, 3), state(1, 3));
     const error = wal.lost(12);
     expect(error.code).toBe('lost');
     expect(error.message).toMatch(
@@ -255,27 +255,27 @@ describe('WAL save and open', () => {
   });
 
   test('refuses to open after markStoreDataMissing, with the recorded reason', async () => {
-    const m = machine();
+    const m = createMachine();
     const wal = WAL.create(m.options, metadata);
     wal.markStoreDataMissing('the others were restored; restore this one');
-    await closed(m, wal);
+    await closeAndWait(m, wal);
     const reopen = (): unknown => WAL.open(m.options, noSnapshot);
     expect(codeOf(reopen)).toBe('lacks-store');
     expect(reopen).toThrow(/^wal: the others were restored; restore this one \([^ ]*\/entries-lost\)$/);
   });
 
   test('create rejects an existing WAL and replaces a partially created one', async () => {
-    const m = machine();
+    const m = createMachine();
     m.disk.mkdir(`${dir}.tmp/rubbish`, 0o700);
     const wal = WAL.create(m.options, metadata);
     expect(m.disk.list('/data/member')).toEqual(['snap', 'wal']);
     expect(WAL.exists(m.disk, dir)).toBe(true);
     expect(codeOf(() => WAL.create(m.options, metadata))).toBe('exists');
-    await closed(m, wal);
+    await closeAndWait(m, wal);
   });
 
   test('create accepts an empty directory and rejects a non-empty one', () => {
-    const m = machine();
+    const m = createMachine();
     m.disk.mkdir(dir, 0o700);
     WAL.create(m.options, metadata);
     const other = { ...m.options, dir: '/data/wals' };
@@ -285,7 +285,7 @@ describe('WAL save and open', () => {
   });
 
   test('create renames the directory to wal.broken.* when it fails', () => {
-    const m = machine();
+    const m = createMachine();
     let syncs = 0;
     m.disk.syncDir = () => {
       if (++syncs === 2) throw new DiskError({ code: 'EIO', op: 'syncDir', path: '/data/member' });
@@ -295,17 +295,17 @@ describe('WAL save and open', () => {
   });
 
   test('a second opener is refused while the first holds the segments', async () => {
-    const m = machine();
+    const m = createMachine();
     const wal = WAL.create(m.options, metadata);
     expect(codeOf(() => WAL.open(m.options, noSnapshot))).toBe('locked');
-    await closed(m, wal);
+    await closeAndWait(m, wal);
     expect(codeOf(() => WAL.open(m.options, noSnapshot))).toBe('no error');
   });
 });
 
 describe('WAL ordering and group commit', () => {
   test('batches saves that arrive during a sync and calls back in order', async () => {
-    const m = machine({ faults: { latencyMinMs: 5 } });
+    const m = createMachine({ faults: { latencyMinMs: 5 } });
     const batches: number[] = [];
     const wal = WAL.create(
       { ...m.options, observer: { synced: () => batches.push(order.length), wrote: () => {} } },
@@ -322,7 +322,7 @@ describe('WAL ordering and group commit', () => {
   });
 
   test('completes a commit-index-only save without I/O, but after earlier saves', async () => {
-    const m = machine({ faults: { latencyMinMs: 5 } });
+    const m = createMachine({ faults: { latencyMinMs: 5 } });
     const wal = WAL.create(m.options, metadata);
     const order: string[] = [];
     wal.save([entry(1)], state(1, 0), true, () => order.push('a'));
@@ -341,12 +341,12 @@ describe('WAL ordering and group commit', () => {
     await m.clock.run();
     expect(order[4]).toBe('e');
     expect(m.disk.operations).toBe(before);
-    await closed(m, wal);
+    await closeAndWait(m, wal);
     expect(readWal(m.disk, dir, noSnapshot).hardState.commit).toBe(2);
   });
 
   test('a new term or vote is synced even when the caller does not ask for it', async () => {
-    const m = machine({ faults: { crashKeeps: 'nothing' } });
+    const m = createMachine({ faults: { crashKeeps: 'nothing' } });
     const wal = WAL.create(m.options, metadata);
     let done = false;
     wal.save([], { term: 5, vote: 9n, commit: 0 }, false, () => (done = true));
@@ -356,27 +356,27 @@ describe('WAL ordering and group commit', () => {
   });
 
   test('writes buffered hard states once too many accumulate', async () => {
-    const m = machine();
+    const m = createMachine();
     const wal = WAL.create(m.options, metadata);
-    await saved(m, wal, [entry(1)], state(1, 0));
+    await saveAndWait(m, wal, [entry(1)], state(1, 0));
     const before = m.disk.operations;
     for (let i = 0; i < 3000; i++) wal.save([], state(1, 1), false, () => {});
     await m.clock.run();
     expect(m.disk.operations).toBeGreaterThan(before);
-    await closed(m, wal);
+    await closeAndWait(m, wal);
   });
 
   test('logs a warning for a slow sync', async () => {
-    const m = machine({ faults: { latencyMinMs: 1500 } });
+    const m = createMachine({ faults: { latencyMinMs: 1500 } });
     const synced: number[] = [];
     const wal = WAL.create({ ...m.options, observer: { synced: (ms) => synced.push(ms), wrote: () => {} } }, metadata);
-    await saved(m, wal, [entry(1)], state(1, 0));
+    await saveAndWait(m, wal, [entry(1)], state(1, 0));
     expect(m.warnings).toEqual(['slow fdatasync']);
     expect(synced).toEqual([1500]);
   });
 
   test('passes the walBeforeSync and walAfterSync failpoints before calling back', async () => {
-    const m = machine();
+    const m = createMachine();
     const wal = WAL.create(m.options, metadata);
     const held: { name: string; next: () => void }[] = [];
     setFailpoints({
@@ -402,7 +402,7 @@ describe('WAL ordering and group commit', () => {
   });
 
   test('close waits for pending saves and ignores later ones', async () => {
-    const m = machine({ faults: { latencyMinMs: 5 } });
+    const m = createMachine({ faults: { latencyMinMs: 5 } });
     const wal = WAL.create(m.options, metadata);
     const order: string[] = [];
     wal.save([entry(1)], state(1, 0), true, () => order.push('saved'));
@@ -417,9 +417,9 @@ describe('WAL ordering and group commit', () => {
 
 describe('WAL segments', () => {
   test('a batch that reaches the size limit starts a new segment', async () => {
-    const m = machine({ segmentBytes: 4096 });
+    const m = createMachine({ segmentBytes: 4096 });
     const wal = WAL.create(m.options, metadata);
-    for (let i = 1; i <= 60; i++) await saved(m, wal, [entry(i, 1, Buffer.alloc(200, i))], state(1, i - 1));
+    for (let i = 1; i <= 60; i++) await saveAndWait(m, wal, [entry(i, 1, Buffer.alloc(200, i))], state(1, i - 1));
     const names = wal.segmentNames;
     expect(names.length).toBe(4);
     expect(names[0]).toBe('0000000000000000-0000000000000000.wal');
@@ -433,55 +433,55 @@ describe('WAL segments', () => {
         );
       else expect(size).toBe(4096);
     }
-    await closed(m, wal);
+    await closeAndWait(m, wal);
     const opened = WAL.open(m.options, noSnapshot);
     expect(opened.entries.map((e) => e.Index)).toEqual(entries(1, 60).map((e) => e.Index));
     expect(opened.hardState.commit).toBe(59);
-    await closed(m, opened.wal);
+    await closeAndWait(m, opened.wal);
     expect(m.disk.list(dir)).toEqual(names);
   });
 
   test('the name of a segment is its sequence and the next index', async () => {
-    const m = machine({ segmentBytes: 2048 });
+    const m = createMachine({ segmentBytes: 2048 });
     const wal = WAL.create(m.options, metadata);
-    await saved(m, wal, entries(1, 17, 1, 200), state(1, 0));
-    await saved(m, wal, entries(18, 18), state(1, 0));
+    await saveAndWait(m, wal, entries(1, 17, 1, 200), state(1, 0));
+    await saveAndWait(m, wal, entries(18, 18), state(1, 0));
     expect(wal.segmentNames[1]).toBe('0000000000000001-0000000000000012.wal');
-    await closed(m, wal);
+    await closeAndWait(m, wal);
   });
 
   test('the next segment is preallocated as the log grows and used on rotation', async () => {
-    const m = machine({ segmentBytes: 8192 });
+    const m = createMachine({ segmentBytes: 8192 });
     const wal = WAL.create(m.options, metadata);
-    await saved(m, wal, entries(1, 10, 1, 200), state(1, 0));
+    await saveAndWait(m, wal, entries(1, 10, 1, 200), state(1, 0));
     expect(m.disk.list(dir)).toHaveLength(1);
-    await saved(m, wal, entries(11, 22, 1, 200), state(1, 0));
+    await saveAndWait(m, wal, entries(11, 22, 1, 200), state(1, 0));
     await m.clock.run();
     expect(m.disk.list(dir)).toEqual(['0.tmp', '0000000000000000-0000000000000000.wal']);
     expect(m.disk.stat(`${dir}/0.tmp`)?.bytes).toBe(8192);
-    await saved(m, wal, entries(23, 45, 1, 200), state(1, 0));
+    await saveAndWait(m, wal, entries(23, 45, 1, 200), state(1, 0));
     await m.clock.run();
     expect(m.disk.list(dir).filter((n) => n.endsWith('.wal'))).toHaveLength(2);
-    await closed(m, wal);
+    await closeAndWait(m, wal);
     expect(m.disk.list(dir).filter((n) => n.endsWith('.tmp'))).toHaveLength(0);
   });
 
   test('lack of space for preallocation is a warning, not a fatal error', async () => {
-    const m = machine({ segmentBytes: 1 << 20 });
+    const m = createMachine({ segmentBytes: 1 << 20 });
     const wal = WAL.create(m.options, metadata);
     m.disk.faults.freeBytes = 700_000;
-    await saved(m, wal, entries(1, 3000, 1, 200), state(1, 0));
+    await saveAndWait(m, wal, entries(1, 3000, 1, 200), state(1, 0));
     await m.clock.run();
     expect(m.warnings).toEqual(['failed to preallocate space when creating a new WAL']);
     expect(m.fatal).toEqual([]);
     expect(m.disk.list(dir)).toHaveLength(1);
-    await closed(m, wal);
+    await closeAndWait(m, wal);
   });
 
   test('releaseTo keeps the segment containing the index, and purge removes released ones', async () => {
-    const m = machine({ segmentBytes: 2048 });
+    const m = createMachine({ segmentBytes: 2048 });
     const wal = WAL.create(m.options, metadata);
-    for (let i = 1; i <= 60; i++) await saved(m, wal, [entry(i, 1, Buffer.alloc(200, i))], state(1, i - 1));
+    for (let i = 1; i <= 60; i++) await saveAndWait(m, wal, [entry(i, 1, Buffer.alloc(200, i))], state(1, i - 1));
     const names = wal.segmentNames;
     const indexOf = (name: string): number => Number.parseInt(name.slice(17, 33), 16);
     expect(names.length).toBeGreaterThan(5);
@@ -503,26 +503,26 @@ describe('WAL segments', () => {
     expect(m.disk.list(dir).filter((n) => n.endsWith('.wal'))).toEqual(names.slice(3));
     wal.releaseTo(1_000_000);
     expect(wal.segmentNames).toHaveLength(1);
-    await closed(m, wal);
+    await closeAndWait(m, wal);
     expect(codeOf(() => WAL.open(m.options, noSnapshot))).toBe('segment-not-found');
   });
 
   test('open fails with a gap error when a middle segment is missing', async () => {
-    const m = machine({ segmentBytes: 2048 });
+    const m = createMachine({ segmentBytes: 2048 });
     const wal = WAL.create(m.options, metadata);
-    for (let i = 1; i <= 40; i++) await saved(m, wal, [entry(i, 1, Buffer.alloc(200, i))], state(1, i - 1));
+    for (let i = 1; i <= 40; i++) await saveAndWait(m, wal, [entry(i, 1, Buffer.alloc(200, i))], state(1, i - 1));
     const names = wal.segmentNames;
-    await closed(m, wal);
+    await closeAndWait(m, wal);
     m.disk.unlink(`${dir}/${names[1]}`);
     expect(codeOf(() => WAL.open(m.options, noSnapshot))).toBe('gap');
   });
 
   test('open succeeds or fails with ends-early when the last segment is missing', async () => {
-    const m = machine({ segmentBytes: 2048 });
+    const m = createMachine({ segmentBytes: 2048 });
     const wal = WAL.create(m.options, metadata);
-    for (let i = 1; i <= 40; i++) await saved(m, wal, [entry(i, 1, Buffer.alloc(200, i))], state(1, i));
+    for (let i = 1; i <= 40; i++) await saveAndWait(m, wal, [entry(i, 1, Buffer.alloc(200, i))], state(1, i));
     const names = wal.segmentNames;
-    await closed(m, wal);
+    await closeAndWait(m, wal);
     m.disk.unlink(`${dir}/${names[names.length - 1]}`);
     // The last hard state of the segment before may fit, as its content is whole; the commit index was not above it.
     const code = codeOf(() => WAL.open(m.options, noSnapshot));
@@ -532,9 +532,9 @@ describe('WAL segments', () => {
 
 describe('WAL on a failing disk', () => {
   test('a sync error is fatal and no later save is acknowledged', async () => {
-    const m = machine();
+    const m = createMachine();
     const wal = WAL.create(m.options, metadata);
-    await saved(m, wal, [entry(1)], state(1, 0));
+    await saveAndWait(m, wal, [entry(1)], state(1, 0));
     m.disk.faults.syncError = 1;
     const done: number[] = [];
     wal.save([entry(2)], undefined, true, () => done.push(2));
@@ -548,14 +548,14 @@ describe('WAL on a failing disk', () => {
     expect(m.fatal.map((e) => [e.code, e.op, e.path])).toEqual([
       ['EIO', 'sync', `${dir}/0000000000000000-0000000000000000.wal`],
     ]);
-    await closed(m, wal);
+    await closeAndWait(m, wal);
     // Entry 1 was acknowledged. The kernel dropped the pages of entry 2.
     m.disk.crash();
     expect(WAL.open(m.options, noSnapshot).lastIndex).toBe(1);
   });
 
   test('ENOSPC in a write is fatal, and a restart works once there is space', async () => {
-    const m = machine();
+    const m = createMachine();
     const wal = WAL.create(m.options, metadata);
     let acked = 0;
     m.disk.faults.freeBytes = 30_000;
@@ -565,17 +565,17 @@ describe('WAL on a failing disk', () => {
     }
     expect(m.fatal.map((e) => e.code)).toEqual(['ENOSPC']);
     expect(acked).toBeGreaterThan(50);
-    await closed(m, wal);
+    await closeAndWait(m, wal);
     m.disk.faults.freeBytes = 1 << 30;
     m.disk.crash();
     const opened = WAL.open(m.options, noSnapshot);
     expect(opened.lastIndex).toBe(acked);
-    await saved(m, opened.wal, [entry(acked + 1)], state(1, acked));
-    await closed(m, opened.wal);
+    await saveAndWait(m, opened.wal, [entry(acked + 1)], state(1, acked));
+    await closeAndWait(m, opened.wal);
   });
 
   test('save throws when the next segment cannot be created', async () => {
-    const m = machine({ segmentBytes: 2048 });
+    const m = createMachine({ segmentBytes: 2048 });
     const wal = WAL.create(m.options, metadata);
     m.disk.open = () => {
       throw Object.assign(new Error('EMFILE'));
@@ -586,8 +586,8 @@ describe('WAL on a failing disk', () => {
 
 describe('S-016: WAL validation on open', () => {
   /** A log made of these records, the crc chain in order. */
-  function logOf(build: (w: WalRecordWriter) => void): ReturnType<typeof machine> {
-    const m = machine();
+  function logOf(build: (w: WalRecordWriter) => void): ReturnType<typeof createMachine> {
+    const m = createMachine();
     m.disk.mkdir(dir, 0o700);
     const w = new WalRecordWriter(4096);
     w.crcRecord();

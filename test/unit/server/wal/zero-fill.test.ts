@@ -1,13 +1,22 @@
 // Small writes to a sparse segment take zeros along, and the log reads as without them.
 import { expect, it } from 'vitest';
 import { WAL } from '../../../../src/server/wal/wal.ts';
-import { closed, entries, machine, type Machine, metadata, noSnapshot, saved, state } from './harness.ts';
+import {
+  closeAndWait,
+  entries,
+  createMachine,
+  type Machine,
+  metadata,
+  noSnapshot,
+  saveAndWait,
+  state,
+} from './harness.ts';
 
 const kibibyte = 1024;
 
 /** A machine whose files are sparse, and the ends of its writes that are longer than any record. */
 function sparse(freeBytes = 2 ** 30): { m: Machine; longEnds: number[] } {
-  const m = machine({ segmentBytes: 400 * kibibyte });
+  const m = createMachine({ segmentBytes: 400 * kibibyte });
   const longEnds: number[] = [];
   const open = m.disk.open.bind(m.disk);
   m.disk.open = (path, options) => Object.assign(open(path, options), { hasHoles: () => true });
@@ -28,7 +37,7 @@ function sparse(freeBytes = 2 ** 30): { m: Machine; longEnds: number[] } {
 
 async function write(m: Machine, wal: WAL, count: number, dataBytes: number): Promise<void> {
   for (let i = wal.lastIndex + 1, last = wal.lastIndex + count; i <= last; i++)
-    await saved(m, wal, entries(i, i, 1, dataBytes), state(1, i - 1));
+    await saveAndWait(m, wal, entries(i, i, 1, dataBytes), state(1, i - 1));
 }
 
 it('WAL zero-fills 256 KiB ahead of small writes, but not past the segment end', async () => {
@@ -39,7 +48,7 @@ it('WAL zero-fills 256 KiB ahead of small writes, but not past the segment end',
   await write(m, wal, 480, 1000);
   expect(wal.segmentNames).toHaveLength(2);
   expect(longEnds.map((end) => Math.floor(end / (8 * kibibyte)) * 8)).toEqual([288, 400]);
-  await closed(m, wal);
+  await closeAndWait(m, wal);
 });
 
 it('a zero-filled WAL keeps every entry across repeated crashes', async () => {

@@ -182,9 +182,9 @@ describe('BoltReader page validation', () => {
     ],
   ])('reports a page that %s', (_name, pages, expected, rest) => {
     expect(() => keysOf(fileOf(pages))).toThrow(expected);
-    const told: BoltFormatError[] = [];
-    expect(keysOf(fileOf(pages), (error) => told.push(error))).toEqual(rest);
-    expect(told).toEqual([expected]);
+    const reported: BoltFormatError[] = [];
+    expect(keysOf(fileOf(pages), (error) => reported.push(error))).toEqual(rest);
+    expect(reported).toEqual([expected]);
   });
 
   it("accepts full pages, overflow pages and keys above the parent's separator", () => {
@@ -301,7 +301,7 @@ describe('BoltStore rows', () => {
     { key: mark(encodeRevisionKey(3, 1)), value: gone },
   ];
 
-  const sound = { key: encodeRevisionKey(2 ** 47, 2 ** 32 - 2), value: kv('b') };
+  const intact = { key: encodeRevisionKey(2 ** 47, 2 ** 32 - 2), value: kv('b') };
   it.each<[string, Entry, Error, Entry[]]>([
     [
       'is not a valid revision',
@@ -319,19 +319,19 @@ describe('BoltStore rows', () => {
       'has an out-of-range sub revision',
       { key: encodeRevisionKey(4, 2 ** 32 - 1), value: kv('a') },
       withReason('revisionOutOfSequence', `4.${2 ** 32 - 1}`, '3.1'),
-      [sound],
+      [intact],
     ],
     [
       'is not a valid key-value record',
       { key: encodeRevisionKey(4, 0), value: 'x' },
       withReason('invalidKeyValue', '4.0'),
-      [sound],
+      [intact],
     ],
     [
       'is a tombstone with a value',
       { key: mark(encodeRevisionKey(4, 0)), value: kv('a') },
       withReason('invalidKeyValue', '4.0'),
-      [sound],
+      [intact],
     ],
   ])('reports a row that %s, and skips it when salvaging', (_name, entry, what, behind) => {
     const file = fileOf([leaf(3, [...good, entry, ...behind])], leaf(2, [bucket('key', 3)]));
@@ -343,13 +343,13 @@ describe('BoltStore rows', () => {
       return seen;
     };
     expect(() => read()).toThrow(what);
-    const told: BoltFormatError[] = [];
-    expect(read((error) => told.push(error))).toEqual([
+    const reported: BoltFormatError[] = [];
+    expect(read((error) => reported.push(error))).toEqual([
       '2.0',
       '3.1t',
       ...behind.map(() => `${2 ** 47}.${2 ** 32 - 2}`),
     ]);
-    expect(told).toEqual([what]);
+    expect(reported).toEqual([what]);
   });
 
   it('rejects revision 1.0 and lower as the first row', () => {

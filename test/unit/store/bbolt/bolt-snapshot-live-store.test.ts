@@ -8,7 +8,7 @@ import { encodeKeyValue, encodeTombstone } from '../../../../src/server/mvcc/key
 import { bucketNames, StoreCorruptError, type BucketName, type RevisionRow } from '../../../../src/store/backend.ts';
 import { BoltSnapshot } from '../../../../src/store/bbolt/bolt-snapshot.ts';
 import { defaultBackendOptions, type LogBackend, openBackend } from '../../../../src/store/revlog/log-backend.ts';
-import { below, contentOf, diskFile, plain, randomBytes, type Content } from './harness.ts';
+import { randomBelow, readBoltContent, diskFile, toComparable, randomBytes, type Content } from './harness.ts';
 
 /** Writes, deletes, kills and changes of small buckets, with what the store then holds. */
 class Life {
@@ -30,21 +30,21 @@ class Life {
   step(): void {
     const random = this.#random;
     this.#main++;
-    for (let sub = 0; sub <= below(random, 3); sub++) this.#write(sub);
-    for (let i = below(random, 4); i > 0; i--) this.#kill();
-    for (let i = below(random, 4); i > 0; i--) this.#change();
+    for (let sub = 0; sub <= randomBelow(random, 3); sub++) this.#write(sub);
+    for (let i = randomBelow(random, 4); i > 0; i--) this.#kill();
+    for (let i = randomBelow(random, 4); i > 0; i--) this.#change();
     this.backend.setConsistentIndex(++this.#index, 1);
   }
 
   #write(sub: number): void {
     const random = this.#random;
     const main = this.#main;
-    const key = Buffer.from(`key ${below(random, 150)}`);
+    const key = Buffer.from(`key ${randomBelow(random, 150)}`);
     const name = key.toString();
     const versions = this.#versions.get(name) ?? [];
     if (versions.at(-1)?.main === main) return;
-    const tombstone = versions.length > 0 && versions.at(-1)?.tombstone === false && below(random, 5) === 0;
-    const size = below(random, 30) === 0 ? 9000 : below(random, 400);
+    const tombstone = versions.length > 0 && versions.at(-1)?.tombstone === false && randomBelow(random, 5) === 0;
+    const size = randomBelow(random, 30) === 0 ? 9000 : randomBelow(random, 400);
     const value = tombstone ? encodeTombstone(key) : encodeKeyValue(key, main, main, 1, randomBytes(random, size), 0n);
     const row: RevisionRow = { main, sub, tombstone, value };
     this.backend.append({ main, sub, tombstone, key, kv: value, lease: 0n });
@@ -56,7 +56,7 @@ class Life {
   /** What a compaction does: superseded versions go, oldest first. */
   #kill(): void {
     const names = [...this.#versions.keys()];
-    const name = names[below(this.#random, names.length)];
+    const name = names[randomBelow(this.#random, names.length)];
     const versions = this.#versions.get(name ?? '');
     if (name === undefined || versions === undefined || versions.length < 2) return;
     const [oldest] = versions.splice(0, 1) as [RevisionRow];
@@ -66,14 +66,14 @@ class Life {
 
   #change(): void {
     const random = this.#random;
-    const bucket = bucketNames[below(random, bucketNames.length)] as BucketName;
-    const key = Buffer.from(`entry ${below(random, 120)}`);
+    const bucket = bucketNames[randomBelow(random, bucketNames.length)] as BucketName;
+    const key = Buffer.from(`entry ${randomBelow(random, 120)}`);
     const entries = this.#buckets.get(bucket) as Map<string, [Uint8Array, Uint8Array]>;
-    if (entries.has(key.toString()) && below(random, 3) === 0) {
+    if (entries.has(key.toString()) && randomBelow(random, 3) === 0) {
       entries.delete(key.toString());
       this.backend.delete(bucket, key);
     } else {
-      const value = randomBytes(random, below(random, 80));
+      const value = randomBytes(random, randomBelow(random, 80));
       entries.set(key.toString(), [key, value]);
       this.backend.put(bucket, key, value);
     }
@@ -145,8 +145,8 @@ describe('a snapshot of a store in use', () => {
       await defrag;
       const file = Buffer.concat(pieces);
       expect(file.length).toBe(total);
-      const got = contentOf(diskFile(file));
-      expect(plain(withoutOwn(got))).toEqual(plain(expected));
+      const got = readBoltContent(diskFile(file));
+      expect(toComparable(withoutOwn(got))).toEqual(toComparable(expected));
       const stored = got.entries.meta?.find(([key]) => Buffer.from(key).toString() === 'consistent_index')?.[1];
       expect(Buffer.from(stored ?? []).readBigUInt64BE(0)).toBe(BigInt(index));
     }
@@ -185,8 +185,8 @@ describe('a snapshot of a store in use', () => {
         snapshot.close();
       }
     };
-    const sound = await made();
-    if (sound instanceof Error) throw sound;
+    const intact = await made();
+    if (intact instanceof Error) throw intact;
     let refused = 0;
     for (let i = 0; i < 60; i++) {
       // The store may still rewrite segments in the background: the list is that of this round, and damage comes only between rewrites.
@@ -194,7 +194,7 @@ describe('a snapshot of a store in use', () => {
         await new Promise((resolve) => setImmediate(resolve));
       const segments = disk.list('/d/db').filter((name) => name.endsWith('.seg'));
       const file = disk.open(`/d/db/${segments[i % (segments.length - 1)] as string}`, { write: true });
-      const at = below(random, file.size());
+      const at = randomBelow(random, file.size());
       const byte = new Uint8Array(1);
       file.read(byte, at);
       const flip = (): void => {
@@ -204,7 +204,7 @@ describe('a snapshot of a store in use', () => {
       flip();
       const got = await made();
       if (got instanceof Error) expect(got).toBeInstanceOf(StoreCorruptError);
-      else expect(got.equals(sound), `round ${String(i)}`).toBe(true);
+      else expect(got.equals(intact), `round ${String(i)}`).toBe(true);
       if (got instanceof Error) refused++;
       flip();
       file.close();
@@ -212,7 +212,7 @@ describe('a snapshot of a store in use', () => {
     expect(refused).toBeGreaterThan(30);
     const last = await made();
     if (last instanceof Error) throw last;
-    expect(last.equals(sound)).toBe(true);
+    expect(last.equals(intact)).toBe(true);
     backend.abandon();
   });
 });

@@ -12,12 +12,12 @@ import {
   boltPageHeaderBytes,
 } from '../../../../src/store/bbolt/format.ts';
 import { encodeRevisionKey, parseRevisionKey } from '../../../../src/store/bbolt/revision-key.ts';
-import { below, contentOf, diskFile, fileOf, randomBytes, randomContent } from './harness.ts';
+import { randomBelow, readBoltContent, diskFile, buildBoltFile, randomBytes, randomContent } from './harness.ts';
 
 /** Reads everything. @returns undefined when it reads, else the error, which must be of the right kind. */
 function problemOf(file: Buffer, bytes?: number): BoltFormatError | undefined {
   try {
-    contentOf(diskFile(file, '/some.db'), bytes);
+    readBoltContent(diskFile(file, '/some.db'), bytes);
     return undefined;
   } catch (error) {
     if (!(error instanceof BoltFormatError)) throw error;
@@ -31,15 +31,16 @@ describe('reading a corrupt bbolt file', () => {
     const random = new SeededRandom(1);
     let refused = 0;
     for (const rows of [3, 40, 400]) {
-      const file = await fileOf(randomContent(random, rows));
+      const file = await buildBoltFile(randomContent(random, rows));
       for (let i = 0; i < 250; i++) {
         const damaged = Buffer.from(file);
-        const flips = 1 + below(random, 3);
+        const flips = 1 + randomBelow(random, 3);
         for (let k = 0; k < flips; k++) {
           // Half of them in headers and element tables, where they hurt.
-          const page = below(random, file.length / boltPageBytes) * boltPageBytes;
-          const at = page + (below(random, 2) === 0 ? below(random, 200) : below(random, boltPageBytes));
-          damaged[at] = (damaged[at] as number) ^ (1 << below(random, 8));
+          const page = randomBelow(random, file.length / boltPageBytes) * boltPageBytes;
+          const at =
+            page + (randomBelow(random, 2) === 0 ? randomBelow(random, 200) : randomBelow(random, boltPageBytes));
+          damaged[at] = (damaged[at] as number) ^ (1 << randomBelow(random, 8));
         }
         if (problemOf(damaged) !== undefined) refused++;
       }
@@ -49,14 +50,14 @@ describe('reading a corrupt bbolt file', () => {
 
   it('throws only BoltFormatError when pages are random or swapped', async () => {
     const random = new SeededRandom(2);
-    const file = await fileOf(randomContent(random, 500));
+    const file = await buildBoltFile(randomContent(random, 500));
     const pages = file.length / boltPageBytes;
     for (let i = 0; i < 200; i++) {
       const damaged = Buffer.from(file);
-      const page = 2 + below(random, pages - 2);
-      if (below(random, 2) === 0) randomBytes(random, boltPageBytes).copy(damaged, page * boltPageBytes);
+      const page = 2 + randomBelow(random, pages - 2);
+      if (randomBelow(random, 2) === 0) randomBytes(random, boltPageBytes).copy(damaged, page * boltPageBytes);
       else {
-        const other = 2 + below(random, pages - 2);
+        const other = 2 + randomBelow(random, pages - 2);
         file.copy(damaged, page * boltPageBytes, other * boltPageBytes, (other + 1) * boltPageBytes);
         // With the right number, so that only the walk can tell.
         damaged.writeUInt32LE(page, page * boltPageBytes);
@@ -66,7 +67,7 @@ describe('reading a corrupt bbolt file', () => {
   });
 
   it('rejects a file truncated at any length', async () => {
-    const file = await fileOf(randomContent(new SeededRandom(3), 200));
+    const file = await buildBoltFile(randomContent(new SeededRandom(3), 200));
     for (let bytes = 0; bytes < file.length; bytes += 1 + Math.floor(bytes / 7)) {
       const problem = problemOf(file.subarray(0, bytes));
       expect(problem, `${bytes} bytes`).toBeDefined();

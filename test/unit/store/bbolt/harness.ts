@@ -54,7 +54,7 @@ export class ArrayView implements BackendView {
   }
 }
 
-export async function fileOf(content: Content): Promise<Buffer> {
+export async function buildBoltFile(content: Content): Promise<Buffer> {
   const view = new ArrayView(content);
   const snapshot = new BoltSnapshot({ view, clock });
   const total = await snapshot.totalBytes();
@@ -88,7 +88,7 @@ export function diskFile(bytes: Uint8Array, path = '/db'): DiskFile {
   };
 }
 
-export function contentOf(file: DiskFile, bytes?: number): Content {
+export function readBoltContent(file: DiskFile, bytes?: number): Content {
   const store = new BoltStore(new BoltReader(file, { bytes }));
   const rows: RevisionRow[] = [];
   const scan = store.rows();
@@ -99,7 +99,7 @@ export function contentOf(file: DiskFile, bytes?: number): Content {
 }
 
 /** To compare by `toEqual`. */
-export function plain(content: Content): unknown {
+export function toComparable(content: Content): unknown {
   const hex = (b: Uint8Array): string => Buffer.from(b).toString('hex');
   return {
     rows: content.rows.map((r) => `${r.main}.${r.sub}${r.tombstone ? 't' : ''} ${hex(r.value)}`),
@@ -109,13 +109,13 @@ export function plain(content: Content): unknown {
   };
 }
 
-export function below(random: SeededRandom, n: number): number {
+export function randomBelow(random: SeededRandom, n: number): number {
   return Math.floor(random.float() * n);
 }
 
 export function randomBytes(random: SeededRandom, n: number): Buffer {
   const b = Buffer.alloc(n);
-  for (let i = 0; i < n; i++) b[i] = below(random, 256);
+  for (let i = 0; i < n; i++) b[i] = randomBelow(random, 256);
   return b;
 }
 
@@ -126,32 +126,37 @@ export function randomContent(random: SeededRandom, rowCount: number): Content {
   let main = 1;
   let sub = 0;
   for (let i = 0; i < rowCount; i++) {
-    if (i === 0 || below(random, 4) > 0) {
-      main += 1 + (below(random, 20) === 0 ? below(random, 1e9) : 0);
+    if (i === 0 || randomBelow(random, 4) > 0) {
+      main += 1 + (randomBelow(random, 20) === 0 ? randomBelow(random, 1e9) : 0);
       sub = 0;
     } else sub += 1;
-    if (live.length > 0 && below(random, 8) === 0) {
-      const at = below(random, live.length);
+    if (live.length > 0 && randomBelow(random, 8) === 0) {
+      const at = randomBelow(random, live.length);
       rows.push({ main, sub, tombstone: true, value: encodeTombstone(live[at] as Buffer) });
       live.splice(at, 1);
       continue;
     }
-    const key = randomBytes(random, 1 + below(random, below(random, 50) === 0 ? 5000 : 40));
-    const size = below(random, [20, 300, 3000, 5000, 40_000][below(random, below(random, 10) === 0 ? 5 : 2)] as number);
+    const key = randomBytes(random, 1 + randomBelow(random, randomBelow(random, 50) === 0 ? 5000 : 40));
+    const size = randomBelow(
+      random,
+      [20, 300, 3000, 5000, 40_000][randomBelow(random, randomBelow(random, 10) === 0 ? 5 : 2)] as number,
+    );
     rows.push({ main, sub, tombstone: false, value: encodeKeyValue(key, main, main, 1, Buffer.alloc(size, i), 0n) });
     live.push(key);
   }
   const entries: Partial<Record<BucketName, [Uint8Array, Uint8Array][]>> = {};
   for (const bucket of bucketNames) {
-    const n = below(random, [1, 5, 60, 2000][below(random, 4)] as number);
-    const long = n <= 60 && below(random, 6) === 0;
+    const n = randomBelow(random, [1, 5, 60, 2000][randomBelow(random, 4)] as number);
+    const long = n <= 60 && randomBelow(random, 6) === 0;
     const keys = new Map<string, Buffer>();
     for (let i = 0; i < n; i++) {
-      const key = randomBytes(random, 1 + below(random, long ? 3000 : 30));
+      const key = randomBytes(random, 1 + randomBelow(random, long ? 3000 : 30));
       keys.set(key.toString('latin1'), key);
     }
     // The meta keys that a backend reads itself are not made of random bytes.
-    entries[bucket] = [...keys.values()].sort(Buffer.compare).map((k) => [k, randomBytes(random, below(random, 60))]);
+    entries[bucket] = [...keys.values()]
+      .sort(Buffer.compare)
+      .map((k) => [k, randomBytes(random, randomBelow(random, 60))]);
   }
   return { rows, entries };
 }

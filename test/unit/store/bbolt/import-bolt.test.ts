@@ -80,18 +80,18 @@ describe('importBolt', () => {
     ['entries', 1, -1],
   ])('yields to the event loop between time slices: %s', async (_name, cost, bytes) => {
     const clock = slowClock(1);
-    const told: number[] = [];
+    const reported: number[] = [];
     const rows = bytes < 0 ? [] : Array.from({ length: 320 }, (_, i) => rowOf(i + 2, bytes));
     const entries: Entries = {
       auth: Array.from({ length: bytes < 0 ? 320 : 0 }, (_, i) => [String(i), Buffer.alloc(0)]),
     };
-    await importBolt(storeOf(rows, entries), new Builder(), { clock, progress: (n) => told.push(n) });
+    await importBolt(storeOf(rows, entries), new Builder(), { clock, progress: (n) => reported.push(n) });
     // The clock is looked at after each 32 rows, and every second look ends a slice of 2 ms.
     const looks = Math.floor((320 * cost) / 32);
     expect(clock.turns).toBeGreaterThanOrEqual(looks / 3);
     expect(clock.turns).toBeLessThanOrEqual(looks / 2 + 1);
-    expect(told).toHaveLength(clock.turns);
-    expect(told).toEqual([...told].sort((a, b) => a - b));
+    expect(reported).toHaveLength(clock.turns);
+    expect(reported).toEqual([...reported].sort((a, b) => a - b));
     const longer = slowClock(1);
     await importBolt(storeOf(rows, entries), new Builder(), { clock: longer, sliceMs: 1000 });
     expect(longer.turns).toBe(0);

@@ -12,7 +12,16 @@ import {
   boltPageHeaderBytes,
   readU64,
 } from '../../../../src/store/bbolt/format.ts';
-import { ArrayView, clock, contentOf, diskFile, fileOf, plain, randomContent, type Content } from './harness.ts';
+import {
+  ArrayView,
+  clock,
+  readBoltContent,
+  diskFile,
+  buildBoltFile,
+  toComparable,
+  randomContent,
+  type Content,
+} from './harness.ts';
 
 function pagesOf(file: Buffer): { id: number; flags: number; count: number; overflow: number; bytes: Buffer }[] {
   const pages = [];
@@ -35,10 +44,10 @@ describe('a written bbolt file', () => {
   it.each([0, 1, 2, 7, 60, 500, 3000])('round-trips %d random rows and is deterministic', async (n) => {
     for (let seed = 1; seed <= (n < 500 ? 5 : 2); seed++) {
       const content = randomContent(new SeededRandom(seed * 1000 + n), n);
-      const file = await fileOf(content);
+      const file = await buildBoltFile(content);
       expect(file.length % boltPageBytes).toBe(0);
-      expect(plain(contentOf(diskFile(file)))).toEqual(plain(content));
-      expect((await fileOf(content)).equals(file)).toBe(true);
+      expect(toComparable(readBoltContent(diskFile(file)))).toEqual(toComparable(content));
+      expect((await buildBoltFile(content)).equals(file)).toBe(true);
     }
   });
 
@@ -53,7 +62,7 @@ describe('a written bbolt file', () => {
         })),
         entries: {},
       };
-      const file = await fileOf(content);
+      const file = await buildBoltFile(content);
       const pages = pagesOf(file);
       let id = 2;
       for (const p of pages) {
@@ -78,15 +87,15 @@ describe('a written bbolt file', () => {
     }));
     for (let n = 100; n <= 300; n += n > 115 && n < 130 ? 1 : 9) {
       const content = { rows: rows.slice(0, n), entries: {} };
-      const file = await fileOf(content);
-      expect(contentOf(diskFile(file)).rows.length).toBe(n);
+      const file = await buildBoltFile(content);
+      expect(readBoltContent(diskFile(file)).rows.length).toBe(n);
       for (const p of pagesOf(file)) if (p.flags === BoltPageFlag.branch) expect(p.count).toBeGreaterThanOrEqual(2);
     }
   });
 
   it('has zeros in the unused part of every page', async () => {
     const content = randomContent(new SeededRandom(5), 200);
-    const file = await fileOf(content);
+    const file = await buildBoltFile(content);
     for (const p of pagesOf(file)) {
       let end = boltPageHeaderBytes + boltElementHeaderBytes * p.count;
       for (let i = 0; i < p.count; i++) {
@@ -104,11 +113,11 @@ describe('a written bbolt file', () => {
 
   it('opens when either of its two meta pages is corrupt', async () => {
     const content = randomContent(new SeededRandom(9), 50);
-    const file = await fileOf(content);
+    const file = await buildBoltFile(content);
     for (const broken of [0, 1]) {
       const damaged = Buffer.from(file);
       damaged[broken * boltPageBytes + 40] = (damaged[broken * boltPageBytes + 40] as number) ^ 1;
-      expect(plain(contentOf(diskFile(damaged)))).toEqual(plain(content));
+      expect(toComparable(readBoltContent(diskFile(damaged)))).toEqual(toComparable(content));
     }
     expect(new BoltReader(diskFile(file)).meta.txid).toBe(2n);
   });

@@ -7,8 +7,8 @@ import { isRowRecordType, revlogRecordType, rowMainRevision } from '../../../../
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { UnmarkedDeadRows } from '../../../../src/store/revlog/repair/unmarked-dead-rows.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
-import { filesOf } from '../../../support/stored-stores.ts';
-import { kvBytes, open, settle, turns } from './harness.ts';
+import { readSampleFiles } from '../../../support/store-samples.ts';
+import { kvBytes, open, settle, runTurns } from './harness.ts';
 
 const dir = '/data/snap/db';
 const options = {
@@ -212,7 +212,7 @@ describe('a temporarily unreadable sector', { timeout: 60_000 }, () => {
       const [error] = scan(backend).errors as [StoreCorruptError];
       recover();
       backend.lostRows(error);
-      await turns(store.clock, 5);
+      await runTurns(store.clock, 5);
       expect(backend.lostRows(error)).toBeUndefined();
       store.lose(at);
       expect(scan(backend).errors).toContainEqual(error);
@@ -278,7 +278,7 @@ describe('a transient read error', () => {
   });
 
   it('does not resurrect a compacted row in the stored format sample', () => {
-    expect(scan(new Store(filesOf('index-3-unplaced-dead')).open()).rows).toEqual(left);
+    expect(scan(new Store(readSampleFiles('index-3-unplaced-dead')).open()).rows).toEqual(left);
   });
 
   it('does not hide a compacted row from a scan opened before the compaction', () => {

@@ -6,7 +6,7 @@ import { SeededRandom } from '../../../../src/base/random.ts';
 import { hasFailedSyncMarker } from '../../../../src/store/failed-sync.ts';
 import { SimDisk } from '../../../simulation/sim-disk.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
-import { Model, type Op, compare, drawOp, drive, open, turns } from './harness.ts';
+import { Model, type Op, compare, randomOp, applyOp, open, runTurns } from './harness.ts';
 
 const dir = '/data/snap/db';
 
@@ -51,11 +51,11 @@ it(
         ops.length = backend.consistentIndex;
         const model = modelAt(ops.length);
         for (let i = 0; i < 60 && failed === undefined; i++) {
-          const op = drawOp(random, model, { keys: 30, valueBytes: 300 });
+          const op = randomOp(random, model, { keys: 30, valueBytes: 300 });
           model.apply(op);
           ops.push(op);
-          drive(backend, op, model.index);
-          if (i % 5 === 4) await turns(clock, 15);
+          applyOp(backend, op, model.index);
+          if (i % 5 === 4) await runTurns(clock, 15);
           durable = Math.max(durable, backend.durableIndex);
         }
         if (failed !== undefined) {

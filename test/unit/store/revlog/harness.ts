@@ -30,7 +30,7 @@ export async function settle<T>(clock: FakeClock, promise: Promise<T>): Promise<
 }
 
 /** Turns the clock for so many turns, with promises in between. */
-export async function turns(clock: FakeClock, n: number): Promise<void> {
+export async function runTurns(clock: FakeClock, n: number): Promise<void> {
   for (let i = 0; i < n; i++) {
     if (!clock.step()) return;
     for (let k = 0; k < 8; k++) await Promise.resolve();
@@ -76,12 +76,12 @@ const hex = (b: Uint8Array): string => Buffer.from(b).toString('latin1');
 const bytes = (s: string): Uint8Array => Buffer.from(s, 'latin1');
 
 /** As vitest's `expect`, for the thousands of comparisons of one run: cheap when it holds. */
-export function same(got: unknown, expected: unknown, what: string): void {
+export function assertEqual(got: unknown, expected: unknown, what: string): void {
   if (got !== expected) throw new Error(`${what}: ${String(got)}, expected ${String(expected)}`);
 }
 function sameList(got: readonly string[], expected: readonly string[], what: string): void {
-  same(got.length, expected.length, `${what}: length`);
-  got.forEach((g, i) => same(g, expected[i], `${what} ${i}`));
+  assertEqual(got.length, expected.length, `${what}: length`);
+  got.forEach((g, i) => assertEqual(g, expected[i], `${what} ${i}`));
 }
 
 export class Model {
@@ -159,7 +159,7 @@ export interface ScriptOptions {
 }
 
 /** Draws the next change. */
-export function drawOp(random: SeededRandom, model: Model, options: ScriptOptions): Op {
+export function randomOp(random: SeededRandom, model: Model, options: ScriptOptions): Op {
   const dice = random.u32() % 100;
   if (dice < 70) {
     const main = model.main + 1;
@@ -197,7 +197,7 @@ export function keyOf(k: number, long: boolean): Uint8Array {
   return b;
 }
 
-export function drive(backend: Backend, op: Op, index: number): void {
+export function applyOp(backend: Backend, op: Op, index: number): void {
   if (op.kind === 'write')
     op.rows.forEach((r, sub) =>
       backend.append({ main: op.main, sub, tombstone: r.tombstone, key: r.key, kv: r.kv, lease: r.lease }),
@@ -211,7 +211,7 @@ export function drive(backend: Backend, op: Op, index: number): void {
 /** Compares everything that the backend can tell with the model. */
 export function compare(backend: Backend, model: Model, random: SeededRandom): void {
   const keys = model.sortedKeys();
-  same(backend.consistentIndex, model.index, 'consistent index');
+  assertEqual(backend.consistentIndex, model.index, 'consistent index');
   for (const rev of [Infinity, model.main, 1 + (random.u32() % model.main), 1 + (random.u32() % model.main)]) {
     const expected = keys.flatMap((key) => {
       const v = model.visible(key, rev);
@@ -219,47 +219,47 @@ export function compare(backend: Backend, model: Model, random: SeededRandom): v
     });
     const cursor = backend.cursor({ key: Buffer.alloc(0), end: Buffer.alloc(0) }, rev);
     for (const { key, v } of expected) {
-      same(cursor.next(), true, 'cursor goes on');
-      same(Buffer.compare(cursor.key, key), 0, 'cursor key');
-      same(cursor.version.main, v.main, 'cursor revision');
-      same(Buffer.compare(backend.read(cursor.version), v.kv), 0, 'row bytes');
+      assertEqual(cursor.next(), true, 'cursor goes on');
+      assertEqual(Buffer.compare(cursor.key, key), 0, 'cursor key');
+      assertEqual(cursor.version.main, v.main, 'cursor revision');
+      assertEqual(Buffer.compare(backend.read(cursor.version), v.kv), 0, 'row bytes');
     }
-    same(cursor.next(), false, 'cursor ends');
+    assertEqual(cursor.next(), false, 'cursor ends');
     const gathered = gatherAll(backend, rev, 1 + (random.u32() % 300));
     const rows = new RangeRowCollector();
     for (const { v } of expected) rows.add(v.kv, 0, v.kv.length);
-    same(gathered.measured, rows.bytes, 'measured bytes');
-    same(Buffer.compare(gathered.bytes, Buffer.concat(rows.take())), 0, 'gathered rows');
+    assertEqual(gathered.measured, rows.bytes, 'measured bytes');
+    assertEqual(Buffer.compare(gathered.bytes, Buffer.concat(rows.take())), 0, 'gathered rows');
   }
   const leases = new Map<bigint, Uint8Array[]>();
   for (const key of keys) {
     const list = model.keys.get(hex(key)) as ModelVersion[];
     const newest = list[list.length - 1] as ModelVersion;
     const latest = backend.latest(key);
-    same(
+    assertEqual(
       `${latest?.main}.${latest?.sub}.${latest?.tombstone}`,
       `${newest.main}.${newest.sub}.${newest.tombstone}`,
       'latest',
     );
-    same(backend.leaseOf(key), newest.lease, 'lease');
+    assertEqual(backend.leaseOf(key), newest.lease, 'lease');
     if (newest.lease !== 0n) leases.set(newest.lease, [...(leases.get(newest.lease) ?? []), key]);
   }
   for (let lease = -1n; lease < 5n; lease++)
     if (lease !== 0n)
       sameList(backend.leaseKeys(lease).map(hex), (leases.get(lease) ?? []).map(hex), `keys of lease ${lease}`);
   const live = keys.filter((key) => model.visible(key, Infinity) !== undefined);
-  same(backend.countLatest({ key: Buffer.alloc(0), end: Buffer.alloc(0) }), live.length, 'count of all');
+  assertEqual(backend.countLatest({ key: Buffer.alloc(0), end: Buffer.alloc(0) }), live.length, 'count of all');
   for (let i = 0; i < 5 && keys.length > 0; i++) {
     const key = keys[random.u32() % keys.length] as Uint8Array;
     const end = keys[random.u32() % keys.length] as Uint8Array;
     const within = live.filter((k) => Buffer.compare(k, key) >= 0 && Buffer.compare(k, end) < 0);
-    same(backend.countLatest({ key, end }), within.length, 'count');
-    same(
+    assertEqual(backend.countLatest({ key, end }), within.length, 'count');
+    assertEqual(
       backend.countLatest({ key, end: undefined }),
       model.visible(key, Infinity) === undefined ? 0 : 1,
       'count of one',
     );
-    same(
+    assertEqual(
       backend.countLatest({ key, end: Buffer.alloc(0) }),
       live.filter((k) => Buffer.compare(k, key) >= 0).length,
       'count from',
@@ -277,9 +277,9 @@ export function compare(backend: Backend, model: Model, random: SeededRandom): v
 }
 
 export function compareView(view: BackendView, model: Model): void {
-  same(view.consistentIndex, model.index, 'index of the view');
+  assertEqual(view.consistentIndex, model.index, 'index of the view');
   const rows = model.rows();
-  same(view.rowCount, rows.length, 'rows of the view');
+  assertEqual(view.rowCount, rows.length, 'rows of the view');
   compareRows(view.rows(), rows);
   for (const b of usedBuckets) compareEntries(view.entries(b), b, model, model.index);
 }
@@ -300,10 +300,10 @@ export function compareRows(scan: ReturnType<Backend['scan']>, expected: readonl
   let i = 0;
   for (let row = scan.next(); row !== undefined; row = scan.next()) {
     const e = expected[i++];
-    same(`${row.main}.${row.sub}.${row.tombstone}`, `${e?.main}.${e?.sub}.${e?.tombstone}`, 'scanned row');
-    same(Buffer.compare(row.value, (e as ModelVersion).kv), 0, 'scanned bytes');
+    assertEqual(`${row.main}.${row.sub}.${row.tombstone}`, `${e?.main}.${e?.sub}.${e?.tombstone}`, 'scanned row');
+    assertEqual(Buffer.compare(row.value, (e as ModelVersion).kv), 0, 'scanned bytes');
   }
-  same(i, expected.length, 'scanned rows');
+  assertEqual(i, expected.length, 'scanned rows');
   scan.close();
 }
 

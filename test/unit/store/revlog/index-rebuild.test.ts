@@ -4,7 +4,7 @@ import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
-import { Model, compare, drive, kvBytes, open, settle, tombstoneBytes, turns } from './harness.ts';
+import { Model, compare, applyOp, kvBytes, open, settle, tombstoneBytes, runTurns } from './harness.ts';
 import type { Op } from './harness.ts';
 
 const dir = '/data/snap/db';
@@ -18,7 +18,7 @@ it('an index rebuild does not resurrect deleted keys whose tombstones were compa
   let backend = open(disk, clock);
   const apply = (op: Op): void => {
     model.apply(op);
-    drive(backend, op, model.index);
+    applyOp(backend, op, model.index);
   };
   const write = async (key: Uint8Array, bytes: number | undefined, lease = 0n): Promise<void> => {
     const main = model.main + 1;
@@ -26,7 +26,7 @@ it('an index rebuild does not resurrect deleted keys whose tombstones were compa
     const kv = tombstone ? tombstoneBytes(key) : kvBytes(key, main, Buffer.alloc(bytes, main), lease);
     apply({ kind: 'write', main, rows: [{ key, tombstone, kv, lease }] });
     // A segment ends with a commit only.
-    if (main % 20 === 0) await turns(clock, 20);
+    if (main % 20 === 0) await runTurns(clock, 20);
   };
   // A segment that stays: nearly all of it lives for ever.
   for (let i = 0; i < 60; i++) await write(Buffer.from(`stays/${i}`), 200);
@@ -39,11 +39,11 @@ it('an index rebuild does not resurrect deleted keys whose tombstones were compa
     const victim = i % 20 === 10 ? victims[(i - 10) / 20] : undefined;
     if (victim !== undefined) await write(victim, undefined);
   }
-  await turns(clock, 50);
+  await runTurns(clock, 50);
   apply({ kind: 'kill', kills: model.compaction(model.main) });
   await write(victims[3] as Uint8Array, 20, 7n);
   const stayed = backend.stats.segments;
-  for (let i = 0; i < 2000 && backend.stats.segments === stayed; i++) await turns(clock, 1);
+  for (let i = 0; i < 2000 && backend.stats.segments === stayed; i++) await runTurns(clock, 1);
   expect(backend.stats.segments, 'some segments were rewritten').toBeLessThan(stayed);
   expect(
     disk.list(dir).filter((name) => name.endsWith('-0000.seg')).length,
@@ -77,8 +77,8 @@ it('an index rebuild is complete after a failed page write and after a killed st
       rows: [{ key, tombstone: false, kv: kvBytes(key, main, Buffer.alloc(1), 0n), lease: 0n }],
     };
     model.apply(op);
-    drive(backend, op, model.index);
-    if (i % 200 === 0) await turns(clock, 20);
+    applyOp(backend, op, model.index);
+    if (i % 200 === 0) await runTurns(clock, 20);
   }
   await settle(clock, backend.close());
   disk.unlink(`${dir}/index.ckpt`);

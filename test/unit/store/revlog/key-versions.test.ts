@@ -8,9 +8,9 @@ import { buildBackend } from '../../../../src/store/revlog/build-backend.ts';
 import { readKeyValueFields } from '../../../../src/store/revlog/format.ts';
 import { defaultBackendOptions, type LogBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
-import { filesOf } from '../../../support/stored-stores.ts';
+import { readSampleFiles } from '../../../support/store-samples.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
-import { open, settle, turns } from './harness.ts';
+import { open, settle, runTurns } from './harness.ts';
 
 const dir = '/data/snap/db';
 /** Next to nothing stays in memory, so that a row that is looked at is read from its file. */
@@ -80,7 +80,7 @@ it('key versions and create revisions are read from the stored layout 4 index sa
   const clock = new FakeClock();
   const disk = newDisk(clock);
   disk.mkdir(dir, 0o700);
-  for (const [path, content] of filesOf('index-4-versions')) {
+  for (const [path, content] of readSampleFiles('index-4-versions')) {
     const file = disk.open(`${dir}/${path.split('/').at(-1) as string}`, { write: true, create: true });
     file.write(content, 0);
     file.close();
@@ -120,12 +120,12 @@ describe("a key's version number in the index", () => {
           };
           writer.change(random);
           disk.fault = () => undefined;
-          if (i % 20 === 0) await turns(clock, 10);
+          if (i % 20 === 0) await runTurns(clock, 10);
           if (i === 100) {
             let done = false;
             writer.store.compact(writer.backend.lastMain - (random.u32() % 20), () => (done = true));
             writer.backend.setConsistentIndex(writer.backend.consistentIndex + 1, 1);
-            while (!done) await turns(clock, 10);
+            while (!done) await runTurns(clock, 10);
           }
         }
         expect(reads, 'reads of the log while keys were written').toBe(0);

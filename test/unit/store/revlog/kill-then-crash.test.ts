@@ -4,7 +4,7 @@ import { expect, it } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { SimCrash, SimDisk } from '../../../simulation/sim-disk.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
-import { compare, drawOp, drive, Model, open, turns, type Op } from './harness.ts';
+import { compare, randomOp, applyOp, Model, open, runTurns, type Op } from './harness.ts';
 
 const sizes = { segmentBytes: 6 * 1024, checkpointBytes: 5 * 1024, batchOps: 25, verify: false };
 
@@ -12,7 +12,7 @@ function script(length: number): Op[] {
   const random = new SeededRandom(11);
   const model = new Model();
   return Array.from({ length }, () => {
-    const op = drawOp(random, model, { keys: 30, valueBytes: 200 });
+    const op = randomOp(random, model, { keys: 30, valueBytes: 200 });
     model.apply(op);
     return op;
   });
@@ -37,8 +37,8 @@ async function run(ops: readonly Op[], killAt: number): Promise<boolean> {
   try {
     const backend = open(disk, clock, sizes);
     for (const [i, op] of ops.entries()) {
-      drive(backend, op, i + 1);
-      if (i % 5 === 4) await turns(clock, 6);
+      applyOp(backend, op, i + 1);
+      if (i % 5 === 4) await runTurns(clock, 6);
       if (killed) break;
     }
   } catch (error) {

@@ -5,16 +5,16 @@ import { SeededRandom } from '../../../../src/base/random.ts';
 import { bitsPerBitmapPage } from '../../../../src/store/index/page-format.ts';
 import type { LogSegmentFile } from '../../../../src/store/revlog/log-file.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
-import { compare, drive, kvBytes, Model, type Op, open, settle, turns } from './harness.ts';
-import { MadeLog, type Row } from './made-log.ts';
+import { compare, applyOp, kvBytes, Model, type Op, open, settle, runTurns } from './harness.ts';
+import { LogFixture, type Row } from './log-fixture.ts';
 
 /** Bytes of a file whose dead rows are marked in one page: a bit for each 32. */
 const stretchBytes = 32 * bitsPerBitmapPage;
 
 describe('dead rows in a large segment', () => {
   /** Some rows in each of four stretches; the first of each lies right at its beginning. */
-  function made(): { log: MadeLog; file: LogSegmentFile; stretches: Row[][] } {
-    const log = new MadeLog();
+  function made(): { log: LogFixture; file: LogSegmentFile; stretches: Row[][] } {
+    const log = new LogFixture();
     const file = log.store.tail;
     let main = 2;
     const stretches: Row[][] = [];
@@ -32,7 +32,7 @@ describe('dead rows in a large segment', () => {
     return { log, file, stretches };
   }
 
-  const deadOf = (log: MadeLog, isDead: (file: LogSegmentFile, offset: number) => boolean): Row[] =>
+  const deadOf = (log: LogFixture, isDead: (file: LogSegmentFile, offset: number) => boolean): Row[] =>
     log.rows.filter((row) => isDead(log.store.tail, row.offset));
 
   it('allocate a bitmap page only for their own region of the file', () => {
@@ -86,7 +86,7 @@ it('a store with large segments keeps its content across rewrites and restarts',
   const random = new SeededRandom(4);
   const apply = (op: Op): void => {
     model.apply(op);
-    drive(backend, op, model.index);
+    applyOp(backend, op, model.index);
   };
   const write = async (count: number): Promise<void> => {
     for (let i = 0; i < count; i++) {
@@ -95,7 +95,7 @@ it('a store with large segments keeps its content across rewrites and restarts',
       // Some rows are larger than what is read and copied at once.
       const value = Buffer.alloc(i % 300 === 299 ? 300_000 : random.u32() % 6000, i);
       apply({ kind: 'write', main, rows: [{ key, tombstone: false, kv: kvBytes(key, main, value, 0n), lease: 0n }] });
-      if (i % 50 === 49) await turns(clock, 30);
+      if (i % 50 === 49) await runTurns(clock, 30);
     }
   };
   const compact = (): void => apply({ kind: 'kill', kills: model.compaction(model.main) });

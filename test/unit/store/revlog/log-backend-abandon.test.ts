@@ -7,7 +7,7 @@ import { SeededRandom } from '../../../../src/base/random.ts';
 import { StoreClosedError, type VersionCursor } from '../../../../src/store/backend.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
-import { drawOp, drive, kvBytes, Model, open, settle, turns } from './harness.ts';
+import { randomOp, applyOp, kvBytes, Model, open, settle, runTurns } from './harness.ts';
 
 const dir = '/data/snap/db';
 
@@ -51,11 +51,11 @@ it('an abandoned LogBackend deletes no segments when a reader releases them', as
 
   const files = disk.list(dir);
   backend.abandon();
-  await turns(clock, 50);
+  await runTurns(clock, 50);
   expect(disk.removed.length).toBe(before);
   expect(disk.list(dir)).toEqual(files);
   view.release();
-  await turns(clock, 50);
+  await runTurns(clock, 50);
   expect(disk.removed.length).toBe(before);
 });
 
@@ -76,14 +76,14 @@ it.each(['defragBeforeCopy', 'defragBeforeRename'])(
     const backend = open(disk, clock, { segmentBytes: 4096 });
     let over = false;
     const defrag = backend.defragment().then(() => (over = true));
-    for (let i = 0; i < 100 && release === undefined; i++) await turns(clock, 1);
+    for (let i = 0; i < 100 && release === undefined; i++) await runTurns(clock, 1);
     await settle(clock, new Promise<void>((resolve) => backend.commit(resolve)));
     expect({ held: release !== undefined, over }).toEqual({ held: true, over: false });
     backend.abandon();
     await defrag;
     const files = disk.list(dir);
     release?.();
-    await turns(clock, 50);
+    await runTurns(clock, 50);
     expect(disk.list(dir)).toEqual(files);
   },
 );
@@ -142,7 +142,7 @@ it.each([false, true])(
       expect.objectContaining({ code: 'snapshot-expired', message: new StoreClosedError().message }),
     );
     old.commit(() => expect.unreachable('nothing is committed any more'));
-    await turns(clock, 100);
+    await runTurns(clock, 100);
     expect(disk.list(dir)).toEqual(files);
   },
 );
@@ -164,10 +164,10 @@ it(
       const backend = open(disk, clock, { ...small, onError: fail });
       const model = new Model();
       for (let i = 0; i < 300; i++) {
-        const op = drawOp(random, model, { keys: 40, valueBytes: 300 });
+        const op = randomOp(random, model, { keys: 40, valueBytes: 300 });
         model.apply(op);
-        drive(backend, op, model.index);
-        if (random.u32() % 4 === 0) await turns(clock, random.u32() % 6);
+        applyOp(backend, op, model.index);
+        if (random.u32() % 4 === 0) await runTurns(clock, random.u32() % 6);
       }
       const kills = model.compaction(model.main);
       const defragmented = random.u32() % 4 === 0 ? backend.defragment() : Promise.resolve();

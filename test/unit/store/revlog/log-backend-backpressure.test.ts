@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { setFailpoints } from '../../../../src/base/failpoint.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
-import { kvBytes, open, settle, turns } from './harness.ts';
+import { kvBytes, open, settle, runTurns } from './harness.ts';
 
 const limit = 64 * 1024 * 1024;
 const key = Buffer.from('a');
@@ -58,7 +58,7 @@ it('LogBackend signals backpressure on a slow disk and calls onCaughtUp when it 
   try {
     for (; !backend.isBehind && puts < 100; puts++) {
       put();
-      await turns(clock, 3);
+      await runTurns(clock, 3);
       if (!backend.isBusy) busyAt = puts + 1;
     }
     expect(busyAt * valueBytes, 'background work pauses long before').toBeLessThanOrEqual(limit / 4);
@@ -66,14 +66,14 @@ it('LogBackend signals backpressure on a slow disk and calls onCaughtUp when it 
     expect(puts * valueBytes).toBeLessThanOrEqual(limit + valueBytes);
     let caughtUp = 0;
     backend.onCaughtUp(() => caughtUp++);
-    await turns(clock, 50);
+    await runTurns(clock, 50);
     expect(caughtUp).toBe(0);
     letGo();
-    for (let i = 0; i < 100 && caughtUp === 0; i++) await turns(clock, 1);
+    for (let i = 0; i < 100 && caughtUp === 0; i++) await runTurns(clock, 1);
     expect({ caughtUp, behind: backend.isBehind }).toEqual({ caughtUp: 1, behind: false });
     backend.onCaughtUp(() => caughtUp++);
     expect(caughtUp, 'in a later turn').toBe(1);
-    await turns(clock, 2);
+    await runTurns(clock, 2);
     expect(caughtUp).toBe(2);
     await settle(clock, backend.close());
   } finally {
@@ -88,7 +88,7 @@ it('LogBackend.abandon releases callers waiting in onCaughtUp', async () => {
     let over = false;
     backend.onCaughtUp(() => (over = true));
     backend.abandon();
-    await turns(clock, 2);
+    await runTurns(clock, 2);
     expect(over).toBe(true);
   } finally {
     setFailpoints(undefined);

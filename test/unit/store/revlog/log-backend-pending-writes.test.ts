@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import type { DiskThread } from '../../../../src/base/disk.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
-import { kvBytes, open, settle, turns } from './harness.ts';
+import { kvBytes, open, settle, runTurns } from './harness.ts';
 
 /** Its threads run a job only when they are let. */
 class SlowDisk extends MemoryDisk {
@@ -48,12 +48,12 @@ it('LogBackend reads rows that still wait for a slow disk, even beyond its cache
   append(2, 4);
   let committed = false;
   backend.commit(() => (committed = true));
-  await turns(clock, 3);
+  await runTurns(clock, 3);
   expect(disk.held.length).toBe(1);
   append(4, 20);
   expect(disk.held.length, 'some went ahead of their commit').toBeGreaterThan(1);
   disk.letOne();
-  for (let i = 0; i < 100 && !committed; i++) await turns(clock, 1);
+  for (let i = 0; i < 100 && !committed; i++) await runTurns(clock, 1);
   expect(committed).toBe(true);
   const read = (): void => {
     for (let main = 2; main < 20; main++) {
@@ -65,7 +65,7 @@ it('LogBackend reads rows that still wait for a slow disk, even beyond its cache
   read();
   while (disk.held.length > 0) {
     disk.letOne();
-    await turns(clock, 5);
+    await runTurns(clock, 5);
     read();
   }
   disk.held = undefined;

@@ -4,7 +4,7 @@ import type { DiskFile, DiskThread, FileOpenOptions } from '../../../../src/base
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
-import { kvBytes, open, settle, turns } from './harness.ts';
+import { kvBytes, open, settle, runTurns } from './harness.ts';
 
 const dir = '/data/snap/db';
 
@@ -52,7 +52,7 @@ async function write(backend: LogBackend, clock: FakeClock, from: number, to: nu
     });
     if (former !== undefined) backend.kill(key, former);
     backend.setConsistentIndex(main, 1);
-    if (main % 20 === 0) await turns(clock, 15);
+    if (main % 20 === 0) await runTurns(clock, 15);
   }
 }
 
@@ -70,7 +70,7 @@ it('LogBackend keeps at most openSegmentsMax sealed segments open', async () => 
       kv: kvBytes(key, i + 2, Buffer.alloc(300), 0n),
       lease: 0n,
     });
-    if (i % 20 === 0) await turns(clock, 15);
+    if (i % 20 === 0) await runTurns(clock, 15);
   }
   await settle(clock, backend.close());
   const again = open(disk, clock, { openSegmentsMax: 2 });
@@ -100,7 +100,7 @@ describe('LogBackend cleanup', () => {
         b.view().rows().next();
         b.scan(0, Infinity).next();
         const over = b.defragment();
-        await turns(clock, 3);
+        await runTurns(clock, 3);
         b.abandon();
         await settle(clock, over);
       },
@@ -110,7 +110,7 @@ describe('LogBackend cleanup', () => {
       async (b, clock, disk) => {
         disk.fault = (op) => (op === 'sync' ? 'EIO' : undefined);
         b.setConsistentIndex(1000, 1);
-        await turns(clock, 50);
+        await runTurns(clock, 50);
         disk.fault = () => undefined;
         await settle(clock, b.close());
       },
@@ -136,7 +136,7 @@ describe('LogBackend cleanup', () => {
       const backend = open(disk, clock);
       await write(backend, clock, 2, 400);
       await settle(clock, backend.close());
-      await turns(clock, 100);
+      await runTurns(clock, 100);
       const segments = disk.list(dir).filter((n) => n.endsWith('.seg'));
       expect(segments.length).toBeGreaterThan(1);
       if (what === 'a segment is missing') disk.unlink(`${dir}/${segments[0]}`);
@@ -165,7 +165,7 @@ it('LogBackend reports its disk usage and the number of open reads', async () =>
   const backend = open(disk, clock, { segmentBytes: 1 << 20 });
   await write(backend, clock, 2, 900);
   await settle(clock, new Promise<void>((resolve) => backend.commit(resolve)));
-  await turns(clock, 50);
+  await runTurns(clock, 50);
   const onDisk = disk.list(dir).reduce((sum, name) => sum + (disk.stat(`${dir}/${name}`)?.bytes ?? 0), 0);
   const checkpoint = disk.stat(`${dir}/index.ckpt`)?.bytes ?? 0;
   // Pages of the index that are free lie in the file still.

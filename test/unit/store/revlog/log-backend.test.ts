@@ -18,14 +18,14 @@ import {
   gatherAll,
   Model,
   compare,
-  drawOp,
-  drive,
+  randomOp,
+  applyOp,
   kvBytes,
   open,
   settle,
   smallOptions,
   tombstoneBytes,
-  turns,
+  runTurns,
 } from './harness.ts';
 
 function start(options?: Parameters<typeof open>[2]): { clock: FakeClock; disk: MemoryDisk; backend: LogBackend } {
@@ -94,7 +94,7 @@ describe('LogBackend commits', () => {
     backend.commit(() => (done = true));
     put(backend, 'b', 3, 'w', 0n, 1);
     backend.setConsistentIndex(2, 1);
-    await turns(clock, 20);
+    await runTurns(clock, 20);
     expect(done).toBe(true);
     backend.abandon();
     const again = open(disk, clock);
@@ -161,14 +161,14 @@ describe('LogBackend error handling', () => {
     const backend = open(disk, clock, { onError: (e) => errors.push(e) });
     put(backend, 'a', 2);
     backend.setConsistentIndex(1, 1);
-    await turns(clock, 30);
+    await runTurns(clock, 30);
     expect(backend.durableIndex).toBe(1);
     disk.faults.syncError = 1;
     put(backend, 'b', 3);
     backend.setConsistentIndex(2, 1);
     let done = false;
     backend.commit(() => (done = true));
-    await turns(clock, 100);
+    await runTurns(clock, 100);
     expect(errors).toHaveLength(1);
     expect(errors[0]).toBeInstanceOf(DiskError);
     expect(errors[0]?.code).toBe('EIO');
@@ -259,7 +259,7 @@ describe('LogBackend reads', () => {
       backend.append({ main: i, sub: 0, tombstone: false, key: name, kv, lease: 0n });
       if (old !== undefined && i % 2 === 0) backend.kill(name, old);
       backend.setConsistentIndex(i, 1);
-      if (i % 20 === 0) await turns(clock, 10);
+      if (i % 20 === 0) await runTurns(clock, 10);
     }
     const check = (): void => {
       const cursor = backend.cursor({ key: Buffer.alloc(0), end: Buffer.alloc(0) }, Infinity);
@@ -274,7 +274,7 @@ describe('LogBackend reads', () => {
     const before = backend.diskBytes;
     await settle(clock, backend.defragment());
     check();
-    await turns(clock, 20);
+    await runTurns(clock, 20);
     expect(backend.diskBytes).toBeLessThan(before);
     expect(backend.stats.deadBytes).toBe(0);
     await settle(clock, backend.close());
@@ -287,9 +287,9 @@ describe('LogBackend reads', () => {
       put(backend, 'hot', i, 'x'.repeat(100));
       if (old !== undefined) backend.kill(key('hot'), old);
       backend.setConsistentIndex(i, 1);
-      if (i % 10 === 0) await turns(clock, 6);
+      if (i % 10 === 0) await runTurns(clock, 6);
     }
-    await turns(clock, 2000);
+    await runTurns(clock, 2000);
     expect(backend.stats.segments).toBeLessThan(12);
     expect(backend.rowCount).toBe(1);
     await settle(clock, backend.close());
@@ -300,7 +300,7 @@ describe('LogBackend reads', () => {
     for (let i = 2; i < 200; i++) {
       put(backend, `k${i % 10}`, i, 'x'.repeat(100));
       backend.setConsistentIndex(i, 1);
-      if (i % 20 === 0) await turns(clock, 10);
+      if (i % 20 === 0) await runTurns(clock, 10);
     }
     const view = backend.view();
     const scan = view.rows();
@@ -319,7 +319,7 @@ describe('LogBackend reads', () => {
       clock.now += 2 * 60 * 60 * 1000;
       put(backend, 'k', main);
       backend.setConsistentIndex(main, 1);
-      await turns(clock, 100);
+      await runTurns(clock, 100);
     }
     expect(backend.stats.heldBytes).toBe(0);
     expect(() => forgotten.next()).toThrow(SnapshotExpiredError);
@@ -336,10 +336,10 @@ describe('LogBackend reads', () => {
     const model = new Model();
     let backend = open(disk, clock);
     for (let i = 0; i < 300; i++) {
-      const op = drawOp(random, model, { keys: 2000, valueBytes: 30 });
+      const op = randomOp(random, model, { keys: 2000, valueBytes: 30 });
       model.apply(op);
-      drive(backend, op, model.index);
-      if (i % 10 === 0) await turns(clock, 8);
+      applyOp(backend, op, model.index);
+      if (i % 10 === 0) await runTurns(clock, 8);
     }
     await settle(clock, backend.close());
     const pages = disk.list('/data/snap/db').find((n) => n.endsWith('.pages')) as string;
@@ -351,9 +351,9 @@ describe('LogBackend reads', () => {
     // Changes that are not committed yet are in the rebuilt index as well.
     const view = backend.view();
     for (let i = 0; i < 20; i++) {
-      const op = drawOp(random, model, { keys: 2000, valueBytes: 30 });
+      const op = randomOp(random, model, { keys: 2000, valueBytes: 30 });
       model.apply(op);
-      drive(backend, op, model.index);
+      applyOp(backend, op, model.index);
     }
     expect(warnings.filter((w) => w === 'rebuildingIndex')).toHaveLength(1);
     compare(backend, model, random);
@@ -390,9 +390,9 @@ describe('buildBackend', () => {
     const random = new SeededRandom(21);
     const model = new Model();
     for (let i = 0; i < 400; i++) {
-      const op = drawOp(random, model, { keys: 80, valueBytes: 120 });
+      const op = randomOp(random, model, { keys: 80, valueBytes: 120 });
       model.apply(op);
-      drive(backend, op, model.index);
+      applyOp(backend, op, model.index);
     }
     const view = backend.view();
     const builder = buildBackend({
@@ -439,7 +439,7 @@ describe('LogBackend.kill', () => {
     }
     expect(backend.latest(key('a'))).toBeUndefined();
     expect(backend.rowCount).toBe(1);
-    await turns(clock, 30);
+    await runTurns(clock, 30);
     backend.abandon();
     const again = open(disk, clock);
     expect(again.rowCount).toBe(1);

@@ -245,7 +245,7 @@ describe('walkSegmentRecords', () => {
     expect(offsetsOf(file, 0, file.end, false)).toHaveLength(sizes.length);
     expect(() => offsetsOf(file, 0, file.end)).toThrow(withReason('recordChecksumMismatch', `offset ${bad}:`));
     const seen: number[] = [];
-    const told: number[] = [];
+    const reported: number[] = [];
     walkSegmentRecords(
       file,
       0,
@@ -254,11 +254,11 @@ describe('walkSegmentRecords', () => {
       (_b, _at, offset) => seen.push(offset),
       (b, at, offset) => {
         expect(b.readUInt32LE(at + 4)).toBe(rows[5]!.offset - bad);
-        told.push(offset);
+        reported.push(offset);
         return rows[5]!.offset;
       },
     );
-    expect(told).toEqual([bad]);
+    expect(reported).toEqual([bad]);
     expect(seen).toEqual(rows.map((r) => r.offset).filter((o) => o !== bad));
 
     for (const [length, type] of [

@@ -5,7 +5,7 @@ import { SeededRandom } from '../../../../src/base/random.ts';
 import { LogSegmentFile } from '../../../../src/store/revlog/log-file.ts';
 import { cachedRowDirectoriesMax } from '../../../../src/store/revlog/log-store.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
-import { Model, type Op, compare, drive, kvBytes, open, settle, turns } from './harness.ts';
+import { Model, type Op, compare, applyOp, kvBytes, open, settle, runTurns } from './harness.ts';
 
 afterEach(() => vi.restoreAllMocks());
 
@@ -19,7 +19,7 @@ it('LogBackend limits cached row directories, including those of newly written s
   const backend = open(disk, clock, { segmentBytes: 16 * 1024 });
   const apply = (op: Op): void => {
     model.apply(op);
-    drive(backend, op, model.index);
+    applyOp(backend, op, model.index);
   };
   for (let i = 0; i < 1600; i++) {
     const key = Buffer.from(`key/${i % 3 === 0 ? i : 'hot'}`);
@@ -30,7 +30,7 @@ it('LogBackend limits cached row directories, including those of newly written s
       rows: [{ key, tombstone: false, kv: kvBytes(key, main, Buffer.alloc(1000, i), 0n), lease: 0n }],
     });
     if (i === 800) apply({ kind: 'kill', kills: model.compaction(model.main) });
-    if (i % 8 === 0) await turns(clock, 20);
+    if (i % 8 === 0) await runTurns(clock, 20);
   }
   expect(files().length).toBeGreaterThan(1.5 * cachedRowDirectoriesMax);
   expect(files().some((file) => !file.original)).toBe(true);

@@ -8,11 +8,11 @@ import { LogSegmentFile, RowDirectory } from '../../../../src/store/revlog/log-f
 import { SegmentStore } from '../../../../src/store/revlog/log-store.ts';
 import { RangeRowCollector } from '../../../../src/store/range-row-collector.ts';
 import { VersionList, versionBatchMax } from '../../../../src/store/version-list.ts';
-import { headerOf, MadeLog, makeLog, type Row } from './made-log.ts';
+import { headerOf, LogFixture, makeLog, type Row } from './log-fixture.ts';
 import { mentioning, withReason } from '../../../support/error-reason.ts';
 
 describe.each([0, 600_000, Infinity])('SegmentStore with %d bytes cached', (keepBytes) => {
-  let made: MadeLog;
+  let made: LogFixture;
   beforeAll(() => {
     made = makeLog(keepBytes);
   });
@@ -127,7 +127,7 @@ function recordOf(r: Row): Buffer {
 
 describe('SegmentStore.pruneChunks', () => {
   it('evicts the oldest chunks first, and keeps unwritten chunks and the last one', () => {
-    const made = new MadeLog();
+    const made = new LogFixture();
     for (let i = 0; i < 40; i++) made.add(2 + i, 0, 60_000);
     const all = made.store.chunks.length;
     expect(all).toBe(10);

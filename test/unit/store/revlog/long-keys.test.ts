@@ -7,9 +7,9 @@ import { silentLog } from '../../../../src/base/log.ts';
 import { readKeyValueFields } from '../../../../src/store/revlog/format.ts';
 import { loadCheckpoint } from '../../../../src/store/revlog/checkpoint/checkpoint.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
-import { filesOf } from '../../../support/stored-stores.ts';
+import { readSampleFiles } from '../../../support/store-samples.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
-import { Model, compare, drive, kvBytes, open, settle, tombstoneBytes } from './harness.ts';
+import { Model, compare, applyOp, kvBytes, open, settle, tombstoneBytes } from './harness.ts';
 import type { Op } from './harness.ts';
 
 const dir = '/data/snap/db';
@@ -17,7 +17,7 @@ const dir = '/data/snap/db';
 function placeStored(clock: FakeClock, layout: 3 | 4 | 5 | 6 = 3): MemoryDisk {
   const disk = new MemoryDisk(clock);
   disk.mkdir(dir, 0o700);
-  for (const [path, content] of filesOf(`index-${layout}-long-keys`)) {
+  for (const [path, content] of readSampleFiles(`index-${layout}-long-keys`)) {
     const file = disk.open(`${dir}/${path.slice(path.lastIndexOf('/') + 1)}`, { write: true, create: true });
     file.write(content, 0);
     file.close();
@@ -100,7 +100,7 @@ describe('a store of index layout 3 with long keys', () => {
       rows: [{ key, tombstone: false, kv: kvBytes(key, main, Buffer.from('v'), 0n), lease: 0n }],
     };
     model.apply(op);
-    drive(backend, op, model.index);
+    applyOp(backend, op, model.index);
     await settle(clock, backend.close());
     expect(mark(disk)).toBe('TSINDEX3');
     backend = open(disk, clock, { log });
@@ -125,7 +125,7 @@ describe('a store of index layout 3 with long keys', () => {
         let op: Op = { kind: 'write', main, rows: [{ key, tombstone, kv, lease }] };
         if (random.u32() % 20 === 0) op = { kind: 'kill', kills: model.compaction(1 + (random.u32() % model.main)) };
         model.apply(op);
-        drive(backend, op, model.index);
+        applyOp(backend, op, model.index);
       }
       compare(backend, model, random);
       await settle(clock, backend.close());

@@ -8,14 +8,14 @@ import { FakeClock } from '../../../support/fake-clock.ts';
 import {
   Model,
   compare,
-  drive,
+  applyOp,
   kvBytes,
   open,
   segmentHelper,
   settle,
   smallOptions,
   tombstoneBytes,
-  turns,
+  runTurns,
 } from './harness.ts';
 import type { Op } from './harness.ts';
 
@@ -31,7 +31,7 @@ async function makeLog(): Promise<{ clock: FakeClock; disk: MemoryDisk; model: M
   const backend = open(disk, clock, { segmentBytes: 16 * 1024 });
   const apply = (op: Op): void => {
     model.apply(op);
-    drive(backend, op, model.index);
+    applyOp(backend, op, model.index);
   };
   for (let i = 0; i < 1500; i++) {
     const n = random.u32();
@@ -44,7 +44,7 @@ async function makeLog(): Promise<{ clock: FakeClock; disk: MemoryDisk; model: M
     if (i % 50 === 0)
       apply({ kind: 'bucket', bucket: 'lease', key: Buffer.from(`lease ${i % 300}`), value: Buffer.from(`${i}`) });
     if (i === 700) apply({ kind: 'kill', kills: model.compaction(model.main) });
-    if (i % 20 === 0) await turns(clock, 20);
+    if (i % 20 === 0) await runTurns(clock, 20);
   }
   await settle(clock, backend.close());
   return { clock, disk, model };

@@ -6,7 +6,7 @@ import { SeededRandom } from '../../../../src/base/random.ts';
 import { type OpenedStoreFile, StoreClosedError, type StoreFiles } from '../../../../src/store/backend.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { applyWindowsRules } from '../../../support/windows-disk.ts';
-import { compare, drawOp, drive, kvBytes, Model, type Op, open, settle, turns } from './harness.ts';
+import { compare, randomOp, applyOp, kvBytes, Model, type Op, open, settle, runTurns } from './harness.ts';
 
 function readAll(opened: OpenedStoreFile): Uint8Array {
   if (opened instanceof Uint8Array) return opened;
@@ -41,11 +41,11 @@ async function run(seed: number): Promise<void> {
   for (let step = 0; step < 3000 || copies.length < begun || compared < begun; step++) {
     const dice = random.u32() % 1000;
     if (dice < 900) {
-      const op = drawOp(random, model, options);
+      const op = randomOp(random, model, options);
       model.apply(op);
       history.push(op);
-      drive(backend, op, model.index);
-    } else if (dice < 950) await turns(clock, random.u32() % 40);
+      applyOp(backend, op, model.index);
+    } else if (dice < 950) await runTurns(clock, random.u32() % 40);
     else if (dice < 955) await settle(clock, backend.defragment());
     else if (dice < 965 && begun < 8) {
       const dir = `/copy-${++begun}`;

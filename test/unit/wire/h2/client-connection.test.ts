@@ -7,7 +7,7 @@ import {
 } from '../../../../src/wire/h2/client-connection.ts';
 import { Http2ErrorCode, Http2Flag, Http2FrameType, Http2Setting } from '../../../../src/wire/h2/frames.ts';
 import { HpackDecoder, type HpackEntry } from '../../../../src/wire/h2/hpack-decoder.ts';
-import { block, FakeSocket, frame, type Frame, preface, u32 } from '../../../conformance/wire/raw.ts';
+import { headerBlock, FakeSocket, frame, type Frame, preface, u32 } from '../../../conformance/wire/raw-http2.ts';
 
 const streamWindowBytes = 1000;
 const connectionWindowBytes = 100_000;
@@ -29,17 +29,17 @@ class ClientSocket extends FakeSocket {
 
 let socket: ClientSocket;
 let connection: Http2ClientConnection;
-let told: string[];
+let reported: string[];
 
 beforeEach(() => {
   socket = new ClientSocket();
-  told = [];
+  reported = [];
   connection = new Http2ClientConnection(socket.duplex, {
     streamWindowBytes,
     connectionWindowBytes,
-    onReady: () => told.push('ready'),
-    onGoaway: (code, text) => told.push(`goaway ${code} ${text}`),
-    onClose: (error) => told.push(`closed ${error?.message ?? 'in order'}`),
+    onReady: () => reported.push('ready'),
+    onGoaway: (code, text) => reported.push(`goaway ${code} ${text}`),
+    onClose: (error) => reported.push(`closed ${error?.message ?? 'in order'}`),
   });
 });
 
@@ -60,7 +60,7 @@ const receive = (...frames: Buffer[]): void => void socket.emit('data', Buffer.c
 async function ready(...values: readonly (readonly [number, number])[]): Promise<void> {
   receive(setting(...values));
   await sent();
-  told.length = 0;
+  reported.length = 0;
 }
 
 interface Answer {
@@ -87,7 +87,7 @@ function ask(headers: Readonly<Record<string, string>> = { ':method': 'POST' }):
   return answer;
 }
 const headers = (id: number, flags: number, ...fields: [string, string][]): Buffer =>
-  frame(Http2FrameType.headers, flags, id, block(fields));
+  frame(Http2FrameType.headers, flags, id, headerBlock(fields));
 const ok = (id: number, flags: number = Http2Flag.endHeaders): Buffer => headers(id, flags, [':status', '200']);
 const data = (id: number, text: string, flags = 0): Buffer => frame(Http2FrameType.data, flags, id, Buffer.from(text));
 const short = (frames: readonly Frame[]): string[] =>
@@ -98,11 +98,11 @@ const short = (frames: readonly Frame[]): string[] =>
 
 it('Http2ClientConnection opens with SETTINGS and WINDOW_UPDATE, and acknowledges SETTINGS', async () => {
   expect(short(await sent())).toEqual(['4/0 0 12', `8/0 0 ${u32(connectionWindowBytes - 65_535).toString('hex')}`]);
-  expect(told).toEqual([]);
+  expect(reported).toEqual([]);
   receive(setting([Http2Setting.maxFrameSize, 20_000]));
-  expect([told, short(await sent())]).toEqual([['ready'], ['4/1 0 ']]);
+  expect([reported, short(await sent())]).toEqual([['ready'], ['4/1 0 ']]);
   receive(setting(), frame(Http2FrameType.settings, Http2Flag.ack, 0));
-  expect([told, short(await sent())]).toEqual([['ready'], ['4/1 0 ']]);
+  expect([reported, short(await sent())]).toEqual([['ready'], ['4/1 0 ']]);
 });
 
 describe('Http2ClientConnection request', () => {
@@ -259,7 +259,7 @@ describe('Http2ClientConnection response', () => {
         Http2FrameType.continuation,
         Http2Flag.endHeaders,
         1,
-        block([
+        headerBlock([
           ['a', '2'],
           ['b', '3'],
         ]),
@@ -270,7 +270,7 @@ describe('Http2ClientConnection response', () => {
         Http2FrameType.headers,
         Http2Flag.endHeaders | Http2Flag.endStream | Http2Flag.priority | Http2Flag.padded,
         1,
-        Buffer.concat([Buffer.of(1), Buffer.alloc(5), block([['grpc-status', '0']]), Buffer.of(0)]),
+        Buffer.concat([Buffer.of(1), Buffer.alloc(5), headerBlock([['grpc-status', '0']]), Buffer.of(0)]),
       ),
     ]);
     for (const byte of all) socket.emit('data', Buffer.of(byte));
@@ -353,36 +353,36 @@ describe('Http2ClientConnection shutdown', () => {
     await ready();
     const answer = ask();
     connection.close();
-    expect([told, socket.ended]).toEqual([[], false]);
+    expect([reported, socket.ended]).toEqual([[], false]);
     expect(() => ask()).toThrow('connection closed');
     receive(ok(1, Http2Flag.endHeaders | Http2Flag.endStream));
-    expect([answer.end, told, socket.ended, connection.destroyed]).toEqual(['0', ['closed in order'], true, true]);
+    expect([answer.end, reported, socket.ended, connection.destroyed]).toEqual(['0', ['closed in order'], true, true]);
     expect((await sent()).at(-1)?.type).toBe(Http2FrameType.goaway);
     socket.emit('close');
-    expect(told).toHaveLength(1);
+    expect(reported).toHaveLength(1);
   });
 
   it('sends GOAWAY and closes at once when idle', async () => {
     await ready();
     connection.close();
-    expect([told, short(await sent())]).toEqual([['closed in order'], ['7/0 0 0000000000000000']]);
+    expect([reported, short(await sent())]).toEqual([['closed in order'], ['7/0 0 0000000000000000']]);
   });
 
   it('fails unprocessed calls with REFUSED_STREAM on a graceful GOAWAY', async () => {
     await ready([Http2Setting.maxConcurrentStreams, 2]);
     const [a, b, c] = [ask(), ask(), ask()];
     receive(goaway(1, Http2ErrorCode.noError, 'bye'));
-    expect([told, a.end, b.end, c.end]).toEqual([['goaway 0 bye'], undefined, '7', '7']);
+    expect([reported, a.end, b.end, c.end]).toEqual([['goaway 0 bye'], undefined, '7', '7']);
     expect(() => ask()).toThrow('connection closed');
     receive(ok(1, Http2Flag.endHeaders | Http2Flag.endStream));
-    expect([a.end, told[1]]).toEqual(['0', 'closed in order']);
+    expect([a.end, reported[1]]).toEqual(['0', 'closed in order']);
   });
 
   it('fails pending calls and destroys the socket on a GOAWAY with an error code', async () => {
     await ready();
     const a = ask();
     receive(goaway(1, Http2ErrorCode.enhanceYourCalm, 'too_many_pings'));
-    expect([a.end, told, socket.destroyed]).toEqual([
+    expect([a.end, reported, socket.destroyed]).toEqual([
       '8 lost',
       ['goaway 11 too_many_pings', 'closed server closed the connection with error code 11'],
       true,
@@ -393,7 +393,7 @@ describe('Http2ClientConnection shutdown', () => {
     await ready([Http2Setting.maxConcurrentStreams, 1]);
     const [a, b] = [ask(), ask()];
     socket.emit(event, new Error('ECONNRESET'));
-    expect([a.end, b.end, told]).toEqual([
+    expect([a.end, b.end, reported]).toEqual([
       '8 lost',
       '8 lost',
       [`closed ${event === 'error' ? 'ECONNRESET' : 'in order'}`],
@@ -408,7 +408,7 @@ describe('Http2ClientConnection protocol errors', () => {
   it('closes the connection when the server responds with HTTP/1.1', async () => {
     await sent();
     socket.emit('data', Buffer.from('HTTP/1.1 400 Bad Request\r\n'));
-    expect(told).toEqual([expect.stringMatching(/^closed protocol error: (no HTTP\/2 server|frame too large)$/)]);
+    expect(reported).toEqual([expect.stringMatching(/^closed protocol error: (no HTTP\/2 server|frame too large)$/)]);
     expect(await sent()).toEqual([]);
   });
 
@@ -459,7 +459,7 @@ describe('Http2ClientConnection protocol errors', () => {
     const answer = ask();
     await sent();
     receive(bytes);
-    expect([answer.end, told, socket.destroyed]).toEqual([
+    expect([answer.end, reported, socket.destroyed]).toEqual([
       '8 lost',
       [expect.stringMatching(/^closed protocol error: /)],
       true,
@@ -477,7 +477,7 @@ describe('Http2ClientConnection protocol errors', () => {
       frame(Http2FrameType.priority, 0, 1, Buffer.alloc(5)),
       frame(99, 0, 1),
     );
-    expect(told).toEqual([]);
+    expect(reported).toEqual([]);
   });
 });
 

@@ -6,7 +6,7 @@ import { HeaderFieldKind, HpackDecoder, type HpackEntry } from '../../../../src/
 import { HpackEncoder } from '../../../../src/wire/h2/hpack-encoder.ts';
 import { hpackHuffmanCode } from '../../../../src/wire/h2/hpack-tables.ts';
 import { huffmanDecode } from '../../../../src/wire/h2/huffman.ts';
-import { huffmanEncode } from '../../../conformance/wire/raw.ts';
+import { huffmanEncode } from '../../../conformance/wire/raw-http2.ts';
 
 const decoder = (tableBytes = 4_096): HpackDecoder =>
   new HpackDecoder({ tableBytes, listBytesMax: 65_536, countMax: 1_000 });

@@ -5,9 +5,9 @@ import { SeededRandom } from '../../../../src/base/random.ts';
 import { Http2Binding } from '../../../../src/wire/http2.ts';
 import { defaultWireLimits } from '../../../../src/wire/limits.ts';
 import { GrpcServer } from '../../../../src/wire/server-call.ts';
-import { handlers, newSeen, type Seen } from '../../../conformance/wire/fixture.ts';
+import { createHandlers, createHandlerLog, type HandlerLog } from '../../../conformance/wire/fixture.ts';
 import {
-  block,
+  headerBlock,
   FakeSocket,
   type Frame,
   frame,
@@ -15,27 +15,27 @@ import {
   message,
   preface,
   u32,
-} from '../../../conformance/wire/raw.ts';
+} from '../../../conformance/wire/raw-http2.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
 const [data, headers, settings, windowUpdate] = [0, 1, 4, 8];
 const frameBytesMax = 16_384;
-let seen: Seen;
+let seen: HandlerLog;
 let grpc: GrpcServer;
 let binding: Http2Binding;
 let socket: FakeSocket;
 
 beforeEach(() => {
-  seen = newSeen();
+  seen = createHandlerLog();
   grpc = new GrpcServer({
-    table: handlers(seen),
+    table: createHandlers(seen),
     limits: defaultWireLimits,
     clock: new FakeClock({ startMs: 1000, defer: setImmediate }),
   });
   binding = new Http2Binding({ grpc, http: (_request, response) => response.end() });
   socket = new FakeSocket();
   binding.accept(socket.duplex, undefined, { address: 'x', commonName: undefined, viaGateway: false }, false);
-  const open = (id: number): Buffer => frame(headers, 4, id, block(grpcFields(Watch.watch.path)));
+  const open = (id: number): Buffer => frame(headers, 4, id, headerBlock(grpcFields(Watch.watch.path)));
   const room = [1, 3].map((id) => frame(windowUpdate, 0, id, u32(1 << 24)));
   socket.emit(
     'data',

@@ -6,25 +6,25 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { S3HttpClient } from '../../../../../src/backup/storage/s3/s3-http.ts';
 import { loadTrustedCaCertificates, httpProxyForUrl } from '../../../../../src/backup/storage/s3/s3-route.ts';
-import { Authority, type Pair } from '../../../../support/certificates.ts';
+import { TestCA, type CertKeyPair } from '../../../../support/certificates.ts';
 import { scratch } from '../../../../support/member.ts';
-import { S3Service } from '../../../../support/backup/s3-service.ts';
+import { FakeS3Server } from '../../../../support/backup/fake-s3.ts';
 import { withReason } from '../../../../support/error-reason.ts';
 
 const tmp = scratch();
-let authority: Authority;
-let pair: Pair;
-let secure: S3Service;
-let plain: S3Service;
+let testCA: TestCA;
+let pair: CertKeyPair;
+let secure: FakeS3Server;
+let plain: FakeS3Server;
 let proxy: Server;
 /** What the proxy was asked for, and with which login. */
 let passed: string[];
 
 beforeAll(async () => {
-  authority = new Authority(join(tmp.dir, 'ca'));
-  pair = authority.issue('service', { san: 'IP:127.0.0.1' });
-  secure = new S3Service({ cert: readFileSync(pair.cert), key: readFileSync(pair.key) });
-  plain = new S3Service();
+  testCA = new TestCA(join(tmp.dir, 'ca'));
+  pair = testCA.issue('service', { san: 'IP:127.0.0.1' });
+  secure = new FakeS3Server({ cert: readFileSync(pair.cert), key: readFileSync(pair.key) });
+  plain = new FakeS3Server();
   passed = [];
   const login = (headers: Readonly<Record<string, unknown>>): string => String(headers['proxy-authorization'] ?? '');
   proxy = createServer((asked, answer) => {
@@ -82,7 +82,7 @@ describe('the HTTP proxy for S3', () => {
   const basic = `Basic ${Buffer.from('me:p@ss').toString('base64')}`;
 
   it('forwards plain requests and tunnels TLS requests', async () => {
-    const ca = readFileSync(authority.ca, 'latin1');
+    const ca = readFileSync(testCA.ca, 'latin1');
     // Unsigned: the service has seen them.
     expect(await status(new S3HttpClient({ ca: undefined, proxy: at('me:p%40ss@') }), plain.endpoint)).toBe(403);
     expect(await status(new S3HttpClient({ ca, proxy: at('me:p%40ss@') }), secure.endpoint)).toBe(403);
@@ -139,14 +139,14 @@ describe('a private CA for S3', () => {
 
   it('is trusted when set as CA bundle, SSL_CERT_FILE or NODE_EXTRA_CA_CERTS', async () => {
     expect(await ask('')).toMatch(/certificate/);
-    expect(await ask(authority.ca)).toBe(403);
-    expect(await ask('', { SSL_CERT_FILE: authority.ca })).toBe(403);
-    expect(await ask('', { NODE_EXTRA_CA_CERTS: authority.ca })).toBe(403);
+    expect(await ask(testCA.ca)).toBe(403);
+    expect(await ask('', { SSL_CERT_FILE: testCA.ca })).toBe(403);
+    expect(await ask('', { NODE_EXTRA_CA_CERTS: testCA.ca })).toBe(403);
     // Also on a machine that has no authorities.
-    expect(await ask('', { SSL_CERT_FILE: '/none', NODE_EXTRA_CA_CERTS: authority.ca })).toBe(403);
-    const other = new Authority(join(tmp.dir, 'other')).ca;
+    expect(await ask('', { SSL_CERT_FILE: '/none', NODE_EXTRA_CA_CERTS: testCA.ca })).toBe(403);
+    const other = new TestCA(join(tmp.dir, 'other')).ca;
     expect(await ask(other)).toMatch(/certificate/);
-    expect(await ask(other, { SSL_CERT_FILE: authority.ca })).toBe(403);
+    expect(await ask(other, { SSL_CERT_FILE: testCA.ca })).toBe(403);
     // The server's own certificate, named as an authority.
     expect(await ask(pair.cert)).toBe(403);
   });

@@ -6,18 +6,24 @@ import { S3Storage, type S3StorageOptions } from '../../../../../src/backup/stor
 import type { S3Credentials } from '../../../../../src/backup/storage/s3/s3-credentials.ts';
 import { resolveS3Settings } from '../../../../../src/backup/storage/s3/s3-settings.ts';
 import { RealDisk } from '../../../../../src/host/disk/real-disk.ts';
-import { nobody } from '../../../../support/nobody.ts';
-import { type Answer, type Asked, errorOf, S3Service, writtenMs } from '../../../../support/backup/s3-service.ts';
+import { unreachableEndpoint } from '../../../../support/unreachable-endpoint.ts';
+import {
+  type FakeS3Response,
+  type FakeS3Request,
+  errorXml,
+  FakeS3Server,
+  writtenMs,
+} from '../../../../support/backup/fake-s3.ts';
 import { withReason } from '../../../../support/error-reason.ts';
 
 const piece = 16 * 1024 * 1024;
-let service: S3Service;
+let service: FakeS3Server;
 /** Pauses before another attempt, ms; none of them is waited for. */
 let pauses: number[];
 let nowMs: () => number;
 
 beforeEach(async () => {
-  [service, pauses, nowMs] = [new S3Service(), [], () => Date.now()];
+  [service, pauses, nowMs] = [new FakeS3Server(), [], () => Date.now()];
   await service.listen();
 });
 afterEach(async () => service.close());
@@ -69,7 +75,7 @@ describe('S3 storage: small files', () => {
 
   it('stat falls back to a listing when the HEAD response lacks headers', async () => {
     await bucket().write('etcd-1', Buffer.from('text'));
-    service.instead = ({ method }) => (method === 'HEAD' ? { status: 200 } : undefined);
+    service.interceptRequest = ({ method }) => (method === 'HEAD' ? { status: 200 } : undefined);
     expect(await bucket().stat('etcd-1')).toEqual({ name: 'etcd-1', bytes: 4, changedMs: writtenMs });
     expect((await bucket().open('etcd-1')).size()).toBe(4);
   });
@@ -119,18 +125,18 @@ describe('S3 storage: backup files', () => {
   it('uploads a file that fits in one part with a single PUT', async () => {
     const b = bucket();
     await (await stage(b, Buffer.alloc(piece, 'a'))).keep();
-    expect(service.asked).toEqual(['PUT deep er/etcd-x.db']);
+    expect(service.requests).toEqual(['PUT deep er/etcd-x.db']);
     expect((await readBack(b)).equals(Buffer.alloc(piece, 'a'))).toBe(true);
-    expect(service.asked.slice(1)).toEqual(['HEAD deep er/etcd-x.db', 'GET deep er/etcd-x.db']);
+    expect(service.requests.slice(1)).toEqual(['HEAD deep er/etcd-x.db', 'GET deep er/etcd-x.db']);
   });
 
   it('transfers a large file in parts and reports progress', async () => {
-    const told: unknown[] = [];
-    const b = bucket({ progress: (...words) => told.push(words) });
+    const reported: unknown[] = [];
+    const b = bucket({ progress: (...words) => reported.push(words) });
     const bytes = Buffer.alloc(piece + 5, 'a');
     bytes[piece] = 1;
     await (await stage(b, bytes)).keep();
-    expect([service.uploads.size, service.asked]).toEqual([
+    expect([service.uploads.size, service.requests]).toEqual([
       0,
       [
         'POST deep er/etcd-x.db uploads',
@@ -140,14 +146,14 @@ describe('S3 storage: backup files', () => {
       ],
     ]);
     expect((await readBack(b)).equals(bytes)).toBe(true);
-    expect(told).toEqual(
+    expect(reported).toEqual(
       ['upload', 'download'].flatMap((what) => [piece, piece + 5].map((at) => [what, at, piece + 5])),
     );
   });
 
   it('aborts a failed multipart upload, and can remove an abandoned one', async () => {
     const b = bucket();
-    service.instead = ({ query }) =>
+    service.interceptRequest = ({ query }) =>
       query.get('partNumber') === '2' ? { status: 403, body: '<Error><Code>SlowDisk</Code></Error>' } : undefined;
     const staged = await stage(b, Buffer.alloc(piece + 1));
     expect(await failure(staged.keep())).toBe(`${place}, etcd-x.db: SlowDisk`);
@@ -164,14 +170,14 @@ describe('S3 storage: backup files', () => {
     const b = bucket();
     expect(await failure(b.open('etcd-x.db'))).toBe(`etcd-x.db is not in ${place} any more`);
     await b.write('etcd-x.db', Buffer.alloc(10));
-    service.instead = ({ method }) => (method === 'GET' ? { status: 206, body: 'short' } : undefined);
+    service.interceptRequest = ({ method }) => (method === 'GET' ? { status: 206, body: 'short' } : undefined);
     expect(await failure(b.open('etcd-x.db'))).toBe(`${place} gave 5 bytes of etcd-x.db instead of 10`);
   });
 });
 
 describe('S3 storage: error responses', () => {
   const saying = (message: string): Error => expect.objectContaining({ message });
-  it.each<readonly [string, Answer, Error]>([
+  it.each<readonly [string, FakeS3Response, Error]>([
     [
       'AccessDenied',
       {
@@ -198,13 +204,13 @@ describe('S3 storage: error responses', () => {
       saying(`${place}, a: Bad`),
     ],
   ])('reports %s without retrying', async (_what, answer, error) => {
-    service.instead = () => answer;
+    service.interceptRequest = () => answer;
     await expect(bucket().write('a', Buffer.alloc(1))).rejects.toThrow(error);
-    expect(service.asked).toHaveLength(1);
+    expect(service.requests).toHaveLength(1);
   });
 
   it('fails a multipart completion that returns status 200 with an error body', async () => {
-    service.instead = ({ method, query }) =>
+    service.interceptRequest = ({ method, query }) =>
       method === 'POST' && query.has('uploadId')
         ? { status: 200, body: '<Error><Code>InternalError</Code></Error>' }
         : undefined;
@@ -216,7 +222,7 @@ describe('S3 storage: error responses', () => {
   });
 
   it('list succeeds when the service does not implement multipart uploads', async () => {
-    service.instead = ({ query }) => (query.has('uploads') ? { status: 501 } : undefined);
+    service.interceptRequest = ({ query }) => (query.has('uploads') ? { status: 501 } : undefined);
     expect(await bucket().list()).toEqual([]);
   });
 });
@@ -267,7 +273,7 @@ describe('S3 storage: listing', () => {
 
   it('follows more than 1,000 pages, but fails if a continuation token repeats', { timeout: 60_000 }, async () => {
     const pages = (next: (token: number) => number): void => {
-      service.instead = ({ query }) => {
+      service.interceptRequest = ({ query }) => {
         if (!query.has('list-type')) return undefined;
         const token = Number(query.get('continuation-token'));
         const file = `<Contents><Key>deep er/etcd-${token}</Key><Size>1</Size><LastModified>2026-01-01T00:00:00Z</LastModified></Contents>`;
@@ -284,13 +290,13 @@ describe('S3 storage: listing', () => {
   it('rejects a response that is not an S3 listing', async () => {
     const page = { status: 200, body: '<!DOCTYPE html><html><body>Console</body></html>' };
     for (const answer of [page, { status: 200 }, { status: 200, body: '{}' }]) {
-      service.instead = () => answer;
+      service.interceptRequest = () => answer;
       await expect(bucket().list()).rejects.toThrow(withReason('notS3Compatible', place));
     }
   });
 
   it('fails when the service omits modification times', async () => {
-    service.instead = ({ query }) =>
+    service.interceptRequest = ({ query }) =>
       query.has('list-type')
         ? {
             status: 200,
@@ -310,21 +316,24 @@ describe('S3 storage: transient errors', () => {
     return how;
   };
   /** The answer to the first request that fits, then none. */
-  const once = (fits: (asked: Asked) => boolean, answer: Answer | 'cut'): S3Service['instead'] => {
+  const once = (
+    fits: (asked: FakeS3Request) => boolean,
+    answer: FakeS3Response | 'cut',
+  ): FakeS3Server['interceptRequest'] => {
     let done = false;
     return (asked) => (done || !fits(asked) ? undefined : ((done = true), answer));
   };
-  const isPart = ({ query }: Asked): boolean => query.get('partNumber') === '2';
-  const isCompletion = ({ method, query }: Asked): boolean => method === 'POST' && query.has('uploadId');
+  const isPart = ({ query }: FakeS3Request): boolean => query.get('partNumber') === '2';
+  const isCompletion = ({ method, query }: FakeS3Request): boolean => method === 'POST' && query.has('uploadId');
 
-  it.each<readonly [string, (asked: Asked) => boolean, Answer | 'cut']>([
-    ['a RequestTimeout on a part upload', isPart, { status: 400, body: errorOf('RequestTimeout') }],
-    ['too many requests', isPart, { status: 503, body: errorOf('SlowDown') }],
+  it.each<readonly [string, (asked: FakeS3Request) => boolean, FakeS3Response | 'cut']>([
+    ['a RequestTimeout on a part upload', isPart, { status: 400, body: errorXml('RequestTimeout') }],
+    ['too many requests', isPart, { status: 503, body: errorXml('SlowDown') }],
     ['a dropped connection', isPart, 'cut'],
-    ['a completion with status 200 and an error body', isCompletion, { status: 200, body: errorOf('InternalError') }],
-    ['a completion that fails', isCompletion, { status: 500, body: errorOf('InternalError') }],
+    ['a completion with status 200 and an error body', isCompletion, { status: 200, body: errorXml('InternalError') }],
+    ['a completion that fails', isCompletion, { status: 500, body: errorXml('InternalError') }],
   ])('retries the request after %s', async (_what, fits, answer) => {
-    service.instead = once(fits, answer);
+    service.interceptRequest = once(fits, answer);
     expect(await upload()).toBe('none');
     expect([service.files.get('deep er/etcd-x.db')?.length, service.uploads.size, pauses]).toEqual([
       piece + 1,
@@ -334,13 +343,13 @@ describe('S3 storage: transient errors', () => {
   });
 
   it('confirms a multipart upload with HEAD when the completion response was lost', async () => {
-    service.after = once(isCompletion, 'cut');
+    service.interceptResponse = once(isCompletion, 'cut');
     expect(await upload()).toBe('none');
-    expect(service.asked.slice(-2)).toEqual(['POST deep er/etcd-x.db uploadId', 'HEAD deep er/etcd-x.db']);
+    expect(service.requests.slice(-2)).toEqual(['POST deep er/etcd-x.db uploadId', 'HEAD deep er/etcd-x.db']);
   });
 
   it('fails with NoSuchUpload when someone else aborted the multipart upload', async () => {
-    service.instead = (asked) => {
+    service.interceptRequest = (asked) => {
       if (isCompletion(asked)) service.uploads.clear();
       return undefined;
     };
@@ -352,7 +361,7 @@ describe('S3 storage: transient errors', () => {
     const b = bucket();
     await b.write('a', Buffer.alloc(1));
     await b.write('b', Buffer.alloc(1));
-    expect([service.asked.length, service.files.size]).toEqual([3, 2]);
+    expect([service.requests.length, service.files.size]).toEqual([3, 2]);
   });
 
   /** Each load issues the next token. */
@@ -378,8 +387,8 @@ describe('S3 storage: transient errors', () => {
   ])('credentials that are refused with %d %s are reloaded once', async (status, code) => {
     let loads = 0;
     const b = withSessions(() => `t${++loads}`);
-    service.instead = ({ headers }) =>
-      headers['x-amz-security-token'] === 't3' ? undefined : { status, body: code && errorOf(code) };
+    service.interceptRequest = ({ headers }) =>
+      headers['x-amz-security-token'] === 't3' ? undefined : { status, body: code && errorXml(code) };
     expect(await failure(b.write('a', Buffer.alloc(1)))).not.toBe('none');
     expect(loads).toBe(2);
     await b.write('a', Buffer.alloc(1));
@@ -387,28 +396,28 @@ describe('S3 storage: transient errors', () => {
   });
 
   it('does not retry reading an archived object, and suggests restore-object', async () => {
-    service.instead = () => ({ status: 403, body: errorOf('InvalidObjectState') });
+    service.interceptRequest = () => ({ status: 403, body: errorXml('InvalidObjectState') });
     await expect(bucket().read('a')).rejects.toThrow(
       withReason('s3ObjectArchived', 'InvalidObjectState', 'restore-object'),
     );
-    expect(service.asked).toHaveLength(1);
+    expect(service.requests).toHaveLength(1);
   });
 });
 
 describe('S3 storage: unavailable service', () => {
   it.each([500, 503, 429])('retries status %d four times with exponential backoff', async (status) => {
     let left = 4;
-    service.instead = () => (left-- > 0 ? { status } : undefined);
+    service.interceptRequest = () => (left-- > 0 ? { status } : undefined);
     await bucket().write('a', Buffer.alloc(1));
-    expect([service.asked.length, pauses]).toEqual([5, [500, 1000, 2000, 4000]]);
+    expect([service.requests.length, pauses]).toEqual([5, [500, 1000, 2000, 4000]]);
     left = 5;
     expect(await failure(bucket().write('a', Buffer.alloc(1)))).toBe(`${place}, a: status ${status}`);
-    expect(service.asked).toHaveLength(10);
+    expect(service.requests).toHaveLength(10);
   });
 
   it('reports ECONNREFUSED after four retries', async () => {
-    expect(await failure(bucket({}, `http://${nobody}`).read('a'))).toBe(
-      `http://${nobody} does not answer: connect ECONNREFUSED ${nobody}`,
+    expect(await failure(bucket({}, `http://${unreachableEndpoint}`).read('a'))).toBe(
+      `http://${unreachableEndpoint} does not answer: connect ECONNREFUSED ${unreachableEndpoint}`,
     );
     expect(pauses).toHaveLength(4);
   });
@@ -417,8 +426,8 @@ describe('S3 storage: unavailable service', () => {
     const stop = new AbortController();
     const b = bucket({ stop: stop.signal });
     stop.abort(new Error('stopped'));
-    expect([await failure(b.read('a')), service.asked]).toEqual(['stopped', []]);
-    service.instead = () => ({ status: 500 });
-    expect([await failure(b.remove('a')), service.asked]).toEqual([`${place}, a: status 500`, ['DELETE deep er/a']]);
+    expect([await failure(b.read('a')), service.requests]).toEqual(['stopped', []]);
+    service.interceptRequest = () => ({ status: 500 });
+    expect([await failure(b.remove('a')), service.requests]).toEqual([`${place}, a: status 500`, ['DELETE deep er/a']]);
   });
 });

@@ -9,7 +9,7 @@ import { PeerClient } from '../../../../../src/server/peer/peer-client.ts';
 import { sendSnapshot } from '../../../../../src/server/peer/snapshot/snapshot-sender.ts';
 import type { PeerUpload } from '../../../../../src/server/peer/snapshot/upload.ts';
 import type { BoltSnapshot } from '../../../../../src/store/bbolt/bolt-snapshot.ts';
-import { nobody } from '../../../../support/nobody.ts';
+import { unreachableEndpoint } from '../../../../support/unreachable-endpoint.ts';
 import { FakeClock } from '../../../../support/fake-clock.ts';
 import { until } from '../../../../support/wait.mjs';
 
@@ -49,7 +49,7 @@ beforeEach(async () => {
     socket.on('close', () => connections.delete(socket));
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-  const urls = [`http://127.0.0.1:${(server.address() as AddressInfo).port}`, `http://${nobody}`];
+  const urls = [`http://127.0.0.1:${(server.address() as AddressInfo).port}`, `http://${unreachableEndpoint}`];
   client = new PeerClient({ urls, dialMs: 5000, lookup: () => undefined });
 });
 afterEach(() => {

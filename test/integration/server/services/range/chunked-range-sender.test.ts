@@ -5,7 +5,7 @@ import { KV } from '../../../../../src/api/gen/methods.ts';
 import { Code, type Status } from '../../../../../src/api/status.ts';
 import { utf8Text, utf8Bytes } from '../../../../../src/base/bytes.ts';
 import type { ConnectionLoad, UnaryCall } from '../../../../../src/wire/call.ts';
-import { Services } from '../../../../unit/server/services/lone-member.ts';
+import { ServicesFixture } from '../../../../unit/server/services/raftless-member.ts';
 import { sleep, until } from '../../../../support/wait.mjs';
 
 const rows = 8000;
@@ -66,9 +66,9 @@ class Call {
 }
 
 describe('a chunked Range response', { timeout: 60_000 }, () => {
-  let services: Services;
+  let services: ServicesFixture;
   beforeEach(async () => {
-    services = new Services();
+    services = new ServicesFixture();
     const puts = [];
     for (let i = 0; i < rows; i++) puts.push(services.put(`k${String(i).padStart(5, '0')}`, `${i} `.padEnd(300, 'v')));
     await Promise.all(puts);

@@ -4,12 +4,12 @@ import { RealDisk } from '../../../../../src/host/disk/real-disk.ts';
 import { IndexEntrySorter } from '../../../../../src/store/revlog/recovery/row-sort.ts';
 import { scratch } from '../../../../support/member.ts';
 
-const place = scratch();
+const temp = scratch();
 
 it('IndexEntrySorter closes the sorted files that it returns and leaves them on disk', () => {
   const disk = new RealDisk();
   const open = vi.spyOn(disk, 'open');
-  const sort = new IndexEntrySorter({ disk, dir: place.dir, batchBytes: 1000 });
+  const sort = new IndexEntrySorter({ disk, dir: temp.dir, batchBytes: 1000 });
   const row = { sub: 0, tombstone: false, segment: 1, offset: 0, size: 9, lease: 0n, version: 1, createRevision: 1 };
   for (let main = 1; main <= 100; main++) sort.add({ ...row, key: Buffer.from(`key${main}`), main });
   const files = sort.toFiles();

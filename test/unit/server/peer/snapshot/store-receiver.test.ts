@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { parsePeerStoreInventory } from '../../../../../src/server/peer/snapshot/store-transfer-format.ts';
 import { formatSegmentName } from '../../../../../src/store/revlog/format.ts';
-import { type Delivered, Leader, Receiver, snapshotOf } from '../store-delivery.ts';
+import { type Delivery, Leader, Receiver, snapshotOf } from '../store-delivery.ts';
 import { lengthPrefixedRaftMessage } from '../../../../../src/server/peer/snapshot/snapshot-sender.ts';
 
 const mebibyte = 1024 * 1024;
@@ -157,7 +157,7 @@ describe('receiveStoreFiles', () => {
   });
 
   /** Begins to send a segment of 64 MiB. */
-  function beginSegment(r: Receiver): Delivered {
+  function beginSegment(r: Receiver): Delivery {
     const json = (o: object): Buffer => {
       const text = Buffer.from(JSON.stringify(o));
       const length = Buffer.alloc(4);

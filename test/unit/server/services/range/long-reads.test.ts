@@ -13,7 +13,7 @@ import { errors, type Status } from '../../../../../src/api/status.ts';
 import { bytesToLatin1, utf8Bytes } from '../../../../../src/base/bytes.ts';
 import { RealClock } from '../../../../../src/host/real-clock.ts';
 import type { UnaryCall } from '../../../../../src/wire/call.ts';
-import { Services } from '../lone-member.ts';
+import { ServicesFixture } from '../raftless-member.ts';
 import { until } from '../../../../support/wait.mjs';
 
 const rows = 3000;
@@ -36,10 +36,10 @@ class SlowClock extends RealClock {
 }
 
 let clock: SlowClock;
-let services: Services;
+let services: ServicesFixture;
 beforeEach(() => {
   clock = new SlowClock();
-  services = new Services({ clock });
+  services = new ServicesFixture({ clock });
   const txn = services.member.kv.write();
   for (let i = 0; i < rows; i++)
     txn.put(utf8Bytes(keyOf(i)), utf8Bytes(String((i * 7919) % rows).padStart(4, '0')), 0n);

@@ -4,7 +4,7 @@ import { RangeRequest, TxnRequest } from '../../../../../src/api/gen/etcdserverp
 import { KV } from '../../../../../src/api/gen/methods.ts';
 import { utf8Bytes } from '../../../../../src/base/bytes.ts';
 import type { UnaryCall } from '../../../../../src/wire/call.ts';
-import { Services } from '../lone-member.ts';
+import { ServicesFixture } from '../raftless-member.ts';
 import { until } from '../../../../support/wait.mjs';
 
 /** A client connection as the services see it. */
@@ -13,7 +13,7 @@ interface Connection {
   congested: boolean;
 }
 
-function ask(services: Services, path: string, request: object, connection: Connection): { answered: boolean } {
+function ask(services: ServicesFixture, path: string, request: object, connection: Connection): { answered: boolean } {
   const outcome = { answered: false };
   const call = {
     metadata: new Map(),
@@ -32,7 +32,7 @@ function ask(services: Services, path: string, request: object, connection: Conn
 }
 
 it('a Range with a limit of up to 500 keys overtakes queued larger ones', async () => {
-  const services = new Services();
+  const services = new ServicesFixture();
   for (let i = 0; i < 600; i++) await services.put(`a${i}`);
   const busy = { largeReads: 2, congested: false };
   const range = (limit: number): { answered: boolean } =>
@@ -51,7 +51,7 @@ it('a Range with a limit of up to 500 keys overtakes queued larger ones', async 
 });
 
 it('a Txn on a congested connection waits if either branch reads more than single keys', async () => {
-  const services = new Services();
+  const services = new ServicesFixture();
   const slow = { largeReads: 0, congested: true };
   const txn = (rangeEnd: string, branch: 'success' | 'failure'): { answered: boolean } => {
     const ops = [{ requestRange: { key: utf8Bytes('a'), rangeEnd: utf8Bytes(rangeEnd), serializable: true } }];

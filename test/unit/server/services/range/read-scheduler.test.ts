@@ -11,7 +11,7 @@ import { KV } from '../../../../../src/api/gen/methods.ts';
 import type { Status } from '../../../../../src/api/status.ts';
 import { utf8Bytes } from '../../../../../src/base/bytes.ts';
 import type { ConnectionLoad, UnaryCall } from '../../../../../src/wire/call.ts';
-import { Services } from '../lone-member.ts';
+import { ServicesFixture } from '../raftless-member.ts';
 import { until } from '../../../../support/wait.mjs';
 
 const rows = 12_000;
@@ -93,7 +93,7 @@ class Call {
 const everything = { key: utf8Bytes('k'), rangeEnd: utf8Bytes('l') };
 
 describe('scheduling of unbounded ranges', { timeout: 60_000 }, () => {
-  const services = new Services();
+  const services = new ServicesFixture();
   let order: Call[] = [];
   beforeAll(async () => {
     const puts = [];

@@ -14,17 +14,17 @@ import { encodeRevisionKey } from '../../../../../src/store/bbolt/revision-key.t
 import { StoreCorruptError } from '../../../../../src/store/backend.ts';
 import type { ServerConfig } from '../../../../../src/server/config/config.ts';
 import { ModelBackend } from '../../mvcc/model-backend.ts';
-import { noAuth, type Opened, Services } from '../lone-member.ts';
+import { noAuth, type RecordedStream, ServicesFixture } from '../raftless-member.ts';
 import { until } from '../../../../support/wait.mjs';
 
 const keys = 25;
 const keyOf = (i: number): string => `k${String(i).padStart(2, '0')}`;
 const all = Array.from({ length: keys }, (_, i) => keyOf(i));
 
-let services: Services;
+let services: ServicesFixture;
 /** Revision 2 has all keys, and the one after it another value of the first. */
-function start(valueBytes: number, options: ConstructorParameters<typeof Services>[0] = {}): void {
-  services = new Services(options);
+function start(valueBytes: number, options: ConstructorParameters<typeof ServicesFixture>[0] = {}): void {
+  services = new ServicesFixture(options);
   const { kv } = services.member;
   const txn = kv.write();
   all.forEach((key, i) => txn.put(utf8Bytes(key), utf8Bytes(String(i).padStart(valueBytes, '0')), 0n));
@@ -35,7 +35,7 @@ function start(valueBytes: number, options: ConstructorParameters<typeof Service
 }
 beforeEach(() => start(2));
 
-type Stream = Opened<RangeRequest, { rangeResponse: unknown }>;
+type Stream = RecordedStream<RangeRequest, { rangeResponse: unknown }>;
 function open(request: Partial<RangeRequest>): Stream {
   const stream = services.stream(KV.rangeStream);
   stream.stream.send({ key: utf8Bytes('k'), rangeEnd: utf8Bytes('l'), ...request });
@@ -46,7 +46,7 @@ async function read(request: Partial<RangeRequest>) {
   const stream = services.stream(KV.rangeStream);
   stream.stream.send({ key: utf8Bytes('k'), rangeEnd: utf8Bytes('l'), ...request });
   await until(() => stream.end !== undefined);
-  const chunks = stream.got.map((m) => m.rangeResponse!);
+  const chunks = stream.received.map((m) => m.rangeResponse!);
   const last = chunks.at(-1);
   expect(chunks.slice(0, -1).every((c) => c.header === undefined && !c.more && c.count === 0)).toBe(true);
   return {
@@ -222,7 +222,7 @@ describe('concurrent RangeStream calls', () => {
     await meanwhile();
     for (const { stream } of streams) stream.resume();
     await until(() => streams.every((stream) => stream.end !== undefined));
-    return streams.map(({ got, end }) => ({ end, kvs: brief(got.flatMap((m) => m.rangeResponse!.kvs)) }));
+    return streams.map(({ received, end }) => ({ end, kvs: brief(received.flatMap((m) => m.rangeResponse!.kvs)) }));
   }
 
   it('share store reads for identical requests, except for the first chunk', async () => {
@@ -282,13 +282,13 @@ describe('RangeStream when a snapshot replaces the store', () => {
     const stream = open({ sortTarget, revision: 2 });
     stream.stream.pause();
     await services.put('k01', 'written since');
-    const sent = stream.got.length;
+    const sent = stream.received.length;
     services.member.kv.restore(received());
     stream.stream.resume();
     await until(() => stream.end !== undefined);
     expect(stream.end?.code).toBe(0);
     const chunks = (
-      stream.got as unknown as { rangeResponse: { kvs: { key: Uint8Array; value: Uint8Array }[] } }[]
+      stream.received as unknown as { rangeResponse: { kvs: { key: Uint8Array; value: Uint8Array }[] } }[]
     ).map((m) => m.rangeResponse.kvs);
     expect(chunks.length).toBeGreaterThan(sent + 1);
     expect(chunks.flat().map((kv) => `${bytesToLatin1(kv.key)} ${Number(bytesToLatin1(kv.value))}`)).toEqual(

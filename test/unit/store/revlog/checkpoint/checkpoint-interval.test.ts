@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { FaultyDisk } from '../../../../support/faulty-disk.ts';
 import { FakeClock } from '../../../../support/fake-clock.ts';
-import { kvBytes, open, turns } from '../harness.ts';
+import { kvBytes, open, runTurns } from '../harness.ts';
 
 it('a large index is checkpointed less often, to limit write amplification', async () => {
   const clock = new FakeClock();
@@ -25,9 +25,9 @@ it('a large index is checkpointed less often, to limit write amplification', asy
       bytes += kv.length + 30;
       backend.append({ main, sub: 0, tombstone: false, key, kv, lease: 0n });
       backend.setConsistentIndex(main, 1);
-      if (i % 200 === 0) await turns(clock, 10);
+      if (i % 200 === 0) await runTurns(clock, 10);
     }
-    await turns(clock, 50);
+    await runTurns(clock, 50);
   };
   await write(10_000);
   expect(checkpoints()).toBeGreaterThan(3);
@@ -71,7 +71,7 @@ it('the index is checkpointed once the write rate drops', async () => {
       backend.setConsistentIndex(main, 1);
     }
     while (clock.now < second * 1000) if (!clock.step(second * 1000 - clock.now)) clock.now = second * 1000;
-    await turns(clock, 0);
+    await runTurns(clock, 0);
   }
   expect(written).toEqual([4]);
   backend.abandon();

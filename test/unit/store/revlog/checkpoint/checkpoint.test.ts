@@ -8,7 +8,7 @@ import { CheckpointWriter, loadCheckpoint } from '../../../../../src/store/revlo
 import { RowDirectory } from '../../../../../src/store/revlog/log-file.ts';
 import { FaultyDisk, type FaultyOp } from '../../../../support/faulty-disk.ts';
 import { FakeClock } from '../../../../support/fake-clock.ts';
-import { turns } from '../harness.ts';
+import { runTurns } from '../harness.ts';
 
 const dir = '/db';
 const pagesName = 'index-00000001.pages';
@@ -70,7 +70,7 @@ class Fixture {
       },
     });
     meanwhile?.();
-    await turns(this.clock, 400);
+    await runTurns(this.clock, 400);
     return { shows, error, ended };
   }
 

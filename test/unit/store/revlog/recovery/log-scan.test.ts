@@ -7,15 +7,15 @@ import { LogScan, SnapshotExpiredError } from '../../../../../src/store/revlog/r
 import type { LogSegmentFile } from '../../../../../src/store/revlog/log-file.ts';
 import { FakeClock } from '../../../../support/fake-clock.ts';
 import { kvBytes, open, settle } from '../harness.ts';
-import { type MadeLog, makeLog, type Row } from '../made-log.ts';
+import { type LogFixture, makeLog, type Row } from '../log-fixture.ts';
 import { withReason } from '../../../../support/error-reason.ts';
 
 type Options = RowScanOptions & { readonly lent?: boolean };
 
-function scanOf(made: MadeLog, from = 0, to = Infinity, options: Options = {}): LogScan {
+function scanOf(made: LogFixture, from = 0, to = Infinity, options: Options = {}): LogScan {
   return new LogScan(made.store, made.store.snapshot(0), from, to, options);
 }
-function kill(made: MadeLog, r: Row): void {
+function kill(made: LogFixture, r: Row): void {
   made.store.markDead(made.store.fileOf(r.segment) as LogSegmentFile, r.offset, r.size);
 }
 const textOf = (r: Pick<Row, 'main' | 'sub'>): string => `${r.main}.${r.sub}`;
@@ -103,7 +103,7 @@ describe('LogScan', () => {
 
 describe('LogScan at a corrupt row', () => {
   /** Rows 30 and 400 with wrong bytes in their value, the length of 60 with too high a number. */
-  function damaged(): { made: MadeLog; bad: Row[]; rest: Row[] } {
+  function damaged(): { made: LogFixture; bad: Row[]; rest: Row[] } {
     const made = makeLog(0);
     const bad = [30, 60, 400].map((i) => made.rows[i] as Row);
     for (const [i, r] of bad.entries()) {
@@ -126,10 +126,12 @@ describe('LogScan at a corrupt row', () => {
 
   it('reports it to onCorrupt and continues', () => {
     const { made, bad, rest } = damaged();
-    const told: StoreCorruptError[] = [];
-    expectRows(scanOf(made, 0, Infinity, { onCorrupt: (e) => told.push(e) }), rest);
-    expect(told.map((e) => [e.offset, e.revision])).toEqual(bad.map((r) => [r.offset, { main: r.main, sub: r.sub }]));
-    expect(told.every((e) => e instanceof StoreCorruptError && e.path.endsWith('.seg'))).toBe(true);
+    const reported: StoreCorruptError[] = [];
+    expectRows(scanOf(made, 0, Infinity, { onCorrupt: (e) => reported.push(e) }), rest);
+    expect(reported.map((e) => [e.offset, e.revision])).toEqual(
+      bad.map((r) => [r.offset, { main: r.main, sub: r.sub }]),
+    );
+    expect(reported.every((e) => e instanceof StoreCorruptError && e.path.endsWith('.seg'))).toBe(true);
   });
 
   it('ignores it if it is compacted or outside the requested range', () => {

@@ -18,7 +18,7 @@ import { silentLog } from '../../../../../src/base/log.ts';
 import { SimDisk } from '../../../../simulation/sim-disk.ts';
 import { FaultyDisk } from '../../../../support/faulty-disk.ts';
 import { FakeClock } from '../../../../support/fake-clock.ts';
-import { kvBytes, open, settle, turns } from '../harness.ts';
+import { kvBytes, open, settle, runTurns } from '../harness.ts';
 import { mentioning } from '../../../../support/error-reason.ts';
 
 const dir = '/data/snap/db';
@@ -62,7 +62,7 @@ async function written(rows: number): Promise<{ clock: FakeClock; disk: MemoryDi
   const backend = open(disk, clock, { segmentBytes: 8192 });
   for (let main = 2; main < 2 + rows; main++) {
     append(backend, main);
-    if (main % 20 === 0) await turns(clock, 10);
+    if (main % 20 === 0) await runTurns(clock, 10);
   }
   await settle(clock, backend.close());
   return { clock, disk };
@@ -137,18 +137,18 @@ describe('opening a newly built store', () => {
     const disk = await built(clock);
     const whole = filesOf(disk);
     const name = [...whole.keys()].find((n) => n.endsWith('.seg')) as string;
-    const sound = whole.get(name) as Buffer;
+    const intact = whole.get(name) as Buffer;
     expect(open(disk, clock).rowCount).toBe(498);
     const random = new SeededRandom(1);
     for (const index of [true, false])
       for (let n = 0; n < 200; n++) {
-        const at = n < headerRecordBytes ? n : random.u32() % (sound.length - 400);
+        const at = n < headerRecordBytes ? n : random.u32() % (intact.length - 400);
         // With its index the rows are read when they are asked for.
         if (index && at >= headerRecordBytes) continue;
         const again = new MemoryDisk(clock);
         again.mkdir(dir, 0o700);
         for (const [file, b] of whole) if (index || !file.startsWith('index')) put(again, file, b);
-        const b = Buffer.from(sound);
+        const b = Buffer.from(intact);
         b[at] = (b[at] as number) ^ (1 << (n & 7));
         put(again, name, b);
         const before = contentOf(again);
@@ -199,12 +199,12 @@ it('open succeeds when leftover files cannot be deleted, and deletes them later'
   // As file systems that write elsewhere first answer when they are full.
   disk.fault = (op) => (op === 'unlink' ? 'ENOSPC' : undefined);
   backend = open(disk, clock);
-  await turns(clock, 10);
+  await runTurns(clock, 10);
   expect(disk.list(dir)).toContain(leftover);
   append(backend, 50);
   disk.fault = () => undefined;
   clock.now += 60_000;
-  await turns(clock, 10);
+  await runTurns(clock, 10);
   expect(disk.list(dir)).not.toContain(leftover);
   await settle(clock, backend.close());
   expect(disk.list(dir).filter((name) => name.endsWith('.seg'))).toEqual(before);

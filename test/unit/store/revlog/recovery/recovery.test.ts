@@ -8,7 +8,7 @@ import {
   findFirstCommitRecord,
   readCommitRecord,
 } from '../../../../../src/store/revlog/recovery/recovery.ts';
-import { headerOf } from '../made-log.ts';
+import { headerOf } from '../log-fixture.ts';
 
 const megabyte = 1 << 20;
 const commitAt = (offset: number, more: Partial<CommitRecord> = {}): CommitRecord => ({

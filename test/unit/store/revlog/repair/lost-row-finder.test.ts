@@ -6,7 +6,7 @@ import type { LogBackend } from '../../../../../src/store/revlog/log-backend.ts'
 import { repairRowOffline } from '../../../../../src/store/revlog/repair/row-repair.ts';
 import { FaultyDisk } from '../../../../support/faulty-disk.ts';
 import { FakeClock } from '../../../../support/fake-clock.ts';
-import { kvBytes, open, settle, turns } from '../harness.ts';
+import { kvBytes, open, settle, runTurns } from '../harness.ts';
 
 const dir = '/data/snap/db';
 const path = `${dir}/000000001-000000001-0000.seg`;
@@ -35,7 +35,7 @@ async function fill(at: FaultyDisk): Promise<void> {
       lease: 0n,
     });
     backend.setConsistentIndex(main, 1);
-    if (main % 100 === 0) await turns(clock, 20);
+    if (main % 100 === 0) await runTurns(clock, 20);
   }
   for (let main = 2; main <= last; main++) {
     if (!isDead(main)) continue;

@@ -7,7 +7,7 @@ import type { LogBackend } from '../../../../../src/store/revlog/log-backend.ts'
 import type { RowRepairResult } from '../../../../../src/store/revlog/repair/row-repair.ts';
 import { FaultyDisk } from '../../../../support/faulty-disk.ts';
 import { FakeClock } from '../../../../support/fake-clock.ts';
-import { kvBytes, open, settle, turns } from '../harness.ts';
+import { kvBytes, open, settle, runTurns } from '../harness.ts';
 
 const dir = '/data/snap/db';
 const last = 300;
@@ -33,7 +33,7 @@ async function fill(at: FaultyDisk, defragmented: boolean, segmentBytes = 60_000
       lease: 0n,
     });
     backend.setConsistentIndex(main, 1);
-    if (main % 40 === 0) await turns(clock, 20);
+    if (main % 40 === 0) await runTurns(clock, 20);
   }
   if (defragmented) {
     // Something has to be dead in each segment.

@@ -5,7 +5,7 @@ import type { Log } from '../../../../../src/base/log.ts';
 import { SeededRandom } from '../../../../../src/base/random.ts';
 import { FaultyDisk, type FaultyOp } from '../../../../support/faulty-disk.ts';
 import { FakeClock } from '../../../../support/fake-clock.ts';
-import { Model, type Op, compare, drawOp, drive, kvBytes, open, settle, turns } from '../harness.ts';
+import { Model, type Op, compare, randomOp, applyOp, kvBytes, open, settle, runTurns } from '../harness.ts';
 import { type LogFields } from '../../../../../src/base/log.ts';
 
 const dir = '/data/snap/db';
@@ -39,10 +39,10 @@ async function run(
   const model = new Model();
   const change = async (n: number): Promise<void> => {
     for (let i = 0; i < n; i++) {
-      const op = drawOp(random, model, { keys: 60, valueBytes: 300 });
+      const op = randomOp(random, model, { keys: 60, valueBytes: 300 });
       model.apply(op);
-      drive(backend, op, model.index);
-      if (i % 20 === 19) await turns(clock, 30);
+      applyOp(backend, op, model.index);
+      if (i % 20 === 19) await runTurns(clock, 30);
     }
   };
   await change(200);
@@ -57,7 +57,7 @@ async function run(
   await change(100);
   compare(backend, model, random);
   expect(ended).toEqual([]);
-  for (let i = 0; i < 1000 && (backend.stats.rewriting || backend.stats.bulkJobs > 0); i++) await turns(clock, 1);
+  for (let i = 0; i < 1000 && (backend.stats.rewriting || backend.stats.bulkJobs > 0); i++) await runTurns(clock, 1);
   disk.fault = () => undefined;
   const leftovers = (): string[] => disk.list(dir).filter((name) => name.endsWith('.tmp'));
   expect(leftovers().length, 'at most what could not be removed').toBeLessThanOrEqual(code === 'EIO' ? 50 : 0);
@@ -142,10 +142,10 @@ it('defragmentation removes a renamed new segment when the directory sync fails'
   const random = new SeededRandom(5);
   const change = async (n: number): Promise<void> => {
     for (let i = 0; i < n; i++) {
-      const op = drawOp(random, model, { keys: 60, valueBytes: 300 });
+      const op = randomOp(random, model, { keys: 60, valueBytes: 300 });
       model.apply(op);
-      drive(backend, op, model.index);
-      if (i % 20 === 19) await turns(clock, 30);
+      applyOp(backend, op, model.index);
+      if (i % 20 === 19) await runTurns(clock, 30);
     }
   };
   await change(300);
@@ -190,8 +190,8 @@ it('rewrites reclaim space on a nearly full disk one segment at a time, emptiest
       rows: [{ key, tombstone: false, kv: kvBytes(key, model.main + 1, Buffer.alloc(bytes), 0n), lease: 0n }],
     };
     model.apply(op);
-    drive(backend, op, model.index);
-    await turns(clock, 3);
+    applyOp(backend, op, model.index);
+    await runTurns(clock, 3);
   };
   // Of each segment less stays than of the one before.
   for (let part = 0; part < 8; part++)
@@ -206,8 +206,8 @@ it('rewrites reclaim space on a nearly full disk one segment at a time, emptiest
   const before = used();
   const kill: Op = { kind: 'kill', kills: model.compaction(model.main) };
   model.apply(kill);
-  drive(backend, kill, model.index);
-  for (let i = 0; i < 3000; i++) await turns(clock, 1);
+  applyOp(backend, kill, model.index);
+  for (let i = 0; i < 3000; i++) await runTurns(clock, 1);
   expect(asked.length, 'one segment after the other').toBeGreaterThan(2);
   expect(used()).toBeLessThan(before - 2 * segmentBytes);
   compare(backend, model, new SeededRandom(1));
@@ -261,14 +261,14 @@ it('LogBackend.close does not hang when the index cannot be written', async () =
   disk.fault = (op, path) => (op === 'sync' && path.includes('/index') ? 'EIO' : undefined);
   for (let i = 0; !backend.stats.checkpointing; i++) {
     expect(i).toBeLessThan(10_000);
-    const op = drawOp(random, model, { keys: 60, valueBytes: 300 });
+    const op = randomOp(random, model, { keys: 60, valueBytes: 300 });
     model.apply(op);
-    drive(backend, op, model.index);
-    await turns(clock, 1);
+    applyOp(backend, op, model.index);
+    await runTurns(clock, 1);
   }
   let closed = false;
   void backend.close().then(() => (closed = true));
-  for (let i = 0; i < 1000 && !closed; i++) await turns(clock, 1);
+  for (let i = 0; i < 1000 && !closed; i++) await runTurns(clock, 1);
   expect(closed).toBe(true);
   disk.fault = () => undefined;
   const again = open(disk, clock);

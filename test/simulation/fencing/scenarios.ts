@@ -1,0 +1,394 @@
+/** Emptied, copied, restored and forced members. Each accident says who must serve which keys afterwards. */
+import type { Machine } from '../machine.ts';
+import type { FencingHarness } from './harness.ts';
+
+type Three = [Machine, Machine, Machine];
+/** Longer than any member waits for a leader before it believes a notice. */
+const longOutageMs = 11 * 60_000;
+const backupRevision = 10;
+
+/** `new` is acknowledged by a and b while c is down. Then a goes down, too, and b loses its disk. */
+async function loseAcknowledgement(s: FencingHarness): Promise<Three> {
+  const [a, b, c] = await s.bootstrap();
+  s.kill(c);
+  await s.put(a, 'new');
+  s.kill(a);
+  s.wipe(b);
+  s.mayStop.add(b);
+  return [a, b, c];
+}
+
+/** The votes of b and c must not have elected c before a is back. */
+async function expectNoLoss(s: FencingHarness, [a, , c]: Three): Promise<void> {
+  s.fenced.add(c);
+  await s.advance(35_000);
+  s.fenced.delete(c);
+  await s.serve(a);
+  await s.expectKeys([a, c], 'old', 'new');
+}
+
+/** a and b lose their disks, bootstrap the cluster again, and write `new`; c keeps the former data, and is down. */
+async function bootstrapAgain(s: FencingHarness, prepare?: (c: Machine) => Promise<void>): Promise<Three> {
+  const [a, b, c] = await s.bootstrap();
+  await prepare?.(c);
+  await s.raiseTerm(a, b, c);
+  s.kill(c);
+  s.wipe(a, b);
+  await s.serve(a, b);
+  await s.put(a, 'new');
+  return [a, b, c];
+}
+
+/** c returns while b is down, so that a has no leader and would vote for it. */
+async function returnWithoutLeader(s: FencingHarness, [a, b, c]: Three, downMs: number): Promise<void> {
+  s.kill(b);
+  await s.advance(3000);
+  await s.startFenced(c);
+  await s.advance(downMs);
+  await s.serve(b);
+  await s.expectKeys([a, b], 'new');
+}
+
+/** c is cut off and forced, and a and b continue. */
+async function forceApart(s: FencingHarness, { asEtcd = false } = {}): Promise<Three> {
+  const [a, b, c] = await s.bootstrap();
+  if (asEtcd) s.runAsEtcd(c);
+  s.isolate(c);
+  await s.forceNewCluster(c);
+  await s.put(a, 'new');
+  await s.advance(6000);
+  return [a, b, c];
+}
+
+/** c is forced so soon after a and b have started without it that their absence logs do not list it. */
+async function forceAfterStart(s: FencingHarness): Promise<Three> {
+  const [a, b, c] = await s.bootstrap();
+  s.kill(a, b, c);
+  s.isolate(c);
+  await s.serve(a, b);
+  await s.forceNewCluster(c);
+  s.heal();
+  return [a, b, c];
+}
+
+/** Takes a backup, and then all three lose their disks. */
+async function loseAll(s: FencingHarness): Promise<[...Three, Uint8Array]> {
+  const [a, b, c] = await s.bootstrap();
+  await s.writeUntilRevision(a, 'old', backupRevision);
+  const backup = await s.backUp(a);
+  s.wipe(a, b, c);
+  // The simulated network would deliver the last messages to new processes, which TCP cannot.
+  await s.advance(2000);
+  return [a, b, c, backup];
+}
+
+function swapWithRescueCopy({ disk }: Machine): void {
+  disk.rename('data', 'other');
+  disk.rename('data.before-rescue', 'data');
+  disk.rename('other', 'data.before-rescue');
+}
+
+export const fencingScenarios = {
+  async 'emptied: joins as an existing member'(s) {
+    const [a, b, c] = await loseAcknowledgement(s);
+    s.runAsEtcd(c);
+    await s.launch(c);
+    b.joining = true;
+    await s.launch(b);
+    await expectNoLoss(s, [a, b, c]);
+  },
+  async 'emptied: starts before the others'(s) {
+    const [a, b, c] = await loseAcknowledgement(s);
+    s.runAsEtcd(c);
+    await s.launch(b);
+    await s.launch(c);
+    await expectNoLoss(s, [a, b, c]);
+  },
+  async 'emptied: meets a peer that is too busy to answer'(s) {
+    const [a, b, c] = await loseAcknowledgement(s);
+    s.runAsEtcd(c);
+    await s.launch(b);
+    c.dropsRequests = true;
+    await s.launch(c);
+    await s.advance(3000);
+    c.dropsRequests = false;
+    await expectNoLoss(s, [a, b, c]);
+  },
+  async 'emptied: an etcd votes'(s) {
+    const [a, b, c] = await loseAcknowledgement(s);
+    s.runAsEtcd(b);
+    await s.launch(b);
+    await s.launch(c);
+    await expectNoLoss(s, [a, b, c]);
+  },
+  async 'emptied: the majority, which has a leader'(s) {
+    const [a, b, c] = await bootstrapAgain(s);
+    await s.startFenced(c);
+    await s.stopped(c);
+    await s.expectKeys([a, b], 'new');
+  },
+  async 'emptied: the majority, which has no leader'(s) {
+    await returnWithoutLeader(s, await bootstrapAgain(s), 45_000);
+  },
+  async 'emptied: the majority, and the former data is compacted'(s) {
+    const three = await bootstrapAgain(s, (c) => s.put(c, 'old', 12).then(() => s.compact(c)));
+    await returnWithoutLeader(s, three, 45_000);
+  },
+  async 'emptied: the majority, with an etcd'(s) {
+    const three = await bootstrapAgain(s, (c) => s.put(c, 'old', 12));
+    s.runAsEtcd(three[0]);
+    await returnWithoutLeader(s, three, 10_000);
+  },
+  async 'emptied: the founder of a cluster that has grown'(s) {
+    const [a, b, c] = await s.bootstrap({ grown: true });
+    s.wipe(a);
+    s.mayStop.add(a);
+    await s.launch(a);
+    await s.stopped(a);
+    await s.expectKeys([b, c], 'old');
+  },
+
+  async 'copied: starts beside the original'(s) {
+    const [a, b, c] = await s.bootstrap();
+    const twin = s.cluster.addMachine();
+    c.disk.settle();
+    twin.disk.replaceWith(c.disk.image());
+    twin.initialCluster = c.initialCluster;
+    await s.startFenced(twin);
+    await s.advance(5000);
+    await s.expectKeys([a, b, c], 'old');
+  },
+  async 'copied: the rescued directory, after the member has run with the copy'(s) {
+    const [a, b, c] = await s.bootstrap();
+    s.kill(a, b, c);
+    await s.rescue(c);
+    swapWithRescueCopy(c);
+    await s.serve(a, b, c);
+    await s.put(c, 'new');
+    s.kill(a, b, c);
+    swapWithRescueCopy(c);
+    await s.startFenced(c);
+    await s.advance(5000);
+    await s.serve(a, b);
+    await s.expectKeys([a, b], 'old', 'new');
+  },
+
+  async 'restored: one machine after another'(s) {
+    const all = await s.bootstrap();
+    const backup = await s.backUp(all[0]);
+    await s.put(all[0], 'new');
+    for (const m of all) s.mayStop.add(m);
+    for (const m of all) {
+      await s.restore(backup, m);
+      // Their supervisors start those that have stopped.
+      for (let i = s.random.u32() % 3; i >= 0; i--) await s.launch(...all).then(() => s.advance(3000));
+    }
+    s.mayStop.clear();
+    await s.serve(...all);
+    await s.expectKeys(all, 'old');
+  },
+  async 'restored: a former member returns as an etcd'(s) {
+    const [a, b, c] = await s.bootstrap();
+    const backup = await s.backUp(a);
+    await s.put(a, 'lost');
+    await s.raiseTerm(a, b, c);
+    s.kill(c);
+    await s.restore(backup, a, b);
+    await s.serve(a, b);
+    await s.put(a, 'new');
+    s.kill(a, b);
+    await s.serve(a, b);
+    s.runAsEtcd(c);
+    s.mayStop.add(c);
+    await s.launch(c);
+    await s.advance(20_000);
+    await s.expectKeys([a, b], 'old', 'new');
+  },
+  async 'restored: the founder alone, and the former members return'(s) {
+    const [a, b, c] = await s.bootstrap({ grown: true });
+    const backup = await s.backUp(a);
+    s.kill(b, c);
+    await s.restore(backup, a);
+    await s.serve(a);
+    await s.put(a, 'new');
+    await s.launch(b, c);
+    await s.advance(10_000);
+    await s.expectKeys([a], 'old', 'new');
+  },
+  async 'restored: two, after the third has started empty'(s) {
+    const [a, b, c, backup] = await loseAll(s);
+    await s.restore(backup, a, b);
+    await s.startFenced(c);
+    await s.serve(a, b);
+    await s.stopped(c);
+    await s.expectKeys([a, b], 'old');
+  },
+  async 'restored: one, after the others have started empty'(s) {
+    const [a, b, c, backup] = await loseAll(s);
+    await s.restore(backup, c);
+    await s.serve(a, b);
+    await s.startFenced(c);
+    await s.stopped(c);
+    await s.expectKeys([a, b]);
+  },
+  async 'restored: one, beside an empty etcd'(s) {
+    const [a, , c, backup] = await loseAll(s);
+    await s.restore(backup, c);
+    s.runAsEtcd(a);
+    // So that c becomes the leader.
+    a.extraFlags = ['--election-timeout=10000'];
+    await s.launch(a);
+    await s.startFenced(c);
+    await s.stopped(c);
+  },
+  async 'restored: from two backups with the same revision'(s) {
+    const [a, b, c, other] = await loseAll(s);
+    await s.serve(a, b, c);
+    await s.writeUntilRevision(a, 'new', backupRevision);
+    await s.restore(await s.backUp(a), a, b);
+    await s.restore(other, c);
+    await s.serve(a, b);
+    await s.startFenced(c);
+    await s.stopped(c);
+    await s.expectKeys([a, b], 'new');
+  },
+
+  async 'forced: while the others serve, and again when they are stopped'(s) {
+    const [a, b, c] = await s.bootstrap();
+    s.kill(c);
+    await s.put(a, 'new');
+    s.fenced.add(c);
+    await s.forceNewCluster(c);
+    await s.advance(3000);
+    s.isolate(c);
+    await s.forceNewCluster(c);
+    await s.advance(3000);
+    s.heal();
+    await s.expectKeys([a, b], 'old', 'new');
+    s.kill(a, b);
+    s.fenced.delete(c);
+    await s.forceNewCluster(c);
+    await s.expectKeys([c], 'old');
+  },
+  async 'forced: while another one needs only this one'(s) {
+    const [a, b, c] = await s.bootstrap();
+    s.kill(c);
+    await s.put(a, 'new');
+    s.kill(a);
+    await s.advance(3000);
+    s.fenced.add(c);
+    await s.forceNewCluster(c);
+    await s.advance(3000);
+    s.fenced.delete(c);
+    await s.serve(c);
+    await s.expectKeys([b, c], 'old', 'new');
+  },
+  async 'forced: after the majority was lost, which then returns'(s) {
+    const [a, b, c] = await s.bootstrap();
+    s.kill(a, b);
+    await s.forceNewCluster(c);
+    await s.put(c, 'new');
+    s.mayStop.add(a).add(b);
+    await s.launch(a, b);
+    await s.stopped(a, b);
+    await s.expectKeys([c], 'old', 'new');
+  },
+  async 'forced: just after the majority has started'(s) {
+    const [a, b] = await forceAfterStart(s);
+    await s.advance(20_000);
+    await s.expectKeys([a, b], 'old');
+  },
+  async 'forced: while cut off, and the majority restarts'(s) {
+    const [a, b] = await forceApart(s);
+    s.kill(a, b);
+    // They may have no absence log: an older release ran there.
+    if (s.random.float() < 0.5) for (const m of [a, b]) m.disk.unlink('data/member/gone-on-without');
+    s.heal();
+    await s.serve(a, b);
+    await s.advance(20_000);
+    await s.expectKeys([a, b], 'old', 'new');
+  },
+  async 'forced: an etcd, and the majority returns slowly'(s) {
+    const [a, b] = await forceApart(s, { asEtcd: true });
+    s.kill(a, b);
+    s.heal();
+    await s.launch(a);
+    await s.advance(60_000);
+    await s.serve(b);
+    await s.expectKeys([a, b], 'old', 'new');
+  },
+  async 'forced: an etcd, and later the majority has a long outage'(s) {
+    const [a, b, c] = await forceApart(s, { asEtcd: true });
+    s.heal();
+    await s.advance(45_000);
+    s.kill(b);
+    await s.advance(longOutageMs);
+    s.kill(c);
+    await s.serve(b);
+    await s.expectKeys([a, b], 'old', 'new');
+  },
+  async 'forced: while cut off, and started again after it was replaced'(s) {
+    const [a, b, c] = await forceApart(s);
+    await s.put(c, 'apart');
+    s.kill(c);
+    s.heal();
+    await s.removeMember(a, c);
+    await s.addMember(a, c);
+    await s.startFenced(c);
+    await s.advance(5000);
+    await s.expectKeys([a, b], 'old', 'new');
+  },
+
+  // New accidents go last, so that the first seed of each stays the same.
+  async 'emptied: the majority, which grows again without the third member'(s) {
+    const [a, b, c] = await s.bootstrap({ grown: true });
+    await s.put(c, 'old', 12);
+    await s.compact(c);
+    await s.raiseTerm(a, b, c);
+    s.kill(c);
+    s.wipe(a, b);
+    await s.serve(a);
+    await s.addMember(a, b);
+    await s.serve(b);
+    await s.put(a, 'new');
+    await returnWithoutLeader(s, [a, b, c], 45_000);
+  },
+  async 'emptied: the majority, whose leader has a higher term'(s) {
+    const [a, b, c] = await s.bootstrap();
+    s.kill(c);
+    s.wipe(a, b);
+    await s.serve(a, b);
+    await s.put(a, 'new');
+    await s.raiseTerm(a, b);
+    await s.startFenced(c);
+    await s.stopped(c);
+    await s.expectKeys([a, b], 'new');
+  },
+  async 'forced: just after the majority has started, which then restarts'(s) {
+    const [a, b] = await forceAfterStart(s);
+    await s.advance(3000);
+    s.kill(a, b);
+    await s.serve(a, b);
+    await s.expectKeys([a, b], 'old');
+  },
+  async 'restored: a former member returns just after the first election, and one is down'(s) {
+    const [a, b, c] = await s.bootstrap();
+    const backup = await s.backUp(a);
+    await s.put(a, 'lost');
+    await s.raiseTerm(a, b, c);
+    s.kill(c);
+    await s.restore(backup, a, b);
+    s.start(a, b);
+    await s.until('a leader', () => (a.process?.server?.member.leader ?? 0n) !== 0n);
+    s.kill(b);
+    s.runAsEtcd(c);
+    // If a has received nothing but the leader's first message, it still counts as new, and stops.
+    s.mayStop.add(a).add(c);
+    await s.launch(c);
+    await s.advance(15_000);
+    s.kill(c);
+    s.mayStop.clear();
+    await s.serve(a, b);
+    await s.expectKeys([a, b], 'old');
+  },
+} satisfies Record<string, (s: FencingHarness) => Promise<void>>;

@@ -1,0 +1,118 @@
+/**
+ * A place for backups in memory, with its own clock. It can run full, refuse deletions, and be left
+ * in the middle of a change when a process is killed.
+ */
+import { BackupError } from '../../../src/backup/backup-error.ts';
+import { partialFileSuffix, type BackupStorage, type StorageFileInfo } from '../../../src/backup/storage/storage.ts';
+import { readOnlyFile } from '../store/bytes-file.ts';
+
+export class KilledError extends Error {}
+
+interface Kept {
+  readonly bytes: Uint8Array;
+  readonly changedMs: number;
+}
+
+export class MemoryStorage implements BackupStorage {
+  readonly name: string;
+  readonly files = new Map<string, Kept>();
+  readonly #now: () => number;
+  /** Whether writes fail for lack of space. */
+  full = false;
+  /**
+   * Whether deletions fail, as in a bucket with object lock or without the permission to delete.
+   */
+  locked = false;
+  /**
+   * Files that cannot be read, because they were moved to slow storage or belong to another user.
+   */
+  readonly unreadable = new Set<string>();
+  /**
+   * Called when a backup was listed. From then on, the place does not answer requests for its
+   * files.
+   */
+  onListed: (() => Promise<void>) | undefined;
+  silent = false;
+  /** Number of changes after which the process that makes them is killed. */
+  changesLeft = Infinity;
+
+  constructor(name: string, now: () => number) {
+    this.name = name;
+    this.#now = now;
+  }
+
+  #change(): void {
+    if (this.changesLeft-- <= 0) throw new KilledError('killed');
+  }
+
+  put(name: string, bytes: Uint8Array): void {
+    this.#change();
+    if (this.full) throw Object.assign(new Error('no space'), { code: 'ENOSPC' });
+    this.files.set(name, { bytes, changedMs: this.#now() });
+  }
+
+  async list(): Promise<StorageFileInfo[]> {
+    answers(this);
+    return [...this.files].map(([name, f]) => ({ name, bytes: f.bytes.length, changedMs: f.changedMs }));
+  }
+
+  async stat(name: string): Promise<StorageFileInfo | undefined> {
+    answers(this);
+    const f = this.files.get(name);
+    return f === undefined ? undefined : { name, bytes: f.bytes.length, changedMs: f.changedMs };
+  }
+
+  async read(name: string): Promise<Uint8Array | undefined> {
+    if (this.unreadable.has(name)) throw new BackupError(`${name}: InvalidObjectState`);
+    return this.files.get(name)?.bytes;
+  }
+
+  async write(name: string, bytes: Uint8Array): Promise<void> {
+    this.put(name, bytes);
+    if (!name.endsWith('.json') || this.onListed === undefined) return;
+    await this.onListed();
+    this.onListed = undefined;
+    this.silent = true;
+  }
+
+  async remove(name: string): Promise<void> {
+    this.#change();
+    if (!this.files.has(name)) return;
+    if (this.locked) throw new BackupError(`${name}: AccessDenied`);
+    this.files.delete(name);
+  }
+
+  async stage(name: string): ReturnType<BackupStorage['stage']> {
+    let content = Buffer.alloc(0);
+    this.put(name + partialFileSuffix, content);
+    const file = {
+      ...readOnlyFile(content, name),
+      size: () => content.length,
+      read: (into: Uint8Array, at: number) => content.copy(into, 0, at),
+      write: (bytes: Uint8Array, at: number) => void (content = Buffer.concat([content.subarray(0, at), bytes])),
+      truncate: (bytes: number) => void (content = content.subarray(0, bytes)),
+    };
+    return {
+      file,
+      keep: async () => {
+        this.put(name, content);
+        this.files.delete(name + partialFileSuffix);
+      },
+      abandon: async () => {
+        await this.remove(name + partialFileSuffix);
+        await this.remove(name);
+      },
+    };
+  }
+
+  async open(name: string): ReturnType<BackupStorage['open']> {
+    const f = this.files.get(name);
+    if (f === undefined) throw new BackupError(`${name} is not there`);
+    return readOnlyFile(f.bytes, name);
+  }
+}
+
+/** Not a private method: tests also use objects that inherit from a place. */
+function answers({ name, silent }: MemoryStorage): void {
+  if (silent) throw new BackupError(`${name} does not answer`);
+}

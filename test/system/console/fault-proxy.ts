@@ -1,0 +1,74 @@
+/** What lies between a browser, its server and a cluster: connections that are cut, slow, or lost without a word. */
+import { type AddressInfo, connect as dial, type Server, type Socket } from 'node:net';
+import { sleep } from '../../support/wait.mjs';
+
+/** Passes each connection on to a port of this machine. */
+export class FaultProxy {
+  /** Each piece that goes to the port takes this long, ms. */
+  delayMs = 0;
+  /** Ends of the browser that became WebSockets, with the server's ends. */
+  readonly webSockets = new Map<Socket, Socket>();
+  /** The last request line of each connection, by the browser's end. */
+  readonly #asked = new Map<Socket, { readonly line: string; readonly far: Socket }>();
+  readonly #sockets = new Set<Socket>();
+  readonly #lost = new Set<Socket>();
+
+  to(port: number): (near: Socket) => void {
+    return (near) => {
+      const far = dial(port, '127.0.0.1');
+      let sent = Promise.resolve();
+      near.on('data', (chunk: Buffer) => {
+        const text = chunk.toString('latin1');
+        if (/^upgrade: websocket/im.test(text)) this.webSockets.set(near, far);
+        const [line] = /^[A-Z]+ \/.* HTTP/.exec(text) ?? [];
+        if (line !== undefined) this.#asked.set(near, { line, far });
+        sent = sent.then(async () => {
+          if (this.delayMs > 0) await sleep(this.delayMs);
+          if (!this.#lost.has(far) && !far.destroyed) far.write(chunk);
+        });
+      });
+      far.pipe(near);
+      for (const socket of [near, far]) {
+        this.#sockets.add(socket);
+        socket.on('error', () => undefined);
+      }
+      near.on('close', () => {
+        if (!this.#lost.has(far)) far.destroy();
+      });
+      far.on('close', () => near.destroy());
+    };
+  }
+
+  /** Nothing more comes to the browser by its WebSockets, and nobody tells it. */
+  silence(): void {
+    for (const [near, far] of this.webSockets) far.unpipe(near).resume();
+    this.webSockets.clear();
+  }
+
+  /**
+   * Nothing more passes by the connections whose last request has this path, and neither end learns
+   * that the other has gone.
+   */
+  lose(path: string): void {
+    for (const [near, { line, far }] of this.#asked) {
+      if (!line.includes(path)) continue;
+      this.#lost.add(far);
+      far.unpipe(near).resume();
+    }
+  }
+
+  cut(): void {
+    for (const socket of this.#sockets) socket.destroy();
+    this.#sockets.clear();
+  }
+
+  close(server: Server): void {
+    this.cut();
+    server.close();
+  }
+}
+
+export async function listen(server: Server, port = 0): Promise<number> {
+  await new Promise<void>((resolve) => server.listen(port, '127.0.0.1', resolve));
+  return (server.address() as AddressInfo).port;
+}

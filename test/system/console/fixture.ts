@@ -1,0 +1,55 @@
+/** A member with a console, and pages of a browser before it, for the tests of one `describe`. */
+import type { Browser } from 'playwright-core';
+import { afterAll, beforeAll, expect } from 'vitest';
+import { type Client, connect } from '../../../src/client/index.ts';
+import { type MemberProcess, startSingleMember, referenceProgram } from '../../support/member.ts';
+import { browserPath, openBrowser, openPage, startUi, type Ui, type MonitoredPage } from './browser.ts';
+
+if (process.env['TSETCD_REQUIRE_REFERENCE'] === '1' && browserPath === undefined)
+  throw new Error('Chromium is not installed');
+
+export const kinds = (['tsetcd', 'etcd'] as const).filter(
+  (kind) => kind === 'tsetcd' || referenceProgram('etcd') !== undefined,
+);
+
+export interface ConsoleFixture {
+  readonly client: Client;
+  /** A page of its own, at a key when one is named. */
+  open(key?: string): Promise<MonitoredPage>;
+  /** The page has said nothing that it should not. */
+  expectNoProblems(opened: MonitoredPage): Promise<void>;
+}
+
+export function useConsole(kind: (typeof kinds)[number]): ConsoleFixture {
+  let browser: Browser;
+  let member: MemberProcess & { remove(): Promise<void> };
+  let client: Client;
+  let ui: Ui;
+  beforeAll(async () => {
+    [browser, member] = await Promise.all([openBrowser(), startSingleMember({ kind })]);
+    client = connect({ endpoints: [member.endpoint] });
+    ui = await startUi(member.endpoint);
+  });
+  afterAll(async () => {
+    await browser?.close();
+    await ui?.stop();
+    client?.close();
+    await member?.remove();
+  });
+  return {
+    get client() {
+      return client;
+    },
+    async open(key) {
+      const opened = await openPage(browser, ui.url);
+      await opened.page.getByRole('tree').waitFor();
+      if (key !== undefined)
+        await opened.page.evaluate(`location.hash = ${JSON.stringify(`#keys/${encodeURIComponent(key)}`)}`);
+      return opened;
+    },
+    async expectNoProblems({ page, problems }) {
+      expect(problems).toEqual([]);
+      await page.context().close();
+    },
+  };
+}

@@ -1,0 +1,426 @@
+/** A cluster whose members live in this process, but for a real etcd, and what can happen to it. It knows the truth about its members: the tests hold commands to it. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Auth } from '../../../../src/api/gen/methods.ts';
+import { silentLog } from '../../../../src/base/log.ts';
+import { Client } from '../../../../src/client/client.ts';
+import { requestPromotionToVoter, joinCluster } from '../../../../src/ops/join/join.ts';
+import { RealClock } from '../../../../src/host/real-clock.ts';
+import { RealRandom } from '../../../../src/host/real-random.ts';
+import { createTokenProvider } from '../../../../src/server/auth/create-token-provider.ts';
+import { parseAuthTokenOptions } from '../../../../src/server/auth/token-options.ts';
+import { buildServerConfig } from '../../../../src/server/config/build-config.ts';
+import type { ServerConfig } from '../../../../src/server/config/config.ts';
+import { readServerOptions } from '../../../../src/server/config/options.ts';
+import { startServer } from '../../../../src/server/server.ts';
+import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
+import { loadTlsFromFiles } from '../../../../src/wire/tls-from-files.ts';
+import { freePorts } from '../../../support/member.ts';
+import { PeerNet } from '../../../support/peer-net.ts';
+import { sleep } from '../../../support/wait.mjs';
+import { Balancer } from './balancer.ts';
+import { type Certificates, makeCertificates, tlsFlags } from './certificates.ts';
+import { asMember } from './dials.ts';
+import { EtcdMember, type RunningMember } from './etcd.ts';
+import { RecentWarnings } from './recent-warnings.ts';
+import { ThreadlessDisk, threadlessHasher } from './threadless.ts';
+import { DrillTimeoutError, withTimeout } from './timeout.ts';
+import { joinClientOptions } from '../../../../src/commands/server/join-client.ts';
+import type { RunningServer, ServerOptions } from '../../../../src/server/server-types.ts';
+import { processClock } from '../../../../src/host/process-clock.ts';
+
+/** Elections and a new member's first steps are over by then. */
+const settleMs = 10_000;
+/** A member that serves nobody by then has a fault. */
+const startMs = 60_000;
+const stopMs = 60_000;
+export const rootPassword = 'geheim';
+
+const noFiles = (): never => {
+  throw new Error('a member of the drill reads no files');
+};
+
+export type Program = 'tsetcd' | 'etcd';
+
+/** A machine of the cluster: it keeps its name, ports and folder, whatever runs on it. */
+export interface Machine {
+  readonly name: string;
+  readonly dir: string;
+  readonly clientUrl: string;
+  /** Where the others reach it, and where it listens. */
+  readonly peerUrl: string;
+  readonly listenPeerUrl: string;
+  server: RunningMember | undefined;
+  /** What starts there. */
+  program: Program;
+  /** What ended its member, if anything but the drill did. */
+  fatal: Error | undefined;
+  /** Resolves when a member that ended by itself has let go of its ports and files. */
+  ended: Promise<void> | undefined;
+  cut: boolean;
+  /** Ends a member that is still starting. */
+  abortStart: (() => Promise<void>) | undefined;
+  /** The member's id, once it has served. */
+  id: bigint;
+  hasData: boolean;
+}
+
+export interface DrillClusterOptions {
+  readonly members: number;
+  /** Clients are told addresses that lead nowhere, such as names that only the members know. */
+  readonly hidden: boolean;
+  readonly users: boolean;
+  /** Members and clients show certificates; those between members may end tomorrow. */
+  readonly tls: 'none' | 'good' | 'peers end soon';
+  /** What the members run, in turn. */
+  readonly programs: readonly Program[];
+}
+
+function stateOf(server: RunningServer | undefined): string {
+  if (server === undefined) return 'it has not read its data';
+  const { member } = server;
+  const others = member.cluster.members().filter((m) => m.id !== member.memberId);
+  const connected = others.filter((m) => member.isConnectedWith(m.id)).length;
+  const leader = member.leader === 0n ? 'no leader' : 'a leader';
+  return `it knows ${leader} in term ${member.raftTerm}, and is connected with ${connected} of ${others.length} members`;
+}
+
+export class DrillCluster {
+  readonly dir = mkdtempSync(join(tmpdir(), 'tsetcd-drill-'));
+  readonly machines: Machine[] = [];
+  readonly options: DrillClusterOptions;
+  readonly #net = new PeerNet();
+  /** All that belong to the cluster. */
+  readonly #ports: number[];
+  readonly #balancers: Balancer[] = [];
+  #nowhereUrl = '';
+  #certificates: Certificates | undefined;
+
+  private constructor(options: DrillClusterOptions, ports: number[]) {
+    this.options = options;
+    this.#ports = ports;
+  }
+
+  /** @param ports  is told every port of the cluster */
+  static async open(options: DrillClusterOptions, ports: number[] = []): Promise<DrillCluster> {
+    const cluster = new DrillCluster(options, ports);
+    try {
+      await cluster.#begin();
+    } catch (error) {
+      await cluster.close();
+      throw error;
+    }
+    return cluster;
+  }
+
+  async #begin(): Promise<void> {
+    const { options } = this;
+    const [port = 0] = await freePorts(1);
+    this.#ports.push(port);
+    if (options.tls !== 'none')
+      this.#certificates = await makeCertificates(join(this.dir, 'pki'), options.tls === 'peers end soon');
+    // Nobody listens there, and it is nobody else's.
+    this.#nowhereUrl = this.#url(port);
+    for (let i = 0; i < options.members; i++) await this.addMachine();
+    const initial = this.machines.map((s) => `${s.name}=${s.peerUrl}`).join(',');
+    await Promise.all(this.machines.map((s) => this.start(s, [`--initial-cluster=${initial}`])));
+    if (options.users) {
+      const client = this.client();
+      await client.call(Auth.userAdd, { name: 'root', password: rootPassword });
+      await client.call(Auth.roleAdd, { name: 'root' });
+      await client.call(Auth.userGrantRole, { user: 'root', role: 'root' });
+      await client.call(Auth.authEnable, {});
+      await client.close();
+    }
+  }
+
+  get certificates(): Certificates | undefined {
+    return this.#certificates;
+  }
+
+  #url(port: number): string {
+    return `${this.options.tls === 'none' ? 'http' : 'https'}://127.0.0.1:${port}`;
+  }
+
+  /** A further machine, on which nothing runs. */
+  async addMachine(): Promise<Machine> {
+    const name = `m${this.machines.length + 1}`;
+    const { programs } = this.options;
+    const [client = 0, peer = 0, door = 0] = await freePorts(3);
+    await this.#net.add(name, peer, door);
+    await this.#net.closePort(name);
+    this.#ports.push(client, peer, door);
+    const machine: Machine = {
+      name,
+      dir: join(this.dir, name),
+      clientUrl: this.#url(client),
+      peerUrl: this.#url(door),
+      listenPeerUrl: this.#url(peer),
+      server: undefined,
+      program: programs[this.machines.length % programs.length] ?? 'tsetcd',
+      fatal: undefined,
+      ended: undefined,
+      cut: false,
+      abortStart: undefined,
+      id: 0n,
+      hasData: true,
+    };
+    this.machines.push(machine);
+    return machine;
+  }
+
+  /** An address that leads clients to these members in turn. */
+  async balancer(machines: readonly Machine[]): Promise<string> {
+    const [port = 0] = await freePorts(1);
+    const balancer = new Balancer(machines.map((s) => Number(new URL(s.clientUrl).port)));
+    await balancer.listen(port);
+    this.#balancers.push(balancer);
+    this.#ports.push(port);
+    return this.#url(port);
+  }
+
+  #flags(machine: Machine, more: readonly string[]): string[] {
+    return [
+      ...[
+        `--name=${machine.name}`,
+        `--data-dir=${machine.dir}`,
+        `--listen-client-urls=${machine.clientUrl}`,
+        `--listen-peer-urls=${machine.listenPeerUrl}`,
+      ],
+      ...[
+        `--advertise-client-urls=${this.options.hidden ? this.#nowhereUrl : machine.clientUrl}`,
+        `--initial-advertise-peer-urls=${machine.peerUrl}`,
+      ],
+      ...(this.#certificates === undefined ? [] : tlsFlags(this.#certificates)),
+      ...['--bcrypt-cost=4', '--heartbeat-interval=100', '--election-timeout=1000', ...more],
+    ];
+  }
+
+  #config(machine: Machine, more: readonly string[]): ServerConfig {
+    const argv = this.#flags(machine, more);
+    return buildServerConfig(readServerOptions({ argv, env: {}, readFile: noFiles, parseYaml: noFiles })).config;
+  }
+
+  async start(machine: Machine, more: readonly string[] = []): Promise<void> {
+    await (machine.program === 'etcd'
+      ? this.#runEtcd(machine, this.#flags(machine, more))
+      : this.#run(machine, this.#config(machine, more)));
+  }
+
+  async #runEtcd(machine: Machine, flags: readonly string[]): Promise<void> {
+    await machine.ended;
+    machine.fatal = undefined;
+    await this.#net.reopen(machine.name);
+    const files = this.#certificates;
+    const server = await EtcdMember.start({
+      flags,
+      logFile: `${machine.dir}.log`,
+      url: machine.clientUrl,
+      client: this.client([machine]),
+      tls: files === undefined ? undefined : { caFile: files.caFile, ...files.client },
+      onSpawn: (stop) => void (machine.abortStart = stop),
+      onEnd: (error) => {
+        machine.fatal = error;
+        machine.server = undefined;
+        machine.ended = this.#net.closePort(machine.name);
+      },
+    }).catch(async (error: unknown) => {
+      machine.abortStart = undefined;
+      await this.#net.closePort(machine.name);
+      throw error;
+    });
+    machine.abortStart = undefined;
+    machine.id = server.id;
+    this.#net.registerId(machine.name, machine.id);
+    if (machine.fatal === undefined) machine.server = server;
+    machine.hasData = true;
+  }
+
+  async #run(machine: Machine, config: ServerConfig): Promise<RunningServer> {
+    const [clock, random] = [new RealClock(), new RealRandom()];
+    await machine.ended;
+    machine.fatal = undefined;
+    await this.#net.reopen(machine.name);
+    let built: RunningServer | undefined;
+    const log = new RecentWarnings();
+    const parts: ServerOptions = {
+      config,
+      clock,
+      random,
+      disk: new ThreadlessDisk(),
+      log,
+      hasher: threadlessHasher,
+      tokens: createTokenProvider(parseAuthTokenOptions('simple'), {
+        clock,
+        random,
+        simpleTtlMs: 3_600_000,
+        readFile: noFiles,
+      }),
+      runtime: { name: 'drill', os: 'linux', arch: 'amd64', cpus: 1, argv: [] },
+      listen: true,
+      onBuilt: (made) => {
+        built = made;
+        machine.abortStart = () => made.stop();
+        machine.id = made.member.memberId;
+        this.#net.registerId(machine.name, machine.id);
+      },
+      onFatal: (error) => {
+        machine.fatal = error;
+        machine.server = undefined;
+        machine.ended = built?.stop().then(() => this.#net.closePort(machine.name));
+      },
+    };
+    const state = (): string => `${machine.name} to start: ${stateOf(built)}; its last warnings: ${log.toString()}`;
+    const start = asMember({ net: this.#net, name: machine.name }, () => startServer(parts));
+    const server = await withTimeout(startMs, state, start).catch(async (error: unknown) => {
+      const { abortStart } = machine;
+      machine.abortStart = undefined;
+      if (error instanceof DrillTimeoutError) await abortStart?.();
+      await this.#net.closePort(machine.name);
+      throw error;
+    });
+    machine.abortStart = undefined;
+    if (machine.fatal === undefined) machine.server = server;
+    machine.hasData = true;
+    return server;
+  }
+
+  /** As `tsetcd server --join` does it. */
+  async join(machine: Machine, at: Machine): Promise<RunningServer> {
+    const user = this.options.users ? ['--join-user=root'] : [];
+    const config = this.#config(machine, [`--join=${at.clientUrl}`, ...user]);
+    if (config.join === undefined) throw new Error('--join is not understood');
+    const joining = { ...config, join: config.join };
+    const options = {
+      config: joining,
+      log: silentLog,
+      clock: processClock,
+      clientOptions: () => joinClientOptions(joining, { TSETCD_JOIN_PASSWORD: rootPassword }),
+    };
+    machine.program = 'tsetcd';
+    const server = await this.#run(machine, await joinCluster(options));
+    requestPromotionToVoter(server, silentLog);
+    return server;
+  }
+
+  async stop(machine: Machine): Promise<void> {
+    const { server, abortStart } = machine;
+    machine.server = undefined;
+    const stopped = async (): Promise<void> => {
+      await (server === undefined ? abortStart?.() : server.stop());
+      await machine.ended;
+    };
+    await withTimeout(stopMs, () => `${machine.name} to stop`, stopped());
+    await this.#net.closePort(machine.name);
+  }
+
+  /** Its clients still reach it. */
+  cut(machine: Machine): void {
+    machine.cut = true;
+    for (const other of this.machines) {
+      if (other === machine) continue;
+      this.#net.cut(machine.name, other.name);
+      this.#net.cut(other.name, machine.name);
+    }
+  }
+
+  heal(): void {
+    for (const machine of this.machines) machine.cut = false;
+    this.#net.heal();
+  }
+
+  loseData(machine: Machine): void {
+    machine.hasData = false;
+    rmSync(machine.dir, { recursive: true, force: true });
+  }
+
+  client(machines: readonly Machine[] = this.up): Client {
+    const login = this.options.users ? { username: 'root', password: rootPassword } : {};
+    const files = this.#certificates;
+    const tls =
+      files === undefined
+        ? undefined
+        : loadTlsFromFiles({ caFile: files.caFile, certFile: files.client.certFile, keyFile: files.client.keyFile });
+    return new Client({
+      endpoints: machines.map((s) => s.clientUrl),
+      requestTimeoutMs: 20_000,
+      connect: connectHttp2,
+      tls,
+      ...login,
+    });
+  }
+
+  get up(): Machine[] {
+    return this.machines.filter((s) => s.server !== undefined);
+  }
+
+  /** The leader that most follow. */
+  get leader(): Machine | undefined {
+    return this.up.find((s) => !s.cut && s.server?.member.isLeader === true);
+  }
+
+  /** Whether it belongs to the cluster, as far as the leader knows. */
+  isMember(machine: Machine): boolean {
+    return this.leader?.server?.member.cluster.members().some((m) => m.id === machine.id) === true;
+  }
+
+  /** `running`: voters that run and are reached by the others. `fit`: those of them that follow the leader, which few do while it hands over. */
+  get health(): {
+    readonly voters: number;
+    readonly running: readonly Machine[];
+    readonly fit: readonly Machine[];
+    readonly spare: number;
+  } {
+    const { leader } = this;
+    const members = (leader ?? this.up[0])?.server?.member.cluster.members() ?? [];
+    const voters = members.filter((m) => !m.isLearner);
+    const running = this.up.filter((s) => !s.cut && voters.some((v) => v.id === s.id));
+    const fit = running.filter((s) => leader === undefined || s.server?.member.leader === leader.id);
+    return { voters: voters.length, running, fit, spare: fit.length - (Math.floor(voters.length / 2) + 1) };
+  }
+
+  /** Asks those that do not live in this process. */
+  async refresh(): Promise<void> {
+    await Promise.all(this.up.map(({ server }) => server?.refresh?.()));
+  }
+
+  /** Waits until as many as can follow one leader, or `settleMs`. */
+  async settled(spare?: number): Promise<void> {
+    await this.refresh();
+    const end = performance.now() + settleMs;
+    while (performance.now() < end) {
+      const { health, leader } = this;
+      const members = leader?.server?.member.cluster.members() ?? [];
+      // A member that was removed counts, since it has yet to end.
+      const able = this.up.filter((s) => !s.cut && !members.some((m) => m.id === s.id && m.isLearner));
+      const isDone =
+        spare === undefined ? leader !== undefined && health.fit.length >= able.length : health.spare >= spare;
+      if (isDone || (spare === undefined && able.length <= health.voters / 2)) return;
+      await sleep(50);
+    }
+  }
+
+  /** Waits until the members know who is away, or `settleMs`: nobody can ask them about it before. */
+  async waitForFailureDetection(): Promise<void> {
+    const away = this.machines.filter((s) => s.id !== 0n && (s.cut || s.server === undefined));
+    const others = this.up.filter((s) => !s.cut);
+    const isKnown = (): boolean =>
+      this.up.every((s) => !s.cut || s.server?.member.leader === 0n) &&
+      others.every(({ server }) => {
+        const text = server?.metrics.registry.text() ?? '';
+        return away.every(
+          (s) => !new RegExp(`^etcd_network_active_peers{.*Remote="${s.id.toString(16)}"} 1`, 'm').test(text),
+        );
+      });
+    for (const end = performance.now() + settleMs; !isKnown() && performance.now() < end;) await sleep(200);
+  }
+
+  async close(): Promise<void> {
+    this.heal();
+    for (const balancer of this.#balancers) balancer.close();
+    await Promise.all(this.machines.map((s) => this.stop(s)));
+    await this.#net.close();
+    rmSync(this.dir, { recursive: true, force: true });
+  }
+}

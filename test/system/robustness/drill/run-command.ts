@@ -1,0 +1,146 @@
+/** How operators type: at which members, with or without their login, and whether they are interrupted. */
+import { spawn } from 'node:child_process';
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { runCli, type CliResult } from '../../../support/command-line.ts';
+import type { RunResult } from '../../../support/member.ts';
+import { rootPassword, type Machine, type DrillCluster } from './drill-cluster.ts';
+
+/** A whole number below `n`. */
+export type RandomInt = (n: number) => number;
+
+export interface DrillContext {
+  readonly cluster: DrillCluster;
+  readonly randomInt: RandomInt;
+  /** Keys that were acknowledged so far. */
+  readonly acknowledged: ReadonlySet<string>;
+  /** Waits for so many more of them, if the cluster takes any. */
+  readonly waitForWrites: (n: number) => Promise<void>;
+  /** Notes a step, for the report of a failure. */
+  readonly note: (text: string) => void;
+}
+
+/** What a command leaves for the general checks. */
+export interface Outcome {
+  /** Members that the command was told to end. */
+  readonly mayStop?: readonly Machine[];
+  /** The cluster may be left with fewer members to spare: the operator was told so and went on. */
+  readonly mayReduceTolerance?: boolean;
+  /** What was wrong with the answer itself. */
+  readonly fault?: string | undefined;
+}
+
+/** A command that is interrupted later than that has mostly ended. */
+const interruptedMsMax = 8000;
+
+export type OperatorAction = (context: DrillContext) => Promise<Outcome>;
+
+export const pick = <T>(randomInt: RandomInt, from: readonly T[]): T => from[randomInt(from.length)] as T;
+export const names = (machines: readonly Machine[]): string => machines.map((s) => s.name).join(',');
+export const shuffled = <T>(randomInt: RandomInt, from: readonly T[]): T[] =>
+  from
+    .map((item) => ({ item, at: randomInt(1_000_000) }))
+    .sort((a, b) => a.at - b.at)
+    .map(({ item }) => item);
+
+export interface CommandOptions {
+  readonly at?: readonly Machine[];
+  /** The address that leads to them, in place of their own. */
+  readonly through?: string | undefined;
+  /** Answers a question at a terminal. */
+  readonly answer?: string;
+  readonly isProtected?: boolean;
+  /** Without the login and the certificate that the cluster wants. */
+  readonly anonymous?: boolean;
+  /** The password is not on the command line, but in a file. */
+  readonly passwordFile?: boolean;
+}
+
+export function environment(
+  { cluster }: DrillContext,
+  { at = cluster.up, through, isProtected = false, anonymous = false, passwordFile = false }: CommandOptions,
+): NodeJS.ProcessEnv {
+  // Never none: a command would ask its default endpoint, which is not of this drill.
+  const endpoints = through ?? (at.length === 0 ? cluster.machines : at).map((s) => s.clientUrl).join(',');
+  const home = join(cluster.dir, 'home');
+  if (isProtected) {
+    mkdirSync(join(home, '.config/tsetcd'), { recursive: true });
+    const contexts = { contexts: { prod: { protected: true, endpoints } } };
+    writeFileSync(join(home, '.config/tsetcd/contexts.json'), JSON.stringify(contexts), { mode: 0o600 });
+  }
+  const file = join(cluster.dir, 'password');
+  if (passwordFile) writeFileSync(file, rootPassword, { mode: 0o600 });
+  const named = passwordFile
+    ? { ETCDCTL_USER: 'root', ETCDCTL_PASSWORD_FILE: file }
+    : { ETCDCTL_USER: `root:${rootPassword}` };
+  const login = cluster.options.users && !anonymous ? named : {};
+  const files = cluster.certificates;
+  const own =
+    anonymous || files === undefined ? {} : { ETCDCTL_CERT: files.client.certFile, ETCDCTL_KEY: files.client.keyFile };
+  const tls = files === undefined ? {} : { ETCDCTL_CACERT: files.caFile, ...own };
+  return { HOME: isProtected ? home : join(cluster.dir, 'stranger'), ETCDCTL_ENDPOINTS: endpoints, ...login, ...tls };
+}
+
+export async function runCommand(
+  context: DrillContext,
+  words: readonly string[],
+  options: CommandOptions = {},
+): Promise<CliResult> {
+  const env = environment(context, options);
+  const at = names(options.at ?? context.cluster.up);
+  const way = options.through === undefined ? '' : ', through a load balancer';
+  context.note(
+    `${words.join(' ')}${at === '' ? '' : `, asked: ${at}${way}`}${options.anonymous === true ? ', without login and certificate' : ''}`,
+  );
+  const result = await runCli(words, {
+    env,
+    ...(options.answer === undefined ? {} : { terminal: true, stdin: `${options.answer}\n` }),
+  });
+  context.note(
+    `  exit ${result.code}: ${`${result.stdout.trimEnd()}\n${result.stderr.trimEnd()}`.trim().replaceAll('\n', '\n    ')}`,
+  );
+  return result;
+}
+
+/** The operator forgets the login now and then, and asks one member or all. */
+export function randomCommandOptions({ cluster, randomInt }: DrillContext): CommandOptions {
+  const up = shuffled(randomInt, cluster.up);
+  return { at: randomInt(3) === 0 ? up.slice(0, 1) : up, anonymous: randomInt(6) === 0 };
+}
+
+/** A command under way. */
+export interface RunningCommand {
+  readonly stdout: string;
+  readonly stderr: string;
+  readonly done: Promise<RunResult>;
+}
+
+/** Types a line that is interrupted after some time, unless it has ended: by Ctrl-C, or by the end of its process. */
+export function runAndInterrupt(
+  context: DrillContext,
+  words: readonly string[],
+  options: CommandOptions = {},
+): RunningCommand {
+  const signal = context.randomInt(2) === 0 ? 'SIGINT' : 'SIGKILL';
+  const ms = context.randomInt(interruptedMsMax);
+  context.note(`${words.join(' ')}, ended with ${signal} after ${ms} ms`);
+  const child = spawn(process.execPath, [process.argv[1] ?? '', ...words], {
+    env: { PATH: process.env['PATH'], NO_COLOR: '1', TERM: 'dumb', ...environment(context, options) },
+    stdio: ['ignore', 'pipe', 'pipe'],
+  });
+  const typed = { stdout: '', stderr: '' };
+  child.stdout.setEncoding('utf8').on('data', (text: string) => (typed.stdout += text));
+  child.stderr.setEncoding('utf8').on('data', (text: string) => (typed.stderr += text));
+  const timer = setTimeout(() => child.kill(signal), ms);
+  const done = new Promise<RunResult>((resolve, reject) => {
+    child.once('error', reject);
+    child.once('close', (code) => {
+      clearTimeout(timer);
+      context.note(
+        `  ${code === null ? 'ended' : `exit ${code}`}: ${`${typed.stdout}${typed.stderr}`.trim().replaceAll('\n', '\n    ')}`,
+      );
+      resolve({ code, ...typed });
+    });
+  });
+  return Object.assign(typed, { done });
+}

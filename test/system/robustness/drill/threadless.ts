@@ -1,0 +1,29 @@
+/** Parts of a member that start no thread of their own: a drill starts several members a second, and has no use for their speed. */
+import type { DiskThread } from '../../../../src/base/disk.ts';
+import { runPasswordJob } from '../../../../src/host/password-jobs.ts';
+import { RealDisk } from '../../../../src/host/disk/real-disk.ts';
+import type { PasswordHasher } from '../../../../src/server/auth/password-hasher.ts';
+
+/** Node's own few threads do the writing of all members. */
+export class ThreadlessDisk extends RealDisk {
+  constructor() {
+    super({ unsafeNoFsync: true });
+  }
+
+  override thread(name: string): DiskThread {
+    return super.thread(name, false);
+  }
+}
+
+/** For passwords of the lowest cost, which take a millisecond or two. */
+export const threadlessHasher: PasswordHasher = {
+  hash(password, cost, done) {
+    const { failure, hash } = runPasswordJob({ id: 0, kind: 'hash', password, cost });
+    setImmediate(done, failure, hash);
+  },
+  compare(password, hash, done) {
+    const { failure, matches } = runPasswordJob({ id: 0, kind: 'compare', password, hash });
+    setImmediate(done, failure, matches);
+  },
+  close: () => undefined,
+};

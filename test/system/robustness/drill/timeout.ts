@@ -1,0 +1,16 @@
+/** Limits for everything that a drill waits for: one that hangs would stop all later ones without a word. */
+
+export class DrillTimeoutError extends Error {}
+
+/** Waits for `ms` at most. `what` is read when the time is over, so that it can tell the state of things by then. */
+export async function withTimeout<T>(ms: number, what: () => string, wait: Promise<T>): Promise<T> {
+  let timer: NodeJS.Timeout | undefined;
+  const limit = new Promise<never>((_, reject) => {
+    timer = setTimeout(() => reject(new DrillTimeoutError(`${ms / 1000} s were not enough for ${what()}`)), ms);
+  });
+  try {
+    return await Promise.race([wait, limit]);
+  } finally {
+    clearTimeout(timer);
+  }
+}

@@ -1,0 +1,33 @@
+/** What functions of the command line write that are called by themselves. */
+import fs from 'node:fs';
+import { stubModule } from '../../support/command-line.ts';
+
+export interface CapturedOutput {
+  /** So far, on standard output. */
+  readonly out: string;
+  readonly err: string;
+  /** From now on it goes where it went before. */
+  restore(): void;
+}
+
+/** Catches what is written to standard output and error. */
+export function captureOutput(): CapturedOutput {
+  const texts = { 1: '', 2: '' };
+  const { writeSync } = fs;
+  const restore = stubModule(fs, {
+    writeSync: ((fd: number, bytes: Uint8Array, from: number = 0, ...rest: number[]) => {
+      if (fd !== 1 && fd !== 2) return writeSync(fd, bytes, from, ...rest);
+      texts[fd] += Buffer.from(bytes.subarray(from)).toString();
+      return bytes.length - from;
+    }) as typeof writeSync,
+  });
+  return {
+    get out() {
+      return texts[1];
+    },
+    get err() {
+      return texts[2];
+    },
+    restore,
+  };
+}
