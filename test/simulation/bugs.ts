@@ -1,6 +1,6 @@
 /**
- * Known mistakes, to test the tester: each is put on through a seam that only a simulation has (a disk around the disk, a method of a running
- * member replaced), and each must be found. None of them can be switched on in a server.
+ * Known bugs that the simulator must detect. Each is injected by wrapping a disk or replacing a method of a running
+ * member, so none can be enabled in a real server.
  */
 import {
   DiskError,

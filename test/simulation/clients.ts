@@ -1,4 +1,6 @@
-/** Clients: one request at a time each, over links of their own, checked against the model the moment the answer comes. */
+/**
+ * Simulated clients. Each sends one request at a time over its own links, and checks the response against the model.
+ */
 import type { PutRequest, RangeRequest, RequestOp, TxnRequest } from '../../src/api/gen/etcdserverpb.ts';
 import { Compare_CompareResult, Compare_CompareTarget } from '../../src/api/gen/etcdserverpb.ts';
 import { KV, type MethodDef } from '../../src/api/gen/methods.ts';

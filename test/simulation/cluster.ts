@@ -1,4 +1,4 @@
-/** Machines on one network, the oracle that watches them, and what the faults of a schedule do to them. */
+/** The simulated cluster: its machines, network and oracle, and the handling of crashes and removals. */
 import { DiskError } from '../../src/base/disk.ts';
 import type { Disk } from '../../src/base/disk.ts';
 import { type FailpointController, setFailpoints } from '../../src/base/failpoint.ts';

@@ -1,4 +1,4 @@
-/** A disk around another: what a known mistake changes of it is overridden. */
+/** A disk that delegates to another. Injected bugs override individual methods. */
 import type { Disk, DiskFile, DiskLock, DiskStat, DiskThread, FileOpenOptions } from '../../src/base/disk.ts';
 
 export class DiskWrapper implements Disk {

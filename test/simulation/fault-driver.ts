@@ -1,4 +1,4 @@
-/** Lets the faults of a plan strike, and in the end takes all of them back. */
+/** Injects the faults of a plan, and heals them all at the end. */
 import type { Cluster } from './cluster.ts';
 import { ExclusiveFaults, nonEssentialFiles, injectNewerFormat, loseIndex, touchDatabase } from './restart-faults.ts';
 import type { Fault } from './knobs.ts';

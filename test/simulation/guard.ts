@@ -1,4 +1,4 @@
-/** While a simulation runs, nobody may look at the real time or at real chance. */
+/** Detects any use of real time or real randomness during a simulation. */
 
 const fakes = [
   [globalThis, 'setTimeout'],

@@ -1,4 +1,6 @@
-/** What a seed decides before the run: sizes, speeds, which faults there are, and when each strikes. A plan is plain data, so that it can be shrunk. */
+/**
+ * Generates a plan from a seed: sizes, speeds and the fault schedule. A plan is plain data, so that it can be shrunk.
+ */
 import type { SeededRandom } from '../../src/base/random.ts';
 import { SeededRandom as Seeded } from '../../src/base/random.ts';
 import type { LinkFaults } from './network.ts';

@@ -1,4 +1,4 @@
-/** Leases: clients that hold them, and the rule that none ends before its time (G-L-1 … G-L-6). */
+/** Clients that hold leases, and the check that no lease expires early (G-L-1 … G-L-6). */
 import type { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '../../src/api/gen/etcdserverpb.ts';
 import { Lease } from '../../src/api/gen/methods.ts';
 import type { Caller } from './clients.ts';

@@ -1,4 +1,6 @@
-/** A machine of the cluster: a disk that lasts, a clock, and at times a process: the real server on simulated seams. */
+/**
+ * A simulated machine: a persistent disk, a clock, and a process that runs the real server on simulated dependencies.
+ */
 import { SeededRandom } from '../../src/base/random.ts';
 import type { Disk } from '../../src/base/disk.ts';
 import { DiskError } from '../../src/base/disk.ts';

@@ -1,6 +1,6 @@
 /**
- * What a store should do, said as simply as can be: every committed request is replayed here once, in the order of the log, and every version of
- * every key is kept, so that the state at any revision can be asked for.
+ * The reference model of the store. It replays every committed request in log order and keeps every version of every
+ * key, so the state at any revision can be queried.
  */
 import {
   type Compare,

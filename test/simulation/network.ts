@@ -1,4 +1,4 @@
-/** Links between machines, each direction for itself: delay, loss, duplicates, order, cuts. */
+/** One-way links between machines, with delay, loss, duplication, reordering and partitions. */
 import type { SeededRandom } from '../../src/base/random.ts';
 import type { World } from './world.ts';
 

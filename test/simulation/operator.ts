@@ -1,4 +1,4 @@
-/** Who runs the cluster: adds machines, promotes and removes members, moves the leader, defragments. Does so one thing after the other. */
+/** A simulated operator who adds, promotes and removes members, moves the leader and defragments, one at a time. */
 import { Cluster as ClusterRpc, Maintenance } from '../../src/api/gen/methods.ts';
 import { Code } from '../../src/api/status.ts';
 import { Caller } from './clients.ts';

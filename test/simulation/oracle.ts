@@ -1,6 +1,6 @@
 /**
- * What must hold, looked at after every event of a process: raft's safety, that promises given to others outlive a crash, that members do the
- * same at the same index, and that this is what the model does.
+ * Checks invariants after every event of a process: raft's safety properties hold, acknowledged state survives a crash,
+ * and all members produce the model's result at each index.
  */
 import { AlarmRequest_AlarmAction, InternalRaftRequest } from '../../src/api/gen/etcdserverpb.ts';
 import { ConfChangeCodec } from '../../src/api/gen/raftpb.ts';

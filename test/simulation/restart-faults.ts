@@ -1,7 +1,7 @@
 /**
- * Machines that come back other than they went: without their index, with a store of a newer program, with a database file that somebody else has
- * written to, without any data, with an older copy of it. The first three must serve as if nothing had happened (the second once its program is back);
- * the last two have forgotten what they acknowledged, and must stop before that costs anything.
+ * Faults that change a machine's data before it restarts. After a lost index, a store in a newer format (once the newer
+ * program is back) or an externally modified database file, the member must serve normally. With no data or an older
+ * copy, it has lost acknowledged writes and must stop before that does harm.
  */
 import { resolveDataDirPaths } from '../../src/server/bootstrap/data-dir.ts';
 import { replaceByPlaceholder } from '../../src/server/bootstrap/database-file.ts';

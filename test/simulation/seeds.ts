@@ -1,4 +1,7 @@
-/** Seeds as tests: no rule is broken, and each run twice gives the same. The two files that use this are one, for two cores. */
+/**
+ * Runs fixed seeds as tests: invariants hold, and runs are deterministic. Two test files split the seeds to use two
+ * cores.
+ */
 import { expect, it } from 'vitest';
 import { generatePlan } from './knobs.ts';
 import { runSimulation } from './simulation.ts';

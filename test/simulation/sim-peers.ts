@@ -1,4 +1,4 @@
-/** A member's side towards its peers on the simulated network: what the peer room does over HTTP, with its answers and its ways to fail. */
+/** The peer transport on the simulated network, with the responses and failure modes of the HTTP transport. */
 import { MessageCodec } from '../../src/api/gen/raftpb.ts';
 import { silentLog } from '../../src/base/log.ts';
 import { errors, type Status } from '../../src/api/status.ts';

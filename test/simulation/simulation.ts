@@ -1,4 +1,4 @@
-/** One run: a cluster, its clients and its faults, from a plan; then everything is healed and must come to agree. */
+/** Runs one plan with its cluster, clients and faults, then heals all faults and checks that the members converge. */
 import type { Bug } from './cluster.ts';
 import { Cluster } from './cluster.ts';
 import { Caller, History, KvClient } from './clients.ts';

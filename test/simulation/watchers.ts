@@ -1,4 +1,7 @@
-/** Watchers, each with the rules of its stream: ordered, unique, whole revisions, nothing left out, marks that keep their word. */
+/**
+ * Watch clients. They check that events are ordered, unique, complete and atomic per revision, and that progress
+ * notifications are correct.
+ */
 import type { WatchCreateRequest, WatchRequest, WatchResponse } from '../../src/api/gen/etcdserverpb.ts';
 import type { Event } from '../../src/api/gen/mvccpb.ts';
 import { Watch } from '../../src/api/gen/methods.ts';

@@ -1,4 +1,4 @@
-/** A member in the process of the tests, in memory, for tests that need no other. */
+/** Test hooks that start and close a single in-memory member. */
 import { afterAll, afterEach, beforeAll, beforeEach } from 'vitest';
 import { type EmbeddedMember, startMember, type StartMemberOptions } from '../../src/server/embed.ts';
 

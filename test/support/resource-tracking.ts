@@ -1,6 +1,4 @@
-/**
- * A clock and a disk that know which of their timers, files, locks and threads are still in use.
- */
+/** A clock and a disk that track their active timers, open files, locks and threads. */
 import type { Clock, Timer } from '../../src/base/clock.ts';
 import type { DiskFile, DiskLock, DiskThread, FileOpenOptions } from '../../src/base/disk.ts';
 import { RealClock } from '../../src/host/real-clock.ts';

@@ -1,4 +1,4 @@
-/** Measures processes and directories with the system's figures. */
+/** Measures the memory and file descriptors of processes, and the disk usage of directories. */
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 

@@ -1,4 +1,4 @@
-/** What tests leave behind. `teardown-setup.ts` ends it after each test or test file, the newest first. */
+/** Registers teardown callbacks. `teardown-setup.ts` runs them after each test or test file, newest first. */
 const leftByFile = new Set<() => unknown>();
 /** Undefined between tests, and in the hooks that run once for a file. */
 let leftByTest: (() => unknown)[] | undefined;

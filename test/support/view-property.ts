@@ -1,4 +1,7 @@
-/** Views beside random writes, compactions and faults: whatever a view shows must be the store's content at the view's revision. */
+/**
+ * A property test: under random writes, compactions and faults, a view equals the store's content at the view's
+ * revision.
+ */
 import { isDeepStrictEqual } from 'node:util';
 import { expect } from 'vitest';
 import { type Client, op, type View } from '../../src/client/index.ts';

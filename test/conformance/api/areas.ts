@@ -1,4 +1,4 @@
-// Turns an area's recordings into tests: one server a scenario.
+// Turns an area's recorded scenarios into tests, with one server per scenario.
 import { describe, it } from 'vitest';
 import { loadArea } from './corpus.ts';
 import { replay } from './replay.ts';

@@ -1,5 +1,5 @@
-// The recorded scenarios: their types, and the way between their JSON and protobuf messages. The schema is the recorded one, read by
-// protobufjs, so that nothing of the code under test takes part in encoding and decoding.
+// Types of the recorded scenarios, and conversion between their JSON and protobuf messages. protobufjs reads the
+// recorded schema, so the code under test takes no part in encoding and decoding.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import protobuf from 'protobufjs';

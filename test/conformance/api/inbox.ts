@@ -1,4 +1,4 @@
-// Messages of one open stream that wait to be looked at, and the view of watch messages that leaves batching free.
+// Buffers the messages of an open stream, and normalizes watch messages so that batching does not affect comparisons.
 import { isObject, type Json, type JsonObject } from './corpus.ts';
 
 export interface EndStatus {

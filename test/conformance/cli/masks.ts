@@ -1,4 +1,4 @@
-/** What differs from run to run is replaced on both sides before outputs are compared: the list of FORMAT.md, point 2. */
+/** Masks values that vary between runs before outputs are compared. FORMAT.md, point 2, lists them. */
 
 type Replace = readonly [RegExp, string | ((...groups: string[]) => string)];
 

@@ -1,4 +1,4 @@
-/** Runs one recorded scenario: members, command lines, and what each of them must have said. */
+/** Runs one recorded scenario: starts its members, runs its commands, and compares their output with the recording. */
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import {
   cpSync,

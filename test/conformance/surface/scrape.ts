@@ -1,4 +1,4 @@
-/** Prometheus text, read back; and the selectors of a PromQL expression, evaluated against it. */
+/** Parses the Prometheus text format, and evaluates PromQL selectors against it. */
 export interface Sample {
   readonly name: string;
   readonly labels: Readonly<Record<string, string>>;

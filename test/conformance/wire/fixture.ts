@@ -1,4 +1,4 @@
-// Handlers that show every side of a call, and the server and the channels that carry them.
+// A gRPC test server with handlers for every kind of call and outcome, and channels that connect to it.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-// HTTP/2 by hand: frames out, frames in, and a socket that exists in memory only.
+// Builds and parses raw HTTP/2 frames, and provides an in-memory socket.
 import { EventEmitter } from 'node:events';
 import type { Duplex } from 'node:stream';
 import { hpackHuffmanCode } from '../../../src/wire/h2/hpack-tables.ts';

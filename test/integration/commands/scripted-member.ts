@@ -1,4 +1,4 @@
-/** A member whose answers a test gives and may change at any time: gRPC and HTTP on one port of 127.0.0.1. */
+/** A fake member whose responses a test can set at any time. It serves gRPC and HTTP on one port of 127.0.0.1. */
 import { Auth, Cluster, KV, Lease, Maintenance, type MethodDef, Watch } from '../../../src/api/gen/methods.ts';
 import { Backup, History } from '../../../src/api/gen/tsetcdpb.ts';
 import type { MessageInit } from '../../../src/api/proto-io.ts';

@@ -1,4 +1,4 @@
-/** The console as a browser reaches it, without a network: requests are objects, the cluster is a member in this process. */
+/** Sends browser-like requests to the console without a network. The cluster is an in-process member. */
 import { type ClusterAccess } from '../../../src/console/access.ts';
 import { WebConsole, type ConsoleOptions } from '../../../src/console/console.ts';
 import type { ConsoleParams, ConsoleResponse, ConsoleMethodName } from '../../../src/console/protocol.ts';

@@ -1,4 +1,4 @@
-/** Ports where a test decides about each connection, and HTTP/2 servers that say what it wants: by node:http2, or frame by frame. */
+/** Listeners whose connections a test handles one by one, and scripted HTTP/2 servers (node:http2 or raw frames). */
 import { createServer as createHttp2Server, type ServerHttp2Session, type ServerHttp2Stream } from 'node:http2';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { Http2Flag, Http2FrameType } from '../../../src/wire/h2/frames.ts';

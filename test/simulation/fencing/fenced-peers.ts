@@ -1,4 +1,4 @@
-/** The simulated transport with all that fencing asks of peers. Members are found by address, since ids repeat. */
+/** The simulated transport, extended with fencing's peer requests. Members are found by address, since IDs repeat. */
 import type { MemberId, Message } from '../../../src/raft/types.ts';
 import type { PeerKvHash } from '../../../src/server/consensus/peer-transport.ts';
 import { toPeerKvHash } from '../../../src/server/consensus/peer-transport.ts';

@@ -1,4 +1,4 @@
-/** What an accident does to a simulated cluster, and what must hold meanwhile. The seed decides roles, delays and sizes. */
+/** Cluster operations and invariant checks for the fencing scenarios. The seed determines roles, delays and sizes. */
 import { Cluster as ClusterRpc, KV, Maintenance } from '../../../src/api/gen/methods.ts';
 import { utf8Bytes, utf8Text } from '../../../src/base/bytes.ts';
 import { silentLog } from '../../../src/base/log.ts';

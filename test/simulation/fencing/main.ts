@@ -1,4 +1,4 @@
-/** Runs the accidents: each seed has one, in turn. */
+/** Runs the fencing scenarios in rotation, one per seed. */
 import { rules } from '../../../src/server/fencing/decide.ts';
 import { guardGlobals } from '../guard.ts';
 import { fencingScenarios } from './scenarios.ts';

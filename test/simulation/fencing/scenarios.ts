@@ -1,4 +1,4 @@
-/** Emptied, copied, restored and forced members. Each accident says who must serve which keys afterwards. */
+/** Scenarios with wiped, copied, restored and forced members. Each checks which members serve which keys afterwards. */
 import type { Machine } from '../machine.ts';
 import type { FencingHarness } from './harness.ts';
 

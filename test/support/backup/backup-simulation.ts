@@ -1,8 +1,7 @@
 /**
- * Simulates clusters, machines and places for backups, with random events from a seed. Checks them
- * against a simple model of what must be restorable: if a state of a store was backed up to a
- * place, the place keeps that backup, or one of a later state of the same history, forever. The real
- * recorder writes the changes and reloads its credentials, and each restore is started as a real
+ * Simulates clusters, machines and backup locations with seeded random events, and checks them against a model of what
+ * must be restorable: once a state is backed up, the location always keeps that backup or one of a later state of the
+ * same history. The real recorder writes the changes and reloads its credentials, and each restore is started as a real
  * member and written to.
  */
 import { manifestFileName, parseBackupFileName, type Manifest } from '../../../src/backup/catalog.ts';

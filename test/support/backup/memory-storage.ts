@@ -1,6 +1,6 @@
 /**
- * A place for backups in memory, with its own clock. It can run full, refuse deletions, and be left
- * in the middle of a change when a process is killed.
+ * In-memory backup storage with its own clock. It can run out of space, reject deletions, and simulate a process being
+ * killed in the middle of a change.
  */
 import { BackupError } from '../../../src/backup/backup-error.ts';
 import { partialFileSuffix, type BackupStorage, type StorageFileInfo } from '../../../src/backup/storage/storage.ts';

@@ -1,4 +1,4 @@
-/** Asks the restore planner single questions about a catalog. */
+/** Shorthands for querying the restore planner about a catalog. */
 import type { BackupCatalog, Manifest } from '../../../src/backup/catalog.ts';
 import type { StorageFileInfo } from '../../../src/backup/storage/storage.ts';
 import { findHigherRevisionPlan, findDivergedBackup } from '../../../src/backup/restore/restore-advice.ts';

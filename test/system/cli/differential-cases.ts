@@ -1,6 +1,6 @@
 /**
- * Command lines for the comparison with etcd's own tools: not what was recorded, but what somebody who records might think of next. Each
- * scenario runs on members of its own; random ones are made from a seed, so that a difference can be seen again.
+ * Command lines for differential tests against etcd's tools, beyond the recorded ones. Each scenario has its own
+ * members. Random scenarios are seeded, so that a difference can be reproduced.
  */
 import type { Scenario, Step } from '../../conformance/cli/corpus.ts';
 

@@ -1,4 +1,4 @@
-/** A real Chromium before the console of a cluster. */
+/** Drives the console in a real Chromium. */
 import { spawn } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';

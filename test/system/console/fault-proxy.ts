@@ -1,4 +1,4 @@
-/** What lies between a browser, its server and a cluster: connections that are cut, slow, or lost without a word. */
+/** A TCP proxy between browser, console and cluster that can close, delay or silently drop connections. */
 import { type AddressInfo, connect as dial, type Server, type Socket } from 'node:net';
 import { sleep } from '../../support/wait.mjs';
 

@@ -1,4 +1,4 @@
-/** A member with a console, and pages of a browser before it, for the tests of one `describe`. */
+/** A member, its console and browser pages, shared by the tests of one `describe`. */
 import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, expect } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.ts';

@@ -1,6 +1,9 @@
-// The console before a million keys, by hand: `npm run build`, then `node test/system/console/million-keys.mjs [--kind etcd] [--minutes 10]`. Prints how long the first
-// view, the opening of a folder of 100,000 keys, 1 MB of JSON and a key in its editor take. Then a thousand changes a second come in, every tenth below a prefix that the view Live watches:
-// prints the page's memory, and how many of the watched changes the page has shown.
+// Measures the console with a million keys. Run `npm run build`, then
+// `node test/system/console/million-keys.mjs [--kind etcd] [--minutes 10]`.
+//
+// Prints the time to show the first view, a prefix with 100,000 keys, 1 MB of JSON and a key in the editor. Then writes
+// 1,000 changes per second, a tenth of them under a prefix that the Live view watches, and prints the page's memory use
+// and how many of the watched changes it showed.
 import { spawn } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,4 +1,4 @@
-/** The code blocks of a page of the documentation, as its readers type them. */
+/** Extracts the code blocks of a documentation page. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { repoRoot } from '../../support/member.ts';

@@ -1,4 +1,4 @@
-/** The programs of a page, put together: the first one's names are known to those behind it, as the reader has typed them by then. */
+/** Joins a page's code blocks into one program, so that later blocks can use the first block's declarations. */
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';

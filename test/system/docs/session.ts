@@ -1,6 +1,6 @@
 /**
- * A shell in which a page's commands are typed one after the other, in a folder of its own. Addresses keep their host, which must be this machine, and
- * get a free port each; output is told with the ports of the page again.
+ * A shell that runs a page's commands in order, in its own directory. Addresses must be local, and each gets a free
+ * port. In the output, these ports are mapped back to the page's.
  */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';

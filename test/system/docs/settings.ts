@@ -1,4 +1,4 @@
-/** What this machine has in place of what a page names, and which commands other tests type. */
+/** Per-page settings: local substitutes for what a page names, and the commands that other tests cover. */
 export interface PageSettings {
   /** Text of the page, and what stands for it here. */
   readonly substitutions?: Readonly<Record<string, string>>;

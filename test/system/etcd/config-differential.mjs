@@ -1,10 +1,10 @@
 #!/usr/bin/env node
-// Command lines, variables and config files, good and bad, to a real etcd and to tsetcd: does it start, with which exit code and words does it
-// refuse.
+// Gives valid and invalid flags, variables and config files to etcd and tsetcd, and compares whether they start, their
+// exit codes and their error messages.
 //
 //     node test/system/etcd/config-differential.mjs [--only TEXT]
 //
-// Ends with status 1 when one differs.
+// Exits with status 1 on a difference.
 import { spawn } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';

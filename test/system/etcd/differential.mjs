@@ -1,10 +1,11 @@
 #!/usr/bin/env node
-// The same random calls to a real etcd and to tsetcd; every answer is compared as a whole. A seed replays a run.
+// Sends the same seeded random calls to etcd and tsetcd, and compares the complete responses.
 //
 //     node test/system/etcd/differential.mjs [--seed N] [--runs N] [--steps N] [--reports N] [--only data|lives|cluster|auth|session|gateway]
 //
-// `lives`: our member has a store cut small, and is killed or stopped every few calls; it may lose its index. `cluster`: three members of ours answer as one,
-// and come back by snapshots. Each run has servers of its own. Ends with status 1 at the first run that differs, after saying where.
+// `lives`: tsetcd runs with small store limits, is killed or stopped every few calls, and may lose its index.
+// `cluster`: three tsetcd members act as one target, and catch up by snapshots.
+// Each run has its own servers. At the first run that differs, prints the difference and exits with status 1.
 import { parseArgs } from 'node:util';
 import { sleep } from '../../support/wait.mjs';
 import { authRun } from './differential/auth-run.mjs';

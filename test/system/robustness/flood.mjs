@@ -1,4 +1,5 @@
-// A client that speaks HTTP/2 in raw frames and means no good: node flood.mjs PORT CLASS SECONDS [CONNECTIONS]. Prints what it did as JSON.
+// A misbehaving client that sends raw HTTP/2 frames, and prints a JSON summary:
+// `node flood.mjs PORT CLASS SECONDS [CONNECTIONS]`.
 import { connect } from 'node:net';
 
 const [port, kind, seconds, connections = '4'] = process.argv.slice(2);

@@ -1,6 +1,6 @@
 /**
- * A member's writes by revision, and a second member in memory that gets the same ones: whatever happened to the first, both must hash to
- * the same.
+ * Records a member's writes by revision and replays them on an in-memory member. Both must have the same hash, whatever
+ * faults the first one had.
  */
 import { expect } from 'vitest';
 import { type Client, Code, EtcdError, op, rpc, type KeyValue } from '../../../src/client/index.ts';

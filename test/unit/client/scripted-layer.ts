@@ -1,4 +1,4 @@
-/** A connection whose streams the test plays by hand, for the parts of the client that share one stream and resume it. */
+/** A fake connection with test-controlled streams, for the parts of the client that share and resume a stream. */
 import type { MethodDef } from '../../../src/api/gen/methods.ts';
 import type { MessageInit } from '../../../src/api/proto-io.ts';
 import { Code, type Status } from '../../../src/api/status.ts';

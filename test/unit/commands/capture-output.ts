@@ -1,4 +1,4 @@
-/** What functions of the command line write that are called by themselves. */
+/** Captures the stdout and stderr of CLI functions that a test calls directly. */
 import fs from 'node:fs';
 import { stubModule } from '../../support/command-line.ts';
 

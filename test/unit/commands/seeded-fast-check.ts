@@ -1,4 +1,4 @@
-/** fast-check with a fixed seed, so that a failure comes again. */
+/** fast-check with a fixed seed, so that failures are reproducible. */
 import fc from 'fast-check';
 
 fc.configureGlobal({ seed: 20261, numRuns: 300 });

@@ -1,4 +1,4 @@
-/** One raft machine, number 1, whose peers are what the test says. Its disk and its state machine keep up. */
+/** A single raft node with ID 1, whose peers the test plays. Its storage and state machine never lag. */
 import { SeededRandom, type Random } from '../../../src/base/random.ts';
 import { decodeConfChangeEntry } from '../../../src/raft/confchange/codec.ts';
 import type { RaftConfig, StepResult } from '../../../src/raft/machine.ts';

@@ -1,4 +1,4 @@
-/** A proxy in this process before members in this process, and clients of both. */
+/** An in-process proxy in front of in-process members, with clients for both. */
 import { startMember, type EmbeddedMember } from '../../../../src/server/embed.ts';
 import { Client } from '../../../../src/client/client.ts';
 import type { ClientOptions } from '../../../../src/client/options.ts';

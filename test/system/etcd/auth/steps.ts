@@ -1,4 +1,5 @@
-// Requests that auth has a say in, made by chance and sent to several servers alike; what they answer as text that can be compared.
+// Generates random requests that involve auth, sends them to several servers, and normalizes the responses for
+// comparison.
 import { methods, type MethodDef } from '../../../../src/api/gen/methods.ts';
 import { RpcError } from '../../../../src/api/status.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';

@@ -1,4 +1,4 @@
-// What two answers have in common: ids become marks, times may differ by a little.
+// Normalizes and compares responses: IDs become placeholders, and times may differ slightly.
 
 const idFields = new Set(['cluster_id', 'member_id', 'leader', 'memberID']);
 /** Seconds left: measured at two moments. */

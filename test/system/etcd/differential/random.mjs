@@ -1,4 +1,4 @@
-// Seeded choices: a seed names a run.
+// A seeded random number generator, so that runs can be reproduced.
 
 export class Rng {
   #state;

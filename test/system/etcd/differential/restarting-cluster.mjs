@@ -1,4 +1,5 @@
-// Our side of a run with several lives: one member, or three that answer as one. It is disturbed between two calls, so that what a call does is never in doubt.
+// The tsetcd side of a run with restarts: one member, or three that act as one target. Faults are injected between
+// calls, so that no call's outcome is ambiguous.
 import { freePorts } from '../../../support/free-ports.mjs';
 import { ServerProcess } from './servers.mjs';
 import { Target } from './target.mjs';

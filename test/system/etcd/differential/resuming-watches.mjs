@@ -1,4 +1,4 @@
-// Watches on both sides that go on when their member ends: what they have told in the end is compared.
+// Watches on both servers that resume when their member stops. Their accumulated events are compared.
 import { sleep } from '../../../support/wait.mjs';
 
 /** Watches at a time; the oldest makes room. */

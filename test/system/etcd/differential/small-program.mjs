@@ -1,4 +1,4 @@
-// Makes the program of `small-server.ts`. It lies in a folder like the project's own, where it finds the built worker threads.
+// Bundles `small-server.ts` into a directory with the project's layout, where it finds the built worker threads.
 import { mkdirSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { build } from 'esbuild';

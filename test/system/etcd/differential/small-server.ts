@@ -1,5 +1,5 @@
-// `tsetcd server` whose store is cut small, so that a short run goes through many segments, rewrites, checkpoints and merges of key trees. Bundled by
-// `small-program.mjs`.
+// `tsetcd server` with small store limits, so that a short run covers many segments, rewrites, checkpoints and merges
+// of key trees. Bundled by `small-program.mjs`.
 import { runServer } from '../../../../src/commands/server/run.ts';
 import { mvccStoreDefaults } from '../../../../src/server/mvcc/store.ts';
 import { defaultBackendOptions } from '../../../../src/store/revlog/log-backend.ts';

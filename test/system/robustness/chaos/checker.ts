@@ -1,13 +1,13 @@
 /**
- * What a history of requests must be, given the log of what happened (all events by revision, as watches delivered them):
+ * Checks a request history against the event log (all events by revision, as watches delivered them):
  *
- *   1. each acknowledged write is in the log at the revision it was told, with exactly its changes; nothing is there that nobody asked for,
- *      nothing that was refused, and nothing twice
- *   2. revisions agree with real time: what was done before a request began has a smaller revision than what it wrote, and no greater one
- *      than what it read
- *   3. a read shows the state at the revision it was told; a transaction's outcome is right for the state it met
+ *   1. Each acknowledged write is in the log at its reported revision, with exactly its changes. The log has no
+ *      unrequested, rejected or duplicate writes.
+ *   2. Revisions agree with real time: an operation that completed before a request began has a lower revision than
+ *      the request's write, and no higher one than its read.
+ *   3. A read returns the state at its reported revision, and a transaction's outcome matches the state it ran on.
  *
- * Together that is strict serializability: revisions are the order. Reads at one member's own state (`serializable`) need only 3.
+ * Together these give strict serializability, in revision order. `serializable` reads need only 3.
  */
 
 /** A change as a request asks for it; `value` undefined deletes the key. Values are given once only. */

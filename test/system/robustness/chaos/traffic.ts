@@ -1,4 +1,4 @@
-/** Mixed requests of many clients, each with what was asked, when, and what came back. */
+/** Sends mixed requests from many clients, and records each request, its timing and its response. */
 import type { Random } from '../../../../src/base/random.ts';
 import {
   Code,

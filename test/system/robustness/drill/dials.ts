@@ -1,6 +1,6 @@
 /**
- * Which member of this process a connection comes from. Members that talk TLS hide their names from the network between them, so it is told by the way
- * that leads from a member's start to everything that it does later.
+ * Attributes outgoing connections to in-process members by their async context, since TLS hides the sender's name from
+ * the test network.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Socket } from 'node:net';

@@ -1,4 +1,4 @@
-/** Operators ask `doctor`, with any of the ways to log in, and paste what it advises. */
+/** An operator action: runs `doctor` with one of the login methods, then runs the commands it suggests. */
 import { AlarmRequest_AlarmAction as AlarmAction, AlarmType } from '../../../../src/api/gen/etcdserverpb.ts';
 import { Maintenance } from '../../../../src/api/gen/methods.ts';
 import { type OperatorAction, type DrillContext, shuffled, runCommand } from './run-command.ts';

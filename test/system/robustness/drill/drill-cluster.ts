@@ -1,4 +1,7 @@
-/** A cluster whose members live in this process, but for a real etcd, and what can happen to it. It knows the truth about its members: the tests hold commands to it. */
+/**
+ * The drill's cluster and its faults. Members run in this process, except real etcd members. The results of commands
+ * are checked against the members' actual state.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

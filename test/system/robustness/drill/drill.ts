@@ -1,6 +1,7 @@
 /**
- * One drill: a random cluster, an accident or none, then an operator who types commands. After each command no acknowledged write is lost, no member
- * that served has stopped, and the cluster can lose as many members as before, unless the command said so.
+ * One drill: starts a random cluster, may inject a failure, then runs operator commands. After each command, no
+ * acknowledged write is lost, no serving member has stopped, and fault tolerance has not dropped, unless the command
+ * warned about it.
  */
 import { installSocketGuard } from '../../../support/socket-guard.ts';
 import { random } from '../../../support/random.ts';

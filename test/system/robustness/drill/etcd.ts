@@ -1,4 +1,4 @@
-/** A member that is a real etcd, in a process of its own. What the drill wants to know of it is asked for again and again. */
+/** A real etcd member in its own process, whose state the drill polls. */
 import type { ChildProcess } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { get as getPlain } from 'node:http';

@@ -1,7 +1,6 @@
 /**
- * Makes the whole process live faster: timers, monotonic clock, members, clients and commands alike. So a cluster needs a fraction of a second for what takes it
- * seconds, such as being sure that its members are connected, and every timeout keeps its proportion to the others. With a factor below one everybody has
- * more time than the clock says.
+ * Scales the timers and the monotonic clock of the whole process. Members, clients and commands wait less, while all
+ * timeouts keep their proportions. A factor below one slows time down.
  */
 import timers from 'node:timers/promises';
 import { stubModule } from '../../../support/command-line.ts';

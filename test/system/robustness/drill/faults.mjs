@@ -1,10 +1,10 @@
 /**
- * Puts known faults back, one at a time and in the bundle alone, and says which of them the drill finds.
+ * Reintroduces known bugs into the bundle, one at a time, and reports which of them the drill detects.
  *
- *   node test/system/robustness/drill/faults.mjs             all of them
- *   node test/system/robustness/drill/faults.mjs backup join   those whose names begin so
+ *   node test/system/robustness/drill/faults.mjs               all of them
+ *   node test/system/robustness/drill/faults.mjs backup join   those whose names have these prefixes
  *
- * Each is looked for in TSETCD_DRILLS drills (300) from seed TSETCD_SEED (1) on.
+ * Each gets TSETCD_DRILLS drills (300), starting at seed TSETCD_SEED (1).
  */
 import { drills } from './drills.mjs';
 import { faults } from './known-faults.mjs';

@@ -1,8 +1,10 @@
 /**
- * Faults that commands once had, as changes that put them back.
+ * Former bugs in commands, as patches that reintroduce them.
  *
- * `commands`: what the operator types in these drills. `changes`: file, text, what replaces it; each text must be there once. `shows`: what the drill
- * must say, so that it finds the fault for what it is. `gone`: why the fault cannot be put back any more, in place of these three.
+ * - `commands`: the operator commands to run.
+ * - `changes`: file, text and replacement. Each text must occur exactly once.
+ * - `shows`: the violation that the drill must report.
+ * - `gone`: instead of these three, why the bug can no longer be reintroduced.
  */
 export const faults = [
   {

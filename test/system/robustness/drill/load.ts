@@ -1,4 +1,4 @@
-/** A small load of writes while an operator works. What was acknowledged has to be there in the end. */
+/** A light write load during operator commands. Every acknowledged write must exist at the end. */
 import type { Client } from '../../../../src/client/client.ts';
 import { sleep } from '../../../support/wait.mjs';
 import type { Machine, DrillCluster } from './drill-cluster.ts';

@@ -1,4 +1,4 @@
-/** What operators type, with the mistakes that people make, and what must be true of each command's answer. */
+/** Operator actions, including common mistakes, and the checks on each command's result. */
 import { readFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { sleep } from '../../../support/wait.mjs';

@@ -1,6 +1,6 @@
 /**
- * One of the processes that drill: it is sent seeds, and answers each with what was found. `drills.mjs` starts it. With arguments it is a command line
- * of tsetcd, for operators who interrupt one.
+ * A worker process of `drills.mjs`: receives seeds and returns each drill's result. With arguments, it runs them as a
+ * tsetcd command, which the operator can interrupt.
  */
 import { availableParallelism, loadavg } from 'node:os';
 import { runControl } from '../../../../src/commands/control.ts';

@@ -1,4 +1,4 @@
-/** The last warnings of a member: they tell why it does not start. */
+/** A logger that keeps a member's most recent warnings, to explain a failed start. */
 import { type Log, type LogFields, silentLog } from '../../../../src/base/log.ts';
 
 const linesMax = 4;

@@ -1,4 +1,7 @@
-/** An operator puts a new machine, or a new disk, in the place of a member: with mistakes, told of one member only, interrupted. */
+/**
+ * An operator action: replaces a member's machine or disk, possibly with mistakes, a single endpoint or an
+ * interruption.
+ */
 import { startCli } from '../../../support/command-line.ts';
 import { sleep } from '../../../support/wait.mjs';
 import type { Machine } from './drill-cluster.ts';

@@ -1,4 +1,4 @@
-/** How operators type: at which members, with or without their login, and whether they are interrupted. */
+/** Runs operator commands with varying endpoints, credentials and interruptions. */
 import { spawn } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-/** Parts of a member that start no thread of their own: a drill starts several members a second, and has no use for their speed. */
+/** A disk and a password hasher without worker threads, since a drill starts several members per second. */
 import type { DiskThread } from '../../../../src/base/disk.ts';
 import { runPasswordJob } from '../../../../src/host/password-jobs.ts';
 import { RealDisk } from '../../../../src/host/disk/real-disk.ts';

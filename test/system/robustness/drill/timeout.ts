@@ -1,4 +1,4 @@
-/** Limits for everything that a drill waits for: one that hangs would stop all later ones without a word. */
+/** Timeouts for every wait in a drill, since a drill that hangs would silently block all later ones. */
 
 export class DrillTimeoutError extends Error {}
 

@@ -1,4 +1,6 @@
-/** A whole member in this process on a disk in memory, with what a start may be given: a running cluster to ask, a log that is read. */
+/**
+ * Starts a complete in-process member on an in-memory disk, optionally with a remote cluster and a recording logger.
+ */
 import type { Disk } from '../../../../src/base/disk.ts';
 import { type Log, silentLog } from '../../../../src/base/log.ts';
 import { Client } from '../../../../src/client/index.ts';

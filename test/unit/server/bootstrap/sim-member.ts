@@ -1,4 +1,4 @@
-/** A member alone on a simulated disk and clock, which lives until it is stopped or its machine goes down. */
+/** A single member on a simulated disk and clock. It runs until it is stopped or its machine crashes. */
 import { type Disk, DiskError } from '../../../../src/base/disk.ts';
 import { type Log, silentLog } from '../../../../src/base/log.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';

@@ -1,4 +1,4 @@
-/** Members in one process that talk through memory: what the peer room does over HTTP, without the network. */
+/** In-process members, connected by an in-memory peer transport. */
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';

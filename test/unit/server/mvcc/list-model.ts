@@ -1,4 +1,4 @@
-/** The semantics in their plainest form: a list of versions for each key. */
+/** A minimal model of MVCC semantics: a list of versions for each key. */
 export interface ModelVersion {
   readonly key: string;
   readonly main: number;

@@ -1,4 +1,4 @@
-// Data directories of an etcd that stands where a test wants it: database, log and snapshots need not agree.
+// Builds etcd data directories in a given state. The database, WAL and snapshots need not be consistent.
 import { Metadata } from '../../../../src/api/gen/etcdserverpb.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import type { Disk } from '../../../../src/base/disk.ts';

@@ -1,4 +1,4 @@
-/** A member's peer port without a network: a request goes to the handler as it would come from another member, and its answer comes back. */
+/** A member's peer port without a network: passes requests directly to the handler, and records the responses. */
 import { silentLog } from '../../../../src/base/log.ts';
 import { encodeRevisionTimes } from '../../../../src/store/times/times-file.ts';
 import { RevisionTimesTable } from '../../../../src/store/times/times-table.ts';

@@ -1,4 +1,4 @@
-/** Members that a test speaks for, and clients of the proxy that it is: each message by hand, in the order that matters. */
+/** Fake members and clients for the proxy. The test sends each message, and so controls their order. */
 import type { MethodDef } from '../../../../src/api/gen/methods.ts';
 import type { MessageInit } from '../../../../src/api/proto-io.ts';
 import { RpcError, type Status } from '../../../../src/api/status.ts';

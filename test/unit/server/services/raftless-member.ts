@@ -1,5 +1,6 @@
 /**
- * A member without raft: real rooms on the model backend, proposals applied in the next turn. For tests of the services alone.
+ * A member without raft, for testing the services: real modules on the model backend, with proposals applied in the
+ * next event loop turn.
  */
 import { StallMonitor } from '../../../../src/server/consensus/stall-monitor.ts';
 import {

@@ -1,4 +1,4 @@
-/** A log on the simulated disk, and short ways to write to it and look at it. */
+/** A WAL on the simulated disk, with helpers to write and inspect it. */
 import { silentLog, type Log } from '../../../../src/base/log.ts';
 import type { DiskError } from '../../../../src/base/disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';

@@ -1,4 +1,4 @@
-// Stores made of plain arrays, and what a bbolt file made of them holds.
+// Array-backed stores, and helpers to write them to bbolt files and read them back.
 import type { DiskFile } from '../../../../src/base/disk.ts';
 import type { SeededRandom } from '../../../../src/base/random.ts';
 import { bucketNames, type BackendView, type BucketName, type RevisionRow } from '../../../../src/store/backend.ts';

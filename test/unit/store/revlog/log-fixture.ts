@@ -1,4 +1,4 @@
-// A revision log without a backend: its files, the pages that say what is dead, and the rows that were put into it.
+// A revision log without a backend: its files, the pages that mark dead rows, and the rows written to it.
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { IndexPageStore } from '../../../../src/store/index/page-store.ts';
