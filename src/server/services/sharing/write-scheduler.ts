@@ -7,11 +7,15 @@ import type { Clock } from '../../../base/clock.ts';
 import { FairQueue } from '../../../base/fair-queue.ts';
 import { connectionKey, type UnaryCall } from '../../../wire/call.ts';
 
-/** The cost of the writes in raft at which further ones wait: about 3,000 small puts. */
+/** The cost of the writes in raft at which further ones wait: 4 MiB of values, or about 3,000 small puts. */
 const proposedCostMax = 4 * 1024 * 1024;
-/** Writes above this cost are large. They may use only a part of the window, so that small writes wait behind few. */
+/**
+ * Writes above this cost are large. For `sharedMs` after a small write, the large writes of other connections may use
+ * only a part of the window, so that the next small write waits behind few of them.
+ */
 const smallCostMax = 16 * 1024;
 const proposedLargeCostMax = 1024 * 1024;
+const sharedMs = 10_000;
 /** The size of the waiting requests at which the heaviest connection's are refused, in bytes. */
 const waitingBytesMax = 256 * 1024 * 1024;
 /** A write that has waited this long for its turn is refused, ms. That is etcd's default request timeout. */
@@ -36,10 +40,16 @@ export interface ScheduledWrite {
   refuse(status: Status): void;
 }
 
+interface WaitingWrite {
+  readonly write: ScheduledWrite;
+  readonly sinceMs: number;
+}
+
 const writeBytes = ({ call }: ScheduledWrite): number => costPerWrite + call.requestBytes.length;
-/** Capped, or the deletion of a large prefix would not get its turn while others keep writing. */
+/** At most a whole window, or the deletion of a large prefix would not get its turn while others keep writing. */
 const writeCost = (write: ScheduledWrite): number =>
-  Math.min(proposedLargeCostMax, writeBytes(write) + costPerScannedKey * (write.call.keysScanned ?? 0));
+  Math.min(proposedCostMax, writeBytes(write) + costPerScannedKey * (write.call.keysScanned ?? 0));
+const isSmall = (write: ScheduledWrite): boolean => writeCost(write) <= smallCostMax;
 
 function charge(window: ProposalWindow, write: ScheduledWrite, sign: 1 | -1): void {
   const cost = writeCost(write);
@@ -49,30 +59,35 @@ function charge(window: ProposalWindow, write: ScheduledWrite, sign: 1 | -1): vo
 
 export class WriteScheduler {
   readonly #clock: Pick<Clock, 'mono'>;
-  readonly #waiting = new FairQueue<{ readonly write: ScheduledWrite; readonly sinceMs: number }>();
+  readonly #waiting = new FairQueue<WaitingWrite>();
   #waitingBytes = 0;
   #window: ProposalWindow = { cost: 0, largeCost: 0 };
   #isProposing = false;
+  /** The latest small write, and the time of the latest one from any other connection. */
+  readonly #latestSmall = { owner: undefined as unknown, ms: -Infinity, otherMs: -Infinity };
 
   constructor(clock: Pick<Clock, 'mono'>) {
     this.#clock = clock;
   }
 
   submit(write: ScheduledWrite): void {
-    if (this.#waiting.length === 0 && this.#fits(write)) return this.#propose(write);
-    this.#waiting.push(connectionKey(write.call.peer), { write, sinceMs: this.#clock.mono() }, writeCost(write));
+    const owner = connectionKey(write.call.peer);
+    if (isSmall(write)) this.#recordSmallWrite(owner);
+    if (!this.#waiting.has(owner) && this.#fits(write)) return this.#propose(write);
+    this.#waiting.push(owner, { write, sinceMs: this.#clock.mono() }, writeCost(write));
     this.#waitingBytes += writeBytes(write);
     while (this.#waitingBytes > waitingBytesMax) {
       const heaviest = this.#waiting.takeFromHeaviest()?.write as ScheduledWrite;
       this.#waitingBytes -= writeBytes(heaviest);
       heaviest.refuse(errors.tooManyRequestsUnknown);
     }
-    this.#proposeWaiting();
   }
 
   finish(write: ScheduledWrite): void {
+    const wasFull = this.#window.cost >= proposedCostMax;
     if (write.window !== undefined) charge(write.window, write, -1);
-    this.#proposeWaiting();
+    // Otherwise only large writes are next, and this one has made no space for them.
+    if (wasFull || !isSmall(write)) this.#proposeWaiting();
   }
 
   /** Writes that were lost with the former leader end only at their timeout, and must not block others until then. */
@@ -83,7 +98,21 @@ export class WriteScheduler {
 
   #fits(write: ScheduledWrite): boolean {
     const { cost, largeCost } = this.#window;
-    return cost < proposedCostMax && (largeCost < proposedLargeCostMax || writeCost(write) <= smallCostMax);
+    if (cost >= proposedCostMax) return false;
+    if (largeCost < proposedLargeCostMax || isSmall(write)) return true;
+    const { owner, ms, otherMs } = this.#latestSmall;
+    return this.#clock.mono() - (owner === connectionKey(write.call.peer) ? otherMs : ms) >= sharedMs;
+  }
+
+  #isOverdue({ write, sinceMs }: WaitingWrite): boolean {
+    return write.call.cancelled || this.#clock.mono() - sinceMs >= waitMsMax;
+  }
+
+  #recordSmallWrite(owner: unknown): void {
+    const latest = this.#latestSmall;
+    if (owner !== latest.owner) latest.otherMs = latest.ms;
+    latest.owner = owner;
+    latest.ms = this.#clock.mono();
   }
 
   #proposeWaiting(): void {
@@ -91,11 +120,10 @@ export class WriteScheduler {
     if (this.#waiting.length === 0 || this.#isProposing) return;
     this.#isProposing = true;
     while (this.#window.cost < proposedCostMax) {
-      const next = this.#waiting.take(({ write }) => this.#fits(write));
+      const next = this.#waiting.take((waiting) => this.#fits(waiting.write) || this.#isOverdue(waiting));
       if (next === undefined) break;
       this.#waitingBytes -= writeBytes(next.write);
-      const isOverdue = next.write.call.cancelled || this.#clock.mono() - next.sinceMs >= waitMsMax;
-      if (isOverdue) next.write.refuse(errors.tooManyRequestsUnknown);
+      if (this.#isOverdue(next)) next.write.refuse(errors.tooManyRequestsUnknown);
       else this.#propose(next.write);
     }
     this.#isProposing = false;

@@ -30,19 +30,19 @@ it.each([
 ])('WriteScheduler lets a small write overtake the %s of another connection', (_, call) => {
   submit('heavy', 50, call);
   submit('light', 1);
-  expect(proposed.map((write) => write.call.peer.address)).toEqual(['heavy', 'light']);
   for (const write of proposed) writes.finish(write);
+  expect(proposed.findIndex((write) => write.call.peer.address === 'light')).toBe(4);
   expect(proposed).toHaveLength(51);
 });
 
 it('WriteScheduler rejects writes of the heaviest connection when the queue is full', () => {
-  submit('heavy', 256, large);
+  submit('heavy', 259, large);
   submit('light', 2, large);
   expect(refused).toEqual(['heavy', 'heavy']);
 });
 
 it('WriteScheduler does not propose a write that was cancelled or timed out in the queue', () => {
-  submit('overdue', 2, large);
+  submit('overdue', 5, large);
   clock.now += 7000;
   submit('cancelled', 1, { cancelled: true });
   writes.finish(proposed[0]!);
@@ -50,13 +50,13 @@ it('WriteScheduler does not propose a write that was cancelled or timed out in t
 });
 
 it('WriteScheduler frees the slots of lost proposals after a leader change', () => {
-  submit('lost', 1, large);
+  submit('lost', 4, large);
   submit('waiting', 5, large);
   const lost = proposed.splice(0);
   writes.leaderChanged();
-  expect(proposed).toHaveLength(1);
+  expect(proposed).toHaveLength(4);
   for (const write of lost) writes.finish(write);
-  expect(proposed).toHaveLength(1);
+  expect(proposed).toHaveLength(4);
 });
 
 it('WriteScheduler does not starve a million-key delete while another connection floods it', () => {
@@ -75,4 +75,18 @@ it('WriteScheduler proposes a large write while another connection keeps the win
   expect(proposed.length).toBeLessThan(5000);
   for (const write of proposed) if (proposed.length < 6000) writes.finish(write);
   expect(proposed.map((write) => write.call.peer.address)).toContain('large');
+});
+
+it.each([
+  { writer: 'light', agoMs: 0, admitted: 1 },
+  { writer: 'light', agoMs: 10_000, admitted: 4 },
+  { writer: 'heavy', agoMs: 0, admitted: 4 },
+])('WriteScheduler admits $admitted large writes $agoMs ms after a small write of the $writer client', (row) => {
+  submit(row.writer, 1);
+  clock.now += row.agoMs;
+  submit('heavy', 1);
+  submit('heavy', 50, large);
+  expect(proposed.slice(2)).toHaveLength(row.admitted);
+  for (const write of proposed) writes.finish(write);
+  expect(proposed).toHaveLength(52);
 });
