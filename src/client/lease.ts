@@ -11,6 +11,7 @@ import type { LeaseClock } from './options.ts';
 import { retryRoundsMax, decideRecovery } from './retry.ts';
 import { clientClock, sleepOrCancel } from './timers.ts';
 import { reportRetry } from './diagnostics.ts';
+import { callListener } from './call-listener.ts';
 
 /** Pause before the stream is opened again, ms. */
 const resumeMs = 500;
@@ -325,7 +326,7 @@ export class LeaseKeeper {
         kept.deadline = renewedAt + 3 * third;
         kept.nextAt = Math.min(line.heardAt + third, renewedAt + 2 * third);
         this.#wakeBy(Math.min(kept.nextAt, kept.deadline));
-        kept.onRenewed?.(m);
+        callListener(() => kept.onRenewed?.(m));
       }
     }
   }
@@ -355,6 +356,6 @@ export class LeaseKeeper {
 
   #lose(kept: KeptLease, why: string): void {
     this.remove(kept);
-    kept.onLost?.(new LeaseExpiredError(why));
+    callListener(() => kept.onLost?.(new LeaseExpiredError(why)));
   }
 }

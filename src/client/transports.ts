@@ -12,7 +12,7 @@ const connectBuiltin: ChannelFactory = (target, options) => {
     throw new TypeError(`the builtin transport does not support ${unsupported}, or use transport: 'grpc-js'`);
   // Report unusable certificates now rather than at the first connection.
   if (target.secure) new ReloadingClientTls(options.tls).current();
-  return connectHttp2(target, options);
+  return connectHttp2(target, { ...options, unrefWhenIdle: true });
 };
 
 export const transports = { 'grpc-js': connectGrpcJs, builtin: connectBuiltin };

@@ -29,6 +29,7 @@ import { reportRetry } from './diagnostics.ts';
 import type { Timer } from '../base/clock.ts';
 import { findBrokenWatches, isContinuityInDoubt } from './watch-continuity.ts';
 import { Watcher } from './watcher.ts';
+import { callListener } from './call-listener.ts';
 
 /**
  * Pause before the stream is opened again, ms; doubled up to the maximum while no member answers.
@@ -451,7 +452,7 @@ export class WatchClient {
       if (!isSilent) w.receive(m, isCovered);
       else if (isCovered) w.passed(responseRevision(m));
     }
-    if (!isSilent) this.onProgress?.(m);
+    if (!isSilent) callListener(() => this.onProgress?.(m));
   }
 
   #onCreated(watcher: Watcher, m: WatchResponse): void {

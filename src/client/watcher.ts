@@ -7,6 +7,7 @@ import { allowManyAbortListeners } from './signals.ts';
 import { responseRevision } from './revision.ts';
 import { WatchFragmentAssembler } from './revision-assembler.ts';
 import type { StorePosition } from './watch-continuity.ts';
+import { callListener } from './call-listener.ts';
 
 const modRevisionOf = ({ kv }: Event): number => kv.modRevision;
 
@@ -169,7 +170,7 @@ export class Watcher implements AsyncIterable<WatchBatch> {
   confirm(response: WatchResponse): void {
     this.confirmed = true;
     this.#ready.resolve();
-    this.onCreated?.(response);
+    callListener(() => this.onCreated?.(response));
   }
 
   /**
@@ -217,7 +218,7 @@ export class Watcher implements AsyncIterable<WatchBatch> {
       raw: { ...response, fragment: false, events } as ClientWatchResponse,
     };
     if (this.onBatch !== undefined) {
-      this.onBatch(batch);
+      callListener(() => this.onBatch?.(batch));
       return;
     }
     this.#queue.push(batch);
@@ -246,7 +247,7 @@ export class Watcher implements AsyncIterable<WatchBatch> {
   interrupted(): void {
     this.id = -1;
     this.#assembler.clear();
-    this.onInterrupted?.();
+    callListener(() => this.onInterrupted?.());
   }
 
   /** Called by WatchClient. @internal */
@@ -258,7 +259,7 @@ export class Watcher implements AsyncIterable<WatchBatch> {
     else this.#ready.reject(error);
     this.#forget?.();
     this.#wake();
-    this.onEnd?.(error);
+    callListener(() => this.onEnd?.(error));
   }
 
   /**

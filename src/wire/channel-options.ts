@@ -60,6 +60,8 @@ export interface ChannelOptions {
    * supports it.
    */
   readonly gatherMs?: number | undefined;
+  /** Lets the process exit while no call is open. `connectGrpcJs` always does. */
+  readonly unrefWhenIdle?: boolean | undefined;
   readonly sendBytesMax: number;
   readonly receiveBytesMax: number;
 }

@@ -52,6 +52,8 @@ const backoffMaxMs = 1_000;
  * too short for a distant member, so half of the connect timeout is used if that is longer.
  */
 const familyMsMin = 250;
+/** Messages up to this size are copied, so that a value that the caller keeps does not retain a whole socket read. */
+const copiedBytesMax = 2048;
 /** Receive windows in bytes, per stream and per connection. */
 const streamWindowBytes = 1_048_576;
 const connectionWindowBytes = 4_194_304;
@@ -102,6 +104,8 @@ class Http2Channel implements Channel {
 
   unary<Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>, options: CallOptions = {}): Promise<Res> {
     return new Promise((resolve, reject) => {
+      // Encode first: an invalid request must not leave a stream open.
+      const body = method.request.encode(request);
       const stream = this.#call(method, options);
       let response: Res | undefined;
       stream.onMessage = (message) => {
@@ -116,7 +120,7 @@ class Http2Channel implements Channel {
         else if (response === undefined) reject(new RpcError(missingResponseStatus));
         else resolve(response);
       };
-      stream.send(request);
+      stream.sendEncoded(body);
       stream.halfClose();
     });
   }
@@ -178,8 +182,11 @@ class Http2Channel implements Channel {
       'user-agent': 'tsetcd',
     };
     if (deadline !== Infinity) headers['grpc-timeout'] = formatGrpcTimeout(deadline - performance.now());
-    for (const [given, value] of Object.entries(options.metadata ?? {})) {
-      const name = given.toLowerCase();
+    for (const [givenName, givenValue] of Object.entries<unknown>(options.metadata ?? {})) {
+      if (givenValue === undefined) continue;
+      // Like grpc-js, accept the numbers, booleans and buffers that JavaScript programs pass.
+      const value = Buffer.isBuffer(givenValue) ? givenValue.toString('latin1') : String(givenValue);
+      const name = givenName.toLowerCase();
       headers[name] = name.endsWith('-bin')
         ? Buffer.from(value, 'latin1').toString('base64').replace(/=+$/, '')
         : value;
@@ -235,10 +242,14 @@ class Http2Channel implements Channel {
         if (this.#session === session) this.#session = undefined;
         if (!ready) reject(error);
       };
+      const onBusy = (isBusy: boolean): void => {
+        if (this.#options.unrefWhenIdle === true) socket[isBusy ? 'ref' : 'unref']();
+      };
       const session = new Http2ClientConnection(socket, {
         streamWindowBytes,
         connectionWindowBytes,
         receive: reads && ((take) => reads.begin(socket, take)),
+        onBusy,
         onClose: (error) => lost(error ?? new Error('connection closed')),
         onGoaway: (code, text) => {
           // As in grpc-go, ping half as often on the next connection.
@@ -250,6 +261,7 @@ class Http2Channel implements Channel {
           clearTimeout(timer);
           this.#giveUp = undefined;
           ready = true;
+          onBusy(false);
           if (this.#open.closed) session.destroy();
           else {
             this.#session = session;
@@ -428,8 +440,10 @@ class Http2Call<Req, Res> implements ClientStream<Req, Res> {
   }
 
   send(request: MessageInit<Req>): void {
-    if (this.#ended || this.#halfClosed) return;
-    const body = this.#method.request.encode(request);
+    if (!this.#ended && !this.#halfClosed) this.sendEncoded(this.#method.request.encode(request));
+  }
+
+  sendEncoded(body: Uint8Array): void {
     if (body.length > this.#options.sendBytesMax) {
       this.#stream?.reset(Http2ErrorCode.cancel);
       this.finishSoon(sendTooLargeStatus(body.length, this.#options.sendBytesMax));
@@ -519,7 +533,8 @@ class Http2Call<Req, Res> implements ClientStream<Req, Res> {
       }
       let message: Res;
       try {
-        message = this.#method.response.decode(reader.body);
+        const { body } = reader;
+        message = this.#method.response.decode(body.length <= copiedBytesMax ? Buffer.from(body) : body);
       } catch (error) {
         if (!(error instanceof ProtoDecodeError)) throw error;
         return this.#reject(decodeErrorStatus(error.message));

@@ -9,6 +9,7 @@ import { ViewSynchronizer } from './synchronizer.ts';
 import { type InvalidValueError, type ParseValue, createSchemaParser, type StandardSchema } from './parse.ts';
 import type { FollowSource, RangeState } from '../range-follower.ts';
 import type { KeyRange } from '../pages.ts';
+import { callListener } from '../call-listener.ts';
 
 /** The options of `Client.view`. Without `schema` or `parse`, values are strings. */
 export interface ViewOptions<T> {
@@ -241,19 +242,5 @@ export class View<T> implements Iterable<readonly [string, T]>, AsyncIterable<Vi
     if (this.#closed.signal.aborted || (stale === this.#stale && cause === undefined)) return;
     this.#stale = stale;
     callListener(() => this.#options.onStale?.(stale, cause));
-  }
-}
-
-/**
- * Rethrows a listener's error as an uncaught exception, as for any event listener, so that it is not mistaken for a
- * watch failure.
- */
-function callListener(call: () => void): void {
-  try {
-    call();
-  } catch (error) {
-    queueMicrotask(() => {
-      throw error;
-    });
   }
 }

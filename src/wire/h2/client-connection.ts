@@ -58,6 +58,8 @@ export interface Http2ClientOptions {
   readonly requestsMax?: number;
   /** Delivers the socket's incoming data. Default: its `data` events. */
   readonly receive?: ((take: (bytes: Buffer) => void) => void) | undefined;
+  /** Called when the first request opens, and when the last one has ended. */
+  readonly onBusy?: ((isBusy: boolean) => void) | undefined;
   /** Called when the server has answered in HTTP/2. */
   onReady(): void;
   /** Called when the server wants no further requests on this connection, or its stream ids are used up. */
@@ -175,6 +177,7 @@ export class Http2ClientConnection {
     const id = this.#nextId;
     this.#nextId += 2;
     this.#streams.set(id, stream);
+    if (this.#streams.size === 1) this.#options.onBusy?.(true);
     const block = new ProtoWriter();
     for (const [name, value] of Object.entries(stream.headers)) writeHpackLiteral(block, 0, name, value);
     const bytes = block.finish();
@@ -228,6 +231,7 @@ export class Http2ClientConnection {
   #forget(stream: Http2ClientStream): void {
     if (!this.#streams.delete(stream.id)) this.#waiting = this.#waiting.filter((s) => s !== stream);
     this.#openWaiting();
+    if (this.#streams.size === 0) this.#options.onBusy?.(false);
     this.#closeIfIdle();
   }
 
@@ -286,7 +290,11 @@ export class Http2ClientConnection {
       }
       this.#rest = at === b.length ? undefined : b.subarray(at);
     } catch (error) {
-      if (!(error instanceof H2Error)) throw error;
+      if (!(error instanceof H2Error)) {
+        // The remaining frames are lost, so no call may continue on this connection.
+        this.destroy(error as Error);
+        throw error;
+      }
       if (this.#ready) writeGoaway(this.#out, 0, error.code, '');
       this.destroy(new Error(`protocol error: ${error.message}`));
     }
