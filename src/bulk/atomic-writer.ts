@@ -5,7 +5,7 @@ import type { MessageInit } from '../api/proto-io.ts';
 import { compareBytes, emptyBytes } from '../base/bytes.ts';
 import { OperationError } from '../base/operation-error.ts';
 import { pluralizeCount } from '../base/text/plural.ts';
-import { compare } from '../client/client.ts';
+import { compare } from '../client/txn.ts';
 import type { PlannedChange } from './planned-change.ts';
 import { BatchedKeyReader, findEtcdErrorName, isTxnTooLarge, type RpcCaller } from './txn-splitter.ts';
 

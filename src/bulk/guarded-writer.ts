@@ -8,7 +8,7 @@ import type { KeyValue } from '../api/gen/mvccpb.ts';
 import type { MessageInit } from '../api/proto-io.ts';
 import { Code } from '../api/status.ts';
 import { emptyBytes, equalBytes } from '../base/bytes.ts';
-import { compare } from '../client/client.ts';
+import { compare } from '../client/txn.ts';
 import type { PlannedChange } from './planned-change.ts';
 import { type RpcCaller, BatchedKeyReader, TxnSplitter, findEtcdErrorName, findRpcErrorCause } from './txn-splitter.ts';
 import { sleep } from '../base/sleep.ts';

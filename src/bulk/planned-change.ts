@@ -2,7 +2,7 @@
 import type { Compare, PutRequest, RequestOp } from '../api/gen/etcdserverpb.ts';
 import type { KeyValue } from '../api/gen/mvccpb.ts';
 import type { MessageInit } from '../api/proto-io.ts';
-import { compare } from '../client/client.ts';
+import { compare } from '../client/txn.ts';
 
 /** One planned change. A move has two operations that belong together. */
 export interface PlannedChange {

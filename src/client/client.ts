@@ -2,12 +2,7 @@
 import { isUtf8 } from 'node:buffer';
 import {
   AlarmType as AlarmTypeValue,
-  Compare_CompareResult as CompareResult,
-  Compare_CompareTarget as CompareTarget,
-  RangeRequest_SortOrder as SortOrder,
-  RangeRequest_SortTarget as SortTarget,
   WatchCreateRequest_FilterType as FilterType,
-  type Compare,
   type LeaseGrantResponse,
   type LeaseTimeToLiveResponse,
   type Member,
@@ -16,7 +11,6 @@ import {
 } from '../api/gen/etcdserverpb.ts';
 import * as rpc from '../api/gen/methods.ts';
 import type { MessageInit } from '../api/proto-io.ts';
-import { prefixEnd, utf8Bytes, utf8Text } from '../base/bytes.ts';
 import type { CallOptions } from '../wire/channel.ts';
 import type {
   ClientDeleteResponse,
@@ -26,7 +20,7 @@ import type {
   ClientTxnResponse,
 } from './responses.ts';
 import { FailoverConnection } from './connection.ts';
-import { callOptionSchema, validateOptions, type OptionSchema } from './known-options.ts';
+import { callOptionSchema, validateOptions } from './known-options.ts';
 import type { CallLayer } from './layers/layer.ts';
 import { LeaseKeeper, type KeptLease } from './lease.ts';
 import type { ClientOptions } from './options.ts';
@@ -38,27 +32,30 @@ import type { Watcher } from './watcher.ts';
 import { clientClock, withSharedTimeout } from './timers.ts';
 import { sleep } from '../base/sleep.ts';
 import { pageKeys, readPages } from './pages.ts';
-
-/** A key or value. Strings are encoded as UTF-8. */
-export type Bytes = string | Uint8Array;
-
-/**
- * @throws TypeError for `undefined` and other wrong types, which plain JavaScript can pass: a
- * missing variable must not be stored as an empty value.
- */
-export function toBytes(b: Bytes, what = 'key'): Uint8Array {
-  if (typeof b === 'string') return utf8Bytes(b);
-  // `instanceof` would fail under test runners that run code in a sandbox with its own Uint8Array class.
-  if (ArrayBuffer.isView(b) && b.BYTES_PER_ELEMENT === 1) return b;
-  throw new TypeError(`the ${what} must be a string or bytes, not ${b === null ? 'null' : typeof b}`);
-}
-const openEnd = new Uint8Array(1);
-const keyDisplayName = (key: Bytes): string => JSON.stringify(utf8Text(toBytes(key)));
-
-/** With `ignoreValue`, a put has no value. */
-function encodePutValue(value: Bytes | undefined, options: PutOptions): Uint8Array {
-  return value === undefined && options.ignoreValue === true ? new Uint8Array(0) : toBytes(value as Bytes, 'value');
-}
+import {
+  type Bytes,
+  toBytes,
+  keyDisplayName,
+  encodePutValue,
+  formatJson,
+  checkTtl,
+  type KeyRangeOptions,
+  type GetOptions,
+  type PageOptions,
+  type PutOptions,
+  type DeleteOptions,
+  type WatchClientOptions,
+  pageOptions,
+  putOptions,
+  deleteOptions,
+  watchRangeOptions,
+  watchOptions,
+  toRequestKeyRange,
+  checkNumber,
+  leaseId,
+  rangeRequest,
+} from './arguments.ts';
+import { op, compare, Txn } from './txn.ts';
 
 /** @throws SyntaxError */
 function parseJson<T>({ key, value }: KeyValue): T {
@@ -69,24 +66,11 @@ function parseJson<T>({ key, value }: KeyValue): T {
   }
 }
 
-/** @throws TypeError */
-function formatJson(key: Bytes, value: unknown): string {
-  const text = JSON.stringify(value) as string | undefined;
-  if (text === undefined) throw new TypeError(`JSON cannot hold the value of ${keyDisplayName(key)}: ${typeof value}`);
-  return text;
-}
-
 const updateActions = Object.freeze({ skip: Symbol('skip'), remove: Symbol('remove') });
 /** Maximum backoff of `update` after a write conflict, ms. */
 const conflictPauseMsMax = 50;
 /** Timeout for revoking the lease of a failed put, ms. */
 const revokeMs = 1000;
-
-/** @throws TypeError */
-export function checkTtl(seconds: unknown): void {
-  if (!Number.isSafeInteger(seconds) || (seconds as number) <= 0)
-    throw new TypeError(`a ttl must be a whole number of seconds, not ${String(seconds)}`);
-}
 
 /** @throws TypeError if the argument is not a client, for example a session */
 export function checkClient(client: Client, what: string): void {
@@ -95,344 +79,6 @@ export function checkClient(client: Client, what: string): void {
   throw new TypeError(
     `${what} needs a client: const client = connect()${given?.client === undefined ? '' : '; for a session, pass session.client'}`,
   );
-}
-
-/** Selects keys: only the given key (default), every key with that prefix, or a range that starts at the key. */
-export interface KeyRangeOptions {
-  /** Selects all keys that have the given key as a prefix. */
-  readonly prefix?: boolean | undefined;
-  /** Selects the range from the given key up to, but not including, this one. */
-  readonly end?: Bytes | undefined;
-  /** Selects the given key and all keys after it. */
-  readonly fromKey?: boolean | undefined;
-}
-
-/** The options of `Client.get` and the other read methods. */
-export interface GetOptions extends KeyRangeOptions, CallOptions {
-  /** The maximum number of key-value pairs to return. `more` in the response is true if there are more. */
-  readonly limit?: number | undefined;
-  /** Reads the keys as of this revision. Default (or 0): the current revision. */
-  readonly revision?: number | undefined;
-  /**
-   * The sort order, such as `{ by: 'MOD', order: 'DESCEND' }`. `by` is KEY, VERSION, CREATE, MOD or VALUE. Default: by
-   * key, ascending.
-   */
-  readonly sort?: { readonly by: keyof typeof SortTarget; readonly order: 'ASCEND' | 'DESCEND' } | undefined;
-  /** Reads the member's local state without contacting the leader. Faster, but the result may be stale. */
-  readonly serializable?: boolean | undefined;
-  /** Returns keys without their values. */
-  readonly keysOnly?: boolean | undefined;
-  /** Returns only `count`, without any keys. */
-  readonly countOnly?: boolean | undefined;
-}
-
-/** The options of `Client.pages`. */
-export interface PageOptions extends CallOptions {
-  /** The maximum number of keys in a page. Default 1000. */
-  readonly pageSize?: number | undefined;
-  /** Reads the keys as of this revision. Default: the revision at the first page. */
-  readonly revision?: number | undefined;
-  /** Returns keys without their values. */
-  readonly keysOnly?: boolean | undefined;
-}
-
-/** The options of `Client.put` and `op.put`. */
-export interface PutOptions extends CallOptions {
-  /** Attaches the key to this lease. The key is deleted when the lease expires or is revoked. */
-  readonly lease?: bigint | undefined;
-  /**
-   * Deletes the key after this many seconds (an integer), by attaching it to a new lease. Only for `client.put`: in a
-   * transaction, use `lease`.
-   */
-  readonly ttl?: number | undefined;
-  /** Returns the previous key-value pair as `prevKv`. */
-  readonly prevKv?: boolean | undefined;
-  /** Keeps the value, and changes only the lease. The key must exist. */
-  readonly ignoreValue?: boolean | undefined;
-  /** Keeps the lease, and changes only the value. The key must exist. */
-  readonly ignoreLease?: boolean | undefined;
-}
-
-/** The options of `Client.delete` and `op.delete`. */
-export interface DeleteOptions extends KeyRangeOptions, CallOptions {
-  /** Returns the deleted key-value pairs as `prevKvs`. */
-  readonly prevKv?: boolean | undefined;
-}
-
-/** The options of `Client.watch`. */
-export interface WatchClientOptions extends KeyRangeOptions {
-  /** Cancels the watch when aborted. */
-  readonly signal?: AbortSignal | undefined;
-  /**
-   * The first revision to deliver. Default: the next change. If it has been compacted, the watch fails with a
-   * `WatchCanceledError`.
-   */
-  readonly startRevision?: number | undefined;
-  /** Adds the previous key-value pair to each event, as `prevKv`. */
-  readonly prevKv?: boolean | undefined;
-  /**
-   * Delivers a progress notification (a batch without events) every ten minutes while nothing changes. All changes up
-   * to its `revision` have been delivered.
-   */
-  readonly progressNotify?: boolean | undefined;
-  /** Filters out put events. */
-  readonly noPut?: boolean | undefined;
-  /** Filters out delete events. */
-  readonly noDelete?: boolean | undefined;
-}
-
-const spanOptions = {
-  prefix: 'boolean',
-  end: true,
-  fromKey: 'boolean',
-} as const satisfies OptionSchema<KeyRangeOptions>;
-const getOptions = {
-  ...callOptionSchema,
-  ...spanOptions,
-  limit: 'number',
-  revision: 'number',
-  sort: true,
-  serializable: true,
-  keysOnly: true,
-  countOnly: true,
-} as const satisfies OptionSchema<GetOptions>;
-const pageOptions = {
-  ...callOptionSchema,
-  pageSize: 'number',
-  revision: 'number',
-  keysOnly: 'boolean',
-} as const satisfies OptionSchema<PageOptions>;
-const putOptions = {
-  ...callOptionSchema,
-  lease: true,
-  ttl: true,
-  prevKv: true,
-  ignoreValue: true,
-  ignoreLease: true,
-} as const satisfies OptionSchema<PutOptions>;
-const deleteOptions = { ...callOptionSchema, ...spanOptions, prevKv: true } satisfies OptionSchema<DeleteOptions>;
-const watchRangeOptions = {
-  signal: 'signal',
-  startRevision: 'number',
-  prevKv: true,
-  progressNotify: true,
-  noPut: true,
-  noDelete: true,
-} as const satisfies OptionSchema<Omit<WatchClientOptions, keyof KeyRangeOptions>>;
-const watchOptions = { ...watchRangeOptions, ...spanOptions } as const satisfies OptionSchema<WatchClientOptions>;
-
-/** The key and range end of a request. The empty prefix and "from the empty key" mean every key. */
-export function toRequestKeyRange(key: Bytes, span: KeyRangeOptions): { key: Uint8Array; rangeEnd: Uint8Array } {
-  let first = toBytes(key);
-  let rangeEnd: Uint8Array = new Uint8Array(0);
-  if (span.prefix === true) rangeEnd = prefixEnd(first);
-  else if (span.fromKey === true) rangeEnd = openEnd;
-  else if (span.end !== undefined) rangeEnd = toBytes(span.end);
-  if (first.length === 0 && (span.prefix === true || span.fromKey === true)) first = openEnd;
-  return { key: first, rangeEnd };
-}
-
-/** @throws TypeError */
-function checkNumber(n: number, what: string): number {
-  if (typeof n === 'number' && !Number.isNaN(n)) return n;
-  throw new TypeError(`the ${what} must be a number, not ${typeof n}`);
-}
-
-/** @throws TypeError */
-function leaseId(id: bigint): bigint {
-  if (typeof id === 'bigint') return id;
-  throw new TypeError(`the id of a lease must be a bigint, not ${typeof id}`);
-}
-
-/** @throws TypeError */
-function checkTxnParts<T extends object>(list: readonly T[]): readonly T[] {
-  const wrong: unknown = list.find((part: unknown) => typeof part !== 'object' || part === null);
-  if (wrong === undefined && !list.includes(undefined as never)) return list;
-  throw new TypeError(
-    `a transaction takes values created by compare and op, not ${wrong === null ? 'null' : typeof wrong}`,
-  );
-}
-
-function rangeRequest(
-  key: Bytes,
-  o: GetOptions,
-): MessageInit<typeof rpc.KV.range.request extends { create(): infer R } ? R : never> {
-  validateOptions(o, getOptions, 'get');
-  if (o.sort !== undefined && (SortTarget[o.sort.by] === undefined || SortOrder[o.sort.order] === undefined))
-    throw new TypeError(
-      "sort must be an object such as { by: 'KEY', order: 'DESCEND' }; by KEY, VERSION, CREATE, MOD or VALUE, and ASCEND or DESCEND",
-    );
-  return {
-    ...toRequestKeyRange(key, o),
-    limit: o.limit === undefined ? undefined : checkNumber(o.limit, 'limit'),
-    revision: o.revision === undefined ? undefined : checkNumber(o.revision, 'revision'),
-    serializable: o.serializable,
-    keysOnly: o.keysOnly,
-    countOnly: o.countOnly,
-    sortOrder: o.sort === undefined ? undefined : SortOrder[o.sort.order],
-    sortTarget: o.sort === undefined ? undefined : SortTarget[o.sort.by],
-  };
-}
-
-/**
- * Builds the operations of a transaction, for `Txn.then` and `Txn.else`.
- *
- *   client.txn().then(op.put('a', '1'), op.delete('b'), op.get('c/', { prefix: true })).commit()
- */
-export const op = {
-  /** Writes a key. */
-  put(key: Bytes, value: Bytes, o: PutOptions = {}): MessageInit<RequestOp> {
-    validateOptions(o, putOptions, 'put');
-    if (o.ttl !== undefined) throw new TypeError('a put in a transaction takes a lease, not a ttl');
-    return {
-      requestPut: {
-        key: toBytes(key),
-        value: encodePutValue(value, o),
-        lease: o.lease,
-        prevKv: o.prevKv,
-        ignoreValue: o.ignoreValue,
-        ignoreLease: o.ignoreLease,
-      },
-    };
-  },
-  /** Writes a value as JSON. */
-  putJson(key: Bytes, value: unknown, o: PutOptions = {}): MessageInit<RequestOp> {
-    return op.put(key, formatJson(key, value), o);
-  },
-  /** Reads a key or a range. The result is in `responses[n].responseRange`. */
-  get(key: Bytes, o: GetOptions = {}): MessageInit<RequestOp> {
-    return { requestRange: rangeRequest(key, o) };
-  },
-  /** Deletes a key or a range. */
-  delete(key: Bytes, o: DeleteOptions = {}): MessageInit<RequestOp> {
-    validateOptions(o, deleteOptions, 'delete');
-    return { requestDeleteRange: { ...toRequestKeyRange(key, o), prevKv: o.prevKv } };
-  },
-  /** A nested transaction, with its own conditions. */
-  txn(txn: Txn): MessageInit<RequestOp> {
-    return { requestTxn: txn.request };
-  },
-};
-
-/** How a condition compares the stored value with the given one. */
-type Operator = '=' | '!=' | '>' | '<';
-/** @throws TypeError */
-function parseOperator(is: Operator): CompareResult {
-  if (Object.hasOwn(operators, is)) return operators[is];
-  throw new TypeError(`the comparison operator must be one of = != > <, not ${JSON.stringify(is)}`);
-}
-const operators = {
-  '=': CompareResult.EQUAL,
-  '!=': CompareResult.NOT_EQUAL,
-  '>': CompareResult.GREATER,
-  '<': CompareResult.LESS,
-} as const;
-
-/**
- * Builds the conditions of a transaction, for `Txn.if`. For a key that does not exist, the version and all revisions
- * are 0.
- *
- *   client.txn().if(compare.version('a', '=', 0)).then(op.put('a', '1')).commit() // only if it is new
- */
-export const compare = {
-  /** Compares the key's version: the number of writes since it was created. */
-  version: (key: Bytes, is: Operator, version: number): MessageInit<Compare> => ({
-    key: toBytes(key),
-    result: parseOperator(is),
-    target: CompareTarget.VERSION,
-    version: checkNumber(version, 'version'),
-  }),
-  /** Compares the revision at which the key was created. */
-  createRevision: (key: Bytes, is: Operator, createRevision: number): MessageInit<Compare> => ({
-    key: toBytes(key),
-    result: parseOperator(is),
-    target: CompareTarget.CREATE,
-    createRevision: checkNumber(createRevision, 'createRevision'),
-  }),
-  /**
-   * Compares the revision of the key's last write. Pass `kv.modRevision` from an earlier read to check that the key is
-   * unchanged.
-   */
-  modRevision: (key: Bytes, is: Operator, modRevision: number): MessageInit<Compare> => ({
-    key: toBytes(key),
-    result: parseOperator(is),
-    target: CompareTarget.MOD,
-    modRevision: checkNumber(modRevision, 'modRevision'),
-  }),
-  /** Compares the key's value, byte by byte. */
-  value: (key: Bytes, is: Operator, value: Bytes): MessageInit<Compare> => ({
-    key: toBytes(key),
-    result: parseOperator(is),
-    target: CompareTarget.VALUE,
-    value: toBytes(value, 'value'),
-  }),
-  /** Compares the id of the key's lease; `0n` means no lease. */
-  lease: (key: Bytes, is: Operator, lease: bigint): MessageInit<Compare> => ({
-    key: toBytes(key),
-    result: parseOperator(is),
-    target: CompareTarget.LEASE,
-    lease: leaseId(lease),
-  }),
-};
-
-/** A transaction builder: `client.txn().if(…).then(…).else(…).commit()`. */
-export class Txn {
-  readonly #connection: Pick<CallLayer, 'call'>;
-  #if: readonly MessageInit<Compare>[] = [];
-  #then: readonly MessageInit<RequestOp>[] = [];
-  #else: readonly MessageInit<RequestOp>[] = [];
-
-  /** @internal */
-  constructor(connection: Pick<CallLayer, 'call'>) {
-    this.#connection = connection;
-  }
-
-  /** Adds conditions. All of them must hold. */
-  if(...conditions: readonly MessageInit<Compare>[]): this {
-    this.#if = [...this.#if, ...checkTxnParts(conditions)];
-    return this;
-  }
-
-  /**
-   * Adds operations that run if all conditions hold. Because of this method's name, JavaScript treats a transaction as
-   * a promise: awaiting it or returning it from an async function before `commit` throws a TypeError.
-   * @throws TypeError if an argument is a function
-   */
-  then(...operations: readonly MessageInit<RequestOp>[]): this {
-    const [, reject] = operations as readonly unknown[];
-    if (operations.some((o) => typeof o === 'function')) {
-      const error = new TypeError('a Txn cannot be awaited or returned from an async function: call commit() first');
-      if (typeof reject !== 'function') throw error;
-      (reject as (error: Error) => void)(error);
-      return this;
-    }
-    this.#then = [...this.#then, ...checkTxnParts(operations)];
-    return this;
-  }
-
-  /** Adds operations that run if any condition fails. */
-  else(...operations: readonly MessageInit<RequestOp>[]): this {
-    this.#else = [...this.#else, ...checkTxnParts(operations)];
-    return this;
-  }
-
-  /** The request that `commit` sends. */
-  get request(): {
-    compare: readonly MessageInit<Compare>[];
-    success: readonly MessageInit<RequestOp>[];
-    failure: readonly MessageInit<RequestOp>[];
-  } {
-    return { compare: this.#if, success: this.#then, failure: this.#else };
-  }
-
-  /**
-   * Sends the transaction. In the result, `succeeded` is true if all conditions held, and `responses` has one entry for
-   * each operation that ran.
-   */
-  commit(options: CallOptions = {}): Promise<ClientTxnResponse> {
-    validateOptions(options, callOptionSchema, 'commit');
-    return this.#connection.call(rpc.KV.txn, this.request, options) as Promise<ClientTxnResponse>;
-  }
 }
 
 /**

@@ -1,5 +1,5 @@
 /** Former names of public types. */
-import type { KeyRangeOptions } from './client.ts';
+import type { KeyRangeOptions } from './arguments.ts';
 import type { MemberState } from './health/cluster-health.ts';
 import type { MemberHealth } from './health/presence.ts';
 import type { BalancerPolicy } from './options.ts';

@@ -82,19 +82,17 @@ function normalizeConnectOptions(given: ConnectOptions | string | readonly strin
   return (given as ConnectOptions | null) ?? {};
 }
 
-export {
-  Client,
-  compare,
-  op,
-  Txn,
-  type Bytes,
-  type DeleteOptions,
-  type GetOptions,
-  type PageOptions,
-  type PutOptions,
-  type KeyRangeOptions,
-  type WatchClientOptions,
-} from './client.ts';
+export { Client } from './client.ts';
+export { compare, op, Txn } from './txn.ts';
+export type {
+  Bytes,
+  DeleteOptions,
+  GetOptions,
+  PageOptions,
+  PutOptions,
+  KeyRangeOptions,
+  WatchClientOptions,
+} from './arguments.ts';
 export { Election, observe } from './concurrency/election.ts';
 export { Mutex } from './concurrency/mutex.ts';
 export { Semaphore } from './concurrency/semaphore.ts';

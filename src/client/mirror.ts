@@ -1,7 +1,8 @@
 /** The source side of a mirror, as in etcd's Go client. */
 import type { RangeResponse } from '../api/gen/etcdserverpb.ts';
 import { prefixEnd } from '../base/bytes.ts';
-import { toBytes, checkClient, type Bytes, type Client } from './client.ts';
+import { toBytes, type Bytes } from './arguments.ts';
+import { checkClient, type Client } from './client.ts';
 import { validateOptions, type OptionSchema } from './known-options.ts';
 import type { Watcher } from './watcher.ts';
 import { readPages } from './pages.ts';

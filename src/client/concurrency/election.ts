@@ -6,7 +6,9 @@ import { Event_EventType as EventType, type KeyValue } from '../../api/gen/mvccp
 import { equalBytes, utf8Bytes } from '../../base/bytes.ts';
 import type { CallOptions } from '../../wire/channel.ts';
 import type { ClientGetResponse } from '../responses.ts';
-import { toBytes, checkClient, compare, op, type Bytes, type Client, toRequestKeyRange } from '../client.ts';
+import { toBytes, type Bytes, toRequestKeyRange } from '../arguments.ts';
+import { checkClient, type Client } from '../client.ts';
+import { compare, op } from '../txn.ts';
 import { LeaseExpiredError } from '../errors.ts';
 import { LockKeyMonitor } from './lock-key-monitor.ts';
 import { callOptionSchema, validateOptions, waitOptionSchema } from '../known-options.ts';

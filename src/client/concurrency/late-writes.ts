@@ -3,7 +3,7 @@
  * a write when it recovers. A lock or election key created that way would block all other clients for as long as its
  * session lives.
  */
-import { compare, op } from '../client.ts';
+import { compare, op } from '../txn.ts';
 import { mayWriteHaveApplied } from '../retry.ts';
 import { releaseLocalLock, acquireLocalLockForCleanup } from './local-lock.ts';
 import type { Session } from './session.ts';

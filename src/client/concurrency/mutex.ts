@@ -7,7 +7,8 @@
  */
 import { utf8Bytes } from '../../base/bytes.ts';
 import type { CallOptions } from '../../wire/channel.ts';
-import { toBytes, compare, type Bytes } from '../client.ts';
+import { toBytes, type Bytes } from '../arguments.ts';
+import { compare } from '../txn.ts';
 import { LeaseExpiredError } from '../errors.ts';
 import { LockKeyMonitor } from './lock-key-monitor.ts';
 import { callOptionSchema, validateOptions, waitOptionSchema } from '../known-options.ts';

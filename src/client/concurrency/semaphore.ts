@@ -4,7 +4,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { utf8Bytes } from '../../base/bytes.ts';
-import { type Bytes, toBytes } from '../client.ts';
+import { type Bytes, toBytes } from '../arguments.ts';
 import { Mutex } from './mutex.ts';
 import { checkSession, type Session } from './session.ts';
 import { lockWaiterKey } from './wait-queue.ts';

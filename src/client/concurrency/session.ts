@@ -1,6 +1,7 @@
 /** Sessions: a lease that lives as long as its process, with the keys attached to it. */
 import type { CallOptions } from '../../wire/channel.ts';
-import { checkClient, checkTtl, type Client } from '../client.ts';
+import { checkClient, type Client } from '../client.ts';
+import { checkTtl } from '../arguments.ts';
 import { EtcdError, LeaseExpiredError } from '../errors.ts';
 import { callOptionSchema, validateOptions, type OptionSchema } from '../known-options.ts';
 import type { KeptLease } from '../lease.ts';

@@ -1,5 +1,6 @@
 /** Runs a function while holding a lock. */
-import { checkClient, type Bytes, type Client } from '../client.ts';
+import { checkClient, type Client } from '../client.ts';
+import type { Bytes } from '../arguments.ts';
 import { LeaseExpiredError } from '../errors.ts';
 import { validateOptions, type OptionSchema, waitOptionSchema } from '../known-options.ts';
 import { Mutex } from './mutex.ts';

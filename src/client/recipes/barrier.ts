@@ -1,7 +1,8 @@
 /** A barrier: processes wait for as long as its key exists, as in etcd's Go recipe. */
 import { ErrorWithReason } from '../../base/error-with-reason.ts';
 import type { CallOptions } from '../../wire/channel.ts';
-import { toBytes, checkClient, type Bytes, type Client } from '../client.ts';
+import { toBytes, type Bytes } from '../arguments.ts';
+import { checkClient, type Client } from '../client.ts';
 import { callOptionSchema, validateOptions, waitOptionSchema } from '../known-options.ts';
 import type { Session, WaitOptions } from '../concurrency/session.ts';
 import { createKeyIfAbsent } from './keys.ts';

@@ -8,7 +8,8 @@
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { equalBytes, prefixEnd } from '../../base/bytes.ts';
 import { ErrorWithReason } from '../../base/error-with-reason.ts';
-import { op, type Bytes } from '../client.ts';
+import { op } from '../txn.ts';
+import type { Bytes } from '../arguments.ts';
 import { validateOptions, waitOptionSchema } from '../known-options.ts';
 import { checkSession, type Session, type WaitOptions } from '../concurrency/session.ts';
 import { withLateWriteCleanup } from '../concurrency/late-writes.ts';

@@ -1,6 +1,8 @@
 /** Keeps keys, such as a service registration, in the store for as long as their process wants them. */
 import type { CallOptions } from '../../wire/channel.ts';
-import { type Bytes, type Client, compare, op } from '../client.ts';
+import type { Bytes } from '../arguments.ts';
+import type { Client } from '../client.ts';
+import { compare, op } from '../txn.ts';
 import { reportRetry } from '../diagnostics.ts';
 import { responseRevision } from '../revision.ts';
 import { LeaseExpiredError, type EtcdError } from '../errors.ts';

@@ -2,7 +2,9 @@
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { utf8Bytes } from '../../base/bytes.ts';
 import type { CallOptions } from '../../wire/channel.ts';
-import { toBytes, compare, op, type Bytes, type Client } from '../client.ts';
+import { toBytes, type Bytes } from '../arguments.ts';
+import { compare, op } from '../txn.ts';
+import type { Client } from '../client.ts';
 import { rethrowAsLeaseExpired, type WaitOptions } from '../concurrency/session.ts';
 import { responseRevision } from '../revision.ts';
 import { sleepOrCancel } from '../timers.ts';

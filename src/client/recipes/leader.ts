@@ -1,6 +1,7 @@
 /** A job that runs in one of several processes, and moves to another one when that process fails. */
 import { hostname } from 'node:os';
-import { toBytes, checkClient, type Bytes, type Client } from '../client.ts';
+import { toBytes, type Bytes } from '../arguments.ts';
+import { checkClient, type Client } from '../client.ts';
 import { Election } from '../concurrency/election.ts';
 import { validateOptions, type OptionSchema, waitOptionSchema } from '../known-options.ts';
 import { isClusterOutageError } from '../outage.ts';

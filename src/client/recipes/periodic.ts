@@ -4,7 +4,9 @@
  * that the next process neither repeats nor skips a run.
  */
 import { utf8Text } from '../../base/bytes.ts';
-import { toBytes, checkClient, op, type Bytes, type Client } from '../client.ts';
+import { toBytes, type Bytes } from '../arguments.ts';
+import { checkClient, type Client } from '../client.ts';
+import { op } from '../txn.ts';
 import { Mutex } from '../concurrency/mutex.ts';
 import { validateOptions, type OptionSchema, waitOptionSchema } from '../known-options.ts';
 import type { WaitOptions } from '../concurrency/session.ts';

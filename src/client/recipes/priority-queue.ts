@@ -8,7 +8,9 @@
  */
 import { utf8Bytes, utf8Text } from '../../base/bytes.ts';
 import type { CallOptions } from '../../wire/channel.ts';
-import { compare, op, type Bytes, type Client } from '../client.ts';
+import { compare, op } from '../txn.ts';
+import type { Bytes } from '../arguments.ts';
+import type { Client } from '../client.ts';
 import { callOptionSchema, validateOptions } from '../known-options.ts';
 import { keyWithPrefix, backOffAfterConflict } from './keys.ts';
 import { QueueConsumer } from './queue-consumer.ts';

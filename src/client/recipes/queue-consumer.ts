@@ -10,7 +10,9 @@
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { bytesToLatin1, utf8Bytes, utf8Text, prefixEnd } from '../../base/bytes.ts';
 import type { ClientTxnResponse } from '../responses.ts';
-import { toBytes, checkClient, compare, op, type Bytes, type Client } from '../client.ts';
+import { toBytes, type Bytes } from '../arguments.ts';
+import { checkClient, type Client } from '../client.ts';
+import { compare, op } from '../txn.ts';
 import { validateOptions, waitOptionSchema } from '../known-options.ts';
 import { checkSession, rethrowAsLeaseExpired, type Session, type WaitOptions } from '../concurrency/session.ts';
 import { LeaseExpiredError } from '../errors.ts';

@@ -3,7 +3,8 @@
  * recipe.
  */
 import type { CallOptions } from '../../wire/channel.ts';
-import type { Bytes, Client } from '../client.ts';
+import type { Bytes } from '../arguments.ts';
+import type { Client } from '../client.ts';
 import { callOptionSchema, validateOptions } from '../known-options.ts';
 import { createKeyIfAbsent, keyWithPrefix, uniqueTimestampName } from './keys.ts';
 import { QueueConsumer } from './queue-consumer.ts';

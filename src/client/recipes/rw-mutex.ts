@@ -7,7 +7,8 @@
  */
 import { ErrorWithReason } from '../../base/error-with-reason.ts';
 import type { CallOptions } from '../../wire/channel.ts';
-import { type Bytes, compare } from '../client.ts';
+import type { Bytes } from '../arguments.ts';
+import { compare } from '../txn.ts';
 import { checkSession, type Session, type WaitOptions } from '../concurrency/session.ts';
 import { isRetryableDeleteError, leaveLockQueue, waitForTurn } from '../concurrency/wait-queue.ts';
 import { callOptionSchema, validateOptions, waitOptionSchema } from '../known-options.ts';

@@ -1,7 +1,7 @@
 import type { DeleteRangeRequest, DeleteRangeResponse } from '../../api/gen/etcdserverpb.ts';
 import { KV } from '../../api/gen/methods.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
-import { compare } from '../../client/client.ts';
+import { compare } from '../../client/txn.ts';
 import { confirmationFlags, confirmWithPreview } from '../cli/confirm.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import type { ParsedFlags } from '../cli/flags.ts';

@@ -5,7 +5,7 @@ import { KV, Lease } from '../../api/gen/methods.ts';
 import type { PutRequest, PutResponse, RequestOp, TxnResponse } from '../../api/gen/etcdserverpb.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
-import { compare, op } from '../../client/client.ts';
+import { compare, op } from '../../client/txn.ts';
 import { findRpcErrorCause } from '../../bulk/txn-splitter.ts';
 import { mayWriteHaveApplied } from '../../client/retry.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';

@@ -1,7 +1,7 @@
 /** Reads a key, and writes it unless it was modified concurrently. */
 import { randomUUID } from 'node:crypto';
 import { KV, Lease } from '../../api/gen/methods.ts';
-import { compare, op } from '../../client/client.ts';
+import { compare, op } from '../../client/txn.ts';
 import { mayWriteHaveApplied } from '../../client/retry.ts';
 import { clusterCallTimeoutMs, effectiveUserName } from '../access.ts';
 import { parseBatch, planId } from '../batch-plans.ts';

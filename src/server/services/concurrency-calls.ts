@@ -10,7 +10,8 @@ import { Code, diskStalledStatus, errors, RpcError, type Status } from '../../ap
 import { utf8Bytes } from '../../base/bytes.ts';
 import { HandleList } from '../../base/handle-list.ts';
 import type { BalancerEndpoint } from '../../client/balancer.ts';
-import { Client, compare, op } from '../../client/client.ts';
+import { Client } from '../../client/client.ts';
+import { compare, op } from '../../client/txn.ts';
 import {
   deleteWaiterKey,
   joinLockQueue,

@@ -2,7 +2,8 @@
 import { describe, expect, it } from 'vitest';
 import * as rpc from '../../../src/api/gen/methods.ts';
 import { utf8Text } from '../../../src/base/bytes.ts';
-import { Client, compare, op } from '../../../src/client/client.ts';
+import { Client } from '../../../src/client/client.ts';
+import { compare, op } from '../../../src/client/txn.ts';
 import { Mutex } from '../../../src/client/concurrency/mutex.ts';
 import { Session } from '../../../src/client/concurrency/session.ts';
 import { type CallLayer, PassThroughLayer } from '../../../src/client/layers/layer.ts';

@@ -2,7 +2,8 @@
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { KV, type MethodDef } from '../../../src/api/gen/methods.ts';
 import type { MessageInit } from '../../../src/api/proto-io.ts';
-import { type Client, op } from '../../../src/client/client.ts';
+import type { Client } from '../../../src/client/client.ts';
+import { op } from '../../../src/client/txn.ts';
 import type {
   ConsoleParams,
   KeyBatchOperation,

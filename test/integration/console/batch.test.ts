@@ -1,6 +1,7 @@
 // Many keys at once: what was planned is done, and nothing that somebody else wrote meanwhile is lost.
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { Client, op } from '../../../src/client/client.ts';
+import { Client } from '../../../src/client/client.ts';
+import { op } from '../../../src/client/txn.ts';
 import { loginClientOptions } from '../../../src/console/access.ts';
 import type { ConsoleOptions } from '../../../src/console/console.ts';
 import type {

@@ -3,7 +3,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } 
 import type { RangeRequest, RangeResponse } from '../../../src/api/gen/etcdserverpb.ts';
 import { errors, RpcError } from '../../../src/api/status.ts';
 import { utf8Text } from '../../../src/base/bytes.ts';
-import { op } from '../../../src/client/client.ts';
+import { op } from '../../../src/client/txn.ts';
 import { parseWireRange } from '../../../src/console/bytes.ts';
 import {
   isConnectedToOtherCluster,

@@ -1,7 +1,7 @@
 // A transaction has a method `then`, and JavaScript takes whatever has one for a promise.
 import { expect, it } from 'vitest';
 import type { CallLayer } from '../../../src/client/layers/layer.ts';
-import { op, Txn } from '../../../src/client/client.ts';
+import { op, Txn } from '../../../src/client/txn.ts';
 import { typeError } from './type-error.ts';
 
 const layer = { call: () => Promise.resolve('sent') } as unknown as CallLayer;

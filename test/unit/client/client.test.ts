@@ -1,7 +1,9 @@
 // What the words of the client are on the wire, and what it makes of the answers.
 import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { errors, RpcError } from '../../../src/api/status.ts';
-import { checkTtl, Client, compare, op, toRequestKeyRange } from '../../../src/client/client.ts';
+import { checkTtl, toRequestKeyRange } from '../../../src/client/arguments.ts';
+import { Client } from '../../../src/client/client.ts';
+import { compare, op } from '../../../src/client/txn.ts';
 import { EtcdError } from '../../../src/client/errors.ts';
 import { ScriptedLayer } from './scripted-layer.ts';
 import { typeError } from './type-error.ts';
