@@ -3,8 +3,9 @@ import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { afterAll, describe, expect, it } from 'vitest';
 import { connect, rpc } from '../../../src/client/index.ts';
-import { KV } from '../../../src/api/gen/methods.ts';
+import { Auth, KV } from '../../../src/api/gen/methods.ts';
 import type { RpcError } from '../../../src/api/status.ts';
+import { ScriptedMember } from '../../integration/commands/scripted-member.ts';
 import { freePorts, httpGet, startSingleMember, program, run, type MemberProcess } from '../../support/member.ts';
 import { TestCluster } from '../../unit/server/consensus/cluster.ts';
 import { sleep, until } from '../../support/wait.mjs';
@@ -52,7 +53,8 @@ describe('a client', () => {
   }, 90_000);
 
   it('S-123: keeps a password from stdin out of its command line, environment and output', async () => {
-    const m = await member();
+    const m = await ScriptedMember.start();
+    ended.push(() => m.close());
     const child = spawn(
       process.execPath,
       [program, '--endpoints', m.endpoint, 'user', 'add', 'bob', '--interactive=false'],
@@ -61,10 +63,13 @@ describe('a client', () => {
       },
     );
     const secret = 'pw-Lr09-of-bob';
-    // It waits for its standard input: as long as it does, others see what there is to see.
-    await until('the program to be up', () => readFileSync(`/proc/${child.pid}/cmdline`, 'latin1').includes('user'));
-    for (const file of ['cmdline', 'environ'])
-      expect(readFileSync(`/proc/${child.pid}/${file}`, 'latin1').includes(secret)).toBe(false);
+    // While its request is pending, the command has read the password and is still running.
+    const readProc = (file: string): string => readFileSync(`/proc/${child.pid}/${file}`, 'latin1');
+    let observed = { password: '', cmdline: '', environ: '' };
+    m.on(Auth.userAdd, ({ password }) => {
+      observed = { password, cmdline: readProc('cmdline'), environ: readProc('environ') };
+      return {};
+    });
     child.stdin.end(`${secret}\n`);
     let out = '';
     child.stdout.setEncoding('utf8').on('data', (d: string) => (out += d));
@@ -72,6 +77,10 @@ describe('a client', () => {
     expect(await new Promise((resolve) => child.on('close', resolve))).toBe(0);
     expect(out).toContain('User bob created');
     expect(out).not.toContain(secret);
+    expect(observed.password).toBe(secret);
+    expect(observed.cmdline).not.toContain(secret);
+    expect(observed.cmdline).toContain('bob');
+    expect(observed.environ.includes(secret)).toBe(false);
   }, 60_000);
 });
 
