@@ -7,6 +7,7 @@ import {
   readdirSync,
   readFileSync,
   rmSync,
+  statSync,
   utimesSync,
   writeFileSync,
 } from 'node:fs';
@@ -132,7 +133,7 @@ describe('RotatingLogFile retention', () => {
     expect(names()).toEqual([...strangers, ...days.slice(2)].sort());
   });
 
-  it('compresses old files and leaves already compressed ones unchanged', async () => {
+  it('compresses old files with owner-only mode and leaves already compressed ones unchanged', async () => {
     put(...strangers, ...days.slice(0, 2));
     writeFileSync(join(dir, `${days[2]}.gz`), 'as it was');
     new RotatingLogFile(join(dir, 'm.log'), { ...rotation, compress: true });
@@ -144,6 +145,7 @@ describe('RotatingLogFile retention', () => {
     expect(packed.slice(0, 2).map((name) => gunzipSync(readFileSync(join(dir, name))).toString())).toEqual(
       days.slice(0, 2),
     );
+    for (const name of packed.slice(0, 2)) expect(statSync(join(dir, name)).mode & 0o777).toBe(0o600);
     expect(readFileSync(join(dir, packed[2] ?? ''), 'utf8')).toBe('as it was');
   });
 
