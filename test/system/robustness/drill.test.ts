@@ -3,7 +3,8 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { repoRoot } from '../../support/member.ts';
-import { drills, type DrillResult } from './drill/drills.mjs';
+import type { Result as DrillResult } from './drill/drill.ts';
+import { drills } from './drill/drills.mjs';
 import { faults } from './drill/known-faults.mjs';
 
 const count = Number(process.env['TSETCD_DRILLS'] ?? 8);
