@@ -7,7 +7,6 @@ const { existsSync, readFileSync } = process.getBuiltinModule('node:fs');
 function requireWithRealTimers(name, from) {
   const { createRequire } = process.getBuiltinModule('node:module');
   const { dirname } = process.getBuiltinModule('node:path');
-  const { compileFunction } = process.getBuiltinModule('node:vm');
   const globals = { ...timers, process: Object.create(process, { nextTick: { value: __nextTick } }) };
   const modules = new Map();
 
@@ -25,11 +24,18 @@ function requireWithRealTimers(name, from) {
       __filename: filename,
       __dirname: dirname(filename),
     };
-    const evaluate = compileFunction(readFileSync(filename, 'utf8'), Object.keys(scope), { filename });
+    const evaluate = compile(filename, Object.keys(scope));
     evaluate.apply(loaded.exports, Object.values(scope));
     return loaded.exports;
   }
   return load(createRequire(from).resolve(name));
+}
+
+function compile(filename, parameters) {
+  const code = readFileSync(filename, 'utf8');
+  const compiled = process.getBuiltinModule('node:vm').compileFunction(code, parameters, { filename });
+  // Jest runs the library in another context than Node's. grpc-js must share it, since it checks `instanceof Object`.
+  return compiled instanceof Function ? compiled : new Function(...parameters, code);
 }
 
 // In a user's bundle, this module is not a file, and grpc-js is part of the bundle.

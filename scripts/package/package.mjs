@@ -218,7 +218,7 @@ function archives(arch, program, licences) {
 
 /** The documentation pages and the files they link to, laid out so that relative links work. */
 function documentation() {
-  const pages = ['ARCHITECTURE.md', 'BENCHMARKS.md', 'CHANGELOG.md', 'LICENSE', 'SECURITY.md'];
+  const pages = ['ARCHITECTURE.md', 'BENCHMARKS.md', 'CHANGELOG.md', 'CONTRIBUTING.md', 'LICENSE', 'SECURITY.md'];
   const below = ['docs', 'examples', 'deploy'].flatMap((folder) =>
     readdirSync(join(top, folder), { recursive: true, withFileTypes: true })
       .filter((entry) => entry.isFile())

@@ -42,7 +42,7 @@ const faked = (fake, real) =>
   `test('a member under fake timers', async () => { ${fake}; expect(await work()).toBe('fine'); ${real}; }, 30000);\n`;
 
 /** Timeout for one command, ms. Installing takes minutes on a slow machine. */
-const stepMs = 20 * 60_000;
+const stepMs = 10 * 60_000;
 
 const node = [process.execPath];
 const bin = (name) => join('node_modules/.bin', name);

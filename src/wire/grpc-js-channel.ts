@@ -48,8 +48,15 @@ import {
 
 type SecureConnector = experimental.SecureConnector;
 
-/** Opens a channel; connects when first used. */
+/**
+ * Opens a channel; connects when first used.
+ * @throws TypeError if an override has installed a grpc-js that `Credentials` cannot extend
+ */
 export function connectGrpcJs(target: ChannelTarget, options: ChannelOptions): Channel {
+  if (typeof credentials.createInsecure()._createSecureConnector !== 'function')
+    throw new TypeError(
+      "the installed @grpc/grpc-js is not supported: install the version that tsetcd depends on, or use transport: 'builtin'",
+    );
   return new GrpcJsChannel(target, options);
 }
 
@@ -490,8 +497,9 @@ class Connections {
 }
 
 /**
- * Adds what grpc-js has no option for: TCP keepalive, and current certificates for each new
- * connection.
+ * Adds what grpc-js has no option for: TCP keepalive, current certificates for each new connection, and access to the
+ * sockets, whose byte counts tell a slow link from a hung member. These methods are outside its stable API, so
+ * package.json allows only one minor version of it.
  */
 class Credentials extends ChannelCredentials {
   readonly #getCredentials: () => ChannelCredentials;
