@@ -128,7 +128,8 @@ export class Reference {
       const symbol = name && this.#checker.getSymbolAtLocation(name);
       const target = symbol && this.#target(symbol);
       const at = target?.declarations?.[0];
-      if (at && !ts.isTypeParameterDeclaration(at) && this.#isOurs(at)) found(target);
+      // A global type that the project only augments, such as Buffer, is not ours.
+      if (at && !ts.isTypeParameterDeclaration(at) && target.declarations.every((d) => this.#isOurs(d))) found(target);
       ts.forEachChild(n, visit);
     };
     visit(node);
