@@ -4,6 +4,9 @@ import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'n
 import { runInNewContext } from 'node:vm';
 import type { Clock, Timer } from '../base/clock.ts';
 
+/** V8's tuning flags are not a stable interface, so they are set only on the Node versions where they were measured. */
+const isMeasuredNode = (): boolean => [20, 22, 24, 26].includes(Number.parseInt(process.versions.node, 10));
+
 /**
  * How much the heap may grow between two full garbage collections, in percent of the surviving objects. V8's default
  * lets a small heap at least double, which costs 10 MB more at 35,000 puts/s. A lower value of 30 percent would add 2
@@ -24,6 +27,7 @@ const youngGenerationBytesMax = 6 * 2 ** 20;
  * code.
  */
 export function limitHeapGrowth(): void {
+  if (!isMeasuredNode()) return;
   setFlagsFromString(`--heap-growing-percent=${heapGrowthPercent}`);
   // The young generation grows only during collections, and shrinks when the member is idle.
   new PerformanceObserver(() => {
@@ -32,23 +36,12 @@ export function limitHeapGrowth(): void {
 }
 
 /**
- * Call this in a long-running program that allocates little. V8 considers it idle and runs a full collection every
- * eight seconds, which would be a quarter of a backup's CPU time. Without incremental marking, V8 collects only when
- * the heap has grown.
- */
-export function collectGarbageOnGrowthOnly(): void {
-  setFlagsFromString('--no-incremental-marking');
-}
-
-/**
- * Trades speed for memory, in a helper process that runs beside each instance of a service. After 100,000 changes,
- * `render` then uses about 30 MB instead of 45. The last flag turns the optimising compiler off.
+ * Trades speed for memory, in a process that runs beside each instance of a service. Each flag saves about a seventh
+ * of the memory of a busy `render`. The second turns the optimising compiler off.
  */
 export function minimiseFootprint(): void {
-  collectGarbageOnGrowthOnly();
-  setFlagsFromString(`--heap-growing-percent=${heapGrowthPercent}`);
+  if (!isMeasuredNode()) return;
   setFlagsFromString('--optimize-for-size');
-  setFlagsFromString('--semi-space-growth-factor=1');
   setFlagsFromString('--max-optimized-bytecode-size=0');
 }
 

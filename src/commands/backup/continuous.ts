@@ -6,7 +6,6 @@ import type { MessageInit } from '../../api/proto-io.ts';
 import { Client } from '../../client/client.ts';
 import { hedgeAttempts } from '../../client/hedge.ts';
 import { PassThroughLayer } from '../../client/layers/layer.ts';
-import { collectGarbageOnGrowthOnly } from '../../host/heap.ts';
 import type { CallOptions } from '../../wire/channel.ts';
 import { clientOptionsFromFlags } from '../cli/client-options.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
@@ -34,7 +33,6 @@ export async function runContinuousBackup(
   inv: CommandInvocation<StorageFlags>,
   options: Omit<RecorderOptions, 'log'>,
 ): Promise<boolean> {
-  collectGarbageOnGrowthOnly();
   // The timers of a `Clock` do not keep the process alive.
   const keepAlive = setInterval(() => undefined, 2 ** 30);
   // Create the backup directory only when the location is first opened. If the directory disappears later, its disk has

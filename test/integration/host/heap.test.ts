@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { getHeapSpaceStatistics } from 'node:v8';
 import { describe, expect, it } from 'vitest';
+import { buildSync } from 'esbuild';
 import { collectGarbageWhenIdle, realHeapControl } from '../../../src/host/heap.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 
@@ -135,4 +136,19 @@ describe('V8 young generation limit', () => {
       rmSync(dir, { recursive: true, force: true });
     }
   });
+});
+
+it.each([
+  ['26.1.0', true],
+  ['25.0.0', false],
+  ['28.0.0', false],
+])('V8 tuning flags are set on Node %s: %s', (version, isSet) => {
+  const entryPoints = [join(import.meta.dirname, '../../../src/host/heap.ts')];
+  const { outputFiles } = buildSync({ entryPoints, format: 'cjs', write: false });
+  const input = `Object.defineProperty(process.versions, 'node', { value: '${version}' });
+    require('node:v8').setFlagsFromString = console.log;
+    ${outputFiles[0].text}
+    limitHeapGrowth();
+    minimiseFootprint();`;
+  expect(execFileSync(process.execPath, { input }).length > 0).toBe(isSet);
 });
