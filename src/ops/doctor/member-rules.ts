@@ -10,7 +10,13 @@ import {
 } from '../../client/health/cluster-health.ts';
 import type { RuleContext, DoctorFinding } from './rule-context.ts';
 import { isLoopback } from '../../client/health/hosts.ts';
-import { observedMemberId, reportsHavingLeader, memberIdFromMetrics } from '../../client/health/observation.ts';
+import {
+  observedMemberId,
+  reportsHavingLeader,
+  memberIdFromMetrics,
+  metricsIfSameMember,
+} from '../../client/health/observation.ts';
+import { tsetcdVersionFromMetrics } from '../../client/health/metrics-text.ts';
 import type { EndpointProbe } from '../../client/health/endpoint-probe.ts';
 import { pluralizeCount } from '../../base/text/plural.ts';
 import { faultTolerance } from '../../client/health/fault-tolerance.ts';
@@ -43,6 +49,7 @@ export function* findMemberProblems(c: RuleContext): Generator<DoctorFinding, vo
   yield* checkLeaderByMetrics(c);
   yield* checkMembership(c);
   yield* checkVersions(c);
+  yield* checkReleases(c);
   yield* checkQuotas(c);
   yield* checkDataHashes(c);
   yield* checkCorruptRows(c);
@@ -494,6 +501,22 @@ function* checkDivergedMembers({ facts }: RuleContext, members: readonly Member[
 /** The downgrade that is under way. */
 const findActiveDowngrade = (c: RuleContext): DowngradeInfo | undefined =>
   c.met.find(({ status }) => status.downgradeInfo?.enabled === true)?.status.downgradeInfo;
+
+/** Releases of tsetcd may report the same etcd version. Only their metrics tell them apart. */
+function* checkReleases(c: RuleContext): Generator<DoctorFinding, void> {
+  const members = c.met.flatMap(({ name, probe }) => {
+    const metrics = metricsIfSameMember(probe);
+    const release = metrics && tsetcdVersionFromMetrics(metrics);
+    return release === undefined ? [] : [{ name, release: quoteIfUnprintable(argumentToBytes(release)) }];
+  });
+  if (new Set(members.map((m) => m.release)).size > 1)
+    yield {
+      id: 'versions',
+      severity: 'warning',
+      what: `the members run different tsetcd releases: ${members.map((m) => `${m.name} runs ${m.release}`).join(', ')}`,
+      remedy: 'finish the upgrade: restart each member with the newest of these releases',
+    };
+}
 
 function* checkVersions(c: RuleContext): Generator<DoctorFinding, void> {
   const under = findActiveDowngrade(c);

@@ -541,6 +541,21 @@ describe('doctor on cluster members', () => {
     expect([...new Set(findings({ probes: visits }).map((f) => `${f.severity} ${f.id}`))]).toEqual(ids);
   });
 
+  it('warns when members run different tsetcd releases', () => {
+    const run = (...releases: string[]) =>
+      findings({
+        probes: releases.map((release, i) =>
+          visitOf(i + 1, {
+            metrics: new ScrapedMetrics(
+              `etcd_server_id{server_id="${i + 1}"} 1\ntsetcd_build_info{version="${release}"} 1\n`,
+            ),
+          }),
+        ),
+      });
+    expect(run('0.2.0', '0.2.0', '0.2.0')).toEqual([]);
+    expect(run('0.1.0', '0.2.0', '0.2.0')).toMatchObject([{ id: 'versions', what: mentioning('0.1.0', '0.2.0') }]);
+  });
+
   it('warns of a downgrade in progress', () => {
     const visits = [
       visitOf(1),
