@@ -63,6 +63,7 @@ it('a proposed call gets one response: header and body, or the error', () => {
   });
   const said: unknown[] = [];
   const call = {
+    peer: { address: '127.0.0.1:1' },
     requestBytes: new Uint8Array(0),
     fail: (s: Status) => said.push(s),
     replyEncoded: (parts: readonly Uint8Array[]) => said.push(parts.slice(1)),
