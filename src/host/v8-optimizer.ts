@@ -3,23 +3,11 @@ import { setFlagsFromString } from 'node:v8';
 import type { Clock } from '../base/clock.ts';
 import { realHeapControl } from './heap.ts';
 
-/** V8's flags during warm-up (`young`) and afterwards (`grown`). */
-interface OptimiserFlags {
-  readonly young: string;
-  readonly grown: string;
-}
-
 /**
  * V8 11 (Node 20) considers a function for optimisation each time it has executed this many bytes
  * of bytecode.
  */
 const budgetBytes = 66 * 1024;
-const interruptBudgetFlags: OptimiserFlags = {
-  young: `--interrupt-budget=${8 * budgetBytes}`,
-  grown: `--interrupt-budget=${budgetBytes}`,
-};
-/** Since V8 13 (Node 24) there is also a fast mid-tier compiler, which is sufficient during warm-up. */
-const compilerTierFlags: OptimiserFlags = { young: '--turbo-filter=-*', grown: '--turbo-filter=*' };
 
 /** CPU time after which a member's warm-up is over, ms: about 1,500 requests. */
 const warmUpCpuMs = 900;
@@ -35,20 +23,16 @@ export interface V8OptimiserControl {
 /**
  * Delays V8's optimising compiler during warm-up. Call this once the member is serving. The first requests would
  * otherwise make V8 optimise hundreds of functions, competing with the requests for CPU. The delay halves the latency
- * of the slowest 1% of puts on Node 20. On Node 26, it saves a seventh of the CPU time for the first 30,000 requests
- * from 1,000 clients.
+ * of the slowest 1% of puts on Node 20. On Node 26, which has a mid-tier compiler, a delay gains nothing.
  */
 export function deferV8Optimisation(clock: Clock, compiler: V8OptimiserControl = realOptimiserControl): void {
-  const major = Number.parseInt(compiler.v8, 10);
-  // Nothing is changed on V8 12 (Node 22), which counts calls by itself and has its fast mid-tier compiler disabled.
-  const optimising = major === 11 ? interruptBudgetFlags : major >= 13 ? compilerTierFlags : undefined;
-  if (optimising === undefined) return;
+  if (Number.parseInt(compiler.v8, 10) !== 11) return;
   const until = compiler.cpuMs() + warmUpCpuMs;
-  compiler.setFlag(optimising.young);
+  compiler.setFlag(`--interrupt-budget=${8 * budgetBytes}`);
   const timer = clock.every(checkIntervalMs, () => {
     if (compiler.cpuMs() < until) return;
     timer.cancel();
-    compiler.setFlag(optimising.grown);
+    compiler.setFlag(`--interrupt-budget=${budgetBytes}`);
   });
 }
 

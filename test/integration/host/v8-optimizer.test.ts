@@ -16,20 +16,19 @@ describe('deferV8Optimisation', () => {
     return { flags, lookAfter };
   }
 
-  it.each([
-    ['11.3.244.8-node.33', '--interrupt-budget=540672', '--interrupt-budget=67584'],
-    ['13.6.233.17-node.66', '--turbo-filter=-*', '--turbo-filter=*'],
-    ['14.6.202.34-node.59', '--turbo-filter=-*', '--turbo-filter=*'],
-  ])('restores the default optimiser flag of V8 %s after 900 ms of CPU time', (v8, young, grown) => {
-    const { flags, lookAfter } = member(v8);
-    expect(flags).toEqual([young]);
-    for (const ms of [0, 500, 399]) lookAfter(ms);
-    expect(flags).toHaveLength(1);
-    for (let i = 0; i < 3; i++) {
-      lookAfter(1);
-      expect(flags).toEqual([young, grown]);
-    }
-  });
+  it.each([['11.3.244.8-node.33', '--interrupt-budget=540672', '--interrupt-budget=67584']])(
+    'restores the default optimiser flag of V8 %s after 900 ms of CPU time',
+    (v8, young, grown) => {
+      const { flags, lookAfter } = member(v8);
+      expect(flags).toEqual([young]);
+      for (const ms of [0, 500, 399]) lookAfter(ms);
+      expect(flags).toHaveLength(1);
+      for (let i = 0; i < 3; i++) {
+        lookAfter(1);
+        expect(flags).toEqual([young, grown]);
+      }
+    },
+  );
 
   it('uses only flags that the running V8 accepts', () => {
     const { flags, lookAfter } = member(process.versions.v8);
@@ -42,7 +41,7 @@ describe('deferV8Optimisation', () => {
     }
   });
 
-  it('sets no flags on V8 12.4', () => {
-    expect(member('12.4.254.21-node.33').flags).toEqual([]);
+  it.each(['12.4', '13.6', '14.6', '15.0'])('sets no flags on V8 %s', (v8) => {
+    expect(member(v8).flags).toEqual([]);
   });
 });
