@@ -10,8 +10,8 @@ import { connectionKey, type UnaryCall } from '../../../wire/call.ts';
 /** The cost of the writes in raft at which further ones wait: 4 MiB of values, or about 3,000 small puts. */
 const proposedCostMax = 4 * 1024 * 1024;
 /**
- * Writes above this cost are large. For `sharedMs` after a small write, the large writes of other connections may use
- * only a part of the window, so that the next small write waits behind few of them.
+ * Writes above this cost are large. If several connections have written within `sharedMs`, and some write was small,
+ * large writes may use only a part of the window, so that the next small write waits behind few of them.
  */
 const smallCostMax = 16 * 1024;
 const proposedLargeCostMax = 1024 * 1024;
@@ -63,8 +63,8 @@ export class WriteScheduler {
   #waitingBytes = 0;
   #window: ProposalWindow = { cost: 0, largeCost: 0 };
   #isProposing = false;
-  /** The latest small write, and the time of the latest one from any other connection. */
-  readonly #latestSmall = { owner: undefined as unknown, ms: -Infinity, otherMs: -Infinity };
+  /** The latest writer, and the times of the latest write, of one by any other connection, and of a small one. */
+  readonly #latest = { owner: undefined as unknown, ms: -Infinity, otherMs: -Infinity, smallMs: -Infinity };
 
   constructor(clock: Pick<Clock, 'mono'>) {
     this.#clock = clock;
@@ -72,7 +72,7 @@ export class WriteScheduler {
 
   submit(write: ScheduledWrite): void {
     const owner = connectionKey(write.call.peer);
-    if (isSmall(write)) this.#recordSmallWrite(owner);
+    this.#recordWrite(owner, write);
     if (!this.#waiting.has(owner) && this.#fits(write)) return this.#propose(write);
     this.#waiting.push(owner, { write, sinceMs: this.#clock.mono() }, writeCost(write));
     this.#waitingBytes += writeBytes(write);
@@ -100,19 +100,19 @@ export class WriteScheduler {
     const { cost, largeCost } = this.#window;
     if (cost >= proposedCostMax) return false;
     if (largeCost < proposedLargeCostMax || isSmall(write)) return true;
-    const { owner, ms, otherMs } = this.#latestSmall;
-    return this.#clock.mono() - (owner === connectionKey(write.call.peer) ? otherMs : ms) >= sharedMs;
+    return this.#clock.mono() - Math.min(this.#latest.otherMs, this.#latest.smallMs) >= sharedMs;
   }
 
   #isOverdue({ write, sinceMs }: WaitingWrite): boolean {
     return write.call.cancelled || this.#clock.mono() - sinceMs >= waitMsMax;
   }
 
-  #recordSmallWrite(owner: unknown): void {
-    const latest = this.#latestSmall;
+  #recordWrite(owner: unknown, write: ScheduledWrite): void {
+    const latest = this.#latest;
     if (owner !== latest.owner) latest.otherMs = latest.ms;
     latest.owner = owner;
     latest.ms = this.#clock.mono();
+    if (isSmall(write)) latest.smallMs = latest.ms;
   }
 
   #proposeWaiting(): void {

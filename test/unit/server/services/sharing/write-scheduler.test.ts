@@ -90,3 +90,11 @@ it.each([
   for (const write of proposed) writes.finish(write);
   expect(proposed).toHaveLength(52);
 });
+
+it('WriteScheduler gives a turn to a large write beside a connection that mixes small and large ones', () => {
+  submit('mixed', 1);
+  submit('mixed', 50, large);
+  submit('other', 1, large);
+  for (const write of proposed) writes.finish(write);
+  expect(proposed.slice(0, 10).map((write) => write.call.peer.address)).toContain('other');
+});
