@@ -9,6 +9,9 @@ const { basename, join, resolve } = require('node:path');
 const { cachedDataVersionTag, setFlagsFromString } = require('node:v8');
 const { cacheFile, cacheOf, compileText, frequent, run } = require(join(__dirname, '..', 'bin', 'load.cjs'));
 
+/** True for the single executable, whose Node is pinned. */
+const isReproducible = process.execArgv.includes('--hash-seed=1');
+
 // V8 accepts a cache only under the flags that it was saved with, so every flag returns to its default before that.
 // The seed has had its effect by now.
 setFlagsFromString('--hash-seed=0');
@@ -23,13 +26,14 @@ function disableFeature(name) {
 
 function restoreFeatures() {
   for (const name of disabledFeatures) setFlagsFromString(`--${name}`);
-  if (cachedDataVersionTag() !== defaultFlagsTag)
+  // A rejected cache only slows down the start, so it does not fail a build on a user's Node.
+  if (isReproducible && cachedDataVersionTag() !== defaultFlagsTag)
     throw new Error('a V8 flag has changed, so V8 would reject the cache');
 }
 
-// These depend on timing, and would make the cache irreproducible: the higher compiler tiers, and the flushing of
-// unused bytecode.
-for (const name of ['sparkplug', 'maglev', 'turbofan', 'flush-bytecode']) disableFeature(name);
+disableFeature('flush-bytecode');
+// The higher compiler tiers depend on timing. They stay on in other builds, since Node 22 cannot restore their flags.
+if (isReproducible) for (const name of ['sparkplug', 'maglev', 'turbofan']) disableFeature(name);
 
 const file = resolve(process.argv[2]);
 const isWhole = basename(file) === 'member.cjs';
