@@ -13,7 +13,7 @@ import { join } from 'node:path';
 import { RealClock } from '../../src/host/real-clock.ts';
 import { RealDisk } from '../../src/host/disk/real-disk.ts';
 import { silentLog } from '../../src/base/log.ts';
-import { SeededRandom } from '../../src/base/random.ts';
+import { SeededRandom } from '../support/seeded-random.ts';
 import { defaultBackendOptions, openBackend } from '../../src/store/revlog/log-backend.ts';
 import type { LogBackend } from '../../src/store/revlog/log-backend.ts';
 import { nextTurn } from '../support/wait.mjs';

@@ -1,5 +1,6 @@
 /** The members, their disks and the network between them that the verbs act on. Nothing happens by itself. */
-import { SeededRandom, type Random } from '../../src/base/random.ts';
+import type { Random } from '../../src/base/random.ts';
+import { SeededRandom } from '../support/seeded-random.ts';
 import { decodeConfChangeEntry, isConfChangeEntry } from '../../src/raft/confchange/codec.ts';
 import {
   emptyConfState,

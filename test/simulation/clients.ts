@@ -6,7 +6,7 @@ import { Compare_CompareResult, Compare_CompareTarget } from '../../src/api/gen/
 import { KV, type MethodDef } from '../../src/api/gen/methods.ts';
 import type { MessageInit } from '../../src/api/proto-io.ts';
 import { Code, errors, RpcError, type Status } from '../../src/api/status.ts';
-import type { SeededRandom } from '../../src/base/random.ts';
+import type { SeededRandom } from '../support/seeded-random.ts';
 import type { ClientStream } from '../../src/wire/channel.ts';
 import type { Cluster } from './cluster.ts';
 import type { Machine, Process } from './machine.ts';

@@ -2,7 +2,7 @@
 import { DiskError } from '../../src/base/disk.ts';
 import type { Disk } from '../../src/base/disk.ts';
 import { type FailpointController, setFailpoints } from '../../src/base/failpoint.ts';
-import type { SeededRandom } from '../../src/base/random.ts';
+import type { SeededRandom } from '../support/seeded-random.ts';
 import { formatIdAsHex } from '../../src/server/membership/ids.ts';
 import type { MemberId } from '../../src/raft/types.ts';
 import type { Fault, Knobs } from './knobs.ts';

@@ -1,8 +1,8 @@
 /**
  * Generates a plan from a seed: sizes, speeds and the fault schedule. A plan is plain data, so that it can be shrunk.
  */
-import type { SeededRandom } from '../../src/base/random.ts';
-import { SeededRandom as Seeded } from '../../src/base/random.ts';
+import type { SeededRandom } from '../support/seeded-random.ts';
+import { SeededRandom as Seeded } from '../support/seeded-random.ts';
 import type { LinkFaults } from './network.ts';
 import type { DiskFaults } from './sim-disk.ts';
 import type { StorageSizes } from '../../src/server/server-types.ts';

@@ -1,7 +1,7 @@
 /**
  * A simulated machine: a persistent disk, a clock, and a process that runs the real server on simulated dependencies.
  */
-import { SeededRandom } from '../../src/base/random.ts';
+import { SeededRandom } from '../support/seeded-random.ts';
 import type { Disk } from '../../src/base/disk.ts';
 import { DiskError } from '../../src/base/disk.ts';
 import type { Log } from '../../src/base/log.ts';

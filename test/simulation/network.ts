@@ -1,5 +1,5 @@
 /** One-way links between machines, with delay, loss, duplication, reordering and partitions. */
-import type { SeededRandom } from '../../src/base/random.ts';
+import type { SeededRandom } from '../support/seeded-random.ts';
 import type { World } from './world.ts';
 
 export interface LinkFaults {

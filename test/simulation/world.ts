@@ -5,7 +5,7 @@
  * A machine has a clock of its own (offset, drift, pauses); a process on it is the owner of its events, which die with it.
  */
 import type { Clock, Timer } from '../../src/base/clock.ts';
-import { SeededRandom } from '../../src/base/random.ts';
+import { SeededRandom } from '../support/seeded-random.ts';
 
 /** Who an event belongs to. A dead owner's events never run; a paused one's wait. */
 export interface Owner {

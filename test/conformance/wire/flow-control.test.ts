@@ -3,7 +3,7 @@
 // WIRE_WINDOW_SEED where to begin.
 import { describe, expect, it } from 'vitest';
 import { KV } from '../../../src/api/gen/methods.ts';
-import { SeededRandom } from '../../../src/base/random.ts';
+import { SeededRandom } from '../../support/seeded-random.ts';
 import type { HttpHandler } from '../../../src/wire/http.ts';
 import { defaultWireLimits } from '../../../src/wire/limits.ts';
 import { Http2Binding } from '../../../src/wire/http2.ts';

@@ -6,7 +6,7 @@ import { KV } from '../../../src/api/gen/methods.ts';
 import { Client } from '../../../src/client/client.ts';
 import type { Status } from '../../../src/api/status.ts';
 import { utf8Bytes, utf8Text } from '../../../src/base/bytes.ts';
-import { SeededRandom } from '../../../src/base/random.ts';
+import { SeededRandom } from '../../support/seeded-random.ts';
 import { connectGrpcJs } from '../../../src/wire/grpc-js-channel.ts';
 import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
 import { channelOptions } from './fixture.ts';

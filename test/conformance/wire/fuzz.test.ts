@@ -3,7 +3,7 @@ import { createServer, type IncomingHttpHeaders, type ServerHttp2Stream } from '
 import { Duplex } from 'node:stream';
 import { describe, expect, it } from 'vitest';
 import { KV, Watch } from '../../../src/api/gen/methods.ts';
-import { SeededRandom } from '../../../src/base/random.ts';
+import { SeededRandom } from '../../support/seeded-random.ts';
 import { HpackDecoder, type HpackEntry } from '../../../src/wire/h2/hpack-decoder.ts';
 import { H2Error } from '../../../src/wire/h2/frames.ts';
 import { defaultWireLimits } from '../../../src/wire/limits.ts';

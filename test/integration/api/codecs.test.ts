@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest';
 import { loadRoot } from '../../../scripts/generate/api.mjs';
 import { enumValues, messageFields, type FieldRow } from '../../../src/api/gen/schema.ts';
 import { ProtoDecodeError, type ProtoCodec } from '../../../src/api/proto-io.ts';
-import { SeededRandom } from '../../../src/base/random.ts';
+import { SeededRandom } from '../../support/seeded-random.ts';
 import * as authpb from '../../../src/api/gen/authpb.ts';
 import * as etcdserverpb from '../../../src/api/gen/etcdserverpb.ts';
 import * as leasepb from '../../../src/api/gen/leasepb.ts';

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, it, vi } from 'vitest';
-import { SeededRandom } from '../../../src/base/random.ts';
+import { SeededRandom } from '../../support/seeded-random.ts';
 import { discoverClients, formatSrvAddress, lookupHost, lookupSrv } from '../../../src/host/srv.ts';
 import { DnsServer } from '../../support/net/dns.ts';
 

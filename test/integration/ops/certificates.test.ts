@@ -3,7 +3,7 @@ import { X509Certificate } from 'node:crypto';
 import { chmodSync, copyFileSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { SeededRandom } from '../../../src/base/random.ts';
+import { SeededRandom } from '../../support/seeded-random.ts';
 import { inspectCertificate, type CertificateCheckOptions } from '../../../src/ops/certificates/inspect.ts';
 import { issueCertificate, createCa } from '../../../src/ops/certificates/issue.ts';
 import type { CertificatePurpose } from '../../../src/ops/certificates/common.ts';

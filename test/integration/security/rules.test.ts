@@ -12,7 +12,7 @@ import { TxnRequest } from '../../../src/api/gen/etcdserverpb.ts';
 import type { MessageInit } from '../../../src/api/proto-io.ts';
 import { bytesToLatin1 } from '../../../src/base/bytes.ts';
 import { silentLog, type Log } from '../../../src/base/log.ts';
-import { SeededRandom } from '../../../src/base/random.ts';
+import { SeededRandom } from '../../support/seeded-random.ts';
 import { escapeBytesForTerminal } from '../../../src/base/text/quote.ts';
 import { putQuotaCost, txnQuotaCost } from '../../../src/server/apply/quota.ts';
 import { BucketAuthStore } from '../../../src/server/auth/bucket-auth-store.ts';

@@ -2,7 +2,7 @@
 import { Cluster as ClusterRpc, KV, Maintenance } from '../../../src/api/gen/methods.ts';
 import { utf8Bytes, utf8Text } from '../../../src/base/bytes.ts';
 import { silentLog } from '../../../src/base/log.ts';
-import type { SeededRandom } from '../../../src/base/random.ts';
+import type { SeededRandom } from '../../support/seeded-random.ts';
 import { BootstrapError } from '../../../src/server/bootstrap/bootstrap.ts';
 import { UnusableDataError } from '../../../src/server/bootstrap/data-dir.ts';
 import { restoreSnapshot } from '../../../src/server/offline/restore.ts';

@@ -1,5 +1,5 @@
 /** The faults of the liveness modes. None of them is ever healed. */
-import type { SeededRandom } from '../../../src/base/random.ts';
+import type { SeededRandom } from '../../support/seeded-random.ts';
 import type { Cluster } from '../cluster.ts';
 import type { Machine } from '../machine.ts';
 

@@ -15,7 +15,7 @@ import {
 } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import type { Readable, Writable } from 'node:stream';
-import { SeededRandom } from '../../../src/base/random.ts';
+import { SeededRandom } from '../seeded-random.ts';
 
 /** Longest time for which bytes are held, ms. */
 const heldMsMax = 4;

@@ -2,7 +2,7 @@
 import { connect as dial } from 'node:net';
 import { request as httpRequest } from 'node:http';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { SeededRandom } from '../../../src/base/random.ts';
+import { SeededRandom } from '../../support/seeded-random.ts';
 import { Code, connect, EtcdError, rpc } from '../../../src/client/index.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
 import { type MemberProcess } from '../../support/member.ts';

@@ -3,7 +3,7 @@
 // Longer: TSETCD_KILL_ROUNDS=5 npm test test/system/robustness/kill-points
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { request } from 'node:http';
-import { SeededRandom } from '../../../src/base/random.ts';
+import { SeededRandom } from '../../support/seeded-random.ts';
 import { type Client, connect, rpc } from '../../../src/client/index.ts';
 import { freePorts, startSingleMember, type MemberProcess } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';

@@ -9,7 +9,7 @@ import { connect as connectTls } from 'node:tls';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { methods } from '../../../src/api/gen/methods.ts';
-import { SeededRandom } from '../../../src/base/random.ts';
+import { SeededRandom } from '../../support/seeded-random.ts';
 import { connect, rpc, type Client } from '../../../src/client/index.ts';
 import { parseRevokedSerials } from '../../../src/host/tls/crl.ts';
 import { inspectCertificate } from '../../../src/ops/certificates/inspect.ts';

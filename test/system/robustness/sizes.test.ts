@@ -1,7 +1,7 @@
 // Keys and values of all sizes, and HashKV at a revision that was just compacted: the same writes to a real etcd give the same answers.
 import { mkdirSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { SeededRandom } from '../../../src/base/random.ts';
+import { SeededRandom } from '../../support/seeded-random.ts';
 import { type Client, connect, op, rpc } from '../../../src/client/index.ts';
 import { freePorts, MemberProcess, startSingleMember, referenceProgram, scratch } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';

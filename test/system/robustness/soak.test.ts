@@ -1,7 +1,7 @@
 // Mixed load with compaction and watches: private memory, size on disk and open handles level off.
 // Ten minutes: TSETCD_SOAK_SECONDS=600 npm test test/system/robustness/soak
 import { beforeAll, describe, expect, it } from 'vitest';
-import { SeededRandom } from '../../../src/base/random.ts';
+import { SeededRandom } from '../../support/seeded-random.ts';
 import { type Client, compare, connect, EtcdError, op, rpc } from '../../../src/client/index.ts';
 import { measureDiskBytes, countOpenFiles, mb, readMemoryUsage } from '../../support/resource-usage.ts';
 import { startSingleMember } from '../../support/member.ts';

@@ -5,7 +5,7 @@ import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { SeededRandom } from '../../../src/base/random.ts';
+import { SeededRandom } from '../../support/seeded-random.ts';
 import { connect } from '../../../src/client/index.ts';
 import { WalSegmentReader } from '../../../src/server/wal/segment-reader.ts';
 import { WalError } from '../../../src/server/wal/errors.ts';

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { type Log, silentLog } from '../../../src/base/log.ts';
 import { MemoryDisk } from '../../../src/base/memory-disk.ts';
-import { SeededRandom } from '../../../src/base/random.ts';
+import { SeededRandom } from '../../support/seeded-random.ts';
 import { StoreCorruptError } from '../../../src/store/backend.ts';
 import { Model, compare, randomOp, applyOp, open, settle, runTurns } from '../../unit/store/revlog/harness.ts';
 import type { Op } from '../../unit/store/revlog/harness.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { crc32c } from '../../../src/base/crc32c.ts';
-import { SeededRandom } from '../../../src/base/random.ts';
+import { SeededRandom } from '../../support/seeded-random.ts';
 
 /** Bit by bit, from the definition. */
 function slow(seed: number, bytes: Uint8Array): number {

@@ -1,7 +1,7 @@
 // Disks that are none, by the contract of all.
 import { expect, test } from 'vitest';
 import { MemoryDisk } from '../../../src/base/memory-disk.ts';
-import { SeededRandom } from '../../../src/base/random.ts';
+import { SeededRandom } from '../../support/seeded-random.ts';
 import { SparseBytes } from '../../../src/base/sparse-bytes.ts';
 import { RealClock } from '../../../src/host/real-clock.ts';
 import { SimDisk } from '../../simulation/sim-disk.ts';

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { IntMap } from '../../../src/base/int-map.ts';
 import { Queue } from '../../../src/base/queue.ts';
-import { SeededRandom } from '../../../src/base/random.ts';
+import { SeededRandom } from '../../support/seeded-random.ts';
 import { HandleList } from '../../../src/base/handle-list.ts';
 
 test.each([

@@ -1,6 +1,6 @@
 // A seed that a failure has printed gives the same run again, on every machine and in every release.
 import { expect, it } from 'vitest';
-import { SeededRandom } from '../../../src/base/random.ts';
+import { SeededRandom } from '../../support/seeded-random.ts';
 
 const mask = 0xffffffffn;
 const left = (x: bigint, n: bigint): bigint => ((x << n) | (x >> (32n - n))) & mask;

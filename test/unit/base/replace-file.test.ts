@@ -4,7 +4,7 @@ import { replaceFile } from '../../../src/base/replace-file.ts';
 import { readFileHeadText } from '../../../src/store/files.ts';
 import { SimCrash, SimDisk } from '../../simulation/sim-disk.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
-import { SeededRandom } from '../../../src/base/random.ts';
+import { SeededRandom } from '../../support/seeded-random.ts';
 
 it('replaceFile is atomic under a crash at any step, and durable once it returns', () => {
   const seen = new Set<string>();

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { SeededRandom } from '../../../src/base/random.ts';
+import { SeededRandom } from '../../support/seeded-random.ts';
 import { RaftLog } from '../../../src/raft/log.ts';
 import type { Entry, Snapshot } from '../../../src/raft/types.ts';
 import { entries, entry, voters } from './support.ts';

@@ -4,7 +4,7 @@
  */
 import { expect } from 'vitest';
 import { MessageCodec } from '../../../src/api/gen/raftpb.ts';
-import { SeededRandom } from '../../../src/base/random.ts';
+import { SeededRandom } from '../../support/seeded-random.ts';
 import { decodeConfChangeEntry, encodeConfChange, isConfChangeEntry } from '../../../src/raft/confchange/codec.ts';
 import { copyConfState, equalConfState, isMemberIn, isVoterIn } from '../../support/conf-state.ts';
 import { StateType, type Ready } from '../../../src/raft/machine.ts';

@@ -1,6 +1,6 @@
 // Whatever the network brings, the machine does not throw (G-R-10); and what it hands out stays consistent.
 import { expect, test } from 'vitest';
-import { SeededRandom } from '../../../src/base/random.ts';
+import { SeededRandom } from '../../support/seeded-random.ts';
 import { decodeConfChangeEntry } from '../../../src/raft/confchange/codec.ts';
 import { RawNode } from '../../../src/raft/raw-node.ts';
 import { RaftStateError } from '../../../src/raft/recovery.ts';

@@ -1,5 +1,5 @@
 /** Shared by the tests of the raft machine. */
-import { SeededRandom } from '../../../src/base/random.ts';
+import { SeededRandom } from '../../support/seeded-random.ts';
 import { emptyConfState, type ConfState, type Entry, type MemberId, type Message } from '../../../src/raft/types.ts';
 import type { RaftConfig, RaftLogger } from '../../../src/raft/machine.ts';
 import { newRaftMessage } from '../../../src/raft/message.ts';

@@ -1,5 +1,6 @@
 /** A single raft node with ID 1, whose peers the test plays. Its storage and state machine never lag. */
-import { SeededRandom, type Random } from '../../../src/base/random.ts';
+import type { Random } from '../../../src/base/random.ts';
+import { SeededRandom } from '../../support/seeded-random.ts';
 import { decodeConfChangeEntry } from '../../../src/raft/confchange/codec.ts';
 import type { RaftConfig, StepResult } from '../../../src/raft/machine.ts';
 import { RawNode } from '../../../src/raft/raw-node.ts';

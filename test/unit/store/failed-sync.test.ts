@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { DiskError } from '../../../src/base/disk.ts';
 import { silentLog, type Log } from '../../../src/base/log.ts';
-import { SeededRandom } from '../../../src/base/random.ts';
+import { SeededRandom } from '../../support/seeded-random.ts';
 import {
   clearFailedSyncMarker,
   failedSyncMarkerName,

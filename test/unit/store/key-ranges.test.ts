@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { SeededRandom } from '../../../src/base/random.ts';
+import { SeededRandom } from '../../support/seeded-random.ts';
 import { KeyRangeSet, toStoreRangeEnd, toStoreKeyRange } from '../../../src/store/key-ranges.ts';
 
 describe('toStoreRangeEnd', () => {

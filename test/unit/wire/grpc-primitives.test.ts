@@ -1,6 +1,6 @@
 // The small parts: message frames, deadlines, keepalive, texts.
 import { describe, expect, it } from 'vitest';
-import { SeededRandom } from '../../../src/base/random.ts';
+import { SeededRandom } from '../../support/seeded-random.ts';
 import { splitTcpAddress } from '../../../src/wire/channel-options.ts';
 import { DeadlineWheel, type DeadlineEntry } from '../../../src/wire/deadline-wheel.ts';
 import {

@@ -2,7 +2,7 @@ import { copyFileSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync 
 import { constants, createPrivateKey, X509Certificate } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { normalizeCertSerial, parseRevokedSerials } from '../../../../src/host/tls/crl.ts';
 import { ensureSelfSignedCert } from '../../../../src/host/tls/self-signed.ts';
 import { findNamesInHostsFile, TlsFiles, type TlsFilesOptions } from '../../../../src/host/tls/tls-files.ts';

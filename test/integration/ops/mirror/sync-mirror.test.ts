@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { describe, expect, it, type TestContext } from 'vitest';
 import { KV, Maintenance } from '../../../../src/api/gen/methods.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { setPromoted } from '../../../../src/commands/tools/sync-mirror.ts';
 import { processClock as clock } from '../../../../src/host/process-clock.ts';
 import { MirrorStatus } from '../../../../src/ops/mirror/status.ts';

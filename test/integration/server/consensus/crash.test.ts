@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import type { Clock } from '../../../../src/base/clock.ts';
 import { DiskError, type DiskOp } from '../../../../src/base/disk.ts';
 import { silentLog } from '../../../../src/base/log.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { newRaftMessage } from '../../../../src/raft/message.ts';
 import { RawNode } from '../../../../src/raft/raw-node.ts';
 import { type Entry, type Message, MessageType, type Snapshot } from '../../../../src/raft/types.ts';

@@ -1,6 +1,6 @@
 // Random operations give what the list of versions gives, at every revision that is not compacted, while compactions and sliced reads run.
 import { describe, expect, test } from 'vitest';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import type { RangeQuery, RangeResult } from '../../../../src/server/mvcc/types.ts';
 import type { Backend } from '../../../../src/store/backend.ts';
 import { readRowKeyAsLatin1 } from '../../../../src/server/mvcc/key-value.ts';

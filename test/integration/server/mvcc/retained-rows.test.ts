@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { ProtoReader } from '../../../../src/api/proto-io.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { silentLog } from '../../../../src/base/log.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { finishedCompactKey } from '../../../../src/server/mvcc/compaction.ts';
 import { listRowsKeptByCompaction, RetainedRowsChangedError } from '../../../../src/server/mvcc/retained-rows.ts';
 import { WatchableStore } from '../../../../src/server/mvcc/store.ts';

@@ -1,7 +1,7 @@
 // Watches under random schedules: slow receivers, compactions, cancels, snapshots installed. Every watch is ordered, unique, reliable, atomic,
 // resumable, bookmarkable, filtered rightly, and its former values are right (G-W-1 … G-W-10).
 import { describe, expect, test } from 'vitest';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import type { WatchOptions } from '../../../../src/server/mvcc/types.ts';
 import type { Watcher, WatchDelivery, WatchStream } from '../../../../src/server/mvcc/watcher.ts';
 import type { KeyRange } from '../../../../src/store/backend.ts';

@@ -3,7 +3,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { expect, it } from 'vitest';
 import { TraceService } from '../../../../src/api/gen/otlp-collector.ts';
 import { silentLog } from '../../../../src/base/log.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import { startTracing } from '../../../../src/server/observe/tracing.ts';
 import { GrpcHandlerTable } from '../../../../src/wire/call.ts';

@@ -1,7 +1,8 @@
 // The gateway's choice of members, and what goes through it.
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
-import { type Random, SeededRandom } from '../../../../src/base/random.ts';
+import type { Random } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { silentLog, type Log } from '../../../../src/base/log.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import { TcpGateway, type TcpGatewayTarget } from '../../../../src/server/proxy/tcp-gateway.ts';

@@ -1,6 +1,6 @@
 // What a crash or rot can do to the bytes of a log, tried exhaustively: the log is whole, cut at a torn tail, or refused; never other content.
 import { beforeAll, describe, expect, test } from 'vitest';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { WalError } from '../../../../src/server/wal/errors.ts';
 import { WAL, type OpenedWal } from '../../../../src/server/wal/wal.ts';
 import { WalSegmentReader } from '../../../../src/server/wal/segment-reader.ts';

@@ -1,7 +1,7 @@
 // The machine goes down at every disk operation of a script, with unsynced changes kept, lost, torn or reordered, and comes up again.
 import { describe, expect, test } from 'vitest';
 import type { Entry, HardState } from '../../../../src/raft/types.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { WAL } from '../../../../src/server/wal/wal.ts';
 import { WalError } from '../../../../src/server/wal/errors.ts';
 import { SimCrash } from '../../../simulation/sim-disk.ts';

@@ -1,7 +1,7 @@
 // Versions of one long key share its overflow pages: what a version costs does not grow with the key, and the pages go with the last version.
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { type IndexRoots, KeyIndex } from '../../../../src/store/index/key-index.ts';
 import { indexPageBytes, indexPageLayout } from '../../../../src/store/index/page-format.ts';
 import { IndexPageStore, type IndexPageTable } from '../../../../src/store/index/page-store.ts';

@@ -1,7 +1,7 @@
 // The index against sorted arrays: versions, counts, leases, buckets, with keys of every length and pages that come and go.
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { KeyIndex } from '../../../../src/store/index/key-index.ts';
 import { type BucketName, bucketNames } from '../../../../src/store/backend.ts';
 import { IndexPageStore } from '../../../../src/store/index/page-store.ts';

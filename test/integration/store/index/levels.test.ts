@@ -2,7 +2,7 @@
 // checkpoints, and processes that end.
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import type { VersionCursor } from '../../../../src/store/backend.ts';
 import {
   firstKeyIndexPosition,

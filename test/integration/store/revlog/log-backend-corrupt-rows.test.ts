@@ -1,7 +1,7 @@
 // One damaged row costs one row: a scan that is told to goes on behind it, and says which it was.
 import { describe, expect, it } from 'vitest';
 import type { MemoryDisk } from '../../../../src/base/memory-disk.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { StoreCorruptError, type RowScan, type StoredVersion } from '../../../../src/store/backend.ts';
 import { readKeyValueFields, recordHeaderBytes, rowValue } from '../../../../src/store/revlog/format.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';

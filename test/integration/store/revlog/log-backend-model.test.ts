@@ -2,7 +2,7 @@
 // is lost or damaged while the store is closed or open.
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import type { BackendView } from '../../../../src/store/backend.ts';
 import {
   Model,

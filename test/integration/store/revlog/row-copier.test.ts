@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { encodeRowRecord, recordHeaderBytes, rowRecordBytes, rowValue } from '../../../../src/store/revlog/format.ts';
 import { rowCopierInputBytes, WasmRowCopier } from '../../../../src/store/revlog/row-copier.ts';
 import { RangeRowCollector } from '../../../../src/store/range-row-collector.ts';

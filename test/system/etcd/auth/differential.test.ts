@@ -1,7 +1,7 @@
 // The same requests to a real etcd and to tsetcd while users, roles and permissions change under them: same answers, errors, revisions.
 // Longer: TSETCD_AUTH_STEPS=5000 TSETCD_SEED=1 npx vitest run test/system/etcd/auth/differential.test.ts
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { connectGrpcJs } from '../../../../src/wire/grpc-js-channel.ts';
 import type { Channel } from '../../../../src/wire/channel.ts';
 import { startSingleMember, referenceProgram, type MemberProcess } from '../../../support/member.ts';

@@ -3,7 +3,7 @@
 import { methods, type MethodDef } from '../../../../src/api/gen/methods.ts';
 import { RpcError } from '../../../../src/api/status.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
-import type { SeededRandom } from '../../../../src/base/random.ts';
+import type { SeededRandom } from '../../../support/seeded-random.ts';
 import type { Channel } from '../../../../src/wire/channel.ts';
 
 export interface Step {

@@ -2,7 +2,7 @@
  * The kill experiment: three members under mixed requests while members are killed and paused and links are cut, one fault after the other. The
  * same for tsetcd, for a real etcd, and for clusters of both.
  */
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { ProcessCluster, type ServerKind } from '../../../support/cluster.ts';
 import { type MemberProcess } from '../../../support/member.ts';
 import { sleep, until } from '../../../support/wait.mjs';

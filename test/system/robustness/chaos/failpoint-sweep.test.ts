@@ -3,7 +3,7 @@
 // `beforeCheckpointInLeaseRenew` is not among them: its path opens five minutes after a lease was granted.
 import { request } from 'node:http';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { connect, rpc, type Client } from '../../../../src/client/index.ts';
 import { failpointNames } from '../../../../src/host/failpoints.ts';
 import { ProcessCluster } from '../../../support/cluster.ts';

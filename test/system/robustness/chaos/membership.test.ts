@@ -1,6 +1,6 @@
 // The members of a cluster change while it is written to: a learner comes and is promoted, the leader is removed, a dead member is replaced.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { rpc, type Client } from '../../../../src/client/index.ts';
 import { ProcessCluster } from '../../../support/cluster.ts';
 import { type MemberProcess } from '../../../support/member.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { applyChangeToConfig, applySimpleConfChange } from '../../../../src/raft/confchange/changer.ts';
 import {
   configToConfState,

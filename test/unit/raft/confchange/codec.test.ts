@@ -1,7 +1,7 @@
 // The machine's own codec writes and reads what the generated one does.
 import { expect, test } from 'vitest';
 import { ConfChangeCodec, ConfChangeV2Codec } from '../../../../src/api/gen/raftpb.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import {
   toConfChangeV2,
   decodeConfChangeEntry,

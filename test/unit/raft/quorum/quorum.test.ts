@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { jointCommittedIndex, jointVoteResult } from '../../../../src/raft/quorum/joint.ts';
 import { majorityCommittedIndex, majorityVoteResult, type VoteResult } from '../../../../src/raft/quorum/majority.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { majoritySize } from '../../../../src/base/majority.ts';
 
 /** The highest index in the list that enough voters have reached. */

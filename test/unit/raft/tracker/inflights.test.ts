@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { Inflights } from '../../../../src/raft/tracker/inflights.ts';
 
 test('Inflights is full at its limit and frees slots on acknowledgement', () => {

@@ -10,7 +10,7 @@ import type * as pb from '../../../../src/api/gen/etcdserverpb.ts';
 import { ProtoWriter } from '../../../../src/api/proto-io.ts';
 import type { Status } from '../../../../src/api/status.ts';
 import { silentLog } from '../../../../src/base/log.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { mustExist } from '../../../../src/base/invariant.ts';
 import { AlarmStore } from '../../../../src/server/alarm/alarm-store.ts';
 import { Applier } from '../../../../src/server/apply/applier.ts';

@@ -15,7 +15,7 @@ import { silentLog } from '../../../../src/base/log.ts';
 import { BucketAuthStore } from '../../../../src/server/auth/bucket-auth-store.ts';
 import type { PasswordHasher } from '../../../../src/server/auth/password-hasher.ts';
 import { SimpleTokenProvider } from '../../../../src/server/auth/simple-tokens.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { plainHasher } from '../apply/mini-member.ts';
 import { ModelBackend } from '../mvcc/model-backend.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';

@@ -1,6 +1,6 @@
 // How long wrong passwords hold up the next attempt, and whom they do not.
 import { expect, it } from 'vitest';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { LoginBackoff, queuedLoginsMax } from '../../../../src/server/auth/login-backoff.ts';
 import { loginBackoffMsMax } from '../../../../src/server/auth/login-failures.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';

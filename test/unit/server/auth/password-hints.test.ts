@@ -1,6 +1,6 @@
 // What is remembered of right passwords, and for how many users.
 import { expect, it } from 'vitest';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { RecentPasswordHints } from '../../../../src/server/auth/password-hints.ts';
 
 it('RecentPasswordHints matches only a user’s latest password, with few false positives', () => {

@@ -1,6 +1,6 @@
 // The value of --auth-token: times as Go writes them, and the files that keys come from.
 import { expect, it } from 'vitest';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { createTokenProvider } from '../../../../src/server/auth/create-token-provider.ts';
 import { SimpleTokenProvider } from '../../../../src/server/auth/simple-tokens.ts';
 import { parseAuthTokenOptions, AuthTokenOptionsError } from '../../../../src/server/auth/token-options.ts';

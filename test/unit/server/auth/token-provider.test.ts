@@ -1,7 +1,7 @@
 import { generateKeyPairSync, createHmac, createPublicKey, type KeyObject } from 'node:crypto';
 import { SignJWT, jwtVerify } from 'jose';
 import { describe, expect, it } from 'vitest';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { errors } from '../../../../src/api/status.ts';
 import { JwtTokenProvider } from '../../../../src/server/auth/jwt-tokens.ts';
 import { SimpleTokenProvider } from '../../../../src/server/auth/simple-tokens.ts';

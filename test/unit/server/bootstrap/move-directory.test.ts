@@ -1,7 +1,7 @@
 // A directory that cannot be renamed is copied and removed: after a crash at any step one of the two is whole, and nobody takes the rest of the other for one.
 import { expect, it } from 'vitest';
 import { DiskError } from '../../../../src/base/disk.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { isPartlyRemovedDir, moveDirectory } from '../../../../src/server/bootstrap/move-directory.ts';
 import { SimCrash } from '../../../simulation/sim-disk.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';

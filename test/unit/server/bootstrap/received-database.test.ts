@@ -1,7 +1,7 @@
 // The store is replaced by a received database: a crash at any disk operation leaves the old state or the new one.
 import { describe, expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { KeyValue } from '../../../../src/api/gen/mvccpb.ts';
 import { reconcileDatabaseFile } from './reconcile.ts';
 import { installReceivedDatabase } from '../../../../src/server/bootstrap/received-database.ts';

@@ -1,7 +1,7 @@
 /** A single member on a simulated disk and clock. It runs until it is stopped or its machine crashes. */
 import { type Disk, DiskError } from '../../../../src/base/disk.ts';
 import { type Log, silentLog } from '../../../../src/base/log.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { Client } from '../../../../src/client/index.ts';
 import { SimpleTokenProvider } from '../../../../src/server/auth/simple-tokens.ts';
 import { startServer } from '../../../../src/server/server.ts';

@@ -1,6 +1,6 @@
 // The heap of leases: the one to look at next stands first, whatever comes, moves and goes.
 import { expect, it } from 'vitest';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { type LeaseHeapItem, LeaseHeap } from '../../../../src/server/lease/lease-heap.ts';
 
 it('LeaseHeap returns the earliest lease first under random inserts, updates and removals', () => {

@@ -1,6 +1,6 @@
 // A list of very many leases is made in short steps, whatever their order.
 import { expect, it } from 'vitest';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { SortedLeaseLister, type ListedLease } from '../../../../src/server/lease/lease-list.ts';
 
 const count = 20_000;

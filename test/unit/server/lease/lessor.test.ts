@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { Lease as StoredLease } from '../../../../src/api/gen/leasepb.ts';
 import { errors } from '../../../../src/api/status.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import {
   Lessor,
   leaseTtlMax,

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { WatchableStore } from '../../../../src/server/mvcc/store.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { open, settle } from '../../store/revlog/harness.ts';

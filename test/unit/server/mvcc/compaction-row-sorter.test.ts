@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { KeyValue } from '../../../../src/api/gen/mvccpb.ts';
 import { CompactionRowSorter } from '../../../../src/server/mvcc/compaction-row-sorter.ts';
 

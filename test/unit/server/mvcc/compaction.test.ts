@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { setFailpoints } from '../../../../src/base/failpoint.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { readRowKeyAsLatin1 } from '../../../../src/server/mvcc/key-value.ts';
 import { encodeRevisionKey } from '../../../../src/store/bbolt/revision-key.ts';

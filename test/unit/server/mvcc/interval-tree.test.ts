@@ -1,6 +1,6 @@
 // The tree stays flat, in whatever order ranges come and go, and finds no range that a plain list would not.
 import { expect, it } from 'vitest';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { type KeyInterval, IntervalTree } from '../../../../src/server/mvcc/interval-tree.ts';
 
 /** What an AVL tree of so many nodes may have. */

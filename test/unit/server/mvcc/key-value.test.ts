@@ -1,7 +1,7 @@
 // The hand-written row codec agrees with the generated one.
 import { describe, expect, test } from 'vitest';
 import { KeyValue } from '../../../../src/api/gen/mvccpb.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import {
   encodeDeleteEvent,
   encodeKeyValue,

@@ -1,6 +1,6 @@
 // A map by keys is a map, and no part of it grows so large that growing takes long.
 import { expect, it } from 'vitest';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { ShardedKeyMap } from '../../../../src/server/mvcc/sharded-key-map.ts';
 
 it('ShardedKeyMap matches a Map under random sets and deletes', () => {

@@ -1,6 +1,6 @@
 // Held against a plain list under random entering, leaving and taking.
 import { expect, test } from 'vitest';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { watcherBucketRevisions, UnsyncedWatcherQueue } from '../../../../src/server/mvcc/unsynced-watcher-queue.ts';
 import type { Watcher } from '../../../../src/server/mvcc/watcher.ts';
 

@@ -1,6 +1,6 @@
 // Matching equals a look at every watcher, while watchers come and go; and stays fast with many.
 import { expect, test } from 'vitest';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { WatchMatcher, type WatchedKeyRange } from '../../../../src/server/mvcc/watch-matcher.ts';
 
 interface Item extends WatchedKeyRange {

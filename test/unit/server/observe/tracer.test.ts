@@ -1,6 +1,6 @@
 // Which calls are sampled, and what their spans look like when they are over.
 import { describe, expect, it } from 'vitest';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { parseTraceparent } from '../../../../src/server/observe/traceparent.ts';
 import { type FinishedSpan, Tracer } from '../../../../src/server/observe/tracer.ts';
 

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { checkSnapshotRestorable, type SnapshotCheckResult } from '../../../../src/server/offline/check-snapshot.ts';
 import { restoreSnapshot } from '../../../../src/server/offline/restore.ts';
 import { randomBelow } from '../../store/bbolt/harness.ts';

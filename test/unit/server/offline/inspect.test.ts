@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { crc32c } from '../../../../src/base/crc32c.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import { OfflineToolError } from '../../../../src/server/offline/errors.ts';
 import { computeOfflineHashKv } from '../../../../src/server/offline/hash-kv.ts';

@@ -4,7 +4,7 @@ import { AlarmMember, AlarmType, Metadata } from '../../../../src/api/gen/etcdse
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import type { Clock } from '../../../../src/base/clock.ts';
 import { silentLog } from '../../../../src/base/log.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { decodeConfChangeEntry } from '../../../../src/raft/confchange/codec.ts';
 import {
   DataDirLockedError,

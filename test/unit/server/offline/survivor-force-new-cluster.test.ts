@@ -2,7 +2,7 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { ConfChangeCodec } from '../../../../src/api/gen/raftpb.ts';
 import type { DiskFile, FileOpenOptions } from '../../../../src/base/disk.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import { measureRescueCopySpace } from '../../../../src/server/offline/rescue-copy.ts';
 import { restoreSnapshot } from '../../../../src/server/offline/restore.ts';

@@ -1,6 +1,6 @@
 // A bbolt file that is written anew: the old one stays until the new one is whole and durable.
 import { expect, it } from 'vitest';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import { defragDataDir } from '../../../../src/server/offline/defrag.ts';
 import { computeOfflineHashKv } from '../../../../src/server/offline/hash-kv.ts';

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { MessageCodec } from '../../../../src/api/gen/raftpb.ts';
 import { ProtoDecodeError } from '../../../../src/api/proto-io.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { type Entry, type Message, MessageType } from '../../../../src/raft/types.ts';
 import {
   createPeerStreamDecoder,

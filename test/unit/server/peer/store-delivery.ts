@@ -1,7 +1,7 @@
 /** A leader's store, and a member that receives its files. The network is left out: the body of the request is a buffer. */
 import { silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { newRaftMessage } from '../../../../src/raft/message.ts';
 import { type Message, MessageType } from '../../../../src/raft/types.ts';
 import type { PeerStoreInventory } from '../../../../src/server/peer/snapshot/store-transfer-format.ts';

@@ -1,7 +1,7 @@
 // A member goes down at any disk operation while it receives a store: there is the whole store afterwards, or none.
 import { expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { StoreTransferInbox } from '../../../../src/server/peer/snapshot/store-inbox.ts';
 import { receiveStoreFiles } from '../../../../src/server/peer/snapshot/store-receiver.ts';
 import { partialStoreDirName, Snapshotter } from '../../../../src/server/snap/snapshotter.ts';

@@ -14,7 +14,7 @@ import { errors, RpcError, type Status } from '../../../../src/api/status.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import type { Clock } from '../../../../src/base/clock.ts';
 import { silentLog } from '../../../../src/base/log.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import type { RaftStatus } from '../../../../src/raft/machine.ts';
 import type { MemberId } from '../../../../src/raft/types.ts';

@@ -3,7 +3,7 @@ import { RangeRequest, RangeResponse } from '../../../../src/api/gen/etcdserverp
 import { KeyValue } from '../../../../src/api/gen/mvccpb.ts';
 import { ProtoWriter } from '../../../../src/api/proto-io.ts';
 import { emptyBytes, bytesToLatin1 } from '../../../../src/base/bytes.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import {
   returnsRowsAsStored,
   encodeRangeResponseParts,

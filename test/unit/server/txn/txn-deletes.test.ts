@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { DeleteRangeRequest } from '../../../../src/api/gen/etcdserverpb.ts';
 import { bytesToLatin1 } from '../../../../src/base/bytes.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { TxnDeletedKeys } from '../../../../src/server/txn/txn-deletes.ts';
 
 const keys = ['a', 'a\0', 'b', 'c', 'c\xff', 'd', '\xff\xff'].map((key) => Buffer.from(key, 'latin1'));

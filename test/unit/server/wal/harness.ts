@@ -1,7 +1,7 @@
 /** A WAL on the simulated disk, with helpers to write and inspect it. */
 import { silentLog, type Log } from '../../../../src/base/log.ts';
 import type { DiskError } from '../../../../src/base/disk.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import type { Entry, HardState } from '../../../../src/raft/types.ts';
 import type { WAL } from '../../../../src/server/wal/wal.ts';
 import { type OpenedWal, type WalOptions } from '../../../../src/server/wal/wal.ts';

@@ -1,6 +1,6 @@
 // Committed entries of a log in use, read from the disk: never one that another leader's replaced.
 import { expect, test } from 'vitest';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import type { Entry } from '../../../../src/raft/types.ts';
 import { WAL } from '../../../../src/server/wal/wal.ts';
 import {

@@ -4,7 +4,7 @@ import { setFailpoints } from '../../../../src/base/failpoint.ts';
 import { crc32c } from '../../../../src/base/crc32c.ts';
 import { EntryCodec, HardStateCodec } from '../../../../src/api/gen/raftpb.ts';
 import { Record as RecordCodec } from '../../../../src/api/gen/walpb.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { WalRecordType } from '../../../../src/server/wal/format.ts';
 import { WalRecordWriter } from '../../../../src/server/wal/record-writer.ts';
 import { readWal } from '../../../../src/server/wal/replay.ts';

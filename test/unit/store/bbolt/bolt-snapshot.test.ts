@@ -1,6 +1,6 @@
 // How a store leaves as a bbolt file: in slices that leave time to others, in memory that is used again, and what becomes of it when nobody wants it.
 import { describe, expect, it } from 'vitest';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { BoltReader } from '../../../../src/store/bbolt/bolt-reader.ts';
 import { BoltSnapshot, SnapshotClosedError } from '../../../../src/store/bbolt/bolt-snapshot.ts';
 import { ArrayView, clock, type Content, diskFile, randomContent } from './harness.ts';

@@ -1,6 +1,6 @@
 // Damaged files: content that is right as far as the format can tell, or an error that names the file; never anything else.
 import { describe, expect, it } from 'vitest';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { encodeKeyValue, encodeTombstone } from '../../../../src/server/mvcc/key-value.ts';
 import { BoltFormatError, BoltReader } from '../../../../src/store/bbolt/bolt-reader.ts';
 import { isEncodedKeyValue } from '../../../../src/store/bbolt/bolt-store.ts';

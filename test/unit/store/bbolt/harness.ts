@@ -1,6 +1,6 @@
 // Array-backed stores, and helpers to write them to bbolt files and read them back.
 import type { DiskFile } from '../../../../src/base/disk.ts';
-import type { SeededRandom } from '../../../../src/base/random.ts';
+import type { SeededRandom } from '../../../support/seeded-random.ts';
 import { bucketNames, type BackendView, type BucketName, type RevisionRow } from '../../../../src/store/backend.ts';
 import { BoltReader } from '../../../../src/store/bbolt/bolt-reader.ts';
 import { BoltSnapshot } from '../../../../src/store/bbolt/bolt-snapshot.ts';

@@ -1,6 +1,6 @@
 // What is written is what is read, whatever the sizes; the same content gives the same bytes; the shapes that bbolt relies on hold.
 import { describe, expect, it } from 'vitest';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { encodeKeyValue } from '../../../../src/server/mvcc/key-value.ts';
 import { BoltReader } from '../../../../src/store/bbolt/bolt-reader.ts';
 import { BoltSnapshot, SnapshotClosedError } from '../../../../src/store/bbolt/bolt-snapshot.ts';

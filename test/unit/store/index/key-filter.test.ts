@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { type BloomFilterState, murmurHashKey, KeyBloomFilter } from '../../../../src/store/index/key-filter.ts';
 import { IndexPageStore } from '../../../../src/store/index/page-store.ts';
 

@@ -1,7 +1,7 @@
 // Random versions of few keys, over many pages, against a model: whatever a replay of the log forgets, the newest of what is left is the newest, under its lease.
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { KeyIndex } from '../../../../src/store/index/key-index.ts';
 import { IndexPageStore } from '../../../../src/store/index/page-store.ts';
 

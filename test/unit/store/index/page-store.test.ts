@@ -1,7 +1,7 @@
 // Pages come back as they were at the last checkpoint, whatever happened since; a changed bit is noticed.
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { IndexPageError, indexPageBytes, indexPageType } from '../../../../src/store/index/page-format.ts';
 import type { IndexPageTable } from '../../../../src/store/index/page-store.ts';
 import { IndexPageStore, cacheFrameOffset, cacheFrameChunk } from '../../../../src/store/index/page-store.ts';

@@ -1,7 +1,7 @@
 // The tree against a sorted array: cells of every size come and go, and pages neither stay empty nor get lost.
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import {
   indexCellFlag,
   inlineKeyBytesMax,

@@ -2,7 +2,7 @@
 // store's word is there after a power failure all the same.
 import { expect, it } from 'vitest';
 import type { DiskError } from '../../../../src/base/disk.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { hasFailedSyncMarker } from '../../../../src/store/failed-sync.ts';
 import { SimDisk } from '../../../simulation/sim-disk.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { KeyValue } from '../../../../src/api/gen/mvccpb.ts';
 import { crc32c } from '../../../../src/base/crc32c.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import {
   type BucketImageRecord,
   type CommitRecord,

@@ -3,7 +3,7 @@ import type { Clock } from '../../../../src/base/clock.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import type { Log } from '../../../../src/base/log.ts';
 import type { Disk } from '../../../../src/base/disk.ts';
-import type { SeededRandom } from '../../../../src/base/random.ts';
+import type { SeededRandom } from '../../../support/seeded-random.ts';
 import type { Backend, BackendView, BucketName } from '../../../../src/store/backend.ts';
 import { RangeRowCollector } from '../../../../src/store/range-row-collector.ts';
 import { VersionList } from '../../../../src/store/version-list.ts';

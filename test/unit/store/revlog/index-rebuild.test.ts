@@ -1,7 +1,7 @@
 // An index that is made anew from the log, where a row stays in a segment that is mostly alive while what superseded it went with a rewrite.
 import { expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { Model, compare, applyOp, kvBytes, open, settle, tombstoneBytes, runTurns } from './harness.ts';

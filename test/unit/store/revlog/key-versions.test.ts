@@ -1,6 +1,6 @@
 // The index knows how often a key was written and when it was created: a put reads nothing of the log, and the rows are as if it had.
 import { describe, expect, it } from 'vitest';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { WatchableStore } from '../../../../src/server/mvcc/store.ts';
 import type { BackendOptions, NewestVersion, StoredVersion } from '../../../../src/store/backend.ts';

@@ -1,7 +1,7 @@
 // The process is killed at every operation of the disk, started again, and later the machine loses its power. What the second process read as its
 // state may have been in the system's memory alone: it must have made that durable, because it tells the write-ahead log how far it may be cut.
 import { expect, it } from 'vitest';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { SimCrash, SimDisk } from '../../../simulation/sim-disk.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { compare, randomOp, applyOp, Model, open, runTurns, type Op } from './harness.ts';

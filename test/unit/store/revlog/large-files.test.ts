@@ -1,7 +1,7 @@
 // Segments of several megabytes: the bits of their dead rows take more than one page, their rows more than one block, and both are kept over rewrites and starts.
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { bitsPerBitmapPage } from '../../../../src/store/index/page-format.ts';
 import type { LogSegmentFile } from '../../../../src/store/revlog/log-file.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';

@@ -3,7 +3,7 @@ import { afterEach, expect, it } from 'vitest';
 import type { DiskOp, DiskThread } from '../../../../src/base/disk.ts';
 import { setFailpoints } from '../../../../src/base/failpoint.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { StoreClosedError, type VersionCursor } from '../../../../src/store/backend.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';

@@ -4,7 +4,7 @@ import { RangeResponse } from '../../../../src/api/gen/etcdserverpb.ts';
 import { DiskError } from '../../../../src/base/disk.ts';
 import { type Log, silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import type { ConfState, MemberId } from '../../../../src/raft/types.ts';
 import type { RevisionRow } from '../../../../src/store/backend.ts';
 import { StoreCorruptError } from '../../../../src/store/backend.ts';

@@ -1,7 +1,7 @@
 // A segment file: the directory of its rows, its footer, and what is read where the disk or the bytes are bad.
 import { describe, expect, it } from 'vitest';
 import { DiskError } from '../../../../src/base/disk.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import {
   encodeRowRecord,
   rowRecordBytes,

@@ -1,6 +1,6 @@
 // A revision log without a backend: its files, the pages that mark dead rows, and the rows written to it.
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { IndexPageStore } from '../../../../src/store/index/page-store.ts';
 import { encodeSegmentHeader, encodeRowRecord, rowRecordBytes } from '../../../../src/store/revlog/format.ts';
 import { LogSegmentFile, logStartPosition } from '../../../../src/store/revlog/log-file.ts';

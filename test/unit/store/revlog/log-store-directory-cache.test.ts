@@ -1,7 +1,7 @@
 // A store that grows keeps the directories of a limited number of segments in memory.
 import { afterEach, expect, it, vi } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { LogSegmentFile } from '../../../../src/store/revlog/log-file.ts';
 import { cachedRowDirectoriesMax } from '../../../../src/store/revlog/log-store.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';

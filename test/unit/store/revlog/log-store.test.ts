@@ -1,7 +1,7 @@
 // Rows in files and in memory: each is found wherever it lies, and the dead ones are known as of every moment.
 import { beforeAll, describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { IndexPageStore } from '../../../../src/store/index/page-store.ts';
 import { encodeSegmentHeader, encodeRowRecord, rowValue } from '../../../../src/store/revlog/format.ts';
 import { LogSegmentFile, RowDirectory } from '../../../../src/store/revlog/log-file.ts';

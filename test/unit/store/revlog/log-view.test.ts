@@ -1,6 +1,6 @@
 // Small buckets as of one moment, while entries come, change and go.
 import { describe, expect, it } from 'vitest';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { type BucketName } from '../../../../src/store/backend.ts';
 import { bucketNameToNumber } from '../../../../src/store/bucket-numbers.ts';
 import type { LogScan, LogSnapshot } from '../../../../src/store/revlog/recovery/log-scan.ts';

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Log } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { readKeyValueFields } from '../../../../src/store/revlog/format.ts';
 import { loadCheckpoint } from '../../../../src/store/revlog/checkpoint/checkpoint.ts';

@@ -1,7 +1,7 @@
 // Other threads read parts of the log when the index is built anew. The index is the same without them, and when they end too early.
 import { expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { type Log, silentLog } from '../../../../src/base/log.ts';
 import { openBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';

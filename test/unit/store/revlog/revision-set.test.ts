@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { RevisionSet } from '../../../../src/store/revlog/revision-set.ts';
 
 it('RevisionSet contains exactly the revisions added, in any order and of any magnitude', () => {

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Disk } from '../../../../src/base/disk.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { type OpenedStoreFile, StoreClosedError, type StoreFiles } from '../../../../src/store/backend.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { applyWindowsRules } from '../../../support/windows-disk.ts';

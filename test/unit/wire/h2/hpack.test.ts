@@ -1,7 +1,7 @@
 // HPACK against the examples of RFC 7541 (appendix C) and against itself.
 import { describe, expect, it } from 'vitest';
 import { ProtoWriter } from '../../../../src/api/proto-io.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { HeaderFieldKind, HpackDecoder, type HpackEntry } from '../../../../src/wire/h2/hpack-decoder.ts';
 import { HpackEncoder } from '../../../../src/wire/h2/hpack-encoder.ts';
 import { hpackHuffmanCode } from '../../../../src/wire/h2/hpack-tables.ts';

@@ -1,7 +1,7 @@
 // Messages that one stream sends in a turn share DATA frames, and arrive as they were sent.
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { Watch } from '../../../../src/api/gen/methods.ts';
-import { SeededRandom } from '../../../../src/base/random.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
 import { Http2Binding } from '../../../../src/wire/http2.ts';
 import { defaultWireLimits } from '../../../../src/wire/limits.ts';
 import { GrpcServer } from '../../../../src/wire/server-call.ts';

@@ -1,7 +1,7 @@
 // Added in the order of keys, the index is what it is when each row is added as it comes.
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../../src/base/memory-disk.ts';
-import { SeededRandom } from '../../../../../src/base/random.ts';
+import { SeededRandom } from '../../../../support/seeded-random.ts';
 import { KeyIndex } from '../../../../../src/store/index/key-index.ts';
 import { IndexPageStore } from '../../../../../src/store/index/page-store.ts';
 import { IndexBulkLoader } from '../../../../../src/store/revlog/checkpoint/index-bulk-loader.ts';

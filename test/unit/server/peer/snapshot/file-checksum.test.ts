@@ -1,6 +1,6 @@
 // The checksum of a segment that is sent: what changes it, and what does not.
 import { expect, it } from 'vitest';
-import { SeededRandom } from '../../../../../src/base/random.ts';
+import { SeededRandom } from '../../../../support/seeded-random.ts';
 import { createFileChecksum } from '../../../../../src/server/peer/snapshot/file-checksum.ts';
 
 const segment = '000000001-000000001-0000.seg';

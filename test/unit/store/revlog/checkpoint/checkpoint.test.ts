@@ -1,6 +1,6 @@
 // A checkpoint that fails, at whatever step, costs nothing but itself: the index goes on, the one before stays whole, and the next one is complete.
 import { describe, expect, it } from 'vitest';
-import { SeededRandom } from '../../../../../src/base/random.ts';
+import { SeededRandom } from '../../../../support/seeded-random.ts';
 import type { DiskError } from '../../../../../src/base/disk.ts';
 import { KeyIndex } from '../../../../../src/store/index/key-index.ts';
 import { IndexPageStore } from '../../../../../src/store/index/page-store.ts';

@@ -1,7 +1,7 @@
 // Rows in the order of revisions, as of one moment: which of them a scan gives, and what it does at damaged ones.
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../../src/base/memory-disk.ts';
-import { SeededRandom } from '../../../../../src/base/random.ts';
+import { SeededRandom } from '../../../../support/seeded-random.ts';
 import { StoreCorruptError, type RowScanOptions } from '../../../../../src/store/backend.ts';
 import { LogScan, SnapshotExpiredError } from '../../../../../src/store/revlog/recovery/log-scan.ts';
 import type { LogSegmentFile } from '../../../../../src/store/revlog/log-file.ts';

@@ -2,7 +2,7 @@
 import { crc32 } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../../src/base/memory-disk.ts';
-import { SeededRandom } from '../../../../../src/base/random.ts';
+import { SeededRandom } from '../../../../support/seeded-random.ts';
 import { StoreCorruptError } from '../../../../../src/store/backend.ts';
 import { buildBackend } from '../../../../../src/store/revlog/build-backend.ts';
 import { BackendFormatError, NewerFormatError } from '../../../../../src/store/revlog/format-error.ts';

@@ -1,6 +1,6 @@
 // A damaged row gets the copy of another member, byte for byte; a copy of anything else changes nothing.
 import { beforeEach, describe, expect, it } from 'vitest';
-import { SeededRandom } from '../../../../../src/base/random.ts';
+import { SeededRandom } from '../../../../support/seeded-random.ts';
 import { StoreCorruptError, type StoredVersion } from '../../../../../src/store/backend.ts';
 import { recordHeaderBytes } from '../../../../../src/store/revlog/format.ts';
 import type { LogBackend } from '../../../../../src/store/revlog/log-backend.ts';

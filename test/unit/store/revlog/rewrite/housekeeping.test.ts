@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { DiskError, DiskThread } from '../../../../../src/base/disk.ts';
 import type { Log } from '../../../../../src/base/log.ts';
-import { SeededRandom } from '../../../../../src/base/random.ts';
+import { SeededRandom } from '../../../../support/seeded-random.ts';
 import { FaultyDisk, type FaultyOp } from '../../../../support/faulty-disk.ts';
 import { FakeClock } from '../../../../support/fake-clock.ts';
 import { Model, type Op, compare, randomOp, applyOp, kvBytes, open, settle, runTurns } from '../harness.ts';
