@@ -1,6 +1,6 @@
 // The project's directory, manifest and version.
 import { execFileSync, spawnSync } from 'node:child_process';
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 
 export const top = join(import.meta.dirname, '../..');
@@ -17,9 +17,12 @@ export function readBuildVersion(dir = top) {
   return !commit || commit === resolve(`refs/tags/v${version}`) ? version : `${version}+${commit.slice(0, 8)}`;
 }
 
-/** The modification time for files in archives, in seconds since 1970: `SOURCE_DATE_EPOCH`, or the commit's time. */
-export function readSourceDate() {
-  return Number(
-    process.env.SOURCE_DATE_EPOCH ?? execFileSync('git', ['log', '-1', '--format=%ct'], { cwd: top, encoding: 'utf8' }),
-  );
+/**
+ * The modification time for files in archives, in seconds since 1970: `SOURCE_DATE_EPOCH`, or the commit's time. A
+ * source archive has no repository, but `git archive` gives that time to its files.
+ */
+export function readSourceDate(dir = top, env = process.env) {
+  if (env.SOURCE_DATE_EPOCH !== undefined) return Number(env.SOURCE_DATE_EPOCH);
+  if (!existsSync(join(dir, '.git'))) return Math.floor(statSync(join(dir, 'package.json')).mtimeMs / 1000);
+  return Number(execFileSync('git', ['log', '-1', '--format=%ct'], { cwd: dir, encoding: 'utf8' }));
 }

@@ -39,16 +39,19 @@ if (process.platform !== 'linux') misuse(fileURLToPath(import.meta.url), 'the ex
 const windowsTarget = 'windows-x64';
 const targets = flags.arch ?? [...Object.keys(integrity), windowsTarget];
 const architectures = targets.filter((target) => target !== windowsTarget);
-const out = resolve(flags.out ?? join(top, 'packages'));
+const defaultDestination = join(top, 'packages');
+const destination = resolve(flags.out ?? defaultDestination);
 const { version } = manifest;
 const names = ['etcd', 'etcdctl', 'etcdutl'];
 
 console.error('fetching Node and building: a minute or two');
 const place = mkdtempSync(join(tmpdir(), 'tsetcd-package-'));
+const out = join(place, 'out');
 try {
   if (!isBuilt()) await buildAll();
-  rmSync(out, { recursive: true, force: true });
-  mkdirSync(out, { recursive: true });
+  // Any other directory may hold the user's own files.
+  if (destination === defaultDestination) rmSync(destination, { recursive: true, force: true });
+  for (const dir of [destination, out]) mkdirSync(dir, { recursive: true });
   const nodes = Object.fromEntries(
     [...new Set([process.arch, ...architectures])].map((arch) => [arch, prepared(arch)]),
   );
@@ -64,7 +67,8 @@ try {
   }
   if (targets.includes(windowsTarget)) windowsProgram(nodes[process.arch], assets);
   process.stdout.write(writeChecksums(out));
-  console.error(`the files are in ${out}`);
+  for (const name of readdirSync(out)) cpSync(join(out, name), join(destination, name));
+  console.error(`the files are in ${destination}`);
 } finally {
   rmSync(place, { recursive: true, force: true });
 }

@@ -1,10 +1,10 @@
 // The version, the dependencies and the SBOM of a build.
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, readdirSync, readFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
-import { manifest, readBuildVersion } from '../../scripts/lib/project.mjs';
+import { manifest, readBuildVersion, readSourceDate } from '../../scripts/lib/project.mjs';
 import { run, scratch, repoRoot } from '../support/member.ts';
 
 const read = (...path: string[]): string => readFileSync(join(repoRoot, ...path), 'utf8');
@@ -39,6 +39,17 @@ describe('the version', () => {
   it('must match the tag of a release', async () => {
     const result = await run(process.execPath, [join(repoRoot, 'scripts/package/release.mjs'), '--tag=v0.0.1']);
     expect(result).toMatchObject({ code: 2, stderr: expect.stringContaining(`package.json has version ${version}`) });
+  });
+});
+
+describe('the time of files in packages', () => {
+  const { dir } = scratch();
+
+  it('is that of package.json if there is no repository, unless SOURCE_DATE_EPOCH is set', () => {
+    writeFileSync(join(dir, 'package.json'), '{}');
+    utimesSync(join(dir, 'package.json'), 1_700_000_000, 1_700_000_000);
+    expect(readSourceDate(dir, {})).toBe(1_700_000_000);
+    expect(readSourceDate(dir, { SOURCE_DATE_EPOCH: '5' })).toBe(5);
   });
 });
 
