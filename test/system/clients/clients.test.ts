@@ -37,19 +37,22 @@ const rustcheck = referenceProgram('rustcheck');
 
 describe('Go clientv3', () => {
   const clientcheck = referenceProgram('clientcheck');
-  it.skipIf(clientcheck === undefined)('passes every check, with a watch that resumes over a restart', async () => {
-    const r = await run(clientcheck ?? '', ['-endpoints', member.endpoint], {
-      onLine: (line, child) => restarts(line, child, 'SIGKILL'),
-      timeoutMs: 300_000,
-    });
-    expect(lines(r, 'fail'), r.stdout + r.stderr).toEqual([]);
-    expect(lines(r, 'ok').length).toBe(21);
-    expect(r.code).toBe(0);
-  });
+  it.skipIf(clientcheck === undefined)(
+    'runs its API compatibility script against tsetcd, with a watch that resumes over a restart',
+    async () => {
+      const r = await run(clientcheck ?? '', ['-endpoints', member.endpoint], {
+        onLine: (line, child) => restarts(line, child, 'SIGKILL'),
+        timeoutMs: 300_000,
+      });
+      expect(lines(r, 'fail'), r.stdout + r.stderr).toEqual([]);
+      expect(lines(r, 'ok').length).toBe(21);
+      expect(r.code).toBe(0);
+    },
+  );
 });
 
 describe('npm etcd3', () => {
-  it.skipIf(!existsSync(nodeClient))('passes every check', async () => {
+  it.skipIf(!existsSync(nodeClient))('runs its API compatibility script against tsetcd', async () => {
     const r = await run(process.execPath, [join(import.meta.dirname, 'node/check.mjs'), member.endpoint, nodeClient], {
       onLine: (line, child) => restarts(line, child, 'SIGTERM'),
       timeoutMs: 300_000,
@@ -60,7 +63,7 @@ describe('npm etcd3', () => {
 });
 
 describe('PyPI etcd3', () => {
-  it.skipIf(!existsSync(python))('passes every check', async () => {
+  it.skipIf(!existsSync(python))('runs its API compatibility script against tsetcd', async () => {
     const r = await run(join(python, 'python'), [join(import.meta.dirname, 'python/check.py'), member.endpoint]);
     expect(lines(r, 'fail'), r.stdout + r.stderr).toEqual([]);
     expect(lines(r, 'ok').length).toBe(8);
@@ -68,7 +71,7 @@ describe('PyPI etcd3', () => {
 });
 
 describe('PyPI etcd3gw on the JSON gateway', () => {
-  it.skipIf(!existsSync(python))('passes every check', async () => {
+  it.skipIf(!existsSync(python))('runs its API compatibility script against tsetcd', async () => {
     const r = await run(join(python, 'python'), [
       join(import.meta.dirname, 'python/check_gateway.py'),
       member.endpoint,
@@ -97,7 +100,7 @@ describe.each([
   ],
   ...(rustcheck === undefined ? [] : ([['tonic (crate etcd-client)', true, rustcheck, [], 10]] as const)),
 ] as const)('%s', (_name, here, program, args, checks) => {
-  it.skipIf(!here)('passes every check, with a graceful restart under load', async () => {
+  it.skipIf(!here)('runs its API compatibility script against tsetcd, with a graceful restart under load', async () => {
     const r = await run(program, [...args, rustcheck === program ? member.url : member.endpoint], {
       onLine: (line, child) => restarts(line, child, 'SIGTERM'),
       timeoutMs: 300_000,

@@ -81,6 +81,7 @@ export async function startOn(
     }),
     runtime: { name: 'test', os: 'linux', arch: 'amd64', cpus: 1, argv: [] },
     listen: false,
+    loadConsole: () => import('../../../../src/member-console.ts'),
     databaseFile: true,
     onFatal: () => undefined,
     ...more,

@@ -134,7 +134,7 @@ it('RevisionTimesSync fetches missing times after the oldest ones were trimmed',
   upkeep.stop();
 });
 
-it('RevisionTimesSync asks a member again for a new gap while another is unreachable', () => {
+it('RevisionTimesSync fetches newly missing revision times from one member while another is unreachable', () => {
   const place = new Place();
   place.other = new RevisionTimesTable();
   place.other.add(50, 1000, 'ann');

@@ -74,7 +74,7 @@ it('planRewriteGroups stops before the given segment, and takes any dead byte at
   expect(groupsOf(files([6400, 1], [6400, 0]), 0)).toEqual([[1]]);
 });
 
-it('chooseNextRewrite skips segments without dead rows on a nearly full disk', () => {
+it('chooseNextRewrite rewrites no log segment that has nothing to reclaim, even on a nearly full disk', () => {
   const small = files([300, 0], [400, 100], [500, 300]);
   const spare = segmentBytes / 4;
   expect(chooseNextRewrite([small], segmentBytes, 800 + spare)).toEqual({ files: small, needed: 800 + spare });
