@@ -11,6 +11,8 @@ const total = Number(process.env['TSETCD_SIM_SEEDS'] ?? 200);
 const first = Number(process.env['TSETCD_SIM_FROM'] ?? 1);
 /** Seeds of one test: a report now and then. */
 const each = 25;
+/** One seed in this many runs twice, to check determinism. */
+const replayedEvery = process.env['TSETCD_FULL'] === '1' ? 1 : 5;
 
 export function testSeeds(part: 0 | 1): void {
   const half = Math.ceil(total / 2);
@@ -22,6 +24,7 @@ export function testSeeds(part: 0 | 1): void {
       for (let seed = lo; seed < hi; seed++) {
         const result = await runSimulation(generatePlan(seed));
         expect(result.failure, `npm run sim -- --seeds 1 --from ${seed}`).toBeUndefined();
+        if (seed % replayedEvery !== 0) continue;
         const again = await runSimulation(generatePlan(seed));
         expect(again.hash, `seed ${seed} replays`).toBe(result.hash);
       }

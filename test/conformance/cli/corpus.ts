@@ -87,3 +87,21 @@ export function loadAreas(): Area[] {
     .sort()
     .map((f) => JSON.parse(readFileSync(join(corpusDir, f), 'utf8')) as Area);
 }
+
+/** Those that mostly wait: for a member that is not there, a warning of two seconds, a cluster that settles. */
+const patient = new Set(['unreachable', 'one-of-two', 'range-warning', 'strict-reconfiguration', 'interactive-errors']);
+
+/** Whether `recorded.test.ts` can replay the scenario without starting processes. */
+export const runsInProcess = ({ name, slow, server, steps }: Scenario): boolean =>
+  slow !== true &&
+  !patient.has(name) &&
+  (server === undefined ||
+    server === false ||
+    (server.tls ?? server.members ?? server.second ?? server.spare) === undefined) &&
+  // A restore writes by the disk threads of the built program.
+  steps.every(
+    (s) =>
+      s.file !== undefined ||
+      (s.run !== undefined && s.background === undefined && s.stdin_open !== true && !s.run.includes('restore')),
+  );
+

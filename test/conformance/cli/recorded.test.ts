@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { PasswordWorker } from '../../../src/host/password-worker.ts';
 import { startMember } from '../../../src/server/embed.ts';
-import { loadAreas, type Scenario } from './corpus.ts';
+import { loadAreas, runsInProcess } from './corpus.ts';
 import { ScenarioRun, type Programs } from './scenario.ts';
 import { runCli } from '../../support/command-line.ts';
 
@@ -35,22 +35,6 @@ const programs = (merged: boolean): Programs => ({
   },
 });
 
-/** Those that mostly wait: for a member that is not there, a warning of two seconds, a cluster that settles. */
-const patient = new Set(['unreachable', 'one-of-two', 'range-warning', 'strict-reconfiguration', 'interactive-errors']);
-
-const oneAtATime = ({ name, slow, server, steps }: Scenario): boolean =>
-  slow !== true &&
-  !patient.has(name) &&
-  (server === undefined ||
-    server === false ||
-    (server.tls ?? server.members ?? server.second ?? server.spare) === undefined) &&
-  // A restore writes by the disk threads of the built program.
-  steps.every(
-    (s) =>
-      s.file !== undefined ||
-      (s.run !== undefined && s.background === undefined && s.stdin_open !== true && !s.run.includes('restore')),
-  );
-
 // A bcrypt hash takes the thread of the built program, and time.
 const passwords = new Map<string, string>();
 beforeAll(() => {
@@ -67,7 +51,7 @@ afterAll(() => {
 });
 
 for (const { area, scenarios } of loadAreas()) {
-  const some = scenarios.filter(oneAtATime).map((s) => [s.name, s] as const);
+  const some = scenarios.filter(runsInProcess).map((s) => [s.name, s] as const);
   if (some.length > 0)
     it.each(some)(`the CLI matches etcd's recorded output for ${area}: %s`, async (_name, scenario) => {
       for (const merged of [true, false]) {

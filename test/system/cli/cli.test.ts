@@ -1,9 +1,12 @@
-// Every recorded command line of etcd's own tools, against our program as client, offline tool and server.
+// Recorded command lines of etcd's own tools, against our program as client, offline tool and server.
 import { afterAll, describe, expect, it } from 'vitest';
-import { loadAreas } from '../../conformance/cli/corpus.ts';
+import { loadAreas, runsInProcess } from '../../conformance/cli/corpus.ts';
 import { ourPrograms, Replayer } from './replay.ts';
 
-/** About a minute each: with TSETCD_SLOW=1. */
+/**
+ * TSETCD_SLOW=1 runs every scenario. Otherwise those that take a minute are left out, and of those that the conformance
+ * tests replay in process, only the first of each area runs again here.
+ */
 const slowToo = process.env['TSETCD_SLOW'] === '1';
 
 describe("the CLI matches the recorded output of etcd's tools", { timeout: 300_000 }, () => {
@@ -12,7 +15,8 @@ describe("the CLI matches the recorded output of etcd's tools", { timeout: 300_0
   for (const { area, scenarios } of loadAreas())
     for (const scenario of scenarios) {
       const name = `${area}/${scenario.name}`;
-      if (scenario.slow === true && !slowToo) continue;
+      const isCovered = runsInProcess(scenario) && scenario !== scenarios.find(runsInProcess);
+      if ((scenario.slow === true || isCovered) && !slowToo) continue;
       it.concurrent(name, async () => {
         expect(await replayer.replay(scenario)).toEqual([]);
       });

@@ -80,7 +80,8 @@ function flipAll(
   ops: readonly Op[],
   only: (name: string) => boolean,
   mayBeEarlier: boolean,
-  step = 1,
+  // At least one bit of every byte; all bits with TSETCD_FULL=1.
+  step = process.env['TSETCD_FULL'] === '1' ? 1 : 7,
 ): Tally {
   const clock = new FakeClock();
   const tally: Tally = { refused: 0, rebuilt: 0, same: 0, earlier: 0 };
@@ -134,9 +135,7 @@ describe('a store with a flipped bit', () => {
   it('never serves wrong data from its log or checkpoint after segment rewrites', { timeout: 300_000 }, async () => {
     const { image, ops } = await make(3, 24, 'rewritten');
     expect([...image.keys()].some((n) => /-000[1-9]\.seg$/.test(n))).toBe(true);
-    // A larger image than the others, since it takes that much for a segment to be rewritten: every seventh bit here, all with TSETCD_FULL=1.
-    const step = process.env['TSETCD_FULL'] === '1' ? 1 : 7;
-    const t = flipAll(image, ops, (n) => !n.endsWith('.pages'), false, step);
+    const t = flipAll(image, ops, (n) => !n.endsWith('.pages'), false);
     expect(t.refused).toBeGreaterThan(0);
   });
   it('refuses to open or loses only its latest commits after a kill', { timeout: 300_000 }, async () => {

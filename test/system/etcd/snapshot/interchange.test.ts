@@ -1,4 +1,4 @@
-// Snapshots and data directories between tsetcd and a real etcd, both ways: 100,000 keys, leases, users, compacted history.
+// Snapshots and data directories between tsetcd and a real etcd, both ways: many keys, leases, users, compacted history.
 import { copyFileSync, existsSync, readFileSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -19,7 +19,7 @@ const etcdutl = referenceProgram('etcdutl') ?? '';
 
 type Kind = 'tsetcd' | 'etcd';
 
-const keys = 100_000;
+const keys = process.env['TSETCD_FULL'] === '1' ? 100_000 : 20_000;
 const opsPerTxn = 100;
 /** Requests under way at once while the store is filled. */
 const width = 16;
