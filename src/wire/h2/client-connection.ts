@@ -90,6 +90,11 @@ export class Http2ClientConnection {
   #streamsMax = Infinity;
   #nextId = 1;
   #requests = 0;
+  /** Consecutive requests often have the same headers, which are then encoded once. */
+  #latest: { readonly headers: Http2HeaderFields; readonly block: Uint8Array } = {
+    headers: {},
+    block: new Uint8Array(0),
+  };
   #rest: Buffer | undefined;
   /** A header block that continues in the next frame. */
   #block: HeaderBlock | undefined;
@@ -126,15 +131,13 @@ export class Http2ClientConnection {
   }
 
   /**
-   * @param headers  pseudo-headers first; names in lower case
+   * @param headers  pseudo-headers first; names in lower case. The caller must not change them afterwards.
    * @throws when a header is invalid, or the connection accepts no more requests
    */
   request(headers: Readonly<Record<string, string>>, handler: Http2ResponseHandler): Http2ClientStream {
     if (this.#closing || this.destroyed) throw new Error('connection closed');
-    for (const [name, value] of Object.entries(headers))
-      if (!validHeaderName.test(name) || !validHeaderValue.test(value))
-        throw new Error(`invalid character in header ${name}`);
-    const stream = new Http2ClientStream(this, headers, handler, this.#options.streamWindowBytes);
+    if (!areHeadersEqual(headers, this.#latest.headers)) this.#latest = { headers, block: encodeHeaders(headers) };
+    const stream = new Http2ClientStream(this, this.#latest.block, handler, this.#options.streamWindowBytes);
     if (this.#streams.size < this.#streamsMax) this.#open(stream);
     else this.#waiting.push(stream);
     if (++this.#requests === (this.#options.requestsMax ?? requestsMax)) {
@@ -178,9 +181,7 @@ export class Http2ClientConnection {
     this.#nextId += 2;
     this.#streams.set(id, stream);
     if (this.#streams.size === 1) this.#options.onBusy?.(true);
-    const block = new ProtoWriter();
-    for (const [name, value] of Object.entries(stream.headers)) writeHpackLiteral(block, 0, name, value);
-    const bytes = block.finish();
+    const bytes = stream.headerBlock;
     for (let at = 0; at === 0 || at < bytes.length; at += http2FrameBytesMax) {
       const part = bytes.subarray(at, at + http2FrameBytesMax);
       const last = at + http2FrameBytesMax >= bytes.length;
@@ -441,7 +442,7 @@ export class Http2ClientStream {
   id = 0;
   /** Whether the whole request was sent. */
   sentAll = false;
-  readonly headers: Readonly<Record<string, string>>;
+  readonly headerBlock: Uint8Array;
   readonly handler: Http2ResponseHandler;
   readonly #connection: Http2ClientConnection;
   readonly #windowBytes: number;
@@ -454,13 +455,13 @@ export class Http2ClientStream {
 
   constructor(
     connection: Http2ClientConnection,
-    headers: Readonly<Record<string, string>>,
+    headerBlock: Uint8Array,
     handler: Http2ResponseHandler,
     /** The flow-control window for the response. */
     windowBytes: number,
   ) {
     this.#connection = connection;
-    this.headers = headers;
+    this.headerBlock = headerBlock;
     this.handler = handler;
     this.#windowBytes = windowBytes;
   }
@@ -546,6 +547,22 @@ export class Http2ClientStream {
     this.#queue = [];
     this.handler.onClose(code, lost);
   }
+}
+
+function areHeadersEqual(a: Http2HeaderFields, b: Http2HeaderFields): boolean {
+  const names = Object.keys(a);
+  return names.length === Object.keys(b).length && names.every((name) => a[name] === b[name]);
+}
+
+/** Uses no HPACK table, so the result is valid for any later request. @throws Error for an invalid header */
+function encodeHeaders(headers: Readonly<Record<string, string>>): Uint8Array {
+  const block = new ProtoWriter();
+  for (const [name, value] of Object.entries(headers)) {
+    if (!validHeaderName.test(name) || !validHeaderValue.test(value))
+      throw new Error(`invalid character in header ${name}`);
+    writeHpackLiteral(block, 0, name, value);
+  }
+  return block.finish();
 }
 
 function stripPadding(payload: Buffer, flags: number): Buffer {

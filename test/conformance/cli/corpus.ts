@@ -104,4 +104,3 @@ export const runsInProcess = ({ name, slow, server, steps }: Scenario): boolean 
       s.file !== undefined ||
       (s.run !== undefined && s.background === undefined && s.stdin_open !== true && !s.run.includes('restore')),
   );
-

@@ -481,6 +481,13 @@ describe('Http2ClientConnection protocol errors', () => {
   });
 });
 
+it('each request carries its own headers, whether or not they repeat the previous ones', async () => {
+  await ready();
+  const requests = [{ a: '1' }, { a: '1' }, { a: '2' }, { a: '2', token: 't' }, { a: '2' }, { b: '2' }];
+  for (const fields of requests) ask(fields);
+  expect((await sent()).map(({ payload }) => payload)).toEqual(requests.map((fields) => block(Object.entries(fields))));
+});
+
 it('a connection that has used up its stream ids asks for a new one, and finishes its open requests', async () => {
   const events = [];
   socket = new ClientSocket();
