@@ -14,7 +14,7 @@ const proposedCostMax = 4 * 1024 * 1024;
  * large writes may use only a part of the window, so that the next small write waits behind few of them.
  */
 const smallCostMax = 16 * 1024;
-const proposedLargeCostMax = 1024 * 1024;
+const proposedLargeCostMax = 512 * 1024;
 const sharedMs = 10_000;
 /** The size of the waiting requests at which the heaviest connection's are refused, in bytes. */
 const waitingBytesMax = 256 * 1024 * 1024;
