@@ -485,7 +485,13 @@ it('each request carries its own headers, whether or not they repeat the previou
   await ready();
   const requests = [{ a: '1' }, { a: '1' }, { a: '2' }, { a: '2', token: 't' }, { a: '2' }, { b: '2' }];
   for (const fields of requests) ask(fields);
-  expect((await sent()).map(({ payload }) => payload)).toEqual(requests.map((fields) => block(Object.entries(fields))));
+  const decoder = new HpackDecoder({ tableBytes: 4096, listBytesMax: 4096, countMax: 10 });
+  const received = (await sent()).map(({ payload }) => {
+    const entries: HpackEntry[] = [];
+    decoder.decode(payload, 0, payload.length, entries);
+    return Object.fromEntries(entries.map(({ name, value }) => [name, value]));
+  });
+  expect(received).toEqual(requests);
 });
 
 it('a connection that has used up its stream ids asks for a new one, and finishes its open requests', async () => {
