@@ -12,7 +12,7 @@ delete process.env['NODE_EXTRA_CA_CERTS'];
 
 /**
  * - `shared`: many files run in one process, since a process for each would take longer than their tests.
- * - `isolated`: a process for each file. For system tests, the simulator, which forbids real timers, and tests that count timers or open files.
+ * - `isolated`: a process for each file. For system tests, the simulator, which forbids real timers, and tests that count timers, sockets or open files.
  * - `mocking`: the file replaces exports of a module, which only vitest's module runner allows.
  */
 type Mode = 'shared' | 'isolated' | 'mocking';
@@ -22,7 +22,10 @@ function chooseMode(file: string): Mode {
   const modules = [...text.matchAll(/^import \* as (\w+) from/gm)].map(([, name]) => name);
   if (text.includes('vi.mock(') || modules.some((name) => new RegExp(`spyOn\\(\\s*${name},`).test(text)))
     return 'mocking';
-  const countsResources = /useFakeTimers|spyOn\(\w+, '(setTimeout|setInterval|now)'|\/proc\/self\/fd/.test(text);
+  const countsResources =
+    /useFakeTimers|getActiveResourcesInfo|installSocketGuard|spyOn\(\w+, '(setTimeout|setInterval|now)'|\/proc\/self\/fd/.test(
+      text,
+    );
   return countsResources || /^test\/(system|simulation)\//.test(file) ? 'isolated' : 'shared';
 }
 
