@@ -21,7 +21,8 @@ function fault(leaf: string, trusted: readonly string[], sent: readonly string[]
 
 it('chain verification allows at most ten intermediate certificates', () => {
   const chain: TestCA[] = [];
-  for (let i = 1; i <= 11; i++) chain.push(new TestCA(`${temp.dir}/${i}`, `authority ${i}`, chain.at(-1) ?? root));
+  for (let i = 1; i <= 11; i++)
+    chain.push(new TestCA(`${temp.dir}/${i}`, `intermediate CA ${i}`, chain.at(-1) ?? root));
   const sent = chain.map((ca) => ca.ca);
   const [tenth, eleventh] = chain.slice(-2).map((ca) => ca.issue('leaf').cert) as [string, string];
   expect([fault(tenth, [root.ca], sent), fault(eleventh, [root.ca], sent)]).toEqual([undefined, unknown]);

@@ -84,7 +84,7 @@ test.each([
     ];
     for (const type of types) expect(member.step(type, 2, { term: 4 })).toBe('dropped');
     const news = '1→2 MsgAppResp term=5';
-    // Who asks for a pre-vote is told in any case.
+    // A pre-vote request always gets a response.
     expect(member.run()).toEqual([...(told ? [news, news] : []), '1→2 MsgPreVoteResp term=5 REJECT']);
   },
 );

@@ -114,8 +114,7 @@ export const replaceMember: OperatorAction = async (context) => {
     };
   if (wasFit && fewest < before.running.length)
     return { mayStop: [old], fault: `replace took out ${old.name}, which served, before its successor was there` };
-  if (alone && code !== 0)
-    return { mayStop: [old], fault: 'replace does not end well when it is told of the old member only' };
+  if (alone && code !== 0) return { mayStop: [old], fault: 'replace fails when the old member is its only endpoint' };
   return { mayStop: code === 0 ? [old] : [], mayReduceTolerance: false };
 };
 

@@ -234,7 +234,7 @@ describe('a WebSocket message', () => {
     ]);
   });
 
-  it('counts all its fragments towards a per-message size limit', async () => {
+  it('applies the size limit to the sum of the WebSocket fragments of each message', async () => {
     const wire = await open(keepAlive);
     const whole = sized(messageBytesMax);
     const first = frame(text, whole.slice(0, 90), { fin: false });
