@@ -1,35 +1,41 @@
-// `library-gets.mjs grpc-js|builtin|etcd3 ENDPOINTS SECONDS`: gets from 100 callers through one client, after a warm-up
-// of the same length. Prints the rate and this process's CPU time per call as JSON.
-import { createRequire } from 'node:module';
+// Compares both transports of the library with npm's `etcd3`, and with grpc-js alone (`bare`).
+import { fork } from 'node:child_process';
+import { once } from 'node:events';
 import { join } from 'node:path';
-import { connect } from '../../dist/client.js';
-import { top } from './members.mjs';
+import { node, top } from './members.mjs';
 
-const [transport, endpoints, seconds] = process.argv.slice(2);
+/** The clients take turns of this length, so that a change in the machine's speed affects them equally. */
+const turnMs = 200;
+/** V8 needs about this many calls to optimize grpc-js. */
+const warmUpCalls = 15_000;
 
-function createGet() {
-  if (transport !== 'etcd3') {
-    const client = connect({ endpoints, transport });
-    return () => client.getText('key');
-  }
-  const { Etcd3 } = createRequire(join(top, '.cache/reference/node/'))('etcd3');
-  const client = new Etcd3({ hosts: endpoints.split(',') });
-  return () => client.get('key').string();
-}
-
-async function measure(get) {
-  const [startMs, cpuBefore] = [performance.now(), process.cpuUsage()];
-  let calls = 0;
-  const runCaller = async () => {
-    for (; performance.now() < startMs + 1000 * seconds; calls++)
-      if (!(await get())) throw new Error('the key is missing');
+function startCaller(name, endpoint) {
+  const child = fork(join(top, 'test/bench/library-caller.mjs'), [name, endpoint], { execPath: node });
+  const exited = new AbortController();
+  child.on('exit', () => exited.abort());
+  const takeTurn = async () => {
+    child.send(turnMs);
+    const [result] = await once(child, 'message', { signal: exited.signal });
+    return result;
   };
-  await Promise.all(Array.from({ length: 100 }, runCaller));
-  const { user, system } = process.cpuUsage(cpuBefore);
-  return { rate: (1000 * calls) / (performance.now() - startMs), cpuUs: (user + system) / calls };
+  return { name, child, takeTurn, turns: [] };
 }
 
-const get = createGet();
-await measure(get);
-console.log(JSON.stringify(await measure(get)));
-process.exit(0);
+export async function libraryGets({ endpoints }, { seconds = 3 }) {
+  const callers = ['etcd3', 'bare', 'grpc-js', 'builtin'].map((name) => startCaller(name, endpoints));
+  try {
+    for (const { takeTurn } of callers) for (let calls = 0; calls < warmUpCalls;) calls += (await takeTurn()).calls;
+    for (let ms = 0; ms < 1000 * seconds; ms += turnMs)
+      for (const { turns, takeTurn } of callers) turns.push(await takeTurn());
+  } finally {
+    for (const { child } of callers) child.kill();
+  }
+  const metrics = {};
+  for (const { name, turns } of callers) {
+    const sum = (field) => turns.reduce((total, turn) => total + turn[field], 0);
+    const rate = (1000 * sum('calls')) / sum('ms');
+    Object.assign(metrics, { [`${name} rate`]: rate, [`${name} cpuUs`]: sum('cpuUs') / sum('calls') });
+    if (name !== 'etcd3') metrics[`${name} / etcd3`] = rate / metrics['etcd3 rate'];
+  }
+  return metrics;
+}

@@ -1,10 +1,11 @@
-// `npm run bench [-- NAME …] [--quick] [--rounds N] [--json FILE] [--keys N] [--seconds N] [--kind etcd|tsetcd] [--dir DIR]`
+// `npm run bench [-- NAME …] [--quick] [--rounds N] [--json FILE] [--keys N] [--seconds N] [--kind etcd,tsetcd] [--dir DIR]`
 // Runs the workloads of workloads.mjs against the reference etcd and tsetcd (and ZooKeeper, for `peers`), in alternating
 // rounds, with the same load generators and disk. Prints the median and range of each metric and of its ratio to etcd.
+// `--baseline PROGRAM` adds the members of another build's `bin/tsetcd`, and the ratio to them.
 import { execFileSync } from 'node:child_process';
 import { existsSync, writeFileSync } from 'node:fs';
 import { cpus, loadavg, tmpdir, totalmem } from 'node:os';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { bin, Cluster } from './members.mjs';
 import { median } from './loads.mjs';
@@ -18,6 +19,7 @@ const { values: flags, positionals: wanted } = parseArgs({
     rounds: { type: 'string' },
     json: { type: 'string' },
     kind: { type: 'string' },
+    baseline: { type: 'string' },
     keys: { type: 'string' },
     seconds: { type: 'string' },
     dir: { type: 'string', default: tmpdir() },
@@ -27,7 +29,7 @@ const scale = flags.quick ? 0.1 : 1;
 const count = (n) => Math.max(20, Math.round(n * scale));
 const rounds = Number(flags.rounds ?? (flags.quick ? 1 : 3));
 const keys = Number(flags.keys ?? count(1_000_000));
-const isKind = (k) => flags.kind === undefined || k === flags.kind;
+const isKind = (k) => flags.kind === undefined || flags.kind.split(',').includes(k);
 
 if (!existsSync(join(bin, 'etcd'))) {
   console.error('no reference etcd: run node scripts/reference.mjs (needs Go)');
@@ -36,9 +38,10 @@ if (!existsSync(join(bin, 'etcd'))) {
 
 /** Runs one round of a workload. If it fails, prints the error and returns no metrics. */
 async function measure(name, workload, kind) {
-  const { members: count, tls, program } = workload;
+  const { members: count, tls } = workload;
+  const [family, program] = kind === 'baseline' ? ['tsetcd', resolve(flags.baseline)] : [kind, workload.program];
   const Kind = kind === 'zookeeper' ? ZooKeeperMember : undefined;
-  const members = new Cluster(kind, { members: count, tls, dir: flags.dir, program, Kind });
+  const members = new Cluster(family, { members: count, tls, dir: flags.dir, program, Kind });
   try {
     if (!workload.bare) await members.start();
     if (workload.setup) await workload.setup(members);
@@ -79,6 +82,7 @@ const isWanted = (name) =>
 for (const [name, workload] of Object.entries(workloads)) {
   if (!isWanted(name)) continue;
   const kinds = ['etcd', 'tsetcd', ...(workload.beside ? ['zookeeper'] : [])].filter(isKind);
+  if (flags.baseline !== undefined) kinds.push('baseline');
   if (kinds.includes('zookeeper') && !existsSync(jars)) {
     console.error(`${name}: no ZooKeeper: run node scripts/reference.mjs zookeeper (needs Java and Maven)`);
     continue;
@@ -95,8 +99,12 @@ for (const [name, workload] of Object.entries(workloads)) {
   for (const field of new Set(kinds.flatMap((k) => runs[k].flatMap((r) => Object.keys(r))))) {
     const valuesOf = (kind) => (runs[kind] ?? []).map((metrics) => metrics[field]);
     // Divide within each round. The two medians may come from different rounds, in which the machine's speed differed.
-    const ratios = valuesOf('tsetcd').map((value, round) => value / valuesOf('etcd')[round]);
-    const cells = [...kinds.flatMap((kind) => formatCell(kind, valuesOf(kind))), ...formatCell('ratio', ratios)];
+    const ratiosTo = (kind) => valuesOf('tsetcd').map((value, round) => value / valuesOf(kind)[round]);
+    const cells = [
+      ...kinds.flatMap((kind) => formatCell(kind, valuesOf(kind))),
+      ...formatCell('ratio', ratiosTo('etcd')),
+      ...formatCell('to baseline', ratiosTo('baseline')),
+    ];
     if (cells.length > 0) console.log(`  ${field.padEnd(18)} ${cells.join('   ')}`);
   }
 }

@@ -5,6 +5,7 @@ import { dirname, join, resolve } from 'node:path';
 import { sleep } from '../support/wait.mjs';
 import { catchUp } from './catch-up.mjs';
 import { controlPlane } from './control-plane.mjs';
+import { libraryGets } from './library-gets.mjs';
 import { bench, etcdctl, last, median, ours, put, tool } from './loads.mjs';
 import { bin, node, top } from './members.mjs';
 import { muchAtOnce } from './much-at-once.mjs';
@@ -110,18 +111,6 @@ function startTimes(commands, runs, dir) {
   return Object.fromEntries(Object.entries(times).map(([name, list]) => [name, median(list)]));
 }
 
-/** Compares both transports of the library with npm's `etcd3`. */
-function libraryGets({ endpoints }, { seconds = 3 }) {
-  const metrics = {};
-  for (const client of ['etcd3', 'grpc-js', 'builtin']) {
-    const args = [join(top, 'test/bench/library-gets.mjs'), client, endpoints, String(seconds)];
-    const { rate, cpuUs } = JSON.parse(execFileSync(node, args).toString());
-    Object.assign(metrics, { [`${client} rate`]: rate, [`${client} cpuUs`]: cpuUs });
-    if (client !== 'etcd3') metrics[`${client} / etcd3`] = rate / metrics['etcd3 rate'];
-  }
-  return metrics;
-}
-
 /** The same calls to etcd, tsetcd and ZooKeeper: 1,000 clients on 100 connections, 100,000 keys of 256 bytes. */
 function peers(count) {
   const [total, keys] = [count(200_000), count(100_000)];
@@ -191,6 +180,7 @@ export function workloadsFor(count) {
     'tls-range-linear-1000': { tls: true, setup: oneKey, run: (m) => range(m, many) },
     'tls-range-serial-1000': { tls: true, setup: oneKey, run: (m) => range(m, many, '--consistency=s') },
     ...threeMembers(count),
+    'three-put-1000-node-alone': { ...threeMembers(count)['three-put-1000'], program: bare },
     ...controlPlane(count),
     ...muchAtOnce(count),
     ...catchUp(count),
