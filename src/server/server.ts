@@ -20,6 +20,7 @@ import { type AssembledMember, assembleMember, type MemberAssemblyOptions } from
 import { StartupRepairError, repairStartupRowsFromPeers } from './start/startup-repair.ts';
 import type { DataDirPaths } from './bootstrap/data-dir.ts';
 import type { CleanupStack } from './start/cleanup-stack.ts';
+import type { WalReplay } from './wal/replay.ts';
 import { prepareDataDir } from './start/open-data-dir.ts';
 import { CurrentStore } from './start/current-store.ts';
 import { refuseKnownMember } from './start/fence-member.ts';
@@ -118,7 +119,7 @@ async function startComponents(
   const tls = listen ? await openClientTls(config, log) : undefined;
   const peerTls = listen ? await openPeerTls(config, log) : undefined;
   const urls = new PeerUrlComparer(clock, options.resolveHost ?? hostResolver(clock));
-  const { paths, initialized, retireBoltFile } = await prepareDataDir(options, urls, undo);
+  const { paths, initialized, inspectedWal, retireBoltFile } = await prepareDataDir(options, urls, undo);
   const fatalError = new FatalErrorLatch(options.onFatal);
   const metrics = new ServerMetrics(config.metricsLevel, clock);
   metrics.bindDisk(disk, [paths.backendDir, paths.walDir]);
@@ -146,7 +147,11 @@ async function startComponents(
   const answerPeer: HttpHandler = (request, response) =>
     (lone.refuses(request) ? starting : peerHandler)(request, response);
   if (peers !== undefined) await servePeers(options, ports, peerTls, answerPeer, undo);
-  const state = await recoverRaftState(options, { paths, metrics, fatalError, store, urls, remote }, undo);
+  const state = await recoverRaftState(
+    options,
+    { paths, metrics, fatalError, store, urls, remote, inspectedWal },
+    undo,
+  );
   retireBoltFile();
   isAccepted = true;
   await store.maybeDefragment();
@@ -352,6 +357,7 @@ interface RecoveryDependencies extends StoreDependencies {
   readonly store: CurrentStore;
   readonly urls: PeerUrlComparer;
   readonly remote: RemoteClusterSource | undefined;
+  readonly inspectedWal: WalReplay | undefined;
 }
 
 /** Opens the raft log and snapshots, and recovers the state from them. */
@@ -370,6 +376,7 @@ async function recoverRaftState(
     log,
     paths,
     backend: store.backend,
+    inspectedWal: parts.inspectedWal,
     walObserver: metrics.wal,
     walSegmentBytes: sizes?.walSegmentBytes,
     snapshotEncoding: () => {

@@ -13,7 +13,7 @@ import type { Snapshotter } from '../snap/snapshotter.ts';
 import type { WAL } from '../wal/wal.ts';
 import { type WalObserver } from '../wal/wal.ts';
 import { type DataDirPaths } from './data-dir.ts';
-import type { WalReplayResult } from '../wal/replay.ts';
+import type { WalReplay, WalReplayResult } from '../wal/replay.ts';
 import type { PeerUrlComparer } from './url-comparer.ts';
 import type { ClusterMember } from '../membership/member-json.ts';
 
@@ -25,6 +25,8 @@ export interface BootstrapOptions {
   readonly log: Log;
   readonly paths: DataDirPaths;
   readonly backend: Backend;
+  /** The replay of the WAL that was made to choose the database. */
+  readonly inspectedWal?: WalReplay | undefined;
   readonly walObserver: WalObserver;
   /** The size of a WAL segment. Default: 64 MB, as in etcd. */
   readonly walSegmentBytes?: number | undefined;

@@ -11,7 +11,7 @@ import { decodeMetaIndex } from '../../store/revlog/meta.ts';
 import { readLastCommit } from '../../store/revlog/recovery/last-commit.ts';
 import { isSnapshotNotInWal } from '../snap/recover.ts';
 import { SnapshotFileError, Snapshotter } from '../snap/snapshotter.ts';
-import { readWal, type WalReplayResult } from '../wal/replay.ts';
+import { replayWalReadOnly, type WalReplay, type WalReplayResult } from '../wal/replay.ts';
 import { WAL } from '../wal/wal.ts';
 import type { LocalRaftLog } from './bootstrap-options.ts';
 import type { DatabasePosition, DataDirFacts } from './choose-database.ts';
@@ -21,11 +21,16 @@ import type { DatabaseFiles } from './database-file.ts';
 /** The newest raft snapshot that the WAL has recorded, and the log after it. */
 export interface PersistedRaftState extends LocalRaftLog {
   readonly wal: WalReplayResult;
+  readonly replay: WalReplay;
   readonly snapshot: Snapshot | undefined;
 }
 
+interface InspectedDataDir extends DataDirFacts {
+  readonly raft: PersistedRaftState | Error | undefined;
+}
+
 /** @throws DiskError if a directory cannot be listed */
-export function inspectDataDir(disk: Disk, paths: DataDirPaths, files: DatabaseFiles): DataDirFacts {
+export function inspectDataDir(disk: Disk, paths: DataDirPaths, files: DatabaseFiles): InspectedDataDir {
   const { kind, storeDir, boltFile } = files;
   const { walDir, snapDir, backendDir } = paths;
   const db = boltFile === undefined ? undefined : resultOrError(() => inspectBoltFile(disk, boltFile));
@@ -60,15 +65,15 @@ export function readRaftFiles(disk: Disk, paths: DataDirPaths, corruptSnapshots:
       const snapshot = resultOrError(() => snapshotter.read(name));
       if (snapshot instanceof DiskError) throw snapshot;
       // A corrupt file matters only if the WAL has recorded it.
-      const wal = readWal(disk, paths.walDir, name);
+      const replay = replayWalReadOnly(disk, paths.walDir, name);
       if (snapshot instanceof Error) throw snapshot;
-      return { wal, snapshot, snapshotIndex: name.index, snapshotTerm: name.term };
+      return { wal: replay.result, replay, snapshot, snapshotIndex: name.index, snapshotTerm: name.term };
     } catch (error) {
       const isSkipped = error instanceof SnapshotFileError ? corruptSnapshots === 'skip' : isSnapshotNotInWal(error);
       if (!isSkipped) throw error;
     }
-  const wal = readWal(disk, paths.walDir, { index: 0, term: 0 });
-  return { wal, snapshot: undefined, snapshotIndex: 0, snapshotTerm: 0 };
+  const replay = replayWalReadOnly(disk, paths.walDir, { index: 0, term: 0 });
+  return { wal: replay.result, replay, snapshot: undefined, snapshotIndex: 0, snapshotTerm: 0 };
 }
 
 /**

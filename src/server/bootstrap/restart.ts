@@ -47,7 +47,7 @@ export async function bootstrapFromDataDir(
   walOptions: WalOptions,
   snapshotter: Snapshotter,
 ): Promise<BootstrapResult> {
-  const recovered = openWalAtNewestSnapshot(walOptions, snapshotter);
+  const recovered = openWalAtNewestSnapshot(walOptions, snapshotter, options.inspectedWal);
   const { wal } = recovered;
   try {
     const { NodeID: memberId, ClusterID: clusterId } = Metadata.decode(recovered.metadata);

@@ -1,6 +1,7 @@
 /** Finds the snapshot for a restart, and reads the log after it, in one pass (rules F-6, F-7). */
 import type { Snapshot } from '../../raft/types.ts';
 import { WalError } from '../wal/errors.ts';
+import type { WalReplay } from '../wal/replay.ts';
 import { WAL, type OpenedWal, type WalOptions } from '../wal/wal.ts';
 import type { Snapshotter } from './snapshotter.ts';
 
@@ -14,12 +15,16 @@ export interface RecoveredWal extends OpenedWal {
  * it from its beginning.
  * @throws WalError  also when there is no usable snapshot, and the beginning of the log was removed
  */
-export function openWalAtNewestSnapshot(options: WalOptions, snapshotter: Snapshotter): RecoveredWal {
+export function openWalAtNewestSnapshot(
+  options: WalOptions,
+  snapshotter: Snapshotter,
+  inspected?: WalReplay,
+): RecoveredWal {
   for (const name of snapshotter.names()) {
     const snapshot = snapshotter.load(name);
     if (snapshot === undefined) continue;
     try {
-      const opened = WAL.open(options, { index: name.index, term: name.term });
+      const opened = WAL.open(options, { index: name.index, term: name.term }, inspected);
       snapshotter.recorded(name.index);
       return { ...opened, snapshot };
     } catch (error) {
@@ -27,7 +32,7 @@ export function openWalAtNewestSnapshot(options: WalOptions, snapshotter: Snapsh
       options.log.warn('skipped a snapshot that is not recorded in the WAL', { name: name.name, error: error.message });
     }
   }
-  return { ...WAL.open(options, { index: 0, term: 0 }), snapshot: undefined };
+  return { ...WAL.open(options, { index: 0, term: 0 }, inspected), snapshot: undefined };
 }
 
 /** Whether reading the WAL from a snapshot failed because the WAL has no record of that snapshot. */

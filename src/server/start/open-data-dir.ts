@@ -8,6 +8,7 @@ import { BoltFormatError } from '../../store/bbolt/bolt-reader.ts';
 import { chooseDatabase, type DataDirFacts } from '../bootstrap/choose-database.ts';
 import { inspectDataDir } from '../bootstrap/inspect-data-dir.ts';
 import { throwIfWalLostEntries } from '../wal/lost-entries.ts';
+import type { WalReplay } from '../wal/replay.ts';
 import {
   completeDatabaseLayout,
   findDatabaseFiles,
@@ -26,6 +27,8 @@ export interface PreparedDataDir {
   readonly paths: DataDirPaths;
   /** Whether it already contains a member. */
   readonly initialized: boolean;
+  /** Holds all entries since the last snapshot, so it must not be kept after the start. */
+  readonly inspectedWal: WalReplay | undefined;
   /** Replaces the bbolt file by the placeholder. Call this when the start is accepted, before entries are applied. */
   retireBoltFile(): void;
 }
@@ -54,7 +57,8 @@ export async function prepareDataDir(
   if (files.kind === 'foreign' && options.upgradesEtcd !== true)
     throw new UnusableDataError(foreignDatabase(paths), { reason: 'etcdDataDir' });
   if (initialized && !config.skipFencing) throwIfWalLostEntries(disk, paths.walDir);
-  const corruptDb = await prepareStore(options, paths, inspectDataDir(disk, paths, files));
+  const facts = inspectDataDir(disk, paths, files);
+  const corruptDb = await prepareStore(options, paths, facts);
   const retireBoltFile = (): void => {
     if (corruptDb !== undefined)
       log.warn('the bbolt file is corrupt; continuing with db.store, which matches the WAL', {
@@ -64,7 +68,8 @@ export async function prepareDataDir(
       });
     replaceByPlaceholder(disk, paths.snapDir);
   };
-  return { paths, initialized, retireBoltFile };
+  const inspectedWal = facts.raft instanceof Error ? undefined : facts.raft?.replay;
+  return { paths, initialized, inspectedWal, retireBoltFile };
 }
 
 /** Carries out the choice of `chooseDatabase`. Returns the error of a corrupt bbolt file that is not needed. */

@@ -38,6 +38,15 @@ export interface WalSegmentHandle extends WalSegmentName {
   readonly file: DiskFile;
 }
 
+/** What one pass over the log has read, and where it began and ended. */
+export interface WalReplay {
+  readonly start: WalSnapshot;
+  readonly result: WalReplayResult;
+  readonly paths: readonly string[];
+  /** The position in the last segment at which to append. */
+  readonly tail: Pick<WalSegmentReader, 'offset' | 'count' | 'crc' | 'lostLengths'>;
+}
+
 /** The names of all segments, oldest first. Ignores other files. */
 export function listWalSegments(disk: Disk, dir: string): WalSegmentName[] {
   const segments: WalSegmentName[] = [];
@@ -67,14 +76,8 @@ export function walSegmentsFromIndex(disk: Disk, dir: string, index: number): Wa
   return wanted;
 }
 
-/**
- * Reads opened segments, up to a torn tail of the last one. Also returns the reader of the last
- * segment, whose position is where to append.
- */
-export function replayWal(
-  segments: readonly WalSegmentHandle[],
-  start: WalSnapshot,
-): { result: WalReplayResult; tail: WalSegmentReader } {
+/** Reads opened segments, up to a torn tail of the last one. */
+export function replayWal(segments: readonly WalSegmentHandle[], start: WalSnapshot): WalReplay {
   const log = new WalContentCollector(start);
   let crc = 0;
   let tail: WalSegmentReader | undefined;
@@ -96,7 +99,25 @@ export function replayWal(
   }
   if (tail === undefined || log.metadata === undefined)
     throw new WalError('segment-not-found', 'no segment', { path: '' });
-  return { result: { ...log.result(), torn }, tail };
+  return { start, result: { ...log.result(), torn }, paths: segments.map(({ path }) => path), tail };
+}
+
+/**
+ * Whether `replayWal(segments, start)` would repeat an earlier replay. That one held no locks, so an etcd that was still
+ * shutting down may have written since. An intact log changes only by new records at its end, or by new segments.
+ */
+export function isReplayCurrent(
+  earlier: WalReplay,
+  segments: readonly WalSegmentHandle[],
+  start: WalSnapshot,
+): boolean {
+  if (earlier.start.index !== start.index || earlier.start.term !== start.term) return false;
+  if (earlier.result.torn !== undefined || earlier.tail.lostLengths.length > 0) return false;
+  const last = segments.at(-1);
+  if (last === undefined || last.path !== earlier.paths.at(-1)) return false;
+  const nextLengthField = new Uint8Array(8);
+  last.file.read(nextLengthField, earlier.tail.offset);
+  return nextLengthField.every((byte) => byte === 0);
 }
 
 function consumeRecord(log: WalContentCollector, reader: WalSegmentReader, path: string, offset: number): void {
@@ -387,11 +408,16 @@ export function checkWalStartSnapshot(result: WalReplayResult, start: WalSnapsho
  * @throws WalError
  */
 export function readWal(disk: Disk, dir: string, start: WalSnapshot): WalReplayResult {
+  return replayWalReadOnly(disk, dir, start).result;
+}
+
+/** Like `readWal`, with a result that `WAL.open` can reuse. */
+export function replayWalReadOnly(disk: Disk, dir: string, start: WalSnapshot): WalReplay {
   const segments = openWalSegmentsReadOnly(disk, dir, walSegmentsFromIndex(disk, dir, start.index));
   try {
-    const { result } = replayWal(segments, start);
-    checkWalStartSnapshot(result, start, dir);
-    return result;
+    const replay = replayWal(segments, start);
+    checkWalStartSnapshot(replay.result, start, dir);
+    return replay;
   } finally {
     for (const s of segments) s.file.close();
   }

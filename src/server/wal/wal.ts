@@ -28,10 +28,12 @@ import { zeroTornWalTail, restoreWalLengthFields } from './repair.ts';
 import {
   encodeWalSnapshot,
   checkWalStartSnapshot,
+  isReplayCurrent,
   listWalSegments,
   replayWal,
   walSegmentsFromIndex,
   type WalSegmentHandle,
+  type WalReplay,
   type WalReplayResult,
   type WalSnapshot,
 } from './replay.ts';
@@ -242,9 +244,10 @@ export class WAL {
    * startup.
    *
    * @param start  the snapshot that the state machine restarts from; index 0 for none.
+   * @param inspected  an earlier replay, which saves reading the log again if it is unchanged.
    * @throws WalError, DiskError
    */
-  static open(options: WalOptions, start: WalSnapshot): OpenedWal {
+  static open(options: WalOptions, start: WalSnapshot, inspected?: WalReplay): OpenedWal {
     const { disk, dir, log } = options;
     if (options.acceptsLoss !== true) throwIfWalLostEntries(disk, dir);
     const segments: WalSegmentHandle[] = [];
@@ -255,7 +258,10 @@ export class WAL {
         segments.push({ ...name, path, file });
         if (!file.lock()) throw new WalError('locked', 'another process holds the segment', { path });
       }
-      const { result, tail } = replayWal(segments, start);
+      // After a failed sync, records that were read earlier may have vanished from the page cache.
+      const hadFailedSync = hasFailedSyncMarker(disk, dir);
+      const isUnchanged = inspected !== undefined && !hadFailedSync && isReplayCurrent(inspected, segments, start);
+      const { result, tail } = isUnchanged ? inspected : replayWal(segments, start);
       const last = segments[segments.length - 1] as WalSegmentHandle;
       checkWalStartSnapshot(result, start, dir);
       if (result.hardState.commit > result.lastIndex)
@@ -291,7 +297,7 @@ export class WAL {
       // page cache. From here on they count as durable, so sync them. After a failed sync that would not be enough: see
       // `failed-sync.ts`. Only the last segment can be affected, since each one is synced completely before the next
       // one gets its name.
-      if (hasFailedSyncMarker(disk, dir)) {
+      if (hadFailedSync) {
         log.warn('a sync of the WAL failed in an earlier run; rewriting its last segment', {
           path: last.path,
           bytes: tail.offset,

@@ -1,11 +1,12 @@
 // What lies in a data directory decides whether a start may touch it.
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { isPlaceholderPath } from '../../../../src/server/bootstrap/database-placeholder.ts';
 import { PeerUrlComparer } from '../../../../src/server/bootstrap/url-comparer.ts';
 import { prepareDataDir } from '../../../../src/server/start/open-data-dir.ts';
 import type { CleanupStack } from '../../../../src/server/start/cleanup-stack.ts';
+import { WAL } from '../../../../src/server/wal/wal.ts';
 import { clock, configFromArgs, startOn } from '../bootstrap/harness.ts';
 import type { ServerOptions } from '../../../../src/server/server-types.ts';
 import { withReason } from '../../../support/error-reason.ts';
@@ -71,4 +72,12 @@ it('prepareDataDir validates --initial-cluster only for a new member', async () 
     paths: { walDir: 'data/member/wal' },
   });
   for (const step of undo) await step();
+});
+
+it('a restart uses the WAL entries that the inspection has read', async () => {
+  const disk = await leftWith(/^db/);
+  const open = vi.spyOn(WAL, 'open');
+  onTestFinished(() => open.mockRestore());
+  await (await startOn(disk)).stop();
+  expect(open.mock.results[0]!.value.entries).toBe(open.mock.calls[0]![2]?.result.entries);
 });

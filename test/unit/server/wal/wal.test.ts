@@ -7,7 +7,7 @@ import { Record as RecordCodec } from '../../../../src/api/gen/walpb.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { WalRecordType } from '../../../../src/server/wal/format.ts';
 import { WalRecordWriter } from '../../../../src/server/wal/record-writer.ts';
-import { readWal } from '../../../../src/server/wal/replay.ts';
+import { readWal, replayWalReadOnly } from '../../../../src/server/wal/replay.ts';
 import { WAL } from '../../../../src/server/wal/wal.ts';
 import { WalError } from '../../../../src/server/wal/errors.ts';
 import {
@@ -652,5 +652,25 @@ describe('S-016: WAL validation on open', () => {
     );
     const advice = (code: 'gap' | 'corrupt'): string => new WalError(code, 'x', { path: 'p' }).message;
     expect(advice('corrupt')).toBe(advice('gap'));
+  });
+});
+
+describe('WAL.open with an earlier replay', () => {
+  test.each([
+    { change: 'nothing', added: [] },
+    { change: 'an entry', added: entries(4, 4) },
+    { change: 'a segment', added: entries(4, 80, 1, 1000) },
+  ])('reads the log again only if it has changed: $change was added', async ({ added }) => {
+    const m = createMachine();
+    const wal = WAL.create(m.options, metadata);
+    await saveAndWait(m, wal, entries(1, 3), state(1, 3));
+    const inspected = replayWalReadOnly(m.disk, dir, noSnapshot);
+    for (const one of added) await saveAndWait(m, wal, [one]);
+    await closeAndWait(m, wal);
+
+    const opened = WAL.open(m.options, noSnapshot, inspected);
+    expect(opened.entries === inspected.result.entries).toBe(added.length === 0);
+    await saveAndWait(m, opened.wal, [entry(opened.lastIndex + 1)]);
+    expect(readWal(m.disk, dir, noSnapshot).lastIndex).toBe(4 + added.length);
   });
 });
