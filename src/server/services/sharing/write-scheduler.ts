@@ -20,6 +20,8 @@ const sharedMs = 10_000;
 const waitingBytesMax = 256 * 1024 * 1024;
 /** A write that has waited this long for its turn is refused, ms. That is etcd's default request timeout. */
 const waitMsMax = 7000;
+/** After this wait, large writes use the whole window again: delaying small ones is better than refusing these. */
+const yieldMsMax = 4000;
 /** A write and a scanned key take about as long as this many bytes of a value. */
 const costPerWrite = 1024;
 const costPerScannedKey = 64;
@@ -103,6 +105,10 @@ export class WriteScheduler {
     return this.#clock.mono() - Math.min(this.#latest.otherMs, this.#latest.smallMs) >= sharedMs;
   }
 
+  #mayLeaveQueue({ write, sinceMs }: WaitingWrite): boolean {
+    return this.#fits(write) || write.call.cancelled || this.#clock.mono() - sinceMs >= yieldMsMax;
+  }
+
   #isOverdue({ write, sinceMs }: WaitingWrite): boolean {
     return write.call.cancelled || this.#clock.mono() - sinceMs >= waitMsMax;
   }
@@ -120,7 +126,7 @@ export class WriteScheduler {
     if (this.#waiting.length === 0 || this.#isProposing) return;
     this.#isProposing = true;
     while (this.#window.cost < proposedCostMax) {
-      const next = this.#waiting.take((waiting) => this.#fits(waiting.write) || this.#isOverdue(waiting));
+      const next = this.#waiting.take((waiting) => this.#mayLeaveQueue(waiting));
       if (next === undefined) break;
       this.#waitingBytes -= writeBytes(next.write);
       if (this.#isOverdue(next)) next.write.refuse(errors.tooManyRequestsUnknown);

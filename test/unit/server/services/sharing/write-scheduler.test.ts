@@ -98,3 +98,13 @@ it('WriteScheduler gives a turn to a large write beside a connection that mixes 
   for (const write of proposed) writes.finish(write);
   expect(proposed.slice(0, 10).map((write) => write.call.peer.address)).toContain('other');
 });
+
+it('WriteScheduler completes a bulk load over a slow link after a small write of another client', () => {
+  submit('light', 1);
+  submit('bulk', 100, large);
+  while (proposed.length > 0) {
+    clock.now += 100;
+    for (const write of proposed.splice(0)) writes.finish(write);
+  }
+  expect(refused).toEqual([]);
+});
