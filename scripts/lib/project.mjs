@@ -6,15 +6,22 @@ import { join } from 'node:path';
 export const top = join(import.meta.dirname, '../..');
 export const manifest = JSON.parse(readFileSync(join(top, 'package.json'), 'utf8'));
 
-/** The package's version. In a clone, the commit is added (`1.2.3+0a1b2c3d`), unless it is tagged as that release. */
+/** The package's version. A known commit is added (`1.2.3+0a1b2c3d`), unless it is tagged as that release. */
 export function readBuildVersion(dir = top) {
   const { version } = manifest;
+  const [, commit, refs] = /^([0-9a-f]{8})\w* (.*)/m.exec(describeCommit(dir)) ?? [];
+  return commit === undefined || refs.split(', ').includes(`tag: v${version}`) ? version : `${version}+${commit}`;
+}
+
+/** The hash and ref names of the commit in a clone or a source archive. */
+function describeCommit(dir) {
   // Without this check, git would answer for a repository in a parent directory.
-  if (!existsSync(join(dir, '.git'))) return version;
-  const resolve = (name) =>
-    spawnSync('git', ['rev-parse', '--verify', '--quiet', `${name}^{commit}`], { cwd: dir, encoding: 'utf8' }).stdout;
-  const commit = resolve('HEAD');
-  return !commit || commit === resolve(`refs/tags/v${version}`) ? version : `${version}+${commit.slice(0, 8)}`;
+  if (existsSync(join(dir, '.git')))
+    return (
+      spawnSync('git', ['log', '-1', '--decorate=short', '--format=%H %D'], { cwd: dir, encoding: 'utf8' }).stdout ?? ''
+    );
+  const archived = join(dir, 'scripts/lib/archived-commit.txt');
+  return existsSync(archived) ? readFileSync(archived, 'utf8') : '';
 }
 
 /**

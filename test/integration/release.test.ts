@@ -1,6 +1,6 @@
 // The version, the dependencies and the SBOM of a build.
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, readdirSync, readFileSync, utimesSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, readdirSync, readFileSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
@@ -19,7 +19,7 @@ describe('the version', () => {
     expect(/^Release: tsetcd ([^ +]+)/m.exec(stdout)?.[1]).toBe(version);
   });
 
-  it('names the commit only in a clone that is not at the release tag', () => {
+  it('names the commit in a clone or an archive that is not at the release tag', () => {
     const env = { PATH: process.env['PATH'] };
     const git = (...args: string[]): string =>
       execFileSync('git', ['-c', 'user.name=test', '-c', 'user.email=test@example.com', ...args], {
@@ -27,13 +27,25 @@ describe('the version', () => {
         env,
         encoding: 'utf8',
       });
+    const readVersions = () => {
+      const archive = scratch().dir;
+      execFileSync('tar', ['-x'], { cwd: archive, input: git('archive', 'HEAD') });
+      return { clone: readBuildVersion(dir), archive: readBuildVersion(archive) };
+    };
+    for (const file of ['.gitattributes', 'scripts/lib/archived-commit.txt'])
+      cpSync(join(repoRoot, file), join(dir, file));
+    // This checkout may itself come from an archive.
+    writeFileSync(join(dir, 'scripts/lib/archived-commit.txt'), '$Format:%H %D$\n');
+    expect(readBuildVersion(dir)).toBe(version);
     git('init', '--quiet');
-    git('commit', '--allow-empty', '--message=first');
-    expect(readBuildVersion(dir)).toBe(`${version}+${git('rev-parse', 'HEAD').slice(0, 8)}`);
+    git('add', '.');
+    git('commit', '--message=first');
+    const withCommit = `${version}+${git('rev-parse', 'HEAD').slice(0, 8)}`;
+    expect(readVersions()).toEqual({ clone: withCommit, archive: withCommit });
     mkdirSync(join(dir, 'vendored'));
     expect(readBuildVersion(join(dir, 'vendored'))).toBe(version);
     git('tag', '--message=release', `v${version}`);
-    expect(readBuildVersion(dir)).toBe(version);
+    expect(readVersions()).toEqual({ clone: version, archive: version });
   });
 
   it('must match the tag of a release', async () => {
