@@ -4,6 +4,7 @@
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { formatMarkdown } from '../lib/markdown.mjs';
 import { contents } from './api-reference/contents.mjs';
 import { Reference } from './api-reference/reference.mjs';
 
@@ -11,7 +12,8 @@ const top = join(dirname(fileURLToPath(import.meta.url)), '../..');
 const reference = new Reference(top, contents);
 const check = process.argv.includes('--check');
 const wrong = [];
-for (const { page, text } of reference.pages()) {
+for (const { page, text: unwrapped } of reference.pages()) {
+  const text = await formatMarkdown(page, unwrapped);
   const path = join(top, 'docs/api', page);
   if (existsSync(path) && readFileSync(path, 'utf8') === text) continue;
   if (check) wrong.push(`docs/api/${page} is not up to date: run npm run docs`);

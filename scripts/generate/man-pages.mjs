@@ -6,6 +6,7 @@ import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { formatMarkdown } from '../lib/markdown.mjs';
 
 const top = join(dirname(fileURLToPath(import.meta.url)), '../..');
 
@@ -41,7 +42,9 @@ export async function renderPages() {
       ],
     });
     const { renderManPages, renderCommandReference, clientRootCommand } = createRequire(import.meta.url)(outfile);
-    return { man: renderManPages(clientRootCommand), 'docs/commands': renderCommandReference() };
+    const reference = renderCommandReference();
+    for (const [name, text] of reference) reference.set(name, await formatMarkdown(name, text));
+    return { man: renderManPages(clientRootCommand), 'docs/commands': reference };
   } finally {
     rmSync(dir, { recursive: true, force: true });
   }
