@@ -514,7 +514,7 @@ function* checkReleases(c: RuleContext): Generator<DoctorFinding, void> {
       id: 'versions',
       severity: 'warning',
       what: `the members run different tsetcd releases: ${members.map((m) => `${m.name} runs ${m.release}`).join(', ')}`,
-      remedy: 'finish the upgrade: restart each member with the newest of these releases',
+      remedy: 'finish the upgrade or the rollback, so that all members run the same release',
     };
 }
 
