@@ -178,6 +178,7 @@ async function startComponents(
   );
   const { member, transport, peerNetwork } = made;
   reportRecoveryToGuard(lone, options, { member, state, initialized, fatalError });
+  releaseRecoveredEntries(state);
 
   const table = new GrpcHandlerTable();
   const audit = openAuditLog(options, member);
@@ -243,6 +244,11 @@ async function startComponents(
   }
   log.debug('started', { took: formatDuration(clock.mono() - started) });
   return running;
+}
+
+/** Raft has its own list by now, which it compacts. This one would keep the whole replayed WAL in memory for good. */
+function releaseRecoveredEntries({ raftInitial }: BootstrapResult): void {
+  (raftInitial.entries as unknown[]).length = 0;
 }
 
 interface RecoveredMember {

@@ -74,10 +74,11 @@ it('prepareDataDir validates --initial-cluster only for a new member', async () 
   for (const step of undo) await step();
 });
 
-it('a restart uses the WAL entries that the inspection has read', async () => {
+it('a restart uses the WAL entries that the inspection has read, and releases them', async () => {
   const disk = await leftWith(/^db/);
   const open = vi.spyOn(WAL, 'open');
   onTestFinished(() => open.mockRestore());
   await (await startOn(disk)).stop();
   expect(open.mock.results[0]!.value.entries).toBe(open.mock.calls[0]![2]?.result.entries);
+  expect(open.mock.results[0]!.value.entries).toEqual([]);
 });
