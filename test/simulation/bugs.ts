@@ -395,9 +395,9 @@ export const bugs: readonly Bug[] = [
     rule: 'G-W-3: a member that catches up by snapshot tells its watchers of all of it',
     knobs: (knobs) => ({ ...withSnapshots(knobs), watchers: 6, clients: 6, thinkMs: 10, reads: 0.2 }),
     onServerBuilt(_process, { member }) {
-      const hub = member.kv.watchers as WatchHub & { restore(oldRev: number): void };
+      const hub = member.kv.watchers as WatchHub;
       const restore = hub.restore.bind(hub);
-      hub.restore = () => restore(hub.rev);
+      hub.restore = (_oldRev, done) => restore(hub.rev, done);
     },
   },
   {

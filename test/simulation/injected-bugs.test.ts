@@ -12,36 +12,36 @@ const found: Readonly<Record<string, number>> = {
   'acknowledge-before-sync': 11,
   'apply-before-durable': 11,
   'vote-forgotten': 1,
-  'term-not-synced': 11,
-  'commit-of-an-older-term': 15,
-  'commit-without-a-majority': 6,
+  'term-not-synced': 6,
+  'commit-of-an-older-term': 5,
+  'commit-without-a-majority': 1,
   'read-without-a-quorum': 35,
   'read-from-an-earlier-round': 3,
-  'read-before-applied': 1,
-  'lease-revoked-by-a-deposed-leader': 20,
-  'lease-shortened-by-a-new-leader': 29,
+  'read-before-applied': 3,
+  'lease-revoked-by-a-deposed-leader': 9,
+  'lease-shortened-by-a-new-leader': 9,
   'lease-renewed-by-a-follower': 1,
   'leases-lost-in-a-snapshot': 1,
   'watch-skips-at-a-compaction': 31,
-  'watch-skips-at-a-snapshot': 1,
-  'progress-too-early': 10,
+  'watch-skips-at-a-snapshot': 2,
+  'progress-too-early': 3,
   'index-outside-the-transaction': 1,
-  'snapshot-on-a-volatile-store': 9,
-  'snapshot-acknowledged-before-sync': 27,
-  'store-committed-before-sync': 2,
+  'snapshot-on-a-volatile-store': 3,
+  'snapshot-acknowledged-before-sync': 11,
+  'store-committed-before-sync': 21,
   'index-lost-for-good': 3,
   'dead-rows-come-back': 2,
   'refused-change-counts': 1,
   'ghost-voter': 1,
   'forgetful-member-goes-on': 55,
   'older-copy-starts-again': 1,
-  'failed-sync-forgotten': 3,
+  'failed-sync-forgotten': 2,
   'later-format-not-known': 1,
   'reader-given-up': 2,
   'change-answered-before-commit': 35,
   'housekeeping-needs-room': 2,
   'bad-sector-under-the-index': 2,
-  'snapshot-above-the-log': 27,
+  'snapshot-above-the-log': 9,
   'log-kept-for-a-refusing-member': 2,
   'unreadable-row-stays-alive': 2,
   'proposed-twice': 1,
@@ -55,8 +55,11 @@ it('every injected bug has a recorded simulator seed', () => {
 for (const [name, first] of Object.entries(found)) {
   const bug = findBug(name);
   it(`the simulator detects the injected bug ${name} (${bug.rule})`, async () => {
-    for (let s = first; s < first + seedsMax; s++)
-      if ((await runSimulation(generatePlan(s), { bug })).failure !== undefined) return;
+    for (let s = first; s < first + seedsMax; s++) {
+      const { failure } = await runSimulation(generatePlan(s), { bug });
+      // A TypeError means that the injection no longer fits the code that it patches.
+      if (failure !== undefined) return expect(failure).not.toContain('TypeError');
+    }
     expect.fail(`not found from seed ${first} to ${first + seedsMax - 1}`);
   }, 600_000);
 }
