@@ -180,7 +180,6 @@ export function workloadsFor(count) {
     'tls-range-linear-1000': { tls: true, setup: oneKey, run: (m) => range(m, many) },
     'tls-range-serial-1000': { tls: true, setup: oneKey, run: (m) => range(m, many, '--consistency=s') },
     ...threeMembers(count),
-    'three-put-1000-node-alone': { ...threeMembers(count)['three-put-1000'], program: bare },
     ...controlPlane(count),
     ...muchAtOnce(count),
     ...catchUp(count),
