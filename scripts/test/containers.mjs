@@ -163,7 +163,7 @@ if (flags.long) {
 if (!flags['no-build']) timed('images', buildImages);
 if (flags['no-tests']) process.exit(0);
 // The chart's scenarios run the program of this checkout, which starts much faster than a container.
-run('npm', 'run', 'build', `--prefix=${top}`);
+run(process.execPath, join(top, 'scripts/build.mjs'), '--missing');
 // The tests share one root file system per image, since each is a full copy.
 buildah('rm', '--all');
 for (const image of ['etcd', 'tsetcd'])

@@ -7,7 +7,7 @@ import { generatePlan } from './knobs.ts';
 import { runSimulation } from './simulation.ts';
 
 /** More of them, or others: TSETCD_SIM_SEEDS, TSETCD_SIM_FROM. */
-const total = Number(process.env['TSETCD_SIM_SEEDS'] ?? 200);
+const total = Number(process.env['TSETCD_SIM_SEEDS'] ?? (process.env['TSETCD_FULL'] === '1' ? 200 : 100));
 const first = Number(process.env['TSETCD_SIM_FROM'] ?? 1);
 /** Seeds of one test: a report now and then. */
 const each = 25;

@@ -181,7 +181,10 @@ export const exampleSettings: readonly (readonly [RegExp, ExampleSettings])[] = 
   [/^downgrade cancel/, { before: ['downgrade enable 3.6'] }],
   [
     / 10\.0\.0\.9:2379|--other-endpoints/,
-    { before: [(fixture) => fixture.startMember('OTHER', { 'initial-cluster-token': 'other' })], replace: { '10.0.0.9:2379': '$OTHER' } },
+    {
+      before: [(fixture) => fixture.startMember('OTHER', { 'initial-cluster-token': 'other' })],
+      replace: { '10.0.0.9:2379': '$OTHER' },
+    },
   ],
   [/^make-mirror --(sync|prefix)/, { isRunning: hasKeys('$OTHER', 'config/') }],
   [/--dest-prefix/, { isRunning: hasKeys('$OTHER', 'copy/') }],

@@ -122,7 +122,7 @@ describe('a store that crashes at each disk operation', () => {
   for (const [name, seed, longKeys, more] of [
     ['short keys', 1, false, {}],
     ['long keys', 2, true, {}],
-    ['another random seed', 3, false, {}],
+    ...(process.env['TSETCD_FULL'] === '1' ? [['another random seed', 3, false, {}] as const] : []),
     ['an index of several trees', 4, false, { indexRunBytes: 500 }],
   ] as const)
     it(`recovers a committed state with ${name}`, { timeout: 600_000 }, async () => {

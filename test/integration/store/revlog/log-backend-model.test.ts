@@ -108,15 +108,16 @@ async function run(
 }
 
 describe('LogBackend under random operations and crashes', () => {
-  for (let seed = 1; seed <= 12; seed++)
+  const seeds = process.env['TSETCD_FULL'] === '1' ? 4 : 2;
+  for (let seed = 1; seed <= 3 * seeds; seed++)
     it(`matches a model with short keys (seed ${seed})`, () => run(seed, 1500, { keys: 300, valueBytes: 200 }));
-  for (let seed = 1; seed <= 4; seed++)
+  for (let seed = 1; seed <= seeds; seed++)
     it(`matches a model with few keys and many versions (seed ${seed})`, () =>
       run(100 + seed, 1500, { keys: 5, valueBytes: 100 }));
-  for (let seed = 1; seed <= 4; seed++)
+  for (let seed = 1; seed <= seeds; seed++)
     it(`matches a model with keys of up to 9,000 bytes (seed ${seed})`, () =>
       run(200 + seed, 600, { keys: 60, valueBytes: 300, longKeys: true }));
-  for (let seed = 1; seed <= 4; seed++)
+  for (let seed = 1; seed <= seeds; seed++)
     it(`matches a model with an index of several trees (seed ${seed})`, () =>
       run(400 + seed, 1000, {
         keys: [5, 300][seed % 2] as number,
