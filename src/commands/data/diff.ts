@@ -152,7 +152,7 @@ export const diffCommand = defineCommand({
   summary: 'Compare prefixes, revisions or clusters',
   about: [
     'Compares the keys under a prefix, or all keys, with another prefix, revision or cluster. It prints `-` for keys only on the first side, `+` for keys only on the second, and `~` for keys whose values differ, followed by the values.',
-    'Each side is streamed at a single revision, so its size is not limited. The exit status is 0 if the sides are equal, 1 if they differ, and any other value on an error.',
+    'Each side is streamed at a single revision, so its size is not limited. The exit status is 0 if the sides are equal, 1 if they differ, and higher if the comparison fails. As in every command, an unknown flag or a flag value of the wrong type also gives 1.',
     'With --decode, decoded values are compared and only the differing lines are shown, so JSON formatting is ignored.',
     'With `-w json` or `-w jsonl`, each difference is one line of JSON; `-w yaml`, --jsonpath and --template work on each of these. With `-w csv`, `-w grid` or --columns, each side of a difference is a row.',
   ],
