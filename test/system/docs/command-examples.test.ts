@@ -33,4 +33,5 @@ it.each([...new Set(examples)].map((line) => [line]))('the example `tsetcd %s` w
     throw new Error(shell.output, { cause });
   });
   expect(shell.status, shell.output).toBe(isRunning === undefined ? status : undefined);
+  expect(shell.output).not.toMatch(/^(\S+ )?Error: /m);
 });

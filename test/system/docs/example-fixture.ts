@@ -91,12 +91,19 @@ export class ExampleFixture {
 
   /** Starts a command line in bash. The result's `status` is undefined until it has ended. */
   startShell(line: string, stdin: string): { output: string; status: number | string | undefined } {
-    const child = spawn('bash', ['--norc', '-o', 'pipefail', '-c', this.#expand(line)], this.#options(line));
+    const child = spawn('bash', ['--norc', '-o', 'pipefail', '-c', this.#expand(line)], {
+      ...this.#options(line),
+      detached: true,
+    });
     const shell = { output: '', status: undefined };
     for (const stream of [child.stdout, child.stderr]) stream.on('data', (text) => (shell.output += text));
     child.stdin.on('error', () => undefined).end(stdin);
     const closed = once(child, 'close').then(([code, signal]) => (shell.status = code ?? signal));
-    atTestEnd(() => child.kill() && closed);
+    atTestEnd(() => {
+      // Signal the process group, which includes all parts of a pipeline.
+      if (child.exitCode === null && child.signalCode === null) process.kill(-child.pid!);
+      return closed;
+    });
     return shell;
   }
 
