@@ -53,11 +53,15 @@ function commandsOf(spec: CommandSpec, path: readonly string[] = []): Found[] {
 }
 const commands = commandsOf(clientRootCommand);
 
-/** The words of an example up to a pipe or a redirection; its addresses are exchanged for one where nobody listens. */
+/**
+ * The words of an example up to a pipe or a redirection. Its URLs lead to an unused port, and its paths become relative,
+ * or `backup prune` would delete the machine's own backups.
+ */
 const wordsOf = (command: string): string[] =>
   [
     ...command
       .replace(/\bhttps?:\/\/[^\s,]+/g, nowhere)
+      .replace(/(?<=[ =])\//g, '')
       .replace(/\s[|<>].*$/, '')
       .matchAll(/'([^']*)'|"([^"]*)"|(\S+)/g),
   ].map((m) => m[1] ?? m[2] ?? m[3] ?? '');
