@@ -65,6 +65,7 @@ export interface BootstrapResult {
   readonly clusterId: bigint;
   readonly wal: WAL;
   readonly snapshotter: Snapshotter;
+  /** Its `entries` are emptied once the member is assembled, so they must not be read later. */
   readonly raftInitial: RaftConfig['initial'];
   readonly snapshotIndex: number;
   /** Whether a torn tail was cut off the WAL. */

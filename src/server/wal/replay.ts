@@ -9,7 +9,7 @@ import { Snapshot as SnapshotRecord } from '../../api/gen/walpb.ts';
 import { ConfStateCodec } from '../../api/gen/raftpb.ts';
 import type { ConfState, Entry, HardState } from '../../raft/types.ts';
 import { WalError } from './errors.ts';
-import { parseWalSegmentName, WalRecordType, type WalSegmentName } from './format.ts';
+import { parseWalSegmentName, walFrameHeaderBytes, WalRecordType, type WalSegmentName } from './format.ts';
 import { WalSegmentReader } from './segment-reader.ts';
 
 /** A snapshot that the log has recorded. `confState` is set unless the index is 0. */
@@ -115,7 +115,7 @@ export function isReplayCurrent(
   if (earlier.result.torn !== undefined || earlier.tail.lostLengths.length > 0) return false;
   const last = segments.at(-1);
   if (last === undefined || last.path !== earlier.paths.at(-1)) return false;
-  const nextLengthField = new Uint8Array(8);
+  const nextLengthField = new Uint8Array(walFrameHeaderBytes);
   last.file.read(nextLengthField, earlier.tail.offset);
   return nextLengthField.every((byte) => byte === 0);
 }
@@ -411,7 +411,7 @@ export function readWal(disk: Disk, dir: string, start: WalSnapshot): WalReplayR
   return replayWalReadOnly(disk, dir, start).result;
 }
 
-/** Like `readWal`, with a result that `WAL.open` can reuse. */
+/** Like `readWal`, with a result that `WAL.open` can reuse. @throws WalError, DiskError */
 export function replayWalReadOnly(disk: Disk, dir: string, start: WalSnapshot): WalReplay {
   const segments = openWalSegmentsReadOnly(disk, dir, walSegmentsFromIndex(disk, dir, start.index));
   try {
