@@ -108,4 +108,8 @@ for (const [name, workload] of Object.entries(workloads)) {
     if (cells.length > 0) console.log(`  ${field.padEnd(18)} ${cells.join('   ')}`);
   }
 }
+if (Object.values(results).flatMap(Object.values).flat().length === 0) {
+  console.error('nothing was measured: check the workload names (see test/bench/workloads.mjs), --kind and --rounds');
+  process.exitCode = 1;
+}
 if (flags.json !== undefined) writeFileSync(flags.json, JSON.stringify(results, undefined, 1));
