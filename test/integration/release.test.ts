@@ -19,7 +19,7 @@ describe('the version', () => {
     expect(/^Release: tsetcd ([^ +]+)/m.exec(stdout)?.[1]).toBe(version);
   });
 
-  it('names the commit in a clone or an archive that is not at the release tag', () => {
+  it('includes the commit hash in a clone and in a source archive, unless the commit has the release tag', () => {
     const env = { PATH: process.env['PATH'] };
     const git = (...args: string[]): string =>
       execFileSync('git', ['-c', 'user.name=test', '-c', 'user.email=test@example.com', ...args], {

@@ -1,4 +1,4 @@
-// Checks the commands that test/system/docs cannot run as they stand: those in running text, and the help's examples.
+// Checks the commands in running text and the help's examples against the declarations, without running them.
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';

@@ -13,7 +13,7 @@ const examples = readdirSync(join(repoRoot, 'docs/commands'))
   .flatMap((block) => block.lines.filter((line) => !line.startsWith('#')))
   .map((line) => line.replace(/^tsetcd /, ''));
 
-it('every example setting applies to an example of the command reference', () => {
+it('every pattern in example-settings.ts matches at least one example in docs/commands', () => {
   expect(exampleSettings.filter(([pattern]) => !examples.some((line) => pattern.test(line)))).toEqual([]);
 });
 

@@ -74,11 +74,24 @@ it('prepareDataDir validates --initial-cluster only for a new member', async () 
   for (const step of undo) await step();
 });
 
-it('a restart uses the WAL entries that the inspection has read, and releases them', async () => {
-  const disk = await leftWith(/^db/);
-  const open = vi.spyOn(WAL, 'open');
-  onTestFinished(() => open.mockRestore());
-  await (await startOn(disk)).stop();
-  expect(open.mock.results[0]!.value.entries).toBe(open.mock.calls[0]![2]?.result.entries);
-  expect(open.mock.results[0]!.value.entries).toEqual([]);
+describe('a restarted member', () => {
+  async function restart() {
+    const disk = await leftWith(/^db/);
+    const open = vi.spyOn(WAL, 'open');
+    onTestFinished(() => open.mockRestore());
+    const member = await startOn(disk);
+    onTestFinished(() => member.stop());
+    return { opened: open.mock.results[0]!.value, inspected: open.mock.calls[0]![2]?.result };
+  }
+
+  it('reads its WAL only once', async () => {
+    const { opened, inspected } = await restart();
+    expect(opened.entries).toBe(inspected?.entries);
+  });
+
+  it('frees its list of replayed WAL entries once it serves', async () => {
+    const { opened } = await restart();
+    expect(opened.lastIndex).toBeGreaterThan(0);
+    expect(opened.entries).toEqual([]);
+  });
 });

@@ -99,12 +99,14 @@ it('WriteScheduler gives a turn to a large write beside a connection that mixes 
   expect(proposed.slice(0, 10).map((write) => write.call.peer.address)).toContain('other');
 });
 
-it('WriteScheduler completes a bulk load over a slow link after a small write of another client', () => {
+it('WriteScheduler refuses none of 100 large writes when commits take 100 ms and another client made a small write', () => {
   submit('light', 1);
   submit('bulk', 100, large);
+  let finished = 0;
   while (proposed.length > 0) {
     clock.now += 100;
+    finished += proposed.length;
     for (const write of proposed.splice(0)) writes.finish(write);
   }
-  expect(refused).toEqual([]);
+  expect({ finished, refused }).toEqual({ finished: 101, refused: [] });
 });
