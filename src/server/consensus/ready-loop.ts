@@ -127,8 +127,8 @@ export class ReadyLoop {
   #droppedMessages = 0;
   readonly #peerProposals: ForwardedProposalQueue;
   readonly #pending = new PendingWrites();
-  /** True while a test failpoint pauses the loop: no Ready is processed, and raft gets no ticks. */
-  #held = false;
+  /** The number of failpoints that pause the loop: no Ready is processed, and raft gets no ticks. */
+  #holds = 0;
   /**
    * True while a failpoint sleeps before the next entry. `#slept` is set when the sleep has ended, so that the entry
    * does not trigger the failpoint again.
@@ -142,8 +142,8 @@ export class ReadyLoop {
    * snapshot, or at graceful shutdown.
    */
   #lazyHardState: HardState | undefined;
-  /** True while a received snapshot is being made durable; raft's next Ready waits. */
-  #savingSnapshot = false;
+  /** The write of a received snapshot, until raft knows that it is durable. Its install and the next Ready wait. */
+  #snapshotWrite: PendingWrite | undefined;
 
   #applyQueue: (readonly Entry[] | Snapshot)[] = [];
   #applyAt = 0;
@@ -200,7 +200,7 @@ export class ReadyLoop {
 
   /** Whether a failpoint blocks the loop. */
   get held(): boolean {
-    return this.#held;
+    return this.#holds > 0;
   }
 
   /** Time of raft's last tick, monotonic ms. */
@@ -285,7 +285,7 @@ export class ReadyLoop {
     this.#lastTick = now;
     const { electionMs, heartbeatMs, events } = this.#options;
     if (gap > electionMs) events.suspended(gap);
-    if (this.#held) return;
+    if (this.held) return;
     this.#raftTick = now;
     this.#pending.tick();
     if (this.#waiting) this.#storeWaitTicks++;
@@ -354,7 +354,8 @@ export class ReadyLoop {
       const deadline = now + applySliceMs;
       this.#options.events.beginApplySlice(now);
       for (;;) {
-        while (!this.#savingSnapshot && !this.#held && this.#raft.hasReady()) this.#handle(this.#raft.ready());
+        while (this.#snapshotWrite === undefined && !this.held && this.#raft.hasReady())
+          this.#handle(this.#raft.ready());
         if (!this.#canApply()) break;
         if (!this.#applySome(deadline)) {
           this.wake();
@@ -382,7 +383,7 @@ export class ReadyLoop {
   #canApply(): boolean {
     const head = this.#applyQueue[0];
     if (head === undefined || this.#installing || this.#applyHeld || this.#applyPaused || this.#stopped) return false;
-    return isEntries(head) ? !this.#waitsForStore() : !this.#savingSnapshot;
+    return isEntries(head) ? !this.#waitsForStore() : this.#snapshotWrite === undefined;
   }
 
   /**
@@ -409,15 +410,23 @@ export class ReadyLoop {
     if (rd.readStates.length > 0) events.readStates(rd.readStates);
 
     // Step 1: send the messages that need not wait for the disk.
+    if (this.#raft.state === StateType.Leader) failpoint('raftBeforeLeaderSend');
     if (rd.messages.length > 0) this.#send(rd.messages);
     if (!areFailpointsEnabled()) return this.#handleDurable(rd);
-    // A failpoint that sleeps holds the whole loop, ticks included, as it does in etcd.
-    this.#held = true;
-    failpointWithCallback('raftBeforeSave', () => {
-      this.#held = false;
+    this.#holdAtFailpoint('raftBeforeSave', () => {
       if (this.#stopped) return;
       this.#handleDurable(rd);
       this.wake();
+    });
+  }
+
+  /** A failpoint that sleeps holds the whole loop, including ticks and linearizable reads, as it does in etcd. */
+  #holdAtFailpoint(name: string, next: () => void): void {
+    if (!areFailpointsEnabled()) return next();
+    this.#holds++;
+    failpointWithCallback(name, () => {
+      this.#holds--;
+      next();
     });
   }
 
@@ -451,7 +460,7 @@ export class ReadyLoop {
     const saved = spans.idle ? undefined : spans.saving(rd.entries);
     this.#options.log.save(rd.entries, hardState, rd.mustSync, () => {
       saved?.();
-      failpointWithCallback('raftAfterSave', () => {
+      this.#holdAtFailpoint('raftAfterSave', () => {
         this.#durable(pending);
         this.#drain();
       });
@@ -466,6 +475,8 @@ export class ReadyLoop {
       if (first === undefined) return;
       failpoint('raftBeforeAdvance');
       this.#raft.appendDone(first.token);
+      if (first === this.#snapshotWrite) this.#snapshotWrite = undefined;
+      if (this.#raft.state !== StateType.Leader) failpoint('raftBeforeFollowerSend');
       if (first.messages.length > 0) this.#send(first.messages);
     }
   }
@@ -480,7 +491,6 @@ export class ReadyLoop {
 
   #send(messages: readonly Message[]): void {
     const { transport, memberId } = this.#options;
-    failpoint(this.#raft.state === StateType.Leader ? 'raftBeforeLeaderSend' : 'raftBeforeFollowerSend');
     let out: Message[] | undefined;
     for (const m of messages) {
       invariant(m.to !== memberId, 'raft sends no message to its own member', { type: m.type });
@@ -513,7 +523,7 @@ export class ReadyLoop {
       index,
       applied: this.#applied.index,
     });
-    this.#savingSnapshot = true;
+    this.#snapshotWrite = pending;
     failpoint('raftBeforeSaveSnap');
     snapshots.save(snapshot, () => {
       failpoint('raftBeforeWALSaveSnaphot');
@@ -524,7 +534,6 @@ export class ReadyLoop {
         log.save(rd.entries, hardState, true, () => {
           snapshots.recorded(index);
           logger.info('applied snapshot to raft storage', { 'snapshot-index': index });
-          this.#savingSnapshot = false;
           this.#durable(pending);
           this.#drain();
         });

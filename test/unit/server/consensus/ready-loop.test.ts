@@ -437,6 +437,16 @@ describe('ReadyLoop: snapshots', () => {
     ]);
   });
 
+  it('D-8: does not install a received snapshot before raft knows that it is durable', () => {
+    readies.push(ready({ token: 1, entries: [entry(1)] }), ready({ token: 2, snapshot: snapshot(10) }));
+    turn();
+    for (const what of ['file 10', 'wal snapshot 10', 'wal ']) answer(what);
+    expect(disk.map((d) => d.what)).toEqual(['wal 1']);
+    answer('wal 1');
+    answer('install 10');
+    expect(steps.filter((step) => step.startsWith('app'))).toEqual(['appendDone 1', 'appendDone 2', 'applied 10']);
+  });
+
   it('applies the backlog after a snapshot install in time slices without timer delays', () => {
     state = StateType.Follower;
     readies.push(ready({ token: 1, snapshot: snapshot(10), hardState: { term: 1, vote: 0n, commit: 10 } }));
@@ -1071,6 +1081,33 @@ describe('ReadyLoop: failpoints', () => {
     expect(deferred).toHaveLength(1);
     turn();
     expect([loop.held, disk.map((d) => d.what), readies.length]).toEqual([false, ['wal 1'], 0]);
+  });
+
+  it('raftAfterSave blocks later Readys and ticks, also when another write finishes meanwhile', () => {
+    sleepAt('raftAfterSave');
+    loop.start();
+    readies.push(ready({ token: 1, entries: [entry(1)] }), ready({ token: 2, entries: [entry(2)] }));
+    turn();
+    answer('wal 1');
+    answer('wal 2');
+    readies.push(ready({ token: 3 }));
+    tick();
+    expect({ held: loop.held, ticks: counts.ticks, left: readies.length }).toEqual({ held: true, ticks: 0, left: 1 });
+    asleep.get('raftAfterSave')!();
+    turn();
+    expect(steps.slice(-3)).toEqual(['appendDone 1', 'appendDone 2', 'appendDone 3']);
+  });
+
+  it.each([
+    ['raftBeforeLeaderSend', StateType.Leader],
+    ['raftBeforeFollowerSend', StateType.Follower],
+  ])('%s fires for a Ready without messages', (name, role) => {
+    const fired: string[] = [];
+    setFailpoints({ hit: (point) => void fired.push(point), pass: (_, next) => next(undefined) });
+    state = role;
+    readies.push(ready({ token: 1 }));
+    turn();
+    expect(fired.filter((point) => point.endsWith('Send'))).toEqual([name]);
   });
 
   it('nothing is written if raftBeforeSave is released after stop', () => {
