@@ -9,6 +9,9 @@ const path = (file: string): string => fileURLToPath(new URL(file, import.meta.u
 
 // Node reads these certificates at every start, which takes 80 ms, and tests start thousands of processes.
 delete process.env['NODE_EXTRA_CA_CERTS'];
+// The developer's own settings must neither change a result nor direct a test to a real cluster.
+for (const name of Object.keys(process.env))
+  if (/^(ETCD_|ETCDCTL_|TSETCD_(CONTEXT|CONFIRM|JOIN_PASSWORD)$)/.test(name)) delete process.env[name];
 
 /**
  * - `shared`: many files run in one process, since a process for each would take longer than their tests.

@@ -6,9 +6,8 @@ import { expect, it } from 'vitest';
 import { generatePlan } from './knobs.ts';
 import { runSimulation } from './simulation.ts';
 
-/** More of them, or others: TSETCD_SIM_SEEDS, TSETCD_SIM_FROM. */
-const total = Number(process.env['TSETCD_SIM_SEEDS'] ?? (process.env['TSETCD_FULL'] === '1' ? 200 : 100));
-const first = Number(process.env['TSETCD_SIM_FROM'] ?? 1);
+const total = process.env['TSETCD_FULL'] === '1' ? 200 : 100;
+const first = Number(process.env['TSETCD_SEED'] ?? 1);
 /** Seeds of one test: a report now and then. */
 const each = 25;
 /** One seed in this many runs twice, to check determinism. */

@@ -1,6 +1,4 @@
-// Random orders of frames against a model of both flow-control windows (RFC 9113 §5.2, §6.9): whatever a client does to them, legal or not, no
-// answer loses a byte, none passes its windows, and no loop turns without end. WIRE_WINDOW_CASES sets how many (1000000 for the long form),
-// WIRE_WINDOW_SEED where to begin.
+// Random flow-control windows: no response loses a byte or exceeds a window, and no loop runs forever.
 import { describe, expect, it } from 'vitest';
 import { KV } from '../../../src/api/gen/methods.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
@@ -12,8 +10,8 @@ import { FakeClock } from '../../support/fake-clock.ts';
 import { createHandlers, createHandlerLog } from './fixture.ts';
 import { headerBlock, FakeSocket, frame, grpcFields, message, preface, u32, type Frame } from './raw-http2.ts';
 
-const cases = Number(process.env.WIRE_WINDOW_CASES ?? 3_000);
-const seed0 = Number(process.env.WIRE_WINDOW_SEED ?? 1);
+const cases = process.env['TSETCD_FULL'] === '1' ? 1_000_000 : 3_000;
+const seed0 = Number(process.env.TSETCD_SEED ?? 1);
 
 /** Small windows, so that a few frames fill them; floods have tests of their own. */
 const limits = {

@@ -1,4 +1,4 @@
-// Random and mutated frame sequences and header blocks. WIRE_FUZZ_CASES sets how many (1000000 for the long form), WIRE_FUZZ_SEED where to begin.
+// Random and mutated frame sequences and header blocks.
 import { createServer, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
 import { Duplex } from 'node:stream';
 import { describe, expect, it } from 'vitest';
@@ -25,8 +25,8 @@ import {
   u32,
 } from './raw-http2.ts';
 
-const cases = Number(process.env.WIRE_FUZZ_CASES ?? 20_000);
-const seed0 = Number(process.env.WIRE_FUZZ_SEED ?? 1);
+const cases = process.env['TSETCD_FULL'] === '1' ? 1_000_000 : 20_000;
+const seed0 = Number(process.env.TSETCD_SEED ?? 1);
 
 /** Mutations of one valid sequence. */
 const mutations = 16;

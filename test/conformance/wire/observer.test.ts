@@ -1,4 +1,5 @@
 // What metrics see of calls, over a connection and in process.
+import { fileURLToPath } from 'node:url';
 import { execFileSync } from 'node:child_process';
 import { describe, expect, it } from 'vitest';
 import { KV, Watch } from '../../../src/api/gen/methods.ts';
@@ -62,7 +63,7 @@ describe.each(['http2', 'in-process'] as const)('call observer on the %s channel
 
 describe('start-up', () => {
   it('the http2 channel imports neither grpc-js, zlib nor server code', () => {
-    const file = new URL('../../../src/wire/http2-channel.ts', import.meta.url).pathname;
+    const file = fileURLToPath(new URL('../../../src/wire/http2-channel.ts', import.meta.url));
     const build =
       "import { build } from 'esbuild'; const r = await build({ entryPoints: [process.argv[1]], bundle: true, write: false, metafile: true, platform: 'node', format: 'esm', packages: 'external' }); console.log(Object.values(r.metafile.outputs)[0].imports.map((i) => i.path).concat(Object.keys(r.metafile.inputs)).join(' '));";
     const out = execFileSync(process.execPath, ['--input-type=module', '-e', build, file], { encoding: 'utf8' });

@@ -1,4 +1,4 @@
-// Backups at random against a model of what must be restorable. TSETCD_BACKUP_STEPS=100000 takes 10 to 20 CPU minutes; TSETCD_SEED repeats one world.
+// Backups at random against a model of what must be restorable. TSETCD_FULL=1 takes 10 to 20 CPU minutes; TSETCD_SEED repeats one world.
 import { expect, it } from 'vitest';
 import { manifestFileName, parseBackupFileName, readBackupCatalog } from '../../../src/backup/catalog.ts';
 import { planChainRetention } from '../../../src/backup/retention/chain-retention.ts';
@@ -7,7 +7,7 @@ import { retainedBackupNames, sortNewestFirst } from '../../../src/backup/retent
 import { backupHistoryId } from '../../../src/backup/lineage/fingerprint.ts';
 import { BackupSimulation, type InjectedBugs, BackupLostError } from '../../support/backup/backup-simulation.ts';
 
-const steps = Number(process.env['TSETCD_BACKUP_STEPS'] ?? 1000);
+const steps = process.env['TSETCD_FULL'] === '1' ? 100_000 : 1000;
 const stepsEach = 250;
 /** At this pace, a world lasts more than a year. */
 const yearPace = 16;
@@ -33,7 +33,7 @@ it(`backups lose no restorable state in ${steps} random steps`, { timeout: 30_00
     for (const name of Object.keys(counts) as (keyof typeof counts)[]) counts[name] += backups.counts[name];
     if (world % 4 === 0) expect(backups.days).toBeGreaterThan(365);
   }
-  if ('TSETCD_BACKUP_STEPS' in process.env) process.stdout.write(`${JSON.stringify(counts)}\n`);
+  if (process.env['TSETCD_FULL'] === '1') process.stdout.write(`${JSON.stringify(counts)}\n`);
   // A model in which nothing happens finds nothing.
   expect(counts.runs).toBeGreaterThan(steps / 10);
   expect(counts.segments).toBeGreaterThan(steps / 50);

@@ -1,5 +1,5 @@
 // Every function that the library exports is used and given up at a random moment, again and again, over connections that break: streams, sockets,
-// timers and memory are back where they were. `TSETCD_LIBRARY_ROUNDS=1000` for the long form, TSETCD_SEED repeats a run.
+// timers and memory are back where they were. `TSETCD_FULL=1` for the long form, TSETCD_SEED repeats a run.
 import { connect as dial, createServer, type AddressInfo, type Socket } from 'node:net';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
@@ -24,7 +24,7 @@ const {
   Syncer,
   Topic,
 } = library;
-const rounds = Number(process.env['TSETCD_LIBRARY_ROUNDS'] ?? 8);
+const rounds = process.env['TSETCD_FULL'] === '1' ? 1000 : 8;
 /** Uses that are under way at a time. */
 const atOnce = 16;
 

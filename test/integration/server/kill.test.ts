@@ -1,12 +1,12 @@
 // Durability of one member as a process: every acknowledged put survives SIGKILL at random moments; revisions never go back.
-// Short here; the full 50 rounds: TSETCD_KILLS=50 npm test server/kill.test.ts
+// Short here; the full 50 rounds: TSETCD_FULL=1 npm test server/kill.test.ts
 import { beforeAll, describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { Code, connect, EtcdError } from '../../../src/client/index.ts';
 import { startSingleMember, type MemberProcess } from '../../support/member.ts';
 import { sleep, until } from '../../support/wait.mjs';
 
-const kills = Number(process.env['TSETCD_KILLS'] ?? 8);
+const kills = process.env['TSETCD_FULL'] === '1' ? 50 : 8;
 const seed = Number(process.env['TSETCD_SEED'] ?? 1);
 const writers = 8;
 

@@ -1,5 +1,5 @@
 // `backup run --continuous`: random transactions before members of ours and of etcd, while the backup is killed and the member too. Any moment is restored with
-// the hash that the cluster had. TSETCD_PAST_STEPS=3000 takes more transactions, TSETCD_SEED other ones.
+// the hash that the cluster had. TSETCD_FULL=1 takes more transactions, TSETCD_SEED other ones.
 import { type ChildProcess, spawn } from 'node:child_process';
 import { cpSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -36,9 +36,9 @@ import { exitsWith, parseFailure, jsonErrors } from '../../support/error-reason.
 const kinds = (['tsetcd', 'etcd'] as const).filter(
   (kind) => kind === 'tsetcd' || referenceProgram('etcd') !== undefined,
 );
-const steps = Number(process.env['TSETCD_PAST_STEPS'] ?? 200);
+const steps = process.env['TSETCD_FULL'] === '1' ? 5000 : 200;
 const seed = Number(process.env['TSETCD_SEED'] ?? 1);
-const moments = Number(process.env['TSETCD_PAST_MOMENTS'] ?? Math.max(6, steps / 50));
+const moments = process.env['TSETCD_FULL'] === '1' ? 1000 : 6;
 
 /** A run that goes on until it is ended. */
 class Following {

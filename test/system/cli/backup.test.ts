@@ -1,4 +1,3 @@
-// `backup`: made, listed, restored and cleared, before a member of ours and before a real etcd; and killed at any moment. TSETCD_BACKUP_KILLS=100 kills that many runs.
 import { spawn } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
@@ -22,7 +21,7 @@ import { exitsWith, parseFailure, jsonErrors, withReason } from '../../support/e
 const kinds = (['tsetcd', 'etcd'] as const).filter(
   (kind) => kind === 'tsetcd' || referenceProgram('etcd') !== undefined,
 );
-const kills = Number(process.env['TSETCD_BACKUP_KILLS'] ?? 8);
+const kills = process.env['TSETCD_FULL'] === '1' ? 100 : 8;
 
 /** A row of `backup run` and `backup list`. */
 const row = /^(etcd-\d{8}T\d{6}Z-[0-9a-f]{8}\.db), \S+Z, (\d+), [\d.]+ k?M?B, 3\.\S+, [0-9a-f]+, (true|false)\n$/;

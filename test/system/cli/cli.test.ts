@@ -4,10 +4,10 @@ import { loadAreas, runsInProcess } from '../../conformance/cli/corpus.ts';
 import { ourPrograms, Replayer } from './replay.ts';
 
 /**
- * TSETCD_SLOW=1 runs every scenario. Otherwise those that take a minute are left out, and of those that the conformance
+ * TSETCD_FULL=1 runs every scenario. Otherwise those that take a minute are left out, and of those that the conformance
  * tests replay in process, only the first of each area runs again here.
  */
-const slowToo = process.env['TSETCD_SLOW'] === '1';
+const slowToo = process.env['TSETCD_FULL'] === '1';
 
 describe("the CLI matches the recorded output of etcd's tools", { timeout: 300_000 }, () => {
   const replayer = new Replayer(ourPrograms);

@@ -1,6 +1,6 @@
 /**
  * `doctor` on real clusters: each that is well has nothing, each staged trouble is found with nothing else, and what its remedy says is pasted into the
- * same shell. Short in CI; `TSETCD_DOCTOR=all` takes every cluster and trouble, with both programs.
+ * same shell. Short in CI; `TSETCD_FULL=1` takes every cluster and trouble, with both programs.
  */
 import { writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -15,7 +15,7 @@ import { type ClusterOptions, type ServerKind, ProcessCluster } from '../../supp
 import { freePorts, program, referenceProgram, run, scratch } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
-const all = process.env['TSETCD_DOCTOR'] === 'all';
+const all = process.env['TSETCD_FULL'] === '1';
 const etcdIsHere = referenceProgram('etcd') !== undefined;
 const temp = scratch();
 

@@ -8,7 +8,7 @@ import { startSingleMember, program, scratch } from '../../support/member.ts';
 
 /** Enough for a command to be at work for a while, in transactions of a hundred. */
 const keys = 3000;
-const kills = Number(process.env['TSETCD_KILLS'] ?? 3);
+const kills = process.env['TSETCD_FULL'] === '1' ? 20 : 3;
 const name = (i: number): string => String(i).padStart(5, '0');
 
 let member: Awaited<ReturnType<typeof startSingleMember>>;

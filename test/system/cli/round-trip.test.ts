@@ -1,5 +1,5 @@
 // Bytes are bytes: random keys and values come out as they went in, by arguments and script variables (a few: each costs three processes), by files,
-// standard input and output, lines of txn and shell, every format of `get`, and the library. Seeded; ROUND_TRIP_PAIRS=100000 for a long run.
+// standard input and output, lines of txn and shell, every format of `get`, and the library. Seeded; TSETCD_FULL=1 for a long run.
 import { spawnSync } from 'node:child_process';
 import { isUtf8 } from 'node:buffer';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -13,8 +13,8 @@ import { unquoteWord } from '../../../src/commands/cli/words.ts';
 import { startSingleMember, program, scratch } from '../../support/member.ts';
 import { random } from '../../support/random.ts';
 
-const pairs = Number(process.env['ROUND_TRIP_PAIRS'] ?? 300);
-const seed = Number(process.env['ROUND_TRIP_SEED'] ?? 20261);
+const pairs = process.env['TSETCD_FULL'] === '1' ? 3000 : 300;
+const seed = Number(process.env['TSETCD_SEED'] ?? 20261);
 
 const pieces = [
   ...[

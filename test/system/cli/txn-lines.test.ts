@@ -1,5 +1,5 @@
 // Random lines of a transaction mean to us what they mean to etcdctl: the very request that it sends, or its refusal. The data was recorded from
-// etcdctl 3.7.1. `TXN_LINES=1000 TXN_SEED=7` asks the real one again, with other lines; `TXN_RECORD=1` keeps what it said.
+// etcdctl 3.7.1. `TSETCD_FULL=1 TSETCD_SEED=7` asks the real one again, with other lines; `TXN_RECORD=1` keeps what it said.
 import { spawn } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -211,7 +211,7 @@ const ended = -1;
 const message = (base64: string | undefined): unknown =>
   base64 === undefined ? undefined : TxnRequest.decode(Buffer.from(base64, 'base64'));
 
-const count = Number(process.env['TXN_LINES'] ?? 0);
+const count = process.env['TSETCD_FULL'] === '1' ? 1000 : 0;
 const etcdctl = count > 0 ? referenceProgram('etcdctl') : undefined;
 
 it(
@@ -224,7 +224,7 @@ it(
         .trimEnd()
         .split('\n')
         .map((line) => JSON.parse(line) as Recorded);
-    else all = await record(etcdctl, makeInputs(Number(process.env['TXN_SEED'] ?? 1), count));
+    else all = await record(etcdctl, makeInputs(Number(process.env['TSETCD_SEED'] ?? 1), count));
     if (process.env['TXN_RECORD'] === '1') writeFileSync(file, all.map((r) => `${JSON.stringify(r)}\n`).join(''));
     const wrong = all.flatMap(({ input, exit, request }) => {
       const got = ours(input);

@@ -1,10 +1,10 @@
-// A short differential run: the same random calls to a real etcd and to tsetcd, also while its members are killed. Longer: TSETCD_CALLS=20000 TSETCD_SEED=5.
+// A short differential run: the same random calls to a real etcd and to tsetcd, also while its members are killed. Longer: TSETCD_FULL=1 TSETCD_SEED=5.
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { referenceProgram, run, repoRoot } from '../../support/member.ts';
 
 const script = join(repoRoot, 'test/system/etcd/differential.mjs');
-const calls = process.env['TSETCD_CALLS'];
+const calls = process.env['TSETCD_FULL'] === '1' ? '20000' : undefined;
 const seed = process.env['TSETCD_SEED'] ?? '7';
 /** A busy machine makes some twenty calls a second. */
 const timeoutMs = 150_000 + 50 * Number(calls ?? 0);

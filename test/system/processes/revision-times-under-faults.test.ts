@@ -2,7 +2,7 @@
  * `get --at` in real clusters: members are paused, killed, cut off and reached late, while others write.
  * Each answer to the question which revision there was at a time must be right. The full form:
  *
- *     TSETCD_TIMES_SECONDS=1800 TSETCD_TIMES_SEED=7 npx vitest run test/system/processes/revision-times-under-faults.test.ts
+ *     TSETCD_FULL=1 TSETCD_SEED=7 npx vitest run test/system/processes/revision-times-under-faults.test.ts
  */
 import { expect, it } from 'vitest';
 import { type ServerKind, ProcessCluster } from '../../support/cluster.ts';
@@ -10,8 +10,8 @@ import { httpGet, type MemberProcess, referenceProgram } from '../../support/mem
 import { random } from '../../support/random.ts';
 import { sleep } from '../../support/wait.mjs';
 
-const seconds = Number(process.env['TSETCD_TIMES_SECONDS'] ?? 20);
-const firstSeed = Number(process.env['TSETCD_TIMES_SEED'] ?? 1);
+const seconds = process.env['TSETCD_FULL'] === '1' ? 1800 : 20;
+const firstSeed = Number(process.env['TSETCD_SEED'] ?? 1);
 /** Clocks may differ by five seconds, and times are rounded to seconds. */
 const errorMs = 6500;
 const roundMs = 60_000;

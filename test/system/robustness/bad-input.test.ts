@@ -17,7 +17,7 @@ import {
 } from '../../support/member.ts';
 import { sleep, until } from '../../support/wait.mjs';
 
-const full = process.env['TSETCD_FULL'] !== undefined;
+const full = process.env['TSETCD_FULL'] === '1';
 const temp = scratch();
 let ours: MemberProcess & { remove(): Promise<void> };
 let theirs: MemberProcess | undefined;

@@ -1,4 +1,4 @@
-// Three members as processes: write anywhere, kill anyone, fall behind, come and go. Short here; longer: TSETCD_KILLS=60 npx vitest run test/system/robustness/cluster.test.ts
+// Three members as processes: write anywhere, kill anyone, fall behind, come and go. Short here; longer: TSETCD_FULL=1 npx vitest run test/system/robustness/cluster.test.ts
 import { connect as dial } from 'node:net';
 import { request as httpRequest } from 'node:http';
 import { beforeAll, describe, expect, it } from 'vitest';
@@ -9,7 +9,7 @@ import { type MemberProcess } from '../../support/member.ts';
 import { sleep, until } from '../../support/wait.mjs';
 import { History } from './history.ts';
 
-const kills = Number(process.env['TSETCD_KILLS'] ?? 2);
+const kills = process.env['TSETCD_FULL'] === '1' ? 50 : 2;
 const seed = Number(process.env['TSETCD_SEED'] ?? 1);
 const writers = 6;
 

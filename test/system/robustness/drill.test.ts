@@ -1,4 +1,4 @@
-// Random accidents and operators who make mistakes: see drill/drill.ts. TSETCD_DRILLS says how many, TSETCD_SEED where they begin.
+// Random failures and operator mistakes: see drill/drill.ts.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -7,9 +7,9 @@ import type { Result as DrillResult } from './drill/drill.ts';
 import { drills } from './drill/drills.mjs';
 import { faults } from './drill/known-faults.mjs';
 
-const count = Number(process.env['TSETCD_DRILLS'] ?? 8);
+const count = process.env['TSETCD_FULL'] === '1' ? 2000 : 8;
 const first = Number(process.env['TSETCD_SEED'] ?? 1);
-const isLong = process.env['TSETCD_DRILLS'] !== undefined;
+const isLong = process.env['TSETCD_FULL'] === '1';
 
 it(
   `${count} drills of random failures and operator mistakes find no violation (seed ${first})`,

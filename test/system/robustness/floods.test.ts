@@ -1,5 +1,5 @@
 // Floods of raw HTTP/2 frames, class by class: the member stays up, keeps its memory, serves others, and is itself again at once.
-// Longer, on a machine that is quiet otherwise: TSETCD_FLOOD_SECONDS=20 [TSETCD_FLOODS=ping,settings] npx vitest run test/system/robustness/floods.test.ts
+// Longer, on a machine that is quiet otherwise: TSETCD_FULL=1 [TSETCD_FLOODS=ping,settings] npx vitest run test/system/robustness/floods.test.ts
 import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,8 +8,8 @@ import { connect, type Client } from '../../../src/client/index.ts';
 import { startSingleMember, type MemberProcess } from '../../support/member.ts';
 import { sleep, until } from '../../support/wait.mjs';
 
-const full = process.env['TSETCD_FLOOD_SECONDS'] !== undefined;
-const seconds = Number(process.env['TSETCD_FLOOD_SECONDS'] ?? 2);
+const full = process.env['TSETCD_FULL'] === '1';
+const seconds = process.env['TSETCD_FULL'] === '1' ? 20 : 2;
 const all = [
   ...['rapid-reset', 'settings', 'ping', 'continuation', 'empty-data', 'priority', 'window-update', 'fragments'],
   ...['headers', 'slow-reader', 'open-streams', 'negative-windows', 'garbage'],

@@ -1,6 +1,6 @@
 // A member that dies at a named place (compaction's marks and batches, an index checkpoint, a segment rewrite, the WAL's and the store's
 // syncs): after the restart acknowledged writes, revisions and hashes are right. The same member goes through all of it.
-// Longer: TSETCD_KILL_ROUNDS=5 npm test test/system/robustness/kill-points
+// Longer: TSETCD_FULL=1 npm test test/system/robustness/kill-points
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { request } from 'node:http';
 import { SeededRandom } from '../../support/seeded-random.ts';
@@ -9,7 +9,7 @@ import { freePorts, startSingleMember, type MemberProcess } from '../../support/
 import { until } from '../../support/wait.mjs';
 import { History, isAmbiguous, type Change } from './history.ts';
 
-const rounds = Number(process.env['TSETCD_KILL_ROUNDS'] ?? 1);
+const rounds = process.env['TSETCD_FULL'] === '1' ? 5 : 1;
 const seed = Number(process.env['TSETCD_SEED'] ?? Date.now() % 1_000_000);
 const writers = 8;
 const keys = 60;

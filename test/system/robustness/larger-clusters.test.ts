@@ -80,8 +80,8 @@ afterEach(async () => {
   temp.remove();
 });
 
-/** Seven: TSETCD_MEMBERS=7 npm test larger-clusters */
-describe.each([Number(process.env['TSETCD_MEMBERS'] ?? 5)])('a cluster of %d members', (n) => {
+/** Seven: TSETCD_FULL=1 npm test larger-clusters */
+describe.each([process.env['TSETCD_FULL'] === '1' ? 7 : 5])('a cluster of %d members', (n) => {
   it('serves with a minority down, and only serializable reads with a majority down', async () => {
     await start(`of${n}`, n);
     const client = clientOf(...members);

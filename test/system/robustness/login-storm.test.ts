@@ -1,6 +1,6 @@
 // Two hundred logins a second against a worker that can compare sixteen: others do not feel it, the leader stays, every right password gets in, though
 // somebody guesses beside them.
-// Longer, on a machine that is quiet otherwise: TSETCD_STORM_SECONDS=20 npx vitest run test/system/robustness/login-storm.test.ts
+// Longer, on a machine that is quiet otherwise: TSETCD_FULL=1 npx vitest run test/system/robustness/login-storm.test.ts
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Auth, KV } from '../../../src/api/gen/methods.ts';
 import { Code, RpcError } from '../../../src/api/status.ts';
@@ -11,8 +11,8 @@ import { ProcessCluster } from '../../support/cluster.ts';
 import { httpGet } from '../../support/member.ts';
 import { sleep } from '../../support/wait.mjs';
 
-const full = process.env['TSETCD_STORM_SECONDS'] !== undefined;
-const seconds = Number(process.env['TSETCD_STORM_SECONDS'] ?? 3);
+const full = process.env['TSETCD_FULL'] === '1';
+const seconds = process.env['TSETCD_FULL'] === '1' ? 20 : 3;
 const loginRate = 200;
 const probeRate = 100;
 

@@ -1,6 +1,5 @@
 // The gRPC proxy under load: it is killed and comes back, members are killed behind it, and no watcher misses an event or sees one twice.
 //
-// TSETCD_PROXY_ROUNDS (default 1) sets how often everything is killed once; by hand: TSETCD_PROXY_ROUNDS=20.
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { connect, type Client, utf8Text } from '../../../src/client/index.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
@@ -8,7 +7,7 @@ import { type MemberProcess } from '../../support/member.ts';
 import { startProxy, type ProxyProcess } from '../../support/proxy.ts';
 import { sleep, until } from '../../support/wait.mjs';
 
-const rounds = Number(process.env['TSETCD_PROXY_ROUNDS'] ?? 1);
+const rounds = process.env['TSETCD_FULL'] === '1' ? 20 : 1;
 const keys = 5;
 const watchersPerKey = 20;
 /** Far above what the proxy of this load needs, far below what a leak of all responses would take in a long run. */

@@ -1,5 +1,5 @@
 // Bytes by chance, from a seed, wherever bytes come in: no crash, no hang, no growth.
-// Longer: TSETCD_RANDOM_INPUTS=200000 TSETCD_SEED=1 npx vitest run test/system/robustness/random-bytes.test.ts
+// Longer: TSETCD_FULL=1 TSETCD_SEED=1 npx vitest run test/system/robustness/random-bytes.test.ts
 import { createHmac, randomBytes } from 'node:crypto';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { Agent, request } from 'node:http';
@@ -27,7 +27,7 @@ import {
 import { freePorts, MemberProcess, scratch } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
-const inputs = Number(process.env['TSETCD_RANDOM_INPUTS'] ?? 4000);
+const inputs = process.env['TSETCD_FULL'] === '1' ? 200_000 : 4000;
 const seed = Number(process.env['TSETCD_SEED'] ?? 77);
 const growthMax = 64 << 20;
 /** Calls that change who may do what, or that wait: their bodies are sent to others. */

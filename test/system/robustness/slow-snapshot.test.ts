@@ -1,5 +1,5 @@
 // A client that reads a snapshot at 1 MB/s while others write and compact: what the member holds for it is bounded, on disk and in memory.
-// A minute: TSETCD_SNAPSHOT_SECONDS=60 npm test test/system/robustness/slow-snapshot
+// A minute: TSETCD_FULL=1 npm test test/system/robustness/slow-snapshot
 import { createHash } from 'node:crypto';
 import { closeSync, openSync, writeSync } from 'node:fs';
 import { connect as connectHttp2, type IncomingHttpHeaders } from 'node:http2';
@@ -11,7 +11,7 @@ import { measureDiskBytes, mb, readMemoryUsage } from '../../support/resource-us
 import { startSingleMember, referenceProgram, run, scratch } from '../../support/member.ts';
 import { sleep } from '../../support/wait.mjs';
 
-const seconds = Number(process.env['TSETCD_SNAPSHOT_SECONDS'] ?? 6);
+const seconds = process.env['TSETCD_FULL'] === '1' ? 60 : 6;
 const bytesPerSecond = 1e6;
 const valueBytes = 10_000;
 /** So that the reader needs the time. */

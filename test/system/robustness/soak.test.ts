@@ -1,5 +1,5 @@
 // Mixed load with compaction and watches: private memory, size on disk and open handles level off.
-// Ten minutes: TSETCD_SOAK_SECONDS=600 npm test test/system/robustness/soak
+// Ten minutes: TSETCD_FULL=1 npm test test/system/robustness/soak
 import { beforeAll, describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { type Client, compare, connect, EtcdError, op, rpc } from '../../../src/client/index.ts';
@@ -7,7 +7,7 @@ import { measureDiskBytes, countOpenFiles, mb, readMemoryUsage } from '../../sup
 import { startSingleMember } from '../../support/member.ts';
 import { sleep } from '../../support/wait.mjs';
 
-const seconds = Number(process.env['TSETCD_SOAK_SECONDS'] ?? 15);
+const seconds = process.env['TSETCD_FULL'] === '1' ? 600 : 15;
 const keys = 5_000;
 const valueBytes = 500;
 

@@ -1,4 +1,4 @@
-// A member behind TLS: who gets in, as whom, and certificates that change under load. Longer: TSETCD_ROTATIONS=100 npx vitest run test/system/robustness/tls.test.ts
+// A member behind TLS: who gets in, as whom, and certificates that change under load. Longer: TSETCD_FULL=1 npx vitest run test/system/robustness/tls.test.ts
 import { copyFileSync, mkdirSync, readFileSync } from 'node:fs';
 import { request } from 'node:https';
 import { connect as connectTls, type TLSSocket } from 'node:tls';
@@ -9,7 +9,7 @@ import { TestCA, type CertKeyPair } from '../../support/certificates.ts';
 import { freePorts, MemberProcess, referenceProgram, run, scratch } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
-const rotations = Number(process.env['TSETCD_ROTATIONS'] ?? 4);
+const rotations = process.env['TSETCD_FULL'] === '1' ? 100 : 4;
 const temp = scratch();
 const live = `${temp.dir}/live`;
 const ca = new TestCA(`${temp.dir}/ca`);

@@ -12,7 +12,7 @@ import { WalError } from '../../../src/server/wal/errors.ts';
 import { freePorts, startSingleMember, program, scratch, type MemberProcess } from '../../support/member.ts';
 import { diskWithFiles, readTree, startOn } from './in-process.ts';
 
-const full = process.env['TSETCD_FULL'] !== undefined;
+const full = process.env['TSETCD_FULL'] === '1';
 const segment = 'member/wal/0000000000000000-0000000000000000.wal';
 const writes = 30;
 /** Where the first record says what the checksums begin with. */

@@ -1,9 +1,10 @@
-// What raft promises, under seeded random schedules. RAFT_SEEDS=first-last runs others, RAFT_STEPS longer ones; a failure names its seed.
+// Raft's safety properties under seeded random schedules. A failure names its seed.
 import { expect, test } from 'vitest';
 import { RandomCluster, type Options } from './random-cluster.ts';
 
-const [firstSeed = 1, lastSeed = firstSeed] = (process.env['RAFT_SEEDS'] ?? '1-60').split('-').map(Number);
-const steps = Number(process.env['RAFT_STEPS'] ?? 5000);
+const firstSeed = Number(process.env['TSETCD_SEED'] ?? 1);
+const lastSeed = firstSeed + (process.env['TSETCD_FULL'] === '1' ? 1000 : 60) - 1;
+const steps = 5000;
 
 function optionsOf(seed: number): Options {
   return {

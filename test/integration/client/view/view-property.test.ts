@@ -1,9 +1,9 @@
-// Longer: TSETCD_VIEW_ROUNDS=300 TSETCD_SEED=2 npm test view-property
+// Longer: TSETCD_FULL=1 TSETCD_SEED=2 npm test view-property
 import { it, onTestFinished } from 'vitest';
 import { startCluster } from '../../../../src/testing/index.ts';
 import { checkViews } from '../../../support/view-property.ts';
 
-const rounds = Number(process.env['TSETCD_VIEW_ROUNDS'] ?? 12);
+const rounds = process.env['TSETCD_FULL'] === '1' ? 100 : 12;
 
 it('a view equals the store at its revision under random faults', { timeout: 60_000 + rounds * 2000 }, async () => {
   const cluster = await startCluster({ flags: { 'snapshot-count': 20, 'snapshot-catchup-entries': 5 } });

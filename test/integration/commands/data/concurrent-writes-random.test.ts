@@ -1,7 +1,4 @@
-/**
- * Commands on many keys while others write at random moments: what was written after the plan was made is never lost, keys that were left alone are
- * named, and a second run finishes the first. TSETCD_SEED repeats a failure, TSETCD_WRITER_ROUNDS has it go on for longer.
- */
+// Bulk commands beside random concurrent writes.
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, it, vi } from 'vitest';
@@ -12,7 +9,7 @@ import { CliFixture } from '../../../support/command-line.ts';
 import { random } from '../../../support/random.ts';
 import { scratch } from '../../../support/scratch.ts';
 
-const rounds = Number(process.env['TSETCD_WRITER_ROUNDS'] ?? 8);
+const rounds = process.env['TSETCD_FULL'] === '1' ? 1000 : 8;
 const firstSeed = Number(process.env['TSETCD_SEED'] ?? 1);
 const keys = 24;
 const dir = scratch().dir;

@@ -1,4 +1,4 @@
-// `make-mirror --sync` between two clusters in memory. TSETCD_MIRROR_SEEDS sets the number of random runs.
+// `make-mirror --sync` between two clusters in memory.
 import { readFileSync } from 'node:fs';
 import { describe, expect, it, type TestContext } from 'vitest';
 import { KV, Maintenance } from '../../../../src/api/gen/methods.ts';
@@ -61,7 +61,7 @@ const put = (key: string, value = 'v') => ({ requestPut: { key: utf8Bytes(key), 
 const deleteAll = { key: utf8Bytes('a/'), rangeEnd: utf8Bytes('a0') };
 
 describe.concurrent('make-mirror --sync', { timeout: 120_000 }, () => {
-  const seeds = Array.from({ length: Number(process.env['TSETCD_MIRROR_SEEDS'] ?? 4) }, (_, i) => i + 1);
+  const seeds = Array.from({ length: process.env['TSETCD_FULL'] === '1' ? 30 : 4 }, (_, i) => i + 1);
   it.for(seeds)(
     'converges through restarts, compactions and restores, until promoted (seed %i)',
     async (seed, context) => {

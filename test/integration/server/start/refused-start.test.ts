@@ -139,7 +139,7 @@ it("start-up refuses another cluster's WAL even if its indexes and terms match t
 });
 
 const firstSeed = Number(process.env['TSETCD_SEED'] ?? 1);
-const seeds = Array.from({ length: Number(process.env['TSETCD_START_SEEDS'] ?? 6) }, (_, i) => firstSeed + i);
+const seeds = Array.from({ length: process.env['TSETCD_FULL'] === '1' ? 500 : 6 }, (_, i) => firstSeed + i);
 
 it.each(seeds)('a refused start changes no file, and succeeds once its cause is removed: seed %i', async (seed) => {
   const next = random(seed);

@@ -433,7 +433,7 @@ describe('a pausable KeyIndex cursor', () => {
 });
 
 describe('KeyIndex with many sorted runs', () => {
-  const seeds = Number(process.env['LEVELS_SEEDS'] ?? 6);
+  const seeds = process.env['TSETCD_FULL'] === '1' ? 60 : 6;
   it.each(Array.from({ length: seeds }, (_, i) => i + 1))(
     'matches a model through random changes, checkpoints and rebuilds (seed %d)',
     (seed) => {

@@ -1,5 +1,5 @@
 // The same requests to a real etcd and to tsetcd while users, roles and permissions change under them: same answers, errors, revisions.
-// Longer: TSETCD_AUTH_STEPS=5000 TSETCD_SEED=1 npx vitest run test/system/etcd/auth/differential.test.ts
+// Longer: TSETCD_FULL=1 TSETCD_SEED=1 npx vitest run test/system/etcd/auth/differential.test.ts
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { connectGrpcJs } from '../../../../src/wire/grpc-js-channel.ts';
@@ -7,7 +7,7 @@ import type { Channel } from '../../../../src/wire/channel.ts';
 import { startSingleMember, referenceProgram, type MemberProcess } from '../../../support/member.ts';
 import { StepGenerator, ServerUnderTest, type Step } from './steps.ts';
 
-const count = Number(process.env['TSETCD_AUTH_STEPS'] ?? 700);
+const count = process.env['TSETCD_FULL'] === '1' ? 5000 : 700;
 const seed = Number(process.env['TSETCD_SEED'] ?? 11);
 
 describe.skipIf(referenceProgram('etcd') === undefined)('S-083, S-096: auth compared with etcd', () => {

@@ -1,5 +1,5 @@
 // JWTs of every kind of strangeness, to a real etcd and to tsetcd: the same are taken, the others refused with the same words.
-// More methods: TSETCD_JWT=all npx vitest run test/system/etcd/auth/jwt.test.ts
+// More methods: TSETCD_FULL=1 npx vitest run test/system/etcd/auth/jwt.test.ts
 import { createHmac, generateKeyPairSync, sign, type KeyObject } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -142,7 +142,7 @@ function tokens(m: Method, revision: number): [string, string][] {
 const endless = new Set(['no end', 'an end of zero']);
 
 describe.skipIf(referenceProgram('etcd') === undefined)('JWT validation compared with etcd', () => {
-  it.each(methods.slice(0, process.env['TSETCD_JWT'] === 'all' ? 4 : 2).map((m) => [m.name, m] as const))(
+  it.each(methods.slice(0, process.env['TSETCD_FULL'] === '1' ? 4 : 2).map((m) => [m.name, m] as const))(
     'accepts and rejects the same unusual %s tokens',
     async (_name, m) => {
       const channels: Channel[] = [];

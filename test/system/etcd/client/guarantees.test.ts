@@ -1,5 +1,5 @@
 // The client library against real etcd releases, directly and through our gRPC proxy, with progress requests, compactions and
-// killed members. TSETCD_WATCH_EVENTS sets the number of events for each release, TSETCD_SEED the random choices.
+// killed members.
 import { expect, it } from 'vitest';
 import { connect } from '../../../../src/client/index.ts';
 import { referenceProgram } from '../../../support/member.ts';
@@ -10,7 +10,7 @@ import { LockWorkload } from './lock-workload.ts';
 import { releases, startRelease } from './releases.ts';
 import { RecordedWatch, Writer } from './watch-workload.ts';
 
-const eventsMin = Number(process.env['TSETCD_WATCH_EVENTS'] ?? 5000);
+const eventsMin = process.env['TSETCD_FULL'] === '1' ? 1_000_000 : 5000;
 const seed = Number(process.env['TSETCD_SEED'] ?? 1);
 /** A member is killed in the middle of each round of this many writes. */
 const roundSteps = 60;
@@ -83,7 +83,7 @@ for (const release of releases)
       await until('the last write to reach every watch', () => watches.every((watch) => watch.isDone(last)));
       for (const watch of watches) watch.verify(writer.steps, compacted);
       expect(locks.violations).toEqual([]);
-      if (process.env['TSETCD_WATCH_EVENTS'] !== undefined)
+      if (process.env['TSETCD_FULL'] === '1')
         console.log(
           `${release}: ${events()} events in ${watches.length} watches, ${writer.steps.length} writes, ${locks.checks} owners`,
         );

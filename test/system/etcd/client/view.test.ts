@@ -1,11 +1,11 @@
-// Views against processes, over the network. Longer: TSETCD_VIEW_ROUNDS=100 TSETCD_SEED=2 npm test etcd/client/view
+// Views against processes, over the network. Longer: TSETCD_FULL=1 TSETCD_SEED=2 npm test etcd/client/view
 import { it, onTestFinished } from 'vitest';
 import { connect } from '../../../../src/client/index.ts';
 import { type ServerKind, ProcessCluster } from '../../../support/cluster.ts';
 import { referenceProgram } from '../../../support/member.ts';
 import { checkViews } from '../../../support/view-property.ts';
 
-const rounds = Number(process.env['TSETCD_VIEW_ROUNDS'] ?? 4);
+const rounds = process.env['TSETCD_FULL'] === '1' ? 100 : 4;
 const kinds: ServerKind[] = referenceProgram('etcd') === undefined ? ['tsetcd'] : ['tsetcd', 'etcd'];
 
 it.each(kinds)(

@@ -1,13 +1,13 @@
 // Three members under mixed requests while they are killed, paused and cut off from each other: all of tsetcd, and some of them a real etcd, as during a
 // move from one to the other. Here each fault that takes the leader away once, and some others. The whole experiment, ten minutes of each cluster:
-// TSETCD_CHAOS_SECONDS=600 TSETCD_CHAOS_KINDS=etcd+tsetcd+tsetcd,etcd+etcd+tsetcd npm test test/system/robustness/chaos/chaos.test.ts
+// TSETCD_FULL=1 TSETCD_CHAOS_KINDS=etcd+tsetcd+tsetcd,etcd+etcd+tsetcd npm test test/system/robustness/chaos/chaos.test.ts
 // One fault again and again: TSETCD_CHAOS_FAULTS='deafen leader*20,kill leader*20'
 import { describe, expect, it } from 'vitest';
 import type { ServerKind } from '../../../support/cluster.ts';
 import { referenceProgram } from '../../../support/member.ts';
 import { runExperiment, type Fault, quantile } from './experiment.ts';
 
-const seconds = Number(process.env['TSETCD_CHAOS_SECONDS'] ?? 0);
+const seconds = process.env['TSETCD_FULL'] === '1' ? 600 : 0;
 const mixed = referenceProgram('etcd') === undefined ? '' : ',etcd+tsetcd+tsetcd,etcd+etcd+tsetcd';
 /** One kind of all members, or each one's own. */
 const clusters = (process.env['TSETCD_CHAOS_KINDS'] ?? `tsetcd${mixed}`).split(',');

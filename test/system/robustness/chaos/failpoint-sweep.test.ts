@@ -1,5 +1,5 @@
 // A member dies at a named place while others ask: acknowledged writes, revisions, watches and hashes are right afterwards, of a member alone and of
-// three. The same cluster goes through one place after the other. Here a sample; every place: TSETCD_FAILPOINTS=all npm test chaos/failpoint-sweep
+// three. The same cluster goes through one place after the other. Here a sample; every place: TSETCD_FULL=1 npm test chaos/failpoint-sweep
 // `beforeCheckpointInLeaseRenew` is not among them: its path opens five minutes after a lease was granted.
 import { request } from 'node:http';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -12,7 +12,7 @@ import { sleep, until } from '../../../support/wait.mjs';
 import { checkHistory } from './checker.ts';
 import { prefix, Traffic, WatchLog } from './traffic.ts';
 
-const all = process.env['TSETCD_FAILPOINTS'] === 'all';
+const all = process.env['TSETCD_FULL'] === '1';
 const seed = Number(process.env['TSETCD_SEED'] ?? Date.now() % 1_000_000);
 
 type Role = 'leader' | 'follower';

@@ -4,12 +4,12 @@
  *   node test/system/robustness/drill/faults.mjs               all of them
  *   node test/system/robustness/drill/faults.mjs backup join   those whose names have these prefixes
  *
- * Each gets TSETCD_DRILLS drills (300), starting at seed TSETCD_SEED (1).
+ * Each gets 300 drills (2,000 with TSETCD_FULL=1), starting at seed TSETCD_SEED (1).
  */
 import { drills } from './drills.mjs';
 import { faults } from './known-faults.mjs';
 
-const count = Number(process.env.TSETCD_DRILLS ?? 300);
+const count = process.env['TSETCD_FULL'] === '1' ? 2000 : 300;
 const first = Number(process.env.TSETCD_SEED ?? 1);
 const wanted = process.argv.slice(2);
 let missed = 0;
