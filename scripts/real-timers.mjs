@@ -1,6 +1,5 @@
-// Captures the real timers and clocks when the library is loaded. The build substitutes them for the globals, and
-// build/load-grpc-js.cjs gives them to grpc-js. So a test with fake timers pauses only the code under test, not its
-// connections or an embedded member.
+// Captures the real timers and clocks when the library is loaded. The build substitutes them for the globals, also in
+// grpc-js. So a test with fake timers pauses only the code under test, not its connections or an embedded member.
 // Each is assigned separately: Next.js mistakes variables that esbuild assigns by destructuring for constants, and uses
 // the value that they had before the assignment.
 const setTimeout = findReal(globalThis, 'setTimeout');

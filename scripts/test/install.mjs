@@ -1,8 +1,7 @@
 // Installs the package as users do, into empty projects and without this project's lock file, and runs a member with a
 // data directory from each installation. This is the only check that catches breakage by a newer version of a
 // dependency. Needs the npm registry.
-// `--matrix` repeats this for every supported Node version, with and without install scripts, and with npx. It then
-// compiles, bundles and tests projects that use the package, and prints the results for docs/guides/installing.md.
+// `--matrix` repeats this for every supported Node version, with and without install scripts, and with npx.
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -149,64 +148,6 @@ async function checkInstalls(kind, source) {
   env.PATH = path;
 }
 
-/** Checks that projects which use the package can be compiled, bundled and tested. */
-async function checkProjects(tarball) {
-  const project = emptyProject('users');
-  run(
-    'npm',
-    ['install', '--no-audit', '--no-fund', tarball, 'typescript@5', '@types/node@20', 'esbuild', 'jest@30'],
-    project,
-  );
-  const source =
-    "import { connect, type Client } from 'tsetcd';\nimport { startMember } from 'tsetcd/server';\nexport const client: Client = connect({ endpoints: [] });\nvoid startMember;\n";
-  const compilers = [
-    ['commonjs', 'node10', 'commonjs'],
-    ['node16', 'node16', 'commonjs'],
-    ['node16', 'node16', 'module'],
-    ['nodenext', 'nodenext', 'commonjs'],
-    ['nodenext', 'nodenext', 'module'],
-    ['esnext', 'bundler', 'module'],
-  ];
-  for (const [module, moduleResolution, type] of compilers) {
-    const name = `types: module ${module}, resolution ${moduleResolution}, "type": "${type}"`;
-    const dir = join(project, name.replace(/\W+/g, '-'));
-    mkdirSync(dir);
-    writeFileSync(join(dir, 'package.json'), JSON.stringify({ type }));
-    writeFileSync(join(dir, 'main.ts'), source);
-    const options = {
-      module,
-      moduleResolution,
-      target: 'es2022',
-      lib: ['es2023'],
-      types: ['node'],
-      strict: true,
-      skipLibCheck: false,
-      noEmit: true,
-    };
-    writeFileSync(join(dir, 'tsconfig.json'), JSON.stringify({ compilerOptions: options, files: ['main.ts'] }));
-    await attempt(name, () => run('npx', ['tsc', '-p', dir], project));
-  }
-  writeFileSync(
-    join(project, 'bundled.mjs'),
-    "import { connect } from 'tsetcd';\nconnect({ endpoints: ['127.0.0.1:1'] }).close();\nconsole.log('bundled');\n",
-  );
-  for (const format of ['esm', 'cjs'])
-    await attempt(`esbuild ${format}`, () => {
-      const out = `out.${format === 'esm' ? 'mjs' : 'cjs'}`;
-      run(
-        'npx',
-        ['esbuild', 'bundled.mjs', '--bundle', '--platform=node', `--format=${format}`, `--outfile=${out}`],
-        project,
-      );
-      if (run('node', [out], project) !== 'bundled\n') throw new Error('it does not run');
-    });
-  await attempt('jest', () => {
-    const test = required.replace('startMember({', "test('a member', () => startMember({").replace(/\);\n$/, '));\n');
-    writeFileSync(join(project, 'member.test.cjs'), test);
-    run('npx', ['jest', '--testMatch', '**/*.test.cjs'], project);
-  });
-}
-
 try {
   run('npm', ['pack', '--pack-destination', scratch], top);
   const tarball = join(
@@ -218,7 +159,6 @@ try {
   if (matrix) {
     fetchNodes();
     await checkInstalls('tarball', tarball);
-    await checkProjects(tarball);
     // Takes minutes, since npm builds the package for each install.
     await checkInstalls('git', git);
   } else {

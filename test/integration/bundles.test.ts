@@ -153,11 +153,10 @@ describe('the files of one program', () => {
     expect(errorClasses.filter((name) => count(defined, name) > count(errorClasses, name))).toEqual([]);
   });
 
-  it('contain no package but ws in the library, which loads the others from node_modules', () => {
-    const packages = library('.js').flatMap(
-      (file) => read('dist', file).match(/(?<=^\/\/ \S*node_modules\/)[^/]+/gm) ?? [],
-    );
-    expect(new Set(packages)).toEqual(new Set(['ws']));
+  it('contain the versions that package.json pins', () => {
+    const { 'fs-native-extensions': _native, ...pinned } = JSON.parse(read('package.json')).dependencies;
+    const bundled = JSON.parse(read('dist/sbom.cdx.json')).components.map(({ name, version }) => [name, version]);
+    expect(bundled).toEqual(expect.arrayContaining(Object.entries(pinned)));
   });
 });
 

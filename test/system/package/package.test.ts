@@ -200,7 +200,7 @@ describe('the packed package in an empty project', () => {
       expect(inside).toContain(needed);
     expect(
       inside.filter(
-        (n) => !n.startsWith('examples/') && /^(src|test|scripts|node_modules)\b|\.ts$/.test(n) && !n.endsWith('.d.ts'),
+        (n) => !/^(examples|node_modules)\//.test(n) && /^(src|test|scripts)\b|\.ts$/.test(n) && !n.endsWith('.d.ts'),
       ),
     ).toEqual([]);
     for (const n of inside.filter((f) => f.endsWith('.d.ts')))
