@@ -1,9 +1,9 @@
 /** The gRPC implementations that `connect` offers. */
-import type { ChannelTarget } from '../wire/channel-options.ts';
+import { type ChannelTarget, splitTcpAddress } from '../wire/channel-options.ts';
 import { ReloadingClientTls } from '../wire/client-tls.ts';
 import { connectGrpcJs } from '../wire/grpc-js-channel.ts';
 import { connectHttp2 } from '../wire/http2-channel.ts';
-import { bypassesProxy } from '../wire/no-proxy.ts';
+import { findGrpcProxyVariable } from '../wire/no-proxy.ts';
 import type { ChannelFactory, ConnectOptions } from './options.ts';
 
 const connectBuiltin: ChannelFactory = (target, options) => {
@@ -27,13 +27,12 @@ export function chooseTransport({ transport, connect }: ConnectOptions): Channel
 }
 
 /** Names a setting that only grpc-js would honour for this endpoint, and the remedy. */
-function findUnsupportedSetting({ address, secure, unix }: ChannelTarget, env: NodeJS.ProcessEnv): string | undefined {
+function findUnsupportedSetting(target: ChannelTarget, env: NodeJS.ProcessEnv): string | undefined {
+  const { address, secure, unix } = target;
   if (secure && env['GRPC_SSL_CIPHER_SUITES']) return 'GRPC_SSL_CIPHER_SUITES: unset it';
   if (unix) return undefined;
   if (/^(dns|ipv4|ipv6):(?!\d+$)/.test(address)) return `gRPC name resolvers: write ${address} as host:port`;
-  const proxy = ['grpc_proxy', 'https_proxy'].find((name) => env[name]);
-  if (proxy === undefined || !URL.canParse(`http://${address}`)) return undefined;
-  const url = new URL(`http://${address}`);
+  const proxy = findGrpcProxyVariable(target, env);
   const exceptions = env['no_grpc_proxy'] ? 'no_grpc_proxy' : 'no_proxy';
-  return bypassesProxy(url, env[exceptions] ?? '') ? undefined : `${proxy}: add ${url.hostname} to ${exceptions}`;
+  return proxy && `${proxy}: add ${splitTcpAddress(address).host} to ${exceptions}`;
 }

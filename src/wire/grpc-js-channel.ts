@@ -22,6 +22,7 @@ import { asBuffer } from '../base/bytes.ts';
 import type { CallOptions, Channel, ClientStream } from './channel.ts';
 import { verifyServerIdentity, ReloadingClientTls } from './client-tls.ts';
 import { Http2ErrorCode } from './h2/frames.ts';
+import { findGrpcProxyVariable } from './no-proxy.ts';
 import { OpenCalls } from './open-calls.ts';
 import { rstStreamToGrpcStatus } from './reset-status.ts';
 import {
@@ -48,15 +49,8 @@ import {
 
 type SecureConnector = experimental.SecureConnector;
 
-/**
- * Opens a channel; connects when first used.
- * @throws TypeError if an override has installed a grpc-js that `Credentials` cannot extend
- */
+/** Opens a channel; connects when first used. */
 export function connectGrpcJs(target: ChannelTarget, options: ChannelOptions): Channel {
-  if (typeof credentials.createInsecure()._createSecureConnector !== 'function')
-    throw new TypeError(
-      "the installed @grpc/grpc-js is not supported: install the version that tsetcd depends on, or use transport: 'builtin'",
-    );
   return new GrpcJsChannel(target, options);
 }
 
@@ -68,7 +62,9 @@ export function connectGrpcJs(target: ChannelTarget, options: ChannelOptions): C
 const windowBytes = 1_048_576;
 /** Initial and maximum reconnect backoff, ms. */
 const backoffMinMs = 50;
-const backoffMaxMs = 3_000;
+const backoffMaxMs = 1_000;
+/** The minimum interval between lookups of a host name, ms. With grpc-js's 30 s, sessions expire when a member moves. */
+const lookupIntervalMs = 1_000;
 /**
  * The longest single wait for a change in connection state, in ms. It is short because grpc-js's timer for this wait
  * outlives `close`, and keeps the process alive.
@@ -103,6 +99,7 @@ class GrpcJsChannel implements Channel {
         'grpc.initial_reconnect_backoff_ms': backoffMinMs,
         'grpc.min_reconnect_backoff_ms': backoffMinMs,
         'grpc.max_reconnect_backoff_ms': backoffMaxMs,
+        'grpc.dns_min_time_between_resolutions_ms': lookupIntervalMs,
         // The client library decides on retries; it never repeats a write that may have been applied.
         'grpc.enable_retries': 0,
         // Channelz's statistics cost time on every call. The library reports through diagnostics channels.
@@ -110,7 +107,7 @@ class GrpcJsChannel implements Channel {
         'grpc.use_local_subchannel_pool': 1,
         'grpc.service_config_disable_resolution': 1,
         'grpc.default_authority': authorityHeader(target),
-        'grpc.enable_http_proxy': mayUseProxy(target) ? 1 : 0,
+        'grpc.enable_http_proxy': findGrpcProxyVariable(target, process.env) === undefined ? 0 : 1,
         ...(serverName === undefined ? {} : { 'grpc.ssl_target_name_override': serverName }),
         ...(options.keepaliveMs > 0
           ? {
@@ -265,7 +262,7 @@ class GrpcJsChannel implements Channel {
       signal?.addEventListener('abort', abort);
       this.#open.add(handle);
       const end = Math.min(deadline, giveUp);
-      const check = (): void => {
+      const check = (unchanged?: Error): void => {
         if (over) return;
         if (this.ready) {
           cleanUp();
@@ -276,6 +273,7 @@ class GrpcJsChannel implements Channel {
           this.#options.failFast === true &&
           channel.getConnectivityState(false) === connectivityState.TRANSIENT_FAILURE;
         if (Date.now() < end && !isRefused) {
+          if (unchanged !== undefined) requestLookup(channel);
           wait();
           return;
         }
@@ -441,12 +439,12 @@ function cancelCall(call: { cancel(): void }): void {
 }
 
 /**
- * Selects a proxy as etcd's client does: by `https_proxy` and `no_proxy`, not by `http_proxy`, and never for localhost.
- * grpc-js would fall back to `http_proxy`.
+ * Has grpc-js look up the host name again. By itself, it does so only after an attempt to connect has failed, which
+ * takes minutes if the former address is silent. It has no public method for this.
  */
-function mayUseProxy(target: ChannelTarget): boolean {
-  if (target.unix || (process.env['grpc_proxy'] ?? process.env['https_proxy'] ?? '') === '') return false;
-  return !/^(localhost|127\.[\d.]+|::1|::ffff:127\..*)$/i.test(splitTcpAddress(target.address).host);
+function requestLookup(channel: unknown): void {
+  type Internals = { internalChannel: { resolvingLoadBalancer: { innerResolver: experimental.Resolver } } };
+  (channel as Internals).internalChannel.resolvingLoadBalancer.innerResolver.updateResolution();
 }
 
 /**
@@ -499,7 +497,7 @@ class Connections {
 /**
  * Adds what grpc-js has no option for: TCP keepalive, current certificates for each new connection, and access to the
  * sockets, whose byte counts tell a slow link from a hung member. These methods are outside its stable API, so
- * package.json allows only one minor version of it.
+ * package.json pins its version.
  */
 class Credentials extends ChannelCredentials {
   readonly #getCredentials: () => ChannelCredentials;

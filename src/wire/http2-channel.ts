@@ -6,6 +6,7 @@ import { connect as connectSocket, isIP, type OnReadOpts, type Socket } from 'no
 import type { MethodDef } from '../api/gen/methods.ts';
 import { ProtoDecodeError, type MessageInit } from '../api/proto-io.ts';
 import { Code, RpcError, type Status } from '../api/status.ts';
+import { AddressOrder } from './address-order.ts';
 import type { CallOptions, Channel, ClientStream } from './channel.ts';
 import type { ReloadingClientTls } from './client-tls.ts';
 import { OpenCalls } from './open-calls.ts';
@@ -66,6 +67,7 @@ class Http2Channel implements Channel {
   readonly #target: ChannelTarget;
   readonly #options: ChannelOptions;
   readonly #open = new OpenCalls(() => this.close());
+  readonly #addresses = new AddressOrder();
   #session: Http2ClientConnection | undefined;
   #connecting: Promise<Http2ClientConnection> | undefined;
   /** True while an explicit `connect()` is waiting, so that attempts continue even though no call is open. */
@@ -214,6 +216,7 @@ class Http2Channel implements Channel {
         // If we aborted this attempt ourselves, report the previous error, which is more informative.
         const problem = error instanceof ConnectAbortedError ? (this.#lastConnectError ?? error) : error;
         this.#lastConnectError = problem;
+        this.#addresses.markFailed();
         const left = giveUp - performance.now();
         // Retry even after a certificate error, as gRPC does: the server may be about to load a new certificate.
         if (this.#options.failFast === true || left <= backoff || (this.#open.size === 0 && !this.#wanted))
@@ -250,7 +253,10 @@ class Http2Channel implements Channel {
         connectionWindowBytes,
         receive: reads && ((take) => reads.begin(socket, take)),
         onBusy,
-        onClose: (error) => lost(error ?? new Error('connection closed')),
+        onClose: (error) => {
+          if (error !== undefined && this.#session === session) this.#addresses.markFailed();
+          lost(error ?? new Error('connection closed'));
+        },
         onGoaway: (code, text) => {
           // As in grpc-go, ping half as often on the next connection.
           if (code === Http2ErrorCode.enhanceYourCalm && text === 'too_many_pings')
@@ -293,8 +299,14 @@ class Http2Channel implements Channel {
     const target = this.#target;
     const where = target.unix ? { path: target.address } : splitTcpAddress(target.address);
     const autoSelectFamilyAttemptTimeout = Math.max(familyMsMin, Math.floor(this.#options.connectTimeoutMs / 2));
-    const dial = { ...where, autoSelectFamilyAttemptTimeout, ...tcpKeepaliveOptions, onread };
-    if (!target.secure) return connectSocket({ ...dial, noDelay: true });
+    const dial = {
+      ...where,
+      ...this.#addresses.dialOptions,
+      autoSelectFamilyAttemptTimeout,
+      ...tcpKeepaliveOptions,
+      onread,
+    };
+    if (!target.secure) return this.#addresses.track(connectSocket({ ...dial, noDelay: true }));
     const { tls } = this.#options;
     const [{ connect }, { ReloadingClientTls }] = await Promise.all([import('node:tls'), import('./client-tls.ts')]);
     const mine = (this.#tls ??= new ReloadingClientTls(tls)).current();
@@ -318,7 +330,7 @@ class Http2Channel implements Channel {
       );
       // `tls.connect` does not pass these options on to its socket in every Node version.
       socket.setNoDelay(true).setKeepAlive(tcpKeepaliveOptions.keepAlive, tcpKeepaliveOptions.keepAliveInitialDelay);
-      socket.on('error', reject);
+      this.#addresses.track(socket).on('error', reject);
       socket.on('close', () => {
         clearTimeout(timer);
         reject(new Error('connection closed'));

@@ -1,12 +1,24 @@
-/** The rules of the `no_proxy` variable. */
+/** Decides from the environment which connections go through an HTTP proxy. */
 import { BlockList, isIP } from 'node:net';
+import type { ChannelTarget } from './channel-options.ts';
+
+/** The variable that names the proxy for a gRPC endpoint, on either transport; undefined for a direct connection. */
+export function findGrpcProxyVariable({ address, unix }: ChannelTarget, env: NodeJS.ProcessEnv): string | undefined {
+  // etcdctl also reads HTTPS_PROXY, but programs rely on a direct connection while it is set.
+  const variable = unix ? undefined : ['grpc_proxy', 'https_proxy'].find((name) => env[name]);
+  const url = `http://${address.replace(/^dns:(?!\d+$)\/*/, '')}`;
+  if (variable === undefined || !URL.canParse(url)) return variable;
+  const list = env['no_grpc_proxy'] || [env['NO_PROXY'], env['no_proxy']].join();
+  return bypassesProxy(new URL(url), list, 'subdomains') ? undefined : variable;
+}
 
 /**
  * Whether a host is reached without a proxy. This is always so for the local machine, as in Go
  * programs, and for hosts in `list`: `*`, a domain with its subdomains, an IP address, or a network
  * such as 10.0.0.0/8. Except for networks, each may have a port.
+ * @param leadingDot  whether `.example.com` matches only subdomains, as in Go, or also the domain, as in curl
  */
-export function bypassesProxy(url: URL, list: string): boolean {
+export function bypassesProxy(url: URL, list: string, leadingDot: 'subdomains' | 'domain' = 'domain'): boolean {
   const host = url.hostname.replace(/^\[|\]$/g, '').toLowerCase();
   const port = url.port || (url.protocol === 'https:' ? '443' : '80');
   const family = isIP(host) === 6 ? 'ipv6' : 'ipv4';
@@ -22,8 +34,8 @@ export function bypassesProxy(url: URL, list: string): boolean {
       networks.addSubnet(address, Number(bits), kind === 6 ? 'ipv6' : 'ipv4');
     const [, named = '', onPort = port] = /^\[?(.*?)\]?(?::(\d+))?$/.exec(isIP(item) === 6 ? `[${item}]` : item) ?? [];
     const domain = named.replace(/^\*?\./, '');
-    if (domain !== '' && onPort === port && (host === domain || (isIP(host) === 0 && host.endsWith(`.${domain}`))))
-      return true;
+    const isSame = host === (leadingDot === 'domain' ? domain : named);
+    if (domain !== '' && onPort === port && (isSame || (isIP(host) === 0 && host.endsWith(`.${domain}`)))) return true;
   }
   return isIP(host) !== 0 && networks.check(host, family);
 }

@@ -32,3 +32,7 @@ const resetNames = [
   'INADEQUATE_SECURITY',
   'HTTP_1_1_REQUIRED',
 ];
+
+/** Whether a server was reached but did not take the call, as after a GOAWAY. */
+export const isRefusedStream = ({ message }: Status): boolean =>
+  message === rstStreamToGrpcStatus(Http2ErrorCode.refusedStream).message;

@@ -31,6 +31,8 @@ import { writeHpackLiteral } from './hpack-encoder.ts';
 const headerBytesMax = 16 * 1024 * 1024;
 const headersMax = 100_000;
 const headerTableBytes = 4_096;
+/** An HPACK instruction that sets the size of the dynamic table, which requests never use, to 0. */
+const emptyTableUpdate = Uint8Array.of(0x20);
 /** The characters that a header value may contain. */
 const validHeaderValue = /^[\t\x20-\x7e\x80-\xff]*$/;
 const validHeaderName = /^:?[a-z0-9_.-]+$/;
@@ -90,6 +92,10 @@ export class Http2ClientConnection {
   #streamsMax = Infinity;
   #nextId = 1;
   #requests = 0;
+  /** The server processes no stream with a higher id. */
+  #lastAcceptedId = Infinity;
+  /** The next header block must confirm a reduced table size (RFC 9113 §4.3.1). */
+  #owesTableUpdate = false;
   /** Consecutive requests often have the same headers, which are then encoded once. */
   #latest: { readonly headers: Http2HeaderFields; readonly block: Uint8Array } = {
     headers: {},
@@ -172,7 +178,10 @@ export class Http2ClientConnection {
     const streams = [...this.#streams.values(), ...this.#waiting];
     this.#streams.clear();
     this.#waiting = [];
-    for (const stream of streams) stream.closed(Http2ErrorCode.cancel, true);
+    for (const stream of streams) {
+      const isUnsent = stream.id === 0 || stream.id > this.#lastAcceptedId;
+      stream.closed(isUnsent ? Http2ErrorCode.refusedStream : Http2ErrorCode.cancel, !isUnsent);
+    }
     this.#options.onClose(error);
   }
 
@@ -181,7 +190,8 @@ export class Http2ClientConnection {
     this.#nextId += 2;
     this.#streams.set(id, stream);
     if (this.#streams.size === 1) this.#options.onBusy?.(true);
-    const bytes = stream.headerBlock;
+    const bytes = this.#owesTableUpdate ? Buffer.concat([emptyTableUpdate, stream.headerBlock]) : stream.headerBlock;
+    this.#owesTableUpdate = false;
     for (let at = 0; at === 0 || at < bytes.length; at += http2FrameBytesMax) {
       const part = bytes.subarray(at, at + http2FrameBytesMax);
       const last = at + http2FrameBytesMax >= bytes.length;
@@ -406,6 +416,7 @@ export class Http2ClientConnection {
       const value = readUint32(payload, at + 2);
       const setting = payload.readUInt16BE(at);
       if (setting === Http2Setting.maxConcurrentStreams) this.#streamsMax = value;
+      else if (setting === Http2Setting.headerTableSize) this.#owesTableUpdate ||= value < headerTableBytes;
       else if (setting === Http2Setting.initialWindowSize) {
         if (value > flowWindowBytesMax) throw new H2Error(Http2ErrorCode.flowControlError, 'window too large');
         const more = value - this.#streamSendWindow;
@@ -426,6 +437,7 @@ export class Http2ClientConnection {
     const last = readUint32(payload, 0) & 0x7fffffff;
     const code = readUint32(payload, 4) as Http2ErrorCode;
     this.#closing = true;
+    this.#lastAcceptedId = last;
     this.#options.onGoaway(code, payload.latin1Slice(8));
     if (code !== Http2ErrorCode.noError)
       return this.destroy(new Error(`server closed the connection with error code ${code}`));

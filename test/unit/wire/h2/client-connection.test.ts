@@ -389,19 +389,22 @@ describe('Http2ClientConnection shutdown', () => {
     ]);
   });
 
-  it.each(['end', 'close', 'error'])('fails active and queued calls when the socket emits %s', async (event) => {
-    await ready([Http2Setting.maxConcurrentStreams, 1]);
-    const [a, b] = [ask(), ask()];
-    socket.emit(event, new Error('ECONNRESET'));
-    expect([a.end, b.end, reported]).toEqual([
-      '8 lost',
-      '8 lost',
-      [`closed ${event === 'error' ? 'ECONNRESET' : 'in order'}`],
-    ]);
-    expect([socket.ended, socket.destroyed]).toEqual(event === 'error' ? [false, true] : [true, false]);
-    receive(ok(1));
-    expect(a.fields).toEqual([]);
-  });
+  it.each(['end', 'close', 'error'])(
+    'fails active calls, and refuses queued ones, when the socket emits %s',
+    async (event) => {
+      await ready([Http2Setting.maxConcurrentStreams, 1]);
+      const [a, b] = [ask(), ask()];
+      socket.emit(event, new Error('ECONNRESET'));
+      expect([a.end, b.end, reported]).toEqual([
+        '8 lost',
+        '7',
+        [`closed ${event === 'error' ? 'ECONNRESET' : 'in order'}`],
+      ]);
+      expect([socket.ended, socket.destroyed]).toEqual(event === 'error' ? [false, true] : [true, false]);
+      receive(ok(1));
+      expect(a.fields).toEqual([]);
+    },
+  );
 });
 
 describe('Http2ClientConnection protocol errors', () => {
