@@ -14,6 +14,7 @@ import { clientOptionSchema, balancerPolicies, type ClientOptions, type LeaseClo
 import {
   retryRoundsMax,
   retryBackoffMs,
+  isRefusedBeforeProposal,
   isWriteRequest,
   decideRecovery,
   needsLeader,
@@ -23,7 +24,7 @@ import {
 import { allowManyAbortListeners, combineAbortSignals } from './signals.ts';
 import { clientClock } from './timers.ts';
 import { sleep } from '../base/sleep.ts';
-import { responseTerm } from './revision.ts';
+import { isRefusedStream } from '../wire/reset-status.ts';
 
 /**
  * How long a login waits for one member before it also tries the next, ms. A hung or partitioned member accepts the
@@ -45,15 +46,11 @@ const reloginIntervalMsMin = 30_000;
 const reloginTimeoutMs = 1000;
 /** The interval at which a member is probed while a call waits for it, and while it serves watches, ms. */
 const callProbeMs = 1000;
-const streamProbeMs = 2000;
+const streamProbeMs = 3000;
 /** How long one attempt waits for any member to have a leader, ms: as long as etcd waits before it times out. */
 const leaderWaitMs = 7000;
 /** Pause between rounds over members that have no leader, ms: one heartbeat interval. */
 const leaderPollMs = 100;
-/** A write up to this size takes well under a second to send, even at 2 Mbit/s. */
-const quickWriteBytesMax = 64 * 1024;
-/** How long a write waits before it counts as lost with the previous leader, ms. */
-const lostWriteMs = 3000;
 const authService = '/etcdserverpb.Auth/';
 
 /** The state of a call whose first attempt has failed. */
@@ -65,6 +62,8 @@ interface RetryState {
   readonly deadline: number;
   /** The endpoints that have failed since the last pause. */
   readonly tried: Set<BalancerEndpoint>;
+  /** When a member was last known to be reachable. */
+  reachedMs: number;
   attempts: number;
   authFailures: number;
   /** The latest Unavailable error, which becomes the cause of a later timeout. */
@@ -81,8 +80,8 @@ export class FailoverConnection implements CallLayer {
   #isStored: boolean;
   /** How many calls in a row have timed out. */
   #unanswered = 0;
-  /** The raft term of the latest response. */
-  #term: number | undefined;
+  /** When the latest successful response arrived. */
+  #respondedMs = -Infinity;
   #renewedMs = -Infinity;
   #closed = false;
 
@@ -205,13 +204,28 @@ export class FailoverConnection implements CallLayer {
         }
         this.#isStored = false;
         this.#unanswered = 0;
-        this.#term = responseTerm(response) ?? this.#term;
+        this.#respondedMs = performance.now();
         return response;
       } catch (error) {
         if (!(error instanceof RpcError)) throw error;
-        retry ??= { options, write, beganMs, timeoutMs, deadline, tried: new Set(), attempts: 0, authFailures: 0 };
-        const isRefused = seeksLeader && etcdErrorName(error.status) === 'noLeader';
-        await this.#prepareRetry(retry, isRefused ? new RpcError(errors.noLeader, { unsent: true }) : error, slot);
+        retry ??= {
+          options,
+          write,
+          beganMs,
+          reachedMs: beganMs,
+          timeoutMs,
+          deadline,
+          tried: new Set(),
+          attempts: 0,
+          authFailures: 0,
+        };
+        const refusal = seeksLeader && etcdErrorName(error.status) === 'noLeader' ? errors.noLeader : undefined;
+        const isRefused = refusal !== undefined || isRefusedBeforeProposal(error.status);
+        await this.#prepareRetry(
+          retry,
+          isRefused ? new RpcError(refusal ?? error.status, { unsent: true }) : error,
+          slot,
+        );
       }
     }
   }
@@ -232,6 +246,9 @@ export class FailoverConnection implements CallLayer {
     const { options, timeoutMs, tried } = retry;
     const reason = etcdErrorName(error.status);
     const awaitsLeader = reason === 'noLeader' && error.unsent;
+    // A proxy ends each connection after so many calls, so a long queue may be refused many times while it advances.
+    if (isRefusedStream(error.status) && this.#respondedMs > retry.reachedMs) retry.attempts = 0;
+    if (!error.unsent || isRefusedStream(error.status) || this.#balancer.connected) retry.reachedMs = performance.now();
     const isLastAttempt = awaitsLeader
       ? performance.now() - retry.beganMs >= leaderWaitMs * (retry.write ? 1 : retryRoundsMax)
       : ++retry.attempts >= retryRoundsMax;
@@ -252,7 +269,7 @@ export class FailoverConnection implements CallLayer {
       if (++retry.authFailures > 1) await this.#pause(retry, error, slot);
       return;
     }
-    if (originalCode(error) === Code.Unavailable) this.#recordUnavailable(error, slot, retry.beganMs);
+    if (originalCode(error) === Code.Unavailable) this.#recordUnavailable(error, slot, retry.reachedMs);
     if (isLastAttempt || recovery !== 'retry') throw failure;
     if (slot !== undefined) tried.add(slot);
     // Pause and start a new round once all reachable endpoints were tried; an undefined `slot` means that none is left.
@@ -268,16 +285,17 @@ export class FailoverConnection implements CallLayer {
    * Reports the endpoint to the balancer as failed.
    * @throws EtcdError if no member could be reached within `reachTimeoutMs`
    */
-  #recordUnavailable(error: RpcError, slot: BalancerEndpoint | undefined, beganMs: number): void {
+  #recordUnavailable(error: RpcError, slot: BalancerEndpoint | undefined, reachedMs: number): void {
     if (slot !== undefined) this.#balancer.failed(slot);
     const { reachTimeoutMs } = this;
-    if (performance.now() - beganMs >= reachTimeoutMs && error.unsent && !this.#balancer.connected)
+    if (performance.now() - reachedMs >= reachTimeoutMs && error.unsent && !this.#balancer.connected)
       throw unreachableError(this.endpoints, reachTimeoutMs, error.status);
   }
 
   /**
    * Sends a call to a member. If the member hangs, it gets no further calls, and a read is also sent to
-   * another member: the first response wins. A write fails with etcd's timeout error, since its outcome is unknown.
+   * another member: the first response wins. A write keeps waiting, since only that member can report its outcome.
+   * It fails only if the member provably holds back its token, and so would never respond.
    * @param elsewhere  sends the call to another member; undefined for writes, which must not be applied twice
    */
   async #callEndpoint<Req, Res>(
@@ -297,23 +315,24 @@ export class FailoverConnection implements CallLayer {
     const combined = options.signal && combineAbortSignals(options.signal, over.signal);
     const { signal } = combined ?? over;
     let moved = false;
+    const sentMs = performance.now();
+    const needsQuorum = needsLeader(method as MethodDef, request);
     return new Promise<Res>((resolve, reject) => {
-      const leave = (): void => {
+      const leave = (cause: 'member' | 'token'): void => {
+        if (elsewhere === undefined && cause === 'member') return;
         moved = true;
         if (elsewhere === undefined) reject(new RpcError(errors.timeout));
         else elsewhere(signal).then(resolve, reject);
       };
-      // Large and administrative writes may be slow by themselves.
-      const isQuick = (): boolean =>
-        needsLeader(method as MethodDef, request) && method.request.encode(request).length <= quickWriteBytesMax;
-      const end =
-        elsewhere === undefined ? this.#monitorWrite(slot, isQuick, leave) : this.#monitor(slot, callProbeMs, leave);
+      // A write may be waiting for a frozen leader, which later calls should avoid too.
+      const end = this.#monitor(slot, callProbeMs, leave, elsewhere === undefined && needsQuorum ? 'all' : 'one');
       slot.channel
         .unary(method, request, { ...options, signal })
         .finally(end)
         .then(
           (answer) => {
             this.#balancer.succeeded(slot);
+            if (needsQuorum) slot.probe.markServed(sentMs);
             resolve(answer);
           },
           (error: unknown) => {
@@ -329,36 +348,17 @@ export class FailoverConnection implements CallLayer {
   }
 
   /** @internal */
-  readonly monitor: CallLayer['monitor'] = (slot, onStuck) => this.#monitor(slot, streamProbeMs, onStuck);
-
-  /** Like `#monitor`, but with more evidence, since a write that is given up fails instead of moving. */
-  #monitorWrite(slot: BalancerEndpoint, isQuick: () => boolean, giveUp: () => void): () => void {
-    const [sentMs, sentTerm = Infinity] = [performance.now(), this.#term];
-    const onStuck = (cause: 'member' | 'token'): void => {
-      if (cause === 'token') giveUp();
-      else if (isQuick()) stop = this.#monitor(slot, leaderPollMs, giveUp, onCheck);
-    };
-    const onCheck = (): void => {
-      if (!isQuick()) return;
-      this.#balancer.detectOtherHangs(slot, this.#token);
-      // A follower does not report a write that it has forwarded to a failed leader until its own timeout of 7 s.
-      if (slot.probe.term <= sentTerm || performance.now() - sentMs < lostWriteMs) return;
-      this.#term = slot.probe.term;
-      giveUp();
-    };
-    let stop = this.#monitor(slot, callProbeMs, onStuck, onCheck);
-    return () => stop();
-  }
+  readonly monitor: CallLayer['monitor'] = (slot, onStuck) => this.#monitor(slot, streamProbeMs, onStuck, 'one');
 
   /**
    * Probes a member at intervals, until it turns out not to serve this client or the returned function is called.
-   * @param onCheck  called as each probe begins
+   * @param members  `all` also probes the other members
    */
   #monitor(
     slot: BalancerEndpoint,
     everyMs: number,
     onStuck: (cause: 'member' | 'token') => void,
-    onCheck?: () => void,
+    members: 'one' | 'all',
   ): () => void {
     let unverifiedToken = this.#canLogin ? this.#token : undefined;
     let isStopped = false;
@@ -374,8 +374,11 @@ export class FailoverConnection implements CallLayer {
       return isHeld === true ? 'token' : undefined;
     };
     const check = async (): Promise<void> => {
+      // A member that has just served another call or probe needs no probe yet.
+      const dueInMs = members === 'all' || unverifiedToken ? 0 : slot.probe.servedMs + everyMs - performance.now();
+      if (dueInMs > 0) return void (timer = clientClock.after(dueInMs, () => void check()));
       const finding = findCause();
-      onCheck?.();
+      if (members === 'all') this.#balancer.detectOtherHangs(slot, this.#token);
       const cause = await finding;
       if (isStopped || this.#closed) return;
       if (cause === undefined) timer = clientClock.after(everyMs, () => void check());

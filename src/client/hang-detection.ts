@@ -3,11 +3,11 @@
  * disk, or a member that is cut off from its leader.
  */
 import { Maintenance, type MethodDef, Cluster, KV } from '../api/gen/methods.ts';
-import { Code, RpcError } from '../api/status.ts';
+import { Code, errors, RpcError } from '../api/status.ts';
 import type { MessageInit } from '../api/proto-io.ts';
 import type { Channel } from '../wire/channel.ts';
 import { decideRecovery } from './retry.ts';
-import { responseTerm } from './revision.ts';
+import { clientClock } from './timers.ts';
 
 /** How long a member has to serve a probe before it is compared with the others, ms. */
 const serveTimeoutMs = 1500;
@@ -17,6 +17,8 @@ const servedValidMs = 250;
 const busyLinkBytes = 4096;
 /** How long the member has to respond to a liveness probe, ms. */
 const probeTimeoutMs = 3000;
+/** The step in which the timeout of a probe is counted, ms. */
+const stepMs = 250;
 
 /**
  * Every gRPC server responds to this call immediately, if only with Unimplemented. Request and response are treated as
@@ -36,15 +38,13 @@ export function probeEndpointLiveness(slot: { readonly channel: Channel }): Prom
   let alive = pendingProbes.get(slot);
   if (alive === undefined) {
     const { bytesRead } = slot.channel;
-    alive = slot.channel
-      .unary(livenessProbeMethod, {}, { timeoutMs: probeTimeoutMs })
+    alive = withSteppedTimeout(probeTimeoutMs, (signal) => slot.channel.unary(livenessProbeMethod, {}, { signal }))
       // Only a timeout can mean a hang: an error response proves that the member is alive, and a lost connection fails
       // the waiting calls anyway. Other incoming data also counts as a response, since on a slow link the probe's
       // response may be queued behind a large message.
       .then(
         () => true,
-        (error: unknown) =>
-          !(error instanceof RpcError) || error.code !== Code.DeadlineExceeded || slot.channel.bytesRead !== bytesRead,
+        (error: unknown) => !isTimeout(error) || slot.channel.bytesRead !== bytesRead,
       )
       .finally(() => pendingProbes.delete(slot));
     pendingProbes.set(slot, alive);
@@ -56,22 +56,25 @@ type ProbeResult = 'served' | 'unavailable' | 'silent';
 
 /** Probes one member. All calls and streams that wait for it share each probe. */
 export class MemberProbe {
-  /** The raft term of the latest probe that the member served. */
-  term = 0;
+  /** When the member was last known to serve, on the monotonic clock. */
+  servedMs = -Infinity;
   readonly #channel: Channel;
   readonly #pending = new Map<string, Promise<ProbeResult>>();
-  #servedMs = -Infinity;
 
   constructor(channel: Channel) {
     this.#channel = channel;
   }
 
+  markServed(atMs: number): void {
+    this.servedMs = Math.max(this.servedMs, atMs);
+  }
+
   /** Whether the member can serve a linearizable read, for which it needs a leader and a working disk. */
   async serves(token: string | undefined): Promise<boolean> {
-    if (performance.now() - this.#servedMs < servedValidMs) return true;
+    if (performance.now() - this.servedMs < servedValidMs) return true;
     const metadata = { hasleader: 'true', ...(token ? { token } : {}) };
     if ((await this.#send(Cluster.memberList, { linearizable: true }, metadata)) !== 'served') return false;
-    this.#servedMs = performance.now();
+    this.markServed(performance.now());
     return true;
   }
 
@@ -97,23 +100,40 @@ export class MemberProbe {
   ): Promise<ProbeResult> {
     const id = `${method.name} ${metadata['token']}`;
     const bytesBefore = this.#channel.bytesRead ?? 0;
-    const beganMs = performance.now();
     const classify = (error: unknown): ProbeResult => {
       if ((this.#channel.bytesRead ?? 0) - bytesBefore > busyLinkBytes) return 'served';
-      // Judge by the time, since etcd reports a token that it held until the deadline as invalid.
-      if (performance.now() - beganMs > 0.9 * serveTimeoutMs) return 'silent';
+      if (isTimeout(error)) return 'silent';
       return decideRecovery(error, 'read') === 'retry' ? 'unavailable' : 'served';
     };
     const result =
       this.#pending.get(id) ??
-      this.#channel
-        .unary(method, request, { metadata, timeoutMs: serveTimeoutMs })
-        .then((response): ProbeResult => {
-          this.term = responseTerm(response) ?? this.term;
-          return 'served';
-        }, classify)
+      withSteppedTimeout(serveTimeoutMs, (signal) => this.#channel.unary(method, request, { metadata, signal }))
+        .then((): ProbeResult => 'served', classify)
         .finally(() => this.#pending.delete(id));
     this.#pending.set(id, result);
     return result;
+  }
+}
+
+const isTimeout = (error: unknown): boolean => error instanceof RpcError && error.code === Code.DeadlineExceeded;
+
+/**
+ * Cancels a call after `timeoutMs`, counted in steps. A blocked event loop uses up only one step, whereas a deadline
+ * would pass before the response could be read.
+ */
+async function withSteppedTimeout<T>(timeoutMs: number, call: (signal: AbortSignal) => Promise<T>): Promise<T> {
+  const expired = new AbortController();
+  let leftMs = timeoutMs;
+  const step = (): void => {
+    if ((leftMs -= stepMs) > 0) timer = clientClock.after(stepMs, step);
+    else expired.abort();
+  };
+  let timer = clientClock.after(stepMs, step);
+  try {
+    return await call(expired.signal);
+  } catch (error) {
+    throw expired.signal.aborted ? new RpcError(errors.contextDeadlineExceeded) : error;
+  } finally {
+    timer.cancel();
   }
 }

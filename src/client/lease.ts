@@ -4,6 +4,7 @@ import type { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '../api/gen/e
 import { Code, errors, RpcError, type Status } from '../api/status.ts';
 import type { Timer } from '../base/clock.ts';
 import type { CallOptions, ClientStream } from '../wire/channel.ts';
+import { isRefusedStream } from '../wire/reset-status.ts';
 import type { BalancerEndpoint } from './balancer.ts';
 import { EtcdError, LeaseExpiredError, unreachableError } from './errors.ts';
 import type { CallLayer } from './layers/layer.ts';
@@ -152,7 +153,7 @@ export class LeaseKeeper {
         )
           throw failure;
         const { reachTimeoutMs = Infinity, endpoints } = this.#connection;
-        if (isTransient && performance.now() - began >= reachTimeoutMs)
+        if (isTransient && !isRefusedStream(error.status) && performance.now() - began >= reachTimeoutMs)
           throw unreachableError(endpoints, reachTimeoutMs, error.status);
         if (isTransient && slot !== undefined) this.#connection.streamFailed(slot);
         await sleepOrCancel(renewOnceRetryMs, options.signal);

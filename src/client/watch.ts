@@ -9,6 +9,7 @@ import type { MessageInit } from '../api/proto-io.ts';
 import { Queue } from '../base/queue.ts';
 import { Code, errors, RpcError, type Status } from '../api/status.ts';
 import type { CallOptions, ClientStream } from '../wire/channel.ts';
+import { isRefusedStream } from '../wire/reset-status.ts';
 import type { BalancerEndpoint } from './balancer.ts';
 import {
   EtcdError,
@@ -72,6 +73,9 @@ const requireLeader: CallOptions = { metadata: { hasleader: 'true' } };
 export function isStaleTokenCancelReason(cancelReason: string): boolean {
   return isStaleToken(parseWatchCancelReason(cancelReason));
 }
+
+const requestedRevision = ({ nextRevision, overlap }: Watcher): number =>
+  overlap && nextRevision > 1 ? nextRevision - 1 : nextRevision;
 
 /** What is known about the member of one stream, and about the progress requests sent to it. */
 interface StreamProgress {
@@ -333,12 +337,10 @@ export class WatchClient {
   #sendCreateRequest(watcher: Watcher): void {
     this.#creating.push(watcher);
     watcher.origin = { requestsBefore: this.#progress?.requests.sent ?? 0, confirmedAt: Infinity };
-    const { nextRevision, overlap } = watcher;
-    const startRevision = overlap && nextRevision > 1 ? nextRevision - 1 : nextRevision;
     // Without progress notifications, a watch on idle keys would resume from its original start revision, and fail if
     // that has been compacted.
     const more = { fragment: this.#connection.wantsFragments, ...watcher.request, progressNotify: true };
-    this.#stream?.send({ createRequest: { ...more, startRevision, watchId: 0 } });
+    this.#stream?.send({ createRequest: { ...more, startRevision: requestedRevision(watcher), watchId: 0 } });
   }
 
   async #open(): Promise<void> {
@@ -467,6 +469,8 @@ export class WatchClient {
       this.#dropUnused();
       return;
     }
+    // etcd's proxy confirms a shared watch with the requested revision, which the store may not have reached.
+    const isEcho = responseRevision(m) === requestedRevision(watcher);
     // For a watch without a start revision, record a concrete revision as soon as one is known, so that a reconnect
     // misses no event.
     if (watcher.nextRevision === 0) {
@@ -486,7 +490,7 @@ export class WatchClient {
     this.#byId.set(m.watchId, watcher);
     if (this.#nextCheck !== undefined && isContinuityInDoubt(watcher.seen, m.header ?? watcher.seen))
       this.#scheduleCheck(0);
-    watcher.observe(m.header);
+    watcher.observe(isEcho ? { ...m.header, revision: 0 } : m.header);
     watcher.confirm(m);
   }
 
@@ -548,7 +552,8 @@ export class WatchClient {
         w.end(error);
       }
     }
-    if (status.code === Code.Unavailable && !leaderless) this.#failUnconnectedWatches(status);
+    if (status.code === Code.Unavailable && !leaderless && !isRefusedStream(status))
+      this.#failUnconnectedWatches(status);
     if (this.#watchers.size === 0 || this.#abort.signal.aborted) return;
     reportRetry('watch', error);
     this.#connection.streamFailed(slot);

@@ -508,27 +508,40 @@ describe('FailoverConnection with a stalled or leaderless member', () => {
     expect(calls()).toEqual(['a Range', 'c Range']);
   });
 
-  it('fails a write within 5 s, without retrying it', async () => {
-    answers = [never, silentProbe(), {}, {}, silentProbe(4100)];
-    const writing = failure(put());
+  it('keeps waiting for a write at a hung member, and sends later ones elsewhere', async () => {
+    answers = [at(15_000, { late: true }), silentProbe(), {}, {}, silentProbe(4100)];
+    const writing = put();
     await vi.advanceTimersByTimeAsync(4500);
-    expect(await writing).toMatchObject({ reason: 'timeout', unsent: false });
-    expect(calls()).toEqual(['a Put']);
+    answers = [errors.noLeader];
+    for (let i = 0; i < 2; i++) await put();
+    await vi.advanceTimersByTimeAsync(11_000);
+    expect(await writing).toEqual({ late: true });
+    expect(calls()).toEqual(['a Put', 'b Put', 'b Put']);
   });
 
-  it.each([
-    [3, 'timeout'],
-    [2, 'applied'],
-  ])('aborts a slow write from term 2 only if the term has changed (now term %i)', async (raftTerm, outcome) => {
-    answers = [{ header: { raftTerm: 2 } }, at(6000, {}), { header: { raftTerm } }];
+  it('keeps waiting for a slow write after the term has changed', async () => {
+    answers = [{ header: { raftTerm: 2 } }, at(6000, { late: true }), { header: { raftTerm: 3 } }];
     await read();
-    const writing = put().then(
-      () => 'applied',
-      (error: EtcdError) => error.reason,
-    );
+    const writing = put();
     await vi.advanceTimersByTimeAsync(6000);
-    expect(await writing).toBe(outcome);
-    expect(calls()).toEqual(['a Range', 'b Put']);
+    expect(await writing).toEqual({ late: true });
+  });
+
+  it('repeats a write that a stalled member has refused', async () => {
+    answers = [{ code: Code.Unavailable, message: 'there is no connection available' }];
+    await put();
+    expect(calls()).toEqual(['a Put', 'b Put']);
+  });
+
+  it("probes a stream's member only while it serves no calls", async () => {
+    const { slot } = await connection.stream(Watch.watch);
+    const stop = connection.monitor(slot, () => undefined);
+    for (let i = 0; i < 10; i++) await Promise.all([read(), read(), vi.advanceTimersByTimeAsync(1000)]);
+    expect(methods()).not.toContain('a MemberList');
+    asked = [];
+    await vi.advanceTimersByTimeAsync(60_000);
+    expect(methods()).toEqual(Array(20).fill('a MemberList'));
+    stop();
   });
 
   it('keeps waiting for a write if the member answers the second probe', async () => {

@@ -63,6 +63,12 @@ it('a watch without a start revision resumes after its creation revision on reco
   expect(startOf()).toBe(42);
 });
 
+it("a confirmation that echoes a future start revision, as etcd's proxy sends, is no position of the store", async () => {
+  const watcher = await watch(50);
+  created(50);
+  expect(watcher.seen.revision).toBe(0);
+});
+
 it('a watch fails over when a learner rejects it, and ends if there is no other endpoint', async () => {
   script.endpoints = ['learner', 'voter'];
   const watcher = await watch(5);
