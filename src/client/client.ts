@@ -284,7 +284,7 @@ export class Client {
   /**
    * Atomically replaces a value with the result of `change`, which receives undefined if the key does not exist. If
    * another client writes the key in between, `change` runs again with the new value, so it should have no side
-   * effects. The key keeps its lease.
+   * effects. The key keeps its lease. `timeoutMs` covers all attempts, but not the time spent in `change`.
    *
    *   const count = await client.update('visits', (old = '0') => String(Number(old) + 1));
    *
@@ -348,10 +348,13 @@ export class Client {
     options: CallOptions,
     modify: (old: KeyValue | undefined) => Promise<{ readonly result: T; readonly write?: MessageInit<RequestOp> }>,
   ): Promise<T> {
-    const left = withSharedTimeout(options);
+    let left = withSharedTimeout(options);
     for (let attempt = 0; ; attempt++) {
       const old = await this.getOne(key, left());
+      // The timeout pauses while the caller's function runs.
+      const remaining = left();
       const { result, write } = await modify(old);
+      left = withSharedTimeout(remaining);
       const isUnchanged = compare.modRevision(key, '=', old?.modRevision ?? 0);
       if (write === undefined || (await this.txn().if(isUnchanged).then(write).commit(left())).succeeded) return result;
       await sleep(clientClock, Math.random() * Math.min(conflictPauseMsMax, 2 ** attempt));

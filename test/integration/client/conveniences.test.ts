@@ -171,3 +171,8 @@ it('an idle watch resumes after a compaction, and hides its internal progress no
   await client.put('quiet', '1');
   expect((await watcher[Symbol.asyncIterator]().next()).value?.events).toHaveLength(1);
 });
+
+it('the timeout of update leaves out the time that its function takes', async () => {
+  const change = (): Promise<string> => new Promise((resolve) => setTimeout(resolve, 1100, 'new'));
+  expect(await client.update('slow', change, { timeoutMs: 1000 })).toBe('new');
+});
