@@ -1,11 +1,12 @@
-// `library-caller.mjs CLIENT ENDPOINT`, a child process of library-gets.mjs. For each message from its parent, sends gets
+// `library-caller.mjs CLIENT ENDPOINT CHECKOUT`, a child process of library-gets.mjs. For each message, sends gets
 // from 100 callers through one client for that many ms, and responds with the calls, the time and its CPU time.
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
-import { connect } from '../../dist/client.js';
+import { pathToFileURL } from 'node:url';
 import { top } from './members.mjs';
 
-const [name, endpoint] = process.argv.slice(2);
+const [name, endpoint, checkout] = process.argv.slice(2);
+const { connect } = await import(pathToFileURL(join(checkout, 'dist/client.js')));
 
 function createGet() {
   if (name === 'etcd3') {

@@ -9,8 +9,8 @@ const turnMs = 200;
 /** V8 needs about this many calls to optimize grpc-js. */
 const warmUpCalls = 15_000;
 
-function startCaller(name, endpoint) {
-  const child = fork(join(top, 'test/bench/library-caller.mjs'), [name, endpoint], { execPath: node });
+export function startCaller(name, endpoint, checkout = top) {
+  const child = fork(join(top, 'test/bench/library-caller.mjs'), [name, endpoint, checkout], { execPath: node });
   const exited = new AbortController();
   child.on('exit', () => exited.abort());
   const takeTurn = async () => {
@@ -21,8 +21,7 @@ function startCaller(name, endpoint) {
   return { name, child, takeTurn, turns: [] };
 }
 
-export async function libraryGets({ endpoints }, { seconds = 3 }) {
-  const callers = ['etcd3', 'bare', 'grpc-js', 'builtin'].map((name) => startCaller(name, endpoints));
+export async function measureCallers(callers, seconds) {
   try {
     for (const { takeTurn } of callers) for (let calls = 0; calls < warmUpCalls;) calls += (await takeTurn()).calls;
     for (let ms = 0; ms < 1000 * seconds; ms += turnMs)
@@ -30,11 +29,17 @@ export async function libraryGets({ endpoints }, { seconds = 3 }) {
   } finally {
     for (const { child } of callers) child.kill();
   }
-  const metrics = {};
-  for (const { name, turns } of callers) {
+  return callers.map(({ name, turns }) => {
     const sum = (field) => turns.reduce((total, turn) => total + turn[field], 0);
-    const rate = (1000 * sum('calls')) / sum('ms');
-    Object.assign(metrics, { [`${name} rate`]: rate, [`${name} cpuUs`]: sum('cpuUs') / sum('calls') });
+    return { name, rate: (1000 * sum('calls')) / sum('ms'), cpuUs: sum('cpuUs') / sum('calls') };
+  });
+}
+
+export async function libraryGets({ endpoints }, { seconds = 3 }) {
+  const callers = ['etcd3', 'bare', 'grpc-js', 'builtin'].map((name) => startCaller(name, endpoints));
+  const metrics = {};
+  for (const { name, rate, cpuUs } of await measureCallers(callers, seconds)) {
+    Object.assign(metrics, { [`${name} rate`]: rate, [`${name} cpuUs`]: cpuUs });
     if (name !== 'etcd3') metrics[`${name} / etcd3`] = rate / metrics['etcd3 rate'];
   }
   return metrics;
