@@ -1,4 +1,6 @@
 /** Retry helpers for operations that must keep waiting during a cluster outage instead of failing. */
+import { Code, type RpcError } from '../api/status.ts';
+import type { CallOptions } from '../wire/channel.ts';
 import { clientClock } from './timers.ts';
 import { sleep } from '../base/sleep.ts';
 import { decideRecovery, mayWriteHaveApplied, retryBackoffMs } from './retry.ts';
@@ -6,6 +8,8 @@ import { reportRetry } from './diagnostics.ts';
 
 /** Pause between attempts during an outage, ms. */
 const retryMs = 500;
+/** How long to try to learn the outcome of a write, ms: long enough for a failover. */
+const readBackMs = 5000;
 
 /** Whether a step of a recipe failed for a reason that may pass, such as an unreachable or overloaded cluster. */
 export const isClusterOutageError = (error: unknown): boolean => decideRecovery(error, 'task') === 'retry';
@@ -41,5 +45,28 @@ export async function retryDuringOutage<T>(
       await pauseBeforeRetry(operation, error, signal, pauseMs);
     }
     signal?.throwIfAborted();
+  }
+}
+
+/**
+ * Returns the result of a write. If its response is lost, `recover` may find the result out, within the write's timeout.
+ * @param recover  returns undefined or false if the outcome is still unknown
+ * @throws the write's error
+ */
+export async function recoverLostResponse<T, R>(
+  write: Promise<T>,
+  { timeoutMs, signal, metadata }: CallOptions,
+  recover: (options: CallOptions) => Promise<R | false | undefined>,
+): Promise<T | R> {
+  const deadline = performance.now() + (timeoutMs ?? Infinity);
+  try {
+    return await write;
+  } catch (error) {
+    if (!mayWriteHaveApplied(error) || (error as RpcError).code === Code.DeadlineExceeded || signal?.aborted)
+      throw error;
+    const options = { timeoutMs: Math.min(readBackMs, deadline - performance.now()), signal, metadata };
+    const result = await recover(options).catch(() => undefined);
+    if (result === undefined || result === false) throw error;
+    return result;
   }
 }

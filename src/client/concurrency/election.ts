@@ -12,14 +12,14 @@ import { compare, op } from '../txn.ts';
 import { LeaseExpiredError } from '../errors.ts';
 import { LockKeyMonitor } from './lock-key-monitor.ts';
 import { callOptionSchema, validateOptions, waitOptionSchema } from '../known-options.ts';
-import { withLateWriteCleanup } from './late-writes.ts';
+import { recoverLostResponse } from '../outage.ts';
+import { joinLockQueueReliably } from './late-writes.ts';
 import { interruptibleGenerator } from '../interruptible-generator.ts';
 import { releaseLocalLock, setLocalLockKey, releaseLocalLockAfterDelete, acquireLocalLock } from './local-lock.ts';
 import { checkSession, type Session, type WaitOptions } from './session.ts';
 import { combineAbortSignals } from '../signals.ts';
 import {
   deleteWaiterKey,
-  joinLockQueue,
   lockWaiterKey,
   isRetryableDeleteError,
   waiterKeyDeleteTimeoutMs,
@@ -87,11 +87,9 @@ export class Election {
 
   async #run(key: Uint8Array, wanted: Uint8Array, signal: AbortSignal): Promise<void> {
     const client = this.#session.client;
-    const { response, revision } = await withLateWriteCleanup(
-      this.#session,
-      key,
-      joinLockQueue(this.#session, this.#prefix, key, wanted, { signal }),
-    ).catch(async (error: unknown) => {
+    const { response, revision } = await joinLockQueueReliably(this.#session, this.#prefix, key, wanted, {
+      signal,
+    }).catch(async (error: unknown) => {
       if (this.#key === undefined)
         await releaseLocalLockAfterDelete(this.#session, key, this, (call) =>
           deleteWaiterKey(client, key, undefined, call),
@@ -113,7 +111,9 @@ export class Election {
         { signal },
       );
     } catch (error) {
-      await this.resign({ timeoutMs: waiterKeyDeleteTimeoutMs }).catch(() => this.#forget(key));
+      // After a `resign`, a newer campaign may have begun.
+      if (this.#revision === revision)
+        await this.resign({ timeoutMs: waiterKeyDeleteTimeoutMs }).catch(() => this.#forget(key));
       signal.throwIfAborted();
       throw error;
     }
@@ -126,11 +126,15 @@ export class Election {
     validateOptions(options, callOptionSchema, 'proclaim');
     const key = this.#key;
     if (key === undefined) throw new Error('election: not leader');
-    const response = await this.#session.client
+    const write = this.#session.client
       .txn()
       .if(compare.createRevision(key, '=', this.#revision))
       .then(op.put(key, value, { lease: this.#session.lease }))
       .commit(options);
+    const response = await recoverLostResponse(write, options, async (call) => {
+      const kv = await this.#session.client.getOne(key, call);
+      return kv?.createRevision === this.#revision && equalBytes(kv.value, toBytes(value)) && { succeeded: true };
+    });
     if (!response.succeeded) {
       this.#key = undefined;
       throw new Error('election: not leader');
@@ -146,12 +150,7 @@ export class Election {
     const key = this.#key;
     if (key === undefined) return;
     const revision = this.#revision;
-    const remove = (call: CallOptions): Promise<unknown> =>
-      this.#session.client
-        .txn()
-        .if(compare.createRevision(key, '=', revision))
-        .then(op.delete(key))
-        .commit(call);
+    const remove = (call: CallOptions): Promise<unknown> => deleteWaiterKey(this.#session.client, key, revision, call);
     // Detects whether `campaign` was called again during the deletion. The new campaign's state must not be cleared.
     const isSame = (): boolean => this.#revision === revision;
     try {

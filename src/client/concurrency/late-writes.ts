@@ -6,11 +6,11 @@
 import { compare, op } from '../txn.ts';
 import { mayWriteHaveApplied } from '../retry.ts';
 import { releaseLocalLock, acquireLocalLockForCleanup } from './local-lock.ts';
-import type { Session } from './session.ts';
+import type { Session, WaitOptions } from './session.ts';
 import { combineAbortSignals } from '../signals.ts';
-import { deleteAbandonedKey } from './wait-queue.ts';
+import { deleteAbandonedKey, joinLockQueue } from './wait-queue.ts';
 import { followKey } from '../range-follower.ts';
-import { retryDuringOutage } from '../outage.ts';
+import { recoverLostResponse, retryDuringOutage } from '../outage.ts';
 
 /** How long to watch for a late write, ms. TCP retransmits unacknowledged data for about this long. */
 const lateMsMax = 15 * 60_000;
@@ -29,6 +29,23 @@ export async function withLateWriteCleanup<T>(session: Session, key: Uint8Array,
     if (mayWriteHaveApplied(error)) void deleteIfWrittenLate(session, key);
     throw error;
   }
+}
+
+/** Like `joinLockQueue`, but keeps a key whose response was lost, and cleans up one that is written late. */
+export function joinLockQueueReliably(
+  session: Session,
+  prefix: Uint8Array,
+  key: Uint8Array,
+  value: Uint8Array,
+  options: WaitOptions,
+): ReturnType<typeof joinLockQueue> {
+  const join = (): ReturnType<typeof joinLockQueue> => joinLockQueue(session, prefix, key, value, options);
+  const joined = recoverLostResponse(
+    join(),
+    options,
+    async (call) => (await session.client.getOne(key, call)) && join(),
+  );
+  return withLateWriteCleanup(session, key, joined);
 }
 
 async function deleteIfWrittenLate(session: Session, key: Uint8Array): Promise<void> {

@@ -33,8 +33,8 @@ export function isLocalLockTaken(session: Session, key: Uint8Array, owner: objec
 }
 
 /**
- * Like `isLocalLockTaken`, but checks in the store whether the owner's key still exists: another program or
- * another Mutex may have deleted it.
+ * Like `isLocalLockTaken`, but checks in the store whether the owner's key still exists: another program
+ * may have deleted it.
  * @throws EtcdError
  */
 export async function verifyLocalLockTaken(
@@ -115,7 +115,7 @@ export function releaseLocalLock(session: Session, key: Uint8Array, owner: objec
 
 /**
  * Calls `remove` to delete the lock's key, then releases the in-process lock. The order matters because the next owner
- * uses the same key.
+ * uses the same key. Does nothing if that owner has already taken over.
  * @returns false if no member has responded yet; the deletion then continues in the background
  */
 export function releaseLocalLockAfterDelete(
@@ -124,10 +124,11 @@ export function releaseLocalLockAfterDelete(
   owner: object,
   remove: (options: CallOptions) => Promise<unknown>,
 ): Promise<boolean> {
+  if (isLocalLockTaken(session, key, owner)) return Promise.resolve(true);
   const all = sessionLocalLocks(session);
-  const turn = all.get(localLockName(key));
+  const waiting = all.get(localLockName(key))?.waiting ?? new Set();
   const leaving = {};
-  if (turn?.owner === owner) all.set(localLockName(key), { owner: leaving, held: undefined, waiting: turn.waiting });
+  all.set(localLockName(key), { owner: leaving, held: undefined, waiting });
   return awaitKeyDeletionBriefly(
     deleteAbandonedKey(session, remove).then(() => releaseLocalLock(session, key, leaving)),
   );

@@ -12,7 +12,7 @@ import { compare } from '../txn.ts';
 import { LeaseExpiredError } from '../errors.ts';
 import { LockKeyMonitor } from './lock-key-monitor.ts';
 import { callOptionSchema, validateOptions, waitOptionSchema } from '../known-options.ts';
-import { withLateWriteCleanup } from './late-writes.ts';
+import { joinLockQueueReliably } from './late-writes.ts';
 import {
   releaseLocalLock,
   setLocalLockKey,
@@ -25,7 +25,6 @@ import { checkSession, type Session, type WaitOptions } from './session.ts';
 import { combineAbortSignals } from '../signals.ts';
 import {
   deleteWaiterKey,
-  joinLockQueue,
   lockWaiterKey,
   findPrecedingWaiter,
   isRetryableDeleteError,
@@ -58,10 +57,10 @@ export class Mutex {
   protected holders = 1;
   #held: LockKeyMonitor | undefined;
   /**
-   * Set while the latest `lock` or `tryLock` has not succeeded. `unlock` then checks that it does not delete the key
-   * while another Mutex of this session uses it.
+   * Whether this object has given up its key, so that a key of that name belongs to another. A new object has not: its
+   * session may continue the lease of an earlier process.
    */
-  #refused = false;
+  #hasLeft = false;
 
   constructor(session: Session, name: Bytes) {
     checkSession(session, 'a Mutex');
@@ -92,7 +91,6 @@ export class Mutex {
     validateOptions(options, waitOptionSchema, 'lock');
     options.signal?.throwIfAborted();
     const { signal, release } = combineAbortSignals(options.signal, this.#session.lost);
-    this.#refused = true;
     try {
       signal.throwIfAborted();
       await acquireLocalLock(this.#session, this.key, this, signal);
@@ -123,10 +121,7 @@ export class Mutex {
   async tryLock(options: WaitOptions = {}): Promise<boolean> {
     validateOptions(options, waitOptionSchema, 'tryLock');
     options.signal?.throwIfAborted();
-    if (await verifyLocalLockTaken(this.#session, this.key, this, options)) {
-      this.#refused = true;
-      return false;
-    }
+    if (await verifyLocalLockTaken(this.#session, this.key, this, options)) return false;
     await acquireLocalLock(this.#session, this.key, this, options.signal ?? this.#session.lost);
     try {
       const { revision, owner } = await this.#enqueue(options);
@@ -161,18 +156,25 @@ export class Mutex {
    */
   async unlock(options: CallOptions = {}): Promise<void> {
     validateOptions(options, callOptionSchema, 'unlock');
-    if (this.#refused && isLocalLockTaken(this.#session, this.key, this)) return;
-    const remove = (): Promise<unknown> =>
-      deleteWaiterKey(this.#session.client, this.key, this.#held?.revision, options);
+    const held = this.#held;
+    if (isLocalLockTaken(this.#session, this.key, this) || (held === undefined && this.#hasLeft))
+      return this.#forget(0);
+    this.#hasLeft = true;
+    // No other object may write the key while its revision is being read.
+    if (held === undefined) await acquireLocalLock(this.#session, this.key, this, this.#session.lost);
+    const remove = (): Promise<unknown> => deleteWaiterKey(this.#session.client, this.key, held?.revision, options);
     try {
-      await (this.#held?.giveUp(remove) ?? remove());
+      await (held?.giveUp(remove) ?? remove());
     } catch (error) {
-      if (!isRetryableDeleteError(error)) throw error;
-      this.#held?.end();
+      const isRetryable = isRetryableDeleteError(error);
+      if (this.#held !== held || (held !== undefined && !isRetryable)) throw error;
+      held?.end();
       this.#held = undefined;
-      if (await this.#leave()) return;
+      if ((await this.#leave(held?.revision)) && isRetryable) return;
       throw error;
     }
+    // A concurrent `unlock` may have finished first, and `lock` may have been called again.
+    if (this.#held !== held) return;
     this.#held = undefined;
     releaseLocalLock(this.#session, this.key, this);
   }
@@ -181,18 +183,16 @@ export class Mutex {
     return { signal, waiterKeyPattern: waiterSuffixPattern, holders: this.holders };
   }
 
-  #enqueue(options: WaitOptions): ReturnType<typeof joinLockQueue> {
-    return withLateWriteCleanup(
-      this.#session,
-      this.key,
-      joinLockQueue(this.#session, this.#prefix, this.key, new Uint8Array(0), options),
-    );
+  #enqueue(options: WaitOptions): ReturnType<typeof joinLockQueueReliably> {
+    this.#hasLeft = false;
+    return joinLockQueueReliably(this.#session, this.#prefix, this.key, new Uint8Array(0), options);
   }
 
   /** Deletes the key, and passes the local lock to the next owner with this session. */
-  #leave(): Promise<boolean> {
+  #leave(revision?: number): Promise<boolean> {
+    this.#hasLeft = true;
     return releaseLocalLockAfterDelete(this.#session, this.key, this, (options) =>
-      deleteWaiterKey(this.#session.client, this.key, undefined, options),
+      deleteWaiterKey(this.#session.client, this.key, revision, options),
     );
   }
 
@@ -209,7 +209,6 @@ export class Mutex {
 
   #own(revision: number): void {
     if (this.#held?.revision !== revision) this.#held = new LockKeyMonitor(this.#session, this.key, revision);
-    this.#refused = false;
     setLocalLockKey(this.#session, this.key, this.#held);
   }
 }

@@ -4,6 +4,7 @@ import { checkClient, type Client } from '../client.ts';
 import { checkTtl } from '../arguments.ts';
 import { EtcdError, LeaseExpiredError } from '../errors.ts';
 import { callOptionSchema, validateOptions, type OptionSchema } from '../known-options.ts';
+import { recoverLostResponse } from '../outage.ts';
 import type { KeptLease } from '../lease.ts';
 
 /** Default TTL of a session, as in etcd's clients. */
@@ -57,11 +58,15 @@ export class Session {
     const ttlSeconds = options.ttlSeconds ?? sessionTtlSeconds;
     checkTtl(ttlSeconds);
     if (options.lease !== undefined) return new Session(client, options.lease, ttlSeconds);
-    const began = performance.now();
-    const granted = await client.grantLease(ttlSeconds, undefined, { timeoutMs, signal, metadata });
-    // The TTL started running before the response arrived.
-    const left = granted.TTL - (performance.now() - began) / 1000;
-    return new Session(client, granted.ID, Math.max(1, left));
+    const grant = async (call: CallOptions): Promise<Session> => {
+      const began = performance.now();
+      const granted = await client.grantLease(ttlSeconds, undefined, call);
+      // The TTL started running before the response arrived.
+      const left = granted.TTL - (performance.now() - began) / 1000;
+      return new Session(client, granted.ID, Math.max(1, left));
+    };
+    // A lease whose id never arrived has no keys, and expires.
+    return recoverLostResponse(grant({ timeoutMs, signal, metadata }), options, grant);
   }
 
   /**
@@ -93,8 +98,10 @@ export class Session {
     this.#closed = true;
     this.orphan();
     if (this.client.connection.closed) return;
+    const isRevoked = async (call: CallOptions): Promise<boolean> =>
+      (await this.client.leaseTimeToLive(this.lease, call)).TTL < 0;
     try {
-      await this.client.revokeLease(this.lease, options);
+      await recoverLostResponse(this.client.revokeLease(this.lease, options), options, isRevoked);
     } catch (error) {
       // The lease had already expired, which is the wanted result.
       if (!over || !(error instanceof EtcdError) || error.reason !== 'leaseNotFound') throw error;

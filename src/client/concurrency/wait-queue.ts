@@ -191,8 +191,11 @@ export function waitForEarlierWaiters(
   return waitForState(client, { operation: 'lock', signal: options.signal, retries: 'outages' }, async () => {
     const { blockers, header } = await findPrecedingWaiter(client, prefix, revision, options);
     await inspect?.(blockers);
-    if (blockers.length === 0) return { result: undefined };
-    return { header, rereadOn: blockers.map(({ key }) => ({ key: copyBytes(key), only: 'delete' })) };
+    if (blockers[0] === undefined) return { result: undefined };
+    // One watch for each blocker would make the cost of a release grow with the square of the holders.
+    const range =
+      blockers.length > 1 ? { key: prefix, rangeEnd: prefixEnd(prefix) } : { key: copyBytes(blockers[0].key) };
+    return { header, rereadOn: [{ ...range, only: 'delete' }] };
   });
 }
 

@@ -5,7 +5,9 @@ import { toBytes, type Bytes } from '../arguments.ts';
 import { checkClient, type Client } from '../client.ts';
 import { callOptionSchema, validateOptions, waitOptionSchema } from '../known-options.ts';
 import type { Session, WaitOptions } from '../concurrency/session.ts';
-import { createKeyIfAbsent } from './keys.ts';
+import { deleteWaiterKey } from '../concurrency/wait-queue.ts';
+import { confirmDeletion, createKeyIfAbsent, uniqueValue } from './keys.ts';
+import { mayWriteHaveApplied } from '../retry.ts';
 import { waitForState } from '../range-follower.ts';
 
 /**
@@ -18,6 +20,8 @@ import { waitForState } from '../range-follower.ts';
 export class Barrier {
   readonly #client: Client;
   readonly #key: Uint8Array;
+  /** The create revision of this object's latest hold. */
+  #revision: number | undefined;
 
   constructor(client: Client, name: Bytes) {
     checkClient(client, 'a Barrier');
@@ -31,17 +35,27 @@ export class Barrier {
    */
   async hold(options: CallOptions & { readonly session?: Session | undefined } = {}): Promise<void> {
     validateOptions(options, { ...callOptionSchema, session: true }, 'hold');
-    const revision = await createKeyIfAbsent(this.#client, this.#key, '', {
+    const revision = await createKeyIfAbsent(this.#client, this.#key, uniqueValue(), {
       ...options,
       lease: options.session?.lease,
+    }).catch((error: unknown) => {
+      // `release` must be able to remove a hold whose revision never arrived.
+      if (mayWriteHaveApplied(error)) this.#revision = undefined;
+      throw error;
     });
     if (revision === undefined) throw new ErrorWithReason('barrier: held already', { reason: 'barrierHeld' });
+    this.#revision = revision;
   }
 
-  /** Releases the barrier, so that all waiting processes continue. */
+  /**
+   * Releases the barrier, so that all waiting processes continue. An object that has held the barrier releases only its
+   * own hold. To release that of another process, use a new object.
+   */
   async release(options: CallOptions = {}): Promise<void> {
     validateOptions(options, callOptionSchema, 'release');
-    await this.#client.delete(this.#key, options);
+    const [client, key, own] = [this.#client, this.#key, this.#revision];
+    const write = own === undefined ? client.delete(key, options) : deleteWaiterKey(client, key, own, options);
+    await confirmDeletion(client, key, write, options);
   }
 
   /** Resolves once the barrier is not held. @throws the signal's reason */

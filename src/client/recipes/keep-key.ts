@@ -9,7 +9,7 @@ import { LeaseExpiredError, type EtcdError } from '../errors.ts';
 import { rethrowAsLeaseExpired, Session } from '../concurrency/session.ts';
 import { combineAbortSignals } from '../signals.ts';
 import { followKey } from '../range-follower.ts';
-import { pauseBeforeRetry } from '../outage.ts';
+import { pauseBeforeRetry, recoverLostResponse } from '../outage.ts';
 
 /** Pause after a failure, ms. */
 const retryMs = 1000;
@@ -53,7 +53,8 @@ export async function keepKeys(
   const write = async (signal: AbortSignal | undefined): Promise<Session> => {
     const session = await Session.create(client, { ttlSeconds, timeoutMs, signal });
     try {
-      revision = await putAll(session, keys, { timeoutMs, signal });
+      const call = { timeoutMs, signal };
+      revision = await recoverLostResponse(putAll(session, keys, call), call, (rest) => putAll(session, keys, rest));
     } catch (error) {
       // A failed rewrite may have moved the keys to this lease, so leave them there until the next attempt.
       if (revision > 0 && signal?.aborted !== true) session.orphan();

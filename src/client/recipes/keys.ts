@@ -1,11 +1,12 @@
 /** Helpers for the keys of the recipes, which are named as in etcd's Go recipes. */
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
-import { utf8Bytes } from '../../base/bytes.ts';
+import { equalBytes, utf8Bytes } from '../../base/bytes.ts';
 import type { CallOptions } from '../../wire/channel.ts';
 import { toBytes, type Bytes } from '../arguments.ts';
 import { compare, op } from '../txn.ts';
 import type { Client } from '../client.ts';
 import { rethrowAsLeaseExpired, type WaitOptions } from '../concurrency/session.ts';
+import { recoverLostResponse } from '../outage.ts';
 import { responseRevision } from '../revision.ts';
 import { sleepOrCancel } from '../timers.ts';
 
@@ -20,8 +21,11 @@ export function uniqueTimestampName(): string {
   return String(BigInt(Date.now()) * 1_000_000n + (process.hrtime.bigint() % 1_000_000n));
 }
 
+/** A value by which a writer recognises its own write. */
+export const uniqueValue = (): string => `${uniqueTimestampName()}-${Math.random()}`;
+
 /**
- * Creates a key.
+ * Creates a key. Its name or value must be unique, since the key is read back if the response is lost.
  * @returns its revision, or undefined when the key exists.
  * @throws LeaseExpiredError when the lease is gone
  */
@@ -32,13 +36,26 @@ export async function createKeyIfAbsent(
   options: CallOptions & { readonly lease?: bigint | undefined } = {},
 ): Promise<number | undefined> {
   const { lease, timeoutMs, signal, metadata } = options;
-  const { succeeded, header } = await client
+  const write = client
     .txn()
     .if(compare.version(key, '=', 0))
     .then(op.put(key, value, { lease }))
     .commit({ timeoutMs, signal, metadata })
-    .catch(rethrowAsLeaseExpired);
-  return succeeded ? responseRevision({ header }) : undefined;
+    .then((response) => (response.succeeded ? responseRevision(response) : undefined), rethrowAsLeaseExpired);
+  return recoverLostResponse(write, options, async (call) => {
+    const kv = await client.getOne(key, call);
+    return kv?.lease === (lease ?? 0n) && equalBytes(kv.value, toBytes(value)) && kv.createRevision;
+  });
+}
+
+/** Waits for a write that deletes `key`. If its response is lost, it is enough that the key is gone. */
+export async function confirmDeletion(
+  client: Client,
+  key: Uint8Array,
+  write: Promise<unknown>,
+  options: CallOptions,
+): Promise<void> {
+  await recoverLostResponse(write, options, async (call) => (await client.getOne(key, call)) === undefined);
 }
 
 /** Deletes a key if it is unchanged since it was read. Returns false if another process changed or deleted it first. */

@@ -12,8 +12,9 @@ import { compare, op } from '../txn.ts';
 import type { Bytes } from '../arguments.ts';
 import type { Client } from '../client.ts';
 import { callOptionSchema, validateOptions } from '../known-options.ts';
-import { keyWithPrefix, backOffAfterConflict } from './keys.ts';
+import { keyWithPrefix, backOffAfterConflict, uniqueValue } from './keys.ts';
 import { QueueConsumer } from './queue-consumer.ts';
+import { recoverLostResponse } from '../outage.ts';
 import { responseRevision } from '../revision.ts';
 
 const priorityMax = 65_535;
@@ -49,11 +50,17 @@ export class PriorityQueue extends QueueConsumer {
       const last = found.kvs[0];
       const number = last === undefined ? 0 : Number(utf8Text(last.key.subarray(prefix.length + 1))) + 1;
       const key = keyWithPrefix(prefix, `/${String(number).padStart(16, '0')}`);
-      const { succeeded } = await this.client
+      const mark = uniqueValue();
+      const write = this.client
         .txn()
         .if(compare.modRevision(guard, '<', responseRevision(found) + 1))
-        .then(op.put(guard, ''), op.put(key, value))
+        .then(op.put(guard, mark), op.put(key, value))
         .commit(options);
+      const { succeeded } = await recoverLostResponse(write, options, async (call) => {
+        // Another writer may have used the same number, so check who wrote the guard together with the item.
+        const revision = (await this.client.getOne(key, call))?.createRevision;
+        return (await this.client.getText(guard, { ...call, revision })) === mark && { succeeded: true };
+      });
       if (succeeded) return;
       await backOffAfterConflict(attempt, options);
     }

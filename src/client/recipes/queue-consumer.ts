@@ -17,12 +17,12 @@ import { validateOptions, waitOptionSchema } from '../known-options.ts';
 import { checkSession, rethrowAsLeaseExpired, type Session, type WaitOptions } from '../concurrency/session.ts';
 import { LeaseExpiredError } from '../errors.ts';
 import { combineAbortSignals } from '../signals.ts';
-import { deleteIfUnchanged, keyWithPrefix, uniqueTimestampName } from './keys.ts';
+import { deleteIfUnchanged, keyWithPrefix, uniqueValue } from './keys.ts';
 import { Message } from './message.ts';
 import { responseRevision } from '../revision.ts';
 import { mayWriteHaveApplied } from '../retry.ts';
 import { type WatchedRange, waitForState } from '../range-follower.ts';
-import { isClusterOutageError, pauseBeforeRetry, retryDuringOutage } from '../outage.ts';
+import { isClusterOutageError, pauseBeforeRetry, recoverLostResponse, retryDuringOutage } from '../outage.ts';
 
 /** An item returned by `Queue.take`. It goes back to the queue unless `done` is called. */
 export class TakenItem extends Message {
@@ -67,7 +67,7 @@ export abstract class QueueConsumer {
 
   /**
    * Removes and returns the first item, waiting for one if the queue is empty. The item is lost if this process crashes
-   * while handling it, or if the connection breaks during the removal; use `take` to avoid that.
+   * while handling it, or if the response to the removal is lost; use `take` to avoid that.
    * @throws the signal's reason or EtcdError
    */
   async dequeue(options: WaitOptions = {}): Promise<Message> {
@@ -75,7 +75,9 @@ export abstract class QueueConsumer {
     for (;;) {
       const kv = await this.#first(options, false);
       // Do not pass the abort signal: once the item is deleted, the caller must receive it.
-      const isRemoved = await deleteIfUnchanged(this.client, kv).catch(async (error: unknown) => {
+      const remove = (): Promise<boolean> => deleteIfUnchanged(this.client, kv);
+      // If a second attempt finds the item gone, nothing shows which consumer removed it.
+      const isRemoved = await recoverLostResponse(remove(), {}, remove).catch(async (error: unknown) => {
         if (!isClusterOutageError(error) || mayWriteHaveApplied(error)) throw error;
         await pauseBeforeRetry('queue', error, options.signal);
         return false;
@@ -99,7 +101,7 @@ export abstract class QueueConsumer {
       const [taken, taker] = [Buffer.concat([this.#taken, name]), Buffer.concat([this.#taker, name])];
       // Store a unique value with the claim, so that a retry can recognise that its earlier attempt succeeded although
       // the response was lost. Otherwise this session would hold the item without ever processing it.
-      const mark = `${uniqueTimestampName()}-${Math.random()}`;
+      const mark = uniqueValue();
       const move = (): Promise<ClientTxnResponse> =>
         this.client
           .txn()

@@ -67,10 +67,10 @@ export class RWMutex {
     } catch (error) {
       if (!isRetryableDeleteError(error)) throw error;
       held.end();
-      this.#held = undefined;
+      if (this.#held === held) this.#held = undefined;
       if (!(await leaveLockQueue(this.#session, held.key))) throw error;
     }
-    this.#held = undefined;
+    if (this.#held === held) this.#held = undefined;
   }
 
   /** Returns a transaction condition that is true only while this lock is held. */

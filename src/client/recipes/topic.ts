@@ -24,9 +24,9 @@ import { callOptionSchema, validateOptions, type OptionSchema, waitOptionSchema 
 import type { WaitOptions } from '../concurrency/session.ts';
 import { isHistoryLost } from '../errors.ts';
 import { interruptibleGenerator } from '../interruptible-generator.ts';
-import { createKeyIfAbsent, keyWithPrefix, uniqueTimestampName } from './keys.ts';
+import { confirmDeletion, createKeyIfAbsent, keyWithPrefix, uniqueTimestampName } from './keys.ts';
 import { Message } from './message.ts';
-import { retryDuringOutage } from '../outage.ts';
+import { recoverLostResponse, retryDuringOutage } from '../outage.ts';
 import { responseRevision } from '../revision.ts';
 import { RangeFollower } from '../range-follower.ts';
 
@@ -76,7 +76,9 @@ export class Topic {
     validateOptions(options, { ...callOptionSchema, ttl: true }, 'publish');
     const { ttl, ...call } = options;
     if (ttl !== undefined) checkTtl(ttl);
-    const lease = ttl === undefined ? undefined : (await this.#client.grantLease(ttl, undefined, call)).ID;
+    const grant = async (rest: CallOptions): Promise<bigint | undefined> =>
+      ttl === undefined ? undefined : (await this.#client.grantLease(ttl, undefined, rest)).ID;
+    const lease = await recoverLostResponse(grant(call), call, grant);
     while (
       (await createKeyIfAbsent(this.#client, keyWithPrefix(this.#messages, uniqueTimestampName()), value, {
         ...call,
@@ -121,7 +123,8 @@ export class Topic {
   /** Removes a subscriber, so that `trim` no longer waits for it. */
   async unsubscribe(subscriber: string, options: CallOptions = {}): Promise<void> {
     validateOptions(options, callOptionSchema, 'unsubscribe');
-    await this.#client.delete(keyWithPrefix(this.#positions, subscriber), options);
+    const key = keyWithPrefix(this.#positions, subscriber);
+    await confirmDeletion(this.#client, key, this.#client.delete(key, options), options);
   }
 
   /**
@@ -139,11 +142,10 @@ export class Topic {
       options,
     );
     for (let i = 0; i < found.kvs.length; i += trimBatch) {
-      const batch = found.kvs.slice(i, i + trimBatch);
-      await this.#client
-        .txn()
-        .then(...batch.map((kv) => op.delete(kv.key)))
-        .commit(options);
+      const deletions = found.kvs.slice(i, i + trimBatch).map((kv) => op.delete(kv.key));
+      const txn = this.#client.txn().then(...deletions);
+      // Message keys are never reused, so deleting them twice is harmless.
+      await recoverLostResponse(txn.commit(options), options, (call) => txn.commit(call));
     }
     return found.kvs.length;
   }

@@ -1,9 +1,12 @@
 // The recovery table (`test/support/recovery`) against members in memory.
 import { expect, it } from 'vitest';
 import * as library from '../../../src/client/index.ts';
+import { startMember } from '../../../src/server/embed.ts';
 import { startMemoryTarget } from '../../support/recovery/memory-target.ts';
 import { rows } from '../../support/recovery/rows.ts';
 import { columns, runColumn } from '../../support/recovery/table.ts';
+import { writeRows } from '../../support/recovery/write-rows.ts';
+import { runWriteColumn, writeColumns } from '../../support/recovery/write-table.ts';
 
 /** Functions and classes that leave nothing running once they have returned. */
 const shortLived = 'Client Message Txn clusterHealth listService prefixEnd stm utf8Text';
@@ -20,6 +23,18 @@ it('every long-lived client export has a row in the recovery table', () => {
   );
   const known = [...shortLived.split(' '), ...Object.keys(rows).map((label) => label.split(' ')[0])];
   expect([...exported, ...methods.map((name) => `Client.${name}`)].filter((name) => !known.includes(name))).toEqual([]);
+});
+
+it('every recipe that writes has a row for late and lost responses', () => {
+  const readersAndWrappers =
+    /^(Client\.|connect|with(Namespace|Ordering|Leasing)|Syncer|(discover|watch)Service|registerGrpc|observe)/;
+  const recipes = Object.keys(rows).flatMap((label) => (readersAndWrappers.test(label) ? [] : label.split(' ', 1)));
+  expect(Object.keys(writeRows).flatMap((label) => label.split(' '))).toEqual(expect.arrayContaining(recipes));
+});
+
+it.each(Object.entries(writeColumns))('every recipe writes once when %s', async (_, fault) => {
+  const member = await startMember({ listen: true });
+  expect(await runWriteColumn(fault, member.endpoints[0]).finally(() => member.close())).toEqual([]);
 });
 
 // The columns mostly wait, so they overlap. Several members run alone, since a busy event loop would cause elections.

@@ -1,5 +1,5 @@
 /** Members in memory for the recovery table. */
-import { errors, RpcError } from '../../../src/api/status.ts';
+import { Code, errors, RpcError } from '../../../src/api/status.ts';
 import { silentLog } from '../../../src/base/log.ts';
 import { Client } from '../../../src/client/client.ts';
 import { sleepOrCancel } from '../../../src/client/timers.ts';
@@ -82,13 +82,20 @@ export async function startMemoryTarget({ members: count, flags }: TargetOptions
   };
 }
 
-/** Makes the channel's member look suspended: calls end only by their timeout or signal, and streams deliver nothing. */
+/**
+ * Makes the channel's member look suspended: calls end only by their timeout, signal or keepalive,
+ * and streams deliver nothing.
+ */
 function silenceWhile(isFrozen: () => boolean, channel: TestMemberChannel): TestMemberChannel {
   const [unary, stream] = [channel.unary.bind(channel), channel.stream.bind(channel)];
   channel.unary = async (method, request, options) => {
     if (!isFrozen()) return unary(method, request, options);
-    await sleepOrCancel(options?.timeoutMs ?? 60_000, options?.signal);
-    throw new RpcError(errors.contextDeadlineExceeded);
+    await sleepOrCancel(options?.timeoutMs ?? 6000, options?.signal);
+    throw new RpcError(
+      options?.timeoutMs === undefined
+        ? { code: Code.Unavailable, message: 'keepalive failed' }
+        : errors.contextDeadlineExceeded,
+    );
   };
   channel.stream = (method, options) => {
     const inner = stream(method, options);

@@ -254,7 +254,6 @@ export const rows: Readonly<Record<string, Row>> = {
     },
   },
   'Queue dequeue': {
-    mayFail: { response: 'timeout' },
     start: async ({ client, admin, name }) =>
       resolvesAfter(new lib.Queue(client, name).dequeue(), () => new lib.Queue(admin, name).enqueue('a')),
   },

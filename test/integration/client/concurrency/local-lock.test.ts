@@ -19,15 +19,10 @@ beforeEach(() => {
 });
 const queued = async (): Promise<number> => (await client.get(`${name}/`, { prefix: true })).count;
 
-it('a lock released through another Mutex of the same session can be acquired again', async () => {
-  for (let i = 0; i < 3; i++) {
-    expect(await new Mutex(session, name).tryLock()).toBe(true);
-    expect(await new Mutex(session, name).tryLock()).toBe(false);
-    await new Mutex(session, name).unlock();
-  }
+it('a Mutex that was never locked does not release the lock of another Mutex of its session', async () => {
   await new Mutex(session, name).lock();
   await new Mutex(session, name).unlock();
-  await new Mutex(session, name).lock();
+  expect(await new Mutex(other, name).tryLock()).toBe(false);
 });
 
 it("tryLock succeeds in the same session after the holder's key was deleted", async () => {

@@ -4,8 +4,17 @@ import type { MethodDef } from '../../../../src/api/gen/methods.ts';
 import type { MessageInit } from '../../../../src/api/proto-io.ts';
 import { Code, RpcError } from '../../../../src/api/status.ts';
 import { EtcdError } from '../../../../src/client/errors.ts';
-import { Client, Queue, runPeriodically, Session, Topic } from '../../../../src/client/index.ts';
+import {
+  Barrier,
+  Client,
+  PriorityQueue,
+  Queue,
+  runPeriodically,
+  Session,
+  Topic,
+} from '../../../../src/client/index.ts';
 import { PassThroughLayer } from '../../../../src/client/layers/layer.ts';
+import { isWriteRequest } from '../../../../src/client/retry.ts';
 import type { CallOptions } from '../../../../src/wire/channel.ts';
 import { memberForEach } from '../../../support/member-hooks.ts';
 
@@ -83,3 +92,28 @@ it('runPeriodically runs the task once when the response to its claim is lost', 
   expect([layer.lost, runs.length]).toEqual([1, 1]);
   expect(Number(await client.getText('nightly'))).toBe(runs[0]);
 });
+
+it('dequeue returns the item when its first removal is lost on the way to the cluster', async () => {
+  const queue = new Queue(client, 'q');
+  await queue.enqueue('a');
+  loseNextRequest();
+  expect((await queue.dequeue()).text).toBe('a');
+});
+
+it.each([
+  ['Barrier.hold', () => new Barrier(client, 'b').hold()],
+  ['PriorityQueue.enqueue', () => new PriorityQueue(client, 'q').enqueue('a', 1)],
+])('%s does not mistake the same write by another process for its own', async (_, write) => {
+  loseNextRequest(write);
+  await expect(write()).rejects.toThrow('connection lost');
+});
+
+function loseNextRequest(meanwhile?: () => Promise<unknown>): void {
+  const call = layer.call.bind(layer);
+  layer.call = async (method, request, options) => {
+    if (!isWriteRequest(method, request)) return call(method, request, options);
+    layer.call = call;
+    await meanwhile?.();
+    throw new EtcdError(new RpcError({ code: Code.Unavailable, message: 'connection lost' }), 'a');
+  };
+}

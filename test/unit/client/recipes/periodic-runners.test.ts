@@ -9,7 +9,7 @@ import { ScriptedLayer } from '../scripted-layer.ts';
 let script: ScriptedLayer<object, object>;
 const calls = (): string[] => script.calls.map(({ method }) => method);
 const failure = (status: { readonly code: Code; readonly message: string }): EtcdError =>
-  new EtcdError(new RpcError(status), 'script');
+  new EtcdError(new RpcError(status, { unsent: true }), 'script');
 /** Answers up to the question whether the lock is still held, and that. */
 const round = (lease: bigint, isOwner: boolean): object[] => [
   { ID: lease, TTL: 10 },

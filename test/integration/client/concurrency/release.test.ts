@@ -1,0 +1,86 @@
+// What a release may free, and what it costs.
+import { describe, expect, it, vi } from 'vitest';
+import { Barrier, type Client, Election, Mutex, RWMutex, Semaphore, Session } from '../../../../src/client/index.ts';
+import { memberForEach } from '../../../support/member-hooks.ts';
+import { until } from '../../../support/wait.mjs';
+
+let client: Client;
+let session: Session;
+memberForEach(async (member) => {
+  client = member.client;
+  session = await Session.create(client);
+});
+const countKeys = async (): Promise<number> => (await client.list('job')).length;
+const asLock = (object, acquire: string, release: string, ...args: unknown[]) => ({
+  lock: (options?: object) => object[acquire](...args, options),
+  unlock: (options?: object) => object[release](options),
+});
+const queued = {
+  Mutex: (own = session) => new Mutex(own, 'job'),
+  Semaphore: (own = session) => new Semaphore(own, 'job', 1),
+  RWMutex: (own = session) => new RWMutex(own, 'job'),
+  Election: (own = session) => asLock(new Election(own, 'job'), 'campaign', 'resign', 'me'),
+};
+const all = { ...queued, Barrier: () => asLock(new Barrier(client, 'job'), 'hold', 'release') };
+
+describe.each(Object.entries(all))('the next holder keeps its %s', (_, create) => {
+  it.each(['session', 'lease'])(
+    'after repeated and cancelled releases by an object with the same %s',
+    async (shared) => {
+      const first = create();
+      const second = create(shared === 'lease' ? await Session.create(client, { lease: session.lease }) : session);
+      await first.lock();
+      await Promise.allSettled([first.unlock({ signal: AbortSignal.abort() }), first.unlock(), first.unlock()]);
+      await Promise.all([first.unlock(), second.lock(), first.unlock()]);
+      await Promise.allSettled([first.unlock(), first.unlock({ timeoutMs: 0 })]);
+      expect(await countKeys()).toBe(1);
+    },
+  );
+
+  it('after a release that times out, by an object whose key was deleted', async () => {
+    const [first, second] = [create(), create()];
+    await first.lock();
+    await client.delete('job', { prefix: true });
+    await second.lock();
+    await Promise.allSettled([first.unlock({ timeoutMs: 0 })]);
+    await first.unlock();
+    expect(await countKeys()).toBe(1);
+  });
+});
+
+it.each(Object.entries(queued))(
+  'a %s that is released and aborted while it waits leaves the next waiter queued',
+  async (_, create) => {
+    const [holder, first, second] = [create(await Session.create(client)), create(), create()];
+    await holder.lock();
+    const abort = new AbortController();
+    const aborted = first.lock({ signal: abort.signal }).catch(() => undefined);
+    await until('the first waiter', async () => (await countKeys()) === 2);
+    await first.unlock();
+    const before = await countKeys();
+    const waiting = second.lock();
+    await until('the second waiter', async () => (await countKeys()) > before);
+    abort.abort();
+    await aborted;
+    await holder.unlock();
+    await waiting;
+    expect(await countKeys()).toBe(1);
+  },
+);
+
+it('a new Mutex releases the lock that an earlier process left on its lease', async () => {
+  await new Mutex(session, 'job').lock();
+  await new Mutex(await Session.create(client, { lease: session.lease }), 'job').unlock();
+  expect(await countKeys()).toBe(0);
+});
+
+it('a Semaphore waiter needs one watch, however many hold it', async () => {
+  const holders = Array.from({ length: 10 }, () => new Semaphore(session, 'job', 10));
+  for (const holder of holders) await holder.lock();
+  const watch = vi.spyOn(client, 'watchRange');
+  const waiting = new Semaphore(session, 'job', 10).lock();
+  await until('the waiter to watch', () => watch.mock.calls.length > 0);
+  expect(watch).toHaveBeenCalledOnce();
+  await holders[3].unlock();
+  await waiting;
+});
