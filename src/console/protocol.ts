@@ -261,6 +261,8 @@ export interface MemberMetricsSample {
   readonly name: string;
   /** Milliseconds since 1970. */
   readonly at: number;
+  /** The member's version of tsetcd; absent for etcd. */
+  readonly release?: string | undefined;
   /** The metric values; absent if the member did not respond. */
   readonly values?: Readonly<Record<PlotMetricName, number>> | undefined;
 }

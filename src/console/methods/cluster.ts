@@ -14,6 +14,7 @@ import type { ConsoleResponse, HealthFinding, MemberOverview, MemberStatus } fro
 import { mapWithConcurrency, type ConsoleRequest } from './request.ts';
 import { rankClients } from '../../api/client-ranking.ts';
 import { Usage, type UsageResponse } from '../../api/gen/tsetcdpb.ts';
+import type { ClientLoad } from '../../api/client-load.ts';
 
 /** Timeout of a status call, ms. A healthy member responds immediately. */
 const statusMs = 2_000;
@@ -175,9 +176,29 @@ export async function handleClusterState({
     members,
     leader,
     revision,
-    clients: rankClients(reports),
+    clients: sumOverMembers(reports.flatMap((report) => rankClients([report]))),
     findings: [...raised, ...diagnoseClusterHealth(members, leader)],
   };
+}
+
+/** Returns one entry per client, whose `member` lists the members that it uses. */
+export function sumOverMembers(loads: readonly ClientLoad[]): ClientLoad[] {
+  const sums = new Map<string, ClientLoad>();
+  for (const load of [...loads].sort((a, b) => a.member.localeCompare(b.member))) {
+    const id = JSON.stringify([load.address, load.user, load.userAgent]);
+    const sum = sums.get(id);
+    sums.set(id, {
+      ...load,
+      ...(sum && {
+        member: `${sum.member}, ${load.member}`,
+        callsPerSecond: sum.callsPerSecond + load.callsPerSecond,
+        bytesPerSecond: sum.bytesPerSecond + load.bytesPerSecond,
+        keysScannedPerSecond: sum.keysScannedPerSecond + load.keysScannedPerSecond,
+        watchers: sum.watchers + load.watchers,
+      }),
+    });
+  }
+  return [...sums.values()];
 }
 
 interface Diagnosis {

@@ -1,5 +1,5 @@
 /** Extracts the plotted values from a member's metrics. */
-import { parseMetricSamples } from '../../client/health/metrics-text.ts';
+import { parseMetricSamples, ScrapedMetrics, tsetcdVersionFromMetrics } from '../../client/health/metrics-text.ts';
 import { idToHex } from '../bytes.ts';
 import type { ConsoleResponse, PlotMetricName, MemberMetricsSample } from '../protocol.ts';
 import { isGrpcProxyMember, memberCallConcurrency, fetchMemberList, reachableMemberUrls } from './cluster.ts';
@@ -32,6 +32,9 @@ export function parsePlotMetrics(metrics: string): Readonly<Record<PlotMetricNam
   return sums;
 }
 
+const parseRelease = (metrics: string): string | undefined =>
+  tsetcdVersionFromMetrics(new ScrapedMetrics(/^tsetcd_build_info.*\n/m.exec(metrics)?.[0] ?? ''));
+
 export async function handleMetrics({
   access,
   clock,
@@ -45,7 +48,7 @@ export async function handleMetrics({
         // Ignore errors, since the cluster view already reports unreachable members and the reason.
         const metrics = await access.metrics([url]).catch(() => '');
         if (isGrpcProxyMember(m) ? metrics !== '' : metrics.includes(`server_id="${idToHex(m.ID)}"`))
-          return { ...line, values: parsePlotMetrics(metrics), at: clock.wall() };
+          return { ...line, values: parsePlotMetrics(metrics), release: parseRelease(metrics), at: clock.wall() };
       }
       return line;
     }),

@@ -335,7 +335,16 @@ export const englishTexts = {
     entries: (n: number) => (n === 0 ? '–' : plural(n, 'entry', 'entries')),
     plots: 'Metrics',
     clients: 'Busiest clients',
-    clientColumns: ['Address', 'User', 'User agent', 'Member', 'Calls/s', 'Bytes/s', 'Keys scanned/s', 'Watchers'],
+    clientColumns: {
+      address: 'Address',
+      user: 'User',
+      userAgent: 'User agent',
+      member: 'Members',
+      callsPerSecond: 'Calls/s',
+      bytesPerSecond: 'Bytes/s',
+      keysScannedPerSecond: 'Keys scanned/s',
+      watchers: 'Watchers',
+    },
     plotAbout: (revision: number) =>
       `Sampled every two seconds while this view is open. The store is at revision ${formatThousands(revision)}.`,
     noFigures: 'No member’s metrics can be read from here.',

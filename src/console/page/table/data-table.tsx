@@ -19,6 +19,8 @@ export interface DataTableProps<T> {
   readonly title: string;
   readonly rows: readonly T[];
   readonly columns: readonly Column<T>[];
+  /** By default, the first column in ascending order. */
+  readonly initialOrder?: SortOrder;
   /** Returns a row's name, which must be unique in the table. */
   readonly nameOf: (row: T) => string;
   /** The menu items for a row; undefined if the user may not change anything. */
@@ -32,12 +34,13 @@ export function DataTable<T>({
   title,
   rows,
   columns,
+  initialOrder = { column: columns[0]?.label ?? '', descending: false },
   nameOf,
   actions,
   empty,
   children,
 }: DataTableProps<T>): JSX.Element {
-  const [order, setOrder] = useState<SortOrder>({ column: columns[0]?.label ?? '', descending: false });
+  const [order, setOrder] = useState(initialOrder);
   const [filter, setFilter] = useState('');
   const [rowsMax, setRowsMax] = useState(initialRowsMax);
   const contains = (key: string | number): boolean =>

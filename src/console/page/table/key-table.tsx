@@ -199,5 +199,10 @@ function useDetails(visible: readonly KeyRow[]): Details | undefined {
     await new Promise((resolve) => setTimeout(resolve, scrollPauseMs));
     return rows.length === 0 ? undefined : callConsoleApi('details', { rows }, signal);
   };
-  return usePolling(load, rows.some(({ lease }) => lease !== '') ? ttlRefreshMs : 0, JSON.stringify(rows)).value;
+  // A member that lags does not know the newest revisions yet. Older ones without details will never get any.
+  const refreshMs = (details: Details | undefined): number => {
+    const newest = Math.max(0, ...Object.keys(details?.written ?? {}).map(Number)) || Infinity;
+    return rows.some(({ lease, modRevision }) => lease !== '' || modRevision > newest) ? ttlRefreshMs : 0;
+  };
+  return usePolling<Details | undefined>(load, refreshMs, JSON.stringify(rows)).value;
 }

@@ -1,7 +1,14 @@
 /** Shows the members, their problems and remedies, and an administrator's operations. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { ClusterOverview, HealthFinding, CurrentUserInfo, MemberOverview, MemberStatus } from '../../protocol.ts';
+import type {
+  ClusterOverview,
+  HealthFinding,
+  CurrentUserInfo,
+  MemberOverview,
+  MemberStatus,
+  MemberMetricsSample,
+} from '../../protocol.ts';
 import { formatNewMemberFlags } from '../../start-flags.ts';
 import { formatByteSize } from '../bytes.ts';
 import { type AdminOperationKind, type SelectedAdminOperation, AdminOperationDialog } from './operation-dialog.tsx';
@@ -49,7 +56,7 @@ export function ClusterView({ me, cluster }: { me: CurrentUserInfo; cluster: Pol
       <DataTable
         title={t.cluster.members}
         rows={state.members}
-        columns={memberColumns(state)}
+        columns={memberColumns(state, metrics.points.at(-1) ?? [])}
         nameOf={({ name, id }) =>
           name === '' || state.members.some((m) => m.name === name && m.id !== id) ? id : name
         }
@@ -148,9 +155,17 @@ function roleOf(member: MemberOverview, leader: string): string {
   return member.id === leader ? t.cluster.leader : t.cluster.follower;
 }
 
-function memberColumns({ members, leader }: ClusterOverview): readonly Column<MemberOverview>[] {
+function memberColumns(
+  { members, leader }: ClusterOverview,
+  samples: readonly MemberMetricsSample[],
+): readonly Column<MemberOverview>[] {
   const { columns } = t.cluster;
   const newestIndex = Math.max(0, ...members.map((m) => m.status?.raftIndex ?? 0));
+  const formatVersion = ({ id, status }: MemberOverview): string => {
+    const release = samples.find((sample) => sample.id === id)?.release;
+    if (status === undefined) return '';
+    return release === undefined ? status.version : `tsetcd ${release} (etcd ${status.version})`;
+  };
   const lagOf = ({ status }: MemberOverview): number => Math.max(0, newestIndex - (status?.appliedIndex ?? 0));
   return [
     {
@@ -174,7 +189,7 @@ function memberColumns({ members, leader }: ClusterOverview): readonly Column<Me
         </span>
       ),
     },
-    { label: columns.version, sortKey: (m) => m.status?.version ?? '', cell: (m) => m.status?.version },
+    { label: columns.version, sortKey: formatVersion, cell: formatVersion },
     {
       label: columns.size,
       sortKey: (m) => m.status?.dbSize ?? 0,
