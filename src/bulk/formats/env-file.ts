@@ -19,10 +19,16 @@ const escapes: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', '
 
 /**
  * - `env` refuses a value on which parsers disagree.
- * - `dotenv` removes quotes and trailing comments, and expands no variables.
+ * - `dotenv` removes quotes, backticks and trailing comments, and expands no variables.
  * - `docker-env` takes everything after the equals sign literally, as `docker run --env-file` does.
  */
 export type EnvDialect = 'env' | 'dotenv' | 'docker-env';
+
+/** A backtick is no quote if text follows the closing one, as in the `dotenv` package for Node. */
+const openingQuotes: Readonly<Partial<Record<EnvDialect, RegExp>>> = {
+  env: /^["']/,
+  dotenv: /^(["']|`(?![^`]*`(\S|[ \t]+[^\s#])))/,
+};
 
 /** Whether a line is a `NAME=value` assignment, which suggests a file of environment variables. */
 export function isDotenvLine(line: string): boolean {
@@ -33,7 +39,7 @@ export function isDotenvLine(line: string): boolean {
 function closingQuote(text: string): number {
   const quote = text.charAt(0);
   for (let end = text.indexOf(quote, 1); ; end = text.indexOf(quote, end + 1)) {
-    if (end < 0 || quote === "'") return end;
+    if (end < 0 || quote !== '"') return end;
     let slashes = 0;
     while (text.charAt(end - 1 - slashes) === '\\') slashes++;
     if (slashes % 2 === 0) return end;
@@ -49,7 +55,7 @@ function quotedValue(text: string, dialect: EnvDialect, where: string): string {
   if (!rest.test(text.slice(end + 1)))
     throw invalidInputError(`${where}: there is text after the closing quote of the value`);
   const inner = text.slice(1, end);
-  if (text.startsWith("'")) return inner;
+  if (!text.startsWith('"')) return inner;
   return inner.replace(/\\([^])|\$[\w{($]+/g, (whole, c: string | undefined) => {
     if (dialect === 'dotenv') return escapes[c ?? ''] ?? whole;
     // Shells and docker compose would insert a variable here, other programs would not.
@@ -95,8 +101,8 @@ function parseAssignment(start: InputLine, dialect: EnvDialect, where: string): 
   const [, variable, text] = assignment.exec(start.text.replace(/\r$/, '')) ?? [];
   if (variable === undefined || text === undefined)
     throw invalidInputError(`${where}: neither NAME=value nor a comment`, 'invalidEnvLine');
-  const value = dialect === 'dotenv' ? text.replace(/^[ \t]+(?=["'])/, '') : text;
-  return { variable, quote: dialect === 'docker-env' ? undefined : /^["']/.exec(value)?.[0], texts: [value], start };
+  const value = dialect === 'dotenv' ? text.replace(/^[ \t]+(?=["'`])/, '') : text;
+  return { variable, quote: openingQuotes[dialect]?.exec(value)?.[0], texts: [value], start };
 }
 
 /** Searches only the newest line, since searching the whole value each time would take quadratic time. */
@@ -111,7 +117,7 @@ export async function* readDotenvKeyValues(
   lines: AsyncIterable<InputLine>,
   name: string,
   dialect: EnvDialect,
-  errors: InputErrors,
+  errors: Pick<InputErrors, 'attempt'>,
 ): AsyncGenerator<PositionedKeyValue, void> {
   let open: Assignment | undefined;
   for await (const line of lines) {

@@ -132,13 +132,19 @@ export interface InputLine {
   readonly text: string;
   readonly number: number;
   readonly at: number;
+  /** Set if `text` has replacement characters in place of invalid UTF-8. */
+  readonly isMisencoded?: true;
 }
 
 /**
  * Yields the lines without line endings; empty lines only if `wanted` is set.
  * @throws OperationError for invalid UTF-8, and for a line above the limit
  */
-export async function* readInputLines(fd: number, name: string, wanted?: 'blank too'): AsyncGenerator<InputLine, void> {
+export async function* readInputLines(
+  fd: number,
+  name: string,
+  wanted?: 'blank too' | 'misencoded too',
+): AsyncGenerator<InputLine, void> {
   let number = 0;
   let at = 0;
   const limited = function* (): Generator<Uint8Array, void> {
@@ -156,10 +162,16 @@ export async function* readInputLines(fd: number, name: string, wanted?: 'blank 
   for await (const bytes of splitByteLines(limited())) {
     at += bytes.length + 1;
     number++;
-    if (!isUtf8(bytes)) throw invalidUtf8Error(`${name}:${number}`);
+    const isMisencoded = !isUtf8(bytes);
+    if (isMisencoded && wanted !== 'misencoded too') throw invalidUtf8Error(`${name}:${number}`);
     const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('utf8');
     if (wanted !== undefined || text.trim() !== '')
-      yield { text: number === 1 ? text.replace(/^\ufeff/, '') : text, number, at };
+      yield {
+        text: number === 1 ? text.replace(/^\ufeff/, '') : text,
+        number,
+        at,
+        ...(isMisencoded && { isMisencoded }),
+      };
   }
 }
 

@@ -8,7 +8,7 @@ import { formatIoError } from '../../base/text/io-error.ts';
 import { readCsvKeyValues, detectCsvLayout } from './csv-file.ts';
 import { readDotenvKeyValues } from './env-file.ts';
 import { readYamlExport } from './exported-yaml.ts';
-import { detectKeyValueFileFormat, type KeyValueFileFormat } from './file-format.ts';
+import { detectKeyValueFileFormat, formatFromName, type KeyValueFileFormat } from './file-format.ts';
 import {
   invalidInputError,
   isCommentLine,
@@ -31,7 +31,7 @@ import { extractKeyValuesFromTree, encryptedBySopsError } from './extract-key-va
 import { DocumentMap, type DocumentTree } from './document-tree.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import { mapReportingAll, readReportingAll, type InputErrors } from './input-errors.ts';
-import { readPropertiesKeyValues } from './properties-file.ts';
+import { findStoredAsEnv, readPropertiesKeeping, type StoredValues } from './properties-as-env.ts';
 import { equalBytes, utf8Bytes } from '../../base/bytes.ts';
 
 /** Lines read to detect the format. Spreadsheets may have some above the header. */
@@ -171,19 +171,24 @@ const noKeysError = (name: string): OperationError =>
   invalidInputError(`${name}: no keys: the file is empty`, 'emptyFile');
 
 /** The first lines that are neither empty nor comments. */
-async function firstLines(fd: number, name: string): Promise<InputLine[]> {
+async function firstLines(fd: number, name: string, isProperties: boolean): Promise<InputLine[]> {
   const found: InputLine[] = [];
   let chars = 0;
-  for await (const line of readInputLines(fd, name)) {
-    if (isCommentLine(line.text)) continue;
+  for await (const line of readInputLines(fd, name, isProperties ? 'misencoded too' : undefined)) {
+    if (line.text.trim() === '' || isCommentLine(line.text)) continue;
     chars += line.text.length;
     if (found.push(line) === firstLinesMax || (found.length > 1 && chars > firstCharsMax)) break;
   }
   return found;
 }
 
-async function readContent(fd: number, name: string, chosen?: KeyValueFileFormat): Promise<KeyValueFileContent> {
-  const lines = await firstLines(fd, name);
+async function readContent(
+  fd: number,
+  name: string,
+  chosen?: KeyValueFileFormat,
+  stored?: StoredValues,
+): Promise<KeyValueFileContent> {
+  const lines = await firstLines(fd, name, (chosen ?? formatFromName(name)) === 'properties');
   if (lines.length === 0) throw noKeysError(name);
   const format = chosen ?? detectKeyValueFileFormat(name, lines);
   const allLines = (): AsyncIterable<InputLine> => readInputLines(fd, name, 'blank too');
@@ -196,11 +201,15 @@ async function readContent(fd: number, name: string, chosen?: KeyValueFileFormat
       const shape = detectCsvLayout(name, lines);
       return { prefix: undefined, read: (errors) => readCsvKeyValues(allLines(), name, shape, errors) };
     }
-    case 'properties':
+    case 'properties': {
+      // Comments may have any encoding.
+      const anyLines = (): AsyncIterable<InputLine> => readInputLines(fd, name, 'misencoded too');
+      const kept = chosen === undefined && stored !== undefined ? await findStoredAsEnv(anyLines(), name, stored) : [];
       return {
         prefix: undefined,
-        read: (errors) => refuseSops(readPropertiesKeyValues(allLines(), name, errors), name),
+        read: (errors) => refuseSops(readPropertiesKeeping(kept, anyLines(), name, errors), name),
       };
+    }
     case 'env':
     case 'dotenv':
     case 'docker-env':
@@ -226,18 +235,20 @@ async function* refuseSops(
 /**
  * @param name  a file, or `-` for standard input. With `content`, it is not opened, and only suggests the format
  * @param format  by default, it is detected
+ * @param stored  decides between the two readings of a `.properties` file, if no format is given
  * @throws OperationError
  */
 export async function openKeyValueFile(
   name: string,
   content?: Uint8Array,
   format?: KeyValueFileFormat,
+  stored?: StoredValues,
 ): Promise<KeyValueFile> {
   const shown = name === '-' ? 'standard input' : name;
   let opened: number | undefined;
   try {
     const fd = (opened = openInputAsUtf8(name, content));
-    const { prefix, read } = await readContent(fd, shown, format);
+    const { prefix, read } = await readContent(fd, shown, format, stored);
     return {
       prefix,
       read: () => readReportingAll(read),

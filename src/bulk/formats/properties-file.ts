@@ -25,6 +25,11 @@ async function* joinContinuedLines(lines: AsyncIterable<InputLine>, name: string
     for (const part of line.text.replace(/\r$/, '').split('\r')) {
       const content = part.replace(/^[ \t\f]+/, '');
       if (text === '' && /^([#!]|$)/.test(content)) continue;
+      if (line.isMisencoded === true)
+        throw invalidInputError(
+          `${name}:${line.number}: invalid UTF-8: convert the file, for example with \`iconv -f latin1 -t utf-8\``,
+          'invalidUtf8',
+        );
       if (text === '') number = line.number;
       at = line.at;
       const continues = endsWithEscape(content);
@@ -45,7 +50,7 @@ function endsWithEscape(text: string): boolean {
 }
 
 /** The key ends at the first unescaped `=`, `:` or space. */
-function parseProperty(text: string, where: string): FileKeyValue {
+export function parseProperty(text: string, where: string): FileKeyValue {
   let end = 0;
   while (end < text.length && !'=: \t\f'.includes(text.charAt(end))) end += text.charAt(end) === '\\' ? 2 : 1;
   if (end === 0) throw invalidInputError(`${where}: no key`, 'missingKey');

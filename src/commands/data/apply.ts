@@ -16,13 +16,14 @@ import { openKeyValueFile } from '../../bulk/formats/key-value-file.ts';
 import { confirmAndApplyPlan } from './apply-plan.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import { maxDeletesFlag } from '../kv/change-bounds.ts';
-import { inputFormatFlag, parseInputFormat } from './format-flag.ts';
+import { inputFormatFlag, parseInputFormat, storedValues } from './format-flag.ts';
 import { InputErrors } from '../../bulk/formats/input-errors.ts';
 import { invalidInputError, openInputAsUtf8 } from '../../bulk/formats/input-text.ts';
 import { formatFromName, type KeyValueFileFormat } from '../../bulk/formats/file-format.ts';
 import type { FileKeyValue } from '../../bulk/formats/records.ts';
 import { isCsvHeaderLine } from '../../bulk/formats/csv-file.ts';
 import { splitByteLines } from '../../base/text/lines.ts';
+import type { StoredValues } from '../../bulk/formats/properties-as-env.ts';
 
 /** The number of keys read at a time while planning the changes. Their values are held in memory. */
 const lookupBatchKeys = 100;
@@ -91,8 +92,12 @@ function createFormatChooser(named: readonly string[], format: KeyValueFileForma
 }
 
 /** @throws OperationError */
-async function* readFile(name: string, format?: KeyValueFileFormat): AsyncGenerator<FileKeyValue & DesiredKeyValue> {
-  const file = await openKeyValueFile(name, undefined, format);
+async function* readFile(
+  name: string,
+  format?: KeyValueFileFormat,
+  stored?: StoredValues,
+): AsyncGenerator<FileKeyValue & DesiredKeyValue> {
+  const file = await openKeyValueFile(name, undefined, format, stored);
   try {
     for await (const { entry, line } of file.read()) yield { ...entry, location: `${file.name}:${line}` };
   } finally {
@@ -104,13 +109,17 @@ async function* readFile(name: string, format?: KeyValueFileFormat): AsyncGenera
  * All key-value pairs of the files, sorted by key.
  * @throws OperationError with the errors of all files, including keys with a lease or with two values
  */
-async function readDesiredKeyValues(names: readonly string[], formatOf: FormatChooser): Promise<DesiredKeyValue[]> {
+async function readDesiredKeyValues(
+  names: readonly string[],
+  formatOf: FormatChooser,
+  stored: StoredValues,
+): Promise<DesiredKeyValue[]> {
   const all: DesiredKeyValue[] = [];
   const errors = new InputErrors();
   let bytes = 0;
   for (const name of names)
     try {
-      for await (const { key, value, lease, location } of readFile(name, formatOf(name))) {
+      for await (const { key, value, lease, location } of readFile(name, formatOf(name), stored)) {
         if (lease !== 0n)
           errors.add(
             invalidInputError(`${location}: ${quoteIfUnprintable(key)} has a lease: use \`import\` for such keys`),
@@ -309,7 +318,7 @@ export const applyCommand = defineCommand({
         reason: 'noInputFiles',
       });
     const formatOf = createFormatChooser(given, parseInputFormat(flags));
-    const wanted = await readDesiredKeyValues(names, formatOf);
+    const wanted = await readDesiredKeyValues(names, formatOf, storedValues(inv));
     const prefix = flags.given('prune') ? argumentToBytes(flags.string('prune')) : undefined;
     // Given the wrong directory, --prune would delete everything under the prefix.
     if (prefix !== undefined && !wanted.some(({ key }) => hasPrefix(key, prefix)))

@@ -3,6 +3,10 @@ import { keyValueFileFormats, type KeyValueFileFormat } from '../../bulk/formats
 import type { ParsedFlags } from '../cli/flags.ts';
 import type { FlagsOf, FlagSpec } from '../cli/spec.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
+import { KV } from '../../api/gen/methods.ts';
+import type { StoredValues } from '../../bulk/formats/properties-as-env.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
+import { writeStderr } from '../process/output.ts';
 
 export const inputFormatFlag = {
   name: 'format',
@@ -26,3 +30,9 @@ export function parseInputFormat(
     });
   return format;
 }
+
+/** The values in the command's cluster, which decide how an ambiguous file is read without `--format`. */
+export const storedValues = (inv: CommandInvocation): StoredValues => ({
+  read: async (key) => (await inv.call(KV.range, { key })).kvs[0]?.value,
+  warn: (text) => writeStderr(`Warning: ${text}\n`),
+});

@@ -17,7 +17,7 @@ import { RevisionGuardedWriter } from './guarded-writes.ts';
 import { ConflictingKeys } from './apply-plan.ts';
 import { KeyChangePlan } from './key-change-plan.ts';
 import type { FileKeyValue } from '../../bulk/formats/records.ts';
-import { inputFormatFlag, parseInputFormat } from './format-flag.ts';
+import { inputFormatFlag, parseInputFormat, storedValues } from './format-flag.ts';
 
 interface ImportSettings {
   readonly overwrite: boolean;
@@ -245,7 +245,7 @@ export const importCommand = defineCommand({
   complete: ['files'],
   async run(inv) {
     if (inv.args.length > 1) throw badArgsError('import command accepts at most one file');
-    const file = await openKeyValueFile(inv.args[0] ?? '-', undefined, parseInputFormat(inv.flags));
+    const file = await openKeyValueFile(inv.args[0] ?? '-', undefined, parseInputFormat(inv.flags), storedValues(inv));
     try {
       const settings = parseImportSettings(inv, file.prefix);
       await inv.client();
