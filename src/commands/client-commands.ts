@@ -54,6 +54,9 @@ import { uiCommand } from './ui/ui.ts';
 import { rescueCommand } from './cluster/rescue.ts';
 
 export const clientRootCommand = createRootCommand([
+  serverCommand,
+  devCommand,
+  utilCommand,
   applyCommand,
   compactionCommand,
   copyCommand,
@@ -107,8 +110,5 @@ export const clientRootCommand = createRootCommand([
   shellCommand,
   uiCommand,
   versionCommand,
-  devCommand,
-  serverCommand,
-  utilCommand,
   completeWordCommand,
 ]);

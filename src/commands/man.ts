@@ -169,6 +169,7 @@ export function renderManPages(clientRoot: CommandSpec): Map<string, string> {
     for (const c of children) walk({ words: [...words, c.name], spec: c, parent: spec }, globals);
   };
   const about = {
+    summary: 'A distributed key-value store that is compatible with etcd.',
     about: [
       'One program that is a client for etcd and tsetcd clusters, a server (`tsetcd server`) and an offline tool (`tsetcd util`). Through links named `etcd`, `etcdctl` and `etcdutl`, it behaves as those programs.',
       'Commands may be abbreviated as long as they stay unambiguous. Global options may appear anywhere, and each has an environment variable; setting both is an error.',

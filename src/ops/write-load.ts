@@ -42,6 +42,7 @@ export async function runWriteLoad(
   options: ClientOptions,
   load: WriteLoad,
   clock: Pick<Clock, 'mono' | 'after'>,
+  stop?: AbortSignal,
 ): Promise<WriteLoadResult> {
   const clients = Array.from({ length: Math.min(load.clients, connectionsMax) }, () => new Client(options));
   const value = Buffer.alloc(load.valueBytes, 'v');
@@ -56,7 +57,7 @@ export async function runWriteLoad(
   const granted = (): number => Math.min(load.total, Math.ceil((load.rate * (clock.mono() - began + tickMs)) / 1000));
   const caller = async (client: Client): Promise<void> => {
     for (;;) {
-      if (started >= load.total || clock.mono() >= end) return;
+      if (started >= load.total || clock.mono() >= end || stop?.aborted === true) return;
       if (load.rate !== Infinity && started >= granted()) {
         await sleep(clock, tickMs);
         continue;

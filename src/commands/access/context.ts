@@ -4,7 +4,14 @@ import type { CommandInvocation } from '../cli/invocation.ts';
 import { type CommandSpec, defineCommand } from '../cli/spec.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { writeStderr } from '../process/output.ts';
-import { announceOverrides, namedContext, resolveSettings } from '../cli/apply-context.ts';
+import {
+  announceOverrides,
+  findClusterOverride,
+  namedContext,
+  resolveSettings,
+  selectedContextName,
+  type ResolvedSettings,
+} from '../cli/apply-context.ts';
 import type { Setting, Settings } from '../cli/connection-settings.ts';
 import { envVariableForFlag } from '../cli/environment.ts';
 
@@ -18,7 +25,7 @@ function parseContextName(inv: CommandInvocation): string {
 }
 
 /** The connection settings in flags and variables, with secrets masked. Unlike `readEnvironment`, this never fails. */
-function givenSettings({ flags, program }: CommandInvocation): Settings {
+function givenSettings({ flags, program }: Pick<CommandInvocation, 'flags' | 'program'>): Settings {
   const settings = new Map<string, Setting>();
   for (const name of [...contextFlags, 'context', 'password', 'auth-jwt-token'] as const) {
     const text = flags.given(name) ? flags.typed(name) : (program.env[envVariableForFlag(name)] ?? '');
@@ -27,6 +34,31 @@ function givenSettings({ flags, program }: CommandInvocation): Settings {
     if (text !== '') settings.set(name, { value, source: flags.source(name) ?? 'variable' });
   }
   return settings;
+}
+
+/** The settings that a command in this place uses. Those of a shell were fixed when it connected. */
+function resolveShownSettings(inv: CommandInvocation, given: Settings): ResolvedSettings {
+  const { env, shell } = inv.program;
+  if (shell === undefined || inv.args.length > 0 || inv.flags.given('context'))
+    return resolveSettings(given, inv.args.length === 0 ? namedContext(given, env) : parseContextName(inv), env);
+  inv.readEnvironment();
+  const settings = givenSettings({ flags: inv.flags, program: { ...inv.program, env: {} } });
+  return {
+    context: readContexts(env).all.get(inv.flags.context?.name ?? ''),
+    settings,
+    isBypassed: false,
+    overrides: [],
+  };
+}
+
+/** @throws CommandError if the following lines of a shell would not reach the context's cluster */
+function checkShellCanUse({ program: { shell } }: CommandInvocation, context: CliContext): void {
+  const flag = shell && findClusterOverride(shell.flags);
+  if (flag !== undefined && shell?.flags.typed(flag) !== context.flags.get(flag))
+    throw badArgsError(
+      `this shell stays connected to ${shell?.flags.typed(flag)}, because --${flag} or ${envVariableForFlag(flag)} is set; start a shell without it to use context ${context.name}`,
+      'shellHasEndpoints',
+    );
 }
 
 function describeSetting(name: string, { value, source }: Setting, context: CliContext | undefined): string {
@@ -106,7 +138,12 @@ const add = defineCommand({
       all: new Map(all).set(name, added),
     }));
     await forget(inv, name);
-    if (before.current === undefined) writeStderr(`context ${name} is in use\n`);
+    const { shell } = inv.program;
+    if (shell?.flags.context?.name === name) await shell.useContext(name);
+    else if (before.current === undefined)
+      writeStderr(
+        `context ${name} is in use${shell === undefined ? '' : `, but in this shell only after \`context use ${name}\``}\n`,
+      );
   },
 });
 
@@ -124,10 +161,12 @@ const use: CommandSpec = {
   complete: ['contexts'],
   async run(inv) {
     await updateContextsFile(inv.program.env, (before) => {
-      const current = inv.args.length === 0 ? undefined : requireContext(before, parseContextName(inv)).name;
-      return { ...before, current };
+      const context = inv.args.length === 0 ? undefined : requireContext(before, parseContextName(inv));
+      if (context !== undefined) checkShellCanUse(inv, context);
+      return { ...before, current: context?.name };
     });
-    warnOfVariables(inv);
+    if (inv.program.shell === undefined) warnOfVariables(inv);
+    else await inv.program.shell.useContext(inv.args[0]);
   },
 };
 
@@ -142,7 +181,9 @@ const list: CommandSpec = {
   ],
   async run(inv) {
     if (inv.args.length > 0) throw badArgsError('context list command accepts no arguments', 'unexpectedArguments');
-    const { current, all } = readContexts(inv.program.env);
+    const { env, shell } = inv.program;
+    const { current: saved, all } = readContexts(env);
+    const current = shell === undefined ? saved : selectedContextName(shell.flags);
     const rows = [...all.values()].map(({ name, flags, protected: guarded }) => ({
       name,
       current: name === current,
@@ -153,8 +194,9 @@ const list: CommandSpec = {
       const where = row.flags['endpoints'] ?? row.flags['discovery-srv'] ?? '';
       return `${row.current ? '*' : ' '} ${row.name}\t${where}${row.protected ? '\tprotected' : ''}\n`;
     });
+    if (inv.showsHeadings && rows.length > 0) lines.unshift('  NAME\tENDPOINTS\n');
     await inv.printResult(rows, lines.join(''));
-    if (rows.some((row) => row.current)) warnOfVariables(inv);
+    if (shell === undefined && rows.some((row) => row.current)) warnOfVariables(inv);
   },
 };
 
@@ -172,10 +214,8 @@ const show: CommandSpec = {
   ],
   complete: ['contexts'],
   async run(inv) {
-    const { env } = inv.program;
     const given = givenSettings(inv);
-    const named = inv.args.length === 0 ? namedContext(given, env) : parseContextName(inv);
-    const { context, settings, isBypassed } = resolveSettings(given, named, env);
+    const { context, settings, isBypassed } = resolveShownSettings(inv, given);
     if (context !== undefined) {
       const lines = [...context.flags].map(([flag, value]) => `--${flag}=${value}\n`);
       await inv.printResult(
@@ -189,7 +229,11 @@ const show: CommandSpec = {
         `${lines.join('')}${context.protected ? '--protected\n' : ''}`,
       );
     }
-    if (!inv.printsJson && settings.size > 0 && (inv.showsHints || given.size > 0))
+    if (
+      !inv.printsJson &&
+      settings.size > 0 &&
+      (inv.showsHints || [...settings.values()].some(({ source }) => source !== 'context'))
+    )
       writeStderr(
         `Settings in effect:\n${[...settings].map(([name, setting]) => describeSetting(name, setting, context)).join('')}`,
       );

@@ -80,3 +80,11 @@ export function applyContextToFlags(flags: ParsedFlags, globals: readonly FlagSp
   const keepsLogin = ![...clusterSettings, ...loginSettings, 'cert', 'key'].some((name) => given.has(name));
   flags.context = { name: context.name, protected: context.protected, keepsLogin, env };
 }
+
+/** The flag that selects the cluster regardless of any context, because it or its variable is set. */
+export const findClusterOverride = (flags: ParsedFlags): 'endpoints' | 'discovery-srv' | undefined =>
+  (['endpoints', 'discovery-srv'] as const).find((name) => flags.given(name) && flags.source(name) !== 'context');
+
+/** The context that has selected the cluster, if any. */
+export const selectedContextName = (flags: ParsedFlags): string | undefined =>
+  findClusterOverride(flags) === undefined ? flags.context?.name : undefined;

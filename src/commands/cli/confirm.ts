@@ -8,9 +8,10 @@ import { isTimeoutOrUnavailable } from '../../bulk/txn-splitter.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { protectedContextForEndpoints, protectedContextForFlags, readContexts } from './contexts.ts';
 import type { CommandInvocation } from './invocation.ts';
-import { writeStderr, stdin } from '../process/output.ts';
+import { readTerminalLines, writeStderr, stdin } from '../process/output.ts';
 import type { FlagSpec, FlagsOf } from './spec.ts';
 import type { ActionPreview } from '../../ops/action-preview.ts';
+import { currentCancellation } from '../process/signals.ts';
 
 /**
  * The flags of a command that changes members, users, roles, versions or large amounts of data. The command must call
@@ -111,6 +112,7 @@ export async function confirmWithPreview(
 ): Promise<boolean> {
   const dryRun = inv.flags.bool('dry-run');
   const question = dryRun ? undefined : await requiredConfirmationPrompt(inv, about);
+  inv.scope.throwIfInterrupted();
   if (!dryRun && question === undefined) return true;
   const { action, items = [], more = 0, counts } = await preview();
   const list = `${items.map((i) => `  ${i}\n`).join('')}${more > 0 ? `  … and ${more} more\n` : ''}`;
@@ -129,5 +131,7 @@ export const confirmAction = (inv: CommandInvocation<ConfirmationFlags>, action:
 /** Prompts on the terminal; resolves with true only for an explicit yes. Connections are kept alive while waiting. */
 export async function promptYesNo(question: string): Promise<boolean> {
   writeStderr(`${question} [y/N] `);
-  return /^y(es)?$/i.test((await stdin.nextLine())?.trim() ?? '');
+  const stop = currentCancellation();
+  const answer = stop === undefined ? await stdin.nextLine() : (await readTerminalLines(stop).next()).value;
+  return /^y(es)?$/i.test(String(answer).trim());
 }

@@ -74,6 +74,8 @@ export function formatCommandHelp(program: CliProgram, path: CommandPath, what: 
   if (isUtil(program))
     for (const flag of program.globals) command.addOption(toCommanderOption(flag, false).helpGroup('Global flags:'));
   if (what === 'usage') command.description('');
+  else if (path.parents.length === 0 && program.name !== 'etcdctl' && !isUtil(program))
+    command.description(formatIntroduction(program.name));
   const body = command.helpInformation().trimEnd();
   const examples = what === 'help' ? examplesText(program, path.spec) : '';
   const more =
@@ -85,6 +87,17 @@ export function formatCommandHelp(program: CliProgram, path: CommandPath, what: 
     : `Use "${program.name} options" for a list of global command-line options (applies to all commands).\n`;
   return `${body}\n${examples}\n${more}${pointer}`;
 }
+
+const formatIntroduction = (name: string): string =>
+  `tsetcd is a distributed key-value store that is compatible with etcd. This program is its server,
+and a client for tsetcd and etcd clusters.
+
+Examples:
+  ${name} server               # run a member on localhost:2379
+  ${name} put greeting hello   # write a key
+  ${name} get greet --prefix   # read all keys with a prefix
+  ${name} watch greeting       # follow its changes
+  ${name} txn --interactive    # run a transaction`;
 
 function isUtil(program: Pick<CliProgram, 'globals'>): boolean {
   return !program.globals.some((f) => f.name === 'endpoints');

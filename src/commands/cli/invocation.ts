@@ -24,6 +24,7 @@ import { argumentToBytes } from '../../base/text/quote.ts';
 import type { GlobalFlags } from './globals.ts';
 import type { PrintOptions } from '../printers/print-options.ts';
 import { loginSettings, mergeConnectionSettings } from './connection-settings.ts';
+import { CommandScope } from './scope.ts';
 
 export interface CliProgram {
   /** The name by which the program was called: `tsetcd` or `etcdctl`. */
@@ -34,7 +35,16 @@ export interface CliProgram {
   /** Runs a command of `tsetcd util`, the equivalent of etcdutl; undefined if this program does not include it. */
   readonly runUtil?: ((argv: readonly string[]) => Promise<number>) | undefined;
   /** Set inside `tsetcd shell`. Commands use the shell's connection and global flags unless they give their own. */
-  readonly shell?: { readonly client: Client; readonly flags: ParsedFlags };
+  readonly shell?: EnclosingShell;
+}
+
+export interface EnclosingShell {
+  readonly flags: ParsedFlags;
+  /** Whether a person types the commands at a prompt. */
+  readonly isInteractive: boolean;
+  client(): Promise<Client>;
+  /** Makes the following commands use a context; without a name, the current one. @throws CommandError */
+  useContext(name: string | undefined): Promise<void>;
 }
 
 /** Whether the program was called by the name of one of etcd's programs, which it must then imitate. */
@@ -52,18 +62,25 @@ export class CommandInvocation<Flags = object> {
   readonly #flags: ParsedFlags<GlobalFlags & AnyFlags>;
   /** Positional arguments. */
   readonly args: readonly string[];
+  readonly scope: CommandScope;
   #settled = false;
   /** Flags given on the command line itself. */
   readonly #own: readonly string[];
   #client: Client | undefined;
   #printer: Printer | undefined;
 
-  constructor(program: CliProgram, path: CommandNodePath<CommandInvocation>, flags: ParsedFlags<GlobalFlags & Flags>) {
+  constructor(
+    program: CliProgram,
+    path: CommandNodePath<CommandInvocation>,
+    flags: ParsedFlags<GlobalFlags & Flags>,
+    scope = new CommandScope(false),
+  ) {
     this.program = program;
     this.path = path;
     this.flags = flags;
     this.#flags = flags as ParsedFlags;
     this.args = flags.args;
+    this.scope = scope;
     this.#own = [...flags.specs.keys()].filter((name) => this.#flags.given(name));
   }
 
@@ -79,6 +96,11 @@ export class CommandInvocation<Flags = object> {
   /** Whether a person reads the output, so that hints help and cannot confuse a script. */
   get showsHints(): boolean {
     return this.isTsetcd && isatty(1) && isatty(2);
+  }
+
+  /** Whether the default output has headings above its columns. An explicit `-w simple` never has. */
+  get showsHeadings(): boolean {
+    return this.showsHints && !this.#flags.given('write-out');
   }
 
   /**
@@ -157,19 +179,19 @@ export class CommandInvocation<Flags = object> {
     return arg;
   }
 
-  /** The command's client. It is closed when the program exits. @throws CommandError */
+  /** The command's client. It is closed when the command ends. @throws CommandError */
   async client(): Promise<Client> {
     if (this.#client === undefined) {
       this.readEnvironment();
       const shell = this.#shell;
       if (shell !== undefined && !connectionFlags.some((name) => this.#own.includes(name))) {
         await this.printer();
-        return (this.#client = shell.client);
+        return (this.#client = this.scope.borrow(await shell.client()));
       }
       const options = await clientOptionsFromFlags(this.#flags);
       // Check the output format before anything is sent.
       await this.printer();
-      this.#client = await this.within(new Client(options));
+      this.#client = this.scope.own(await this.within(new Client(options)));
       await this.#login(this.#client, options.username !== undefined);
     }
     return this.#client;
@@ -202,6 +224,7 @@ export class CommandInvocation<Flags = object> {
       valueOnly: flags.bool('print-value-only'),
       utf8: flags.bool('utf8'),
       columns: this.isTsetcd ? process.stdout.columns : undefined,
+      headings: this.showsHeadings,
       page: (text: string) => this.page(text),
     };
   }
@@ -240,9 +263,9 @@ export class CommandInvocation<Flags = object> {
     printer.print('document', JSON.stringify(result));
   }
 
-  /** Closes the command's own connection, but not one shared with `tsetcd shell`. */
+  /** Closes the command's own connections, but not one shared with `tsetcd shell`. */
   close(): void {
-    if (this.#client !== this.program.shell?.client) this.#client?.close();
+    this.scope.close();
   }
 
   async #login(client: Client, wanted: boolean): Promise<void> {

@@ -6,11 +6,11 @@ import { createInterface, type Interface } from 'node:readline';
 
 /** Lines in the history. */
 const historyLines = 1000;
-/** Escape sequences that turn bracketed paste mode on and off, and that mark the start and end of pasted text. */
-const bracketedPaste = { on: '\x1b[?2004h', off: '\x1b[?2004l', start: '\x1b[200~', end: '\x1b[201~' } as const;
+/** A paste counts as complete after this long without input, ms. Over a network, it arrives in parts. */
+const pastePauseMs = 500;
 
 export type LineEditorInput =
-  | { readonly kind: 'line'; readonly text: string; readonly pasted: boolean }
+  | { readonly kind: 'line'; readonly text: string }
   /** `interrupt` is Ctrl-C, and `end` is Ctrl-D. */
   | { readonly kind: 'interrupt' | 'end' };
 
@@ -36,7 +36,7 @@ class LineEditor {
   #typedAhead: LineEditorInput[] = [];
   #wake: (() => void) | undefined;
   #complete: LineCompleter | undefined;
-  #state: 'released' | 'typing' | 'pasting' = 'released';
+  #state: 'released' | 'typing' = 'released';
 
   /** Shows the prompt and waits for a line. The editor keeps the terminal until `release`. */
   async read(prompt: string, complete?: LineCompleter): Promise<LineEditorInput> {
@@ -54,8 +54,18 @@ class LineEditor {
     }
   }
 
-  /** Drops complete lines that were typed or pasted before their prompt. */
-  discardTypedAhead(): void {
+  /** Drops all text that was typed or pasted before its prompt, including the part that is still arriving. */
+  async discardTypedAhead(): Promise<void> {
+    this.#take().setPrompt('');
+    await new Promise<void>((resolve) => {
+      const extend = (): void => void timer.refresh();
+      const timer = setTimeout(() => {
+        process.stdin.off('keypress', extend);
+        resolve();
+      }, pastePauseMs);
+      process.stdin.on('keypress', extend);
+    });
+    this.#clearLine();
     this.#typedAhead = this.#typedAhead.filter(({ kind }) => kind !== 'line');
   }
 
@@ -63,7 +73,6 @@ class LineEditor {
   release(): void {
     if (this.#state === 'released') return;
     this.#state = 'released';
-    this.#setPasteMode(bracketedPaste.off);
     this.#readline?.pause();
     process.stdin.setRawMode(false);
   }
@@ -75,8 +84,9 @@ class LineEditor {
     this.#typedAhead = [];
   }
 
-  #setPasteMode(sequence: string): void {
-    if (process.env['TERM'] !== 'dumb') process.stdout.write(sequence);
+  #clearLine(): void {
+    // On a dumb terminal, readline ignores the editing keys.
+    if (this.#readline !== undefined) Object.assign(this.#readline, { line: '', cursor: 0 });
   }
 
   #take(): Interface {
@@ -85,7 +95,6 @@ class LineEditor {
     if (this.#state === 'released') {
       this.#state = 'typing';
       if (!isNew) process.stdin.setRawMode(true);
-      this.#setPasteMode(bracketedPaste.on);
       readline.resume();
     }
     return readline;
@@ -111,20 +120,12 @@ class LineEditor {
       this.#typedAhead.push(input);
       this.#wake?.();
     };
-    const onKey = (_text: unknown, key?: { readonly sequence?: string }): void => {
-      if (key?.sequence === bracketedPaste.start) this.#state = 'pasting';
-      if (key?.sequence === bracketedPaste.end && this.#state === 'pasting') this.#state = 'typing';
-    };
-    const { stdin } = process;
-    stdin.on('keypress', onKey);
-    readline.on('line', (text) => add({ kind: 'line', text, pasted: this.#state === 'pasting' }));
+    readline.on('line', (text) => add({ kind: 'line', text }));
     readline.on('SIGINT', () => {
-      readline.write(null, { ctrl: true, name: 'e' });
-      readline.write(null, { ctrl: true, name: 'u' });
+      this.#clearLine();
       add({ kind: 'interrupt' });
     });
     readline.on('close', () => {
-      stdin.off('keypress', onKey);
       this.#readline = undefined;
       add({ kind: 'end' });
     });

@@ -7,12 +7,13 @@ import { findCommand, flagsForCommand, UnknownCommand } from './find-command.ts'
 import { FlagError, HelpRequested } from './flag-errors.ts';
 import { ParsedFlags } from './flags.ts';
 import { CommandInvocation, type CliProgram, isEtcdToolName } from './invocation.ts';
-import { drainStdout, setControlEscaping, writeStderr, writeStdout } from '../process/output.ts';
+import { drainStdout, setControlEscaping, writeStdout } from '../process/output.ts';
 import { rpcErrorToCommandError } from './rpc-failure.ts';
 import { formatCommandPath, type CommandPath, type CommandSpec } from './spec.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import type { AnyFlags } from './command-tree.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
+import { CommandScope } from './scope.ts';
 
 /** Runs one command line with a given tree of commands. */
 export async function runCommandTree(program: CliProgram, argv: readonly string[]): Promise<number> {
@@ -49,8 +50,8 @@ export async function runCommandTree(program: CliProgram, argv: readonly string[
     writeStdout((await import('./help.ts')).formatCommandHelp(program, path, 'help'));
     return ExitCode.Success;
   }
-  warnOfFlagsInChildCommand(path, flags);
-  return invoke(new CommandInvocation(program, path, flags), path.spec.run);
+  const scope = new CommandScope(program.shell?.isInteractive === true);
+  return invoke(new CommandInvocation(program, path, flags, scope), path.spec.run);
 }
 
 /** Parses the words into `flags`. Returns what keeps the command from running, if anything. */
@@ -80,7 +81,8 @@ function toCommandError(thrown: unknown): Error {
 /** Runs a command, and turns its error into a message and an exit status. */
 async function invoke(inv: CommandInvocation, run: NonNullable<CommandSpec['run']>): Promise<number> {
   try {
-    const code = (await run(inv)) ?? ExitCode.Success;
+    // After Ctrl-C, a command fails in whatever way its closed clients make it fail.
+    const code = (await (async () => run(inv))().finally(() => inv.scope.throwIfInterrupted())) ?? ExitCode.Success;
     await drainStdout();
     return code;
   } catch (thrown) {
@@ -95,18 +97,8 @@ async function invoke(inv: CommandInvocation, run: NonNullable<CommandSpec['run'
     }
     return exitCodeFor(error);
   } finally {
-    if (inv.program.shell !== undefined) inv.close();
+    await inv.scope.finish();
   }
-}
-
-/** In `lock NAME migrate --timeout 30s up`, the flag was probably meant for `migrate`. etcdctl would reject it. */
-function warnOfFlagsInChildCommand({ spec }: CommandPath, flags: ParsedFlags): void {
-  if (spec.name !== 'lock' || flags.argsBeforeDash >= 0) return;
-  for (const [{ name, tsetcdOnly }, argsBefore] of flags.argsBeforeFlag)
-    if (tsetcdOnly === true && argsBefore > 1)
-      writeStderr(
-        `Warning: --${name} is read by lock, and not passed to ${flags.args[1]}; put -- between lock's flags and the command\n`,
-      );
 }
 
 function describeArgumentError(path: CommandPath, flags: ParsedFlags<AnyFlags>, program: string): string | undefined {

@@ -97,7 +97,7 @@ async function examine(
   try {
     meter.say('checking the members');
     return diagnoseCluster(
-      await collectFacts({ client, clock: processClock, probeTimeoutMs, deep, lookup, called }),
+      await inv.scope.race(collectFacts({ client, clock: processClock, probeTimeoutMs, deep, lookup, called })),
       inv.programName,
     );
   } finally {

@@ -81,8 +81,8 @@ export function rejectEmptyEndpoint(inv: CommandInvocation, endpoint: string): v
     throw new RpcError({ code: Code.Unavailable, message: `no member can be at ${unresolvableEndpoint}` });
 }
 
-/** A client for one endpoint, with the command's other settings. */
+/** A client for one endpoint, with the command's other settings. It is closed when the command ends. */
 export async function createEndpointClient(inv: CommandInvocation, endpoint: string): Promise<Client> {
   const options: ClientOptions = await clientOptionsFromFlags(inv.flags);
-  return new Client({ ...options, endpoints: [endpoint === '' ? unresolvableEndpoint : endpoint] });
+  return inv.scope.own(new Client({ ...options, endpoints: [endpoint === '' ? unresolvableEndpoint : endpoint] }));
 }

@@ -37,17 +37,13 @@ export const moveLeaderCommand: CommandSpec = {
       let status: StatusResponse | undefined;
       try {
         status = await client.call(Maintenance.status, {}, options);
-        if (status.header?.memberId !== status.leader) {
-          client.close();
-          continue;
-        }
+        if (status.header?.memberId !== status.leader) continue;
         const response = await client.call(Maintenance.moveLeader, { targetID: target }, options);
         const words = `Leadership transferred from ${formatUnpaddedHexId(status.leader)} to ${formatUnpaddedHexId(target)}`;
         inv.print('moveLeader', responseWithMessage(words, response, 'MoveLeaderResponse'));
         return;
       } catch (error) {
         if (!(error instanceof RpcError)) throw error;
-        client.close();
         // Leadership is often moved while a member is down, so try the other endpoints. etcdctl
         // stops at the first one that fails.
         if (status !== undefined || !inv.isTsetcd) throw rpcErrorToCommandError(error);

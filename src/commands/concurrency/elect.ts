@@ -8,7 +8,7 @@ import { exitOnHangup, createStopSignal } from '../process/signals.ts';
 import { outputFlags } from '../cli/output-flags.ts';
 import { defineCommand } from '../cli/spec.ts';
 import { argumentToBytes } from '../../base/text/quote.ts';
-import { holdLockUntilStopped } from './hold.ts';
+import { holdLockUntilStopped, revokeAtEnd } from './hold.ts';
 
 async function listen(inv: CommandInvocation, name: string): Promise<void> {
   const client = await inv.client();
@@ -25,6 +25,7 @@ async function campaign(inv: CommandInvocation, name: string, proposal: string):
   exitOnHangup();
   const client = await inv.client();
   const session = await Session.create(client);
+  revokeAtEnd(inv, session);
   const stop = createStopSignal();
   const election = new Election(session, argumentToBytes(name));
   try {

@@ -2,6 +2,8 @@
 import type { Session } from '../../client/concurrency/session.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { waitForAbort } from '../process/signals.ts';
+import { waiterKeyDeleteTimeoutMs } from '../../client/concurrency/wait-queue.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
 
 /** Timeout for finding out why the lock was lost, ms. */
 const lossReasonTimeoutMs = 1000;
@@ -28,4 +30,11 @@ export async function holdLockUntilStopped(
     `${what}${expired ? 'session expired' : 'the key was deleted, and another client may hold it now'}`,
     { reason: expired ? 'sessionExpired' : 'lockKeyDeleted' },
   );
+}
+
+/** Revokes the session's lease when the command ends. etcdctl leaves it to expire. */
+export function revokeAtEnd(inv: CommandInvocation, session: Session): void {
+  inv.scope.defer(async () => {
+    if (inv.isTsetcd && !session.lost.aborted) await session.close({ timeoutMs: waiterKeyDeleteTimeoutMs });
+  });
 }

@@ -12,7 +12,7 @@ import { runSupervised } from '../process/supervisor.ts';
 import { runUntilLoss } from './locked-command.ts';
 import { defineCommand, type FlagsOf, type FlagSpec } from '../cli/spec.ts';
 import { bytesToArgument, quote, argumentToBytes } from '../../base/text/quote.ts';
-import { holdLockUntilStopped } from './hold.ts';
+import { holdLockUntilStopped, revokeAtEnd } from './hold.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import {
   connectDespiteOutage,
@@ -66,6 +66,21 @@ const lockFlags = [
   },
 ] as const satisfies readonly FlagSpec[];
 type LockInvocation = CommandInvocation<FlagsOf<typeof lockFlags>>;
+
+/** In `lock NAME migrate --timeout 30s up`, the flag was probably meant for `migrate`. etcdctl would reject it. */
+function checkFlagsAfterCommand({ flags, args }: LockInvocation): void {
+  for (const [{ name, tsetcdOnly }, argsBefore] of flags.argsBeforeFlag) {
+    if (tsetcdOnly !== true || argsBefore <= 1) continue;
+    const advice = "put -- between lock's flags and the command";
+    if (name === 'limit')
+      throw badArgsError(
+        `--limit after ${args[1]} may be meant for it, but would admit several holders; ${advice}`,
+        'ambiguousLimit',
+      );
+    if (flags.argsBeforeDash < 0)
+      writeStderr(`Warning: --${name} is read by lock, and not passed to ${args[1]}; ${advice}\n`);
+  }
+}
 
 function validateFlags({ flags }: LockInvocation): void {
   if (flags.given('on-lost') && !['stop', 'warn'].includes(flags.string('on-lost')))
@@ -168,6 +183,7 @@ export const lockCommand = defineCommand({
   async run(inv) {
     const [name, ...words] = inv.args;
     if (name === undefined) throw badArgsError('lock takes a lock name argument and an optional command to execute');
+    checkFlagsAfterCommand(inv);
     if (inv.isTsetcd) validateFlags(inv);
     exitOnHangup();
     inv.readEnvironment();
@@ -178,6 +194,7 @@ export const lockCommand = defineCommand({
     let stop: AbortSignal | undefined;
     try {
       const session = await openSession(inv, flags.int('ttl'), limit);
+      revokeAtEnd(inv, session);
       stop = createStopSignal(() => running);
       const holders = inv.isTsetcd ? flags.int('limit') : 1;
       const mutex =

@@ -118,7 +118,10 @@ async function parseDiffSides(inv: CommandInvocation<DiffFlags>): Promise<readon
       'nothingToCompare',
     );
   const client = await inv.client();
-  const other = endpoints.length === 0 ? client : new Client({ ...(await clientOptionsFromFlags(flags)), endpoints });
+  const other =
+    endpoints.length === 0
+      ? client
+      : inv.scope.own(new Client({ ...(await clientOptionsFromFlags(flags)), endpoints }));
   const revision = (name: 'rev' | 'other-rev'): number => {
     const value = flags.int(name);
     if (value < 0) throw badArgsError(`--${name} must be a revision, or 0 for the newest`, 'invalidRevision');

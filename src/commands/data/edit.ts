@@ -16,6 +16,7 @@ import { argumentToBytes } from '../../base/text/quote.ts';
 import { putIfUnmodified } from './guarded-writes.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import { defaultEditor, shellCommand } from '../../host/platform/commands.ts';
+import { ignoreInterrupt } from '../process/signals.ts';
 
 /** Longest name of the temporary file; with its extension, it must fit in 255 bytes. */
 const fileNameMax = 100;
@@ -36,9 +37,7 @@ function fileNameFor(key: string): string {
 async function runEditor(env: NodeJS.ProcessEnv, file: string): Promise<Uint8Array> {
   const editor = env['VISUAL'] || env['EDITOR'] || defaultEditor;
   const { spawn } = await import('node:child_process');
-  // Ctrl-C is meant for the editor.
-  const ignored = (): void => undefined;
-  process.on('SIGINT', ignored);
+  const restoreInterrupt = ignoreInterrupt();
   try {
     // Run the editor in a shell, since EDITOR may contain arguments. The file name is passed
     // separately.
@@ -53,7 +52,7 @@ async function runEditor(env: NodeJS.ProcessEnv, file: string): Promise<Uint8Arr
         reason: 'editorFailed',
       });
   } finally {
-    process.off('SIGINT', ignored);
+    restoreInterrupt();
   }
   return readFileSync(file);
 }

@@ -29,6 +29,8 @@ function simpleText(steps: readonly KeyChange[], known: RevisionInfoMap, options
     ...columns(kv),
     deleted ? '' : `${valueText(kv.value, options)}${kv.lease === 0n ? '' : ` (lease ${formatPaddedHexId(kv.lease)})`}`,
   ]);
+  if (options.headings === true && rows[0] !== undefined)
+    rows.unshift([...['REVISION', 'CHANGE', 'VERSION', 'TIME', 'USER'].slice(0, rows[0].length - 1), 'VALUE']);
   const widths = (rows[0] ?? [])
     .slice(0, -1)
     .map((_, i) => rows.reduce((most, row) => Math.max(most, row[i]?.length ?? 0), 0));
@@ -109,7 +111,7 @@ async function readHistoryFromCluster(
     );
   const revisions = steps.map(({ kv }) => kv.modRevision);
   const asker = new RevisionInfoFetcher(inv);
-  return { steps, known: await asker.lookUp(key, revisions).finally(() => asker.close()) };
+  return { steps, known: await asker.lookUp(key, revisions) };
 }
 
 async function readHistoryFromBackups(

@@ -17,7 +17,6 @@ import type { ActionPreview } from '../../ops/action-preview.ts';
 import { sleep } from '../../base/sleep.ts';
 import { processClock } from '../../host/process-clock.ts';
 import { checkMaxDeletes, maxDeletesFlag, warnOfWholeKeySpace } from './change-bounds.ts';
-import { cancelOnInterrupt, waitForAbort } from '../process/signals.ts';
 
 /** How long to pause before deleting a range without `--range`, in ms, so that the user can still abort. */
 const warningMs = 2000;
@@ -118,14 +117,12 @@ export const delCommand = defineCommand({
   async run(inv) {
     const request = parseDelRequest(inv.flags, inv.args);
     if (inv.args.length === 2 && !inv.flags.bool('range') && !inv.flags.bool('dry-run')) {
-      const pause = (stop: AbortSignal): Promise<void> => {
-        writeStderr(
-          `Warning: Keys between ${quote(inv.args[0] ?? '')} and ${quote(inv.args[1] ?? '')} will be deleted. ` +
-            'Please interrupt the command within next 2 seconds to cancel. You can provide `--range` flag to avoid the delay.\n',
-        );
-        return Promise.race([sleep(processClock, warningMs), waitForAbort(stop)]);
-      };
-      await (inv.program.shell === undefined ? pause(new AbortController().signal) : cancelOnInterrupt(pause));
+      const pause = inv.scope.race(sleep(processClock, warningMs));
+      writeStderr(
+        `Warning: Keys between ${quote(inv.args[0] ?? '')} and ${quote(inv.args[1] ?? '')} will be deleted. ` +
+          'Please interrupt the command within next 2 seconds to cancel. You can provide `--range` flag to avoid the delay.\n',
+      );
+      await pause;
     }
     const one = (request.rangeEnd?.length ?? 0) === 0;
     let seen: DeletePreview | undefined;

@@ -17,7 +17,6 @@ import { type FlagSpec, defineCommand, type FlagsOf } from '../cli/spec.ts';
 import { mapNumberParseError, parseInt64 } from '../../base/text/go-numbers.ts';
 import { argumentToBytes } from '../../base/text/quote.ts';
 import { reportExtraArgs } from './key-range.ts';
-import { cancelOnInterrupt } from '../process/signals.ts';
 
 /** The content of `--file`; undefined if the flag is not given. @throws CommandError */
 function readFileFlag(flags: ParsedFlags<PutFlags>, args: readonly string[]): Uint8Array | undefined {
@@ -148,18 +147,17 @@ async function validateValue(value: Uint8Array | undefined, format: string): Pro
 /** Reads the value from standard input, unless the command line has it. */
 async function readMissingValue(inv: CommandInvocation<PutFlags>): Promise<Uint8Array> {
   if (inv.args.length !== 1 || inv.flags.given('file') || inv.flags.bool('ignore-value')) return new Uint8Array(0);
-  if (!inv.showsHints || process.stdin.isTTY !== true) return stdin.all();
-  const hint = (): void =>
+  const { shell } = inv.program;
+  const stop = shell?.isInteractive === true ? inv.scope.signal : undefined;
+  if (inv.showsHints && process.stdin.isTTY === true)
     writeStderr(
       `hint: no value was given (\`put KEY VALUE\`), so it is read from the terminal: ${endOfInputKeys} ends it, Ctrl-C cancels\n`,
     );
-  if (inv.program.shell !== undefined)
-    return cancelOnInterrupt((stop) => {
-      hint();
-      return readTerminalToEnd(stop);
-    });
-  hint();
-  return stdin.all();
+  else if (shell?.isInteractive === false)
+    writeStderr(
+      `Warning: put ${inv.args[0]} has no value, so the rest of the script becomes its value and is not run; write "" for an empty value\n`,
+    );
+  return stop === undefined ? stdin.all() : inv.scope.race(readTerminalToEnd(stop));
 }
 
 const putFlags = [

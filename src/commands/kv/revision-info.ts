@@ -90,12 +90,10 @@ export class RevisionInfoFetcher {
   async #connect(endpoints: readonly string[]): Promise<ReadonlyMap<string, Client>> {
     const options = await clientOptionsFromFlags(this.#inv.flags);
     return new Map(
-      [...new Set(endpoints)].map((endpoint) => [endpoint, new Client({ ...options, endpoints: [endpoint] })]),
+      [...new Set(endpoints)].map((endpoint) => [
+        endpoint,
+        this.#inv.scope.own(new Client({ ...options, endpoints: [endpoint] })),
+      ]),
     );
-  }
-
-  /** Closes the connections that it has opened. */
-  async close(): Promise<void> {
-    for (const one of (await this.#members)?.values() ?? []) one.close();
   }
 }

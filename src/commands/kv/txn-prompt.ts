@@ -6,13 +6,10 @@ import type { CommandInvocation } from '../cli/invocation.ts';
 import { fetchKeyCompletions } from '../cli/key-completion.ts';
 import { type LineCompleter, lineEditor } from '../cli/line-editor.ts';
 import { trimGoWhitespace } from '../cli/words.ts';
-import { CommandError, ExitCode } from '../process/exit.ts';
+import { canceledError, CommandError, ExitCode } from '../process/exit.ts';
 import { writeStdout } from '../process/output.ts';
 import { quote } from '../../base/text/quote.ts';
 import { TxnLineError, parseInteractiveCompare, parseInteractiveRequestOp } from './txn-lines.ts';
-
-/** The exit status of a process terminated by Ctrl-C. */
-const interruptedExit = 130;
 
 interface Section<T> {
   readonly title: string;
@@ -57,8 +54,8 @@ const requestSection = (title: string, prompt: string, example: string): Section
 
 class TxnPrompt {
   readonly #inv: CommandInvocation;
-  /** A pasted line was rejected with no chance to correct it, so the transaction may lack a condition. */
-  #lostPastedLine = false;
+  /** Whether a line was rejected, so that the transaction may lack a condition. */
+  #hasRejected = false;
 
   constructor(inv: CommandInvocation) {
     this.#inv = inv;
@@ -69,37 +66,41 @@ class TxnPrompt {
     const compare = await this.#section(compareSection);
     const success = await this.#section(requestSection('success', 'then> ', 'put foo "new value"'));
     const failure = await this.#section(requestSection('failure', 'else> ', 'get foo'));
-    if (this.#lostPastedLine) {
-      lineEditor.discardTypedAhead();
-      const answer = await this.#line('A pasted line was rejected. Commit without it? [y/N] ');
-      if (!/^y(es)?$/i.test(answer.text.trim())) throw new CommandError(ExitCode.InvalidInput, 'nothing was committed');
-    }
+    if (this.#hasRejected)
+      await this.#confirm(`${compare.length} if, ${success.length} then and ${failure.length} else`);
     return { compare, success, failure };
   }
 
+  /** @throws CommandError unless the user agrees after the question has appeared */
+  async #confirm(counts: string): Promise<void> {
+    await lineEditor.discardTypedAhead();
+    const answer = await this.#line(`A line was rejected. Commit the accepted lines (${counts})? [y/N] `);
+    if (/^y(es)?$/i.test(answer.trim())) return;
+    await lineEditor.discardTypedAhead();
+    throw new CommandError(ExitCode.InvalidInput, 'nothing was committed');
+  }
+
   /** @throws CommandError at Ctrl-C and Ctrl-D */
-  async #line(prompt: string, complete?: LineCompleter): Promise<{ readonly text: string; readonly pasted: boolean }> {
+  async #line(prompt: string, complete?: LineCompleter): Promise<string> {
     const input = await lineEditor.read(prompt, complete);
-    if (input.kind === 'line') return input;
+    if (input.kind === 'line') return input.text;
     writeStdout('\n');
-    throw new CommandError(
-      input.kind === 'interrupt' ? interruptedExit : ExitCode.InvalidInput,
-      'canceled: nothing was committed',
-    );
+    const text = 'canceled: nothing was committed';
+    throw input.kind === 'interrupt' ? canceledError(text) : new CommandError(ExitCode.InvalidInput, text);
   }
 
   async #section<T>(section: Section<T>): Promise<T[]> {
     writeStdout(`${section.title}  e.g. ${section.example}\n`);
     const items: T[] = [];
     for (;;) {
-      const { text, pasted } = await this.#line(section.prompt, (line) => this.#complete(section, line));
+      const text = await this.#line(section.prompt, (line) => this.#complete(section, line));
       const line = trimGoWhitespace(text);
       if (line === '') return items;
       try {
         items.push(section.parse(line, items));
       } catch (error) {
         if (!(error instanceof TxnLineError)) throw error;
-        this.#lostPastedLine ||= pasted;
+        this.#hasRejected = true;
         const indent = ' '.repeat([...line.slice(0, error.at)].length);
         writeStdout(`  ${line.replaceAll('\t', ' ')}\n  ${indent}^ ${error.message}\n`);
         writeStdout(

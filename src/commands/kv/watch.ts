@@ -8,8 +8,7 @@ import { badArgsError, CommandError, ExitCode, exitCodeFor } from '../process/ex
 import { FlagError, HelpRequested } from '../cli/flag-errors.ts';
 import { ParsedFlags } from '../cli/flags.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import { writeStderr, writeStdout } from '../process/output.ts';
-import { createStopSignal } from '../process/signals.ts';
+import { writeStderr, writeStdout, readTerminalLines } from '../process/output.ts';
 import { defineCommand, type FlagsOf, type FlagSpec } from '../cli/spec.ts';
 import { splitByteLines } from '../../base/text/lines.ts';
 import { bytesToArgument, quoteIfUnprintable, quote, argumentToBytes } from '../../base/text/quote.ts';
@@ -102,7 +101,7 @@ async function fetchTimeLine(asker: RevisionInfoFetcher, { kv }: Event): Promise
 async function openWatchClient(inv: CommandInvocation): Promise<WatchClient> {
   const { connection } = await inv.client();
   const movesOn = inv.isTsetcd && connection.endpoints.length > 1;
-  const watches = new WatchClient(connection, movesOn ? undefined : { metadata: { hasleader: 'true' } });
+  const watches = inv.scope.own(new WatchClient(connection, movesOn ? undefined : { metadata: { hasleader: 'true' } }));
   watches.checksContinuity = inv.isTsetcd;
   return watches;
 }
@@ -139,7 +138,6 @@ function truncateBatch(batch: WatchBatch, count: number): WatchBatch {
 
 /** Shows events until the limit is reached. It is an error if the watch ends earlier. */
 async function followWatch(
-  inv: CommandInvocation,
   watcher: Watcher,
   taker: EventHandling,
   enough: WatchLimit = { count: 0, forMs: 0 },
@@ -156,9 +154,6 @@ async function followWatch(
           };
           waitAtMost(Math.max(0, firstCheckMsMin - enough.forMs), watcher.ready).then(end, () => undefined);
         }, enough.forMs);
-  // In `tsetcd shell`, Ctrl-C ends the watch, not the shell.
-  const stop = inv.program.shell === undefined ? undefined : createStopSignal();
-  stop?.addEventListener('abort', () => watcher.cancel());
   try {
     for await (const batch of watcher) {
       await handleBatch(taker, enough.count > 0 ? truncateBatch(batch, left) : batch);
@@ -185,7 +180,6 @@ async function followWatch(
       { reason: 'unreachable' },
     );
   if (late) return enough.count > 0 ? ExitCode.Error : 0;
-  if (stop?.aborted === true) return 130;
   throw new CommandError(ExitCode.Interrupted, 'watch is canceled by the server');
 }
 
@@ -239,13 +233,15 @@ async function runInteractiveWatch(inv: CommandInvocation<WatchFlags>, env: Node
       writeStderr(`Invalid command ${text} (${error.message})\n`);
       return;
     }
-    followWatch(inv, watcher, { printer, exec: line.exec, env }).catch((error: unknown) => {
+    followWatch(watcher, { printer, exec: line.exec, env }).catch((error: unknown) => {
       if (!(error instanceof OperationError && exitCodeFor(error) === ExitCode.Interrupted)) failed?.(error);
     });
   };
   const read = (async (): Promise<never> => {
     // The terminal itself handles editing, echo and Ctrl-C.
-    for await (const line of splitByteLines(process.stdin)) await one(bytesToArgument(line).replace(/\r$/, ''));
+    const lines =
+      inv.program.shell?.isInteractive === true ? readTerminalLines(inv.scope.signal) : splitByteLines(process.stdin);
+    for await (const line of lines) await one(bytesToArgument(line).replace(/\r$/, ''));
     throw new CommandError(ExitCode.InvalidInput, 'error reading watch request line: EOF');
   })();
   return Promise.race([read, failure]);
@@ -314,8 +310,6 @@ export const watchCommand = defineCommand({
     if (times && printer.format !== 'simple') throw badArgsError('--times is only for `--write-out=simple`');
     const asker = times ? new RevisionInfoFetcher(inv) : undefined;
     const taker = { printer, exec: line.exec, env, asker };
-    return followWatch(inv, openWatcher(watches, inv.flags, line), taker, parseWatchLimit(inv.flags)).finally(() =>
-      asker?.close(),
-    );
+    return followWatch(openWatcher(watches, inv.flags, line), taker, parseWatchLimit(inv.flags));
   },
 });

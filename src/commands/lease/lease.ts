@@ -172,6 +172,7 @@ const keepAlive = defineCommand({
           ? reject(new CommandError(ExitCode.BadConnection, formatRpcError(error.cause)))
           : resolve();
     });
+    inv.scope.throwIfInterrupted();
     if ((await inv.printer()).format === 'simple') writeStdout(`lease ${formatPaddedHexId(id)} expired or revoked.\n`);
   },
 });

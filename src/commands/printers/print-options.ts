@@ -11,6 +11,8 @@ export interface PrintOptions {
   readonly utf8: boolean;
   /** The terminal's width, to which tables are fitted; undefined: any width. */
   readonly columns?: number | undefined;
+  /** Whether the `simple` format names its columns. */
+  readonly headings?: boolean | undefined;
   /** Prints a table that may be longer than the terminal. */
   readonly page: (text: string) => void;
   /** Decodes the value of a key; returns undefined to show it unchanged. */

@@ -57,3 +57,6 @@ export function exitCodeFor(error: OperationError): number {
 export function badArgsError(text: string, reason?: string): CommandError {
   return new CommandError(ExitCode.BadArgs, text, { reason });
 }
+
+/** The error of a command that Ctrl-C has canceled. It has the status of a process terminated by SIGINT. */
+export const canceledError = (text = ''): CommandError => new CommandError(130, text);

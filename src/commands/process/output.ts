@@ -324,18 +324,27 @@ export async function readTerminalToEnd(stop: AbortSignal): Promise<Uint8Array> 
   return Buffer.concat(parts);
 }
 
+/** Yields the lines typed at the terminal, without their line ends, until Ctrl-D or `stop`. */
+export async function* readTerminalLines(stop: AbortSignal): AsyncGenerator<Buffer, void> {
+  const chunk = Buffer.allocUnsafe(chunkBytes);
+  for (let n = await readSomeAsync(chunk, stop); n > 0; n = await readSomeAsync(chunk, stop))
+    yield Buffer.from(chunk.subarray(0, chunk[n - 1] === 10 ? n - 1 : n));
+}
+
 function readSomeAsync(chunk: Buffer, stop?: AbortSignal): Promise<number> {
   // A signal cannot kill PID 1, and `process.exit` waits for a blocked read. Opening the stream makes reads non-blocking.
   if (process.pid === 1) void process.stdin;
   return new Promise((resolve, reject) => {
     const attempt = (): void =>
-      read(0, chunk, 0, chunk.length, null, (error, n) => {
-        if (stop?.aborted === true) resolve(0);
-        else if (error === null) resolve(n);
-        else if (error.code === 'EAGAIN') setTimeout(attempt, fullPipeMs * 10);
-        else if (error.code === 'EOF') resolve(0);
-        else reject(error);
-      });
+      stop?.aborted === true
+        ? resolve(0)
+        : read(0, chunk, 0, chunk.length, null, (error, n) => {
+            if (stop?.aborted === true) resolve(0);
+            else if (error === null) resolve(n);
+            else if (error.code === 'EAGAIN') setTimeout(attempt, fullPipeMs * 10);
+            else if (error.code === 'EOF') resolve(0);
+            else reject(error);
+          });
     attempt();
   });
 }

@@ -5,8 +5,9 @@
 import { isatty } from 'node:tty';
 import { raiseSignal } from '../../host/platform/signals.ts';
 import { openTerminalInput } from '../../host/platform/terminal.ts';
-import { CommandError, ExitCode } from './exit.ts';
+import { canceledError, CommandError, ExitCode } from './exit.ts';
 import { writeStderr, stdin, writeStdout } from './output.ts';
+import { currentCancellation } from './signals.ts';
 
 const interrupt = '\x03';
 const endOfInput = '\x04';
@@ -49,7 +50,8 @@ function readHidden(tty: NodeJS.ReadStream): Promise<string> {
         if (key === interrupt) {
           writeStderr('\n');
           tty.setRawMode(false);
-          raiseSignal('SIGINT');
+          if (currentCancellation() === undefined) raiseSignal('SIGINT');
+          else reject(canceledError());
           return;
         }
         if (key === '\n' || key === '\r') return resolve(typed);

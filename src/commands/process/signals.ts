@@ -4,9 +4,14 @@ import { basename } from 'node:path';
 import { isatty } from 'node:tty';
 import { parentIgnoresHangup, raiseSignal } from '../../host/platform/signals.ts';
 import { signalDebounceMs } from '../../host/process.ts';
-import { CommandError, ExitCode } from './exit.ts';
 
 let isTerminating = false;
+/** How many parts of the running command handle Ctrl-C themselves. */
+let interruptClaims = 0;
+let shellCancellation: AbortSignal | undefined;
+
+/** Fires when Ctrl-C cancels the running command of an interactive `shell`. Undefined if it ends the process. */
+export const currentCancellation = (): AbortSignal | undefined => shellCancellation;
 
 /** Whether a command has handled SIGTERM. That signal must also end the enclosing `shell`. */
 export const wasTerminated = (): boolean => isTerminating;
@@ -19,6 +24,7 @@ export const wasTerminated = (): boolean => isTerminating;
 export function createStopSignal(busy: () => boolean = () => false): AbortSignal {
   const abort = new AbortController();
   let firstAt = 0;
+  interruptClaims++;
   for (const name of ['SIGINT', 'SIGTERM'] as const)
     process.on(name, () => {
       isTerminating ||= name === 'SIGTERM';
@@ -35,19 +41,36 @@ export function createStopSignal(busy: () => boolean = () => false): AbortSignal
 
 /** Removes a command's signal handlers, so that they do not affect the next command in `tsetcd shell`. */
 export function removeSignalHandlers(): void {
+  interruptClaims = 0;
+  shellCancellation = undefined;
   // As PID 1, the first handler stands in for the default action: see `endOnSignalsAsInit` in bin/load.cjs.
   for (const name of ['SIGINT', 'SIGTERM'] as const)
     for (const handler of process.listeners(name).slice(process.pid === 1 ? 1 : 0)) process.off(name, handler);
 }
 
-/** Lets Ctrl-C cancel a wait without ending the process, for commands in `shell`. @throws CommandError after Ctrl-C */
-export async function cancelOnInterrupt<T>(wait: (stop: AbortSignal) => Promise<T>): Promise<T> {
-  const abort = new AbortController();
-  const cancel = (): void => abort.abort();
-  process.on('SIGINT', cancel);
-  const result = await wait(abort.signal).finally(() => process.off('SIGINT', cancel));
-  if (abort.signal.aborted) throw new CommandError(ExitCode.Interrupted, 'canceled: nothing was written');
-  return result;
+/**
+ * Calls `cancel` at Ctrl-C, unless the command handles that itself, until `removeSignalHandlers`. If the command is
+ * already `canceled` and still running, Ctrl-C ends the process.
+ */
+export function cancelOnInterrupt(canceled: AbortSignal, cancel: () => void): void {
+  shellCancellation = canceled;
+  process.on('SIGINT', () => {
+    if (interruptClaims > 0) return;
+    if (!canceled.aborted) return cancel();
+    removeSignalHandlers();
+    raiseSignal('SIGINT');
+  });
+}
+
+/** Leaves Ctrl-C to a child process on the same terminal, until the returned function is called. */
+export function ignoreInterrupt(): () => void {
+  const ignore = (): void => undefined;
+  interruptClaims++;
+  process.on('SIGINT', ignore);
+  return () => {
+    interruptClaims--;
+    process.off('SIGINT', ignore);
+  };
 }
 
 /**

@@ -167,6 +167,7 @@ const perf = defineCommand({
         onProgress: (done) => meter.update(done, total),
       },
       processClock,
+      inv.scope.signal,
     );
     meter.end();
     await cleanUp(inv, prefix);
@@ -235,6 +236,7 @@ const datascale = defineCommand({
         onProgress: (done) => meter.update(done, size.total),
       },
       processClock,
+      inv.scope.signal,
     );
     meter.end();
     const after = await residentBytes(inv);

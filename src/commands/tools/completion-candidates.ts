@@ -144,7 +144,7 @@ async function completeFromServer(
     }
   };
   // Skip candidates with control characters, since the shell prints them unescaped.
-  return (await Promise.race([fetchCandidates(), timeout])).filter(
+  return (await Promise.race([fetchCandidates(), timeout]).finally(() => inv.close())).filter(
     ({ value, about }) => !/\p{Cc}/u.test(value + about),
   );
 }

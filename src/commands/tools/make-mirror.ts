@@ -38,7 +38,9 @@ async function connectDestination(inv: CommandInvocation<MirrorFlags>, endpoint:
   const user = flags.string('dest-user');
   const login = user === '' ? {} : await resolveUserAndPassword(user, flags.string('dest-password'));
   const { username: _u, password: _p, token: _t, ...source } = await clientOptionsFromFlags(flags);
-  const client = new Client({ ...source, endpoints: inv.isTsetcd ? endpoint.split(',') : [endpoint], tls, ...login });
+  const client = inv.scope.own(
+    new Client({ ...source, endpoints: inv.isTsetcd ? endpoint.split(',') : [endpoint], tls, ...login }),
+  );
   try {
     // A synchronizing mirror logs in with its first call, so that it also waits for a destination that is down.
     if (user !== '' && !flags.bool('sync')) await client.connection.login(flags.duration('dial-timeout'));
@@ -286,7 +288,7 @@ export const makeMirrorCommand = defineCommand({
     if (flags.bool('promote') || flags.bool('demote')) {
       const { setPromoted } = await import('./sync-mirror.ts');
       const promoted = flags.bool('promote');
-      await setPromoted(target, promoted, inv.commandTimeoutMs).finally(() => target.close());
+      await setPromoted(target, promoted, inv.commandTimeoutMs);
       const text = promoted ? 'promoted: mirrors can no longer write to it' : 'demoted: mirrors may overwrite it';
       return writeStdout(
         `${(await inv.printer()).format === 'json' ? JSON.stringify({ promoted }) : `${endpoint} is ${text}`}\n`,
@@ -312,7 +314,7 @@ export const makeMirrorCommand = defineCommand({
         deletesMax: flags.given('max-deletes') ? flags.int('max-deletes') : Infinity,
         force: flags.bool('force'),
       };
-      return runSyncMirror(options, flags.strings('listen-metrics-urls')).finally(() => target.close());
+      return runSyncMirror(options, flags.strings('listen-metrics-urls'));
     }
     const mirror = new Mirror(source, target, prefix, newPrefix);
     mirror.recovers = inv.isTsetcd;

@@ -1,5 +1,5 @@
 import { CommandError, ExitCode, exitCodeFor } from '../process/exit.ts';
-import type { CommandInvocation, CliProgram } from '../cli/invocation.ts';
+import { CommandInvocation, type CliProgram, type EnclosingShell } from '../cli/invocation.ts';
 import type { LineCompleter } from '../cli/line-editor.ts';
 import { writeStderr, stdin, writeStdout } from '../process/output.ts';
 import { runCommandTree } from '../cli/run.ts';
@@ -9,6 +9,49 @@ import { splitLineIntoWords, trimGoWhitespace, unclosedQuoteAt } from '../cli/wo
 import { findCompletions } from './completion-candidates.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import { raiseSignal } from '../../host/platform/signals.ts';
+import type { Client } from '../../client/client.ts';
+import { selectedContextName } from '../cli/apply-context.ts';
+import type { Settings } from '../cli/connection-settings.ts';
+import { ParsedFlags } from '../cli/flags.ts';
+
+/** The settings and the connection that the lines of a shell share. */
+class ShellSession implements EnclosingShell {
+  readonly isInteractive: boolean;
+  /** The global flags on the shell's own command line. */
+  readonly #typed: Settings;
+  #inv: CommandInvocation;
+
+  constructor(inv: CommandInvocation, isInteractive: boolean) {
+    this.isInteractive = isInteractive;
+    this.#typed = inv.flags.settings(inv.program.globals.filter(({ name }) => name !== 'context'));
+    this.#inv = inv;
+  }
+
+  get flags(): ParsedFlags {
+    return this.#inv.flags;
+  }
+
+  client(): Promise<Client> {
+    return this.#inv.client();
+  }
+
+  async useContext(name: string | undefined): Promise<void> {
+    const { program, path } = this.#inv;
+    const { ETCDCTL_CONTEXT: _, ...env } = program.env;
+    const flags = new ParsedFlags(this.flags.specs.values());
+    flags.fillIn(this.#typed);
+    const next = new CommandInvocation({ ...program, env: { ...env, TSETCD_CONTEXT: name } }, path, flags);
+    next.readEnvironment();
+    // Even if the login fails, the following lines must not reach the previous cluster.
+    this.close();
+    this.#inv = next;
+    await next.client();
+  }
+
+  close(): void {
+    this.#inv.close();
+  }
+}
 
 /** Removes the program's name from a command that was pasted from a manual or a script. */
 const withoutProgram = (words: readonly string[]): readonly string[] =>
@@ -54,7 +97,7 @@ async function runPipedShell(program: CliProgram): Promise<number> {
   return ExitCode.Success;
 }
 
-async function runInteractiveShell(inv: CommandInvocation, program: CliProgram): Promise<number> {
+async function runInteractiveShell(shell: ShellSession, program: CliProgram): Promise<number> {
   const { lineEditor } = await import('../cli/line-editor.ts');
   const complete: LineCompleter = async (line) => {
     const words = line.trimStart().split(/\s+/);
@@ -63,7 +106,8 @@ async function runInteractiveShell(inv: CommandInvocation, program: CliProgram):
   };
   try {
     for (;;) {
-      const input = await lineEditor.read(`${inv.programName}> `, complete);
+      const context = selectedContextName(shell.flags);
+      const input = await lineEditor.read(`${program.name}${context === undefined ? '' : ` (${context})`}> `, complete);
       if (input.kind === 'line') {
         lineEditor.release();
         const code = await runLine(program, input.text);
@@ -87,8 +131,8 @@ export const shellCommand: CommandSpec = {
   summary: 'Run commands at a prompt, over one connection',
   about: [
     "Reads one command per line and runs them over one connection. At a terminal it offers history and completion. In a pipe, the shell exits at the first failure, with that command's exit status.",
-    'Global flags given to the shell, such as --endpoints, --user or --write-out, apply to every line; a line can override them.',
-    'Words are separated by spaces and grouped by quotes, as in txn. A line that starts with # is a comment, and a leading `tsetcd` or `etcdctl` is ignored. Extra arguments to put and get are an error. A command that reads standard input, such as txn, reads the following lines. Ctrl-C stops a watch, lock or election; `exit` or the end of input quits the shell.',
+    'Global flags given to the shell, such as --endpoints, --user or --write-out, apply to every line; a line can override them. `context use` switches the shell to another cluster, and the prompt names the context.',
+    'Words are separated by spaces and grouped by quotes, as in txn. A line that starts with # is a comment, and a leading `tsetcd` or `etcdctl` is ignored. Extra arguments to put and get are an error. A command that reads standard input, such as txn, reads the following lines. Ctrl-C cancels the running command; `exit` or the end of input quits the shell.',
   ],
   examples: [
     { command: 'shell', about: 'a prompt' },
@@ -96,8 +140,11 @@ export const shellCommand: CommandSpec = {
   ],
   async run(inv) {
     const { isatty } = await import('node:tty');
-    const client = await inv.client();
-    const program = { ...inv.program, shell: { client, flags: inv.flags } };
-    return isatty(0) && isatty(1) ? runInteractiveShell(inv, program) : runPipedShell(program);
+    const shell = new ShellSession(inv, isatty(0) && isatty(1));
+    await shell.client();
+    const program = { ...inv.program, shell };
+    return (shell.isInteractive ? runInteractiveShell(shell, program) : runPipedShell(program)).finally(() =>
+      shell.close(),
+    );
   },
 };

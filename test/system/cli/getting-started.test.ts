@@ -49,6 +49,8 @@ describe('a `tsetcd dev` cluster', () => {
     t.type(`${up}\x7f0\rvalue(app/greeting) = hello\r\r`);
     await t.waitForOutput('then> ');
     t.type(`pt b 2\rput b bz${left}a\r\r\r`);
+    await t.waitForOutput('[y/N]');
+    t.type('y\r');
     await t.waitForOutput('SUCCESS');
     expect(await t.exit).toBe(0);
     expect(await client.getText('b')).toBe('baz');
@@ -68,6 +70,19 @@ describe('a `tsetcd dev` cluster', () => {
     pasted.type('\r');
     expect(await pasted.exit).toBe(3);
     expect(await client.getText('canceled')).toBeUndefined();
+  });
+
+  it.each(['xterm', 'dumb'])('txn --interactive discards the rest of a rejected paste, with TERM=%s', async (TERM) => {
+    const script = '"$@" txn -i; echo "status $?"; read -r line; echo "next: $line."';
+    const t = type([], { ETCDCTL_ENDPOINTS: endpoints, TERM }, ['sh', '-c', script, 'sh', ...command]);
+    await t.waitForOutput('if> ');
+    t.type(`create_revision("b") = "0"\r\rput unguarded 1\r\r\r${'y\r'.repeat(3000)}y`);
+    await t.waitForOutput('[y/N]');
+    t.type('\r');
+    await t.waitForOutput('status 3');
+    t.type('typed\r');
+    await t.waitForOutput('next: typed.');
+    expect(await client.getText('unguarded')).toBeUndefined();
   });
 
   it('txn --interactive inside shell returns to its prompt', async () => {

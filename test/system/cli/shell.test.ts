@@ -1,7 +1,9 @@
 // A shell's lines talk to the cluster that the shell was told, whatever command they are, with the flags that it was given.
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { startSingleMember, program, run, scratch, type RunResult } from '../../support/member.ts';
+import { httpGet, startSingleMember, program, run, scratch, type RunResult } from '../../support/member.ts';
 import { Terminal } from '../../support/terminal.ts';
+import { readdirSync, readlinkSync } from 'node:fs';
+import { until } from '../../support/wait.mjs';
 
 type Member = Awaited<ReturnType<typeof startSingleMember>>;
 
@@ -47,6 +49,85 @@ describe('`tsetcd shell`', { timeout: 120_000 }, () => {
       await terminal.waitForOutput(result);
     }
     expect((await shell(['--endpoints', told.endpoint], ['get typed --raw'])).stdout).toBe('two\n');
+  });
+
+  it(
+    'leaves no connection, watch or lease behind, even if commands are interrupted',
+    { timeout: 600_000 },
+    async () => {
+      const output = async (line: string): Promise<string> =>
+        (await shell(['--endpoints', told.endpoint], [line])).stdout;
+      const lease = (await output('lease grant 3600')).split(' ')[1];
+      const member = (await output('member list')).split(',')[0];
+      const terminal = new Terminal(
+        ['sh', '-c', 'echo $$; exec "$@"', 'sh', process.execPath, program, '--endpoints', told.endpoint, 'shell'],
+        { cwd: temp.dir },
+      );
+      onTestFinished(() => terminal.end());
+      const gauge = async (name: string): Promise<number> => {
+        const { body } = await httpGet(`http://${told.endpoint.replace('http://', '')}/metrics`);
+        return Number(new RegExp(`^etcd_debugging_mvcc_${name}_total (.*)`, 'm').exec(body)?.[1]);
+      };
+      /** Each line, with the output or state at which it is interrupted. */
+      const lines = [
+        ['put mixed/a 1'],
+        [`move-leader ${member}`],
+        ['top --once --interval 500ms'],
+        ['lock job --ttl 600 true'],
+        ['lock job --on-lost stop -- true'],
+        ['endpoint status'],
+        ['history mixed/a'],
+        [`get mixed/a --endpoints ${other.endpoint}`],
+        ['watch mixed/a', 'watching'],
+        ['wait absent', 'watching'],
+        ['top --once --interval 1h', 'watching'],
+        [`make-mirror ${other.endpoint} --prefix mixed/`, 'watching'],
+        [`lease keep-alive ${lease}`, 'keepalived'],
+        ['lock job --ttl 600', 'job/'],
+        ['elect vote me', 'vote/'],
+        ['del mixed/ --prefix --confirm', '[y/N]'],
+        ['txn', 'if> '],
+      ];
+      await terminal.waitForOutput('tsetcd> ');
+      for (let i = 0; i < (process.env['TSETCD_FULL'] === '1' ? 1000 : lines.length); i++) {
+        const [line, interruptAt] = lines[i % lines.length] ?? [];
+        terminal.type(`${line}\r`);
+        await terminal.waitForOutput('\n');
+        if (interruptAt === 'watching') await until(`${line} to watch`, async () => (await gauge('watcher')) > 0);
+        else if (interruptAt !== undefined) await terminal.waitForOutput(interruptAt);
+        if (interruptAt !== undefined) terminal.type('\x03');
+        await terminal.waitForOutput('tsetcd> ');
+        await until(`the watches of ${line} to end`, async () => (await gauge('watch_stream')) === 0);
+      }
+      const files = `/proc/${parseInt(terminal.text)}/fd`;
+      expect(readdirSync(files).filter((fd) => readlinkSync(`${files}/${fd}`).startsWith('socket:'))).toHaveLength(1);
+      expect(await output('lease list')).toBe(`found 1 leases\n${lease}\n`);
+      expect(terminal.text).not.toMatch(/Error:(?!.*canceled)|expired|Warning/);
+    },
+  );
+
+  it('names the context in its prompt, and follows `context use`', async () => {
+    const env = { XDG_CONFIG_HOME: temp.dir, XDG_CACHE_HOME: temp.dir };
+    for (const [name, { endpoint }] of Object.entries({ told, other }))
+      await run(process.execPath, [program, 'context', 'add', name, '--endpoints', endpoint], { env });
+    const terminal = new Terminal([process.execPath, program, '--context=told', 'shell'], { env });
+    onTestFinished(() => terminal.end());
+    await terminal.waitForOutput('tsetcd (told)> ');
+    terminal.type('context use other\r');
+    await terminal.waitForOutput('tsetcd (other)> ');
+    terminal.type('put switched 1\rcontext show\r');
+    await terminal.waitForOutput(`${other.endpoint} (from context other)`);
+    expect((await shell(['--endpoints', other.endpoint], ['get switched'])).stdout).toBe('switched\n1\n');
+    const pinned = await run(process.execPath, [program, '--endpoints', told.endpoint, 'shell'], {
+      env,
+      stdin: 'context use other\nput switched 1\n',
+    });
+    expect(pinned).toMatchObject({ code: 128, stdout: '' });
+  });
+
+  it('warns before a put without a value reads the rest of the script', async () => {
+    const result = await shell(['--endpoints', told.endpoint], ['put banner', 'put port 80']);
+    expect(result).toMatchObject({ code: 0, stdout: 'OK\n', stderr: expect.stringContaining('rest of the script') });
   });
 
   it('passes its global flags to each command, which can override them', async () => {

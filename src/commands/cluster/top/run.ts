@@ -70,7 +70,7 @@ export async function runTop(
     await readings.next();
     const changing = new ChangeCounter(client, argumentToBytes(inv.flags.string('prefix')));
     if (isatty(1) && !inv.flags.bool('once') && !options.json) return await runLiveView(readings, changing, options);
-    await sleep(processClock, options.intervalMs);
+    await inv.scope.race(sleep(processClock, options.intervalMs));
     const shown = { load: await readings.next(), changes: changing.seen() };
     writeStdout(
       options.json
