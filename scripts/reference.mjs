@@ -92,8 +92,8 @@ function debianEtcd() {
 async function etcdTests() {
   if (!has('go', ['version'])) return undefined;
   const { prepare } = await import('./test/etcd-tests.mjs');
-  // The other suites are slow, so they are only run manually.
-  prepare(['e2e']);
+  // The suite `common` runs only among the long tests.
+  prepare(['e2e', 'robustness']);
   return undefined;
 }
 

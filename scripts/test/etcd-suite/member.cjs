@@ -1,0 +1,7 @@
+#!/usr/bin/env node
+// tsetcd as the robustness suite starts it. The suite ignores a member's exit status, so this reports it in the output.
+// A failpoint's panic and SIGKILL, the two exits that the suite causes, run no listener.
+process.on('exit', (status) => {
+  if (status !== 0) require('node:fs').writeSync(2, `member exited unexpectedly with status ${status}\n`);
+});
+require(process.env.TSETCD_PROGRAM ?? '../../../bin/tsetcd');

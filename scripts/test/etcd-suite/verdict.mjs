@@ -1,0 +1,26 @@
+// Decides from its output how a scenario of etcd's robustness suite ended.
+
+/** The report of member.cjs, Node's own fatal errors, and the suite's report of SIGILL, SIGABRT, SIGBUS or SIGSEGV. */
+export const memberCrash = /member exited unexpectedly.*|FATAL ERROR: .*|server exited\s.*"code": 13[2459]\b/;
+const checkerTimeout = /^linearization: (Timeout|DeadlineExceeded)/;
+/** If the suite cannot read any request from the WALs, it omits the last two checks and still passes. */
+const requiredChecks = ['Linearization success', 'Watch validation success', 'Serializable validation success'];
+
+/** @returns the `outcome` (`passed`, `failed`, `undecided` or `skipped`), and a `reason` unless it passed */
+export function judgeScenario(output) {
+  const crash = memberCrash.exec(output)?.[0];
+  if (crash !== undefined) return { outcome: 'failed', reason: crash };
+  if (/^--- SKIP: /m.test(output)) return { outcome: 'skipped', reason: 'the fault does not apply to this cluster' };
+  if (/^PASS$/m.test(output)) {
+    const missing = requiredChecks.find((check) => !output.includes(check));
+    return missing === undefined ? { outcome: 'passed' } : { outcome: 'failed', reason: `no "${missing}" in the log` };
+  }
+  const errors = [...output.matchAll(/^ +(?:\w+_test|traffic)\.go:\d+:\s+(.*)/gm)].map(([, text]) => text);
+  const error = errors.find((text) => !checkerTimeout.test(text));
+  if (error !== undefined) return { outcome: 'failed', reason: error };
+  const isTimedOut = output.includes('panic: test timed out');
+  const isChecking =
+    output.includes('Validating linearizable operations') && !/Linearization (success|illegal)/.test(output);
+  if (isChecking && (isTimedOut || errors.length > 0)) return { outcome: 'undecided', reason: 'the checker timed out' };
+  return { outcome: 'failed', reason: isTimedOut ? 'the scenario timed out' : 'see the log' };
+}
