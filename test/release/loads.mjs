@@ -1,0 +1,110 @@
+// What ordinary clients do, on three members of which member 0 leads. A load passes to `measure` the requests whose
+// failures and latency count. It may use only what the library of every compared release has.
+import { sleep } from '../support/wait.mjs';
+
+const megabyte = Buffer.alloc(1e6);
+const inParallel = (count, action) => Promise.all(Array.from({ length: count }, (_, i) => action(i)));
+/** Starts actions at a fixed rate, however long they take. */
+const atRate = (perSecond, seconds, action) =>
+  inParallel(perSecond * seconds, (i) => sleep((1000 * i) / perSecond).then(() => action(i)));
+
+function separateMembers(cluster) {
+  for (const i of [0, 1, 2]) cluster.shape(i, (i + 1) % 3, 60);
+}
+
+export const loads = {
+  /** One connection, like that of a proxy, carries large and small values, beside a second client. */
+  async 'mixed-sizes'({ cluster, connect, measure }) {
+    separateMembers(cluster);
+    const [shared, other] = [connect(1), connect(1)];
+    await Promise.all([
+      atRate(60, 10, () => measure(shared.put('large', megabyte.subarray(0, 90_000)))),
+      atRate(20, 10, () => measure(shared.put('small', 'v'))),
+      atRate(1, 10, () => measure(other.put('other', 'v'))),
+    ]);
+  },
+
+  /** Members are 60 ms apart. Transactions write one key, and would count a large prefix on a conflict. */
+  async 'distant-members'({ cluster, connect, measure, library: { op } }) {
+    const client = connect(0);
+    for (let batch = 0; batch < 700; batch++)
+      await client
+        .txn()
+        .then(...Array.from({ length: 100 }, (_, i) => op.put(`items/${batch}/${i}`, 'v')))
+        .commit();
+    separateMembers(cluster);
+    const count = op.get('items/', { prefix: true, countOnly: true });
+    await atRate(50, 5, (i) =>
+      measure(
+        client
+          .txn()
+          .then(op.put(`items/${i}`, 'v'))
+          .else(count)
+          .commit(),
+      ),
+    );
+  },
+
+  /** A lost lease counts as a failed request. */
+  async 'many-leases'({ cluster, connect, measure, countFailure }) {
+    const client = connect(0, 1, 2);
+    await inParallel(1500, async () => {
+      client.keepLease((await client.grantLease(10)).ID, 10).onLost = countFailure;
+    });
+    cluster.delaySyncs([0], 700);
+    await atRate(5, 25, () => measure(client.put('key', 'v')));
+  },
+
+  /** A follower's disk hangs for 8 s while Lock calls wait there. */
+  async 'disk-stall'({ cluster, connect, measure }) {
+    const [leader, follower] = cluster.members;
+    const client = connect(0);
+    const lock = async (member, i) =>
+      member.ask('lock/lock', { name: btoa(`lock${i}`), lease: String((await client.grantLease(600)).ID) });
+    const held = await inParallel(5, (i) => lock(leader, i));
+    const waiting = inParallel(5, (i) => measure(lock(follower, i)));
+    const traffic = atRate(5, 11, () => measure(client.put('key', 'v')));
+    await sleep(1000);
+    cluster.delaySyncs([1], 600_000);
+    await sleep(8000);
+    cluster.heal();
+    await traffic;
+    for (const { key } of held) await leader.ask('lock/unlock', { key });
+    await waiting;
+  },
+
+  /** A follower pauses for 6 s, under clients that know all members and are willing to wait. */
+  async 'member-pause'({ cluster, connect, measure }) {
+    const client = connect(0, 1, 2);
+    const traffic = atRate(20, 10, () => measure(client.put('key', 'v')));
+    await sleep(2000);
+    cluster.members[1].child.kill('SIGSTOP');
+    await sleep(6000);
+    cluster.heal();
+    await traffic;
+  },
+
+  /** The peer connections are reset while a follower forwards large writes. Only later requests are measured. */
+  async 'peer-reset'({ cluster, connect, measure }) {
+    const [bulk, other] = [connect(1), connect(1)];
+    await bulk.put('large', megabyte);
+    cluster.links[1][0].cut();
+    inParallel(5, () => bulk.put('large', megabyte)).catch(() => {});
+    await sleep(500);
+    for (const link of cluster.links.flat()) link.reset();
+    cluster.heal();
+    await sleep(1500);
+    await atRate(10, 3, () => measure(other.put('small', 'v')));
+  },
+
+  /** Clients retry large writes at a member that has no quorum. Only local reads can succeed. */
+  async 'no-quorum'({ cluster, connect, measure }) {
+    for (const i of [1, 2]) cluster.members[i].child.kill('SIGSTOP');
+    await sleep(3000);
+    const [reader, ...writers] = await inParallel(41, () => connect(0));
+    await Promise.all([
+      atRate(40, 12, (i) => writers[i % writers.length].put('large', megabyte, { timeoutMs: 1000 }).catch(() => {})),
+      atRate(10, 12, () => measure(reader.get('key', { serializable: true }))),
+    ]);
+  },
+};

@@ -1,0 +1,105 @@
+// Runs the previous release's tests, unchanged, in a copy of its tree that contains the candidate's product.
+import { spawnSync } from 'node:child_process';
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { join, relative } from 'node:path';
+import { top } from '../../scripts/lib/project.mjs';
+import { releasesDir } from '../../scripts/lib/release.mjs';
+
+/** Tests of the command line, the library, the examples and the runbooks. */
+const publicTests = /^test\/(integration\/(client|testing|commands)|conformance\/cli|system\/(cli|runbooks))\//;
+/** Tests whose members are processes, so that client and server can be of different releases. */
+const clientTests =
+  /^test\/system\/(cli\/(key-commands|extensions|import|output)|etcd\/client\/(view|history)|robustness\/(failover|recipes|stalled-disk))\.test/;
+const setupTests = /^test\/system\/package\/setups\.test/;
+/** What the candidate contributes. Tests that run commands or the library in their own process load `src`. */
+const product = ['src', 'bin', 'dist', 'proto', 'man', 'deploy', 'package.json'];
+
+export function runPreviousTests({ previous, candidate, only }) {
+  return compareRuns('tests', findTests(previous, publicTests, only), {
+    tests: previous,
+    client: candidate,
+    server: candidate,
+  });
+}
+
+export function crossClients({ previous, candidate, only }) {
+  const files = findTests(previous, clientTests, only);
+  const results = [
+    compareRuns('old-client', files, { tests: previous, client: previous, server: candidate }),
+    compareRuns('old-server', files, { tests: previous, client: candidate, server: previous }),
+  ];
+  return { unchanged: results[0].unchanged + results[1].unchanged, differences: results.flatMap((r) => r.differences) };
+}
+
+/** This checkout's table holds the set-ups of all releases. */
+export function runSetups({ candidate, only }) {
+  const env = { TSETCD_FULL: '1', TSETCD_PROGRAM: join(candidate, 'bin/tsetcd') };
+  const { passed, failures } = runVitest('setups', top, findTests(top, setupTests, only), env);
+  return { unchanged: passed, differences: failures };
+}
+
+function findTests(dir, ...patterns) {
+  return readdirSync(join(dir, 'test'), { recursive: true })
+    .map((file) => `test/${file}`)
+    .filter((file) => file.endsWith('.test.ts') && patterns.every((pattern) => pattern.test(file)));
+}
+
+function compareRuns(label, files, { tests, client, server }) {
+  const dir = mkdtempSync(join(releasesDir, 'run-'));
+  try {
+    for (const name of readdirSync(tests))
+      if (!['node_modules', '.cache'].includes(name)) cpSync(join(tests, name), join(dir, name), { recursive: true });
+    // Source files that the candidate has removed stay, since a test may import a helper function from one.
+    if (client !== tests) for (const name of product) cpSync(join(client, name), join(dir, name), { recursive: true });
+    symlinkSync(join(client, 'node_modules'), join(dir, 'node_modules'));
+    mkdirSync(join(dir, '.cache'));
+    symlinkSync(join(top, '.cache/reference'), join(dir, '.cache/reference'));
+    if (client !== server) writeDispatcher(join(dir, 'bin/tsetcd'), { client, server });
+    const { passed, failures } = runVitest(label, dir, files);
+    return { unchanged: passed, differences: failures.map((name) => `${label}: ${name}`) };
+  } finally {
+    rmSync(dir, { recursive: true });
+  }
+}
+
+/** Writes a program that runs one release as a server, and another for all other commands. */
+function writeDispatcher(file, { client, server }) {
+  const [clientPath, serverPath] = [client, server].map((dir) => JSON.stringify(join(dir, 'bin/tsetcd')));
+  const isServer = "process.argv[2] === 'server' || process.argv[1].endsWith('/etcd')";
+  writeFileSync(file, `#!/usr/bin/env node\nrequire(${isServer} ? ${serverPath} : ${clientPath});\n`);
+}
+
+/** A file that cannot be loaded is a failure, and so is an error outside all tests. The output is kept in a log file. */
+function runVitest(label, cwd, files, env = {}) {
+  if (files.length === 0) return { passed: 0, failures: [] };
+  const [report, log] = ['json', 'log'].map((extension) => join(releasesDir, `${label}.${extension}`));
+  rmSync(report, { force: true });
+  const args = ['run', '--maxWorkers=3', '--reporter=default', '--reporter=json', `--outputFile=${report}`, ...files];
+  const options = { cwd, env: { ...process.env, ...env }, encoding: 'utf8', maxBuffer: 2 ** 28 };
+  const { status, stdout, stderr } = spawnSync(process.execPath, ['node_modules/vitest/vitest.mjs', ...args], options);
+  writeFileSync(log, stdout + stderr);
+  if (!existsSync(report)) throw new Error(`vitest did not finish; see ${log}`);
+  const { numPassedTests, numPendingTests, testResults } = JSON.parse(readFileSync(report, 'utf8'));
+  console.log(`${label}: ${files.length} files, ${numPendingTests} tests skipped; see ${log}`);
+  const failures = testResults
+    .filter((file) => file.status === 'failed')
+    .flatMap((file) => {
+      const titles = file.assertionResults.filter((test) => test.status === 'failed').map((test) => test.fullName);
+      return (titles.length > 0 ? titles : [`outside its tests: ${file.message}`]).map(
+        (title) => `${relative(cwd, file.name)} > ${title}`,
+      );
+    });
+  if (stderr.includes('Unhandled Error') || (status !== 0 && failures.length === 0))
+    failures.push('an unhandled error');
+  return { passed: numPassedTests, failures: [...new Set(failures)] };
+}
