@@ -8,6 +8,12 @@ permissions:
   contents: read
 
 jobs:
+  test:
+    uses: ./.github/workflows/test.yml
+
+  long:
+    uses: ./.github/workflows/long.yml
+
   build:
     runs-on: ubuntu-latest
     timeout-minutes: 60
@@ -21,11 +27,11 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: ${{ steps.shipped.outputs.version }}
-      - name: Install the emulator that precompiles the arm64 executable
+      - name: Install the emulators that run the arm64 and Windows executables
         run: |
           sudo apt-get update
-          sudo apt-get install -y qemu-user-static libc6-arm64-cross libstdc++6-arm64-cross libatomic1-arm64-cross
-      - run: npm test
+          sudo apt-get install -y qemu-user-static libc6-arm64-cross libstdc++6-arm64-cross libatomic1-arm64-cross wine wine64
+      - run: npm ci --ignore-scripts
       - run: npm run release -- --tag "$GITHUB_REF_NAME"
       - uses: actions/upload-artifact@v4
         with:
@@ -34,7 +40,7 @@ jobs:
 
   # A separate job, so that no dependency runs with permission to write.
   draft:
-    needs: build
+    needs: [test, long, build]
     runs-on: ubuntu-latest
     permissions:
       contents: write

@@ -119,6 +119,7 @@ class QuietReporter {
     const { state, errors } = test.result();
     if (state === 'failed') this.#fail(test.module.moduleId, test.fullName, errors, this.#logs.get(test.id));
     else this.#results(test.module.moduleId)[state === 'passed' ? 'passed' : 'skipped']++;
+    if (state === 'skipped' && process.env.TSETCD_FULL === '1') console.log(`Skipped: ${test.fullName}`);
     this.#logs.delete(test.id);
   }
 

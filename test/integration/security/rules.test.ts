@@ -401,7 +401,7 @@ describe('untrusted input and dependencies', () => {
     const all = Object.entries(lock.packages).filter(([path]) => path !== '');
     expect(all.filter(([, p]) => p.link !== true && p.integrity === undefined).map(([path]) => path)).toEqual([]);
     expect(all.filter(([, p]) => p.dev !== true).length).toBeLessThan(120);
-    expect(readFileSync(join(top, '.ci/run'), 'utf8')).toContain('npm ci --ignore-scripts');
+    expect(readFileSync(join(top, '.ci/setup'), 'utf8')).toContain('npm ci --ignore-scripts');
     // The runtime: lines with the fixes for floods of CONTINUATION and RST_STREAM.
     const { engines } = JSON.parse(readFileSync(join(top, 'package.json'), 'utf8')) as { engines: { node: string } };
     expect(engines.node).toBe('^20.19 || >=22.12');

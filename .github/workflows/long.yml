@@ -1,0 +1,71 @@
+# The release gate: `.ci/run`, and each part of `npm run test:long` as a job.
+name: long
+
+on:
+  schedule:
+    - cron: '17 2 * * 6'
+  workflow_dispatch:
+  workflow_call:
+
+permissions:
+  contents: read
+
+jobs:
+  list:
+    runs-on: ubuntu-latest
+    outputs:
+      parts: ${{ steps.list.outputs.parts }}
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 22
+      - id: list
+        shell: bash
+        run: node scripts/test/long.mjs --list | jq -r '"parts=\(["ci"] + .)"' >> "$GITHUB_OUTPUT"
+
+  run:
+    needs: list
+    strategy:
+      fail-fast: false
+      matrix:
+        part: ${{ fromJSON(needs.list.outputs.parts) }}
+    runs-on: ubuntu-latest
+    timeout-minutes: 360
+    # The tests need root on Debian, and create namespaces and mounts.
+    container:
+      image: node:22-bookworm
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+          # Earlier releases are built from the history.
+          fetch-depth: 0
+      - uses: actions/setup-go@v5
+        with:
+          go-version-file: test/reference/go.mod
+          cache-dependency-path: test/**/go.sum
+      - uses: mamba-org/setup-micromamba@v2
+      - run: |
+          git config --global --add safe.directory "$PWD"
+          apt-get update
+          apt-get install -y --no-install-recommends python3-venv default-jdk-headless maven
+      - if: matrix.part == 'ci'
+        run: bash .ci/run
+      - if: matrix.part != 'ci'
+        run: bash .ci/setup && npm run test:long -- --part "$PART"
+        env:
+          PART: ${{ matrix.part }}
+      - if: ${{ !cancelled() }}
+        uses: actions/upload-artifact@v4
+        with:
+          name: reports-${{ matrix.part }}
+          include-hidden-files: true
+          if-no-files-found: ignore
+          path: |
+            .cache/robustness
+            .cache/releases/*.log
+            .cache/reference/*.log

@@ -1,0 +1,65 @@
+// `npm run test:long [-- --part NAME …] [--list]`: runs the tests that are too long for CI, which takes many hours.
+// Needs root on Debian, set up by `bash .ci/setup`. Runs every part even if one fails, and names what it skipped.
+// --list prints the names of the parts as JSON.
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { flagsOf, misuse } from '../lib/flags.mjs';
+import { top } from '../lib/project.mjs';
+import { finishSteps, runStep } from './steps.mjs';
+
+/** A test file that mentions TSETCD_FULL belongs to the first part that matches its path. */
+const fileParts = {
+  drill: /\/drill\.test/,
+  chaos: /^test\/system\/robustness\/chaos\//,
+  faults: /^test\/system\/robustness\//,
+  cli: /^test\/system\/cli\//,
+  etcd: /^test\/system\/etcd\//,
+  system: /^test\/system\//,
+  integration: /^test\//,
+};
+const longFiles = readdirSync(join(top, 'test'), { recursive: true })
+  .map((file) => `test/${file}`)
+  .filter((file) => file.endsWith('.test.ts') && !/^test\/system\/(containers|kubernetes)\//.test(file))
+  .filter((file) => readFileSync(join(top, file), 'utf8').includes('TSETCD_FULL'));
+const findPart = (file) => Object.keys(fileParts).find((name) => fileParts[name].test(file));
+// One file at a time, since some long forms check latency and memory.
+const listCommands = (part) =>
+  longFiles.filter((file) => findPart(file) === part).map((file) => `TSETCD_FULL=1 npm test --silent ${file}`);
+
+const etcdTests = 'node scripts/test/etcd-tests.mjs';
+const parts = {
+  robustness: [`${etcdTests} --suite robustness --rounds 25`, `${etcdTests} --suite robustness --fault ^compact`],
+  'previous-release': ['npm run --silent test:release'],
+  simulator: [
+    'TSETCD_FULL=1 npm test --silent test/simulation/seeds',
+    ...[
+      '--seeds 2000',
+      '--bugs --seeds 2000',
+      '--liveness --seeds 200',
+      '--all-slow --seeds 200',
+      '--fencing --seeds 10000',
+    ].map((flags) => `npm run --silent sim -- ${flags}`),
+  ],
+  ...Object.fromEntries(Object.keys(fileParts).map((part) => [part, listCommands(part)])),
+  containers: ['TSETCD_FULL=1 node scripts/test/containers.mjs --long'],
+  upstream: [`${etcdTests} --last-release "$PWD/.cache/reference/bin/etcd-3.6"`, 'node test/system/kubernetes/run.mjs'],
+};
+
+const flags = flagsOf(import.meta.filename, {
+  part: { type: 'string', multiple: true, default: Object.keys(parts) },
+  list: { type: 'boolean' },
+});
+for (const name of flags.part) if (!Object.hasOwn(parts, name)) misuse(import.meta.filename, `unknown part ${name}`);
+if (flags.list) console.log(JSON.stringify(Object.keys(parts)));
+else {
+  process.chdir(top);
+  process.env.TSETCD_REQUIRE_REFERENCE = '1';
+  const results = [await runStep('node scripts/build.mjs --missing')];
+  for (const command of flags.part.flatMap((name) => parts[name])) results.push(await runStep(command));
+  for (const name of Object.keys(parts)) if (!flags.part.includes(name)) console.log(`Not run: ${name}`);
+  for (const { command, failed, skipped } of results) {
+    if (skipped > 0) console.log(`Skipped ${skipped}, named above: ${command}`);
+    if (failed > 0) console.log(`Failed: ${command}`);
+  }
+  finishSteps(results);
+}
