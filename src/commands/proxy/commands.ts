@@ -96,7 +96,11 @@ const grpcProxyFlags = [
     type: 'duration',
     usage: 'time between updates of the endpoints from the member list; 0 = never',
   },
-  { name: 'dial-keepalive-time', type: 'duration', usage: 'time between pings to the members; 0 = no pings' },
+  {
+    name: 'dial-keepalive-time',
+    type: 'duration',
+    usage: 'time between pings to the members, by default 10s if there are several; 0 = no pings',
+  },
   {
     name: 'dial-keepalive-timeout',
     type: 'duration',

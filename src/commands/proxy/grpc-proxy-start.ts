@@ -31,6 +31,9 @@ import { formatListenError, neverResolvingExitCode, notifySystemdReady, parseTcp
 import type { GrpcProxyFlags } from './commands.ts';
 import type { FlagName } from '../cli/spec.ts';
 
+/** Twice the shortest interval of pings that etcd accepts by default. */
+const defaultKeepaliveMs = 10_000;
+
 /** Connect timeout, ms, for the proxy's connections to members and to itself. */
 const dialMs = 5000;
 /** Largest request from a client, in bytes; gRPC's default. */
@@ -103,15 +106,17 @@ function upstreamOptions(
   endpoints: readonly string[],
   tls: ClientOptions['tls'],
 ): ClientOptions {
+  // Without pings, a write that was forwarded to a frozen member would wait for ever.
+  const pingsByDefault = endpoints.length > 1 && !flags.given('dial-keepalive-time');
   return {
     endpoints,
     tls,
     connect: connectHttp2,
     connectTimeoutMs: dialMs,
     failFast: true,
-    keepaliveMs: flags.duration('dial-keepalive-time'),
+    keepaliveMs: pingsByDefault ? defaultKeepaliveMs : flags.duration('dial-keepalive-time'),
     keepaliveTimeoutMs: flags.duration('dial-keepalive-timeout'),
-    keepaliveWithoutCalls: flags.bool('permit-without-stream'),
+    keepaliveWithoutCalls: !pingsByDefault && flags.bool('permit-without-stream'),
     sendBytesMax: flags.int('max-send-bytes') || defaultSendBytes,
     receiveBytesMax: flags.int('max-recv-bytes') || defaultReceiveBytes,
     balance: flags.has('balance') ? (flags.string('balance') as BalancerPolicy) : 'round-robin',
