@@ -214,7 +214,7 @@ class Decoder {
         const view = new DataView(new ArrayBuffer(8));
         if (type === 'float') view.setUint32(0, reader.fixed32());
         else view.setBigUint64(0, reader.fixed64());
-        return type === 'float' ? view.getFloat32(0) : view.getFloat64(0);
+        return type === 'float' ? shortenFloat32(view.getFloat32(0)) : view.getFloat64(0);
       }
     }
     const number = reader.int32();
@@ -226,4 +226,13 @@ class Decoder {
 function narrowBigint(value: bigint): number | bigint {
   const number = Number(value);
   return Number.isSafeInteger(number) ? number : value;
+}
+
+/** The shortest decimal number that is the same 32-bit float, such as 0.1 for 0.10000000149011612. */
+function shortenFloat32(value: number): number {
+  for (let digits = 1; digits <= 9 && !Number.isSafeInteger(value); digits++) {
+    const short = Number(value.toPrecision(digits));
+    if (Math.fround(short) === value) return short;
+  }
+  return value;
 }

@@ -75,11 +75,13 @@ export async function valueDecoderFromFlags(
   const { createValueDecoder, valueFormats, isValueFormat, ProtoSchemaError } = await import('../../decode/values.ts');
   if (!isValueFormat(form))
     throw new CommandError(ExitCode.BadFeature, `unknown --decode format ${form}: use ${valueFormats.join(', ')}`);
+  const roots = flags.strings('proto-path');
+  const path = [file, ...roots.map((root) => join(root, file))].find((candidate) => existsSync(candidate)) ?? file;
   try {
     return createValueDecoder(form, {
-      schema: file === '' ? '' : readSchemaFile(file),
+      schema: file === '' ? '' : readSchemaFile(path),
       type: flags.string('proto-type') || undefined,
-      readImport: (name) => readImportedSchema(name, [...flags.strings('proto-path'), dirname(file), '.']),
+      readImport: (name) => readImportedSchema(name, [...roots, dirname(path), '.']),
     });
   } catch (error) {
     if (error instanceof ProtoSchemaError) throw badArgsError(`${file}: ${error.message}`, 'unusableProtoSchema');
