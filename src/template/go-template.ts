@@ -3,16 +3,10 @@
  * and the functions of `template-functions.ts`. Nested templates, `break` and methods are not
  * supported; lists and objects are printed as JSON. Never executes any part of the user's text.
  */
-import { ExpressionScanner } from './scanner.ts';
+import { describePosition, ExpressionScanner } from './scanner.ts';
 import type { JsonTree } from '../decode/json-text.ts';
-import {
-  isTemplateTruthy,
-  formatTemplateValue,
-  templateError,
-  templateFunctions,
-  type TemplateFunctions,
-  type TemplateValue,
-} from './template-functions.ts';
+import { argumentCounts, compareStrings, templateFunctions, type TemplateFunctions } from './template-functions.ts';
+import { formatTemplateValue, isTemplateTruthy, templateError, type TemplateValue } from './template-value.ts';
 import { checkArguments, missingFieldError } from './strict-checks.ts';
 import type { OutputTemplate } from './output-template.ts';
 import { OperationError } from '../base/operation-error.ts';
@@ -33,6 +27,8 @@ interface Action extends Pipeline {
   /** The variables to which the pipeline's value is assigned. `declares` is true if they are new (`:=`). */
   readonly variables: readonly string[];
   readonly declares: boolean;
+  /** Describes where the action is, for errors. */
+  readonly locate: () => string;
   readonly body: readonly Node[];
   readonly otherwise: readonly Node[];
 }
@@ -54,10 +50,14 @@ class Parser extends ExpressionScanner {
   /** Whether the template uses any variable. If it does, key-value pairs cannot be printed one by one. */
   usesVariables = false;
   readonly #functions: TemplateFunctions;
+  readonly #isStrict: boolean;
+  /** The variables that may hold a missing value. */
+  readonly #optional = new Set<string>();
 
-  constructor(text: string, functions: TemplateFunctions) {
+  constructor(text: string, { functions, strict }: TemplateOptions) {
     super('template', text);
     this.#functions = functions;
+    this.#isStrict = strict;
   }
 
   /** Parses nodes until it reaches the end of the template, an `{{end}}` or an `{{else …}}`. */
@@ -67,10 +67,10 @@ class Parser extends ExpressionScanner {
     for (;;) {
       const start = this.text.indexOf('{{', this.at);
       let text = this.text.slice(this.at, start < 0 ? undefined : start);
-      if (this.#trimNext) text = text.trimStart();
+      if (this.#trimNext) text = text.replace(/^[ \t\r\n]+/, '');
       this.at = start < 0 ? this.text.length : start + 2;
       const trims = this.take(/-(?=\s)/y) !== undefined;
-      if (trims) text = text.trimEnd();
+      if (trims) text = text.replace(/(?<![ \t\r\n])[ \t\r\n]+$/, '');
       if (text !== '') nodes.push(text);
       if (start < 0) return depth === 0 ? nodes : this.fail('{{end}} is missing');
       if (this.take(/\s*\/\*[^]*?\*\//y) !== undefined) {
@@ -91,12 +91,16 @@ class Parser extends ExpressionScanner {
   }
 
   #action(depth: number): Action {
+    const { at } = this;
+    const locate = (): string => describePosition(this.text, at);
     const kind = (this.take(/\s*(if|with|range)\b/y) ?? 'print') as Action['kind'];
     const variables: string[] = [];
     const names = this.take(/\s*(\$\w+(?:\s*,\s*\$\w+)?\s*:?=)(?!=)/y);
     if (names !== undefined) variables.push(...(names.match(/\$\w+/g) ?? []));
     this.usesVariables ||= names !== undefined;
-    const head = { kind, variables, declares: names?.includes(':') === true, ...this.#pipeline(depth) };
+    if (variables.length > 1 && kind !== 'range') this.fail('only range sets two variables');
+    const head = { kind, locate, variables, declares: names?.includes(':') === true, ...this.#pipeline(depth) };
+    if (this.#mayBeMissing({ of: head, fields: [] })) for (const name of variables) this.#optional.add(name);
     this.#close();
     if (kind === 'print') return { ...head, body: [], otherwise: [] };
     const body = this.nodes(depth + 1);
@@ -119,13 +123,49 @@ class Parser extends ExpressionScanner {
     const commands: Operand[][] = [];
     do {
       const operands: Operand[] = [];
-      for (let o = this.#operand(depth); o !== undefined; o = this.#operand(depth)) operands.push(o);
+      for (let o = this.#operand(depth); o !== undefined; o = this.#operand(depth)) {
+        // Otherwise `1.`, `.a-1` and `.list.0` would be read as several arguments.
+        if (/[\w.-]/.test(this.text.charAt(this.at))) this.fail('an unexpected character');
+        operands.push(o);
+      }
       const [first] = operands;
       if (first === undefined) this.fail('a value is missing');
       if (!('call' in first.of) && (operands.length > 1 || commands.length > 0)) this.fail('a function is missing');
+      for (const argument of operands.slice(1)) this.#checkCall([argument]);
+      this.#checkCall(operands, commands.at(-1));
       commands.push(operands);
     } while (this.take(/\s*\|/y) !== undefined);
     return { commands };
+  }
+
+  /** Checks the number of arguments, and rejects the forms that mean something else in confd and Helm. */
+  #checkCall([first, ...args]: readonly Operand[], piped?: readonly Operand[]): void {
+    if (first === undefined || !('call' in first.of)) return;
+    const name = first.of.call;
+    const count = args.length + (piped === undefined ? 0 : 1);
+    const [min, max] = argumentCounts[name] ?? [0, Infinity];
+    if (count < min || count > max)
+      this.fail(`too ${count < min ? 'few' : 'many'} arguments for ${name} (a call inside another needs parentheses)`);
+    const subject = args[0] ?? piped?.[0];
+    if (name === 'exists' && count === 1 && !this.#mayBeMissing(subject))
+      this.fail('exists takes an object and a field (to test for a key, use getv KEY "")');
+    if (name === 'replace' && count === 3 && piped !== undefined && 'literal' in (subject?.of ?? {}))
+      this.fail('replace takes TEXT OLD NEW, so the text cannot come from a pipe');
+  }
+
+  #mayBeMissing(operand: Operand | undefined): boolean {
+    if (operand === undefined || 'literal' in operand.of) return false;
+    if (operand.fields.length > 0) return !this.#isStrict;
+    if ('name' in operand.of) return !this.#isStrict || this.#optional.has(operand.of.name);
+    return 'call' in operand.of ? operand.of.call === 'index' : this.#mayBeMissing(operand.of.commands.at(-1)?.[0]);
+  }
+
+  #number(text: string): number | bigint {
+    if (text.includes('.')) return Number(text);
+    const digits = text.replace('-', '');
+    if (/^0\d*[89]/.test(digits)) this.fail('an invalid octal number');
+    const value = BigInt(digits.replace(/^0(?=\d)/, '0o')) * (digits === text ? 1n : -1n);
+    return Number.isSafeInteger(Number(value)) ? Number(value) : value;
   }
 
   #fields(): string[] {
@@ -148,10 +188,12 @@ class Parser extends ExpressionScanner {
     }
     const quoted = this.take(/"(?:[^"\\\n]|\\.)*"|`[^`]*`/y);
     if (quoted !== undefined)
-      return { of: { literal: quoted.startsWith('`') ? quoted.slice(1, -1) : this.#unquoted(quoted) }, fields: [] };
+      return {
+        of: { literal: quoted.startsWith('`') ? quoted.slice(1, -1).replaceAll('\r', '') : this.#unquoted(quoted) },
+        fields: [],
+      };
     const number = this.take(/-?\d+(?:\.\d+)?/y);
-    if (number !== undefined)
-      return { of: { literal: /^-?\d{16,}$/.test(number) ? BigInt(number) : Number(number) }, fields: [] };
+    if (number !== undefined) return { of: { literal: this.#number(number) }, fields: [] };
     const variable = this.take(/\$\w*/y);
     if (variable !== undefined) {
       this.usesVariables = true;
@@ -202,26 +244,39 @@ class Evaluation {
   }
 
   #run(action: Action, dot: TemplateValue): string {
-    const value = this.#value(action, dot);
-    const { kind, variables, declares, body, otherwise } = action;
     const outer = this.#variables.length;
+    const value = this.#evaluateHead(action, dot);
+    const { kind, variables, body, otherwise } = action;
     const [first = '', second] = variables;
-    if (kind === 'range') {
-      const items = itemsOf(value);
-      let out = '';
-      for (const [key, item] of items) {
-        if (second !== undefined) this.#set(first, key, declares);
-        if (first !== '') this.#set(second ?? first, item, declares);
+    if (kind === 'print') return first === '' ? formatTemplateValue(value) : '';
+    let out = '';
+    if (!isTemplateTruthy(value)) out = this.text(otherwise, dot);
+    else if (kind !== 'range') out = this.text(body, kind === 'with' ? value : dot);
+    else
+      for (const [key, item] of itemsOf(value)) {
+        if (second !== undefined) this.#set(first, key, false);
+        if (first !== '') this.#set(second ?? first, item, false);
         out += this.text(body, item);
-        this.#variables.length = outer;
       }
-      return items.length > 0 ? out : this.text(otherwise, dot);
-    }
-    if (first !== '') this.#set(first, value, declares);
-    if (kind === 'print') return first === '' ? formatTemplateValue(this.#requirePrintable(value)) : '';
-    const out = isTemplateTruthy(value) ? this.text(body, kind === 'with' ? value : dot) : this.text(otherwise, dot);
     this.#variables.length = outer;
     return out;
+  }
+
+  /** Evaluates an action's pipeline, and sets its variables. @throws OperationError with the action's position */
+  #evaluateHead(action: Action, dot: TemplateValue): TemplateValue {
+    const { kind, variables, declares } = action;
+    try {
+      const value = this.#value(action, dot);
+      if (kind === 'range' && typeof (value ?? null) !== 'object')
+        throw templateError(`range iterates over lists and objects, not over a ${typeof value}`);
+      if (kind === 'print' && variables.length === 0 && this.#options.strict) checkArguments('print', [value]);
+      for (const name of variables) this.#set(name, value, declares);
+      return value;
+    } catch (error) {
+      throw error instanceof OperationError
+        ? templateError(`--template: ${error.message}, at ${action.locate()}`)
+        : error;
+    }
   }
 
   #set(name: string, value: TemplateValue, declares: boolean): void {
@@ -263,11 +318,6 @@ class Evaluation {
     return this.#options.functions[name]?.(args);
   }
 
-  #requirePrintable(value: TemplateValue): TemplateValue {
-    if (this.#options.strict) checkArguments('print', [value]);
-    return value;
-  }
-
   #operand({ of, fields }: Operand, dot: TemplateValue): TemplateValue {
     let value: TemplateValue;
     if ('literal' in of) value = of.literal;
@@ -284,10 +334,8 @@ class Evaluation {
 }
 
 function itemsOf(v: TemplateValue): readonly (readonly [JsonTree, JsonTree])[] {
-  if (v instanceof Map) return [...(v as ReadonlyMap<string, JsonTree>)];
-  if (Array.isArray(v)) return (v as readonly JsonTree[]).map((item, i) => [i, item]);
-  if (v === undefined || v === null) return [];
-  throw templateError(`range iterates over lists and objects, not over ${formatTemplateValue(v)}`);
+  if (v instanceof Map) return [...(v as ReadonlyMap<string, JsonTree>)].sort(([a], [b]) => compareStrings(a, b));
+  return (v as readonly JsonTree[]).map((item, i) => [i, item]);
 }
 
 /** @throws OperationError for an invalid template */
@@ -297,7 +345,7 @@ export function compileGoTemplate(
 ): OutputTemplate {
   if (text.length > lengthMax) throw new OperationError('usage', '--template: the template is too long');
   const options = { strict, functions: { ...templateFunctions, ...functions } };
-  const parser = new Parser(text, options.functions);
+  const parser = new Parser(text, options);
   const nodes = parser.nodes();
   return {
     whole: (root) => new Evaluation(root, options).text(nodes, root),

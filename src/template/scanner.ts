@@ -13,7 +13,9 @@ export class ExpressionScanner {
 
   /** @throws OperationError that names the current position */
   protected fail(what: string, reason?: string): never {
-    throw new OperationError('usage', `--${this.#flag}: ${what} at character ${this.at + 1}`, { reason });
+    throw new OperationError('usage', `--${this.#flag}: ${what} at ${describePosition(this.text, this.at)}`, {
+      reason,
+    });
   }
 
   /**
@@ -27,4 +29,9 @@ export class ExpressionScanner {
     this.at += found[0].length;
     return found[1] ?? found[0];
   }
+}
+
+export function describePosition(text: string, at: number): string {
+  const lines = text.slice(0, at).split('\n');
+  return `character ${(lines.at(-1)?.length ?? 0) + 1} of line ${lines.length}`;
 }

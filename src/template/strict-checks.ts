@@ -1,5 +1,5 @@
 /** The mistakes for which a strict template fails, where another prints `<no value>` or takes the wrong branch. */
-import { templateError, type TemplateValue } from './template-functions.ts';
+import { templateError, type TemplateValue } from './template-value.ts';
 
 /** Functions that would turn a missing value into text. */
 const printingFunctions = new Set(['print', 'println', 'printf', 'base64decode']);
@@ -8,8 +8,7 @@ const comparingFunctions = new Set(['eq', 'ne', 'lt', 'le', 'gt', 'ge']);
 /** @throws OperationError */
 export function checkArguments(name: string, args: readonly TemplateValue[]): void {
   const present = args.filter((value) => value !== undefined && value !== null);
-  const placeholders = name === 'printf' ? String(args[0]).replaceAll('%%', '').split('%').length - 1 : 0;
-  if (printingFunctions.has(name) && (present.length < args.length || args.slice(1).length < placeholders))
+  if (printingFunctions.has(name) && present.length < args.length)
     throw templateError('a value to print is missing or null');
   if (!comparingFunctions.has(name)) return;
   const types = new Set(present.map((value) => (typeof value === 'bigint' ? 'number' : typeof value)));
@@ -17,6 +16,8 @@ export function checkArguments(name: string, args: readonly TemplateValue[]): vo
     throw templateError(
       `${name} cannot compare ${[...types].join(' with ')}; without --decode, all values are strings`,
     );
+  if (name !== 'eq' && name !== 'ne' && (present.length < args.length || types.has('boolean') || types.has('object')))
+    throw templateError(`${name} compares only numbers and strings`);
 }
 
 export function missingFieldError(parent: TemplateValue, name: string): Error {

@@ -1,27 +1,10 @@
 /** The functions for templates: Go's own, kubectl's, and confd's for strings. */
 import { posix } from 'node:path';
 import { stringifyDecodedJson, type JsonTree } from '../decode/json-text.ts';
-import { quote } from '../base/text/quote.ts';
+import { argumentToBytes, bytesToArgument } from '../base/text/quote.ts';
 import { compareJsonTrees, formatJsonTree } from './output-template.ts';
-import { OperationError } from '../base/operation-error.ts';
-
-/** The error for a value that a function cannot use. */
-export function templateError(text: string): OperationError {
-  return new OperationError('failed', `--template: ${text}`);
-}
-
-/** A value in a template: JSON, or `undefined` for a missing field. */
-export type TemplateValue = JsonTree | undefined;
-
-/** As in Go: missing, zero and empty values are false. */
-export function isTemplateTruthy(v: TemplateValue): boolean {
-  if (v instanceof Map) return v.size > 0;
-  return Array.isArray(v) ? v.length > 0 : Boolean(v);
-}
-
-export function formatTemplateValue(v: TemplateValue): string {
-  return v === undefined || v === null ? '<no value>' : formatJsonTree(v);
-}
+import { sprintf } from './printf.ts';
+import { formatTemplateValue, isTemplateTruthy, templateError, type TemplateValue } from './template-value.ts';
 
 function indexValue(v: TemplateValue, at: TemplateValue): TemplateValue {
   if (v instanceof Map) return (v as ReadonlyMap<string, JsonTree>).get(String(at));
@@ -32,55 +15,29 @@ function indexValue(v: TemplateValue, at: TemplateValue): TemplateValue {
 }
 
 function lengthOf(v: TemplateValue): number {
-  if (typeof v === 'string') return Buffer.byteLength(v);
+  if (typeof v === 'string') return argumentToBytes(v).length;
   if (v instanceof Map) return v.size;
   if (Array.isArray(v)) return v.length;
-  throw templateError(`${formatTemplateValue(v)} has no length`);
+  throw templateError('len takes a string, a list or an object');
 }
 
-/** Largest width in `printf`. */
-const widthMax = 1000;
+/** Go orders strings by their bytes, and JavaScript by UTF-16 code units. */
+export const compareStrings = (a: string, b: string): number => Buffer.compare(argumentToBytes(a), argumentToBytes(b));
 
-function sprintf(format: string, values: readonly TemplateValue[]): string {
-  let next = 0;
-  return format.replace(
-    /%([-0+]*)(\d*)(?:\.(\d+))?([^])/g,
-    (_all, flags: string, width: string, digits: string | undefined, verb: string) => {
-      if (verb === '%') return '%';
-      const v = values[next++];
-      const precision = Math.min(100, Number(digits ?? 6));
-      const number = typeof v === 'bigint' ? v : Number(v ?? 0);
-      const text = ((): string => {
-        switch (verb) {
-          case 'v':
-          case 's':
-          case 't':
-          case 'd':
-            return (
-              (flags.includes('+') && typeof v !== 'string' && number > 0 ? '+' : '') +
-              formatTemplateValue(v).slice(0, Number(digits ?? Infinity))
-            );
-          case 'q':
-            return quote(formatTemplateValue(v));
-          case 'x':
-            return typeof v === 'string' ? Buffer.from(v).toString('hex') : number.toString(16);
-          case 'f':
-            return Number(number).toFixed(precision);
-          default:
-            throw templateError(`printf does not support %${verb}`);
-        }
-      })();
-      const size = Math.min(widthMax, Number(width));
-      if (flags.includes('-')) return text.padEnd(size);
-      return text.padStart(size, flags.includes('0') && verb !== 's' ? '0' : ' ');
-    },
-  );
+/** Also accepts the URL alphabet, whitespace and missing padding, which leave no doubt about the bytes. */
+function decodeBase64(value: TemplateValue): string {
+  const digits = formatTemplateValue(value).replace(/\s/g, '').replace(/==?$/, '');
+  if (/[^\w+/-]/.test(digits) || digits.length % 4 === 1)
+    throw templateError('the argument of base64decode is not valid base64');
+  return bytesToArgument(Buffer.from(digits, 'base64'));
 }
 
 const comparisonFunction =
   (operator: string) =>
   ([a = null, b = null]: readonly TemplateValue[]): TemplateValue =>
-    compareJsonTrees(a, operator, b);
+    typeof a === 'string' && typeof b === 'string'
+      ? compareJsonTrees(compareStrings(a, b), operator, 0)
+      : compareJsonTrees(a, operator, b);
 
 function requireString(name: string, v: TemplateValue): string {
   if (typeof v !== 'string') throw templateError(`an argument of ${name} is missing, or is not a string`);
@@ -89,15 +46,30 @@ function requireString(name: string, v: TemplateValue): string {
 
 /** As Go's `strings.Replace`: a negative count replaces all occurrences. */
 function replaceText([text, old, replacement, count = -1]: readonly TemplateValue[]): string {
-  if (typeof count !== 'number') throw templateError('the count of replace must be a number');
+  if (typeof count !== 'number' || !Number.isInteger(count))
+    throw templateError('the count of replace must be an integer');
   const next = requireString('replace', replacement);
   let left = count < 0 ? Infinity : count;
-  return requireString('replace', text).replaceAll(requireString('replace', old), (found) =>
+  return requireString('replace', text).replaceAll(requireString('replace', old) || /(?:)/gu, (found) =>
     left-- > 0 ? next : found,
   );
 }
 
 export type TemplateFunctions = Readonly<Record<string, (args: readonly TemplateValue[]) => TemplateValue>>;
+
+/** The least and most arguments of each function, including those of `render`. The print functions take any number. */
+export const argumentCounts: Readonly<Record<string, readonly [number, number]>> = Object.fromEntries(
+  (
+    [
+      ['not len json base64decode base', 1, 1],
+      ['getv getenv', 1, 2],
+      ['and or index printf exists', 1, Infinity],
+      ['ne lt le gt ge split join', 2, 2],
+      ['eq', 2, Infinity],
+      ['replace', 3, 4],
+    ] as const
+  ).flatMap(([names, min, max]) => names.split(' ').map((name) => [name, [min, max]])),
+);
 
 export const templateFunctions: TemplateFunctions = {
   and: (args) =>
@@ -121,9 +93,9 @@ export const templateFunctions: TemplateFunctions = {
       )
       .join(''),
   println: (args) => `${args.map(formatTemplateValue).join(' ')}\n`,
-  printf: ([format, ...values]) => sprintf(formatTemplateValue(format), values),
+  printf: ([format, ...values]) => sprintf(requireString('printf', format), values),
   json: ([v]) => stringifyDecodedJson(v),
-  base64decode: ([v]) => Buffer.from(formatTemplateValue(v), 'base64').toString('utf8'),
+  base64decode: ([v]) => decodeBase64(v),
   exists: ([v, ...path]) => {
     let at = v;
     for (const name of path)

@@ -8,6 +8,7 @@ import { createJsonLineFormat, formatMessageJson, jsonStyleFromOptions } from '.
 import { wholeRangePrinter, type OutputFormat, type RangeMetadata, type RangeSink } from './response-kinds.ts';
 import type { OutputTemplate } from '../../template/output-template.ts';
 import type { PrintOptions } from './print-options.ts';
+import { argumentToBytes } from '../../base/text/quote.ts';
 
 /** Maximum number of bytes of keys and values in memory, for expressions that need all of them. */
 const bufferedBytesMax = 64 * 1024 * 1024;
@@ -20,7 +21,7 @@ export function templateOutputFormat(options: PrintOptions, rendering: OutputTem
   const finish = (out: BufferedStdout, text: string): void => {
     // As in kubectl, only the template or JSONPath expression adds newlines. On a terminal, add a final one so that the
     // shell prompt starts on its own line.
-    out.text(terminal && !text.endsWith('\n') ? `${text}\n` : text);
+    out.bytes(argumentToBytes(terminal && !text.endsWith('\n') ? `${text}\n` : text));
     out.flush();
   };
   const texts = createJsonLineFormat(style, (json) => finish(new BufferedStdout(), rendering.whole(parse(json))));
@@ -47,7 +48,7 @@ export function templateOutputFormat(options: PrintOptions, rendering: OutputTem
     if (pairs === undefined) return held(head);
     const out = new BufferedStdout();
     const answer = parse(formatMessageJson('etcdserverpb.RangeResponse', { ...head, kvs: [] }, style));
-    out.text(pairs.before(answer));
+    out.bytes(argumentToBytes(pairs.before(answer)));
     let between = '';
     let last = '';
     return {
@@ -55,7 +56,7 @@ export function templateOutputFormat(options: PrintOptions, rendering: OutputTem
         for (const kv of kvs) {
           const text = pairs.pair(parse(formatMessageJson('mvccpb.KeyValue', kv, style)), answer);
           if (text === undefined) continue;
-          out.text(between + text);
+          out.bytes(argumentToBytes(between + text));
           ({ between } = pairs);
           last = text === '' ? last : text;
         }

@@ -5,7 +5,8 @@ import { quote } from '../../base/text/quote.ts';
 import { parseJsonTree, type JsonTree } from '../../decode/json-text.ts';
 import type { ValueDecoder } from '../../decode/values.ts';
 import { compileGoTemplate } from '../../template/go-template.ts';
-import { formatTemplateValue, templateError, type TemplateFunctions } from '../../template/template-functions.ts';
+import type { TemplateFunctions } from '../../template/template-functions.ts';
+import { formatTemplateValue, templateError } from '../../template/template-value.ts';
 import { formatMessageJson, type JsonStyle } from '../printers/json.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 
@@ -32,8 +33,9 @@ export function compileFileTemplate(
       const fields = converted.get(kv) ?? convert('mvccpb.KeyValue', kv);
       converted.set(kv, fields);
       return fields;
-    } catch (error) {
-      const message = `cannot decode the value of ${quote(kv.key)}: ${(error as Error).message}`;
+    } catch {
+      // The decoder's own message may quote the value, which may be a secret.
+      const message = `cannot decode the value of ${quote(kv.key)}; \`get --decode\` shows why, and --decode auto accepts mixed formats`;
       throw new CommandError(ExitCode.Error, message, { reason: 'undecodableValue' });
     }
   };

@@ -25,6 +25,11 @@ it.each([
   ['{{getenv "A"}}{{getenv "B"}}{{getenv "toString" "y"}}', 'xy'],
   ['{{and (exists . "none") .none}} {{or .count .none}}', 'false 1'],
   ['{{gt .count 0}} {{eq (getv "k") "a"}} {{ne .count nil}} {{printf "%d%%" 5}}', 'true false true 5%'],
+  [
+    '{{replace (getv "k") "," "-"}} {{exists (index . "none")}} {{printf "%03d %s %.1f" "7" 7 "7"}}',
+    'a-b-c false 007 7 7.0',
+  ],
+  ['{{$x := index . "none"}}{{exists $x}}', 'false'],
 ])('a file template renders %s', (text, expected) => expect(render(text)).toBe(expected));
 
 it.each([
@@ -47,4 +52,15 @@ it.each(['{{gt (getv "k") 10}}', '{{getv "k" | eq true}}'])(
   (text) => {
     expect(() => render(text)).toThrow('cannot compare');
   },
+);
+
+it.each([
+  'exists "k"',
+  '"k" | exists',
+  'exists (printf "%s" "k")',
+  'getv "k" | replace "," "-"',
+  'getv "k" "a" "b"',
+  'getv "none"',
+])('a file template names the line of the mistake in {{%s}}', (action) =>
+  expect(() => render(`\n{{if true}}\n{{${action}}}\n{{end}}`)).toThrow(/line 3$/),
 );
