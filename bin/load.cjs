@@ -108,6 +108,8 @@ function endOnSignalsAsInit() {
 function start(bundle) {
   const program = basename(process.argv[1]).replace(/\.(js|mjs|cjs)$|(-(linux|windows)-(x64|arm64))?(\.exe)?$/i, '');
   const args = process.argv.slice(2);
+  // Without a listener, Node would open its debugger port, which has no authentication.
+  process.on('SIGUSR1', () => {});
   endOnSignalsAsInit();
   outliveTerminal();
   const serves = ['server', 'gateway', 'grpc-proxy'].includes(args[0]);

@@ -9,6 +9,7 @@ import { versionBanner } from '../base/version.ts';
 import { stdin, writeStdout } from './process/output.ts';
 import { readRawArguments, readRawEnv } from '../host/platform/raw-arguments.ts';
 import { formatVersionOutput } from './tools/version.ts';
+import type { TreeDefinition } from '../host/platform/process-table.ts';
 
 /** Runs one command line of `program` (the name it was invoked by) and exits with its exit code. */
 export async function runControl(program: string, args: readonly string[]): Promise<void> {
@@ -27,6 +28,11 @@ export async function runProgram(
   if (program === 'etcdutl') return runUtil(program, argv, env);
   const own = program !== 'etcdctl';
   stdin.isText = own;
+  // Run by `TreeGuard`, after a supervisor has died.
+  if (own && argv[0] === '__kill-tree' && argv[1] !== undefined) {
+    (await import('../host/platform/process-table.ts')).killTree(JSON.parse(argv[1]) as TreeDefinition);
+    return 0;
+  }
   if (own && argv[0] === 'util') return runUtil(`${program} util`, argv.slice(1), env);
   // Completion for `util` is done by the offline tool itself.
   if (own && argv[0] === '__complete' && argv[1] === 'util' && argv.length > 2)

@@ -24,12 +24,14 @@ export async function runHook(line: string, { env, timeoutMs, signal, quiet }: H
   const failure = (what: string): OperationError =>
     new OperationError('failed', `${quote(line)} ${what}`, { reason: 'hookFailed' });
   if (signal.aborted) throw failure('was interrupted');
-  const tree = new ProcessTree(shellCommand(line, env), ['ignore', quiet === true ? 'ignore' : 2, 2], false);
+  const tree = new ProcessTree(shellCommand(line, env), ['ignore', quiet === true ? 'ignore' : 2, 2], 'hook');
   const exit = await waitAtMost(timeoutMs, once(tree.child, 'exit', { signal })).catch((error: Error) => {
     if (!signal.aborted) throw failure(`could not be started: ${error.message}`);
   });
   if (exit === undefined) {
-    tree.signal('SIGKILL');
+    await tree.kill();
+    const survivors = tree.listUnstoppable().join(', ');
+    if (survivors !== '') throw failure(`did not finish, and there is no permission to stop ${survivors}`);
     throw failure(signal.aborted ? 'was interrupted' : `was killed after ${formatDuration(timeoutMs)}`);
   }
   const { exitCode, signalCode } = tree.child;

@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import * as fs from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { renamePath, syncDirectory } from '../host/platform/file-system.ts';
+import { copyPermissions, renamePath, syncDirectoryIfSupported } from '../host/platform/file-system.ts';
 import type { Reporter } from './reporter.ts';
 
 type Hook = (path: string) => Promise<void>;
@@ -16,71 +16,91 @@ export interface ManagedFileOptions {
   readonly reporter: Reporter;
 }
 
+/** Extensions on which `systemd-analyze verify` and `node --check` insist. */
+const requiredExtension = /\.(service|socket|timer|mount|automount|swap|path|target|slice|[cm]?[jt]s)$/;
+
 export class ManagedFile {
   readonly #options: ManagedFileOptions;
-  /** After a failed reload, it is unknown which contents the program uses. */
-  #needsReload = false;
 
   constructor(options: ManagedFileOptions) {
     this.#options = options;
   }
 
   /**
-   * Returns whether there was anything to do. A failed reload puts the old contents back, so the program can still be
-   * restarted, and a later run sees that the change is outstanding.
+   * Returns whether there was anything to do. From just before the file changes until a reload has succeeded, an empty
+   * file `.NAME.reload` records that the reload is due, so that a later run makes up for it.
    * @param path  not a symbolic link
    */
   async update(path: string, contents: Buffer): Promise<boolean> {
     const { check, reload, isRetried } = this.#options;
     const old = fs.existsSync(path) ? fs.readFileSync(path) : undefined;
     const differs = old?.equals(contents) !== true;
-    if (!differs && !this.#needsReload) return false;
-    if (differs) await this.#replace(path, contents, check);
-    this.#needsReload = true;
+    const duePath = join(dirname(path), `.${basename(path)}.reload`);
+    const wasDue = reload !== undefined && fs.existsSync(duePath);
+    if (!differs && !wasDue) return false;
+    if (differs)
+      await this.#replace(path, contents, async (staged) => {
+        await check?.(staged);
+        if (reload !== undefined && !fs.existsSync(duePath)) fs.writeFileSync(duePath, '', { flag: 'wx' });
+      });
     try {
+      syncDirectoryIfSupported(dirname(path));
       await reload?.(path);
     } catch (error) {
-      if (old !== undefined && differs) await this.#replace(path, old);
-      // Between retries a first file stays, since the program may need it to start at all.
-      if (old === undefined && !isRetried) fs.rmSync(path, { force: true });
+      // The reload may have failed because the program is down, and needs these contents to start.
+      if (!differs || (isRetried && (check !== undefined || !old?.length))) throw error;
+      if (old === undefined) fs.rmSync(path, { force: true });
+      else await this.#replace(path, old);
+      if (!isRetried && !wasDue) fs.rmSync(duePath, { force: true });
       throw error;
     }
-    this.#needsReload = false;
+    if (reload !== undefined) fs.rmSync(duePath, { force: true });
     return true;
   }
 
-  async #replace(path: string, contents: Buffer, check?: Hook): Promise<void> {
+  async #replace(path: string, contents: Buffer, onStaged?: Hook): Promise<void> {
     // The name must not match a pattern such as `include *.conf`.
-    const staged = join(dirname(path), `.${basename(path)}.${randomUUID()}.tmp`);
+    const staged = join(
+      dirname(path),
+      `.${basename(path)}.${randomUUID()}${requiredExtension.exec(path)?.[0] ?? '.tmp'}`,
+    );
+    const writeInPlace = (advice: string): void => {
+      overwrite(path, contents);
+      this.#options.reporter.warn(`${path} ${advice} to have it replaced atomically`);
+    };
     try {
-      createLike(staged, contents, fs.statSync(path, { throwIfNoEntry: false }));
-      await check?.(staged);
-      try {
-        renamePath(staged, path);
-      } catch (error) {
-        if ((error as NodeJS.ErrnoException).code !== 'EBUSY') throw error;
-        this.#options.reporter.warn(`${path} is a mount point; mount its directory to have it replaced atomically`);
-        overwrite(path, contents);
-      }
-      syncDirectory(dirname(path));
+      const hasOwner = createLike(staged, contents, path);
+      await onStaged?.(staged);
+      if (hasOwner) renamePath(staged, path);
+      else writeInPlace('belongs to another user or group; run as its owner');
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'EBUSY') throw error;
+      writeInPlace('is a mount point; mount its directory');
     } finally {
       fs.rmSync(staged, { force: true });
     }
   }
 }
 
-/** Creates a file with the owner and mode of `model`. Nobody else can open it before it has them. */
-function createLike(path: string, contents: Buffer, model: fs.Stats | undefined): void {
+/**
+ * Creates a file with the owner and permissions of another one, if that exists. Nobody else can open it before it has
+ * them. Returns false if we may not give it that owner.
+ */
+function createLike(path: string, contents: Buffer, modelPath: string): boolean {
+  const model = fs.statSync(modelPath, { throwIfNoEntry: false });
   const fd = fs.openSync(path, 'wx', model === undefined ? 0o666 : 0o600);
   try {
+    fs.writeFileSync(fd, contents);
     if (model !== undefined) {
       const { uid, gid } = fs.fstatSync(fd);
       if (uid !== model.uid || gid !== model.gid) fs.fchownSync(fd, model.uid, model.gid);
-      fs.fchmodSync(fd, model.mode & 0o7777);
+      copyPermissions(modelPath, model.mode, fd);
     }
-    fs.writeFileSync(fd, contents);
     fs.fsyncSync(fd);
+    return true;
   } catch (error) {
+    const { syscall, code } = error as NodeJS.ErrnoException;
+    if (syscall === 'fchown' && code === 'EPERM') return false;
     throw Object.assign(error as Error, { path });
   } finally {
     fs.closeSync(fd);

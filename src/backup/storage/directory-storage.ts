@@ -4,8 +4,8 @@ import { closeSync, mkdirSync, openSync, readdirSync, readSync, type Stats, stat
 import { open } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import type { Disk, DiskFile } from '../../base/disk.ts';
-import { syncDirectoryIfSupported, writeFileAtomically } from '../../host/disk/atomic-write.ts';
-import { renamePath } from '../../host/platform/file-system.ts';
+import { writeFileAtomically } from '../../host/disk/atomic-write.ts';
+import { renamePath, syncDirectoryIfSupported } from '../../host/platform/file-system.ts';
 import { BackupError, describeStorageError } from '../backup-error.ts';
 import { backupFilePrefix } from '../catalog.ts';
 import {

@@ -7,7 +7,7 @@ import { findCommand, flagsForCommand, UnknownCommand } from './find-command.ts'
 import { FlagError, HelpRequested } from './flag-errors.ts';
 import { ParsedFlags } from './flags.ts';
 import { CommandInvocation, type CliProgram, isEtcdToolName } from './invocation.ts';
-import { drainStdout, setControlEscaping, writeStdout } from '../process/output.ts';
+import { drainStdout, setControlEscaping, setLogDropping, writeStdout } from '../process/output.ts';
 import { rpcErrorToCommandError } from './rpc-failure.ts';
 import { formatCommandPath, type CommandPath, type CommandSpec } from './spec.ts';
 import { OperationError } from '../../base/operation-error.ts';
@@ -98,6 +98,7 @@ async function invoke(inv: CommandInvocation, run: NonNullable<CommandSpec['run'
     return exitCodeFor(error);
   } finally {
     await inv.scope.finish();
+    setLogDropping(false);
   }
 }
 

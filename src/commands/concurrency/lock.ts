@@ -5,7 +5,7 @@ import { Session } from '../../client/concurrency/session.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { runChildCommand } from '../process/child.ts';
-import { writeStderr } from '../process/output.ts';
+import { setLogDropping, writeStderr } from '../process/output.ts';
 import { waitErrorToCommandError } from '../cli/rpc-failure.ts';
 import { exitOnHangup, createStopSignal } from '../process/signals.ts';
 import { runSupervised } from '../process/supervisor.ts';
@@ -23,6 +23,8 @@ import {
 } from '../cli/wait-limit.ts';
 import { retryDuringOutage } from '../../client/outage.ts';
 import { waiterKeyDeleteTimeoutMs } from '../../client/concurrency/wait-queue.ts';
+import { killModeFlag, parseKillMode } from '../cli/kill-mode.ts';
+import { LeaseExpiredError } from '../../client/errors.ts';
 
 const lockFlags = [
   {
@@ -33,6 +35,7 @@ const lockFlags = [
       'how long the command may take to stop before it is killed; at most a quarter of the TTL if the lock is lost',
     tsetcdOnly: true,
   },
+  killModeFlag,
   {
     name: 'limit',
     type: 'int',
@@ -85,6 +88,7 @@ function checkFlagsAfterCommand({ flags, args }: LockInvocation): void {
 function validateFlags({ flags }: LockInvocation): void {
   if (flags.given('on-lost') && !['stop', 'warn'].includes(flags.string('on-lost')))
     throw badArgsError(`--on-lost takes stop or warn, not ${quote(flags.string('on-lost'))}`);
+  parseKillMode(flags.string('kill-mode'));
   if (flags.int('limit') < 1) throw badArgsError('--limit must be at least 1');
   if (flags.duration('kill-after') < 0) throw badArgsError('--kill-after must not be negative');
 }
@@ -114,6 +118,32 @@ async function acquireLock(mutex: Mutex, { ms, late, noAnswer }: WaitLimit, stop
   }
 }
 
+/** Acquires the lock. With `--timeout`, a session that expires in an outage is replaced until the time is up. */
+async function waitForLock(
+  inv: LockInvocation,
+  session: Session,
+  limit: WaitLimit,
+  stop: AbortSignal,
+): Promise<{ readonly session: Session; readonly mutex: Mutex }> {
+  revokeAtEnd(inv, session);
+  const name = argumentToBytes(inv.args[0] ?? '');
+  const holders = inv.isTsetcd ? inv.flags.int('limit') : 1;
+  const mutex = holders > 1 ? new Semaphore(session, name, holders) : new Mutex(session, name);
+  try {
+    await acquireLock(mutex, limit, stop);
+    if (stop.aborted) throw new CommandError(ExitCode.Error, 'context canceled');
+    return { session, mutex };
+  } catch (error) {
+    if (error instanceof OperationError)
+      await session.close({ timeoutMs: waiterKeyDeleteTimeoutMs }).catch(() => undefined);
+    if (!(error instanceof LeaseExpiredError) || limit.ms === Infinity || limit.late.aborted) throw error;
+  }
+  session.orphan();
+  writeStderr('the session has expired; waiting for the lock with a new one\n');
+  const noAnswer = AbortSignal.any([stop, limit.noAnswer]);
+  return waitForLock(inv, await openSession(inv, inv.flags.int('ttl'), { ...limit, noAnswer }), limit, stop);
+}
+
 /** Prints a message if the lock is lost. Call the returned function to stop that. */
 function reportWhenLost(mutex: Mutex, name: string): () => void {
   const { lost } = mutex;
@@ -136,7 +166,7 @@ async function runHoldingLock(
   const env = { ...inv.program.env, ETCD_LOCK_KEY: bytesToArgument(mutex.key), ETCD_LOCK_REV: String(mutex.revision) };
   const stdin = flags.bool('stdin') ? 'inherit' : 'ignore';
   // Existing scripts may rely on a command that outlives SIGTERM or leaves a daemon behind, so supervision is opt-in.
-  if (!flags.given('on-lost') && !flags.given('kill-after')) {
+  if (!flags.given('on-lost') && !flags.given('kill-after') && !flags.given('kill-mode')) {
     const endReports = inv.isTsetcd ? reportWhenLost(mutex, name) : undefined;
     const failure = await runChildCommand(words, env, stdin);
     onEnded();
@@ -145,7 +175,8 @@ async function runHoldingLock(
     if (failure !== undefined) throw failure;
     return ExitCode.Success;
   }
-  const options = { stdin, killAfterMs: flags.duration('kill-after'), hangup: 'stop' } as const;
+  const killMode = parseKillMode(flags.string('kill-mode'));
+  const options = { stdin, killMode, killAfterMs: flags.duration('kill-after'), hangup: 'stop' } as const;
   try {
     return await (flags.string('on-lost') === 'stop'
       ? runUntilLoss({ ...options, words, env }, { name, session, lost: mutex.lost })
@@ -167,7 +198,7 @@ export const lockCommand = defineCommand({
   about: [
     'Acquires a lock, prints its key, and holds it until interrupted. If a command is given, runs it while holding the lock and exits with its status.',
     "The command receives the lock's key in ETCD_LOCK_KEY and a fencing token, which increases with each holder, in ETCD_LOCK_REV.",
-    'With --on-lost stop, the command is ended before the lock can expire, and the exit status is 75. Otherwise a lost lock only prints a warning. With --on-lost or --kill-after, a signal stops the command and its descendants; without them, lock waits for the command.',
+    'With --on-lost stop, the command is ended before the lock can expire, and the exit status is 75. Otherwise a lost lock only prints a warning. With --on-lost, --kill-after or --kill-mode, a signal stops the command and its descendants; without them, lock waits for the command.',
     'With --try or --timeout, if the lock is not acquired in time, the command is not run and the exit status is 1.',
   ],
   examples: [
@@ -183,6 +214,7 @@ export const lockCommand = defineCommand({
   async run(inv) {
     const [name, ...words] = inv.args;
     if (name === undefined) throw badArgsError('lock takes a lock name argument and an optional command to execute');
+    setLogDropping(true);
     checkFlagsAfterCommand(inv);
     if (inv.isTsetcd) validateFlags(inv);
     exitOnHangup();
@@ -193,22 +225,9 @@ export const lockCommand = defineCommand({
     let running = false;
     let stop: AbortSignal | undefined;
     try {
-      const session = await openSession(inv, flags.int('ttl'), limit);
-      revokeAtEnd(inv, session);
+      const first = await openSession(inv, flags.int('ttl'), limit);
       stop = createStopSignal(() => running);
-      const holders = inv.isTsetcd ? flags.int('limit') : 1;
-      const mutex =
-        holders > 1
-          ? new Semaphore(session, argumentToBytes(name), holders)
-          : new Mutex(session, argumentToBytes(name));
-      try {
-        await acquireLock(mutex, limit, stop);
-        if (stop.aborted) throw new CommandError(ExitCode.Error, 'context canceled');
-      } catch (error) {
-        if (error instanceof OperationError)
-          await session.close({ timeoutMs: waiterKeyDeleteTimeoutMs }).catch(() => undefined);
-        throw error;
-      }
+      const { session, mutex } = await waitForLock(inv, first, limit, stop);
       if (words.length > 0) {
         running = true;
         return await runHoldingLock(inv, session, mutex, () => (running = false));

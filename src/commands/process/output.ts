@@ -25,12 +25,20 @@ function outputFailed(error: unknown): CommandError {
   return new CommandError(ExitCode.Error, `write standard output: ${formatIoError(error)}`);
 }
 
+let dropsLog = false;
+
+/** Drops what cannot be written to standard error, for a command whose job matters more than its log. */
+export function setLogDropping(on: boolean): void {
+  dropsLog = on;
+}
+
 function writeAll(fd: number, bytes: Uint8Array): void {
   for (let at = 0; at < bytes.length;) {
     try {
       at += writeStandardStream(fd, bytes, at);
     } catch (error) {
       const code = (error as NodeJS.ErrnoException).code;
+      if (fd === 2 && dropsLog) return;
       if (code === 'EAGAIN') Atomics.wait(pause, 0, 0, fullPipeMs);
       // The reader has exited (`| head`), which is not an error.
       else if (isBrokenPipeError(error)) process.exit(brokenPipeExit);

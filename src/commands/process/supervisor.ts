@@ -2,19 +2,25 @@
 import { once } from 'node:events';
 import { sleep } from '../../base/sleep.ts';
 import { clientClock } from '../../client/timers.ts';
-import { programCommand } from '../../host/platform/commands.ts';
+import { programCommand, withActivatedSockets } from '../../host/platform/commands.ts';
 import { ProcessTree, userSignals } from '../../host/platform/process-tree.ts';
 import { startFailure } from './child.ts';
 import { createStopSignal, exitOnHangup, waitForAbort } from './signals.ts';
+import { InterruptWitness } from '../../host/platform/interrupt-witness.ts';
+import { writeStderr } from './output.ts';
 
 /** Interval of checks whether stopped processes have exited, ms. */
 const exitPollMs = 25;
 /** How long to wait for descendants after SIGKILL, ms. One that remains is stuck in the kernel, and runs no more code. */
 const killedWaitMs = 1000;
+/** Interval of checks for processes of other users, which may run for hours, ms. */
+const survivorPollMs = 250;
 
 export interface SupervisorOptions {
   /** The grace period between the stop signal and SIGKILL. */
   readonly killAfterMs: number;
+  /** As in systemd.kill(5). With `mixed`, the main process gets the stop signal, and its descendants only SIGKILL. */
+  readonly killMode: 'control-group' | 'mixed';
   readonly stdin: 'inherit' | 'ignore';
   /** Whether SIGHUP asks for a shutdown, or is passed on, since many servers reload on it. */
   readonly hangup: 'stop' | 'forward';
@@ -30,25 +36,34 @@ export class SupervisedCommand {
   readonly status: Promise<number>;
   readonly #tree: ProcessTree;
   readonly #killAfterMs: number;
+  readonly #isMixed: boolean;
+  readonly #witness: InterruptWitness | undefined;
   readonly #stopping = new AbortController();
   readonly #sent = new Set<NodeJS.Signals>();
   #killAtMs = Infinity;
 
   /** @throws CommandError */
-  constructor(words: readonly string[], env: NodeJS.ProcessEnv, { killAfterMs, stdin }: SupervisorOptions) {
+  constructor(words: readonly string[], env: NodeJS.ProcessEnv, { killAfterMs, killMode, stdin }: SupervisorOptions) {
     this.#killAfterMs = killAfterMs;
+    this.#isMixed = killMode === 'mixed';
+    const activated = withActivatedSockets(words, env);
     try {
-      this.#tree = new ProcessTree(programCommand(words, env), [stdin, 'inherit', 'inherit'], true);
+      this.#tree = new ProcessTree(
+        programCommand(activated.words, env),
+        [stdin, 'inherit', 'inherit', ...activated.descriptors],
+        'job',
+      );
     } catch (error) {
       throw startFailure(words, error);
     }
+    if (this.#tree.sharesForeground) this.#witness = new InterruptWitness();
     const exited = new AbortController();
     this.exited = exited.signal;
     const exit = once(this.#tree.child, 'exit')
       .catch((error: unknown) => Promise.reject(startFailure(words, error)))
       .finally(() => {
         exited.abort();
-        this.stop();
+        this.stop('SIGTERM', this.#isMixed ? 0 : killAfterMs);
       });
     this.status = Promise.all([exit, this.#enforceStop()]).then(() => {
       const { exitCode, signalCode } = this.#tree.child;
@@ -58,12 +73,13 @@ export class SupervisedCommand {
     this.status.catch(() => undefined);
   }
 
-  /** Asks all processes to exit, and kills them after `graceMs`. Another call can shorten that time, but not extend it. */
+  /** Asks the command to exit, and kills all of it after `graceMs`. Another call can shorten that time, but not extend it. */
   stop(signal: NodeJS.Signals = 'SIGTERM', graceMs = this.#killAfterMs): void {
     this.#killAtMs = Math.min(this.#killAtMs, clientClock.mono() + graceMs);
-    // Many programs skip their cleanup if they get Ctrl-C twice. SIGQUIT more often comes from a container runtime.
-    const isFromTerminal = this.#tree.sharesTerminal && signal === 'SIGINT';
-    if (!isFromTerminal && !this.#sent.has(signal)) this.#tree.signal(signal);
+    // On Windows, the console has already sent Ctrl-C, and any signal would kill the command.
+    const isSent = this.#sent.has(signal) || (userSignals.length === 0 && signal === 'SIGINT');
+    if (!isSent && this.#isMixed) this.#tree.signalChild(signal);
+    else if (!isSent) this.#tree.signal(signal);
     this.#sent.add(signal);
     this.#stopping.abort();
   }
@@ -71,16 +87,36 @@ export class SupervisedCommand {
   /** Sends a signal to the main process only. */
   forward(signal: NodeJS.Signals): void {
     if (userSignals.length === 0) this.stop();
-    else this.#tree.child.kill(signal);
+    else this.#tree.signalChild(signal);
+  }
+
+  /**
+   * On a terminal, the command decides what SIGINT means, as under `env`. It must get the signal only once, since many
+   * programs skip their cleanup after a second one. Returns false if the signal asks for a shutdown instead.
+   */
+  delegateInterrupt(): boolean {
+    if (this.#witness === undefined || this.#stopping.signal.aborted || !this.#tree.sharesForeground) return false;
+    void this.#witness.wasGroupInterrupted().then((hasSignal) => hasSignal || this.forward('SIGINT'));
+    return true;
   }
 
   async #enforceStop(): Promise<void> {
-    const cancelGuard = this.#tree.killWithParent();
     await waitForAbort(this.#stopping.signal);
+    this.#witness?.close();
     const overdueMs = (): number => clientClock.mono() - this.#killAtMs;
-    while (this.#tree.signal(overdueMs() >= 0 ? 'SIGKILL' : 0) && overdueMs() < killedWaitMs)
-      await sleep(clientClock, exitPollMs);
-    cancelGuard();
+    for (let isReported = false; this.#tree.list().length > 0;) {
+      const isLate = overdueMs() >= killedWaitMs;
+      if (overdueMs() >= 0) this.#tree.signal('SIGKILL');
+      if (isLate) {
+        const survivors = this.#tree.listUnstoppable();
+        if (survivors.length === 0) break;
+        if (!isReported)
+          writeStderr(`no permission to stop ${survivors.join(', ')}; waiting until the command has ended\n`);
+        isReported = true;
+      }
+      await sleep(clientClock, isLate ? survivorPollMs : exitPollMs);
+    }
+    this.#tree.release();
   }
 }
 
@@ -103,7 +139,8 @@ export async function supervise<T>(
   const handlers = new Map<NodeJS.Signals, () => void>();
   const stopOn = (name: NodeJS.Signals): unknown => handlers.set(name, () => shutdown.abort(name));
   const forward = (name: NodeJS.Signals): unknown => handlers.set(name, () => command?.forward(name));
-  for (const name of ['SIGINT', 'SIGTERM', 'SIGQUIT'] as const) stopOn(name);
+  handlers.set('SIGINT', () => command?.delegateInterrupt() === true || shutdown.abort('SIGINT'));
+  for (const name of ['SIGTERM', 'SIGQUIT'] as const) stopOn(name);
   for (const name of userSignals) forward(name);
   exitOnHangup();
   const isUnderNohup = process.listenerCount('SIGHUP') > 0;

@@ -17,6 +17,7 @@ import {
   sidecarGroup,
   splitAtDash,
 } from './unattended.ts';
+import { killModeFlag, parseKillMode } from '../cli/kill-mode.ts';
 
 interface Job {
   readonly words: readonly string[];
@@ -96,6 +97,7 @@ export const execCommand = defineCommand({
     },
     ...prefixFlags,
     killAfterFlag,
+    killModeFlag,
   ],
   async run(inv) {
     const { flags } = inv;
@@ -109,8 +111,10 @@ export const execCommand = defineCommand({
       splayMs: requireNonNegative('splay', flags.duration('splay')),
       reporter: createReporter(inv),
     };
+    if (own[0] === '') job.reporter.warn('the prefix is empty, so every key is passed to the command');
+    const killMode = parseKillMode(flags.string('kill-mode'));
     const killAfterMs = requireNonNegative('kill-after', flags.duration('kill-after'));
-    const options = { killAfterMs, stdin: 'inherit', hangup: 'forward' } as const;
+    const options = { killAfterMs, killMode, stdin: 'inherit', hangup: 'forward' } as const;
     if (flags.bool('restart'))
       return runUnattended(inv, job.reporter, (client) =>
         supervise(options, (supervisor) => runWithRestarts(job, client, supervisor)),

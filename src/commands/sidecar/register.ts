@@ -19,6 +19,7 @@ import {
   sidecarGroup,
   splitAtDash,
 } from './unattended.ts';
+import { killModeFlag, parseKillMode } from '../cli/kill-mode.ts';
 
 const checkFlags = [
   {
@@ -90,6 +91,7 @@ export const registerCommand = defineCommand({
       usage: 'at shutdown, the time between removing the keys and stopping the command',
     },
     killAfterFlag,
+    killModeFlag,
   ],
   run(inv) {
     const { flags } = inv;
@@ -109,19 +111,23 @@ export const registerCommand = defineCommand({
     };
     const hasCommand = words.length > 0;
     const drainMs = hasCommand || flags.given('drain') ? requireNonNegative('drain', flags.duration('drain')) : 0;
+    const killMode = parseKillMode(flags.string('kill-mode'));
     const killAfterMs = requireNonNegative('kill-after', flags.duration('kill-after'));
     return runUnattended(inv, options.reporter, (client) =>
-      supervise({ killAfterMs, stdin: 'inherit', hangup: hasCommand ? 'forward' : 'stop' }, async (supervisor) => {
-        const command = hasCommand ? supervisor.start(words, inv.program.env) : undefined;
-        const { signal } = combineAbortSignals(supervisor.shutdown, command?.exited);
-        const wasRegistered = await registerWhileHealthy(client, {
-          ...options,
-          timeoutMs: inv.commandTimeoutMs,
-          signal,
-        });
-        if (wasRegistered) await sleep(clientClock, drainMs, command?.exited);
-        return supervisor.stop();
-      }),
+      supervise(
+        { killAfterMs, killMode, stdin: 'inherit', hangup: hasCommand ? 'forward' : 'stop' },
+        async (supervisor) => {
+          const command = hasCommand ? supervisor.start(words, inv.program.env) : undefined;
+          const { signal } = combineAbortSignals(supervisor.shutdown, command?.exited);
+          const wasRegistered = await registerWhileHealthy(client, {
+            ...options,
+            timeoutMs: inv.commandTimeoutMs,
+            signal,
+          });
+          if (wasRegistered) await sleep(clientClock, drainMs, command?.exited);
+          return supervisor.stop();
+        },
+      ),
     );
   },
 });

@@ -1,7 +1,7 @@
 import { readFileSync, realpathSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { RangeResponse } from '../../api/gen/etcdserverpb.ts';
-import { decodeTextWithBom } from '../../base/text/file-text.ts';
+import { decodeTextWithBom, detectUtf16Bom } from '../../base/text/file-text.ts';
 import { runHook } from '../../sidecar/hook.ts';
 import { ManagedFile } from '../../sidecar/managed-file.ts';
 import { decodeFlags, valueDecoderFromFlags } from '../cli/decode-flags.ts';
@@ -12,6 +12,8 @@ import { createStopSignal } from '../process/signals.ts';
 import { compileFileTemplate } from './file-template.ts';
 import { prefixFlags, PrefixSource } from './prefix-source.ts';
 import { createReporter, requirePositive, runUnattended, sidecarGroup } from './unattended.ts';
+import { argumentToBytes, bytesToArgument, isValidUtf8, quote } from '../../base/text/quote.ts';
+import { writeStdout } from '../process/output.ts';
 
 /** Follows symbolic links. @throws CommandError for anything but a regular or missing file */
 function resolveTarget(name: string): string {
@@ -19,6 +21,18 @@ function resolveTarget(name: string): string {
   if (path === undefined || statSync(path, { throwIfNoEntry: false })?.isDirectory() === true)
     throw badArgsError('--to must name a regular file; omit it to print the result');
   return path;
+}
+
+/** Keeps bytes that are not UTF-8, as in a Latin-1 file. */
+function readTemplate(name: string): string {
+  const bytes = readFileSync(name);
+  return detectUtf16Bom(bytes) === undefined ? bytesToArgument(bytes).replace(/^\ufeff/, '') : decodeTextWithBom(bytes);
+}
+
+/** For the prefix `web`, finds a key such as `web-admin/password`. */
+function findNeighbour(prefix: string, { kvs }: RangeResponse): string | undefined {
+  if (!/[\p{L}\d]$/u.test(prefix)) return undefined;
+  return kvs.map(({ key }) => bytesToArgument(key)).find((key) => key.indexOf('/', prefix.length) > prefix.length);
 }
 
 export const renderCommand = defineCommand({
@@ -30,7 +44,7 @@ export const renderCommand = defineCommand({
   about: [
     'Renders the keys of one revision with a Go template. If the result differs from the file, runs --check on a staged copy, replaces the file atomically, and runs --reload. Owner, mode and symbolic links are kept.',
     'The template sees the same data as that of get --prefix, but a missing field is an error. It can also call getv KEY [DEFAULT] and getenv NAME [DEFAULT].',
-    'Any failure keeps the old file. With --watch, it is logged and retried; otherwise the command fails.',
+    'A failure keeps the old file, and the command fails. With --watch, it is logged and retried, and contents that passed --check stay even if the reload fails.',
   ],
   examples: [
     { command: 'render web/ --template-file upstream.tmpl', about: 'prints the result' },
@@ -75,26 +89,36 @@ export const renderCommand = defineCommand({
     const timeoutMs = requirePositive('timeout', flags.duration('timeout'));
     const [templateFile, to] = [flags.string('template-file'), flags.string('to')];
     const decode = await valueDecoderFromFlags(flags);
-    const render = compileFileTemplate(decodeTextWithBom(readFileSync(templateFile)), { prefix, decode, env });
+    const template = compileFileTemplate(readTemplate(templateFile), { prefix, decode, env });
+    const reporter = createReporter(inv);
+    const render = (snapshot: RangeResponse): Buffer => {
+      const neighbour = findNeighbour(prefix, snapshot);
+      if (neighbour !== undefined)
+        reporter.warn(`the prefix also matches ${quote(neighbour)}; to exclude such keys, use ${quote(`${prefix}/`)}`);
+      return Buffer.from(argumentToBytes(template(snapshot)));
+    };
     if (!flags.given('to')) {
       for (const name of ['check', 'reload', 'watch'] as const)
         if (flags.given(name)) throw badArgsError(`--${name} requires --to`);
-      const text = render(await source.readOnce());
-      return inv.printResult({ text }, text);
+      const bytes = render(await source.readOnce());
+      if (!inv.printsJson) return writeStdout(bytes);
+      return inv.printResult(
+        isValidUtf8(bytes) ? { text: String(bytes) } : { text_base64: bytes.toString('base64') },
+        '',
+      );
     }
     const target = resolveTarget(to);
     if (statSync(templateFile).isFile() && target === realpathSync(templateFile))
       throw badArgsError('--to would overwrite the template');
 
-    const reporter = createReporter(inv);
-    const createUpdater = (signal: AbortSignal): ((snapshot: RangeResponse) => Promise<boolean>) => {
-      const [check, reload] = [flags.string('check'), flags.string('reload')].map((line) =>
-        line === ''
-          ? undefined
-          : (path: string) => runHook(line, { env: { ...env, TSETCD_FILE: path }, timeoutMs, signal }),
-      );
+    const createUpdater = (stop: AbortSignal): ((snapshot: RangeResponse) => Promise<boolean>) => {
+      const createHook = (line: string, signal: AbortSignal): ((path: string) => Promise<void>) | undefined =>
+        line === '' ? undefined : (path) => runHook(line, { env: { ...env, TSETCD_FILE: path }, timeoutMs, signal });
+      const check = createHook(flags.string('check'), stop);
+      // A shutdown waits for the reload, since half of `stop; start` would leave the program stopped.
+      const reload = createHook(flags.string('reload'), new AbortController().signal);
       const file = new ManagedFile({ check, reload, reporter, isRetried: flags.bool('watch') });
-      return (snapshot) => file.update(resolveTarget(to), Buffer.from(render(snapshot)));
+      return (snapshot) => file.update(resolveTarget(to), render(snapshot));
     };
     if (!flags.bool('watch')) {
       const snapshot = await source.readOnce();

@@ -9,7 +9,7 @@ import type { CommandInvocation } from '../cli/invocation.ts';
 import type { FlagSpec } from '../cli/spec.ts';
 import { connectDespiteOutage } from '../cli/wait-limit.ts';
 import { badArgsError } from '../process/exit.ts';
-import { writeStderr } from '../process/output.ts';
+import { setLogDropping, writeStderr } from '../process/output.ts';
 
 export const sidecarGroup = 'Service commands';
 
@@ -21,6 +21,7 @@ export const killAfterFlag = {
 } as const satisfies FlagSpec;
 
 export function createReporter({ path }: CommandInvocation): Reporter {
+  setLogDropping(true);
   return new Reporter((line) => writeStderr(`tsetcd ${path.spec.name}: ${escapeTextForTerminal(line)}\n`), clientClock);
 }
 

@@ -1,7 +1,7 @@
 /** Replaces files atomically outside a data directory, where other processes may write the same file. */
 import { closeSync, fchmodSync, fsyncSync, openSync, rmSync, writeFileSync } from 'node:fs';
 import { replaceFile, type ReplaceFileDisk } from '../../base/replace-file.ts';
-import { renamePath, syncDirectory } from '../platform/file-system.ts';
+import { renamePath, syncDirectoryIfSupported } from '../platform/file-system.ts';
 
 export interface AtomicWriteOptions {
   /** Permissions of the file; default 0o600. */
@@ -28,19 +28,6 @@ export function writeFileAtomically(
     // Remove the temporary file: it may contain part of a private key, and wastes space on a full disk.
     rmSync(temporary, { force: true });
     throw error;
-  }
-}
-
-/**
- * Syncs a directory chosen by the user, if its file system supports that. Some network file systems neither support nor
- * need it.
- */
-export function syncDirectoryIfSupported(path: string): void {
-  try {
-    syncDirectory(path);
-  } catch (error) {
-    // EACCES: the user may write to the directory, but not read it.
-    if (!['EINVAL', 'ENOTSUP', 'EBADF', 'EACCES'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
   }
 }
 

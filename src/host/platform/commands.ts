@@ -41,6 +41,18 @@ export function programCommand(words: readonly string[], env: NodeJS.ProcessEnv)
   return { file, args, options: { env: exact.env } };
 }
 
+/** Passes on the sockets of systemd's socket activation, if this process has any. Source: sd_listen_fds(3). */
+export function withActivatedSockets(
+  words: readonly string[],
+  env: NodeJS.ProcessEnv,
+): { readonly words: readonly string[]; readonly descriptors: readonly number[] } {
+  if (env['LISTEN_PID'] !== String(process.pid)) return { words, descriptors: [] };
+  return {
+    words: ['/bin/sh', '-c', 'export LISTEN_PID=$$; exec "$@"', 'sh', ...words],
+    descriptors: Array.from({ length: Number(env['LISTEN_FDS']) }, (_, i) => 3 + i),
+  };
+}
+
 /** Opens a URL in the user's browser. */
 export function browserCommand(url: string): SpawnArguments {
   if (isWindows) return cmdCommand('start ""', process.env, [url]);

@@ -122,3 +122,29 @@ export function permissionBits(stats: fs.Stats): number {
 
 const isDirectory = (path: string): boolean => fs.lstatSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
 const errorCode = (error: unknown): string => (error as NodeJS.ErrnoException).code ?? '';
+
+/**
+ * Gives an open file the mode of another one, and on Linux its ACL. With an ACL, the mode's group bits are the ACL's
+ * mask, so the mode alone would grant them to the group. Node cannot read ACLs, but GNU cp can.
+ */
+export function copyPermissions(from: string, mode: number, fd: number): void {
+  if (process.platform === 'linux' && (mode & 0o077) !== 0) {
+    const { spawnSync } = process.getBuiltinModule('node:child_process');
+    const args = ['--attributes-only', '--preserve=mode', '--', from, '/proc/self/fd/3'];
+    spawnSync('cp', args, { stdio: ['ignore', 'ignore', 'ignore', fd] });
+  }
+  fs.fchmodSync(fd, mode & 0o7777);
+}
+
+/**
+ * Syncs a directory chosen by the user, if its file system supports that. Some network file systems neither support nor
+ * need it.
+ */
+export function syncDirectoryIfSupported(path: string): void {
+  try {
+    syncDirectory(path);
+  } catch (error) {
+    // EACCES: the user may write to the directory, but not read it.
+    if (!['EINVAL', 'ENOTSUP', 'EBADF', 'EACCES'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
+  }
+}

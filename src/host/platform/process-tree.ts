@@ -7,130 +7,135 @@
  * Windows has neither sessions nor signals: `taskkill` ends the tree at once.
  */
 import type { ChildProcess, StdioOptions } from 'node:child_process';
-import { readdirSync, readFileSync } from 'node:fs';
+import { setTimeout as pause } from 'node:timers/promises';
 import type { SpawnArguments } from './commands.ts';
 import { isWindows } from './os.ts';
+import {
+  findTreeProcesses,
+  killTree,
+  readProcessEntry,
+  sendSignal,
+  signalProcesses,
+  type ProcessEntry,
+  type TreeDefinition,
+} from './process-table.ts';
+import { TreeGuard } from './tree-guard.ts';
 
 /** Signals whose meaning is up to the program that receives them. */
 export const userSignals: readonly NodeJS.Signals[] = isWindows ? [] : ['SIGUSR1', 'SIGUSR2'];
 
 const markerVariable = `TSETCD_SUPERVISOR_${process.pid}`;
+/** As PID 1, `kill` gives this many generations of a tree `reapMs` each to reap their children. */
+const generationsMax = 20;
+const reapMs = 50;
+
+type TreeProcess = Pick<ProcessEntry, 'pid' | 'parent' | 'group' | 'name'>;
 
 export class ProcessTree {
   readonly child: ChildProcess;
-  /** Whether the terminal sends Ctrl-C to the tree by itself. */
+  /** Whether the child was started in our process group, on our terminal. */
   readonly sharesTerminal: boolean;
-  /** Our own entry; undefined without a process table, or with that of another PID namespace. */
-  readonly #self: ProcessEntry | undefined;
-  /** The start time of each descendant found so far, since process ids are reused. */
-  readonly #known = new Map<number, number>();
-
-  /** @throws some errors of `spawn`; `child` emits the others */
-  constructor({ file, args, options }: SpawnArguments, stdio: StdioOptions, mayUseTerminal: boolean) {
-    const self = readProcessEntry('self');
-    this.#self = self?.pid === process.pid ? self : undefined;
-    this.sharesTerminal = isWindows || (mayUseTerminal && this.#self?.isForeground === true);
-    const env = this.sharesTerminal ? { ...options.env, [markerVariable]: '1' } : options.env;
-    const { spawn } = process.getBuiltinModule('node:child_process');
-    this.child = spawn(file, args, { ...options, env, stdio, detached: !this.sharesTerminal });
-  }
-
-  /** Sends a signal to every process, or none for 0. Returns whether any process is left. */
-  signal(name: NodeJS.Signals | 0): boolean {
-    const { pid, exitCode, signalCode } = this.child;
-    if (pid === undefined) return false;
-    const isChildRunning = exitCode === null && signalCode === null;
-    if (isWindows) {
-      if (isChildRunning && name !== 0) {
-        const { spawnSync } = process.getBuiltinModule('node:child_process');
-        spawnSync('taskkill', ['/T', '/F', '/PID', String(pid)], { stdio: 'ignore' });
-        this.child.kill();
-      }
-      return isChildRunning;
-    }
-    if (this.#self === undefined) return sendSignal(-pid, name);
-    // A signal to the group also reaches processes that were forked since the table was read.
-    const targets = new Set(this.#findRunning(pid).map((entry) => (entry.group === pid ? -pid : entry.pid)));
-    return [...targets].filter((target) => sendSignal(target, name)).length > 0;
-  }
+  /** Undefined without a process table, or with that of another PID namespace. */
+  readonly #definition: TreeDefinition | undefined;
+  readonly #guard: TreeGuard | undefined;
 
   /**
-   * Kills the child, and its group if it has one, when this process dies, even by SIGKILL: a shell waits for the end of
-   * a pipe. Returns a function that cancels this. On Windows, Node's job object has the same effect.
+   * @param role  a `job` may use the terminal, and until `release` it is killed if this process dies
+   * @throws some errors of `spawn`; `child` emits the others
    */
-  killWithParent(): () => void {
-    const { pid } = this.child;
-    if (isWindows || pid === undefined) return () => undefined;
+  constructor({ file, args, options }: SpawnArguments, stdio: StdioOptions, role: 'job' | 'hook') {
+    const self = readProcessEntry('self');
+    const hasTable = self?.pid === process.pid;
+    this.sharesTerminal = isWindows || (role === 'job' && hasTable && self.isForeground);
+    const env = this.sharesTerminal ? { ...options.env, [markerVariable]: '1' } : options.env;
     const { spawn } = process.getBuiltinModule('node:child_process');
-    const script = `read line; kill -s KILL -- ${this.sharesTerminal ? pid : -pid}`;
-    const guard = spawn('/bin/sh', ['-c', script], { stdio: ['pipe', 'ignore', 'ignore'], detached: true });
-    // A container image may have no shell. Its processes end with the container.
-    guard.on('error', () => undefined);
-    return () => void guard.kill('SIGKILL');
-  }
-
-  #findRunning(root: number): ProcessEntry[] {
-    const table = readdirSync('/proc').flatMap((name) => (/^\d+$/.test(name) ? (readProcessEntry(name) ?? []) : []));
-    const isMarked = ({ pid, session }: ProcessEntry): boolean =>
-      session === this.#self?.session && readProcFile(`${pid}/environ`).includes(`${markerVariable}=`);
-    const found = new Set(
-      table.filter(
-        (entry) =>
-          (entry.pid === root && entry.parent === process.pid) ||
-          this.#known.get(entry.pid) === entry.startTicks ||
-          (this.sharesTerminal ? isMarked(entry) : entry.session === root),
-      ),
-    );
-    for (const { pid, startTicks } of found) {
-      this.#known.set(pid, startTicks);
-      for (const entry of table) if (entry.parent === pid) found.add(entry);
+    if (role === 'job' && !isWindows) this.#guard = new TreeGuard();
+    try {
+      this.child = spawn(file, args, { ...options, env, stdio, detached: !this.sharesTerminal });
+    } catch (error) {
+      this.release();
+      throw error;
     }
-    return [...found].filter((entry) => !entry.hasExited);
+    const root = this.child.pid;
+    if (root === undefined) return;
+    if (hasTable)
+      this.#definition = {
+        root,
+        session: this.sharesTerminal ? self.session : root,
+        marker: this.sharesTerminal ? markerVariable : undefined,
+        known: { [root]: readProcessEntry(String(root))?.startTicks ?? 0 },
+      };
+    this.#updateGuard(root);
   }
-}
 
-interface ProcessEntry {
-  readonly pid: number;
-  readonly parent: number;
-  readonly group: number;
-  readonly session: number;
-  readonly startTicks: number;
-  readonly isForeground: boolean;
-  /** A zombie, which stays in the table for ever in a container without an init process. */
-  readonly hasExited: boolean;
-}
-
-/** Source: proc_pid_stat(5). */
-function readProcessEntry(name: string): ProcessEntry | undefined {
-  const text = readProcFile(`${name}/stat`);
-  if (text === '') return undefined;
-  const fields = text.slice(text.lastIndexOf(') ') + 2).split(' ');
-  const [state, parent, group, session, , foregroundGroup] = fields;
-  const threads = Number(fields[17]);
-  return {
-    pid: Number.parseInt(text),
-    parent: Number(parent),
-    group: Number(group),
-    session: Number(session),
-    startTicks: Number(fields[19]),
-    isForeground: group === foregroundGroup,
-    hasExited: state === 'Z' && threads <= 1,
-  };
-}
-
-function readProcFile(path: string): string {
-  try {
-    return readFileSync(`/proc/${path}`, 'latin1');
-  } catch {
-    return '';
+  /** Whether Ctrl-C reaches both the child and this process right now. */
+  get sharesForeground(): boolean {
+    return (
+      this.sharesTerminal && ['self', String(this.child.pid)].every((name) => readProcessEntry(name)?.isForeground)
+    );
   }
-}
 
-/** Returns false if the target has exited, or belongs to another user. */
-function sendSignal(target: number, name: NodeJS.Signals | 0): boolean {
-  try {
-    return process.kill(target, name);
-  } catch {
-    return false;
+  get #isChildRunning(): boolean {
+    return this.child.exitCode === null && this.child.signalCode === null;
+  }
+
+  /** The running processes. Without a process table, one entry stands for the child's group. */
+  list(): TreeProcess[] {
+    const { pid, spawnfile: name } = this.child;
+    if (pid === undefined) return [];
+    if (this.#definition === undefined) {
+      const isRunning = isWindows ? this.#isChildRunning : sendSignal(-pid, 0) !== 'exited';
+      return isRunning ? [{ pid: -pid, parent: process.pid, group: pid, name }] : [];
+    }
+    const found = findTreeProcesses(this.#definition);
+    this.#updateGuard(pid);
+    return found;
+  }
+
+  /** Describes the running processes that we may not signal. */
+  listUnstoppable(): string[] {
+    return this.list().flatMap(({ pid, name }) =>
+      !isWindows && sendSignal(pid, 0) === 'denied' ? `${name} (pid ${pid})` : [],
+    );
+  }
+
+  /** Sends a signal to every process. */
+  signal(name: NodeJS.Signals): void {
+    const { pid } = this.child;
+    if (pid === undefined) return;
+    if (!isWindows) signalProcesses(this.list(), pid, name);
+    else if (this.#isChildRunning) {
+      const { spawnSync } = process.getBuiltinModule('node:child_process');
+      spawnSync('taskkill', ['/T', '/F', '/PID', String(pid)], { stdio: 'ignore' });
+      this.child.kill();
+    }
+  }
+
+  /** Sends a signal to the child alone, except on Windows. */
+  signalChild(name: NodeJS.Signals): void {
+    if (isWindows) return this.signal(name);
+    // Some descendants can be found only while their parent is alive.
+    this.list();
+    if (this.child.pid !== undefined && this.#isChildRunning) sendSignal(this.child.pid, name);
+  }
+
+  /** Kills every process. PID 1 inherits orphans, which Node cannot reap, so it kills children before their parents. */
+  async kill(): Promise<void> {
+    if (this.#definition === undefined) return this.signal('SIGKILL');
+    for (let i = 0; process.pid === 1 && i < generationsMax; i++) {
+      const all = this.list();
+      if (all.length <= 1) break;
+      for (const { pid } of all) if (!all.some(({ parent }) => parent === pid)) sendSignal(pid, 'SIGKILL');
+      await pause(reapMs);
+    }
+    killTree(this.#definition);
+  }
+
+  release(): void {
+    this.#guard?.cancel();
+  }
+
+  #updateGuard(root: number): void {
+    this.#guard?.update(this.sharesTerminal ? root : -root, this.#definition);
   }
 }

@@ -1,5 +1,15 @@
 import { spawnSync } from 'node:child_process';
-import { chmodSync, lstatSync, readdirSync, rmSync, statSync, symlinkSync } from 'node:fs';
+import {
+  chmodSync,
+  lstatSync,
+  readdirSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  chownSync,
+  readFileSync,
+  writeFileSync,
+} from 'node:fs';
 import { runCli } from '../../../support/command-line.ts';
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { connect, op, type Client } from '../../../../src/client/index.ts';
@@ -31,6 +41,7 @@ beforeEach(() => work.write('tmpl', '{{range .kvs}}{{base .key}}={{.value}};{{en
 it.each([
   'lock a --on-lost halt',
   'lock a --limit 0',
+  'lock a --kill-mode none',
   'register a',
   'register a host',
   'register a h:1 --as consul',
@@ -138,6 +149,72 @@ describe('render', () => {
     expect(await job.stop()).toBe(0);
   });
 
+  it('writes the exact bytes of a Latin-1 template and of a binary value', async () => {
+    await client.put('a/x', Buffer.from('feed0002', 'hex'));
+    writeFileSync(work.path('tmpl'), '\xe9{{getv "x" | base64decode}}', 'latin1');
+    expect(await work.tsetcd(render).exit).toBe(0);
+    expect(readFileSync(work.path('out'), 'hex')).toBe('e9feed0002');
+  });
+
+  it.each([
+    ['passed --check', 'old', '--check=true'],
+    ['replaced an empty file', '', '--check='],
+  ])('with --watch, keeps contents that %s after a failed reload', async (_, old, flag) => {
+    work.write('tmpl', 'new');
+    work.write('out', old);
+    await work.tsetcd(`${render} --watch --reload=false ${flag}`).waitForOutput('cannot update');
+    expect(work.read('out')).toBe('new');
+  });
+
+  it.for(['-m u:65534:r out', '-dm u:65534:r .'])('keeps the ACL after `setfacl %s`', async (args, { skip }) => {
+    writeFileSync(work.path('out'), 'old', { mode: args.endsWith('out') ? 0o600 : 0o640 });
+    if (spawnSync('setfacl', args.split(' '), { cwd: work.dir }).status !== 0) skip();
+    const readAcl = (): string => String(spawnSync('getfacl', [work.path('out')]).stdout);
+    const acl = readAcl();
+    expect(await work.tsetcd(render).exit).toBe(0);
+    expect({ acl: readAcl(), text: work.read('out') }).toEqual({ acl, text: '' });
+  });
+
+  it.skipIf(spawnSync('setpriv', ['--bounding-set=-chown', 'true']).status !== 0)(
+    "overwrites another user's writable file",
+    async () => {
+      work.write('out', 'old');
+      chownSync(work.path('out'), 65534, 0);
+      expect(await work.start('setpriv', '--bounding-set=-chown', ...command, ...render.split(' ')).exit).toBe(0);
+      expect(statSync(work.path('out'))).toMatchObject({ uid: 65534, size: 0 });
+    },
+  );
+
+  it.skipIf(spawnSync('strace', ['true']).status !== 0)('reloads although the directory cannot be synced', async () => {
+    const strace = [
+      'strace',
+      '-f',
+      '--seccomp-bpf',
+      '-P',
+      work.dir,
+      '-e',
+      'trace=fsync',
+      '-e',
+      'inject=fsync:error=EINVAL',
+    ];
+    expect(await work.start(...strace, ...command, ...render.split(' '), '--reload=echo >log').exit).toBe(0);
+    expect(work.read('log')).toBe('\n');
+  });
+
+  it('stages a script under a name that `node --check` accepts', async () => {
+    expect(await work.tsetcd(`${render}.mjs --check`, `"${process.execPath}" --check "$TSETCD_FILE"`).exit).toBe(0);
+  });
+
+  it('warns of a neighbouring prefix, and does not log an undecodable value', async () => {
+    await client.put('a/web-admin/password', 'secret');
+    const { stderr } = await runCli('render a/web --template-file tmpl --decode json'.split(' '), {
+      cwd: work.dir,
+      env: work.env,
+    });
+    expect(stderr).toMatch(/also matches "a\/web-admin[^]*cannot decode/);
+    expect(stderr).not.toContain('secret');
+  });
+
   it('neither waits for nor kills a daemon that the reload starts', async () => {
     const job = work.tsetcd(`${render} --reload`, 'sleep 200 & echo $! >pid');
     await until('render to exit', () => job.child.exitCode === 0);
@@ -154,6 +231,8 @@ describe('render', () => {
 });
 
 describe('exec', () => {
+  it('warns of an empty prefix', () => work.tsetcd('exec', '', '--', 'true').waitForOutput('the prefix is empty'));
+
   it("passes values to the command's environment without shell expansion", async () => {
     const value = '$(echo x) `y` "\'\né';
     await client.put('a/db/pass-word', value);

@@ -1,12 +1,13 @@
-// One table over the commands that supervise a process, and what `lock` adds to it.
+// One table over the commands that supervise a process, and what `lock` and `render` add to it.
+// With TSETCD_FULL=1, the tools that they are modelled on run the same scripts.
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { Terminal } from '../../../support/terminal.ts';
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { connect, type Client } from '../../../../src/client/index.ts';
-import { atFileEnd } from '../../../support/teardown.ts';
+import { atFileEnd, atTestEnd } from '../../../support/teardown.ts';
 import { command, freePorts, startSingleMember, type MemberProcess } from '../../../support/member.ts';
-import { Workspace } from '../../../support/sidecar/workspace.ts';
+import { Workspace, type Job } from '../../../support/sidecar/workspace.ts';
 import { until } from '../../../support/wait.mjs';
 
 let member: MemberProcess;
@@ -26,6 +27,84 @@ const hasKeys = (count: number): Promise<unknown> =>
 
 const asInit = ['--user', '--map-root-user', '--pid', '--kill-child'];
 const canBeInit = spawnSync('unshare', [...asInit, 'true']).status === 0;
+/** Root without CAP_KILL may not signal other users, like the caller of sudo. */
+const withoutKill = ['setpriv', '--bounding-set=-kill'];
+const asNobody = 'setpriv --reuid=65534';
+const canChangeUser = spawnSync('sh', ['-c', `${withoutKill.join(' ')} ${asNobody} true`]).status === 0;
+const childrenOf = (pid: number | undefined): number[] =>
+  (readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').match(/\d+/g) ?? []).map(Number);
+/** Shell code that waits until the test creates a file, for at most a minute. */
+const waitForFile = (name: string): string => `while [ ! -e ${name} ] && [ $((i += 1)) -lt 1200 ]; do sleep 0.05; done`;
+
+function startOnTerminal(words: string[]): Terminal {
+  const terminal = new Terminal(words, { env: work.env, cwd: work.dir });
+  atTestEnd(() => terminal.end());
+  return terminal;
+}
+
+function startWithLog(log: string, words: string[]): Job {
+  const job = work.start('sh', '-c', `exec "$@" ${log === 'full' ? '2>/dev/full' : ''}`, 'sh', ...words);
+  job.child.stderr.destroy();
+  return job;
+}
+
+const models = ['env', 'tini -s --', 'flock --no-fork file'].filter(
+  (line) => process.env['TSETCD_FULL'] === '1' && spawnSync(line.split(' ')[0]!, ['--version']).status === 0,
+);
+
+describe.each([...models, 'lock a --on-lost warn', 'register a h:1 --drain 0s', 'exec a/ --restart'])(
+  'as a wrapper, %s',
+  (line) => {
+    const words = (script: string, killAfter = '1h'): string[] => [
+      ...(models.includes(line)
+        ? line.split(' ')
+        : [...command, ...line.split(' '), '--kill-mode=mixed', `--kill-after=${killAfter}`, '--']),
+      'sh',
+      '-c',
+      script,
+    ];
+
+    it.each(['full', 'closed'])('keeps its command running when the log is %s', async (log) => {
+      // exec warns of this key, register logs its registration, and lock its loss.
+      if (line.startsWith('exec')) await client.put('a/path', '');
+      const job = startWithLog(log, words('echo ready; sleep 1; exit 7'));
+      await job.waitForOutput('ready');
+      if (line.startsWith('lock')) await client.delete('a/', { prefix: true });
+      expect(await job.exit).toBe(7);
+    });
+
+    it.each(['TERM', 'INT', 'QUIT', 'HUP', 'USR1', 'USR2'] as const)(
+      'sends SIG%s only to the main process',
+      async (name) => {
+        const job = work.start(
+          ...words(
+            `trap 'touch go' ${name}; sh -c 'echo ready; ${waitForFile('go')}; exit 7' & ${waitForFile('go')}; wait $!`,
+          ),
+        );
+        await job.waitForOutput('ready');
+        expect(await job.stop(`SIG${name}`)).toBe(7);
+      },
+    );
+
+    it('on a terminal, delivers Ctrl-C and `kill -INT` once, and lets the command continue', async () => {
+      const script = `trap 'n=$((n+1)); echo "got $n"' INT; echo ready; ${waitForFile('go')}; exit $n`;
+      const terminal = startOnTerminal(['sh', '-c', 'echo $$; exec "$@"', 'sh', ...words(script, '0s')]);
+      await terminal.waitForOutput('ready');
+      process.kill(parseInt(terminal.text), 'SIGINT');
+      await terminal.waitForOutput('got 1');
+      terminal.type('\x03');
+      await terminal.waitForOutput('got 2');
+      work.write('go');
+      expect(await terminal.exit).toBe(2);
+    });
+
+    it.skipIf(line.startsWith('tini'))('passes on the descriptors of socket activation', async () => {
+      const activate = 'export LISTEN_PID=$$ LISTEN_FDS=1; exec "$@" 3>socket';
+      await work.start('sh', '-c', activate, 'sh', ...words('[ $LISTEN_PID = $$ ] && echo mine >&3')).exit;
+      expect(work.read('socket')).toBe('mine\n');
+    });
+  },
+);
 
 describe.each(['lock a --on-lost stop --stdin', 'register a h:1 --drain 0s', 'exec a/ --restart'])('%s', (line) => {
   const start = (script: string, killAfter = '1h') => work.tsetcd(`${line} --kill-after ${killAfter} -- sh -c`, script);
@@ -43,6 +122,39 @@ describe.each(['lock a --on-lost stop --stdin', 'register a h:1 --drain 0s', 'ex
     job.child.kill('SIGUSR2');
     await job.waitForOutput('supervised');
     expect(await job.stop(signal)).toBe(status);
+  });
+
+  it.each(['a pipe', 'a terminal'])('leaves no other process group after SIGKILL, on %s', async (where) => {
+    const script = `trap 'kill -KILL $PPID' USR2; timeout 200 sh -c "kill -USR2 $PPID; sleep 200" & wait; wait`;
+    // The pipeline ends when no process has its pipe open any more.
+    const pipeline = ['sh', '-c', '"$@" | cat', 'sh', ...words(script)];
+    expect(await (where === 'a pipe' ? work.start(...pipeline) : startOnTerminal(pipeline)).exit).toBe(0);
+  });
+
+  it('leaves no orphan after SIGKILL during a shutdown', async () => {
+    const job = start(
+      `setsid sh -c 'trap "echo stopping" TERM; echo ready; ${waitForFile('never')}; echo survived' & wait`,
+    );
+    await job.waitForOutput('ready');
+    job.child.kill('SIGTERM');
+    await job.waitForOutput('stopping');
+    await job.stop('SIGKILL');
+    expect(job.output()).not.toContain('survived');
+  });
+
+  it('with --kill-mode=mixed, kills the descendants once the main process has exited', async () => {
+    expect(await start(`trap '' TERM; sleep 200 & exit 7`, '1h --kill-mode=mixed').exit).toBe(7);
+  });
+
+  it.skipIf(!canChangeUser)("names and waits for another user's process", async () => {
+    const script = `${asNobody} sh -c 'echo ready; read x'; true`;
+    const job = work.start(...withoutKill, ...command, ...line.split(' '), '--kill-after=0s', '--', 'sh', '-c', script);
+    await job.waitForOutput('ready');
+    job.child.kill('SIGTERM');
+    await job.waitForOutput('no permission to stop sh (pid');
+    expect(await client.list('a/')).toHaveLength(line.startsWith('lock') ? 1 : 0);
+    job.child.stdin.end();
+    expect(await job.exit).toBe(143);
   });
 
   it('kills descendants that ignore SIGTERM, even in their own session', async () => {
@@ -104,6 +216,20 @@ describe('lock', () => {
     expect(await job.exit).toBe(75);
   });
 
+  it('with --timeout, keeps waiting after SIGUSR1 and after its session has expired', async () => {
+    const holder = hold('--on-lost stop');
+    await holder.waitForOutput('ready');
+    work.env['NODE_OPTIONS'] = '--inspect-port=0';
+    const waiter = hold('--on-lost stop --timeout 1h --ttl 4');
+    await hasKeys(2);
+    waiter.child.kill('SIGUSR1');
+    await client.revokeLease((await client.list('a/')).sort((a, b) => b.createRevision - a.createRevision)[0]!.lease);
+    await waiter.waitForOutput('a new one');
+    await holder.stop();
+    await waiter.waitForOutput('ready');
+    expect(waiter.output()).not.toContain('Debugger');
+  });
+
   it('only warns with --on-lost warn', async () => {
     const job = hold('--on-lost warn');
     await job.waitForOutput('ready');
@@ -137,4 +263,86 @@ describe('lock', () => {
     await holders[1]!.stop();
     await next.waitForOutput('ready');
   });
+});
+
+describe('render --watch', () => {
+  const words = (...flags: string[]): string[] => [
+    ...command,
+    ...'render a/ --template-file tmpl --to out --watch --settle 0s'.split(' '),
+    ...flags,
+  ];
+  beforeEach(() => work.write('tmpl', '{{.count}}'));
+  const loaded = (text: string): Promise<unknown> => until(`a reload of ${text}`, () => work.read('loaded') === text);
+  const reload = '--reload=cp out loaded';
+
+  it.each(['full', 'closed'])('continues when the log is %s', async (log) => {
+    const job = startWithLog(log, words(reload));
+    await loaded('0');
+    await client.put('a/x', '');
+    await loaded('1');
+    expect(await job.stop()).toBe(0);
+  });
+
+  it('ignores SIGUSR1 and SIGHUP', async () => {
+    work.env['NODE_OPTIONS'] = '--inspect-port=0';
+    const job = work.start(...words(reload));
+    await loaded('0');
+    for (const name of ['SIGUSR1', 'SIGHUP'] as const) job.child.kill(name);
+    await client.put('a/x', '');
+    await loaded('1');
+    expect(await job.stop()).toBe(0);
+    expect(job.output()).not.toContain('Debugger');
+  });
+
+  it.each(['check', 'reload'])('reloads after SIGKILL during a %s, but not after another restart', async (step) => {
+    await work.start(...words(reload, `--${step}=kill -KILL $PPID`)).exit;
+    for (const expected of ['0', '']) {
+      work.write('loaded');
+      const job = work.start(...words(reload));
+      await job.waitForOutput('up to date');
+      await job.stop('SIGKILL');
+      expect(work.read('loaded')).toBe(expected);
+    }
+  });
+
+  it('lets a reload finish after SIGTERM', async () => {
+    expect(await work.start(...words('--reload=kill $PPID; sleep 0.3; cp out loaded')).exit).toBe(0);
+    expect(work.read('loaded')).toBe('0');
+  });
+
+  it('lets a reload finish after Ctrl-C', async () => {
+    const terminal = startOnTerminal(words('--reload=echo ready; sleep 0.3; cp out loaded'));
+    await terminal.waitForOutput('ready');
+    terminal.type('\x03');
+    expect({ status: await terminal.exit, loaded: work.read('loaded') }).toEqual({ status: 0, loaded: '0' });
+  });
+
+  it('kills a hung check that has its own process group', async () => {
+    const job = work.start(...words('--timeout=200ms', '--check=timeout 200 sleep 200; true'));
+    await job.waitForOutput('was killed');
+    expect(await job.stop()).toBe(0);
+  });
+
+  it.skipIf(!canChangeUser)("names another user's process that outlives a hook", async () => {
+    const job = work.start(...withoutKill, ...words('--timeout=200ms', `--check=${asNobody} sleep 1; true`));
+    await job.waitForOutput('no permission to stop sleep');
+    expect(await job.stop()).toBe(0);
+  });
+
+  it.skipIf(spawnSync('unshare', [...asInit, '--mount-proc', 'true']).status !== 0)(
+    'leaves no zombie of a hung check as PID 1',
+    async () => {
+      const job = work.start(
+        'unshare',
+        ...asInit,
+        '--mount-proc',
+        ...words('--timeout=200ms', '--check=sleep 200; true'),
+      );
+      await job.waitForOutput('was killed');
+      const [init] = childrenOf(job.child.pid);
+      await until('all children to be reaped', () => childrenOf(init).length === 0);
+      process.kill(init!, 'SIGTERM');
+      expect(await job.exit).toBe(0);
+    },
+  );
 });
