@@ -114,6 +114,9 @@ async function* readGetParts(
   // lacks the revision. And a user who limits the response size expects an error above that limit.
   const divide = !(request.serializable === true && client.endpoints.length > 1) && !inv.flags.given('max-recv-bytes');
   const reader = { client, timeoutMs: inv.commandTimeoutMs, divide };
+  // Without an explicit order, etcd applies the limit before it sorts, and its RangeStream repeats and omits keys.
+  if (request.sortOrder === SortOrder.NONE && request.sortTarget !== SortTarget.KEY)
+    return yield* readRangeInParts(reader, { ...request, sortOrder: SortOrder.ASCEND });
   const whole = inv.flags.bool('stream') ? await joinRangeStream(reader, request) : undefined;
   if (whole === undefined) yield* readRangeInParts(reader, request);
   else yield { head: whole, kvs: whole.kvs };

@@ -27,7 +27,7 @@ export interface RangeResponseBody {
 export function toRangeQuery(r: RangeRequest): RangeQuery {
   // The store returns rows in key order. If that is the requested order, reading can stop at the limit.
   const sorted = r.sortOrder === RangeRequest_SortOrder.DESCEND || r.sortTarget !== RangeRequest_SortTarget.KEY;
-  const everything = (sorted && r.sortOrder !== RangeRequest_SortOrder.NONE) || hasFilter(r);
+  const everything = sorted || hasFilter(r);
   return {
     key: r.key,
     end: toStoreRangeEnd(r.rangeEnd),

@@ -28,7 +28,17 @@ export interface Area {
 const dataDir = join(import.meta.dirname, '../../data');
 
 export function loadArea(name: string): Area {
-  return JSON.parse(readFileSync(join(dataDir, 'api', `${name}.json`), 'utf8')) as Area;
+  return JSON.parse(readFileSync(join(dataDir, 'api', `${name}.json`), 'utf8'), maskPartialSort) as Area;
+}
+
+/** Without a sort order, etcd sorts only the first `limit + 1` keys. tsetcd sorts all, so only their number must match. */
+function maskPartialSort(_name: string, step: Json): Json {
+  if (!isObject(step) || !isObject(step['request']) || !isObject(step['response'])) return step;
+  const { sort_order: order = 'NONE', sort_target: target = 'KEY', limit } = step['request'];
+  const { kvs, count } = step['response'];
+  const isPartial = order === 'NONE' && target !== 'KEY' && Number(limit) > 0 && Number(count) > Number(limit) + 1;
+  if (isPartial && Array.isArray(kvs)) kvs.fill('*');
+  return step;
 }
 
 const healthSchema = {

@@ -78,6 +78,8 @@ function getLine(rng: Rng): string[] {
   if (rng.chance(25)) out.push(`--rev=${rng.pick(revisions)}`);
   if (rng.chance(35)) out.push(`--sort-by=${rng.pick(['KEY', 'VERSION', 'create', 'MODIFY', 'VALUE', 'mod', ''])}`);
   if (rng.chance(35)) out.push(`--order=${rng.pick(['ASCEND', 'DESCEND', 'descend', 'asc', ''])}`);
+  // Without an order, etcd applies the limit before it sorts.
+  if (/--limit=.* --sort-by=\w+( --order=)?$/.test(out.join(' '))) out.push('--order=ASCEND');
   if (rng.chance(10)) out.push(`--consistency=${rng.pick(['l', 's', 'x'])}`);
   for (const flag of ['min-create-rev', 'max-create-rev', 'min-mod-rev', 'max-mod-rev'])
     if (rng.chance(10)) out.push(`--${flag}=${rng.pick(revisions)}`);

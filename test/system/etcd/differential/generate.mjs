@@ -97,6 +97,8 @@ export class Generator {
     if (rng.chance(0.35)) r.revision = this.someRevision();
     if (rng.chance(0.4)) r.sort_order = rng.chance(0.03) ? 7 : rng.int(3);
     if (rng.chance(0.4)) r.sort_target = rng.chance(0.03) ? 9 : rng.int(5);
+    // Without an order, etcd applies the limit before it sorts.
+    if (r.sort_target && !r.sort_order) delete r.limit;
     if (rng.chance(0.15)) r.keys_only = true;
     if (rng.chance(0.15)) r.count_only = true;
     if (rng.chance(0.3)) r.serializable = true;

@@ -105,8 +105,7 @@ describe('the store query for a Range', () => {
     expect(query({ limit: 3, minModRevision: 1 }).limit).toBe(0);
     expect(query({ limit: 3, sortOrder: 1 }).limit).toBe(4);
     expect(query({ limit: 3, sortOrder: 1, sortTarget: 2 }).limit).toBe(0);
-    // Without an order each chunk is sorted by itself.
-    expect(query({ limit: 3, sortTarget: 2 }).limit).toBe(4);
+    expect(query({ limit: 3, sortTarget: 2 }).limit).toBe(0);
     expect(query({ limit: 0 }).limit).toBe(0);
     for (const filter of ['maxModRevision', 'minCreateRevision', 'maxCreateRevision'])
       expect(query({ limit: 3, [filter]: 1 }).limit).toBe(0);
