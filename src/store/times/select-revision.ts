@@ -47,6 +47,9 @@ export function selectRevisionAtTime(
   };
 }
 
+/** One side of a contradiction: the period that its stamps cover, and the time between the stamps around it. */
+type Side = Readonly<Record<'spanMs' | 'gapMs', number>>;
+
 function findTrustedStamps(stamps: readonly RevisionStamp[], nowMs: number): RevisionStamp[] {
   const known = stamps.filter(({ timeMs }) => timeMs > 0 && timeMs <= nowMs + clockSkewToleranceMs);
   const trusted: RevisionStamp[] = [];
@@ -62,12 +65,17 @@ function findTrustedStamps(stamps: readonly RevisionStamp[], nowMs: number): Rev
     let [start, end] = [trusted.length, i];
     while (trustedMs(start - 1) > lowMs + clockSkewToleranceMs) start--;
     while (knownMs(end) < highMs - clockSkewToleranceMs) end++;
-    // An outlier is one stamp, or several that fit into a short gap between the stamps around them.
-    const isOutlier = (spanMs: number, gapMs: number): boolean =>
-      Math.abs(spanMs) < stampResolutionMs ||
-      (spanMs <= gapMs + stampResolutionMs && gapMs * outlierRatioMin <= highMs - lowMs);
-    const wasAhead = isOutlier(highMs - trustedMs(start), lowMs - trustedMs(start - 1));
-    const wasBehind = isOutlier(knownMs(end - 1) - lowMs, Math.min(knownMs(end), nowMs) - highMs);
+    const ahead = { spanMs: highMs - trustedMs(start), gapMs: lowMs - trustedMs(start - 1) };
+    const behind = { spanMs: knownMs(end - 1) - lowMs, gapMs: Math.min(knownMs(end), nowMs) - highMs };
+    const isLone = ({ spanMs }: Side): boolean => Math.abs(spanMs) < stampResolutionMs;
+    // One stamp may always be wrong. Several must fit into the gap between the stamps around them, and that gap must be
+    // short, unless only one stamp contradicts them.
+    const mayBeWrong = (side: Side, other: Side, hasNeighbours: boolean): boolean =>
+      isLone(side) ||
+      (side.spanMs <= side.gapMs + stampResolutionMs &&
+        (side.gapMs * outlierRatioMin <= highMs - lowMs || (hasNeighbours && isLone(other))));
+    const wasAhead = mayBeWrong(ahead, behind, start > 0);
+    const wasBehind = mayBeWrong(behind, ahead, end < known.length);
     if (wasAhead || !wasBehind) trusted.length = start;
     if (wasBehind || !wasAhead || highMs - lowMs <= proposalDelayMsMax) i = end;
   }

@@ -10,6 +10,8 @@ it.each([
   ['ignores any number of stamps in the future', [0, 5000, 9000, 10, 20], 15, { from: 4, to: 4 }],
   ['refuses the period around an outlier', [0, 50, 10, 20], 5, { from: 1, to: 2 }],
   ['refuses a period that the clock passed twice', [0, 20, 40, 60, 10, 30, 50, 70], 35, { from: 1, to: 7 }],
+  ['does not prefer two fast stamps to one correct stamp', [-200, 40, 41, -15, 100], 10, { from: 1, to: 4 }],
+  ['does not prefer two slow stamps to one correct stamp', [-200, 0, -59, -58, 100], -30, { from: 1, to: 4 }],
   ['does not prefer delayed proposals to the write that overtook them', [0, 10, 1, 3, 11], 2, { from: 1, to: 4 }],
 ])('selectRevisionAtTime %s', (_title, seconds, at, candidates) => {
   const stamps = seconds.map((second, i) => ({ first: i + 1, timeMs: toMs(second) }));
