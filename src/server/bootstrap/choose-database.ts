@@ -10,9 +10,13 @@
  * Everything else is refused. An I/O or permission error says nothing about a file's content, so it is never a reason
  * to use the other database.
  */
+import { Metadata } from '../../api/gen/etcdserverpb.ts';
+import { decodeConfChangeEntry } from '../../raft/confchange/codec.ts';
+import type { Snapshot } from '../../raft/types.ts';
 import { StoreCorruptError } from '../../store/backend.ts';
 import { BoltFormatError } from '../../store/bbolt/bolt-reader.ts';
 import { NewerFormatError } from '../../store/revlog/format-error.ts';
+import { formatIdAsHex } from '../membership/ids.ts';
 import type { LocalRaftLog } from './bootstrap-options.ts';
 import { UnusableDataError } from './data-dir.ts';
 import type { DatabaseFileKind } from './database-file.ts';
@@ -22,6 +26,8 @@ export interface DatabasePosition {
   readonly path: string;
   readonly index: number;
   readonly term: number;
+  /** Only for a bbolt file; see `readKnownMemberIds`. */
+  readonly memberIds?: readonly string[];
 }
 
 /** What a data directory contains. A part that could not be read is represented by its error. */
@@ -29,7 +35,7 @@ export interface DataDirFacts {
   readonly kind: DatabaseFileKind;
   readonly walDir: string;
   /** Undefined if there is no WAL. */
-  readonly raft: LocalRaftLog | Error | undefined;
+  readonly raft: (LocalRaftLog & { readonly snapshot?: Snapshot | undefined }) | Error | undefined;
   /** Whether the database of the newest raft snapshot was received from a leader, and is ready to be installed. */
   readonly hasReceivedDatabase: boolean;
   /** A missing store is at index 0. */
@@ -44,11 +50,11 @@ export type DatabaseChoice =
   | { readonly use: 'db'; readonly storeProblem?: Error }
   | { readonly use: 'neither'; readonly error: Error };
 
-export function chooseDatabase(facts: DataDirFacts): DatabaseChoice {
+export function chooseDatabase(facts: DataDirFacts, forcesNewCluster = false): DatabaseChoice {
   const { kind, db, store } = facts;
   if (store instanceof NewerFormatError) return { use: 'neither', error: store };
   const storeProblem = findProblem(facts, store);
-  const dbProblem = db && findProblem(facts, db);
+  const dbProblem = db && (findProblem(facts, db) ?? (forcesNewCluster ? undefined : findIdentityProblem(facts)));
   if (kind === 'store' || kind === 'none') {
     if (storeProblem === undefined) return { use: 'store' };
     const isStoreWrong = storeProblem instanceof StoreCorruptError || storeProblem instanceof UnusableDataError;
@@ -77,6 +83,32 @@ function findProblem(facts: DataDirFacts, database: DatabasePosition | Error): E
   if (raft instanceof Error) return raft;
   if (hasReceivedDatabase && database.index < (raft?.snapshotIndex ?? 0)) return undefined;
   return findWalMismatch(database, raft, walDir);
+}
+
+/** Importing `db` replaces the store, so the file's identity must be checked first. */
+function findIdentityProblem({ db, raft, walDir }: DataDirFacts): Error | undefined {
+  if (db === undefined || db instanceof Error || raft === undefined || raft instanceof Error) return undefined;
+  if (!isOfAnotherCluster(db.memberIds ?? [], db.index, raft.wal, raft.snapshot)) return undefined;
+  return new UnusableDataError(
+    `${db.path} belongs to another cluster than the WAL in ${walDir}: check --wal-dir. If the file was copied here, move it to another directory; a snapshot needs \`snapshot restore\``,
+    { reason: 'walOfAnotherMember' },
+  );
+}
+
+/** Whether a database at `index` does not know the WAL's member, although it has applied the entry that adds it. */
+export function isOfAnotherCluster(
+  memberIds: readonly string[],
+  index: number,
+  wal: LocalRaftLog['wal'],
+  snapshot: Snapshot | undefined,
+): boolean {
+  const memberId = Metadata.decode(wal.metadata).NodeID;
+  if (memberIds.length === 0 || memberIds.includes(formatIdAsHex(memberId))) return false;
+  const { confState, index: snapshotIndex = 0 } = snapshot?.metadata ?? {};
+  if (confState && index >= snapshotIndex && [...confState.voters, ...confState.learners].includes(memberId))
+    return true;
+  const applied = wal.entries.filter((entry) => entry.Index <= index);
+  return applied.some((entry) => decodeConfChangeEntry(entry)?.changes.some(({ nodeId }) => nodeId === memberId));
 }
 
 const mismatchAdvice =

@@ -90,7 +90,7 @@ export function inspectBoltFile(
   try {
     const store = new BoltStore(new BoltReader(file, { onCorruption }));
     const newer = findNewerVersion(store, etcdServerVersion);
-    if (newer === undefined) return readDatabasePosition(store);
+    if (newer === undefined) return { ...readDatabasePosition(store), memberIds: readKnownMemberIds(store) };
     const own = majorMinorVersion(etcdServerVersion);
     throw new UnusableDataError(
       `${path} was written by etcd ${majorMinorVersion(newer)}, but this program is compatible with etcd ${own}: downgrade the cluster to etcd ${own} first (etcdctl downgrade enable ${own})`,
@@ -99,6 +99,12 @@ export function inspectBoltFile(
   } finally {
     file.close();
   }
+}
+
+/** The hexadecimal ids of a database's current and removed members; none if it has no current member. */
+export function readKnownMemberIds(store: Pick<StoreContent, 'entries'>): string[] {
+  const members = store.entries('members');
+  return members.length === 0 ? [] : [...members, ...store.entries('members_removed')].map(([id]) => utf8Text(id));
 }
 
 export function readDatabasePosition(store: StoreContent): DatabasePosition {

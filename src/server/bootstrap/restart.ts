@@ -14,14 +14,13 @@ import { checkDataStart, checkForcedStart } from '../fencing/start-checks.ts';
 import { bootstrapNewCluster, computeNewClusterState } from './new-cluster.ts';
 import { findRejoinableMembers, recordForcedRemovals } from '../fencing/raft-log.ts';
 import { checkMaxLearners, findBootstrappedPeers, fetchRemotePeers, otherInitialPeerUrls } from './existing-cluster.ts';
-import { findWalMismatch } from './choose-database.ts';
-import { findNewerVersion } from './inspect-data-dir.ts';
+import { findWalMismatch, isOfAnotherCluster } from './choose-database.ts';
+import { findNewerVersion, readKnownMemberIds } from './inspect-data-dir.ts';
 import { checkFlaggedMembers } from './flagged-members.ts';
 import { Metadata } from '../../api/gen/etcdserverpb.ts';
 import { utf8Bytes } from '../../base/bytes.ts';
 import type { Log } from '../../base/log.ts';
 import { type ConfState, emptyConfState, type Entry, type HardState, type MemberId } from '../../raft/types.ts';
-import { decodeConfChangeEntry } from '../../raft/confchange/codec.ts';
 import { formatIdAsHex } from '../membership/ids.ts';
 import { readStoredMembers, unknownIdsInConfState, confStateWithoutUnknownIds } from '../membership/conf-state.ts';
 import type { Backend } from '../../store/backend.ts';
@@ -137,22 +136,14 @@ function refuseMismatchedData({ config, paths, serverVersion }: BootstrapOptions
   const position = { path: paths.backendDir, index: backend.consistentIndex, term: backend.consistentTerm };
   const mismatch = findWalMismatch(position, { wal: recovered, snapshotIndex, snapshotTerm }, paths.walDir);
   if (mismatch !== undefined) throw mismatch;
-  if (!config.forceNewCluster && isWalOfAnotherCluster(former))
+  if (
+    !config.forceNewCluster &&
+    isOfAnotherCluster(readKnownMemberIds(backend), position.index, recovered, recovered.snapshot)
+  )
     throw new UnusableDataError(
       `the WAL in ${paths.walDir} belongs to member ${formatIdAsHex(memberId)}, which is not in the cluster of ${paths.backendDir}: check --wal-dir`,
       { reason: 'walOfAnotherMember' },
     );
-}
-
-/** Whether the store does not list the WAL's member, although it has applied the part of the log that adds it. */
-function isWalOfAnotherCluster({ memberId, backend, recovered: { snapshot, entries } }: PersistedState): boolean {
-  const members = readStoredMembers(backend);
-  if (members.length === 0 || members.some((m) => m.id === memberId)) return false;
-  const applied = entries.filter((entry) => entry.Index <= backend.consistentIndex);
-  return (
-    snapshot?.metadata?.confState?.voters.includes(memberId) === true ||
-    applied.some((entry) => decodeConfChangeEntry(entry)?.changes.some(({ nodeId }) => nodeId === memberId))
-  );
 }
 
 /** Resumes from raft's persisted state; with `--force-new-cluster`, as the only member. */

@@ -78,7 +78,7 @@ async function prepareStore(
   paths: DataDirPaths,
   facts: DataDirFacts,
 ): Promise<Error | undefined> {
-  const choice = chooseDatabase(facts);
+  const choice = chooseDatabase(facts, options.config.forceNewCluster);
   if (choice.use === 'neither') throw choice.error;
   completeDatabaseLayout(options.disk, paths.snapDir);
   if (choice.use === 'store') return choice.corruptDb;

@@ -138,6 +138,18 @@ it("start-up refuses another cluster's WAL even if its indexes and terms match t
   await machine.run(1);
 });
 
+it("start-up keeps the store when it refuses another cluster's bbolt file", async () => {
+  const machine = new Machine();
+  await machine.run(1);
+  const other = await machine.start('--data-dir=other', '--initial-cluster-token=other');
+  await other.client.put('k0', 'of the other cluster');
+  await other.stop();
+  machine.unpack(new Map([[db, readDiskFile(machine.disk, 'other/member/snap/db')]]));
+  expect(await machine.tryStart()).toEqual(withReason('walOfAnotherMember'));
+  machine.disk.removeTree(db);
+  await machine.run(1);
+});
+
 const firstSeed = Number(process.env['TSETCD_SEED'] ?? 1);
 const seeds = Array.from({ length: process.env['TSETCD_FULL'] === '1' ? 500 : 6 }, (_, i) => firstSeed + i);
 
