@@ -38,7 +38,7 @@ export interface CallPeerInfo {
    */
   readonly within?: MethodDef | undefined;
   /**
-   * For an internal call (see `within`): the user who made the original call. That user's token may have expired since.
+   * For a call made on behalf of a waiting client: the user of the original request, whose token may have expired since.
    */
   readonly user?: string | undefined;
 }

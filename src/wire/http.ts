@@ -36,6 +36,10 @@ export interface HttpRequest {
    * counts as disconnected, so that it is not granted a lock that it can no longer use.
    */
   waits?: boolean;
+  /** Set by a handler while it waits for the end of the body, which must then arrive in time (`bodyMs`). */
+  awaitsBody?: boolean;
+  /** Set by a handler: the bytes of an incomplete message that it holds. They count towards `heldBytesMax`. */
+  incompleteBytes?: number;
   pause(): void;
   resume(): void;
 }
@@ -82,16 +86,17 @@ export function readRequestBody(
 ): void {
   let parts: Uint8Array[] = [];
   let total = 0;
-  let finished = false;
+  request.awaitsBody = true;
   const finish = (body: Uint8Array | undefined, aborted: boolean): void => {
-    if (finished) return;
-    finished = true;
+    if (request.awaitsBody !== true) return;
+    request.awaitsBody = false;
+    request.incompleteBytes = 0;
     parts = [];
     done(body, aborted);
   };
   request.onData = (chunk) => {
-    if (finished) return;
-    total += chunk.length;
+    if (request.awaitsBody !== true) return;
+    request.incompleteBytes = total += chunk.length;
     if (total > bytesMax) finish(undefined, false);
     else parts.push(chunk);
   };

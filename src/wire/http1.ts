@@ -1,11 +1,14 @@
 /** Serves HTTP/1.1 with `node:http`, adapted to the interfaces of `http.ts`. Sockets come from the listener. */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { Clock, Timer } from '../base/clock.ts';
 import type { CallPeerInfo } from './call.ts';
 import type { HttpHandler, HttpHeaders, HttpRequest, HttpResponse, UpgradeHandler } from './http.ts';
 import { plainTextContentType, sendHttpResponse } from './http-responses.ts';
+import { keepaliveCheckIntervalMs } from './keepalive.ts';
 import type { WireLimits } from './limits.ts';
+import { createStalledReaderCheck, type IncomingBody, isBodyOverdue, recordBodyProgress } from './transfer-limits.ts';
 
 export interface Http1Options {
   readonly limits: WireLimits;
@@ -40,6 +43,7 @@ interface ConnectionState {
   /** The response to the current request. */
   response: Http1Response | undefined;
   readonly waiting: (() => void)[];
+  readonly isReaderStalled: (nowMs: number) => boolean;
   /** The client has closed its sending side. */
   ended: boolean;
   /** Whether `#stopReading` has already scheduled a pause of the socket, so that it is not scheduled twice. */
@@ -52,14 +56,21 @@ export class Http1Binding {
   readonly #server: Server;
   readonly #options: Http1Options;
   readonly #connections = new Map<Duplex, ConnectionState>();
+  readonly #sweep: Timer;
   #draining = false;
 
   constructor(options: Http1Options) {
     this.#options = options;
+    this.#sweep = options.clock.every(keepaliveCheckIntervalMs(options.limits), () => {
+      const nowMs = options.clock.mono();
+      for (const [socket, { isReaderStalled, response }] of this.#connections)
+        if (isReaderStalled(nowMs) || (response && isBodyOverdue(response.request, options.limits, nowMs)))
+          socket.destroy();
+    });
     this.#server = createServer({
       maxHeaderSize: options.limits.headerListBytesMax,
       headersTimeout: options.limits.headersMs,
-      // No request timeout, since streaming requests stay open; handlers limit the time for a body themselves. Node
+      // No request timeout, since streaming requests stay open; the sweep above limits the time for a body. Node
       // still needs `connectionsCheckingInterval` below to detect slow headers.
       requestTimeout: 0,
       // Keep idle client connections open, as etcd does. Otherwise a client might send a request just as its connection
@@ -100,7 +111,8 @@ export class Http1Binding {
   }
 
   #trackConnection(socket: Duplex): void {
-    const line: ConnectionState = { response: undefined, waiting: [], ended: false, stopping: false };
+    const isReaderStalled = createStalledReaderCheck(socket as Socket, this.#options.limits);
+    const line: ConnectionState = { response: undefined, waiting: [], isReaderStalled, ended: false, stopping: false };
     this.#connections.set(socket, line);
     this.#closeWhenIdle(socket, line);
     let timer: Timer | undefined;
@@ -138,6 +150,7 @@ export class Http1Binding {
   }
 
   close(): void {
+    this.#sweep.cancel();
     this.#server.closeAllConnections();
     this.#server.close();
   }
@@ -160,7 +173,7 @@ export class Http1Binding {
       }
       this.#options.handler(request, response);
       if (line.ended && request.waits) socket.destroy();
-      else request.start();
+      else request.start(this.#options.clock);
     };
     res.on('error', () => {});
     res.on('close', () => {
@@ -269,7 +282,7 @@ export class Http1Binding {
 /** Values of the Connection header that request another protocol. */
 const upgradeTokens: ReadonlySet<string> = new Set(['upgrade', 'http2-settings']);
 
-class Http1Request implements HttpRequest {
+class Http1Request implements HttpRequest, IncomingBody {
   readonly method: string;
   readonly path: string;
   readonly headers: ReadonlyMap<string, string>;
@@ -281,6 +294,9 @@ class Http1Request implements HttpRequest {
   onEnd: (() => void) | undefined;
   onAbort: (() => void) | undefined;
   waits = false;
+  awaitsBody = false;
+  bodyBytes = 0;
+  bodyProgressMs = Infinity;
   readonly #req: IncomingMessage;
   #aborted = false;
 
@@ -302,8 +318,12 @@ class Http1Request implements HttpRequest {
     this.peer = peer;
   }
 
-  start(): void {
-    this.#req.on('data', (chunk: Buffer) => this.onData?.(chunk));
+  start(clock: Clock): void {
+    this.bodyProgressMs = clock.mono();
+    this.#req.on('data', (chunk: Buffer) => {
+      recordBodyProgress(this, chunk.length, clock.mono());
+      this.onData?.(chunk);
+    });
     this.#req.on('end', () => this.onEnd?.());
     this.#req.on('error', () => this.abort());
   }
@@ -331,12 +351,12 @@ class Http1Response implements HttpResponse {
   onDrain: (() => void) | undefined;
   readonly #res: ServerResponse;
   #isLast = false;
-  readonly #request: Http1Request;
+  readonly request: Http1Request;
   headSent = false;
 
   constructor(res: ServerResponse, request: Http1Request) {
     this.#res = res;
-    this.#request = request;
+    this.request = request;
     res.on('drain', () => this.onDrain?.());
   }
 
@@ -346,7 +366,7 @@ class Http1Response implements HttpResponse {
 
   /** Whether the response is long-lived: it depends on other clients, so it may never end. */
   get lasting(): boolean {
-    return (this.headSent || this.#request.waits) && !this.ended;
+    return (this.headSent || this.request.waits) && !this.ended;
   }
 
   /** Makes this the last response on the connection. */

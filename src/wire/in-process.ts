@@ -324,7 +324,7 @@ class StreamEnd<Req, Res> extends ClientEnd implements ClientStream<Req, Res> {
   }
 }
 
-function toCallMetadata(given: NonNullable<InProcessCallOptions['metadata']>): CallMetadata {
+export function toCallMetadata(given: NonNullable<InProcessCallOptions['metadata']>): CallMetadata {
   if (given instanceof Map) return given as CallMetadata;
   return new Map(
     Object.entries(given).map(([name, value]) => [

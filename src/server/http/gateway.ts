@@ -6,6 +6,7 @@
  * stream, too, the body contains one JSON value after the other. Source: http.tsv; recordings
  * `gateway`; grpc-gateway's rules for status and metadata.
  */
+import type { DeleteRangeResponse, RangeResponse, TxnResponse } from '../../api/gen/etcdserverpb.ts';
 import { methods, type MethodDef } from '../../api/gen/methods.ts';
 import { Code, errors, RpcError, type Status } from '../../api/status.ts';
 import { asBuffer } from '../../base/bytes.ts';
@@ -23,11 +24,11 @@ import { forwardedForHeader } from '../../wire/metadata.ts';
 import type { GrpcServerOptions } from '../../wire/server-call.ts';
 import { IncompleteJsonError, JsonError, JsonReader, type JsonNode } from './json-reader.ts';
 import { ResponseMemoryBudget, ChunkedJsonResponse } from './json-response.ts';
-import { KvExchange, type KvResult } from './kv-exchange.ts';
+import { KvExchange, type KvExchangeHost, type KvResult } from './kv-exchange.ts';
 import { kvPathPrefix, parseKvRequest } from './kv-request.ts';
 import { messageToJsonChunks, messageFromJson, messageToJson } from './proto-json.ts';
 
-export interface JsonGatewayOptions extends Omit<GrpcServerOptions, 'limits'> {
+export interface JsonGatewayOptions extends Omit<GrpcServerOptions, 'limits'>, KvExchangeHost {
   /** The largest request as protobuf: --max-request-bytes plus overhead. */
   readonly requestBytesMax: number;
   /**
@@ -239,7 +240,7 @@ export class JsonGateway {
     request.waits = /[?&]wait=/.test(request.path);
     const run = async (body: Uint8Array): Promise<KvResult> => {
       const callOptions = { ...options, signal: abort.signal, load: this.#held };
-      const exchange = new KvExchange(this.#channel, this.#options.clock, callOptions, parseKvRequest(request));
+      const exchange = new KvExchange(this.#channel, this.#options, callOptions, parseKvRequest(request));
       if (request.method === 'PUT') return exchange.put(body);
       return request.method === 'DELETE' ? exchange.delete() : exchange.get();
     };
@@ -261,11 +262,12 @@ export class JsonGateway {
 
   #stream(method: MethodDef, request: HttpRequest, response: HttpResponse, options: InProcessCallOptions): void {
     const stream = this.open(method, options);
-    const lines = new JsonLinesWriter(response, method, stream);
+    const lines = new JsonLinesWriter(request, response, method, stream);
     request.onAbort = () => stream.cancel();
     const decoder = new TextDecoder('utf-8', utf8Strict);
     let text = '';
     let sent = 0;
+    request.awaitsBody = !method.requestStream;
     const take = (last: boolean): void => {
       for (;;) {
         text = trimLeadingWhitespace(text);
@@ -285,6 +287,7 @@ export class JsonGateway {
         stream.send(this.message(method, node, text, reader));
         text = text.slice(reader.position);
         sent++;
+        request.awaitsBody = false;
       }
     };
     const fed = (work: () => void): void => {
@@ -303,9 +306,11 @@ export class JsonGateway {
       fed(() => {
         text += decoder.decode(chunk, { stream: true });
         take(false);
+        request.incompleteBytes = text.length;
       });
     request.onEnd = () =>
       fed(() => {
+        request.awaitsBody = false;
         text += decoder.decode();
         take(true);
         if (sent === 0 && !method.requestStream) stream.send({});
@@ -316,11 +321,10 @@ export class JsonGateway {
 
 /** The memory used by the key-value pairs of a response. Other responses are small. */
 function heldBytes(reply: object): number {
-  const { kvs } = reply as { readonly kvs?: unknown };
-  if (!Array.isArray(kvs)) return 0;
+  const { kvs, prevKvs, responses = [] } = reply as Partial<RangeResponse & DeleteRangeResponse & TxnResponse>;
   let bytes = 0;
-  for (const { key, value } of kvs as readonly { readonly key: Uint8Array; readonly value: Uint8Array }[])
-    bytes += key.length + value.length;
+  for (const op of responses) bytes += heldBytes(op.responseRange ?? op.responseDeleteRange ?? op.responseTxn ?? {});
+  for (const { key, value } of kvs ?? prevKvs ?? []) bytes += key.length + value.length;
   return bytes;
 }
 
@@ -355,17 +359,24 @@ class JsonLinesWriter {
   readonly #response: HttpResponse;
   #over = false;
 
-  constructor(response: HttpResponse, method: MethodDef, stream: ClientStream<object, object>) {
+  constructor(request: HttpRequest, response: HttpResponse, method: MethodDef, stream: ClientStream<object, object>) {
     this.#response = response;
     const { typeName } = method.response;
-    response.onDrain = () => stream.resume();
+    response.onDrain = () => {
+      stream.resume();
+      request.resume();
+    };
     stream.onMessage = (message) => {
       if (this.#over) return;
       // Only the first call of `head` has an effect.
       response.head(200, responseHeaders);
-      if (!response.write(`{"result":${messageToJson(typeName, message)}}\n`)) stream.pause();
+      if (response.write(`{"result":${messageToJson(typeName, message)}}\n`)) return;
+      stream.pause();
+      // Further requests would pile up in memory.
+      request.pause();
     };
     stream.onEnd = (status) => {
+      request.resume();
       if (this.#over) return;
       this.#over = true;
       if (status.code !== Code.OK) {

@@ -15,7 +15,8 @@ import { Code, RpcError, type Status } from '../../api/status.ts';
 import { asBuffer, emptyBytes, keyAfter, prefixEnd } from '../../base/bytes.ts';
 import type { Clock } from '../../base/clock.ts';
 import { isValidUtf8 } from '../../base/text/quote.ts';
-import type { InProcessCallOptions, InProcessChannel } from '../../wire/in-process.ts';
+import { type InProcessCallOptions, type InProcessChannel, toCallMetadata } from '../../wire/in-process.ts';
+import type { MemberFacade } from '../consensus/facade.ts';
 import { kvPathPrefix, matchesTags, percentEncode, type KvRequest } from './kv-request.ts';
 
 /** Characters of a value that are escaped at a time, so that a large one does not block the event loop. */
@@ -32,16 +33,21 @@ const conditionFailed: KvResult = {
   error: { code: Code.FailedPrecondition, message: 'the key does not satisfy If-Match or If-None-Match' },
 };
 
+export interface KvExchangeHost {
+  readonly clock: Clock;
+  readonly auth?: MemberFacade['auth'] | undefined;
+}
+
 /** All methods reject with the RpcError of a failed call. */
 export class KvExchange {
   readonly #channel: InProcessChannel;
-  readonly #clock: Clock;
-  readonly #options: InProcessCallOptions;
+  readonly #host: KvExchangeHost;
+  #options: InProcessCallOptions;
   readonly #request: KvRequest;
 
-  constructor(channel: InProcessChannel, clock: Clock, options: InProcessCallOptions, request: KvRequest) {
+  constructor(channel: InProcessChannel, host: KvExchangeHost, options: InProcessCallOptions, request: KvRequest) {
     this.#channel = channel;
-    this.#clock = clock;
+    this.#host = host;
     this.#options = options;
     this.#request = request;
   }
@@ -81,10 +87,13 @@ export class KvExchange {
     const { key: prefix, waitMs, ifNoneMatch } = this.#request;
     const range = { key: prefix.length > 0 ? prefix : keyAfter(emptyBytes), rangeEnd: prefixEnd(prefix) };
     if (waitMs > 0) {
-      const current = (await this.#call(KV.range, { ...range, countOnly: true })).header?.revision ?? 0;
+      const { header, count } = await this.#call(KV.range, { ...range, countOnly: true });
+      const current = header?.revision ?? 0;
       const known = ifNoneMatch === undefined || ifNoneMatch === '*' ? current : (ifNoneMatch[0] ?? 0);
       // A tag from the future means that the cluster was restored.
-      const mayDiffer = known === 0 || known > current || (await this.#waitForChange(range, known));
+      const isKnown =
+        known === current || (known > 0 && known < current && (await this.#isUnchanged(range, known, count)));
+      const mayDiffer = !isKnown || (await this.#waitForChange(range, current));
       if (!mayDiffer && ifNoneMatch !== undefined) return { status: 304, etag: known };
     }
     const key = after === undefined ? range.key : keyAfter(Buffer.concat([prefix, after]));
@@ -93,6 +102,23 @@ export class KvExchange {
     const last = percentEncode(page.kvs.at(-1)?.key.subarray(prefix.length) ?? emptyBytes);
     const next = `${kvPathPrefix}${percentEncode(prefix)}?prefix&limit=${limit}&revision=${etag}&after=${last}`;
     return this.#checkRead(etag) ?? { status: 200, etag, page, json: formatPage(page, etag, next) };
+  }
+
+  /** Whether a range that now has `count` keys had as many at `revision`, and none of them is newer. */
+  async #isUnchanged(
+    range: { key: Uint8Array; rangeEnd: Uint8Array },
+    revision: number,
+    count: number,
+  ): Promise<boolean> {
+    const compare = [{ ...range, target: CompareTarget.MOD, result: CompareResult.LESS, modRevision: revision + 1 }];
+    const success = [{ requestRange: { ...range, revision, countOnly: true } }];
+    try {
+      return (await this.#call(KV.txn, { compare, success })).responses[0]?.responseRange?.count === count;
+    } catch (error) {
+      // The revision is compacted.
+      if (error instanceof RpcError && error.code === Code.OutOfRange) return false;
+      throw error;
+    }
   }
 
   /** Returns the result of a read whose conditions do not hold. */
@@ -118,8 +144,9 @@ export class KvExchange {
       // A transaction has no "or", so a read picks the candidate among several tags.
       const tag =
         ifMatch.length === 1 ? ifMatch[0] : (await this.#call(KV.range, { key, keysOnly: true })).kvs[0]?.modRevision;
-      if (tag === undefined || !matchesTags(ifMatch, tag)) return undefined;
-      conditions.push([CompareResult.EQUAL, tag]);
+      // The tag "0" stands for a missing key.
+      if (!ifMatch.includes(tag ?? 0)) return undefined;
+      conditions.push([CompareResult.EQUAL, tag ?? 0]);
     }
     const compare = conditions.map(([result, modRevision]) => ({
       key,
@@ -134,6 +161,10 @@ export class KvExchange {
   #waitForChange(range: { key: Uint8Array; rangeEnd?: Uint8Array }, revision: number): Promise<boolean> {
     // A member without a leader would miss changes, so it must end the wait.
     const metadata = { ...this.#options.metadata, hasleader: 'true' };
+    // The wait may outlast the token, which a read has just checked. Later calls still check the user's permissions.
+    const { peer } = this.#options;
+    const user = peer && this.#host.auth?.authInfo(toCallMetadata(metadata), peer).info?.username;
+    this.#options = { ...this.#options, peer: peer && { ...peer, user } };
     const stream = this.#channel.stream(Watch.watch, { ...this.#options, metadata });
     return new Promise((resolve, reject) => {
       const finish = (outcome: boolean | Status): void => {
@@ -143,7 +174,7 @@ export class KvExchange {
         if (typeof outcome === 'boolean') resolve(outcome);
         else reject(new RpcError(outcome));
       };
-      const timer = this.#clock.after(this.#request.waitMs, () => finish(false));
+      const timer = this.#host.clock.after(this.#request.waitMs, () => finish(false));
       stream.onEnd = (status) => finish(status.code === Code.OK || status);
       stream.onMessage = ({ events, canceled, compactRevision, cancelReason }) => {
         if (events.length > 0 || compactRevision > 0) finish(true);

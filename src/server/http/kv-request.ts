@@ -37,6 +37,9 @@ export function parseKvRequest({ method, path, headers }: HttpRequest): KvReques
     if (!allowed.includes(parameter))
       throw invalid(`unknown parameter "${parameter}": this request takes ${allowed.join(', ') || 'none'}`);
   if (!['', 'true', '1'].includes(query.get('prefix') ?? '')) throw invalid('prefix takes no value');
+  // RFC 9110, section 14.5.
+  if (method === 'PUT' && headers.has('content-range'))
+    throw invalid('Content-Range is not supported: send the whole value');
   if (query.has('wait') && query.has('revision')) throw invalid('pass either wait or revision');
   const readNumber = (parameter: string): number | undefined => {
     const text = query.get(parameter);

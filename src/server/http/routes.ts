@@ -128,7 +128,10 @@ function rejectInvalidPath(request: HttpRequest, response: HttpResponse): boolea
 function redirectToCleanPath(request: HttpRequest, response: HttpResponse, folder: string | undefined): boolean {
   const { path, rest } = splitRawTarget(request.path);
   if (path !== folder && !/\/\/|\/\.\.?(?:\/|$)/.test(path)) return false;
-  const location = (path === folder ? `${path}/` : cleanPath(path)) + rest;
+  // Only the part before a key is normalized.
+  const kvAt = path.indexOf(kvPathPrefix);
+  const clean = kvAt > 0 && cleanPath(path.slice(0, kvAt)) === '/' ? path.slice(kvAt) : cleanPath(path);
+  const location = (path === folder ? `${path}/` : clean) + rest;
   const page = request.method === 'GET' || request.method === 'HEAD';
   response.head(307, { ...(page ? { 'content-type': 'text/html; charset=utf-8' } : {}), location });
   response.end(request.method === 'GET' ? `<a href="${escapeHtml(location)}">Temporary Redirect</a>.\n\n` : '');

@@ -339,6 +339,7 @@ async function createHttpRoutes(
     ? new JsonGateway({
         table,
         clock,
+        auth: member.auth,
         requestBytesMax: wireLimitsFromConfig(config).recvMessageBytesMax,
         heldBytesMax: (options.runtimeMetrics?.heap().limit ?? Infinity) * jsonHeapShare,
         observer,

@@ -14,6 +14,7 @@ import type { HttpHandler } from '../http.ts';
 import { KeepalivePolicy } from '../keepalive.ts';
 import type { WireLimits } from '../limits.ts';
 import type { GrpcServer } from '../server-call.ts';
+import { createStalledReaderCheck, isBodyOverdue } from '../transfer-limits.ts';
 import {
   Http2ErrorCode,
   Http2Flag,
@@ -153,8 +154,7 @@ export class Http2ServerConnection implements ConnectionLoad, FrameReceiver, Fra
   largeReads = 0;
   /** Calls deferred until the connection is no longer congested, oldest first. */
   readonly #deferred = new Set<Http2Stream>();
-  #socketProgressMs: number;
-  #socketTaken = 0;
+  readonly #isReaderStalled: (nowMs: number) => boolean;
   readonly #drained: Http2Stream[] = [];
   /** Whether HEADERS or DATA were sent since the last time a ping ack was delayed. */
   #answered = false;
@@ -192,7 +192,7 @@ export class Http2ServerConnection implements ConnectionLoad, FrameReceiver, Fra
     this.writer = new FrameWriter(this, host.writers);
     this.nowMs = clock.mono();
     this.#acceptedMs = this.nowMs;
-    this.#socketProgressMs = this.nowMs;
+    this.#isReaderStalled = createStalledReaderCheck(socket, limits);
     this.#decoder = new HpackDecoder({
       tableBytes: limits.hpackTableBytes,
       listBytesMax: limits.headerListBytesMax,
@@ -287,7 +287,7 @@ export class Http2ServerConnection implements ConnectionLoad, FrameReceiver, Fra
     this.nowMs = nowMs;
     const { limits } = this;
     if (
-      this.#stalled(nowMs) ||
+      this.#isReaderStalled(nowMs) ||
       (nowMs - this.#closingMs > lingerMs && (this.#failed || this.#socket.writableLength === 0))
     ) {
       this.destroy();
@@ -315,28 +315,14 @@ export class Http2ServerConnection implements ConnectionLoad, FrameReceiver, Fra
     }
   }
 
-  /** Whether the socket has accepted no data for too long although output waits. */
-  #stalled(nowMs: number): boolean {
-    const waiting = this.#socket.writableLength;
-    const taken = this.#socket.bytesWritten - waiting;
-    if (waiting > 0 && taken === this.#socketTaken) return nowMs - this.#socketProgressMs > this.limits.stalledMs;
-    this.#socketTaken = taken;
-    this.#socketProgressMs = nowMs;
-    return false;
-  }
-
   #sweepStream(stream: Http2Stream, nowMs: number): void {
     const { limits } = this;
-    if (!stream.remoteClosed && nowMs - stream.bodyProgressMs > limits.bodyMs) {
-      const method = stream.head.call?.entry?.method;
-      if (method === undefined ? stream.head.contentLength !== 0 && stream.localClosed : !method.requestStream) {
-        this.resetStream(stream, stream.localClosed ? Http2ErrorCode.noError : Http2ErrorCode.cancel);
-        return;
-      }
-    }
-    if (stream.queuedBytes >= limits.streamHighWaterBytes && nowMs - stream.progressMs > limits.stalledMs) {
+    if (isBodyOverdue(stream, limits, nowMs))
+      return this.resetStream(stream, stream.localClosed ? Http2ErrorCode.noError : Http2ErrorCode.cancel);
+    // A handler keeps the rest of a large response in memory until the queue is down to half the high-water mark.
+    const unreadBytesMax = limits.streamHighWaterBytes / (stream.head.call?.entry?.lasting === true ? 1 : 2);
+    if (stream.queuedBytes >= unreadBytesMax && nowMs - stream.progressMs > limits.stalledMs)
       this.resetStream(stream, Http2ErrorCode.enhanceYourCalm);
-    }
   }
 
   get closing(): boolean {

@@ -42,6 +42,8 @@ export class HttpExchange implements HttpRequest, HttpResponse {
   onDrain: (() => void) | undefined = undefined;
   headSent = false;
   waits = false;
+  awaitsBody = false;
+  incompleteBytes = 0;
   ended = false;
   readonly #stream: ExchangeStream;
   #headers: ReadonlyMap<string, string> | undefined = undefined;

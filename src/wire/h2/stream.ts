@@ -26,7 +26,8 @@ import { type FrameWriter, inlineCopyBytesMax } from './frame-writer.ts';
 import { HttpExchange } from './http-exchange.ts';
 import type { RequestHead } from './request-head.ts';
 import type { HttpHandler } from '../http.ts';
-import { progressBytes, type WireLimits } from '../limits.ts';
+import type { WireLimits } from '../limits.ts';
+import { type IncomingBody, recordBodyProgress } from '../transfer-limits.ts';
 
 const messagePrefixBytes = 5;
 /**
@@ -64,14 +65,14 @@ export interface StreamConnection extends ConnectionLoad {
   beginNow(stream: Http2Stream): void;
 }
 
-export class Http2Stream implements CallTransport {
+export class Http2Stream implements CallTransport, IncomingBody {
   readonly id: number;
   readonly connection: StreamConnection;
   readonly head: RequestHead;
   /** The call's timeout. It is stored per stream, since the parsed request headers are shared by several requests. */
   readonly timeoutMs: number;
   readonly startedMs: number;
-  /** When the request body last advanced by `progressBytes`. */
+  bodyBytes = 0;
   bodyProgressMs: number;
   call: ServerCall | undefined = undefined;
   exchange: HttpExchange | undefined = undefined;
@@ -95,7 +96,6 @@ export class Http2Stream implements CallTransport {
   #paused = false;
   /** Received bytes not yet returned to the peer's flow-control window. */
   #uncredited = 0;
-  #bodyBytes = 0;
   /** Data that arrived while the call was deferred. */
   #deferred: Uint8Array[] | undefined = undefined;
   #deferredBytes = 0;
@@ -133,6 +133,7 @@ export class Http2Stream implements CallTransport {
     if (chunks === undefined) return;
     this.#deferred = undefined;
     this.#deferredBytes = 0;
+    this.bodyProgressMs = this.connection.nowMs;
     this.#begin();
     for (const chunk of chunks) this.#deliver(chunk);
     if (this.remoteClosed) this.#deliverEnd();
@@ -193,12 +194,11 @@ export class Http2Stream implements CallTransport {
    */
   data(chunk: Uint8Array, flowBytes: number, endStream: boolean): boolean {
     this.#uncredited += flowBytes;
-    const isProgress = (this.#bodyBytes % progressBytes) + chunk.length >= progressBytes;
-    if (isProgress && !this.localClosed) this.bodyProgressMs = this.connection.nowMs;
-    this.#bodyBytes += chunk.length;
+    // Data that follows the response does not extend the timeout.
+    recordBodyProgress(this, chunk.length, this.localClosed ? this.bodyProgressMs : this.connection.nowMs);
     const { contentLength } = this.head;
-    if (contentLength >= 0 && this.#bodyBytes > contentLength) return false;
-    if (endStream && this.#bodyBytes < contentLength && !this.#isResponseComplete) return false;
+    if (contentLength >= 0 && this.bodyBytes > contentLength) return false;
+    if (endStream && this.bodyBytes < contentLength && !this.#isResponseComplete) return false;
     // Set `remoteClosed` before delivering the data, so that a synchronous response can close the stream.
     if (endStream) this.remoteClosed = true;
     if (chunk.length > 0) {
@@ -238,7 +238,7 @@ export class Http2Stream implements CallTransport {
 
   lengthMissing(): boolean {
     const { contentLength } = this.head;
-    return contentLength > 0 && this.#bodyBytes !== contentLength && !this.#isResponseComplete;
+    return contentLength > 0 && this.bodyBytes !== contentLength && !this.#isResponseComplete;
   }
 
   /**
@@ -287,7 +287,14 @@ export class Http2Stream implements CallTransport {
 
   /** Bytes of the request that are in memory. */
   get heldBytes(): number {
-    return this.#deferredBytes + (this.call?.heldBytes ?? 0) + (this.exchange?.heldBytes ?? 0);
+    const { call, exchange } = this;
+    return this.#deferredBytes + (exchange ? exchange.heldBytes + exchange.incompleteBytes : (call?.heldBytes ?? 0));
+  }
+
+  get awaitsBody(): boolean {
+    if (this.remoteClosed) return false;
+    const method = this.head.call?.entry?.method;
+    return method === undefined ? this.exchange?.awaitsBody === true : !method.requestStream;
   }
 
   setPaused(paused: boolean): void {

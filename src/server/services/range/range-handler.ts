@@ -35,7 +35,7 @@ import { ChunkedRangeSender } from './chunked-range-sender.ts';
 import { ReadScheduler, type ScheduledRead, shortReadKeysMax } from './read-scheduler.ts';
 import { ReadOnlyTxnJob } from './txn-read.ts';
 import type { MvccReadError } from '../../mvcc/errors.ts';
-import { estimateRangeScan } from '../sharing/scan-cost.ts';
+import { estimateRangeScan, mayHaveLargeResponse } from '../sharing/scan-cost.ts';
 
 /** Maximum number of `RangeRead` objects kept for reuse: about the number of reads in one event-loop turn. */
 const pooledReadsMax = 1024;
@@ -116,6 +116,7 @@ class RangeRead implements ScheduledRead {
   call: RangeCall | undefined;
   info: AuthInfo | undefined;
   counted = false;
+  #isLarge: boolean | undefined;
   readonly #ranges: RangeRequestHandler;
   readonly #ranged: (error: MvccReadError | undefined, result: RangeResult | undefined) => void;
 
@@ -125,9 +126,11 @@ class RangeRead implements ScheduledRead {
       this.#respond(error === undefined ? undefined : revisionErrorStatus(error), result);
   }
 
-  get boundless(): boolean {
-    const limit = this.call?.request.limit ?? 0;
-    return limit <= 0 || limit > smallLimit;
+  hasLargeResponse(): boolean {
+    const { request } = mustExist(this.call, 'a waiting read has its call');
+    const { backend, kv } = this.#ranges.context.member;
+    if (request.limit > 0 && request.limit <= smallLimit) return false;
+    return (this.#isLarge ??= mayHaveLargeResponse(backend, kv.currentRev, request));
   }
 
   estimateCost(): number {
@@ -157,6 +160,7 @@ class RangeRead implements ScheduledRead {
   ended(): void {
     this.call = undefined;
     this.info = undefined;
+    this.#isLarge = undefined;
     this.#ranges.keep(this);
   }
 

@@ -34,8 +34,8 @@ export interface ScheduledRead {
   readonly call: Pick<UnaryCall, 'cancelled' | 'congested' | 'connectionLoad' | 'fail' | 'peer'> | undefined;
   /** Whether this read counts against the limit on reads in progress. */
   counted: boolean;
-  /** Whether this read's response can be arbitrarily large. */
-  readonly boundless: boolean;
+  /** Whether this read must wait while the memory for responses is used up. */
+  hasLargeResponse(): boolean;
   /** Estimates the number of keys that the read scans. */
   estimateCost(): number;
   run(): void;
@@ -152,10 +152,12 @@ export class ReadScheduler {
 }
 
 /** Whether the call's connection already has too much unsent data or too many large reads. */
-function mustWait({ call, boundless }: ScheduledRead, { limitFactor }: ReadLane): boolean {
+function mustWait(read: ScheduledRead, { limitFactor }: ReadLane): boolean {
+  const { call } = read;
   if (call?.congested === true) return true;
   const load = call?.connectionLoad;
   return (
-    load !== undefined && ((boundless && load.isFull === true) || load.largeReads >= limitFactor * connectionReadsMax)
+    load !== undefined &&
+    ((load.isFull === true && read.hasLargeResponse()) || load.largeReads >= limitFactor * connectionReadsMax)
   );
 }

@@ -13,6 +13,7 @@ import { countsInTxnMetric, executeReadTxnSteps, type TxnOutcome } from '../../t
 import { readErrorStatusOrThrow } from '../../txn/revision-status.ts';
 import { unlimitedTimeSlice, runStepsToCompletion, type TimeSliceBudget, type PausableSteps } from '../../txn/steps.ts';
 import type { ServiceContext } from '../context.ts';
+import { mayHaveLargeResponse } from '../sharing/scan-cost.ts';
 import { pauseEveryStep, runStepsUntilCancelled } from './large-response.ts';
 import type { ScheduledRead, ReadScheduler } from './read-scheduler.ts';
 import { CompactedError } from '../../mvcc/errors.ts';
@@ -37,6 +38,7 @@ interface TxnReadResult extends TxnOutcome {
 export class ReadOnlyTxnJob implements ScheduledRead {
   call: UnaryCall<TxnRequest, TxnResponse> | undefined;
   counted = false;
+  #isLarge: boolean | undefined;
   readonly boundless: boolean;
   readonly #options: ReadOnlyTxnJobOptions;
 
@@ -49,6 +51,11 @@ export class ReadOnlyTxnJob implements ScheduledRead {
       compare.length + success.length + failure.length > operationsPerTurn ||
       compare.some((c) => c.rangeEnd.length > 0) ||
       [...success, ...failure].some((op) => (op.requestRange?.rangeEnd.length ?? 0) > 0);
+  }
+
+  hasLargeResponse(): boolean {
+    const { backend, kv } = this.#options.context.member;
+    return (this.#isLarge ??= mayHaveLargeResponse(backend, kv.currentRev, this.#options.call.request));
   }
 
   estimateCost(): number {

@@ -1,6 +1,7 @@
 /** Estimates how many keys a request scans, from the current number of keys in its ranges. Single keys are free. */
 import type { RangeRequest, TxnRequest } from '../../../api/gen/etcdserverpb.ts';
 import type { Backend } from '../../../store/backend.ts';
+import type { IndexVersion } from '../../../store/index/version-cell.ts';
 import { toStoreKeyRange } from '../../../store/key-ranges.ts';
 import { toRangeQuery } from '../../txn/range.ts';
 
@@ -27,4 +28,34 @@ export function estimateTxnScan(store: KeyCounter, { compare, success, failure }
       if (requestTxn !== undefined) keys += estimateTxnScan(store, requestTxn);
     }
   return keys;
+}
+
+/** A response is small if its rows take at most this many bytes. Each counts as at least 1 KiB, to bound the check. */
+const smallResponseBytesMax = 1024 * 1024;
+
+/** Whether a read, or either branch of a read-only transaction, may have a large response. Reads only the index. */
+export function mayHaveLargeResponse(
+  store: Pick<Backend, 'cursor'>,
+  currentRev: number,
+  request: RangeRequest | TxnRequest,
+): boolean {
+  let bytes = 0;
+  const exceeds = (r: RangeRequest | TxnRequest | undefined): boolean => {
+    if (r === undefined) return false;
+    if (!('key' in r)) return [...r.success, ...r.failure].some((op) => exceeds(op.requestRange ?? op.requestTxn));
+    if (r.countOnly) return false;
+    const cursor = store.cursor(
+      toStoreKeyRange(r.key, r.rangeEnd),
+      r.revision > 0 ? Math.min(r.revision, currentRev) : currentRev,
+      { pauses: true },
+    );
+    for (
+      let left = r.limit > 0 ? r.limit : Infinity;
+      left > 0 && bytes <= smallResponseBytesMax && cursor.next();
+      left--
+    )
+      bytes += Math.max(1024, (cursor.version as IndexVersion).size);
+    return bytes > smallResponseBytesMax || cursor.isPaused === true;
+  };
+  return exceeds(request);
 }

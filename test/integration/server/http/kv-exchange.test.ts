@@ -58,6 +58,11 @@ describe('/kv', () => {
     ['PUT /kv/k', { 'if-none-match': '*' }, 412, 'old'],
     ['PUT /kv/none', { 'if-none-match': '*' }, 204, 'old'],
     ['PUT /kv/none', { 'if-match': '*' }, 412, 'old'],
+    ['PUT /kv/none', { 'if-match': '"0"' }, 204, 'old'],
+    ['PUT /kv/k', { 'if-match': '"0"' }, 412, 'old'],
+    ['PUT /kv/k', { 'content-range': 'bytes 3-5/6' }, 400, 'old'],
+    ['PUT //kv//k', {}, 204, 'old'],
+    ['PUT //kv/k', {}, 204, 'new'],
     ['DELETE /kv/k', { 'if-match': '"1"' }, 412, 'old'],
     ['DELETE /kv/k', { 'if-match': '"2"' }, 204, undefined],
     ['DELETE /kv/none', {}, 404, 'old'],
@@ -79,6 +84,18 @@ describe('/kv', () => {
   it('lets one of several conditional writers win', async () => {
     const results = await Promise.all([1, 2, 3].map(() => send('PUT /kv/k', { 'if-match': '"2"' })));
     expect(results.filter(({ status }) => status === 204)).toMatchObject([{ etag: '"3"' }]);
+  });
+
+  it.each([
+    ['nothing', 304, () => member.client.put('other', 'v')],
+    ['a put', 200, () => member.client.put('k', 'new')],
+    ['a deletion', 200, () => member.client.delete('k')],
+    ['a replaced key', 200, () => member.client.delete('k').then(() => member.client.put('k2', 'v'))],
+    ['a compaction', 200, () => member.client.compact(3)],
+  ])('answers a short wait for a prefix after a long history and %s with %i', async (_, status, change) => {
+    await Promise.all(Array.from({ length: 3000 }, () => member.client.put('busy', 'v')));
+    await change();
+    expect(await send('GET /kv/k?prefix&wait=1ms', { 'if-none-match': '"2"' })).toMatchObject({ status });
   });
 
   it('lists all pages at one revision', async () => {
@@ -141,4 +158,16 @@ it("/kv has the gateway's origin check, size limit, permissions and audit log", 
   expect(await send('GET /kv/k?wait=10ms', await as('root'))).toMatchObject({ body: 'old' });
   expect(await send('DELETE /kv/k', await as('root'))).toMatchObject({ status: 204 });
   await until('the audit record', () => /^(?=.*"root").*delete/im.test(readFileSync(log, 'utf8')));
+});
+
+it('/kv answers a wait that outlasts its token', async () => {
+  await start({ 'bcrypt-cost': 4, 'auth-token-ttl': 2 });
+  const { client } = member;
+  const root = { name: 'root', password: 'p' };
+  await client.call(rpc.Auth.userAdd, root);
+  await client.call(rpc.Auth.userGrantRole, { user: 'root', role: 'root' });
+  await client.call(rpc.Auth.authEnable, {});
+  const headers = { authorization: (await client.call(rpc.Auth.authenticate, root)).token };
+  expect(await send('GET /kv/k?wait=2100ms', headers)).toMatchObject({ status: 200, body: 'old' });
+  expect(await send('GET /kv/k?wait=1ms', headers)).toMatchObject({ status: 401 });
 });
