@@ -1,6 +1,6 @@
 /**
- * Counts the bytes stored under a key prefix, including old versions and tombstones. It scans the index once, in steps,
- * while the store reports every row that it adds or removes.
+ * Counts the bytes stored under a key prefix, including old versions. It scans the index once, in steps, while the store
+ * reports every row that it adds or removes. Tombstones do not count, since a compaction keeps those of its own revision.
  */
 import { compareBytes, hasPrefix } from '../base/bytes.ts';
 import type { Backend, KeyIndexPosition, KeyVersion } from './backend.ts';
@@ -17,7 +17,7 @@ export function scanRowSizes(
 ): KeyIndexPosition | undefined {
   const found: KeyVersion[] = [];
   const next = backend.versionsUpTo(Infinity, from, versionsPerStep, found);
-  for (const { key, version } of found as IndexVersionWithKey[]) visit(key, version.size);
+  for (const { key, version } of found as IndexVersionWithKey[]) if (!version.tombstone) visit(key, version.size);
   return next;
 }
 

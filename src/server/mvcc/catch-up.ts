@@ -202,6 +202,7 @@ export class WatcherCatchUpPass {
   readonly #end: number;
   #bytes = 0;
   #main = 0;
+  #rowsInSlice = 0;
 
   constructor(options: { clock: Clock; hub: CatchUpHub; store: WatchHistorySource; members: readonly Watcher[] }) {
     this.#clock = options.clock;
@@ -226,6 +227,14 @@ export class WatcherCatchUpPass {
    * returned to the hub
    */
   slice(until: number): boolean {
+    const [first] = this.#members;
+    this.#rowsInSlice = 0;
+    const isFinished = this.#scanUntil(until);
+    first?.stream.onScanned?.(this.#rowsInSlice);
+    return isFinished;
+  }
+
+  #scanUntil(until: number): boolean {
     const budget = new TimeSliceBudget(this.#clock, until);
     while (this.#members.size > 0) {
       const row = this.#scan.next();
@@ -238,6 +247,7 @@ export class WatcherCatchUpPass {
         if (this.#bytes >= catchUpPassBytesMax) this.#flushAll(row.main);
         this.#main = row.main;
       }
+      this.#rowsInSlice++;
       this.#match(row);
       if (budget.spend(row.value.length)) return false;
     }

@@ -97,6 +97,8 @@ export class WatchStream {
   deliver: (d: WatchDelivery) => boolean;
   /** Identifies the client. Owners take turns at catching up. Set it before the first watcher is created. */
   owner: unknown;
+  /** Receives the number of rows that were read from the history for this stream. */
+  onScanned: ((rows: number) => void) | undefined;
   readonly watchers = new Map<number, Watcher>();
   /**
    * True after the receiver refused a delivery, until it accepts one. Meanwhile, `victims` contains at least one

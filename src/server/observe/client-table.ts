@@ -110,6 +110,10 @@ export class ClientTable {
     };
   }
 
+  countScanned(caller: Caller, keys: number): void {
+    this.#current.rowOfCaller(caller).keysScanned += keys;
+  }
+
   #count(caller: Caller, calls: number, bytes: number): ClientUsage {
     const row = this.#current.rowOfCaller(caller);
     row.calls += calls;

@@ -109,6 +109,7 @@ class WatchSession {
     this.#stream = context.member.kv.watchers.open((d) => this.#deliver(d));
     const { call } = scope;
     this.#stream.owner = connectionKey(call.peer);
+    this.#stream.onScanned = (rows) => context.clients.countScanned(call, rows);
     const listed = context.clients.watchStreams.add({ caller: call, stream: this.#stream });
     const gatherMs = parseWatchBatchDelayMs(call.metadata);
     if (gatherMs > 0 && shared.gathering < batchingWatchStreamsMax) {

@@ -292,7 +292,7 @@ export class LogBackend implements Backend {
     this.#state.lastMain = main;
     this.#state.lastSub = sub;
     this.#state.liveRows++;
-    for (const counter of this.prefixCounters) counter.rowChanged(key, main, sub, size);
+    if (!tombstone) for (const counter of this.prefixCounters) counter.rowChanged(key, main, sub, size);
     this.#state.noteVersion(main, tombstone, version);
     this.#state.size.addRow(boltRowElementBytes(size));
     this.#commits.addRow(size);
@@ -323,7 +323,7 @@ export class LogBackend implements Backend {
       this.#state.liveRows--;
       this.#state.size.removeRow(boltRowElementBytes(v.size));
       this.#parts.dead.mark(v);
-      for (const counter of this.prefixCounters) counter.rowChanged(key, v.main, v.sub, -v.size);
+      if (!v.tombstone) for (const counter of this.prefixCounters) counter.rowChanged(key, v.main, v.sub, -v.size);
     }
   }
 

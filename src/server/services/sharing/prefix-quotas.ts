@@ -9,6 +9,7 @@ import { hasPrefix, utf8Bytes, utf8Text } from '../../../base/bytes.ts';
 import { CooperativeScheduler, type CooperativeTask } from '../../../base/cooperative-scheduler.ts';
 import type { MetricsRegistry } from '../../../base/metrics.ts';
 import type { Backend } from '../../../store/backend.ts';
+import type { IndexVersion } from '../../../store/index/version-cell.ts';
 import { PrefixCounter } from '../../../store/prefix-counter.ts';
 import type { MemberFacade } from '../../consensus/facade.ts';
 
@@ -54,7 +55,7 @@ export class PrefixQuotas {
     this.#countCurrentStore();
     let reservation: QuotaReservation | undefined;
     for (const quota of this.#quotas) {
-      const bytes = bytesUnder(quota.prefix, request);
+      const bytes = bytesUnder(this.#member.backend, quota.prefix, request);
       if (bytes === 0) continue;
       if (quota.counter.bytes + quota.reservedBytes + bytes > quota.quotaBytes) {
         releaseQuota(reservation);
@@ -103,19 +104,23 @@ export function releaseQuota(reservation: QuotaReservation | undefined): void {
 }
 
 /** The bytes that a request may add under a prefix. Of a transaction, the larger branch counts. */
-function bytesUnder(prefix: Uint8Array, request: PutRequest | TxnRequest | undefined): number {
+function bytesUnder(store: Backend, prefix: Uint8Array, request: PutRequest | TxnRequest | undefined): number {
   if (request === undefined) return 0;
-  if (!('key' in request)) return Math.max(branchBytes(prefix, request.success), branchBytes(prefix, request.failure));
-  return hasPrefix(request.key, prefix) ? recordOverheadBytes + request.key.length + request.value.length : 0;
+  if (!('key' in request))
+    return Math.max(branchBytes(store, prefix, request.success), branchBytes(store, prefix, request.failure));
+  if (!hasPrefix(request.key, prefix)) return 0;
+  // Such a put stores the current value again.
+  const stored = request.ignoreValue ? (store.latest(request.key) as IndexVersion | undefined) : undefined;
+  return stored?.size ?? recordOverheadBytes + request.key.length + request.value.length;
 }
 
-function branchBytes(prefix: Uint8Array, branch: readonly RequestOp[]): number {
-  return branch.reduce((sum, op) => sum + bytesUnder(prefix, op.requestPut ?? op.requestTxn), 0);
+function branchBytes(store: Backend, prefix: Uint8Array, branch: readonly RequestOp[]): number {
+  return branch.reduce((sum, op) => sum + bytesUnder(store, prefix, op.requestPut ?? op.requestTxn), 0);
 }
 
 function quotaExceeded({ prefix, quotaBytes }: Quota): Status {
   return {
     code: Code.ResourceExhausted,
-    message: `etcdserver: this write would exceed the quota of ${quotaBytes} bytes for the prefix ${JSON.stringify(utf8Text(prefix))}, which includes history; delete keys and compact, or raise --quota-prefix-bytes`,
+    message: `etcdserver: this write would exceed the quota of ${quotaBytes} bytes for the prefix ${JSON.stringify(utf8Text(prefix))}, which includes history; delete keys, then ask an administrator to compact, or to raise --quota-prefix-bytes`,
   };
 }

@@ -49,6 +49,38 @@ it('a prefix quota rejects writes once history exceeds it, until a compaction', 
   await client.call(KV.txn, nested);
 });
 
+it('a prefix quota counts the value that ignore_value stores again, and no tombstones', async () => {
+  const { client } = await start('--quota-prefix-bytes=a/=1000000');
+  await client.put('a/key', value);
+  const touch = () => client.call(KV.put, { key: utf8Bytes('a/key'), ignoreValue: true });
+  const burst = await Promise.allSettled(Array.from({ length: 30 }, touch));
+  expect(burst.filter((put) => put.status === 'fulfilled')).toHaveLength(8);
+  await client.delete('a/key');
+  await compact(client);
+  expect((await client.call(Usage.report, {})).quotas).toMatchObject([{ usedBytes: 0 }]);
+});
+
+it('the usage report counts the history that a watch replays', async () => {
+  const { client } = await start();
+  await fill(client, 3);
+  await client.put('quiet', 'v');
+  for await (const _event of client.watch('quiet', { startRevision: 1 })) break;
+  expect((await client.call(Usage.report, {})).clients[0]?.keysScanned).toBe(301);
+});
+
+it('a sort target without an order is applied before the limit', async () => {
+  const { client, run } = await start();
+  for (const key of 'edcba') await client.put(key, key);
+  const { kvs } = await client.call(KV.range, {
+    key: utf8Bytes('a'),
+    rangeEnd: utf8Bytes('z'),
+    sortTarget: 2,
+    limit: 1,
+  });
+  expect(kvs).toMatchObject([{ createRevision: 2 }]);
+  expect(await run('get', 'a', 'z', '--sort-by=CREATE', '--limit=1', '--stream')).toBe('e\ne\n');
+});
+
 it('prefix quota usage is exact after a restart with concurrent writes and compaction', async () => {
   const { member, client } = await start('--quota-prefix-bytes=a/=100000000');
   await fill(client, 300);
