@@ -252,6 +252,7 @@ function buildRequestSettings({ text, number, bool, list }: FlagAccessors, gate:
     authTokenTtlSeconds: number('auth-token-ttl'),
     leaseCheckpoint: gate('LeaseCheckpoint'),
     leaseCheckpointPersist: gate('LeaseCheckpointPersist'),
+    fastLeaseKeepAlive: gate('FastLeaseKeepAlive'),
     enableGrpcGateway: bool('enable-grpc-gateway'),
     cors: list('cors').length === 0 ? ['*'] : list('cors'),
     hostWhitelist: list('host-whitelist').length === 0 ? ['*'] : list('host-whitelist'),

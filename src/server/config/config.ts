@@ -84,6 +84,8 @@ export interface ServerConfig {
   readonly authTokenTtlSeconds: number;
   readonly leaseCheckpoint: boolean;
   readonly leaseCheckpointPersist: boolean;
+  /** Whether the leader renews a known lease without first applying the committed entries. */
+  readonly fastLeaseKeepAlive: boolean;
   readonly enableGrpcGateway: boolean;
   /** Origins of `--cors`; `['*']` allows all. */
   readonly cors: readonly string[];
@@ -114,6 +116,7 @@ export interface ServerConfig {
   readonly bootstrapDefragThresholdMb: number;
   readonly raftReadTimeoutMs: number;
   readonly raftWriteTimeoutMs: number;
+  /** Only logged. */
   readonly downgradeCheckMs: number;
   /**
    * Whether lease revocations are accepted until 10,000 committed entries wait to be applied, instead of the usual

@@ -96,7 +96,7 @@ export class LeaseRequestRouter {
       }
       if (lessor.lookup(id) === undefined) answer(errors.leaseNotFound);
       else failpointWithCallback('beforeCheckpointInLeaseRenew', () => this.#renewFound(id, answer));
-    });
+    }, id);
   }
 
   /** Renews the lease. Looks it up again, since it may have been revoked while a test failpoint delayed the renewal. */
@@ -180,11 +180,15 @@ export class LeaseRequestRouter {
   /**
    * Runs `done` when this member is the leader and has applied everything that was committed before the call. If its
    * leadership is uncertain, it first confirms it with a quorum.
+   * @param renewed  the lease to renew. Only an unknown one waits for the disk, since its grant may not be applied yet
    */
-  #whenLeading(done: (error: Status | undefined) => void): void {
+  #whenLeading(done: (error: Status | undefined) => void, renewed?: bigint): void {
     const proceed = (error: Status | undefined): void => {
       if (error !== undefined) return done(error);
-      if (!this.#options.leadership.isLeader || !this.#options.lessor.isPrimary) return done(errors.notLeader);
+      const { config, leadership, lessor } = this.#options;
+      if (!leadership.isLeader || !lessor.isPrimary) return done(errors.notLeader);
+      if (config.fastLeaseKeepAlive && renewed !== undefined && lessor.lookup(renewed) !== undefined)
+        return done(undefined);
       const index = this.#options.raft.commit;
       if (this.#options.loop().applied >= index) return done(undefined);
       const finish = (failed: Status | undefined): void => {

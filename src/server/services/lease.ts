@@ -7,7 +7,6 @@ import type {
 } from '../../api/gen/etcdserverpb.ts';
 import { Lease } from '../../api/gen/methods.ts';
 import { errors, type Status } from '../../api/status.ts';
-import { Queue } from '../../base/queue.ts';
 import type { UnaryCall } from '../../wire/call.ts';
 import { leaseGrantCostBytes } from '../apply/quota.ts';
 import type { AuthInfo } from '../../api/proposal.ts';
@@ -24,6 +23,8 @@ import type { QuotaGuard } from './quota-guard.ts';
 const keepAliveQueueMax = 1024;
 /** Maximum number of renewals of one stream that wait for the leader: 850 per second at a round trip of 150 ms. */
 const concurrentRenewalsMax = 128;
+/** A confirmation that has waited longer than this to be sent overstates the TTL, so the lease is renewed again, ms. */
+const confirmationAgeMsMax = 500;
 const signBit = 1n << 63n;
 
 export function registerLeaseService(context: ServiceContext, quota: QuotaGuard): void {
@@ -85,6 +86,8 @@ export function pickUnusedLeaseId(member: MemberFacade): bigint {
 
 interface Renewal {
   result: LeaseKeepAliveResponse | Status | undefined;
+  /** Set while the result is a confirmation: the lease, and when it was renewed, monotonic ms. */
+  confirmed?: { readonly id: bigint; readonly atMs: number } | undefined;
 }
 
 /** A keepalive stream. Its renewals run concurrently, and are answered in the order of the requests. */
@@ -92,7 +95,7 @@ class KeepAliveSession {
   readonly #context: ServiceContext;
   readonly #scope: StreamCallScope<LeaseKeepAliveRequest, LeaseKeepAliveResponse>;
   readonly #queue: GuardedStreamRequest<LeaseKeepAliveRequest>[] = [];
-  readonly #renewals = new Queue<Renewal>();
+  readonly #renewals: Renewal[] = [];
   #isProcessing = false;
   #full = false;
   #halfClosed = false;
@@ -127,8 +130,14 @@ class KeepAliveSession {
 
   /** Returns false if the oldest renewal has no result yet. */
   #respondToOldest(): boolean {
-    const result = this.#renewals.head?.result;
+    const { result, confirmed } = this.#renewals[0] ?? {};
     if (result === undefined) return false;
+    if (confirmed !== undefined && this.#context.member.clock.mono() - confirmed.atMs > confirmationAgeMsMax) {
+      // Repeat all at once. One by one, each would take a round trip to the leader.
+      for (const renewal of this.#renewals)
+        if (renewal.confirmed !== undefined) this.#renew(renewal, renewal.confirmed.id);
+      return true;
+    }
     this.#renewals.shift();
     if ('code' in result) this.#scope.fail(result);
     else this.#full = !this.#scope.call.send(result);
@@ -144,16 +153,21 @@ class KeepAliveSession {
     const renewal: Renewal = { result: undefined };
     this.#renewals.push(renewal);
     const id = next.open((refusal) => (renewal.result = refusal))?.ID;
-    if (id === undefined) return true;
+    if (id !== undefined) this.#renew(renewal, id);
+    return true;
+  }
+
+  #renew(renewal: Renewal, id: bigint): void {
+    renewal.result = renewal.confirmed = undefined;
     // The header contains the revision before the renewal.
     const header = this.#context.currentHeader();
-    const span = call.span?.child('lease_renew', { id });
+    const span = this.#scope.call.span?.child('lease_renew', { id });
     this.#context.member.renewLease(id, (error, ttl) => {
       span?.end();
+      if (error === undefined) renewal.confirmed = { id, atMs: this.#context.member.clock.mono() };
       renewal.result =
         error === errors.leaseNotFound ? { header, ID: id, TTL: 0 } : (error ?? { header, ID: id, TTL: ttl });
       this.#processQueue();
     });
-    return true;
   }
 }

@@ -12,6 +12,7 @@ import { FakeClock } from '../../../support/fake-clock.ts';
 const applied: ApplyResult = { error: undefined, rev: 1, body: [], whenCompacted: undefined };
 type Answer = (error: Status | undefined, value: unknown) => void;
 
+const config = { heartbeatMs: 100, electionMs: 1000, fastLeaseKeepAlive: false };
 let clock: FakeClock;
 let leadership: LeaderTracker;
 let lease: { id: bigint; ttl: number; remainingTtl: number; isCheckpointComing?: boolean } | undefined;
@@ -33,6 +34,7 @@ let requests: LeaseRequestRouter;
 afterEach(() => setFailpoints(undefined));
 
 beforeEach(() => {
+  config.fastLeaseKeepAlive = false;
   clock = new FakeClock();
   leadership = new LeaderTracker(clock, 1000);
   leadership.update({ lead: 1n, state: StateType.Leader });
@@ -44,7 +46,7 @@ beforeEach(() => {
   keys = [Buffer.from('k')];
   const ask = (lead: bigint, ...rest: unknown[]): void => void asked.push({ lead, answer: rest.at(-1) as Answer });
   requests = new LeaseRequestRouter({
-    config: { heartbeatMs: 100, electionMs: 1000 },
+    config,
     memberId: 1n,
     clock,
     raft,
@@ -162,7 +164,18 @@ describe('LeaseRequestRouter on the leader', () => {
     expect([answers, quorum.length]).toEqual([[60], 1]);
   });
 
-  it('waits for committed entries to be applied before renewing, or times out', () => {
+  it('waits for the disk only to renew an unknown lease, with FastLeaseKeepAlive', () => {
+    config.fastLeaseKeepAlive = true;
+    raft.commit = 12;
+    renew(8n);
+    renew();
+    expect(answers).toEqual([60]);
+    lease = { id: 8n, ttl: 5, remainingTtl: 0 };
+    requests.appliedTo(12);
+    expect(answers).toEqual([60, 5]);
+  });
+
+  it('applies committed entries before renewing, or times out, without FastLeaseKeepAlive', () => {
     raft.commit = 12;
     renew();
     requests.appliedTo(11);
