@@ -130,7 +130,7 @@ section('Member', (flag) => {
   flag('socket-reuse-port', 'bool', 'false', 'Accepted with a warning; listeners do not set SO_REUSEPORT.', {
     key: 'socket-options.reuse-port',
   });
-  flag('socket-reuse-address', 'bool', 'false', 'SO_REUSEADDR on listeners (always set here).', {
+  flag('socket-reuse-address', 'bool', 'false', 'SO_REUSEADDR on listeners is always set, so this has no effect.', {
     key: 'socket-options.reuse-address',
   });
   flag('enable-grpc-gateway', 'bool', 'true', 'Serve the JSON gateway under /v3.');
@@ -140,7 +140,12 @@ section('Member', (flag) => {
   flag('raft-write-timeout', 'duration', '5s', 'Write timeout of connections between members; at least 5s.', {
     noKey: true,
   });
-  flag('feature-gates', 'gates', '', 'Feature gates, as Name=true|false, comma separated.');
+  flag(
+    'feature-gates',
+    'gates',
+    '',
+    'Feature gates, as Name=true|false, comma separated. TxnModeWriteWithSharedBuffer has no effect in tsetcd.',
+  );
 });
 
 section('Clustering', (flag) => {
@@ -415,7 +420,7 @@ section('Features', (flag) => {
     '5000',
     'Number of raft entries kept after a snapshot, so that slow followers can catch up.',
   );
-  flag('downgrade-check-time', 'duration', '5s', 'Interval between downgrade status checks.');
+  flag('downgrade-check-time', 'duration', '5s', 'Interval between downgrade status checks; has no effect in tsetcd.');
 });
 
 section('Unsafe feature', (flag) => {

@@ -18,7 +18,10 @@ export function buildMemberSettings(
   defaultHost: () => string | undefined,
 ) {
   const name = text('name');
-  if (name === 'default') {
+  // The default name is harmless until there are other members.
+  const mayHavePeers =
+    join !== undefined || ['name', 'initial-cluster', 'discovery-token', 'discovery-srv'].some(given);
+  if (name === 'default' && mayHavePeers) {
     remarks.push({
       level: 'warn',
       message:
@@ -28,7 +31,7 @@ export function buildMemberSettings(
   }
   if (text('data-dir') === '')
     remarks.push({
-      level: 'warn',
+      level: 'info',
       message: "'data-dir' was empty; using default",
       fields: { 'data-dir': `${name}.etcd` },
     });

@@ -39,8 +39,9 @@ export function parseZapLogLevel(name: string): string | undefined {
 export function verifyFlags(flags: FlagAccessors, remarks: DeferredLogMessage[]): void {
   if (flags.list('listen-client-http-urls').length === 0) {
     remarks.push({
-      level: 'warn',
-      message: 'Running http and grpc server on single port. This is not recommended for production.',
+      // etcd warns here, because Go's HTTP server can starve its watches. tsetcd serves streams in turn.
+      level: 'info',
+      message: 'Running http and grpc server on single port.',
       fields: {},
     });
   }

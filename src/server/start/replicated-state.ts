@@ -64,7 +64,7 @@ export function openReplicatedState(
     log,
   });
   undo.push(() => auth.close());
-  if (config.authToken.startsWith('simple')) log.warn('simple token is not cryptographically signed');
+  if (config.authToken.startsWith('simple')) log.info('simple token is not cryptographically signed');
   const corruptRows = new CorruptRowHandler({
     clock,
     log,

@@ -70,6 +70,10 @@ describe('buildServerConfig: flag values', () => {
 
 describe('buildServerConfig: startup notices', () => {
   const GiB = 2 ** 30;
+  it('does not warn about the defaults', () => {
+    expect(built().remarks.filter((r) => r.level === 'warn')).toEqual([]);
+  });
+
   it.each<[message: string, told: readonly string[], silent: readonly string[]]>([
     ["it isn't recommended to use default name", ['--name=default'], ['--name=a']],
     ["'data-dir' was empty", [], ['--data-dir=d']],
