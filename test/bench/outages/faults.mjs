@@ -1,6 +1,8 @@
-// The rows of `npm run bench -- outages`. Member 0 is the leader when a fault begins.
+// The rows of `npm run bench -- outages`. Select some by name or prefix: `npm run bench -- outages-hung outages-regions`.
+// Member 0 is the leader when a fault begins.
 import { sleep } from '../../support/wait.mjs';
 import { runIsolated } from './faulty-cluster.mjs';
+import { writeLargeValues } from './loads.mjs';
 
 const hangMs = 600_000;
 const everyone = [0, 1, 2];
@@ -18,9 +20,20 @@ function writeBurst({ members: [leader] }) {
   return Promise.allSettled(Array.from({ length: 40 }, put));
 }
 
+/** Resets all peer connections while a follower forwards large writes, which are lost. The leader stays. */
+async function resetUnderLargeWrites({ links, members }) {
+  links[1][0].cut();
+  const writes = writeLargeValues(members[1].endpoint);
+  await sleep(400);
+  for (const link of links.flat()) link.reset();
+  await writes;
+}
+
 /** `inject` may return metrics of its own. A fault lasts until it has returned, and at least `seconds` (default: 20). */
 export const faults = {
   'slow-leader-disk': { inject: (c) => c.delaySyncs([0], 400) },
+  // Just too fast for a leadership transfer.
+  'slower-leader-disk': { inject: (c) => c.delaySyncs([0], 700) },
   'hung-leader-disk': { inject: (c) => c.delaySyncs([0], hangMs) },
   'hung-follower-disk': { inject: (c) => c.delaySyncs([2], hangMs) },
   'all-disks-slow': { inject: (c) => c.delaySyncs(everyone, 1100) },
@@ -28,6 +41,7 @@ export const faults = {
   'partial-partition': { inject: ({ links }) => [links[0][2], links[2][0]].forEach((link) => link.cut()) },
   'leader-receives-nothing': { inject: ({ links }) => [links[1][0], links[2][0]].forEach((link) => link.cut()) },
   'black-holed-connections': { inject: ({ links }) => links.flat().forEach((link) => link.blackHole()) },
+  'reset-under-large-writes': { inject: (c) => resetUnderLargeWrites(c).then(() => resetUnderLargeWrites(c)) },
   'frozen-leader': { inject: ({ members }) => void members[0].child.kill('SIGSTOP') },
   regions: { inject: (c) => spreadOverRegions(c) },
   'burst-over-slow-links': {

@@ -10,6 +10,7 @@ export class Link {
   /** While the link is cut: the relays that wait for it. */
   #blocked;
   #generation = 0;
+  #sockets = new Set();
 
   /** Holds all data back, as TCP does while its packets are lost. */
   cut() {
@@ -27,7 +28,16 @@ export class Link {
     this.#generation++;
   }
 
+  /** Resets the established connections, and loses the data that is on its way. */
+  reset() {
+    this.blackHole();
+    for (const socket of this.#sockets) socket.resetAndDestroy();
+    this.heal();
+  }
+
   async relay(from, to) {
+    this.#sockets.add(from);
+    from.once('close', () => this.#sockets.delete(from));
     const generation = this.#generation;
     let delivered = Promise.resolve();
     const deliver = async (action) => {

@@ -1,8 +1,8 @@
-// `measure.mjs FAULT KIND DIR`: runs four light clients through one fault, and prints what they experienced as JSON.
+// `measure.mjs FAULT KIND DIR`: runs the loads through one fault, and prints what they experienced as JSON.
 import { sleep } from '../../support/wait.mjs';
-import { LightClient } from '../light-client.mjs';
 import { faults } from './faults.mjs';
 import { FaultyCluster } from './faulty-cluster.mjs';
+import { startGoClient, startLibraryClients, startManyLeases } from './loads.mjs';
 
 const recoveryMs = 4000;
 const [name, kind, dir] = process.argv.slice(2);
@@ -11,8 +11,8 @@ const cluster = new FaultyCluster(kind, dir);
 await cluster.start();
 const readTerm = async () => Number((await cluster.members[1].status()).raftTerm);
 const endpoints = cluster.members.map((m) => m.endpoint);
-const clients = [endpoints, ...endpoints.map((one) => [one])].map((known) => new LightClient(known));
-for (const client of clients) await client.start();
+const stops = [];
+for (const start of [startManyLeases, startGoClient, startLibraryClients]) stops.push(await start(endpoints));
 await sleep(1000);
 const termBefore = await readTerm();
 
@@ -20,16 +20,6 @@ const [metrics] = await Promise.all([inject(cluster), sleep(seconds * 1000)]);
 cluster.heal();
 await sleep(recoveryMs);
 
-const results = await Promise.all(clients.map((client) => client.stop()));
-const total = (field) => results.reduce((sum, result) => sum + result[field], 0);
-console.log(
-  JSON.stringify({
-    putGapSeconds: results[0].putGapMs / 1000,
-    watchGapSeconds: results[0].watchGapMs / 1000,
-    failedPercent: (100 * total('failed')) / total('calls'),
-    leasesLost: total('leasesLost'),
-    newTerms: (await readTerm()) - termBefore,
-    ...metrics,
-  }),
-);
+const results = await Promise.all(stops.toReversed().map((stop) => stop()));
+console.log(JSON.stringify(Object.assign({}, ...results, { newTerms: (await readTerm()) - termBefore }, metrics)));
 process.exit(0);
