@@ -34,6 +34,8 @@ export interface AuthInfo {
 export interface ProposalCallback {
   /** The tracing span of the request, if the call is traced. */
   readonly span?: TraceSpan | undefined;
+  /** Whether the caller has stopped waiting. If the proposal is still waiting for a leader, it is then dropped. */
+  readonly cancelled?: boolean;
   complete(error: Status | undefined, result: ApplyResult | undefined): void;
 }
 

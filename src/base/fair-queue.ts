@@ -24,10 +24,6 @@ export class FairQueue<T> {
   #virtualTime = 0;
   length = 0;
 
-  has(owner: unknown): boolean {
-    return this.#byOwner.has(owner);
-  }
-
   push(owner: unknown, item: T, cost: number): void {
     const flow = this.#byOwner.get(owner) ?? { owner, waiting: new Queue(), cost: 0, due: 0 };
     flow.waiting.push({ item, cost });

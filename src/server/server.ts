@@ -185,13 +185,15 @@ async function startComponents(
   if (peerNetwork !== undefined && audit !== undefined) peerNetwork.onPromoted = (id, peer) => audit.promoted(id, peer);
   if (audit !== undefined) member.duties.onExpired = (lease, revision) => audit.expired(lease, revision);
   const onHandlerError = createHandlerErrorCallback(log, fatalError.report);
-  const { logins, clients, quotas, endWaits } = registerServices(table, member, {
+  const { logins, clients, quotas, writes, endWaits } = registerServices(table, member, {
     snapshots: createSnapshotSource(member, clock),
     watchTimes: metrics.watchTimes,
     audit,
     times,
     onHandlerError,
   });
+  const writeSweeps = writes.start();
+  undo.push(() => writeSweeps.cancel());
   bindMetrics(options, metrics, member, table, logins);
   registerQuotaMetrics(metrics.registry, quotas);
   logMemberServing(options, member);

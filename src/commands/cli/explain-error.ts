@@ -12,7 +12,7 @@ import type { OperationError } from '../../base/operation-error.ts';
 const hintsByReason: Readonly<Record<string, string>> = {
   noSpace: 'the database is at its quota: compact, defrag, then `alarm disarm`, or raise --quota-backend-bytes',
   noLeader:
-    'the cluster has no leader: check with `endpoint status --cluster` that a majority of the members is running',
+    'the cluster has no leader, or this member is cut off or has a stalled disk: `endpoint status --cluster` shows which, and whether a majority of the members is running',
   userEmpty: 'authentication is on: give --user NAME:PASSWORD or a client certificate',
   permissionDenied: 'this user has no permission for the key: see `user get NAME --detail`',
   authFailed: 'unknown user or wrong password',

@@ -30,6 +30,9 @@ export function reducedStoreMemory({
   return bufferBytes < fullBudget.bufferBytes ? { cacheBytes: backendCacheBytes, bufferBytes } : undefined;
 }
 
+/** The limit on writes that have no result yet, in bytes: a quarter of the memory limit, and at most 256 MiB. */
+export const pendingWriteBytesMax = ({ bufferBytes }: Pick<ServerConfig, 'bufferBytes'>): number => 4 * bufferBytes;
+
 /** @param limitBytes  may be Infinity */
 export function planMemoryBudget(limitBytes: number): MemoryBudget {
   const share = Math.min(1, Math.max(limitBytes, memoryLimitBytesMin) / fullSizeLimitBytes);

@@ -17,7 +17,6 @@ import type { ClusterMembership } from '../membership/cluster.ts';
 import type { Backend } from '../../store/backend.ts';
 import type { ClusterMember } from '../membership/member-json.ts';
 import type { MvccStore } from '../mvcc/mvcc-store.ts';
-import type { LeaderTracker } from './leader-tracker.ts';
 import type { StallMonitor } from './stall-monitor.ts';
 
 export interface MemberFacade {
@@ -42,7 +41,6 @@ export interface MemberFacade {
   readonly leader: MemberId;
   readonly isLeader: boolean;
   readonly isLearner: boolean;
-  readonly leadership: Pick<LeaderTracker, 'onChange'>;
   /** Whether the member's disk is stalled. */
   readonly stall: Readonly<Pick<StallMonitor, 'state' | 'onChange'>>;
   raftStatus(): RaftStatus;

@@ -14,6 +14,7 @@ import type { Applier } from '../apply/applier.ts';
 import type { ApplyResult, AuthInfo, ProposalCallback, RaftRequest } from '../../api/proposal.ts';
 import type { AuthStore } from '../auth/auth-store.ts';
 import type { ServerConfig } from '../config/config.ts';
+import { pendingWriteBytesMax } from '../config/memory-budget.ts';
 import type { Lessor } from '../lease/lessor.ts';
 import type { ClusterMembership } from '../membership/cluster.ts';
 import type { Backend } from '../../store/backend.ts';
@@ -225,6 +226,7 @@ export class Member implements MemberFacade, ReadyLoopHooks {
       raft,
       ids: this.#ids,
       maxRequestBytes: config.maxRequestBytes,
+      waitingBytesMax: pendingWriteBytesMax(config),
       timeoutMs,
       mono: () => clock.mono(),
       time: this.#options.time ?? (() => 0),

@@ -17,11 +17,6 @@ import type { RequestIdGenerator } from './request-id.ts';
  */
 export const raftRequestFieldNumber = { put: 4, deleteRange: 5, txn: 6 } as const;
 
-/**
- * Maximum number of bytes in proposals that wait for a leader. Further ones fail with "too many
- * requests".
- */
-const notYetProposedBytesMax = 64 << 20;
 /** Small entries are encoded into shared buffers of this size, so that a few hundred puts need only one allocation. */
 const blockBytes = 64 << 10;
 /** Larger entries get their own allocation. */
@@ -77,6 +72,8 @@ export interface ProposalTrackerOptions {
   readonly raft: RaftMachine;
   readonly ids: RequestIdGenerator;
   readonly maxRequestBytes: number;
+  /** Proposals that wait for a leader may take this many bytes; default: 64 MiB. */
+  readonly waitingBytesMax?: number;
   readonly timeoutMs: number;
   readonly mono: () => number;
   /** The timestamp for a request, Unix seconds; 0 if the time is unknown. */
@@ -312,6 +309,7 @@ export class ProposalTracker {
 
   /** Fails the proposals that have timed out. Called on every tick. */
   expire(): void {
+    if (this.#options.raft.lead === 0n) this.#dropAbandoned();
     const before = this.#options.mono() - this.#options.timeoutMs;
     for (;;) {
       const { head } = this.#byStartTime;
@@ -319,6 +317,17 @@ export class ProposalTracker {
       this.#byStartTime.shift();
       if (head.completion !== undefined) this.#fail(head, this.#options.timeoutStatus(head.startMs));
     }
+  }
+
+  /** Frees the proposals that wait for a leader although they were cancelled or have timed out. */
+  #dropAbandoned(): void {
+    for (const proposal of this.#notYetProposed) {
+      if (proposal.completion?.cancelled === true) this.#fail(proposal, errors.canceled);
+      if (proposal.completion !== undefined) continue;
+      this.#notYetProposedBytes -= proposal.data?.length ?? 0;
+      proposal.data = undefined;
+    }
+    this.#notYetProposed = this.#notYetProposed.filter(({ data }) => data !== undefined);
   }
 
   /** Removes finished proposals from the head of the queue, so that it does not grow much beyond the pending ones. */
@@ -356,12 +365,12 @@ export class ProposalTracker {
       return;
     }
     // Exclude tsetcd's timestamp field from the size, so that the maximum request size is the same as in etcd.
-    const { maxRequestBytes } = this.#options;
+    const { maxRequestBytes, waitingBytesMax = 64 << 20 } = this.#options;
     if (data.length > maxRequestBytes && data.length - timeFieldBytes(time) > maxRequestBytes) {
       completion.complete(errors.requestTooLarge, undefined);
       return;
     }
-    if (this.#notYetProposedBytes + data.length > notYetProposedBytesMax) {
+    if (this.#notYetProposedBytes + data.length > waitingBytesMax) {
       this.failed++;
       completion.complete(errors.tooManyRequestsUnknown, undefined);
       return;

@@ -6,11 +6,14 @@
 import type { TxnResponse } from '../../api/gen/etcdserverpb.ts';
 import type { MethodDef } from '../../api/gen/methods.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
-import { Code, diskStalledStatus, errors, RpcError, type Status } from '../../api/status.ts';
+import { Code, errors, RpcError, type Status } from '../../api/status.ts';
 import { utf8Bytes } from '../../base/bytes.ts';
 import { HandleList } from '../../base/handle-list.ts';
+import { sleep } from '../../base/sleep.ts';
 import type { BalancerEndpoint } from '../../client/balancer.ts';
 import { Client } from '../../client/client.ts';
+import { etcdErrorName } from '../../client/errors.ts';
+import { isClusterOutageError } from '../../client/outage.ts';
 import { compare, op } from '../../client/txn.ts';
 import {
   deleteWaiterKey,
@@ -27,6 +30,8 @@ import type { ServiceContext } from './context.ts';
 const sessionTtlSeconds = 60;
 /** How long shutdown waits for the keys of waiting callers to be deleted, ms. */
 const waiterCleanupMs = 1000;
+/** Pause between attempts during an outage, ms. */
+const retryMs = 250;
 
 /** A key in the queue of a lock or an election. */
 export interface WaitQueueEntry {
@@ -84,7 +89,7 @@ export class LockElectionContext {
 
   /**
    * Registers a long-running method. `disconnected` is aborted when the caller cancels or disconnects, or the member
-   * stops or is stalled.
+   * stops.
    */
   unary<Req, Res>(
     method: MethodDef<Req, Res>,
@@ -94,20 +99,18 @@ export class LockElectionContext {
       const disconnected = new AbortController();
       const stop = (): void => disconnected.abort(new RpcError(errors.stopped));
       const forget = this.context.member.onStop(stop);
-      // A stalled member would not see the caller's turn come, yet it renews the lease, which would block the queue.
-      const forgetStall = this.context.member.stall.onChange((state) => {
-        if (state === 'outdated') disconnected.abort(new RpcError(diskStalledStatus));
-      });
       call.onCancel = () => disconnected.abort(new RpcError(errors.contextCanceled));
       const answered = answer(this.client(call), call.request, disconnected)
         .finally(() => {
           forget();
-          forgetStall();
           this.#abortCallbacks.delete(number);
         })
         .then(
           (response) => call.reply(response),
-          (error: unknown) => call.fail(toUnknownStatus(error)),
+          (error: unknown) => {
+            const isRefused = errorName(error) === 'noLeader' && this.context.member.stall.state !== 'none';
+            this.context.fail(call, isRefused ? errors.noLeader : toUnknownStatus(error));
+          },
         );
       const number = this.#abortCallbacks.add(() => {
         stop();
@@ -133,7 +136,8 @@ export class LockElectionContext {
 
   /**
    * Writes the caller's key under `name/`, and waits for its turn with `wait`. If that fails, or if the caller has
-   * cancelled or disconnected, the key is removed from the queue.
+   * cancelled or disconnected, the key is removed from the queue. Once the key may exist, an outage does not fail the
+   * call: the key could not be removed then, and would take the lock for a caller that has left.
    */
   async enqueueAndWait<T>(
     client: Client,
@@ -145,20 +149,35 @@ export class LockElectionContext {
     signal.throwIfAborted();
     const prefix = waitQueuePrefix(wanted.name);
     const key = lockWaiterKey(prefix, lease);
-    // This request is deliberately not abortable: if the key gets written, this call must learn of it, so that it can
-    // delete the key.
-    const entered = await joinLockQueue({ client, lease }, prefix, key, wanted.value, {});
+    const hadLeader = this.context.member.leader !== 0n;
+    let mayHaveKey = false;
+    let entered: Pick<WaitQueueEntry, 'revision' | 'owner' | 'response'> | undefined;
+    const joinAndWait = async (): Promise<T> => {
+      signal.throwIfAborted();
+      // This request is deliberately not abortable: if the key gets written, this call must learn of it, so that it can
+      // delete the key.
+      entered ??= await joinLockQueue({ client, lease }, prefix, key, wanted.value, {}).catch((error: unknown) => {
+        mayHaveKey ||= errorName(error).startsWith('timeout') && (hadLeader || this.context.member.leader !== 0n);
+        throw error;
+      });
+      mayHaveKey = true;
+      return wait({ prefix, key, lease, ...entered });
+    };
     try {
-      const result = await wait({ prefix, key, lease, ...entered });
+      const result = await this.#retryDuringOutage(joinAndWait, () => mayHaveKey && !signal.aborted);
       signal.throwIfAborted();
       return result;
     } catch (error) {
-      // If the lease was created for this call, no retry of the call can be using the key, so it is always safe to
-      // delete.
-      const leaves =
-        wanted.lease === 0n
-          ? deleteWaiterKey(client, key, entered.revision, {})
-          : leaveQueue(client, { prefix, key, ...entered });
+      if (!mayHaveKey) throw error;
+      const leaves = this.#retryDuringOutage(async () => {
+        const revision = entered?.revision ?? (await client.getOne(key))?.createRevision;
+        if (revision === undefined) return;
+        // If the lease was created for this call, no retry of the call can be using the key, so it is always safe to
+        // delete.
+        await (wanted.lease === 0n
+          ? deleteWaiterKey(client, key, revision, {})
+          : leaveQueue(client, { prefix, key, revision }));
+      });
       await leaves.catch((failure: unknown) =>
         this.context.member.log.warn('failed to delete the key of an abandoned lock or campaign request', {
           error: toUnknownStatus(failure).message,
@@ -167,7 +186,19 @@ export class LockElectionContext {
       throw error;
     }
   }
+
+  async #retryDuringOutage<T>(attempt: () => Promise<T>, mayRetry = (): boolean => true): Promise<T> {
+    const { member } = this.context;
+    for (; ; await sleep(member.clock, retryMs))
+      try {
+        return await attempt();
+      } catch (error) {
+        if (member.stopped || !isClusterOutageError(error) || !mayRetry()) throw error;
+      }
+  }
 }
+
+const errorName = (error: unknown): string => (error instanceof RpcError ? etcdErrorName(error.status) : 'unknown');
 
 /**
  * Deletes a key, but only if an older key is ahead of it in the queue. The first key stays until its lease expires: the
@@ -206,7 +237,5 @@ export const waitQueuePrefix = (name: Uint8Array): Uint8Array => Buffer.concat([
  */
 export function toUnknownStatus(error: unknown): Status {
   const message = error instanceof Error ? error.message : String(error);
-  return (
-    [errors.stopped, diskStalledStatus].find((status) => status.message === message) ?? { code: Code.Unknown, message }
-  );
+  return message === errors.stopped.message ? errors.stopped : { code: Code.Unknown, message };
 }

@@ -10,12 +10,13 @@ import { UnaryCallAdmission, type AuthorizedHandler } from './unary-admission.ts
 import { varintSize, writeBigVarint, writeVarint } from '../../base/varint.ts';
 import type { PutRequest, ResponseHeader, TxnRequest } from '../../api/gen/etcdserverpb.ts';
 import { Auth, KV, Lease, type MethodDef } from '../../api/gen/methods.ts';
-import { diskStalledStatus, errors, type Status } from '../../api/status.ts';
+import { diskStalledStatus, errors, noConnectionStatus, type Status } from '../../api/status.ts';
 import type { TraceSpan } from '../../base/trace.ts';
 import type { GrpcHandlerTable, CallMetadata, UnaryCall } from '../../wire/call.ts';
 import type { ApplyResult, AuthInfo, ProposalCallback, RaftRequest } from '../../api/proposal.ts';
 import { LoginBackoff } from '../auth/login-backoff.ts';
 import { authorizeRpc, allowsAnonymousCall, assertHasAuthRule, type RpcAuthScope } from '../auth/rpc-auth-rules.ts';
+import { pendingWriteBytesMax } from '../config/memory-budget.ts';
 import type { MemberFacade } from '../consensus/facade.ts';
 import { defaultServiceLimits, type ServiceLimits } from './limits.ts';
 import type { DbSnapshotSource } from './snapshot-source.ts';
@@ -24,7 +25,7 @@ import type { RevisionTimes } from '../times/revision-times.ts';
 import { WatchSendMetrics } from '../times/watch-send-metrics.ts';
 import { GrpcHealthState } from './health.ts';
 import { beginRequestSpan } from '../observe/request-spans.ts';
-import type { RpcCaller } from './call-authorizer.ts';
+import type { FailableCall, RpcCaller } from './call-authorizer.ts';
 import { ClientTable } from '../observe/client-table.ts';
 import { PrefixQuotas, type QuotaReservation, releaseQuota } from './sharing/prefix-quotas.ts';
 import { type ScheduledWrite, WriteScheduler } from './sharing/write-scheduler.ts';
@@ -85,7 +86,7 @@ export type EncodedUnaryCall = Pick<
   | 'replyEncoded'
   | 'span'
   | 'cancelled'
-  | 'keysScanned'
+  | 'onCancel'
 >;
 
 export class ServiceContext {
@@ -119,8 +120,7 @@ export class ServiceContext {
     member.stall.onChange((state) => this.health.set(state === 'none', 'stall'));
     this.clients = new ClientTable(member.clock);
     this.quotas = new PrefixQuotas(member);
-    this.writes = new WriteScheduler(member.clock);
-    member.leadership.onChange(() => this.writes.leaderChanged());
+    this.writes = new WriteScheduler(member.clock, pendingWriteBytesMax(member.config));
     this.#authScope = { auth: member.auth };
     const ids = Buffer.alloc(22);
     let at = 0;
@@ -199,7 +199,7 @@ export class ServiceContext {
     };
     const admit = (call: UnaryCall<Req, Res>): void => {
       const refused = this.#admit(call.metadata, this.member.isLearner && !(learner?.(call.request) ?? false));
-      if (refused !== undefined) call.fail(refused);
+      if (refused !== undefined) this.fail(call, refused);
       else if (this.#knowsToken(call.metadata)) enter(call);
       else this.#afterCatchUp(call, () => enter(call));
     };
@@ -242,9 +242,9 @@ export class ServiceContext {
     return !auth.enabled || auth.tokenIndex(metadata) <= this.member.appliedIndex;
   }
 
-  #afterCatchUp(call: Pick<UnaryCall, 'fail' | 'cancelled'>, next: () => void): void {
+  #afterCatchUp(call: FailableCall & Pick<UnaryCall, 'cancelled'>, next: () => void): void {
     this.member.linearizableRead((error) => {
-      if (error !== undefined) call.fail(error);
+      if (error !== undefined) this.fail(call, error);
       else if (!call.cancelled) next();
     });
   }
@@ -258,6 +258,19 @@ export class ServiceContext {
     if (metadata.get('hasleader')?.[0] !== 'true') return undefined;
     const isOutdated = this.member.stall.state === 'outdated' && !whileStalled;
     return this.member.leader === 0n || isOutdated ? errors.noLeader : undefined;
+  }
+
+  /**
+   * Fails a call. A stalled member's "no leader" means that the call had no effect, and sends our library to another
+   * member. etcd's Go client, which identifies itself by `client-api-version`, needs another status for that, except
+   * for ranges and streams.
+   */
+  fail(call: FailableCall, status: Status): void {
+    const { method, metadata, peer } = call;
+    const isStallRefusal = status === errors.noLeader && this.member.stall.state !== 'none';
+    const isGoClient = metadata.has('client-api-version') && peer.within === undefined;
+    const isRangeOrStream = method.path === KV.range.path || method.responseStream;
+    call.fail(isStallRefusal && isGoClient && !isRangeOrStream ? noConnectionStatus : status);
   }
 
   /**
@@ -355,6 +368,10 @@ class ProposalCall implements ProposalCallback, ScheduledWrite {
     this.#reserved = reserved;
   }
 
+  get cancelled(): boolean {
+    return this.call.cancelled;
+  }
+
   propose(): void {
     const { member } = this.#context;
     if (typeof this.#request !== 'number') member.propose(this.#request, this.#info, this);
@@ -369,7 +386,7 @@ class ProposalCall implements ProposalCallback, ScheduledWrite {
   complete(error: Status | undefined, result: ApplyResult | undefined): void {
     releaseQuota(this.#reserved);
     const failed = error ?? result?.error;
-    if (failed !== undefined) this.call.fail(failed);
+    if (failed !== undefined) this.#context.fail(this.call, failed);
     else if (result !== undefined) this.call.replyEncoded(this.#context.frame(result));
     this.#context.writes.finish(this);
   }

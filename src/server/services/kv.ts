@@ -83,7 +83,7 @@ class CompactionCall implements ProposalCallback {
 
   complete(error: Status | undefined, result: ApplyResult | undefined): void {
     const failed = error ?? result?.error;
-    if (failed !== undefined) return this.#call.fail(failed);
+    if (failed !== undefined) return this.#context.fail(this.#call, failed);
     const applied = mustExist(result, 'what was not refused has a result');
     this.#call.workedMs = this.#context.member.clock.mono();
     const reply = (): void => this.#call.replyEncoded(this.#context.frame(applied));

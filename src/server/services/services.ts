@@ -26,7 +26,7 @@ export function registerServices(
   table: GrpcHandlerTable,
   member: MemberFacade,
   dependencies: ServiceDependencies,
-): Pick<ServiceContext, 'logins' | 'clients' | 'quotas'> & Pick<LockElectionContext, 'endWaits'> {
+): Pick<ServiceContext, 'logins' | 'clients' | 'quotas' | 'writes'> & Pick<LockElectionContext, 'endWaits'> {
   const context = new ServiceContext(table, member, dependencies);
   const quota = new QuotaGuard(member);
   registerKVService(context, quota);
@@ -47,6 +47,6 @@ export function registerServices(
   registerReflectionService(table);
   // Every method must have a permission rule (rule G-A-1), even one that was not registered through `ServiceContext`.
   for (const { method } of [...table.unary.values(), ...table.streams.values()]) assertHasAuthRule(method);
-  const { logins, clients, quotas } = context;
-  return { logins, clients, quotas, endWaits: () => calls.endWaits() };
+  const { logins, clients, quotas, writes } = context;
+  return { logins, clients, quotas, writes, endWaits: () => calls.endWaits() };
 }

@@ -51,7 +51,9 @@ export class UnaryCallAdmission<Req, Res> {
     if (this.#idle.length < idleAdmissionsMax) this.#idle.push(admission);
   }
 
-  enter(call: UnaryCall<Req, Res>): void {
+  /** @param readError  why the linearizable read failed */
+  enter(call: UnaryCall<Req, Res>, readError?: Status): void {
+    if (readError !== undefined) return this.#context.fail(call, readError);
     const info = this.#context.authorize(call, this.#method, call.request);
     if (info !== false) this.#handler(call, info);
   }
@@ -75,8 +77,7 @@ class PendingAdmission<Req, Res> {
       if (this.wait !== undefined) this.wait.end();
       if (this.waits && error === undefined) call.agreedMs = of.agreedMs;
       of.release(this);
-      if (error !== undefined) call.fail(error);
-      else if (!call.cancelled) of.enter(call);
+      if (!call.cancelled) of.enter(call, error);
     };
   }
 }

@@ -347,3 +347,13 @@ it('ProposalTracker excludes the header timestamp from the request size limit', 
   expect(answers).toEqual([errors.requestTooLarge]);
   expect(log.map((data) => InternalRaftRequest.decode(data).header?.time)).toEqual([0, time]);
 });
+
+it('ProposalTracker drops a cancelled proposal that waits for a leader', () => {
+  raft.lead = 0n;
+  proposals.propose({ put: {} }, undefined, { cancelled: true, complete: (error) => answers.push(error) });
+  propose('kept');
+  proposals.expire();
+  raft.lead = 1n;
+  proposals.feed();
+  expect({ answers, entries: log.length }).toEqual({ answers: [errors.canceled], entries: 1 });
+});

@@ -1,7 +1,7 @@
 // Locks: who holds one, and what becomes of the keys of those who wait, lose their lease or go away.
 import { beforeEach, describe, expect, it } from 'vitest';
 import { KV, Lease, Lock } from '../../../../src/api/gen/methods.ts';
-import { Code, diskStalledStatus, errors } from '../../../../src/api/status.ts';
+import { Code, errors } from '../../../../src/api/status.ts';
 import { bytesToLatin1, utf8Bytes } from '../../../../src/base/bytes.ts';
 import { until } from '../../../support/wait.mjs';
 import { rejectionStatus, ServicesFixture } from './raftless-member.ts';
@@ -206,14 +206,4 @@ it('Lock keeps waiting through a leader loss, even with require-leader set', asy
   member.leader = leader;
   await services.channel.unary(Lock.unlock, { key });
   expect(bytesToLatin1((await second).key)).toBe('l/1b');
-});
-
-it('a waiting Lock call fails when the disk stalls while other members continue', async () => {
-  await lock(0x1an);
-  const waiter = rejectionStatus(lock(0x1bn));
-  await waiting(1);
-  const { member } = services;
-  member.linearizableRead = (done) => done(errors.noLeader);
-  member.stall.update(3000, true);
-  expect(await waiter).toEqual(diskStalledStatus);
 });

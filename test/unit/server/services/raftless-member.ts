@@ -62,6 +62,7 @@ export class RaftlessMember implements MemberFacade {
   constructor(options: { config?: Partial<ServerConfig>; auth?: AuthStore; clock?: Clock } = {}) {
     this.config = {
       maxTxnOps: 128,
+      bufferBytes: 64 << 20,
       maxRequestBytes: 1_572_864,
       quotaPrefixBytes: new Map(),
       quotaBackendBytes: 0,
@@ -185,7 +186,6 @@ export class RaftlessMember implements MemberFacade {
     });
   }
 
-  readonly leadership = { onChange: () => () => undefined };
   readonly stall = new StallMonitor({ electionMs: 1000, requestTimeoutMs: 7000 }, silentLog);
 
   onLeaderLost(fn: () => void): () => void {

@@ -9,104 +9,86 @@ let proposed: ScheduledWrite[];
 let refused: string[];
 beforeEach(() => {
   clock = new FakeClock();
-  [writes, proposed, refused] = [new WriteScheduler(clock), [], []];
+  [writes, proposed, refused] = [new WriteScheduler(clock, 64 << 20), [], []];
+  writes.start();
 });
 
-function submit(address: string, count: number, call = {}): void {
-  for (let i = 0; i < count; i++) {
+function submit(address: string, count: number, call = {}): ScheduledWrite[] {
+  return Array.from({ length: count }, () => {
     const peer = { address, commonName: undefined, viaGateway: false };
     const write: ScheduledWrite = {
-      call: { cancelled: false, peer, requestBytes: new Uint8Array(10), ...call },
+      call: { onCancel: undefined, peer, requestBytes: new Uint8Array(10), ...call },
       propose: () => void proposed.push(write),
       refuse: () => void refused.push(address),
     };
     writes.submit(write);
-  }
+    return write;
+  });
 }
+const finishAll = (): void => {
+  for (const write of proposed) writes.finish(write);
+};
 
 it.each([
-  ['large values', large],
-  ['large scans', { keysScanned: 16_384 }],
-])('WriteScheduler lets a small write overtake the %s of another connection', (_, call) => {
-  submit('heavy', 50, call);
-  submit('light', 1);
-  for (const write of proposed) writes.finish(write);
-  expect(proposed.findIndex((write) => write.call.peer.address === 'light')).toBe(4);
-  expect(proposed).toHaveLength(51);
+  ['a small write of another connection', 'light', {}],
+  ['a large write of another connection', 'light', large],
+  ['a small write of the same connection', 'heavy', {}],
+])('WriteScheduler proposes %s at once while large writes wait', (_, address, call) => {
+  submit('heavy', 50, large);
+  const [write] = submit(address, 1, call);
+  expect(proposed.indexOf(write!)).toBe(4);
 });
 
-it('WriteScheduler rejects writes of the heaviest connection when the queue is full', () => {
-  submit('heavy', 259, large);
+it('WriteScheduler keeps the order of the small writes of a connection, over several bursts', () => {
+  for (let burst = 0; burst < 2; burst++) {
+    proposed = [];
+    const submitted = submit('a', 6000);
+    expect(proposed.length).toBeLessThan(5000);
+    finishAll();
+    expect(submitted.every((write, i) => write === proposed[i])).toBe(true);
+  }
+});
+
+it('WriteScheduler does not hold writes back for the keys that they may scan', () => {
+  submit('a', 50, { keysScanned: 70_000 });
+  expect(proposed).toHaveLength(50);
+});
+
+it('WriteScheduler refuses the writes of the longest queue at its memory limit', () => {
+  submit('heavy', 61, large);
   submit('light', 2, large);
-  expect(refused).toEqual(['heavy', 'heavy']);
+  expect(refused).toEqual(['heavy', 'heavy', 'heavy']);
 });
 
-it('WriteScheduler does not propose a write that was cancelled or timed out in the queue', () => {
-  submit('overdue', 5, large);
-  clock.now += 7000;
-  submit('cancelled', 1, { cancelled: true });
-  writes.finish(proposed[0]!);
-  expect(refused).toEqual(['cancelled', 'overdue']);
+it('WriteScheduler bounds the large writes of many connections, and still admits a small one', () => {
+  for (let i = 0; i < 100; i++) submit(`heavy ${i}`, 1, large);
+  submit('light', 1);
+  expect(proposed).toHaveLength(61);
+  expect(refused).not.toContain('light');
 });
 
-it('WriteScheduler frees the slots of lost proposals after a leader change', () => {
-  submit('lost', 4, large);
-  submit('waiting', 5, large);
+it('WriteScheduler frees the space of cancelled writes at once, and never proposes them', () => {
+  for (const { call } of submit('cancelled', 60, large)) call.onCancel?.();
+  expect(refused.splice(0)).toHaveLength(56);
+  submit('next', 56, large);
+  finishAll();
+  expect({ proposed: proposed.length, refused }).toEqual({ proposed: 60, refused: [] });
+});
+
+it('WriteScheduler stops counting lost proposals within a second', () => {
+  submit('a', 20, large);
   const lost = proposed.splice(0);
-  writes.leaderChanged();
+  clock.advance(1000);
   expect(proposed).toHaveLength(4);
   for (const write of lost) writes.finish(write);
   expect(proposed).toHaveLength(4);
 });
 
-it('WriteScheduler does not starve a million-key delete while another connection floods it', () => {
-  submit('runaway', 100, large);
-  submit('operator', 1, { keysScanned: 1_000_000 });
-  for (const write of proposed) {
-    clock.now += 200;
-    writes.finish(write);
+it('WriteScheduler keeps the limit of a connection whose writes are slow but complete', () => {
+  submit('a', 50, large);
+  for (let i = 0; i < 40; i++) {
+    clock.advance(400);
+    writes.finish(proposed.shift()!);
   }
-  expect(proposed.map((write) => write.call.peer.address)).toContain('operator');
-});
-
-it('WriteScheduler proposes a large write while another connection keeps the window full of small ones', () => {
-  submit('small', 10_000);
-  submit('large', 1, large);
-  expect(proposed.length).toBeLessThan(5000);
-  for (const write of proposed) if (proposed.length < 6000) writes.finish(write);
-  expect(proposed.map((write) => write.call.peer.address)).toContain('large');
-});
-
-it.each([
-  { writer: 'light', agoMs: 0, admitted: 1 },
-  { writer: 'light', agoMs: 10_000, admitted: 4 },
-  { writer: 'heavy', agoMs: 0, admitted: 4 },
-])('WriteScheduler admits $admitted large writes $agoMs ms after a small write of the $writer client', (row) => {
-  submit(row.writer, 1);
-  clock.now += row.agoMs;
-  submit('heavy', 1);
-  submit('heavy', 50, large);
-  expect(proposed.slice(2)).toHaveLength(row.admitted);
-  for (const write of proposed) writes.finish(write);
-  expect(proposed).toHaveLength(52);
-});
-
-it('WriteScheduler gives a turn to a large write beside a connection that mixes small and large ones', () => {
-  submit('mixed', 1);
-  submit('mixed', 50, large);
-  submit('other', 1, large);
-  for (const write of proposed) writes.finish(write);
-  expect(proposed.slice(0, 10).map((write) => write.call.peer.address)).toContain('other');
-});
-
-it('WriteScheduler refuses none of 100 large writes when commits take 100 ms and another client made a small write', () => {
-  submit('light', 1);
-  submit('bulk', 100, large);
-  let finished = 0;
-  while (proposed.length > 0) {
-    clock.now += 100;
-    finished += proposed.length;
-    for (const write of proposed.splice(0)) writes.finish(write);
-  }
-  expect({ finished, refused }).toEqual({ finished: 101, refused: [] });
+  expect({ inFlight: proposed.length, refused }).toEqual({ inFlight: 4, refused: [] });
 });
