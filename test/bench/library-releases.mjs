@@ -83,7 +83,8 @@ async function defrag() {
   execFileSync('cc', ['-o', slowSync, join(top, 'test/bench/outages/slow-sync.c')]);
   await follower.stop('SIGTERM');
   const command = follower.command.bind(follower);
-  follower.command = (...args) => [slowSync, amount, ...command(...args)];
+  // Only the defragmentation is slow, since clients would avoid a member that always is.
+  follower.command = (...args) => ['env', 'SLOW_SYNC_FILE=db.tmp', slowSync, amount, ...command(...args)];
   await cluster.startOne(follower);
   const done = new AbortController();
   const consumers = checkouts.map((checkout) => consume(checkout, done.signal));

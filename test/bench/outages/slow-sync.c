@@ -1,18 +1,29 @@
 // `slow-sync MS PROGRAM ARG…`: runs a program and delays each of its syncs. Unlike strace, a seccomp filter adds no
 // cost to other system calls; unlike LD_PRELOAD, it also works for Go programs. Needs root and Linux 5.5.
+// With SLOW_SYNC_FILE, only files whose path contains that text are delayed.
 #include <err.h>
 #include <errno.h>
 #include <linux/filter.h>
 #include <linux/seccomp.h>
 #include <signal.h>
 #include <stddef.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/ioctl.h>
 #include <sys/prctl.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
 enum { concurrent_syncs_max = 4 };
+
+static int is_selected(const struct seccomp_notif *call) {
+  const char *part = getenv("SLOW_SYNC_FILE");
+  if (part == NULL) return 1;
+  char link[64], path[4096] = {0};
+  snprintf(link, sizeof link, "/proc/%u/fd/%d", call->pid, (int)call->data.args[0]);
+  return readlink(link, path, sizeof path - 1) > 0 && strstr(path, part) != NULL;
+}
 
 static void delay_syncs(int listener, int ms) {
   prctl(PR_SET_PDEATHSIG, SIGKILL);
@@ -22,7 +33,7 @@ static void delay_syncs(int listener, int ms) {
       if (errno == ENOENT || errno == EINTR) continue;
       err(1, "receiving a sync");
     }
-    usleep(1000 * ms);
+    if (is_selected(&call)) usleep(1000 * ms);
     struct seccomp_notif_resp reply = {.id = call.id, .flags = SECCOMP_USER_NOTIF_FLAG_CONTINUE};
     ioctl(listener, SECCOMP_IOCTL_NOTIF_SEND, &reply);
   }
