@@ -14,7 +14,6 @@ import { clientOptionSchema, balancerPolicies, type ClientOptions, type LeaseClo
 import {
   retryRoundsMax,
   retryBackoffMs,
-  isRefusedBeforeProposal,
   isWriteRequest,
   decideRecovery,
   needsLeader,
@@ -219,13 +218,8 @@ export class FailoverConnection implements CallLayer {
           attempts: 0,
           authFailures: 0,
         };
-        const refusal = seeksLeader && etcdErrorName(error.status) === 'noLeader' ? errors.noLeader : undefined;
-        const isRefused = refusal !== undefined || isRefusedBeforeProposal(error.status);
-        await this.#prepareRetry(
-          retry,
-          isRefused ? new RpcError(refusal ?? error.status, { unsent: true }) : error,
-          slot,
-        );
+        const isRefused = seeksLeader && etcdErrorName(error.status) === 'noLeader';
+        await this.#prepareRetry(retry, isRefused ? new RpcError(errors.noLeader, { unsent: true }) : error, slot);
       }
     }
   }

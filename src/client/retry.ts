@@ -5,7 +5,7 @@
  */
 import type { MethodDef } from '../api/gen/methods.ts';
 import { Auth, Cluster, Election, KV, Lease, Lock, Maintenance } from '../api/gen/methods.ts';
-import { Code, RpcError, errors, type Status } from '../api/status.ts';
+import { Code, RpcError, errors } from '../api/status.ts';
 import { isStaleToken, etcdErrorName } from './errors.ts';
 import { channelClosedStatus } from '../wire/channel-options.ts';
 
@@ -106,10 +106,6 @@ export function originalCode({ status }: RpcError): Code {
   const name = etcdErrorName(status);
   return name === 'unknown' ? status.code : errors[name].code;
 }
-
-/** Whether a stalled member refused a write. etcd's Go client repeats a write after exactly this status. */
-export const isRefusedBeforeProposal = ({ code, message }: Status): boolean =>
-  code === Code.Unavailable && message === 'there is no connection available';
 
 /** After these errors, a write that was sent may have been applied, or may still be applied later. */
 const ambiguousWriteErrors: ReadonlySet<Code> = new Set([

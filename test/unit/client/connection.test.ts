@@ -527,12 +527,6 @@ describe('FailoverConnection with a stalled or leaderless member', () => {
     expect(await writing).toEqual({ late: true });
   });
 
-  it('repeats a write that a stalled member has refused', async () => {
-    answers = [{ code: Code.Unavailable, message: 'there is no connection available' }];
-    await put();
-    expect(calls()).toEqual(['a Put', 'b Put']);
-  });
-
   it("probes a stream's member only while it serves no calls", async () => {
     const { slot } = await connection.stream(Watch.watch);
     const stop = connection.monitor(slot, () => undefined);
