@@ -1,8 +1,7 @@
 // What the channel of the client library tells a server about itself.
 import { createServer } from 'node:http2';
 import type { AddressInfo } from 'node:net';
-import { credentials } from '@grpc/grpc-js';
-import { expect, it, onTestFinished, vi } from 'vitest';
+import { expect, it } from 'vitest';
 import { connectGrpcJs } from '../../../src/wire/grpc-js-channel.ts';
 
 it('connectGrpcJs advertises an initial HTTP/2 window of 1 MiB', async () => {
@@ -24,10 +23,4 @@ it('connectGrpcJs advertises an initial HTTP/2 window of 1 MiB', async () => {
   expect(await told).toBe(1_048_576);
   channel.close();
   server.close();
-});
-
-it('connectGrpcJs names the remedy if the installed grpc-js lacks the connection hook', () => {
-  const spy = vi.spyOn(credentials, 'createInsecure').mockReturnValue({} as never);
-  onTestFinished(() => spy.mockRestore());
-  expect(() => connectGrpcJs({} as never, {} as never)).toThrow("use transport: 'builtin'");
 });

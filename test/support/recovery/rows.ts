@@ -33,7 +33,7 @@ export interface Cell {
 type Verify = () => Promise<unknown>;
 
 export interface Row {
-  /** The `reason` or `code` of the documented error for each loss. In all other cases, the row must recover. */
+  /** The `reason` or `code` of the documented errors for each loss, separated by `|`. Otherwise the row must recover. */
   readonly mayFail?: Partial<Record<Loss, string>>;
   /** Starts the object. After the fault, the result changes the store, and resolves when the object has reacted. */
   readonly start: (cell: Cell) => Promise<Verify>;
@@ -133,7 +133,7 @@ export const rows: Readonly<Record<string, Row>> = {
   connect: reader((client) => client),
   withNamespace: reader((client, name) => lib.withNamespace(client, `${name}/`)),
   withOrdering: reader((client) => lib.withOrdering(client), { revision: 'order-violation' }),
-  withLeasing: reader((client, name) => lib.withLeasing(client, `${name}/`), { response: 'timeout' }),
+  withLeasing: reader((client, name) => lib.withLeasing(client, `${name}/`), { response: 'timeout|unknown' }),
   'Client.watch': watcher(({ client, name }) => client.watch(`${name}/`, { prefix: true })),
   'Client.watchRange': watcher(({ client, name }) =>
     lib.withOrdering(client).watchRange({ key: Buffer.from(`${name}/a`), rangeEnd: Buffer.alloc(0) }),

@@ -117,7 +117,7 @@ export async function runColumn(
         endpoints: target.endpoints,
       });
       const judge = (error: Error & { reason?: string; code?: string }): string[] =>
-        allowed.some((loss) => row.mayFail?.[loss] === String(error.reason ?? error.code))
+        allowed.some((loss) => row.mayFail?.[loss]?.split('|').includes(String(error.reason ?? error.code)))
           ? []
           : [`${label}: ${error}`];
       return async () =>

@@ -4,6 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { referenceProgram } from '../../../support/member.ts';
 import { startProcessTarget } from '../../../support/recovery/process-target.ts';
 import { columns, runColumn } from '../../../support/recovery/table.ts';
+import { runWriteColumn, writeColumns } from '../../../support/recovery/write-table.ts';
 
 const seed = Number(process.env['TSETCD_SEED'] ?? 4);
 const targets = [
@@ -24,6 +25,14 @@ for (const [i, [title, server, proxy]] of targets.entries())
         { timeout: 180_000 },
         async (column) => {
           expect(await runColumn(column, (options) => startProcessTarget(server, proxy, options))).toEqual([]);
+        },
+      );
+      it.runIf(process.env['TSETCD_FULL'] === '1').each(Object.entries(writeColumns))(
+        'every recipe writes once when %s',
+        { timeout: 180_000 },
+        async (_, fault) => {
+          const target = await startProcessTarget(server, proxy, { members: 1, flags: {} });
+          expect(await runWriteColumn(fault, target.endpoints[0]).finally(() => target.close())).toEqual([]);
         },
       );
     },
