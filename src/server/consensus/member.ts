@@ -448,7 +448,9 @@ export class Member implements MemberFacade, ReadyLoopHooks {
 
   #tooBusy(priority: boolean): boolean {
     if (this.loop.unappliedBytes > (priority ? 2 : 1) * applyGapBytesMax) return true;
-    return this.#raft.commit > this.loop.applied + (priority ? applyGapMaxPriority : applyGapMax);
+    // A gap that consists mostly of this member's own writes is a burst, which the limit on pending writes bounds.
+    const gapMax = Math.max(priority ? applyGapMaxPriority : applyGapMax, 2 * this.proposals.pending);
+    return this.#raft.commit > this.loop.applied + gapMax;
   }
 
   linearizableRead(done: (error: Status | undefined) => void): void {

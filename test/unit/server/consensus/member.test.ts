@@ -162,6 +162,12 @@ it('Member rejects writes above 5,000 unapplied entries, and lease revokes above
   expect(member.proposals.failed).toBe(3 + 3 + 1);
 });
 
+it('Member admits writes while the unapplied entries are a burst of its own clients', () => {
+  Object.defineProperty(member.proposals, 'pending', { value: 20_000 });
+  raft.commit = 20_000;
+  expect(propose({ put: { key: Buffer.from('k') } })).toBeUndefined();
+});
+
 it('Member rejects writes above 256 MiB of unapplied entries, and lease revokes above 512 MiB', () => {
   let bytes = 0;
   Object.defineProperty(member.loop, 'unappliedBytes', { get: () => bytes });
