@@ -69,11 +69,12 @@ function findTrustedStamps(stamps: readonly RevisionStamp[], nowMs: number): Rev
     const behind = { spanMs: knownMs(end - 1) - lowMs, gapMs: Math.min(knownMs(end), nowMs) - highMs };
     const isLone = ({ spanMs }: Side): boolean => Math.abs(spanMs) < stampResolutionMs;
     // One stamp may always be wrong. Several must fit into the gap between the stamps around them, and that gap must be
-    // short, unless only one stamp contradicts them.
+    // short, unless they are contradicted by just one stamp from a quiet period.
     const mayBeWrong = (side: Side, other: Side, hasNeighbours: boolean): boolean =>
       isLone(side) ||
       (side.spanMs <= side.gapMs + stampResolutionMs &&
-        (side.gapMs * outlierRatioMin <= highMs - lowMs || (hasNeighbours && isLone(other))));
+        (side.gapMs * outlierRatioMin <= highMs - lowMs ||
+          (hasNeighbours && isLone(other) && other.gapMs * outlierRatioMin > side.spanMs)));
     const wasAhead = mayBeWrong(ahead, behind, start > 0);
     const wasBehind = mayBeWrong(behind, ahead, end < known.length);
     if (wasAhead || !wasBehind) trusted.length = start;
