@@ -6,7 +6,6 @@ import type { Clock, Timer } from '../base/clock.ts';
 import type { CallPeerInfo } from './call.ts';
 import type { HttpHandler, HttpHeaders, HttpRequest, HttpResponse, UpgradeHandler } from './http.ts';
 import { plainTextContentType, sendHttpResponse } from './http-responses.ts';
-import { keepaliveCheckIntervalMs } from './keepalive.ts';
 import type { WireLimits } from './limits.ts';
 import { createStalledReaderCheck, type IncomingBody, isBodyOverdue, recordBodyProgress } from './transfer-limits.ts';
 
@@ -56,21 +55,14 @@ export class Http1Binding {
   readonly #server: Server;
   readonly #options: Http1Options;
   readonly #connections = new Map<Duplex, ConnectionState>();
-  readonly #sweep: Timer;
   #draining = false;
 
   constructor(options: Http1Options) {
     this.#options = options;
-    this.#sweep = options.clock.every(keepaliveCheckIntervalMs(options.limits), () => {
-      const nowMs = options.clock.mono();
-      for (const [socket, { isReaderStalled, response }] of this.#connections)
-        if (isReaderStalled(nowMs) || (response && isBodyOverdue(response.request, options.limits, nowMs)))
-          socket.destroy();
-    });
     this.#server = createServer({
       maxHeaderSize: options.limits.headerListBytesMax,
       headersTimeout: options.limits.headersMs,
-      // No request timeout, since streaming requests stay open; the sweep above limits the time for a body. Node
+      // No request timeout, since streaming requests stay open; `sweep` limits the time for a body. Node
       // still needs `connectionsCheckingInterval` below to detect slow headers.
       requestTimeout: 0,
       // Keep idle client connections open, as etcd does. Otherwise a client might send a request just as its connection
@@ -134,6 +126,13 @@ export class Http1Binding {
     if (idleMs !== undefined && !socket.destroyed) line.idle = clock.after(idleMs, () => socket.destroy());
   }
 
+  /** Disconnects the clients that send or read too slowly. Call this about once a second. */
+  sweep(nowMs: number): void {
+    for (const [socket, { isReaderStalled, response }] of this.#connections)
+      if (isReaderStalled(nowMs) || (response && isBodyOverdue(response.request, this.#options.limits, nowMs)))
+        socket.destroy();
+  }
+
   /** Closes idle connections at once, and others after their current requests. */
   drain(): void {
     this.#draining = true;
@@ -150,7 +149,6 @@ export class Http1Binding {
   }
 
   close(): void {
-    this.#sweep.cancel();
     this.#server.closeAllConnections();
     this.#server.close();
   }

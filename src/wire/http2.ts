@@ -13,6 +13,8 @@ export interface Http2Options {
   readonly grpc: GrpcServer;
   /** Handles requests that are not gRPC. */
   readonly http: HttpHandler;
+  /** Runs with each check of the timeouts, so that a listener's other connections need no timer of their own. */
+  readonly onSweep?: (nowMs: number) => void;
 }
 
 export class Http2Binding implements Http2ConnectionHost {
@@ -31,6 +33,7 @@ export class Http2Binding implements Http2ConnectionHost {
     this.#sweep = clock.every(keepaliveCheckIntervalMs(limits), () => {
       const now = clock.mono();
       for (const connection of this.#connections) connection.sweep(now);
+      options.onSweep?.(now);
     });
   }
 

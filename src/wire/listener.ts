@@ -99,7 +99,7 @@ export class ClientListener {
     this.#log = options.log ?? silentLog;
     const { grpc } = options;
     const http = withErrorGuard(options.grpcOnly === true ? notFound : options.http, grpc);
-    this.#http2 = new Http2Binding({ grpc, http });
+    this.#http2 = new Http2Binding({ grpc, http, onSweep: (nowMs) => this.#http1.sweep(nowMs) });
     this.#http1 = new Http1Binding({
       limits: grpc.limits,
       clock: grpc.clock,
