@@ -23,8 +23,8 @@ import type { QuotaGuard } from './quota-guard.ts';
 const keepAliveQueueMax = 1024;
 /** Maximum number of renewals of one stream that wait for the leader: 850 per second at a round trip of 150 ms. */
 const concurrentRenewalsMax = 128;
-/** A confirmation that has waited longer than this to be sent overstates the TTL, so the lease is renewed again, ms. */
-const confirmationAgeMsMax = 500;
+/** A confirmation that has waited longer than this to be sent overstates the TTL, so it is repeated, ms. */
+const confirmationAgeMsMax = 1000;
 const signBit = 1n << 63n;
 
 export function registerLeaseService(context: ServiceContext, quota: QuotaGuard): void {
