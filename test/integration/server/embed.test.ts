@@ -73,7 +73,8 @@ describe('startMember', () => {
       const levels: string[][] = [];
       for (const level of [undefined, 'warn'] as const) {
         const output = join(dir, String(level));
-        await (await startMember({ log: { level, output } })).close();
+        // The invalid cost causes a warning.
+        await (await startMember({ log: { level, output }, flags: { 'bcrypt-cost': 1 } })).close();
         const lines = readFileSync(output, 'utf8').trim().split('\n');
         levels.push([...new Set(lines.map((line) => (JSON.parse(line) as { level: string }).level))].sort());
       }
