@@ -717,10 +717,8 @@ export class Member implements MemberFacade, ReadyLoopHooks {
   }
 
   #stallChanged(state: StallState): void {
-    if (state !== 'outdated') return;
-    // The other members may apply these proposals, so the error must not invite a retry.
-    this.proposals.failAll(errors.timeout);
-    this.reads.failAll(errors.noLeader);
+    // Reads can be repeated elsewhere. Proposals cannot, so they keep waiting for their result.
+    if (state === 'outdated') this.reads.failAll(errors.noLeader);
   }
 
   confChangeInStore(entry: Entry): void {

@@ -343,12 +343,7 @@ export class ProposalTracker {
     this.#stopped = true;
     this.#notYetProposed = [];
     this.#proposedAsLeader.takeAll();
-    this.failAll(errors.stopped);
-  }
-
-  /** Fails all pending proposals. Those that raft already has may still be applied. */
-  failAll(error: Status): void {
-    for (const proposal of this.#byStartTime.takeAll()) this.#fail(proposal, error);
+    for (const proposal of this.#byStartTime.takeAll()) this.#fail(proposal, errors.stopped);
   }
 
   #take(

@@ -168,6 +168,12 @@ it('Member admits writes while the unapplied entries are a burst of its own clie
   expect(propose({ put: { key: Buffer.from('k') } })).toBeUndefined();
 });
 
+it('Member lets a proposed write wait for its result when the disk stalls', () => {
+  propose({ put: { key: Buffer.from('k') } });
+  member.stall.update(3000, true);
+  expect({ stall: member.stall.state, pending: member.proposals.pending }).toEqual({ stall: 'outdated', pending: 1 });
+});
+
 it('Member rejects writes above 256 MiB of unapplied entries, and lease revokes above 512 MiB', () => {
   let bytes = 0;
   Object.defineProperty(member.loop, 'unappliedBytes', { get: () => bytes });
