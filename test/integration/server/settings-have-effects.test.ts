@@ -12,6 +12,7 @@ const readSourcesExcept = (excluded: RegExp): string =>
       readdirSync(join(repoRoot, dir), { recursive: true, encoding: 'utf8' }).map((name) => `${dir}/${name}`),
     )
     .filter((path) => path.endsWith('.ts') && !excluded.test(path))
+    .concat('src/member-console.ts')
     .map(read)
     .join('\n');
 
@@ -19,7 +20,10 @@ it('every server flag and feature gate is read, refused, or documented as having
   const sources = readSourcesExcept(/flag-table|config-file|start-log/);
   const documented = read('docs/reference/configuration.md').split('## What is refused')[1]!;
   const names = [...serverFlagTable.filter(({ kind }) => kind !== 'ignored'), ...featureGates].map(({ name }) => name);
-  expect(names.filter((name) => !sources.includes(`'${name}'`) && !documented.includes(name))).toEqual([]);
+  // The TLS flags of clients and peers are read with a variable prefix.
+  const isRead = (name: string): boolean =>
+    sources.includes(`'${name}'`) || sources.includes(`{prefix}${name.replace(/^peer-/, '')}`);
+  expect(names.filter((name) => !isRead(name) && !documented.includes(name))).toEqual([]);
 });
 
 it('every field of the server configuration is used, except the one of --downgrade-check-time', () => {

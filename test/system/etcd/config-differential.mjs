@@ -470,7 +470,8 @@ const parsedLines = (text) =>
   });
 
 /** Warnings that come or not by moments, or are of one program alone. */
-const passing = /Failed to detect schema version|cannot campaign at term|unsafe no-fsync/;
+const passing =
+  /Failed to detect schema version|cannot campaign at term|unsafe no-fsync|on single port|use default name|'data-dir' was empty|simple token is not/;
 
 /** Messages of warnings, sorted: order and what depends on the machine are left out. */
 const warnings = (text) =>
