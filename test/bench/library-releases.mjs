@@ -4,6 +4,7 @@
 //     node test/bench/library-releases.mjs idle CLIENTS CHECKOUT...    the cluster's load from clients with one idle watch
 //     node test/bench/library-releases.mjs defrag SYNC_MS CHECKOUT...  items lost while a slow follower defragments (root)
 import { execFileSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -43,10 +44,14 @@ async function countCalls() {
 async function idle() {
   for (const checkout of checkouts) {
     const { connect } = await load(checkout);
+    // One process cannot make the calls of thousands of clients through grpc-js. 0.1.0 has no other transport.
+    const { version } = JSON.parse(readFileSync(join(checkout, 'package.json'), 'utf8'));
+    const options = version === '0.1.0' ? {} : { transport: 'builtin' };
     const clients = [];
     while (clients.length < Number(amount)) {
-      clients.push(connect(cluster.endpoints));
-      await clients.at(-1).watch('key').ready;
+      const batch = Array.from({ length: 50 }, () => connect({ endpoints: cluster.endpoints, ...options }));
+      clients.push(...batch);
+      await Promise.all(batch.map((client) => client.watch('key').ready));
     }
     await sleep(4000);
     const [calls, cpu] = [await countCalls(), cluster.cpu()];
