@@ -21,6 +21,7 @@ import { OperationError } from '../../base/operation-error.ts';
 import { formatRpcError } from '../../client/rpc-error-text.ts';
 import { waitAtMost } from '../../client/timers.ts';
 import { firstCheckMsMin } from '../cli/wait-limit.ts';
+import { createStopSignal } from '../process/signals.ts';
 
 /** Runs the command for one event; returns etcdctl's exit code when it fails. */
 async function execForEvent(
@@ -310,6 +311,10 @@ export const watchCommand = defineCommand({
     if (times && printer.format !== 'simple') throw badArgsError('--times is only for `--write-out=simple`');
     const asker = times ? new RevisionInfoFetcher(inv) : undefined;
     const taker = { printer, exec: line.exec, env, asker };
-    return followWatch(openWatcher(watches, inv.flags, line), taker, parseWatchLimit(inv.flags));
+    // A piped shell exits with status 130, instead of dying from the signal.
+    if (inv.program.shell?.isInteractive === false) createStopSignal().addEventListener('abort', () => inv.close());
+    return followWatch(openWatcher(watches, inv.flags, line), taker, parseWatchLimit(inv.flags)).finally(() =>
+      inv.scope.signal.throwIfAborted(),
+    );
   },
 });

@@ -269,7 +269,12 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console of %s', (kin
       await page.goto(ui.url);
       const header = page.locator('.top.protected', { hasText: 'production' });
       await header.getByRole('button', { name: 'Healthy' }).click();
-      await page.getByRole('table', { name: 'Members' }).waitFor();
+      await page
+        .getByRole('table', { name: 'Members' })
+        .getByText(kind === 'etcd' ? /^3\.\d+\.\d/ : /^tsetcd \d/)
+        .waitFor();
+      if (kind !== 'etcd')
+        await page.getByRole('table', { name: 'Busiest clients' }).getByRole('button', { name: 'Watchers' }).click();
       expect(await accessibilityViolations(page)).toEqual([]);
       await page.emulateMedia({ colorScheme: 'dark' });
     } finally {
