@@ -192,7 +192,7 @@ async function startComponents(
     times,
     onHandlerError,
   });
-  const writeSweeps = writes.start();
+  const writeSweeps = writes.start(member);
   undo.push(() => writeSweeps.cancel());
   bindMetrics(options, metrics, member, table, logins);
   registerQuotaMetrics(metrics.registry, quotas);

@@ -384,6 +384,9 @@ export class Member implements MemberFacade, ReadyLoopHooks {
   get raftTerm(): number {
     return this.#raft.term;
   }
+  get lastIndex(): number {
+    return this.#raft.lastIndex;
+  }
   get committedIndex(): number {
     return this.#raft.commit;
   }

@@ -14,8 +14,8 @@ const smallRequestBytesMax = 16 * 1024;
 /** About the memory that a write takes besides its request, in bytes. */
 const overheadBytes = 1024;
 /**
- * Raft does not report lost proposals. If a lane makes no progress from one sweep to the next, its writes in flight no
- * longer count, so that they do not block it until they time out.
+ * Raft does not report lost proposals. If a lane makes no progress from one sweep to the next, although the member keeps
+ * up with its log, its writes in flight no longer count, so that they do not block it until they time out.
  */
 const sweepMs = 500;
 
@@ -55,10 +55,13 @@ export class WriteScheduler {
   }
 
   /** Sweeps the lanes at intervals, until the timer is cancelled. */
-  start(): Timer {
-    return this.#clock.every(sweepMs, () =>
-      [this.#smallLanes, this.#largeLanes].forEach((lanes) => this.#sweep(lanes)),
-    );
+  start(member: { readonly lastIndex: number; readonly appliedIndex: number; readonly leader: bigint }): Timer {
+    let loggedIndex = 0;
+    return this.#clock.every(sweepMs, () => {
+      const isSlow = member.leader !== 0n && member.appliedIndex < loggedIndex;
+      loggedIndex = member.lastIndex;
+      for (const lanes of [this.#smallLanes, this.#largeLanes]) this.#sweep(lanes, isSlow);
+    });
   }
 
   submit(write: ScheduledWrite): void {
@@ -84,9 +87,10 @@ export class WriteScheduler {
     this.#proposeWaiting(window.lane);
   }
 
-  #sweep(lanes: Map<unknown, Lane>): void {
+  #sweep(lanes: Map<unknown, Lane>, isSlow: boolean): void {
     for (const [connection, lane] of lanes)
       if (lane.hasProgressed) lane.hasProgressed = false;
+      else if (isSlow && lane.window.bytes > 0) continue;
       else if (lane.waiting.size === 0) lanes.delete(connection);
       else {
         lane.window = { lane, bytes: 0 };

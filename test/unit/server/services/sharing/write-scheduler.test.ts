@@ -3,6 +3,7 @@ import { type ScheduledWrite, WriteScheduler } from '../../../../../src/server/s
 import { FakeClock } from '../../../../support/fake-clock.ts';
 
 const large = { requestBytes: new Uint8Array(1 << 20) };
+const member = { lastIndex: 0, appliedIndex: 0, leader: 1n };
 let clock: FakeClock;
 let writes: WriteScheduler;
 let proposed: ScheduledWrite[];
@@ -10,7 +11,8 @@ let refused: string[];
 beforeEach(() => {
   clock = new FakeClock();
   [writes, proposed, refused] = [new WriteScheduler(clock, 64 << 20), [], []];
-  writes.start();
+  member.lastIndex = 0;
+  writes.start(member);
 });
 
 function submit(address: string, count: number, call = {}): ScheduledWrite[] {
@@ -91,4 +93,11 @@ it('WriteScheduler keeps the limit of a connection whose writes are slow but com
     writes.finish(proposed.shift()!);
   }
   expect({ inFlight: proposed.length, refused }).toEqual({ inFlight: 4, refused: [] });
+});
+
+it('WriteScheduler does not take writes for lost while the log has unapplied entries', () => {
+  submit('a', 50, large);
+  member.lastIndex = 4;
+  clock.advance(5000);
+  expect(proposed).toHaveLength(4);
 });
