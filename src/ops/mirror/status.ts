@@ -7,6 +7,8 @@ const lagSecondsMax = 15;
 /** Maximum number of source revisions whose time is kept; there is one per second. */
 const samplesMax = 3600;
 
+export const waitingForOtherMirror = 'waiting while another mirror writes to the destination';
+
 export class MirrorStatus {
   readonly metrics = new MetricsRegistry();
   readonly #clock: Pick<Clock, 'mono'>;
@@ -25,6 +27,9 @@ export class MirrorStatus {
     const gauge = (name: string, help: string, value: () => number): void =>
       this.metrics.read(`tsetcd_mirror_${name}`, 'gauge', help, value);
     gauge('ready', 'Whether the destination follows the source.', () => (this.problem === undefined ? 1 : 0));
+    gauge('waiting', 'Whether this mirror is a spare for another one that is running.', () =>
+      Number(this.interruption === waitingForOtherMirror),
+    );
     gauge('lag_seconds', 'Time since the destination was last known to be current.', () => this.#lagSeconds);
     gauge('lag_revisions', 'Source revisions that are not mirrored yet.', () =>
       Math.max(0, this.#sourceRevision - this.#copiedRevision),

@@ -17,7 +17,7 @@ import { ContinuityLost, type KeyPair, type MirrorSide, pairKeys, rangeOfPrefix,
 import { batchBytesMax, type Change, changeBytes, DestinationWriter } from './destination-writer.ts';
 import { mirrorKeysPrefix, parseRecord, promotedKey, recordKey } from './record.ts';
 import { decideByClusters, decideByKeys, type KeyCounts, refusalError } from './refusal.ts';
-import type { MirrorStatus } from './status.ts';
+import { type MirrorStatus, waitingForOtherMirror } from './status.ts';
 
 /** Interval at which both clusters are checked, ms. */
 const pollMs = 1000;
@@ -186,7 +186,7 @@ export class SyncMirror {
   async #yieldToMirror(lease: bigint, call: CallOptions): Promise<void> {
     if (this.#lease === undefined || this.#lease === lease) return;
     const { TTL } = await this.#options.destination.client.call(Lease.leaseTimeToLive, { ID: lease }, call);
-    if (TTL >= 0) throw new ContinuityLost('waiting while another mirror writes to the destination');
+    if (TTL >= 0) throw new ContinuityLost(waitingForOtherMirror);
   }
 
   async #holdLease(call: RoundCall): Promise<string> {

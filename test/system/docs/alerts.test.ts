@@ -5,7 +5,7 @@ import { expect, it } from 'vitest';
 import { parse } from 'yaml';
 import type { Manifest } from '../../../src/backup/catalog.ts';
 import { BackupJobStatus } from '../../../src/backup/job-status.ts';
-import { MirrorStatus } from '../../../src/ops/mirror/status.ts';
+import { MirrorStatus, waitingForOtherMirror } from '../../../src/ops/mirror/status.ts';
 import { parseScrape } from '../../conformance/surface/scrape.ts';
 import { repoRoot } from '../../support/member.ts';
 import { evaluate, SeriesTable } from '../../support/promql.ts';
@@ -61,6 +61,23 @@ it.each(rules)('the alert $alert fires on its failure condition, but not for a h
     return Number.isNaN(value) ? was + (Number(labels['le'] === '+Inf' ? 2 : labels['le']) > 1 ? 1000 : 0) : value;
   });
   expect(evaluate(expr, inTrouble, last)).toHaveLength(1);
+});
+
+it.each([
+  { state: 'is down', interruption: undefined, up: 0, alerts: 1 },
+  { state: 'fails', interruption: 'no space', up: 1, alerts: 1 },
+  { state: 'is a spare', interruption: waitingForOtherMirror, up: 1, alerts: 0 },
+])('MirrorNotReady has $alerts alerts if one of two mirrors $state', ({ interruption, up, alerts }) => {
+  const mirrors = new SeriesTable();
+  for (const instance of ['healthy', 'other']) {
+    const status = new MirrorStatus({ mono: () => 0 });
+    status.interruption = instance === 'other' ? interruption : undefined;
+    mirrors.scrape(0, { job: 'etcd-mirror', instance }, parseScrape(status.metrics.text()).samples);
+  }
+  const scraped = mirrors.changed((labels, { value }) =>
+    labels['__name__'] === 'up' && labels['instance'] === 'other' ? up : value,
+  );
+  expect(evaluate(rules.find(({ alert }) => alert === 'MirrorNotReady')!.expr, scraped, 0)).toHaveLength(alerts);
 });
 
 it('the alerts guide documents every alert rule', () => {
