@@ -7,6 +7,7 @@ const { Script } = require('node:vm');
 
 /** The bundle's first line, which the cache begins with as well: `//` and 32 hexadecimal digits. */
 const nameBytes = 34;
+const shortCommandMsMax = 1000;
 
 /** Beside the bundle, by what the code depends on. */
 function cacheFile(file) {
@@ -55,13 +56,39 @@ function fail(error) {
   process.exit(1);
 }
 
-/** Commands that have a smaller bundle: `frequentRoot` in src/commands/frequent-commands.ts. */
-const frequent = ['del', 'get', 'lease', 'put', 'txn', 'watch'];
+/**
+ * Loads the command line's entry point, and its other chunks on first use. Returns the entry point's exports.
+ * `bundle` gives the exports of a file of dist/.
+ */
+function linkChunks(bundle) {
+  const loaded = new Map();
+  const requireChunk = (path) => {
+    if (!path.startsWith('.')) return require(path);
+    if (!loaded.has(path))
+      loaded.set(path, path.startsWith('../') ? bundle(path.slice(3)) : bundle(`cli/${path.slice(2)}`)(requireChunk));
+    return loaded.get(path);
+  };
+  return requireChunk('./main.cjs');
+}
 
-/** The control tool's bundle for a command line. The whole one takes all; no flag before a frequent command may have its value in the next word. */
-function toolFor(program, args) {
-  const first = args.find((word) => !/^--[^=]+=/.test(word));
-  return program !== 'etcdutl' && frequent.includes(first) ? 'frequent.cjs' : 'cli.cjs';
+/**
+ * Returns the `bundle` function for a directory. An upgrade removes the chunks that a running `shell` or backup job
+ * may still need, so a command that lasts reads them into memory.
+ */
+function openDist(dist) {
+  const sources = new Map();
+  const readChunks = async () => {
+    const { readdir, readFile } = require('node:fs/promises');
+    for (const name of await readdir(join(dist, 'cli')))
+      if (name.endsWith('.cjs')) sources.set(`cli/${name}`, await readFile(join(dist, 'cli', name), 'latin1'));
+  };
+  return (name) => {
+    const file = `${dist}/${name}`;
+    // A chunk that cannot be read is reported when it is needed.
+    if (name === 'cli/main.cjs') setTimeout(() => readChunks().catch(() => {}), shortCommandMsMax).unref();
+    if (name.startsWith('lib/')) return require(file);
+    return sources.has(name) ? run(compileText(sources.get(name), file), file) : load(file);
+  };
 }
 
 /**
@@ -116,7 +143,7 @@ function start(bundle) {
   if (program === 'etcd' || (program !== 'etcdctl' && program !== 'etcdutl' && serves)) {
     showName(program, args);
     bundle('member.cjs').serve(program, args).catch(fail);
-  } else bundle(toolFor(program, args)).runControl(program, args).catch(fail);
+  } else linkChunks(bundle).runControl(program, args).catch(fail);
 }
 
-module.exports = { cacheFile, cacheOf, compile, compileText, frequent, load, run, start, toolFor };
+module.exports = { cacheFile, cacheOf, compile, compileText, linkChunks, openDist, run, start };

@@ -1,13 +1,13 @@
 'use strict';
-// `node code-cache.cjs dist/cli.cjs`: runs a bundle through typical commands, then saves the code that V8 compiled as
+// `node code-cache.cjs DIST cli/main.cjs`: runs a program through typical commands, then saves the code that V8 compiled as
 // its code cache. member.cjs is compiled completely instead. A member that rejoins its cluster or lags far behind runs
 // much code that a first start does not, and compiling it would take a sixth of the CPU time until it has caught up.
 // With `node --hash-seed=1`, the cache is reproducible.
 const fs = require('node:fs');
 const http2 = require('node:http2');
-const { basename, join, resolve } = require('node:path');
+const { join, resolve } = require('node:path');
 const { cachedDataVersionTag, setFlagsFromString } = require('node:v8');
-const { cacheFile, cacheOf, compileText, frequent, run } = require(join(__dirname, '..', 'bin', 'load.cjs'));
+const { cacheFile, cacheOf, compileText, linkChunks, run } = require(join(__dirname, '..', 'bin', 'load.cjs'));
 
 /** True for the single executable, whose Node is pinned. */
 const isReproducible = process.execArgv.includes('--hash-seed=1');
@@ -35,15 +35,31 @@ disableFeature('flush-bytecode');
 // The higher compiler tiers depend on timing. They stay on in other builds, since Node 22 cannot restore their flags.
 if (isReproducible) for (const name of ['sparkplug', 'maglev', 'turbofan']) disableFeature(name);
 
-const file = resolve(process.argv[2]);
-const isWhole = basename(file) === 'member.cjs';
-if (isWhole) disableFeature('lazy');
-// Use only the base name, since the path would be embedded in the cache.
-const script = compileText(fs.readFileSync(file, 'latin1'), basename(file));
-const bundle = isWhole ? undefined : run(script, file);
+const [dist, program] = [resolve(process.argv[2]), process.argv[3]];
+const scripts = new Map();
+
+function compileOnce(name) {
+  // Use the relative name, since the path would be embedded in the cache.
+  if (!scripts.has(name)) scripts.set(name, compileText(fs.readFileSync(join(dist, name), 'latin1'), name));
+  return scripts.get(name);
+}
+
+async function compileProgram() {
+  if (program === 'member.cjs') {
+    disableFeature('lazy');
+    compileOnce(program);
+    return;
+  }
+  for (const name of fs.readdirSync(join(dist, 'cli'))) if (name.endsWith('.cjs')) compileOnce(`cli/${name}`);
+  await useCli(
+    linkChunks((name) =>
+      name.startsWith('lib/') ? require(join(dist, name)) : run(compileOnce(name), join(dist, name)),
+    ),
+  );
+}
 
 /** Runs typical commands against a stub server that answers every call with an empty message. */
-async function useCli() {
+async function useCli(bundle) {
   const server = http2.createServer();
   server.on('stream', (stream) => {
     stream.on('error', () => {});
@@ -63,6 +79,7 @@ async function useCli() {
     ['lease', 'grant', '5', at],
     ['member', 'list', at],
     ['endpoint', 'health', at],
+    ['alarm', 'list', at],
     ['version'],
     ['--help'],
     ['put', '--help'],
@@ -75,16 +92,15 @@ async function useCli() {
   for (const timer of ['setTimeout', 'setInterval'])
     global[timer] = () => ({ ref() {}, unref() {}, refresh() {}, hasRef: () => false });
   fs.writeSync = (_fd, bytes, at = 0) => bytes.length - at;
-  const known = basename(file).startsWith('frequent') ? lines.filter(([word]) => frequent.includes(word)) : lines;
-  for (const line of known) await bundle.runProgram('tsetcd', line, {});
+  for (const line of lines) await bundle.runProgram('tsetcd', line, {});
   fs.writeSync = writeSync;
 }
 
-Promise.resolve(bundle && useCli()).then(
+compileProgram().then(
   () => {
     restoreFeatures();
-    fs.writeFileSync(`${cacheFile(file)}.new`, cacheOf(file, script));
-    fs.renameSync(`${cacheFile(file)}.new`, cacheFile(file));
+    for (const [name, script] of scripts)
+      fs.writeFileSync(cacheFile(join(dist, name)), cacheOf(join(dist, name), script));
     process.exit(0);
   },
   (error) => {

@@ -357,7 +357,7 @@ describe('tidy', () => {
     const entries = new Set([
       'main.ts',
       'commands/control.ts',
-      'commands/frequent.ts',
+      'commands/client-commands.ts',
       'client/index.ts',
       'server/embed.ts',
       'testing/index.ts',
@@ -378,6 +378,10 @@ describe('tidy', () => {
   it('the source has no to-do markers or debugging statements', () => {
     const marks = new RegExp(['TO' + 'DO', 'FIX' + 'ME', 'X' + 'XX', 'debugger;', 'console\\.log\\('].join('|'));
     expect(files.filter((f) => !f.startsWith('commands/') && marks.test(text.get(f)!))).toEqual([]);
+  });
+
+  it('no module exports a variable, since the chunks of the command line copy their imports', () => {
+    expect(files.filter((f) => /^export (let|var) /m.test(text.get(f)!))).toEqual([]);
   });
 
   it('a comment begins with its subject', () => {

@@ -1,11 +1,12 @@
-// Builds the programs that bin/tsetcd starts. Start-up dominates the running time of a command, so each program is one
-// CommonJS file with a V8 code cache. It holds all the source that the program uses, and so one copy of each class.
+// Builds the programs that bin/tsetcd starts, as CommonJS with V8 code caches. A server is one file. The command line
+// is split into chunks, since start-up dominates its running time. Each program has one copy of each class.
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { top } from '../lib/project.mjs';
 import { withPlainMembers } from '../plain-members.mjs';
+import { buildCliChunks } from './cli-chunks.mjs';
 import { build, bundleUrl, commonJs, src } from './esbuild.mjs';
 import { pageText } from './page.mjs';
 
@@ -33,10 +34,10 @@ const lazyPackagesIn = (dir) => ({
   },
 });
 
-const fasterStart = {
+const fasterStart = (libDir) => ({
   name: 'faster-start',
   setup(b) {
-    const inLib = (name) => ({ path: `./lib/${name}.cjs`, external: true });
+    const inLib = (name) => ({ path: `${libDir}/${name}.cjs`, external: true });
     b.onResolve({ filter: /\/page\.html$/ }, () => inLib('page'));
     b.onResolve({ filter: /\/kubernetes-schema\.json$/ }, () => inLib('kubernetes-schema'));
     // Commander loads this module only to run subcommands as separate programs, which tsetcd never does. Loading it
@@ -45,27 +46,26 @@ const fasterStart = {
       contents: readFileSync(path, 'utf8').replace("require('node:child_process')", 'undefined'),
     }));
   },
-};
+});
 
 export async function buildPrograms(out) {
   await buildLazyFiles(join(out, 'lib'));
-  const firstLine = `'use strict';${bundleUrl}`;
-  const command = {
-    // Avoid `performance`: Node loads it on first use, which takes longer than a command's whole RPC.
-    define: { ...commonJs.define, 'performance.now': '__now' },
-    banner: { js: `${firstLine}const __now=()=>{const [s,ns]=process.hrtime();return s*1e3+ns/1e6};` },
-  };
-  writeProgram(join(out, 'cli.cjs'), await bundle('commands/control.ts', command));
-  writeProgram(join(out, 'frequent.cjs'), await bundle('commands/frequent.ts', command));
+  mkdirSync(join(out, 'cli'));
+  for (const { name, code } of await buildCliChunks([lazyPackagesIn('../lib'), fasterStart('../lib')]))
+    writeProgram(join(out, 'cli', name), code);
   const member = await bundle('main.ts', {
     // Cache the `performance` global: it is a getter, and each put reads the clock ten times.
     define: { ...commonJs.define, 'performance.now': '__performance.now' },
-    banner: { js: `${firstLine}const __performance=performance;` },
+    banner: { js: `'use strict';${bundleUrl}const __performance=performance;` },
     // Keep the lines intact, since a member's log refers to them.
     minifyWhitespace: false,
     minifySyntax: false,
   });
   writeProgram(join(out, 'member.cjs'), withPlainMembers(member));
+  for (const program of ['cli/main.cjs', 'member.cjs'])
+    execFileSync(process.execPath, [join(top, 'scripts/code-cache.cjs'), out, program], {
+      stdio: ['ignore', 'ignore', 'inherit'],
+    });
 }
 
 /** Writes packages and data only: source code in these files would be a second copy. */
@@ -91,13 +91,12 @@ async function bundle(entry, options) {
     ...commonJs,
     ...options,
     entryPoints,
-    plugins: [lazyPackagesIn('./lib'), fasterStart],
+    plugins: [lazyPackagesIn('./lib'), fasterStart('./lib')],
     write: false,
   });
   return outputFiles[0].text;
 }
 
-/** Writes a program and its V8 code cache. */
 function writeProgram(file, code) {
   // Programs are read as Latin-1, which is faster. esbuild escapes non-ASCII characters in strings, but not in regular
   // expressions or comments, so escape the rest here.
@@ -105,7 +104,4 @@ function writeProgram(file, code) {
   // The first line is a hash of the content, since V8 alone would accept the code cache of any bundle of the same
   // length.
   writeFileSync(file, `//${createHash('sha256').update(text).digest('hex').slice(0, 32)}\n${text}`);
-  execFileSync(process.execPath, [join(top, 'scripts/code-cache.cjs'), file], {
-    stdio: ['ignore', 'ignore', 'inherit'],
-  });
 }

@@ -4,11 +4,13 @@ const { basename } = require('node:path');
 const { getAssetKeys, getRawAsset } = require('node:sea');
 const { compileText, run, start } = require('../../bin/load.cjs');
 
+const assetNames = new Set(getAssetKeys());
 const bytes = (name) => Buffer.from(getRawAsset(name));
 
 /** Loads an embedded bundle and returns its exports. */
 function bundle(name) {
-  const cached = getAssetKeys().includes(`${name}.cache`) ? bytes(`${name}.cache`) : undefined;
+  if (name.startsWith('lib/')) return requireEmbedded(`./${name}`);
+  const cached = assetNames.has(`${name}.cache`) ? bytes(`${name}.cache`) : undefined;
   const script = compileText(bytes(name).latin1Slice(), `tsetcd/${name}`, cached);
   return run(script, process.execPath, requireEmbedded);
 }

@@ -119,9 +119,9 @@ function prepared(arch) {
 /** The assets embedded in the executable, by path: the bundles in `dist/`. */
 async function bundles() {
   const assets = {};
-  for (const folder of ['.', 'lib', 'workers'])
+  for (const folder of ['.', 'cli', 'lib', 'workers'])
     for (const name of readdirSync(join(top, 'dist', folder)))
-      if (folder !== '.' ? name.endsWith('.cjs') : /^(cli|frequent|member)\.cjs$/.test(name))
+      if (folder !== '.' ? name.endsWith('.cjs') : name === 'member.cjs')
         assets[join(folder, name)] = join(top, 'dist', folder, name);
   await build({
     entryPoints: [join(top, 'scripts/package/entry.cjs')],
@@ -144,18 +144,18 @@ function compiled(arch, node) {
     return {};
   }
   const folder = join(place, arch);
-  cpSync(join(top, 'dist/lib'), join(folder, 'lib'), { recursive: true });
-  const assets = {};
-  for (const name of ['cli', 'frequent', 'member']) {
-    const file = join(folder, `${name}.cjs`);
-    cpSync(join(top, 'dist', `${name}.cjs`), file);
-    const words = [...run, node, '--hash-seed=1', join(top, 'scripts/code-cache.cjs'), file];
+  for (const name of ['lib', 'cli', 'member.cjs'])
+    cpSync(join(top, 'dist', name), join(folder, name), {
+      recursive: true,
+      filter: (file) => !file.endsWith('.cache'),
+    });
+  for (const program of ['cli/main.cjs', 'member.cjs']) {
+    const words = [...run, node, '--hash-seed=1', join(top, 'scripts/code-cache.cjs'), folder, program];
     execFileSync(words[0], words.slice(1), { env: { PATH: process.env.PATH }, stdio: ['ignore', 'ignore', 'inherit'] });
-    assets[`${name}.cjs.cache`] = join(
-      folder,
-      readdirSync(folder).find((n) => n.startsWith(`${name}-`)),
-    );
   }
+  const assets = {};
+  for (const name of readdirSync(folder, { recursive: true }).sort())
+    if (name.endsWith('.cache')) assets[name.replace(/-v[\d.]+-\w+\.cache$/, '.cjs.cache')] = join(folder, name);
   return assets;
 }
 

@@ -2,9 +2,11 @@
  * The entry point of the control and offline tools: selects the commands by the program's name, and
  * runs one command line.
  */
-import { runClientCommandLine } from './cli/client.ts';
+import { flagsForCommand, positionalWords } from './cli/find-command.ts';
+import { allGlobalFlags, globalFlags } from './cli/globals.ts';
 import { runCommandTree } from './cli/run.ts';
-import { withoutTsetcdOnly } from './cli/spec.ts';
+import { type CommandSpec, withoutTsetcdOnly } from './cli/spec.ts';
+import { bareRootCommand, loadRootCommand } from './command-table.ts';
 import { versionBanner } from '../base/version.ts';
 import { stdin, writeStdout } from './process/output.ts';
 import { readRawArguments, readRawEnv } from '../host/platform/raw-arguments.ts';
@@ -44,10 +46,21 @@ export async function runProgram(
     writeStdout(`${formatVersionOutput(program)}Release: ${versionBanner}\n`);
     return 0;
   }
-  const { clientRootCommand } = await import('./client-commands.ts');
-  return runClientCommandLine(program, clientRootCommand, readRawArguments(argv), env, (args) =>
-    runUtil(`${program} util`, args, env),
+  return runClient(program, readRawArguments(argv), env);
+}
+
+/** Under the name etcdctl, only etcdctl's commands and flags exist. */
+async function runClient(name: string, argv: readonly string[], env: NodeJS.ProcessEnv): Promise<number> {
+  const globals = name === 'etcdctl' ? globalFlags : allGlobalFlags;
+  const restrict = (spec: CommandSpec): CommandSpec => (name === 'etcdctl' ? withoutTsetcdOnly(spec) : spec);
+  const [word] = positionalWords(
+    argv,
+    flagsForCommand({ spec: restrict(bareRootCommand), parents: [] }, globals, name),
   );
+  let root = restrict(await loadRootCommand(word));
+  // To etcdctl, the name of a tsetcd command is an unknown word, for which it suggests others.
+  if (root.commands?.length === 0) root = restrict(await loadRootCommand());
+  return runCommandTree({ name, root, globals, env, runUtil: (args) => runUtil(`${name} util`, args, env) }, argv);
 }
 
 async function runUtil(program: string, argv: readonly string[], env: NodeJS.ProcessEnv): Promise<number> {

@@ -5,7 +5,7 @@
 import type { Member } from '../api/gen/etcdserverpb.ts';
 import { faultTolerance, type QuorumParticipant } from '../client/health/fault-tolerance.ts';
 import type { MemberHealth } from '../client/health/presence.ts';
-import { type ClusterHealth, checkCluster } from '../client/health/cluster-check.ts';
+import type { ClusterHealth } from '../client/health/cluster-check.ts';
 import type { ClusterAccess } from './cluster-access.ts';
 import { hasMajority } from '../base/majority.ts';
 
@@ -37,6 +37,8 @@ export async function probeClusterHealth(
 ): Promise<ClusterHealth> {
   const options = await cluster.clientOptions();
   const { endpoints } = await cluster.client();
+  // Loading HTTP and TLS would slow down the start of `member list`.
+  const { checkCluster } = await import('../client/health/cluster-check.ts');
   return checkCluster({ ...options, endpoints }, { members, clusterId, timeoutMs: probeMs, includeJustStarted });
 }
 

@@ -153,3 +153,8 @@ export function dialErrorStatus(reason: string): Status {
 export function decodeErrorStatus(reason: string): Status {
   return { code: Code.Internal, message: `grpc: failed to unmarshal the received message: ${reason}` };
 }
+
+/** The normal form of an endpoint's address. */
+export function canonicalEndpointAddress({ secure, address }: ChannelTarget): string {
+  return `${secure ? 'https' : 'http'}://${address}`;
+}

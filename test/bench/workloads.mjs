@@ -210,8 +210,8 @@ export function workloadsFor(count) {
         const ctl =
           m.kind === 'etcd'
             ? [join(bin, 'etcdctl')]
-            : single === undefined
-              ? [node, join(top, 'bin/tsetcd')]
+            : single === undefined || m.members[0].program !== undefined
+              ? [node, m.members[0].program ?? join(top, 'bin/tsetcd')]
               : [resolve(single)];
         const socketOnly = join(top, 'test/bench/socket-only.cjs');
         const times = startTimes(
@@ -220,6 +220,10 @@ export function workloadsFor(count) {
             socket: [node, socketOnly, m.members[0].endpoint],
             put: [...ctl, 'put', 'a', 'b', ...m.toolFlags],
             get: [...ctl, 'get', 'a', ...m.toolFlags],
+            putAfterFlag: [...ctl, '--endpoints', m.endpoints, 'put', 'a', 'b'],
+            memberList: [...ctl, 'member', 'list', ...m.toolFlags],
+            endpointHealth: [...ctl, 'endpoint', 'health', ...m.toolFlags],
+            alarmList: [...ctl, 'alarm', 'list', ...m.toolFlags],
             help: [...ctl, '--help'],
             version: [...ctl, 'version'],
             completion: [...ctl, 'completion', 'bash'],
@@ -236,7 +240,9 @@ export function workloadsFor(count) {
         out.putsByXargsMs = performance.now() - began;
         for (const [name, ms] of Object.entries(times)) out[`${name}Ms`] = ms;
         for (const [name, ms] of Object.entries(times)) if (name !== 'node') out[`${name}PerNode`] = ms / times.node;
-        return { ...out, putPerSocket: times.put / times.socket };
+        for (const name of ['put', 'putAfterFlag', 'memberList', 'endpointHealth', 'alarmList'])
+          out[`${name}PerSocket`] = times[name] / times.socket;
+        return out;
       },
     },
     'cold-start': {

@@ -1,54 +1,59 @@
 // What the build makes of the sources: bundles that are read as Latin-1.
-import { execFileSync } from 'node:child_process';
-import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { execFileSync, spawnSync } from 'node:child_process';
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { build } from 'esbuild';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { clientRootCommand } from '../../src/commands/client-commands.ts';
-import { frequentRootCommand } from '../../src/commands/frequent-commands.ts';
 import { run as runProcess, scratch, repoRoot } from '../support/member.ts';
 import { startMember } from '../../src/server/embed.ts';
 
 describe('the bundles', () => {
-  it.each(['cli.cjs', 'frequent.cjs', 'member.cjs'])('are ASCII: %s', (name) => {
-    expect(/[^\0-\x7f].{0,40}/.exec(readFileSync(join(repoRoot, 'dist', name), 'latin1'))?.[0]).toBeUndefined();
+  const programs = ['member.cjs', ...readdirSync(join(repoRoot, 'dist/cli')).map((name) => `cli/${name}`)]
+    .filter((name) => name.endsWith('.cjs'))
+    .map((name) => join(repoRoot, 'dist', name));
+
+  it('are ASCII', () => {
+    expect(programs.filter((file) => /[^\0-\x7f]/.test(readFileSync(file, 'latin1')))).toEqual([]);
   });
 
-  // Another Node than the one that built keeps what it compiles by itself.
-  const built = existsSync(join(repoRoot, 'dist', `cli-${process.version}-${process.arch}.cache`));
-  it.runIf(built).each(['cli.cjs', 'frequent.cjs', 'member.cjs'])(
-    'ship with a code cache that V8 accepts: %s',
-    (name) => {
-      const file = JSON.stringify(join(repoRoot, 'dist', name));
-      const check = `const { cacheFile, compile } = require('./bin/load.cjs');
-process.stdout.write(String(compile(${file}, require('node:fs').readFileSync(cacheFile(${file}))).cachedDataRejected))`;
-      expect(execFileSync(process.execPath, ['-e', check], { cwd: repoRoot, encoding: 'utf8' })).toBe('false');
+  // The caches fit only the Node that built them.
+  const built = existsSync(join(repoRoot, 'dist', `member-${process.version}-${process.arch}.cache`));
+  it.runIf(built)('ship with code caches that V8 accepts', () => {
+    const check = `const { cacheFile, compile } = require('./bin/load.cjs');
+process.argv.slice(1).filter((file) => compile(file, fs.readFileSync(cacheFile(file))).cachedDataRejected !== false)`;
+    expect(execFileSync(process.execPath, ['-p', check, ...programs], { cwd: repoRoot, encoding: 'utf8' })).toBe(
+      '[]\n',
+    );
+  });
+
+  it.each(['put a b', '--user put member list', 'endpoint health', 'alarm list'])(
+    'load neither other commands nor TLS for %s',
+    (line) => {
+      const script = `const { linkChunks, openDist } = require('./bin/load.cjs');
+const bundle = openDist(path.resolve('dist'));
+let text = '';
+linkChunks((name) => ((text += fs.readFileSync('dist/' + name)), bundle(name))).runProgram('tsetcd', process.argv.slice(1)).then(() =>
+  console.error(JSON.stringify({ backup: text.includes('backupCommand='), tls: process.moduleLoadList.includes('NativeModule tls') })));`;
+      const { stderr } = spawnSync(process.execPath, ['-e', script, '--', ...line.split(' '), '--help'], {
+        cwd: repoRoot,
+        encoding: 'utf8',
+      });
+      expect(JSON.parse(stderr)).toEqual({ backup: false, tls: false });
     },
   );
 
-  const { frequent, toolFor } = createRequire(import.meta.url)(join(repoRoot, 'bin/load.cjs')) as {
-    frequent: readonly string[];
-    toolFor: (program: string, args: readonly string[]) => string;
-  };
-
-  it('include a separate bundle with exactly the frequently used commands', () => {
-    expect(frequentRootCommand.commands?.map((c) => c.name)).toEqual(frequent);
-    expect(clientRootCommand.commands).toEqual(expect.arrayContaining([...(frequentRootCommand.commands ?? [])]));
-  });
-
-  it.each([
-    ['frequent.cjs', 'tsetcd', 'put a b'],
-    ['frequent.cjs', 'etcdctl', '--endpoints=x:1 --user=member get a'],
-    ['frequent.cjs', 'tsetcd', 'lease --help'],
-    ['cli.cjs', 'tsetcd', '--user put member list'],
-    ['cli.cjs', 'tsetcd', '--debug put a b'],
-    ['cli.cjs', 'tsetcd', '__complete put'],
-    ['cli.cjs', 'tsetcd', 'version'],
-    ['cli.cjs', 'tsetcd', ''],
-    ['cli.cjs', 'etcdutl', 'get'],
-  ])('are selected by the command name: %s for %s %s', (bundle, program, line) => {
-    expect(toolFor(program, line.split(' ').filter(Boolean))).toBe(bundle);
+  it('stay available to a running command after an upgrade has removed them', async () => {
+    const { dir } = scratch();
+    mkdirSync(join(dir, 'cli'));
+    for (const name of ['main', 'late']) writeFileSync(join(dir, `cli/${name}.cjs`), 'module.exports = __filename');
+    const bundle = createRequire(import.meta.url)(join(repoRoot, 'bin/load.cjs')).openDist(dir);
+    const first = bundle('cli/main.cjs');
+    // Node's module cache keeps returning the first contents until the chunks have been read, in alphabetical order.
+    writeFileSync(join(dir, 'cli/main.cjs'), 'module.exports = 2');
+    await expect.poll(() => bundle('cli/main.cjs')).not.toBe(first);
+    rmSync(join(dir, 'cli'), { recursive: true });
+    expect(bundle('cli/late.cjs')).toContain('late.cjs');
   });
 
   it('accept non-ASCII arguments such as 1µs', () => {
@@ -136,7 +141,8 @@ describe('the files of one program', () => {
     .flatMap((file) => read('src', file).match(/(?<=^export class )\w*Error\w*/gm) ?? []);
 
   it.each([
-    ...['cli.cjs', 'frequent.cjs', 'member.cjs'].map((name) => ({ name, files: [name, ...list('lib', '.cjs')] })),
+    { name: 'the server', files: ['member.cjs', ...list('lib', '.cjs')] },
+    { name: 'the command line', files: [...list('cli', '.cjs'), ...list('lib', '.cjs')] },
     { name: 'the imported library', files: library('.js') },
     { name: 'the required library', files: library('.cjs') },
   ])('define each error class once: $name', ({ files }) => {

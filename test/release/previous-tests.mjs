@@ -22,7 +22,7 @@ const clientTests =
   /^test\/system\/(cli\/(key-commands|extensions|import|output)|etcd\/client\/(view|history)|robustness\/(failover|recipes|stalled-disk))\.test/;
 const setupTests = /^test\/system\/package\/setups\.test/;
 /** What the candidate contributes. Tests that run commands or the library in their own process load `src`. */
-const product = ['src', 'bin', 'dist', 'proto', 'man', 'deploy', 'package.json'];
+const product = ['src', 'bin', 'dist', 'proto', 'man', 'deploy', 'scripts', 'package.json'];
 
 export function runPreviousTests({ previous, candidate, only }) {
   return compareRuns('tests', findTests(previous, publicTests, only), {

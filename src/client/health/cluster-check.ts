@@ -18,7 +18,8 @@ import { type MemberHealth, classifyMembers } from './presence.ts';
 import { observedMemberId, didEndpointRespond, type Observation } from './observation.ts';
 import { loginToAnyMember } from '../shared-login.ts';
 import { findSuspectedSilentMembers, memberSilenceMsMax } from './silent-members.ts';
-import { canonicalEndpointAddress, type ProbeOptions, type EndpointProbe, probeEndpoint } from './endpoint-probe.ts';
+import { type ProbeOptions, type EndpointProbe, probeEndpoint } from './endpoint-probe.ts';
+import { canonicalEndpointAddress } from '../../wire/channel-options.ts';
 import { clientClock, waitAtMost } from '../timers.ts';
 import { sleep } from '../../base/sleep.ts';
 

@@ -7,7 +7,12 @@ import type { TLSSocket } from 'node:tls';
 import type { StatusResponse } from '../../api/gen/etcdserverpb.ts';
 import { Maintenance } from '../../api/gen/methods.ts';
 import { Code, RpcError, formatGrpcStatus } from '../../api/status.ts';
-import { splitTcpAddress, expectedServerName, type ChannelTarget } from '../../wire/channel-options.ts';
+import {
+  canonicalEndpointAddress,
+  splitTcpAddress,
+  expectedServerName,
+  type ChannelTarget,
+} from '../../wire/channel-options.ts';
 import { ClientTlsContext } from '../../wire/client-tls.ts';
 import { Client } from '../client.ts';
 import { etcdErrorName } from '../errors.ts';
@@ -129,11 +134,6 @@ export async function probeEndpoint(
   if (answer instanceof Error)
     return { ...seen, failure: await diagnoseProbeFailure(target, http, answer, probeOptions) };
   return { ...seen, status: answer };
-}
-
-/** The normal form of an endpoint's address. */
-export function canonicalEndpointAddress({ secure, address }: ChannelTarget): string {
-  return `${secure ? 'https' : 'http'}://${address}`;
 }
 
 /** Whether a host name resolves. A lookup that times out counts as true, since the name may still have an address. */

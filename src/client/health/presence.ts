@@ -24,7 +24,7 @@ import {
   memberIdFromMetrics,
 } from './observation.ts';
 import { findSilentMembers } from './silent-members.ts';
-import { canonicalEndpointAddress } from './endpoint-probe.ts';
+import { canonicalEndpointAddress } from '../../wire/channel-options.ts';
 
 /** The health of one member. */
 export interface MemberHealth {

@@ -41,7 +41,7 @@ interface Lookup {
 }
 
 /** The words that are not flags, in order. */
-function positionalWords(argv: readonly string[], flags: readonly FlagSpec[]): string[] {
+export function positionalWords(argv: readonly string[], flags: readonly FlagSpec[]): string[] {
   const out: string[] = [];
   walk(argv, flags, (word) => {
     out.push(word);

@@ -18,7 +18,6 @@ import { mapNumberParseError, parseUint64 } from '../../base/text/go-numbers.ts'
 import { quote } from '../../base/text/quote.ts';
 import { createEndpointClient } from './each-endpoint.ts';
 import { isMemberUnreachableError, listMembers, listMembersRejectingProxy } from '../../ops/list-members.ts';
-import { promoteLearner } from '../../ops/promote.ts';
 import {
   electionGraceMs,
   probeMemberPresence,
@@ -358,6 +357,7 @@ const promote = defineCommand({
     if (inv.flags.bool('dry-run')) await checkLearnerRunning(inv, id);
     if (!(await confirmMembershipChange(inv, change))) return;
     if (inv.isTsetcd) await checkLearnerRunning(inv, id);
+    const { promoteLearner } = await import('../../ops/promote.ts');
     const response = await promoteLearner(clusterAccess(inv), id).catch(async (error: unknown) => {
       const cause = findRpcErrorCause(error);
       if (inv.isTsetcd && cause !== undefined && etcdErrorName(cause.status) === 'learnerNotReady')

@@ -34,7 +34,7 @@ export class DevProcessGroup {
 
   /** Runs this program with the arguments. Its output goes to its log, unless `stdio` is given. */
   start(name: string, args: readonly string[], stdio?: (log: number) => StdioOptions): DevProcess {
-    const script = readEmbeddedAsset('cli.cjs') === undefined ? [process.argv[1] ?? ''] : [];
+    const script = readEmbeddedAsset('member.cjs') === undefined ? [process.argv[1] ?? ''] : [];
     const log = openSync(this.logFile(name), 'a');
     try {
       const started = spawn(process.execPath, [...script, ...args], {

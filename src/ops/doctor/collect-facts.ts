@@ -32,7 +32,6 @@ import { didEndpointRespond } from '../../client/health/observation.ts';
 import { loginToAnyMember } from '../../client/shared-login.ts';
 import { urlHostname } from '../../client/health/hosts.ts';
 import {
-  canonicalEndpointAddress,
   isHostResolvable,
   isProbeUnanswered as isHung,
   type ProbeOptions,
@@ -40,6 +39,7 @@ import {
   type EndpointProbe,
   probeEndpoint,
 } from '../../client/health/endpoint-probe.ts';
+import { canonicalEndpointAddress } from '../../wire/channel-options.ts';
 import type { MemberDataHash, DoctorFacts } from './facts.ts';
 import { diskLatencyThresholds } from './metric-rules.ts';
 import { measureMemberLatencies } from './latency.ts';

@@ -6,14 +6,12 @@ import { describe, expect, it } from 'vitest';
 import { type CommandSpec, type FlagSpec, withoutTsetcdOnly } from '../../../src/commands/cli/spec.ts';
 import { globalFlags } from '../../../src/commands/cli/globals.ts';
 import { clientRootCommand } from '../../../src/commands/client-commands.ts';
-import { runProgram } from '../../../src/commands/frequent.ts';
-import { frequentRootCommand } from '../../../src/commands/frequent-commands.ts';
+import { loadRootCommand } from '../../../src/commands/command-table.ts';
 import { renderManPages } from '../../../src/commands/man.ts';
 import { etcdutlGlobalFlags, etcdutlRootCommand } from '../../../src/commands/util-commands.ts';
 import { etcdServerVersion } from '../../../src/base/version.ts';
 import { runCli } from '../../support/command-line.ts';
 import { repoRoot } from '../../support/member.ts';
-import { captureOutput } from '../../unit/commands/capture-output.ts';
 import { exitsWith, parseFailure, jsonErrors } from '../../support/error-reason.ts';
 
 /** Each command that does something, with its flags; `-w` is short for one, and a star marks those that stand alone. */
@@ -302,21 +300,17 @@ describe('auxiliary commands', () => {
   });
 });
 
-describe('frequentRootCommand', () => {
-  it('shares del, get, lease, put, txn and watch with the full command tree', async () => {
-    expect(frequentRootCommand.commands?.map((c) => [c.name, clientRootCommand.commands?.includes(c)])).toEqual(
-      ['del', 'get', 'lease', 'put', 'txn', 'watch'].map((name) => [name, true]),
-    );
-    const said = captureOutput();
-    try {
-      // Without a key nobody is called.
-      expect(await runProgram('tsetcd', ['put', '--ttl=5'], {})).toBe(128);
-      expect(await runProgram('etcdctl', ['put', '--ttl=5'], {})).toBe(1);
-      expect(said.err).toMatch(
-        /^Error: put command needs 1 argument .*\nError: unknown flag: --ttl\nUsage: etcdctl put /,
-      );
-    } finally {
-      said.restore();
+describe('loadRootCommand', () => {
+  it('loads only the named command, unless it describes or runs the others', async () => {
+    const needAll = [];
+    for (const command of clientRootCommand.commands!) {
+      const names = (await loadRootCommand(command.name)).commands!.map(({ name }) => name);
+      if (names.join() !== command.name) needAll.push(command.name);
     }
+    expect(needAll).toEqual(['help', 'man', 'shell', '__complete']);
+  });
+
+  it.each(['mem', 'constructor', undefined])('loads all commands for %s, which names none', async (word) => {
+    expect((await loadRootCommand(word)).commands).toHaveLength(clientRootCommand.commands!.length);
   });
 });

@@ -79,6 +79,6 @@ it('every script that the manual names exists', () => {
 it('every test command in the manual selects a test file', () => {
   const tests = filesIn('test').filter((file) => file.endsWith('.test.ts'));
   const filters = findAll(pages, /(?:npm test|vitest run) ([a-z][\w./-]+)/g);
-  expect(filters.length).toBeGreaterThan(20);
+  expect(filters).toContain('floods');
   expect(filters.filter((part) => !tests.some((file) => file.includes(part)))).toEqual([]);
 });
