@@ -1,39 +1,83 @@
 /** Reads a large key range in pages, all at one revision. */
-import type { RangeRequest } from '../api/gen/etcdserverpb.ts';
+import type { RangeRequest, RangeResponse } from '../api/gen/etcdserverpb.ts';
 import { KV } from '../api/gen/methods.ts';
+import type { KeyValue } from '../api/gen/mvccpb.ts';
 import type { MessageInit } from '../api/proto-io.ts';
+import { Code, RpcError } from '../api/status.ts';
 import { keyAfter } from '../base/bytes.ts';
 import type { CallOptions } from '../wire/channel.ts';
-import type { CallLayer } from './layers/layer.ts';
+import { etcdErrorName } from './errors.ts';
 import type { ClientGetResponse } from './responses.ts';
 
 /** Keys per page, as in etcd's client. Parsing a page takes a few milliseconds. */
 export const pageKeys = 1000;
+
+/** Each failure halves the size up to which pages grow, within these bounds. */
+const reducedPageBytesMax = 1024 * 1024;
+const reducedPageBytesMin = 16 * 1024;
+/** The keys of a page that failed are read in at least this many pages. */
+const failedPageParts = 16;
 
 export interface KeyRange {
   readonly key: Uint8Array;
   readonly rangeEnd: Uint8Array;
 }
 
+export interface PageSource {
+  call(method: typeof KV.range, request: MessageInit<RangeRequest>, options?: CallOptions): Promise<RangeResponse>;
+}
+
+export interface PageLimits {
+  /** Pages grow while they are smaller than this, and shrink above four times this size. */
+  readonly pageBytes?: number;
+  /** Default: the request's `limit`, which is the length of the first page. */
+  readonly pageKeysMax?: number;
+  readonly totalKeysMax?: number;
+}
+
 /**
- * Yields at least one page. Each header has the revision at which the pages are read.
+ * Yields at least one page. Each header has the revision at which the pages are read. After a page that is too large or
+ * times out, it continues with a single key, so a member that hangs costs only one more timeout.
  * @throws EtcdError with the reason `compacted` if that revision is compacted meanwhile
  */
 export async function* readPages(
-  client: Pick<CallLayer, 'call'>,
-  request: KeyRange & MessageInit<RangeRequest>,
+  client: PageSource,
+  request: MessageInit<RangeRequest>,
   options?: CallOptions,
+  limits: PageLimits = {},
 ): AsyncGenerator<ClientGetResponse, void, void> {
-  for (let { key, revision = 0 } = request; ;) {
-    const page = (await client.call(
-      KV.range,
-      { limit: pageKeys, ...request, key, revision },
-      options,
-    )) as ClientGetResponse;
+  let { key, revision = 0, limit = pageKeys } = request;
+  let { pageBytes = Infinity, totalKeysMax: keysLeft = Infinity } = limits;
+  const { pageKeysMax = limit } = limits;
+  for (let failed = { keysLeft: 0, limit }; ;) {
+    limit = Math.min(limit, keysLeft, failed.keysLeft > 0 ? failed.limit : pageKeysMax);
+    let page: ClientGetResponse;
+    try {
+      page = (await client.call(KV.range, { ...request, key, revision, limit }, options)) as ClientGetResponse;
+    } catch (error) {
+      if (limit === 1 || options?.signal?.aborted === true || !mayBeTooLarge(error)) throw error;
+      failed = { keysLeft: limit, limit: Math.ceil(limit / failedPageParts) };
+      pageBytes = Math.max(reducedPageBytesMin, Math.min(reducedPageBytesMax, pageBytes / 2));
+      limit = 1;
+      continue;
+    }
     if (revision <= 0) revision = page.header.revision;
-    const last = page.kvs.at(-1);
+    const [last, bytes] = [page.kvs.at(-1), totalKeyValueBytes(page.kvs)];
+    keysLeft -= page.kvs.length;
+    failed.keysLeft -= page.kvs.length;
     yield { ...page, header: { ...page.header, revision } };
-    if (!page.more || last === undefined) return;
+    if (!page.more || last === undefined || keysLeft <= 0) return;
     key = keyAfter(last.key);
+    if (bytes < pageBytes) limit *= 2;
+    for (let next = bytes; next > 4 * pageBytes; next /= 2) limit = Math.ceil(limit / 2);
   }
 }
+
+function mayBeTooLarge(error: unknown): boolean {
+  if (!(error instanceof RpcError) || error.unsent) return false;
+  if (error.code === Code.ResourceExhausted) return etcdErrorName(error.status) === 'unknown';
+  return error.code === Code.DeadlineExceeded;
+}
+
+export const totalKeyValueBytes = (kvs: readonly KeyValue[]): number =>
+  kvs.reduce((sum, kv) => sum + kv.key.length + kv.value.length, 0);

@@ -1,12 +1,12 @@
 /** Range reads for the console: falls back to serializable reads without a quorum, and pages through long ranges. */
 import { KV } from '../api/gen/methods.ts';
-import { keyAfter } from '../base/bytes.ts';
 import type { RangeRequest, RangeResponse } from '../api/gen/etcdserverpb.ts';
 import type { KeyValue } from '../api/gen/mvccpb.ts';
 import type { MessageInit } from '../api/proto-io.ts';
 import { Code, errors, RpcError } from '../api/status.ts';
 import { findEtcdErrorName } from '../bulk/txn-splitter.ts';
 import { etcdErrorName } from '../client/errors.ts';
+import { type PageSource, readPages } from '../client/pages.ts';
 import { clusterCallTimeoutMs, type ClusterAccess } from './access.ts';
 import { type WireRange } from './bytes.ts';
 import { hasAlternativeEndpoints, isClusterLeaderless, useEndpointsWithLeader } from './methods/cluster-health.ts';
@@ -115,26 +115,20 @@ export async function* readRangePages(
   options: { readonly keysOnly: boolean; readonly signal: AbortSignal; readonly revision?: number },
 ): AsyncGenerator<KeyValuePage, void> {
   const { keysOnly, signal } = options;
-  let { key } = range;
   let revision = options.revision ?? 0;
-  let total = -1;
-  for (let limit = pageKeysMin; ;) {
-    let page: RangeResponse;
+  const call: PageSource['call'] = async (method, request) => {
     try {
-      page = await readRangeWithStaleFallback(access, { ...range, key, limit, revision, keysOnly }, signal);
+      const page = await readRangeWithStaleFallback(access, { ...request, revision }, signal);
+      revision ||= page.header?.revision ?? 0;
+      return page;
     } catch (error) {
       if (revision === 0 || options.revision !== undefined || findEtcdErrorName(error) !== 'compacted') throw error;
       revision = 0;
-      continue;
+      return call(method, request);
     }
-    if (revision === 0) revision = page.header?.revision ?? 0;
-    if (total < 0) total = page.count;
-    yield { kvs: page.kvs, total };
-    const last = page.kvs.at(-1);
-    if (last === undefined || !page.more) return;
-    key = keyAfter(last.key);
-    const bytes = page.kvs.reduce((sum, kv) => sum + kv.key.length + kv.value.length, 0);
-    if (bytes < pageBytes) limit = Math.min(pageKeysMax, limit * 2);
-    else if (bytes > pageBytes * 4) limit = Math.max(1, limit >> 1);
-  }
+  };
+  const first = { ...range, keysOnly, limit: pageKeysMin };
+  let total: number | undefined;
+  for await (const { kvs, count } of readPages({ call }, first, { signal }, { pageBytes, pageKeysMax }))
+    yield { kvs, total: (total ??= count) };
 }

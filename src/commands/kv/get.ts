@@ -17,13 +17,13 @@ import type { RangeMetadata, RangeSink } from '../printers/response-kinds.ts';
 import { hasOutputFlag, outputFlags } from '../cli/output-flags.ts';
 import { checkRangeFlags, explainNoMatch, parseKeyRange, reportExtraArgs } from './key-range.ts';
 import {
-  totalKeyValueBytes,
   canPaginateRange,
   readRangeInParts,
   readRangeStream,
   type RangePart,
   type RangeReadOptions,
 } from './range-parts.ts';
+import { totalKeyValueBytes } from '../../client/pages.ts';
 
 const sortTargets: Readonly<Record<string, number>> = {
   CREATE: SortTarget.CREATE,

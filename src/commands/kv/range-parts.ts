@@ -17,15 +17,13 @@ import type { MessageInit } from '../../api/proto-io.ts';
 import { Code, errors, RpcError, type Status } from '../../api/status.ts';
 import type { Client } from '../../client/client.ts';
 import { EtcdError } from '../../client/errors.ts';
+import { readPages, totalKeyValueBytes } from '../../client/pages.ts';
 import type { RangeMetadata } from '../printers/response-kinds.ts';
 import { waitForStdoutCapacity } from '../process/output.ts';
 
 /** Number of keys in the first page. They fit in memory even if every value has the maximum request size. */
 const firstPageKeys = 128;
-/**
- * Target page size in bytes. The next page is longer after a page below this size, and shorter after one above four
- * times this size.
- */
+/** Target page size in bytes. */
 const pageBytes = 2 * 1024 * 1024;
 /** Maximum size of the remainder that is read in one response, in bytes. */
 const restBytesMax = 64 * 1024 * 1024;
@@ -124,7 +122,8 @@ export async function* readRangeInParts(
       throw error;
     if (limit > 0 && rest.limit === 0) return;
   }
-  for await (const kvs of readPages(reader, rest)) {
+  const limits = { pageBytes, pageKeysMax, totalKeysMax: rest.limit || Infinity };
+  for await (const { kvs } of readPages(client, { ...rest, limit: firstPageKeys }, { timeoutMs }, limits)) {
     yield { head, kvs };
     await waitForStdoutCapacity();
   }
@@ -145,34 +144,6 @@ async function readInOneResponse(
     // the size limit and the timeout.
     if (error.code === Code.ResourceExhausted || error.code === Code.DeadlineExceeded) return 'too much';
     throw error;
-  }
-}
-
-export function totalKeyValueBytes(kvs: readonly KeyValue[]): number {
-  let bytes = 0;
-  for (const kv of kvs) bytes += kv.key.length + kv.value.length;
-  return bytes;
-}
-
-async function* readPages(
-  { client, timeoutMs }: RangeReadOptions,
-  request: MessageInit<RangeRequest>,
-): AsyncGenerator<readonly KeyValue[], void> {
-  let { key, limit = 0 } = request;
-  for (let size = firstPageKeys; ;) {
-    const page = await client.call(
-      KV.range,
-      { ...request, key, limit: limit === 0 ? size : Math.min(size, limit) },
-      { timeoutMs },
-    );
-    if (page.kvs.length > 0) yield page.kvs;
-    const last = page.kvs.at(-1);
-    if (limit > 0 && (limit -= page.kvs.length) <= 0) return;
-    if (!page.more || last === undefined) return;
-    key = keyAfter(last.key);
-    const bytes = totalKeyValueBytes(page.kvs);
-    if (bytes < pageBytes) size = Math.min(pageKeysMax, size * 2);
-    else if (bytes > pageBytes * 4) size = Math.max(1, size >>> 1);
   }
 }
 
