@@ -1,6 +1,7 @@
 /** Compares two sorted sequences of key-value pairs in one pass. */
 import type { KeyValue } from '../api/gen/mvccpb.ts';
 import { compareBytes, equalBytes } from '../base/bytes.ts';
+import { isSkippedMirrorKey } from './mirror-keys.ts';
 
 /** The key-value pairs under a prefix, sorted by key. */
 export interface SortedKeyValues {
@@ -19,7 +20,7 @@ export interface KeyValueDiff {
 
 /**
  * Yields one item for each key on either side, in key order. For a key with the same value on both sides, the item is
- * undefined unless `wanted.same` is set.
+ * undefined unless `wanted.same` is set. Mirrors' keys are skipped.
  */
 export async function* diffKeyValues(
   left: SortedKeyValues,
@@ -32,6 +33,14 @@ export async function* diffKeyValues(
     let one = (await a.next()).value;
     let other = (await b.next()).value;
     while (one !== undefined || other !== undefined) {
+      if (one !== undefined && isSkippedMirrorKey(one.key, left.prefix)) {
+        one = (await a.next()).value;
+        continue;
+      }
+      if (other !== undefined && isSkippedMirrorKey(other.key, right.prefix)) {
+        other = (await b.next()).value;
+        continue;
+      }
       const oneKey = one?.key.subarray(left.prefix.length);
       const otherKey = other?.key.subarray(right.prefix.length);
       const order = oneKey === undefined ? 1 : otherKey === undefined ? -1 : compareBytes(oneKey, otherKey);

@@ -7,6 +7,7 @@ import type { KeyValue } from '../api/gen/mvccpb.ts';
 import { bytesToLatin1, compareBytes, emptyBytes, hasPrefix, prefixEnd, utf8Bytes } from '../base/bytes.ts';
 import type { SortedKeyValues } from '../bulk/key-value-diff.ts';
 import { isLockKey } from '../bulk/lock-key.ts';
+import { isSkippedMirrorKey } from '../bulk/mirror-keys.ts';
 import { type KeyConflict, modRevisionGuard, planWrite, type ReversibleChange } from '../bulk/planned-change.ts';
 import { planCopyOrMove } from '../bulk/transfer.ts';
 import { BatchedKeyReader, type RpcCaller } from '../bulk/txn-splitter.ts';
@@ -185,7 +186,7 @@ function parseImport(batch: ImportBatch): BatchPlanner {
         for (const [i, entry] of renamed.entries()) {
           const now = found[i];
           const action = chooseImportAction(entry, now, overwrite);
-          if (action === 'unchanged') continue;
+          if (action === 'unchanged' || isSkippedMirrorKey(entry.key, to.length > 0 ? to : file.prefix)) continue;
           if (action === 'conflict') context.onNote?.('exists');
           // Do not overwrite a lock's key: the write would detach its lease, and the lock would be held forever.
           else if (now !== undefined && isLockKey(now)) context.onNote?.('lock');

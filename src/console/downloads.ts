@@ -5,6 +5,7 @@ import { Code, RpcError } from '../api/status.ts';
 import type { Clock } from '../base/clock.ts';
 import { emptyBytes, equalBytes, prefixEnd, utf8Text } from '../base/bytes.ts';
 import { exportEndRecord, exportHeaderRecord, exportKeyValueRecord } from '../bulk/export-records.ts';
+import { isSkippedMirrorKey } from '../bulk/mirror-keys.ts';
 import type { HttpResponse } from '../wire/http.ts';
 import { clusterCallTimeoutMs, type ClusterAccess } from './access.ts';
 import { BadRequest, parseJsonBytes, mergeOverlappingRanges, parseWireRange, type WireRange } from './bytes.ts';
@@ -204,7 +205,8 @@ async function sendExport(
   for (const range of ranges) {
     for await (const { kvs } of readRangePages(access, range, { keysOnly: false, signal, revision })) {
       let text = '';
-      for (const kv of kvs) text += line(exportKeyValueRecord(kv, await fetchTtl(kv.lease)));
+      for (const kv of kvs)
+        if (!isSkippedMirrorKey(kv.key, range.key)) text += line(exportKeyValueRecord(kv, await fetchTtl(kv.lease)));
       if (text !== '' && !response.write(text)) await waitForResponseDrain(response, signal);
     }
   }

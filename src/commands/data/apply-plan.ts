@@ -3,6 +3,7 @@
  * out exactly what was shown.
  */
 import type { KeyConflict, PlannedChange } from '../../bulk/planned-change.ts';
+import { isSkippedMirrorKey } from '../../bulk/mirror-keys.ts';
 import { confirmWithPreview, type ConfirmationLevel, type ConfirmationFlags } from '../cli/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { pluralizeCount } from '../../base/text/plural.ts';
@@ -70,6 +71,18 @@ export class ConflictingKeys {
       reason: this.#leased === 0 ? 'conflictingValues' : 'conflictingLeases',
     });
   }
+}
+
+/** Removes mirrors' keys from the entries of a file, with a warning for each. */
+export function omitMirrorKeys<T extends { readonly key: Uint8Array }>(
+  entries: T[],
+  prefix: Uint8Array | undefined,
+): T[] {
+  return entries.filter(({ key }) => {
+    const isSkipped = isSkippedMirrorKey(key, prefix);
+    if (isSkipped) writeStderr(`Warning: skipped ${quoteIfUnprintable(key)}, which holds the state of a mirror\n`);
+    return !isSkipped;
+  });
 }
 
 interface PlanOptions {

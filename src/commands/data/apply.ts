@@ -2,6 +2,7 @@ import { readdirSync, statSync, createReadStream } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { asBuffer, compareBytes, equalBytes, hasPrefix } from '../../base/bytes.ts';
 import { type PlannedChange, planWrite } from '../../bulk/planned-change.ts';
+import { isSkippedMirrorKey } from '../../bulk/mirror-keys.ts';
 import { BatchedKeyReader } from '../../bulk/txn-splitter.ts';
 import { confirmationFlags } from '../cli/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
@@ -13,7 +14,7 @@ import { writeStderr } from '../process/output.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
 import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
 import { openKeyValueFile } from '../../bulk/formats/key-value-file.ts';
-import { confirmAndApplyPlan } from './apply-plan.ts';
+import { confirmAndApplyPlan, omitMirrorKeys } from './apply-plan.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import { maxDeletesFlag } from '../kv/change-bounds.ts';
 import { inputFormatFlag, parseInputFormat, storedValues } from './format-flag.ts';
@@ -253,7 +254,7 @@ async function* planDeletes(
   for await (const { kvs } of readRangeInParts({ client, timeoutMs: inv.commandTimeoutMs }, request))
     for (const kv of kvs) {
       const key = asBuffer(kv.key).toString('latin1');
-      if (kept.has(key)) continue;
+      if (kept.has(key) || isSkippedMirrorKey(kv.key, prefix)) continue;
       if (inValues.has(key))
         writeStderr(
           `Warning: ${inValues.get(key)}: --prune deletes ${quoteIfUnprintable(kv.key)}, which appears only inside this value; if it should be a key, correct its indentation and apply again\n`,
@@ -318,8 +319,8 @@ export const applyCommand = defineCommand({
         reason: 'noInputFiles',
       });
     const formatOf = createFormatChooser(given, parseInputFormat(flags));
-    const wanted = await readDesiredKeyValues(names, formatOf, storedValues(inv));
     const prefix = flags.given('prune') ? argumentToBytes(flags.string('prune')) : undefined;
+    const wanted = omitMirrorKeys(await readDesiredKeyValues(names, formatOf, storedValues(inv)), prefix);
     // Given the wrong directory, --prune would delete everything under the prefix.
     if (prefix !== undefined && !wanted.some(({ key }) => hasPrefix(key, prefix)))
       throw badArgsError(

@@ -1,6 +1,7 @@
 import { statSync } from 'node:fs';
 import { Lease } from '../../api/gen/methods.ts';
 import { exportEndRecord, exportHeaderRecord, exportKeyValueRecord } from '../../bulk/export-records.ts';
+import { isSkippedMirrorKey } from '../../bulk/mirror-keys.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
@@ -127,9 +128,10 @@ async function write(
         target.write(shape.begin(exportHeaderRecord(prefix, revision)));
       }
       let text = '';
-      for (const kv of kvs) text += shape.pair(exportKeyValueRecord(kv, await leases.of(kv.lease)));
+      const exported = kvs.filter(({ key }) => !isSkippedMirrorKey(key, prefix));
+      for (const kv of exported) text += shape.pair(exportKeyValueRecord(kv, await leases.of(kv.lease)));
       if (text !== '') target.write(text);
-      keys += kvs.length;
+      keys += exported.length;
       meter.update(keys, head.count);
     }
     target.write(shape.end());

@@ -14,7 +14,7 @@ import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
 import { pluralizeCount } from '../../base/text/plural.ts';
 import { openKeyValueFile, type KeyValueFile } from '../../bulk/formats/key-value-file.ts';
 import { RevisionGuardedWriter } from './guarded-writes.ts';
-import { ConflictingKeys } from './apply-plan.ts';
+import { ConflictingKeys, omitMirrorKeys } from './apply-plan.ts';
 import { KeyChangePlan } from './key-change-plan.ts';
 import type { FileKeyValue } from '../../bulk/formats/records.ts';
 import { inputFormatFlag, parseInputFormat, storedValues } from './format-flag.ts';
@@ -23,6 +23,8 @@ interface ImportSettings {
   readonly overwrite: boolean;
   readonly skipExisting: boolean;
   readonly leases: 'new' | 'none' | 'skip';
+  /** The prefix at the destination, if the file records one. */
+  readonly prefix: Uint8Array | undefined;
   /** Converts a key to its name at the destination. */
   readonly rename: (key: Uint8Array) => Uint8Array;
 }
@@ -45,11 +47,12 @@ class ImportPlan {
 
   /** Plans a batch of key-value pairs, and reports the action for each to `see`. */
   async add(batch: readonly FileKeyValue[], see: (action: ImportAction, key: Uint8Array) => void): Promise<void> {
-    const { rename, leases, overwrite } = this.#settings;
-    const wanted = batch
+    const { rename, leases, overwrite, prefix } = this.#settings;
+    const renamed = batch
       .filter((e) => leases !== 'skip' || e.lease === 0n)
       .map((entry) => ({ entry, key: rename(entry.key) }));
-    this.#skipped += batch.length - wanted.length;
+    this.#skipped += batch.length - renamed.length;
+    const wanted = omitMirrorKeys(renamed, prefix);
     const found = await this.#lookUps.find(wanted.map(({ key }) => key));
     for (const [i, { key, entry }] of wanted.entries()) {
       const action = chooseImportAction(entry, found[i], overwrite);
@@ -150,7 +153,7 @@ function parseImportSettings(inv: CommandInvocation<ImportFlags>, prefix: Uint8A
     const to = argumentToBytes(inv.flags.string('to'));
     rename = (key) => replaceKeyPrefix(key, { from: prefix, to });
   }
-  return { overwrite, skipExisting, leases, rename };
+  return { overwrite, skipExisting, leases, rename, prefix: prefix && rename(prefix) };
 }
 
 const signs: Readonly<Record<ImportAction, string>> = { create: '+', change: '~', unchanged: '=', conflict: '!' };
