@@ -15,7 +15,7 @@ replicas: 3
 # including pod 0, and the others do not answer. `false`: never.
 bootstrap: auto
 
-# Pods that start while this is true run no member, so that their volumes can be repaired.
+# Pods that start while this is true run no member until it is false again, so that their volumes can be repaired.
 maintenance: false
 
 # Pause after each pod of a rolling update, so that clients' cached DNS answers expire.

@@ -1,15 +1,18 @@
 /** `tsetcd server --chart=TASK`: the entry points of the Helm chart, which passes its values as variables. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { readFile } from 'node:fs/promises';
 import { DEFAULT_CIPHERS } from 'node:tls';
-import { type Log, silentLog } from '../../base/log.ts';
+import { silentLog } from '../../base/log.ts';
 import { OperationError } from '../../base/operation-error.ts';
+import { sleep } from '../../base/sleep.ts';
 import { RealDisk } from '../../host/disk/real-disk.ts';
-import { createLog, openLogSink } from '../../host/log/log.ts';
+import { createLog, type HostLog, openLogSink } from '../../host/log/log.ts';
 import { processClock } from '../../host/process-clock.ts';
 import { ExitCode, flushLogAndExit } from '../../host/process.ts';
 import { RealClock } from '../../host/real-clock.ts';
 import { TlsFiles } from '../../host/tls/tls-files.ts';
+import { isVolumeEmpty } from '../../ops/pod/decide-start.ts';
 import { serveIdlePod } from '../../ops/pod/idle-server.ts';
 import { PodCluster } from '../../ops/pod/pod-cluster.ts';
 import { PodNames } from '../../ops/pod/pod-names.ts';
@@ -23,6 +26,7 @@ import { loadClientTls } from '../cli/client-options.ts';
 import { readPasswordFile } from '../cli/login.ts';
 
 const dialMs = 3000;
+const maintenancePollMs = 1000;
 const peerTlsDefaults = {
   clientCertFile: '',
   clientKeyFile: '',
@@ -45,7 +49,7 @@ export interface PodMemberOptions {
   readonly createReadiness: typeof createPeerReadiness;
 }
 
-/** Resolves if a member is to start; otherwise the process exits here, or idles until a signal ends it. */
+/** Resolves if a member is to start; otherwise the process exits here. */
 export async function runChartTask(
   [task, ...flags]: readonly string[],
   env: NodeJS.ProcessEnv,
@@ -65,16 +69,19 @@ export async function runChartTask(
   flushLogAndExit(log, 0);
 }
 
-async function startPod(flags: readonly string[], env: NodeJS.ProcessEnv, log: Log): Promise<PodMemberOptions> {
+async function startPod(flags: readonly string[], env: NodeJS.ProcessEnv, log: HostLog): Promise<PodMemberOptions> {
   const cluster = openCluster(env);
   const { names } = cluster;
   const ordinal = Number(readVariable(env, 'POD_NAME', /-\d+$/).split('-').at(-1));
   const host = names.host(ordinal);
-  if (env.MAINTENANCE === 'true') {
+  if (await isInMaintenance(env)) {
     // The volume is not read: it may be corrupt, and the operator may be filling it.
     await serveIdlePod({ host, state: 'used', isLive: true });
-    log.warn('this pod is in maintenance mode. To start its member, set maintenance=false and delete the pod');
-    return new Promise(() => undefined);
+    log.warn('this pod is in maintenance mode. To start its member, set maintenance=false');
+    while (await isInMaintenance(env)) await sleep(processClock, maintenancePollMs);
+    // A new container gets the current values, and a new startup probe, which allows for a slow start.
+    log.info('maintenance mode has ended; exiting, so that the container restarts with its member');
+    flushLogAndExit(log, 0);
   }
   const volume = new PodVolume(new RealDisk(), readVariable(env, 'DATA_DIR'));
   const skipsFencing = flags.includes('--unsafe-skip-fencing=true') || env.ETCD_UNSAFE_SKIP_FENCING === 'true';
@@ -85,15 +92,18 @@ async function startPod(flags: readonly string[], env: NodeJS.ProcessEnv, log: L
     restoreArgs: JSON.parse(env.RESTORE_ARGS ?? '[]') as string[],
     volume: volume.read({ skipsFencing }),
   };
-  const restoreTo = (dir: string): Promise<void> => runRestore(names, [...own.restoreArgs, `--data-dir=${dir}`]);
-  const close = await serveIdlePod({ host, state: own.volume.data === 'none' ? 'empty' : 'used', isLive: false });
+  const tokenFlag =
+    flags.findLast((flag) => flag.startsWith('--initial-cluster-token=')) ?? `--initial-cluster-token=${names.domain}`;
+  const restoreTo = (dir: string): Promise<void> =>
+    runRestore(names, [...own.restoreArgs, `--data-dir=${dir}`, tokenFlag]);
+  const close = await serveIdlePod({ host, state: isVolumeEmpty(own.volume) ? 'empty' : 'used', isLive: false });
   const start = await prepareStart({ own, cluster, volume, clock: processClock, log, restoreTo }).finally(close);
 
   const everyPod = Array.from({ length: own.replicas }, (_, i) => names.url(i, 'client'));
   // A restart also gets --join: a learner that was interrupted still has to be promoted.
   const startFlags =
     'size' in start
-      ? formatBootstrapFlags(names, start.size)
+      ? [formatInitialCluster(names, start.size), tokenFlag]
       : formatJoinFlags(start.endpoints.length > 0 ? start.endpoints : everyPod, env);
   return {
     argv: [...flags, ...startFlags],
@@ -105,9 +115,14 @@ async function startPod(flags: readonly string[], env: NodeJS.ProcessEnv, log: L
   };
 }
 
-function formatBootstrapFlags(names: PodNames, size: number): string[] {
+/** The variable has the value from the container's start. The kubelet keeps the file current; older charts have none. */
+async function isInMaintenance({ MAINTENANCE, MAINTENANCE_FILE = '' }: NodeJS.ProcessEnv): Promise<boolean> {
+  return MAINTENANCE === 'true' && (await readFile(MAINTENANCE_FILE, 'utf8').catch(() => 'true')) !== 'false';
+}
+
+function formatInitialCluster(names: PodNames, size: number): string {
   const members = Array.from({ length: size }, (_, i) => `${names.name(i)}=${names.url(i, 'peer')}`);
-  return [`--initial-cluster=${members.join(',')}`, `--initial-cluster-token=${names.domain}`];
+  return `--initial-cluster=${members.join(',')}`;
 }
 
 function formatJoinFlags(endpoints: readonly string[], env: NodeJS.ProcessEnv): string[] {
@@ -119,7 +134,7 @@ function formatJoinFlags(endpoints: readonly string[], env: NodeJS.ProcessEnv): 
 /** Restores a single-member cluster in a child process, so that the member does not keep the memory of the restore. */
 async function runRestore(names: PodNames, args: readonly string[]): Promise<void> {
   const member = [`--name=${names.name(0)}`, `--initial-advertise-peer-urls=${names.url(0, 'peer')}`];
-  const words = ['backup', 'restore', ...args, ...member, ...formatBootstrapFlags(names, 1)];
+  const words = ['backup', 'restore', ...args, ...member, formatInitialCluster(names, 1)];
   const [code, signal] = await once(spawn('tsetcd', words, { stdio: 'inherit' }), 'exit');
   if (code !== 0) throw new OperationError('failed', `tsetcd backup restore failed (${signal ?? `status ${code}`})`);
 }

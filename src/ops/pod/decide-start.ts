@@ -33,6 +33,10 @@ export type StartDecision =
 
 const wait = (reason: string): StartDecision => ({ action: 'wait', reason });
 
+/** A volume on which a restore has begun is not empty: a new cluster would take the place of the restored one. */
+export const isVolumeEmpty = ({ data, restoreArgs = [] }: VolumeFacts): boolean =>
+  data === 'none' && restoreArgs.length === 0;
+
 export function decideStart(facts: StartFacts): StartDecision {
   const { ordinal, volume, others, hold } = facts;
   if (conflictsWithRestore(facts))
@@ -73,7 +77,7 @@ function findAwaitingCluster({ ordinal, volume, others }: StartFacts): Membershi
   const awaits = ({ clusterId, members }: Membership): boolean =>
     computeClusterId(members.map(({ id }) => id)) === clusterId &&
     members.some((m) => m.ordinal === ordinal && m.stage === 'initial');
-  return volume.data === 'none' && !hasSeveralClusters(lists) && lists.every(awaits) ? lists[0] : undefined;
+  return isVolumeEmpty(volume) && !hasSeveralClusters(lists) && lists.every(awaits) ? lists[0] : undefined;
 }
 
 function decideWithoutCluster({
@@ -89,6 +93,10 @@ function decideWithoutCluster({
       `a cluster exists, but does not serve: waiting for it (${describePods(others)}). If most volumes are lost, see "Quorum loss" in the Kubernetes guide`,
     );
   const restores = restoreArgs.length > 0;
+  if (!restores && !isVolumeEmpty(volume))
+    return wait(
+      'the restore of this volume has not finished. To repeat it, set restore.args and replicas=1, and delete the pod; to start an empty cluster, delete the claim and the pod',
+    );
   if (bootstrap === 'false' && !restores)
     return wait(
       'no cluster answers: waiting for it. To start a new, empty one, set bootstrap=auto and delete the pods',

@@ -24,6 +24,8 @@ export type MemberStart = { readonly size: number } | { readonly endpoints: read
 /** @throws OperationError if the start is refused, or a restore fails */
 export async function prepareStart(options: PrepareStartOptions): Promise<MemberStart> {
   const { own, cluster, clock, log } = options;
+  // Record a restore before any wait, since this pod may be replaced by one that does not know of it.
+  if (own.volume.data === 'none' && own.restoreArgs.length > 0) options.volume.recordOrigin(own.restoreArgs);
   let reported = '';
   for (; ; await sleep(clock, retryMs)) {
     const others = await cluster.survey(own.replicas, own.ordinal);
@@ -66,7 +68,6 @@ async function carryOut(
       return { endpoints };
     }
     case 'restore':
-      volume.recordOrigin(own.restoreArgs);
       await volume.restore(restoreTo);
       return { endpoints };
     case 'bootstrap':

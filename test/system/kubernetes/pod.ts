@@ -38,6 +38,7 @@ export interface ContainerSpec {
 export interface Volume {
   readonly name: string;
   readonly hostPath?: { readonly path: string };
+  readonly configMap?: { readonly name: string };
   readonly secret?: { readonly secretName: string };
   readonly persistentVolumeClaim?: { readonly claimName: string };
 }

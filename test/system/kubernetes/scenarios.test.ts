@@ -43,6 +43,8 @@ describe.skipIf(!hasImages)('a release of the chart', { concurrent: true, timeou
       ['upgrades from chart 0.1.0 with its values and data', 'released'],
       ['scales to zero and back, and recovers from quorum loss in maintenance mode', 'rescue'],
       ['replaces a lost volume and scales down with TLS and authentication', 'secure'],
+      ['recovers from quorum loss with TLS and authentication', 'secureRescue'],
+      ['waits after a failed restore, and restores with TLS and authentication', 'secureRestore'],
       ...Array.from({ length: 30 }, (_, i) => [`keeps its voters and writes through sequence ${i + 1}`, `${i + 1}`]),
     ])('%s', async (_, name) => {
     expect(await runScenario(name!)).toBe('passed');

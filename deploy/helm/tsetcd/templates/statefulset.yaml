@@ -92,6 +92,7 @@ spec:
             {{- range list "replicas" "bootstrap" "maintenance" }}
             - { name: {{ upper . }}, valueFrom: { configMapKeyRef: { name: {{ $name }}, key: {{ . }} } } }
             {{- end }}
+            - { name: MAINTENANCE_FILE, value: /etc/chart-values/maintenance }
             {{- with .Values.restore.args }}
             - { name: RESTORE_ARGS, value: {{ toStrings . | toJson | quote }} }
             {{- end }}
@@ -119,11 +120,13 @@ spec:
           resources: {{ toJson .Values.resources }}
           volumeMounts:
             - { name: data, mountPath: /var/lib/tsetcd }
+            - { name: chart-values, mountPath: /etc/chart-values, readOnly: true }
             {{- if and .Values.restore.args .Values.restore.existingClaim }}
             - { name: backups, mountPath: /backups, readOnly: true }
             {{- end }}
             {{- include "tsetcd.volumeMounts" . | nindent 12 }}
       volumes:
+        - { name: chart-values, configMap: { name: {{ $name }} } }
         {{- include "tsetcd.volumes" . | nindent 8 }}
         {{- if and .Values.restore.args .Values.restore.existingClaim }}
         - { name: backups, persistentVolumeClaim: { claimName: {{ quote .Values.restore.existingClaim }} } }

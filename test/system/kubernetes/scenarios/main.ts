@@ -1,7 +1,7 @@
 /** Runs the scenario or seed that the argument names, in the current directory. See ../scenarios.test.ts. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { random } from '../../../support/random.ts';
 import { releasedChart, renderChart, repoRoot } from '../render.ts';
@@ -10,6 +10,7 @@ import { Release, waitFor } from './release.ts';
 import { Writer } from './writer.ts';
 
 const stepsPerSeed = 4;
+const secureValues = { tls: { existingSecret: 'tls' }, auth: { existingSecret: 'auth' }, config: { 'bcrypt-cost': 4 } };
 
 prepareNode();
 const release = new Release();
@@ -48,6 +49,20 @@ async function runSeed(seed: number): Promise<void> {
   }
 }
 
+async function loseQuorumAndRescue(): Promise<void> {
+  await release.deletePods([0, 1, 2], { lostVolumes: [0, 1] });
+  await waitFor('pod 0 to wait', () => release.pod(0).log.includes('a cluster exists'));
+  // As in docs/guides/kubernetes.md.
+  await release.upgrade({ maintenance: true });
+  await release.deletePods([0, 1, 2]);
+  for (const pod of release.pods.values()) await waitFor('maintenance mode', () => pod.passes('livenessProbe'));
+  const rescue = (flag: string) => release.pod(2).exec('tsetcd', 'cluster', 'rescue', '/var/lib/tsetcd/data', flag);
+  await waitFor('DNS to have the new pods', () => rescue('--dry-run').then(Boolean, () => false));
+  await rescue('--yes');
+  await release.upgrade({ maintenance: false });
+  await release.waitUntilReady();
+}
+
 const scenarios: Record<string, () => Promise<void>> = {
   async short() {
     await install({ replicas: 3 });
@@ -74,17 +89,7 @@ const scenarios: Record<string, () => Promise<void>> = {
     // A rescue may lose writes that the survivor has not received.
     writer.isPaused = true;
     await writer.verify();
-    await release.deletePods([0, 1, 2], { lostVolumes: [0, 1] });
-    await waitFor('pod 0 to wait', () => release.pod(0).log.includes('a cluster exists'));
-    // As in docs/guides/kubernetes.md.
-    await release.upgrade({ maintenance: true });
-    await release.deletePods([0, 1, 2]);
-    for (const pod of release.pods.values()) await waitFor('maintenance mode', () => pod.passes('livenessProbe'));
-    const rescue = (flag: string) => release.pod(2).exec('tsetcd', 'cluster', 'rescue', '/var/lib/tsetcd/data', flag);
-    await waitFor('DNS to have the new pods', () => rescue('--dry-run').then(Boolean, () => false));
-    await rescue('--yes');
-    await release.upgrade({ maintenance: false });
-    await release.deletePods([0, 1, 2]);
+    await loseQuorumAndRescue();
     writer.isPaused = false;
     await writer.verify();
     createSecrets();
@@ -93,11 +98,10 @@ const scenarios: Record<string, () => Promise<void>> = {
 
   async secure() {
     writer.isPaused = true;
-    const values = { tls: { existingSecret: 'tls' }, auth: { existingSecret: 'auth' }, config: { 'bcrypt-cost': 4 } };
     // Argo CD runs this hook before the Secrets exist.
-    await release.runHooks(await renderChart(values), 'pre-upgrade');
+    await release.runHooks(await renderChart(secureValues), 'pre-upgrade');
     createSecrets();
-    await release.upgrade(values);
+    await release.upgrade(secureValues);
     await release.waitUntilReady();
     await release.pod(0).exec('tsetcd', 'put', 'key', 'value');
     await release.deletePods([0], { lostVolumes: [0] });
@@ -107,7 +111,51 @@ const scenarios: Record<string, () => Promise<void>> = {
     await release.waitUntilReady();
     assert.equal(await release.pod(0).exec('tsetcd', 'get', 'key'), 'key\nvalue\n');
   },
+
+  async secureRescue() {
+    await installSecurely({ config: { ...secureValues.config, 'initial-cluster-token': 'site-b' } });
+    assert.match(release.pod(0).log, /site-b/);
+    await expectSecureData();
+    await loseQuorumAndRescue();
+    await expectSecureData();
+  },
+
+  async secureRestore() {
+    const extraVolumes = [{ name: 'saved', persistentVolumeClaim: { claimName: 'saved' } }];
+    await installSecurely({
+      replicas: 1,
+      extraVolumes,
+      extraVolumeMounts: [{ name: 'saved', mountPath: '/var/lib/saved' }],
+    });
+    await release.pod(0).exec('tsetcd', 'backup', 'run', '--to=/var/lib/saved/good');
+    await release.upgrade({ replicas: 0 });
+    rmSync('data-etcd-0', { recursive: true });
+    // Without authentication, no hook waits for the restore.
+    await release.upgrade({ replicas: 1, restore: { args: ['--from=/var/lib/saved/typo'] }, auth: {} });
+    await waitFor('the restore to fail', () => release.pod(0).log.includes('backup restore failed'));
+    await release.upgrade({ replicas: 0 });
+    await release.upgrade({ replicas: 1, restore: {} });
+    await waitFor('pod 0 to wait', () => release.pod(0).log.includes('has not finished'));
+    await release.upgrade({ replicas: 0 });
+    await release.upgrade({ ...secureValues, replicas: 1, restore: { args: ['--from=/var/lib/saved/good'] } });
+    await release.upgrade({ replicas: 3, restore: {}, bootstrap: false });
+    await expectSecureData();
+  },
 };
+
+async function installSecurely(values: object): Promise<void> {
+  writer.isPaused = true;
+  createSecrets();
+  await release.upgrade({ ...secureValues, ...values });
+  await release.waitUntilReady();
+  await release.pod(0).exec('tsetcd', 'put', 'key', 'value');
+}
+
+async function expectSecureData(): Promise<void> {
+  await release.waitUntilReady();
+  for (const pod of release.pods.values()) assert.equal(await pod.exec('tsetcd', 'get', 'key'), 'key\nvalue\n');
+  assert.match(await release.pod(0).exec('tsetcd', 'auth', 'status'), /Status: true/);
+}
 
 function createSecrets(): void {
   for (const words of [['init'], ['issue', 'tls', `--host=etcd.default.svc.cluster.local,*.${peerDomain}`]])

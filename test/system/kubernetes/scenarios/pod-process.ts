@@ -102,7 +102,12 @@ export class PodProcess {
     const { name, template } = this;
     const volumes = new Map([['data', resolve(`data-${name}`)]]);
     for (const volume of template.spec.volumes)
-      volumes.set(volume.name, resolve(volume.secret?.secretName ?? volume.persistentVolumeClaim?.claimName ?? 'tmp'));
+      volumes.set(
+        volume.name,
+        resolve(
+          volume.secret?.secretName ?? volume.persistentVolumeClaim?.claimName ?? volume.configMap?.name ?? 'tmp',
+        ),
+      );
     for (const dir of volumes.values()) mkdirSync(dir, { recursive: true });
     const {
       entrypoint = [],

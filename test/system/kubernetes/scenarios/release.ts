@@ -1,6 +1,6 @@
 /** Stands in for Helm's history and hooks, and for the StatefulSet controller. */
 import assert from 'node:assert/strict';
-import { rmSync } from 'node:fs';
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { serveClusterDns } from '../cluster-dns.mjs';
@@ -84,6 +84,10 @@ export class Release {
   async #apply(values: object, manifests: readonly Manifest[], event: string): Promise<void> {
     await this.runHooks(manifests, `pre-${event}`);
     this.#history.push({ values, manifests });
+    // The kubelet updates a mounted ConfigMap in running pods.
+    const { metadata, data } = this.#find('ConfigMap');
+    mkdirSync(metadata.name, { recursive: true });
+    for (const [key, value] of Object.entries(data)) writeFileSync(`${metadata.name}/${key}`, value);
     await this.#stop([...this.pods.keys()].filter((ordinal) => ordinal >= this.replicas));
     this.#startMissing();
     for (let ordinal = this.replicas - 1; ordinal >= 0; ordinal--)

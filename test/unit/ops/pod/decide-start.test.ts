@@ -18,6 +18,7 @@ const fenced = { ...volume, data: 'unusable' } as const;
 const without = list([1, 2]);
 const awaiting = list([0, 1, 2], { 0: { stage: 'initial' } });
 const restore = { replicas: 1, restoreArgs: ['--from=a'] };
+const unfinished = { data: 'none', restoreArgs: ['--from=typo'] } as const;
 
 describe('decideStart', () => {
   it.each<[StartDecision['action'], string, Partial<StartFacts>]>([
@@ -44,6 +45,9 @@ describe('decideStart', () => {
     ['bootstrap', 'most pods are empty and bootstrap is true', { bootstrap: 'true', others: [empty(1)] }],
     ['restore', 'a restore is requested', { ...restore, bootstrap: 'false' }],
     ['wait', 'a scale-down has removed its member', { volume, others: [serving(1, without)], hold: 'held' }],
+    ['restore', 'a failed restore is repeated with other arguments', { ...restore, volume: unfinished }],
+    ['wait', 'its restore has not finished', { volume: unfinished, others: [empty(1), empty(2)] }],
+    ['wait', 'a new cluster awaits it after a failed restore', { volume: unfinished, others: [running(1, awaiting)] }],
     ['wait', 'two clusters serve', { others: [serving(1), serving(2, { ...without, clusterId: 1n })] }],
     ['wait', 'one member awaits it but another has seen it serve', { others: [running(1, awaiting), running(2)] }],
     ['wait', 'its data is fenced and there is no quorum', { volume: fenced, others: [empty(1), empty(2)] }],
