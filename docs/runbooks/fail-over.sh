@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Rehearses fail-over.md: loses the primary, promotes its mirror, and fails back.
+# Rehearses fail-over.md: loses the primary, promotes its mirror, and fails back, with TLS and users.
 . "$(dirname "$0")/lib.sh"
 
 # mirror FROM: starts the page's mirror from PRIMARY or STANDBY in the background.
@@ -14,40 +14,62 @@ mirror_refuses() {
   unset 'pid[mirror]'
   grep 'was promoted' "$work/mirror.log"
 }
-has() { [ "$(at "$1" etcdctl get "$2" --print-value-only)" = "$3" ]; }
+has() { [ "$(at "$1" tsetcd get "$2" --print-value-only)" = "$3" ]; }
+# site NAME: starts a cluster of one member with TLS.
+site() {
+  start "$1" --initial-cluster "$(cluster "$1")" --bcrypt-cost 4 \
+    --cert-file "$work/pki-$1/server.crt" --key-file "$work/pki-$1/server.key"
+  retry "$1 to serve" at "$1" tsetcd get app/site
+}
 
-step 'mirror one cluster to another'
+step 'start two clusters, each with its own CA and a user for the mirror'
 place a b
-start_all a
-start_all b
+CA=$work/ca.crt PASSWORD_FILE=$work/password
+echo secret >"$PASSWORD_FILE"
+typed 'DEST=('
+for name in a b; do
+  client[$name]=https://${client[$name]#*://} peer[$name]=http://${peer[$name]#*://}
+  tsetcd cert init --dir "$work/pki-$name"
+  tsetcd cert issue server --host 127.0.0.1 --dir "$work/pki-$name"
+  cat "$work/pki-$name/ca.crt" >>"$CA"
+  site "$name"
+  at "$name" tsetcd user add root:root-secret
+  at "$name" tsetcd user add mirror:secret
+  at "$name" tsetcd role add mirror
+  for prefix in app/ tsetcd-mirror/; do at "$name" tsetcd role grant-permission mirror --prefix readwrite "$prefix"; done
+  at "$name" tsetcd user grant-role mirror mirror
+  at "$name" tsetcd auth enable
+done
+
+step 'mirror one cluster to the other'
 PRIMARY=${client[a]} STANDBY=${client[b]} PREFIX=app/ BACKUPS=$work
-at a etcdctl put app/site primary
+at a tsetcd put app/site primary
 mirror PRIMARY
 retry 'the copy' has b app/site primary
 
 step 'lose the primary, and fail over'
 stop a KILL
 typed 'promote "$STANDBY"'
-at b etcdctl put app/site standby
+at b tsetcd put app/site standby
 
 step 'the primary returns, and cannot overwrite the standby'
-start_all a
-at a etcdctl put app/stray write
+site a
+at a tsetcd put app/stray write
 mirror_refuses
 has b app/site standby || fail 'the standby was overwritten'
 
 step 'fail back'
-typed 'snapshot save'
+typed 'tsetcd export'
 mirror STANDBY
 retry 'the comparison' grep 'in sync' "$work/mirror.log"
 typed 'tsetcd wait'
 typed 'promote "$PRIMARY"'
 mirror_refuses
-want app/site standby
-want app/stray ''
+has a app/site standby || fail 'the primary lacks a write of the standby'
+has a app/stray '' || fail 'the primary has kept a stray write'
 
 step 'mirror in the usual direction again'
 mirror PRIMARY
-at a etcdctl put app/site primary
+at a tsetcd put app/site primary
 retry 'the copy' has b app/site primary
 echo 'failed over and back'

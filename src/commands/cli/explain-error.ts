@@ -9,7 +9,7 @@ import { writeStderr } from '../process/output.ts';
 import { usageHint } from './usage-hints.ts';
 import type { OperationError } from '../../base/operation-error.ts';
 
-const hintsByReason: Readonly<Record<string, string>> = {
+export const hintsByReason: Readonly<Record<string, string>> = {
   noSpace: 'the database is at its quota: compact, defrag, then `alarm disarm`, or raise --quota-backend-bytes',
   noLeader:
     'the cluster has no leader, or this member is cut off or has a stalled disk: `endpoint status --cluster` shows which, and whether a majority of the members is running',
@@ -74,7 +74,9 @@ export function diagnoseEndpointTypo(endpoint: string): string | undefined {
 }
 
 /** Describes which endpoint was unreachable and why. Undefined if the call got a response. */
-function describeUnreachable(cause: RpcError, endpoints: string, timeoutMs: number): string | undefined {
+export function describeUnreachable(cause: RpcError, endpoints: string, timeoutMs: number): string | undefined {
+  // A call to another cluster than that of --endpoints has its own hint.
+  if ('hint' in cause) return String(cause.hint);
   const seen = formatCauseChain(cause);
   if (seen.includes(unresolvableEndpoint.replace(/:.*/, '')))
     return 'an endpoint is empty: see --endpoints or ETCDCTL_ENDPOINTS';

@@ -10,7 +10,7 @@ import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { clientOptionsFromFlags, loadClientTls, resolveUserAndPassword } from '../cli/client-options.ts';
 import { confirmationFlags, confirmWithPreview } from '../cli/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import { writeStdout } from '../process/output.ts';
+import { writeStderr, writeStdout } from '../process/output.ts';
 import { startProgressIndicator } from '../cli/progress.ts';
 import { rpcErrorToCommandError } from '../cli/rpc-failure.ts';
 import { defineCommand, type FlagsOf, type FlagSpec } from '../cli/spec.ts';
@@ -22,9 +22,28 @@ import { readPages } from '../../client/pages.ts';
 import { retryDuringOutage } from '../../client/outage.ts';
 import { WatchClient } from '../../client/watch.ts';
 import type { StorePosition } from '../../client/watch-continuity.ts';
+import { isOneCluster, type MirrorSide, SideError } from '../../ops/mirror/side.ts';
+import type { PlanOptions } from '../../ops/mirror/plan.ts';
+import type { ClientOptions } from '../../client/options.ts';
+import type { MirrorReport } from './sync-mirror.ts';
 
 /** Interval at which the number of copied keys is printed, ms. */
 const reportMs = 30_000;
+
+async function resolveDestinationLogin({
+  flags,
+}: CommandInvocation<MirrorFlags>): Promise<Pick<ClientOptions, 'username' | 'password'>> {
+  const [user, file] = [flags.string('dest-user'), flags.string('dest-password-file')];
+  if (file === '') return user === '' ? {} : resolveUserAndPassword(user, flags.string('dest-password'));
+  if (user === '' || user.includes(':') || flags.given('dest-password'))
+    throw badArgsError('--dest-password-file needs --dest-user NAME, and no other password');
+  const { readPasswordFile } = await import('../cli/login.ts');
+  const { cachePassword } = await import('../cli/password-cache.ts');
+  const password = cachePassword(async () => readPasswordFile(file), { canReload: true });
+  // Report an unreadable file now.
+  await password();
+  return { username: user, password };
+}
 
 async function connectDestination(inv: CommandInvocation<MirrorFlags>, endpoint: string): Promise<Client> {
   const { flags } = inv;
@@ -36,7 +55,7 @@ async function connectDestination(inv: CommandInvocation<MirrorFlags>, endpoint:
     insecureTransport: flags.bool('dest-insecure-transport'),
   });
   const user = flags.string('dest-user');
-  const login = user === '' ? {} : await resolveUserAndPassword(user, flags.string('dest-password'));
+  const login = await resolveDestinationLogin(inv);
   const { username: _u, password: _p, token: _t, ...source } = await clientOptionsFromFlags(flags);
   const client = inv.scope.own(
     new Client({ ...source, endpoints: inv.isTsetcd ? endpoint.split(',') : [endpoint], tls, ...login }),
@@ -45,22 +64,23 @@ async function connectDestination(inv: CommandInvocation<MirrorFlags>, endpoint:
     // A synchronizing mirror logs in with its first call, so that it also waits for a destination that is down.
     if (user !== '' && !flags.bool('sync')) await client.connection.login(flags.duration('dial-timeout'));
   } catch (error) {
-    throw rpcErrorToCommandError(error, ExitCode.BadConnection);
+    const { addDestinationHint } = await import('./sync-mirror.ts');
+    throw rpcErrorToCommandError(inv.isTsetcd ? addDestinationHint(error, client) : error, ExitCode.BadConnection);
   }
   return client;
 }
 
-/** Whether both clients are connected to the same cluster; false when that is unknown. */
-async function sameCluster(inv: CommandInvocation, one: Client, other: Client): Promise<boolean> {
-  const fetchClusterId = async (client: Client): Promise<bigint | undefined> =>
+/** Whether both sides are in the same cluster; false when that is unknown. */
+async function sameCluster(inv: CommandInvocation, one: MirrorSide, other: MirrorSide): Promise<boolean> {
+  const fetchClusterId = async ({ client }: MirrorSide): Promise<bigint | undefined> =>
     (await client.call(Cluster.memberList, { linearizable: false }, { timeoutMs: inv.commandTimeoutMs })).header
       ?.clusterId;
   try {
     const [a, b] = await Promise.all([fetchClusterId(one), fetchClusterId(other)]);
-    return a !== undefined && a === b;
+    return a !== undefined && a === b && (await isOneCluster(one, other, { timeoutMs: inv.commandTimeoutMs }));
   } catch (error) {
     // An unreachable member is not an error here, since the mirror waits for it to come back.
-    if (error instanceof RpcError) return false;
+    if (error instanceof RpcError || error instanceof SideError) return false;
     throw error;
   }
 }
@@ -175,6 +195,23 @@ function preview({ flags }: CommandInvocation<MirrorFlags>, endpoint: string, pr
   };
 }
 
+/** A report only informs, so its failure stops neither a dry run nor a failover. */
+const reportFailure = (error: Error): MirrorReport => ({
+  items: [`Warning: the copy was not checked: ${error.message}`],
+});
+
+async function changeRole(inv: CommandInvocation<MirrorFlags>, endpoint: string, target: Client): Promise<void> {
+  const { addDestinationHint, reportCopies, setPromoted } = await import('./sync-mirror.ts');
+  const promoted = inv.flags.bool('promote');
+  await setPromoted(target, promoted, inv.commandTimeoutMs).catch((error: unknown) =>
+    Promise.reject(addDestinationHint(error, target)),
+  );
+  const text = promoted ? 'promoted: mirrors can no longer write to it' : 'demoted: mirrors may overwrite it';
+  writeStdout(`${(await inv.printer()).format === 'json' ? JSON.stringify({ promoted }) : `${endpoint} is ${text}`}\n`);
+  if (promoted)
+    writeStderr(`${(await reportCopies(target, inv.commandTimeoutMs).catch(reportFailure)).items.join('\n')}\n`);
+}
+
 function checkModeFlags({ flags }: CommandInvocation<MirrorFlags>): void {
   const modes = (['sync', 'promote', 'demote'] as const).filter((name) => flags.bool(name));
   if (modes.length + Number(flags.given('rev')) > 1)
@@ -210,6 +247,14 @@ const mirrorFlags = [
   },
   { name: 'dest-password', type: 'string', value: 'PASSWORD', usage: 'password of the user at the destination' },
   {
+    name: 'dest-password-file',
+    type: 'string',
+    value: 'FILE',
+    usage: 'read the password of --dest-user from the first line of this file',
+    complete: 'files',
+    tsetcdOnly: true,
+  },
+  {
     name: 'dest-prefix',
     type: 'string',
     value: 'PREFIX',
@@ -226,7 +271,12 @@ const mirrorFlags = [
   { name: 'prefix', type: 'string', value: 'PREFIX', usage: 'copy the keys with this prefix' },
   { name: 'rev', type: 'int', usage: 'mirror changes from this revision on, without an initial copy' },
   { name: 'sync', type: 'bool', usage: 'make the destination equal to the source, and keep it so', tsetcdOnly: true },
-  { name: 'force', type: 'bool', usage: 'with --sync, accept an empty or different source once', tsetcdOnly: true },
+  {
+    name: 'force',
+    type: 'bool',
+    usage: 'with --sync, let the first comparison replace most keys of the destination',
+    tsetcdOnly: true,
+  },
   {
     name: 'max-deletes',
     type: 'uint',
@@ -262,7 +312,8 @@ export const makeMirrorCommand = defineCommand({
     'With --rev there is no initial copy: only changes from that revision on are mirrored. The number of copied keys is printed every 30 seconds.',
     'The destination may be a comma-separated list of endpoints; its user then also needs read permission. The mirror waits while either cluster is down.',
     'Without --sync, the copy is not a standby: it keeps keys that were deleted while the mirror was stopped or a member hung, and its copies of leased keys never expire. The mirror exits with status 1 if the source is restored, or compacts changes that were not mirrored yet.',
-    'With --sync, it also deletes keys that only the destination has, skips leased keys, and recovers from restores and compactions. It refuses an empty or different source. To fail over, run it with --promote, which needs only the destination.',
+    'With --sync, it also deletes keys that only the destination has, skips leased keys, and recovers from restores and compactions. It retries after errors, and exits only for a refusal: for example, if most keys of the destination would be lost, and the source is not known to continue the history that was copied. --dry-run shows what it would change.',
+    'To fail over, run it with --promote, which needs only the destination and the --dest-* flags, and reports how complete and how old the copy is.',
   ],
   examples: [
     { command: 'make-mirror --sync --max-deletes=1000 10.0.0.9:2379', about: 'keep a standby' },
@@ -279,44 +330,49 @@ export const makeMirrorCommand = defineCommand({
     if (destPrefix !== '' && flags.bool('no-dest-prefix'))
       throw badArgsError('`--dest-prefix` and `--no-dest-prefix` cannot be set at the same time, choose one');
     const prefix = argumentToBytes(flags.string('prefix'));
-    const getPreview = (): Promise<ActionPreview> => Promise.resolve(preview(inv, endpoint, prefix));
-    if (!(await confirmWithPreview(inv, getPreview, { at: endpoint.split(',') }))) return;
-    inv.readEnvironment();
-    if (flags.bool('sync') && inv.namespace.length > 0)
-      throw badArgsError('--namespace applies only to the source, so --sync could delete unrelated keys: use --prefix');
-    const target = await connectDestination(inv, endpoint);
-    if (flags.bool('promote') || flags.bool('demote')) {
-      const { setPromoted } = await import('./sync-mirror.ts');
-      const promoted = flags.bool('promote');
-      await setPromoted(target, promoted, inv.commandTimeoutMs);
-      const text = promoted ? 'promoted: mirrors can no longer write to it' : 'demoted: mirrors may overwrite it';
-      return writeStdout(
-        `${(await inv.printer()).format === 'json' ? JSON.stringify({ promoted }) : `${endpoint} is ${text}`}\n`,
-      );
-    }
-    const source = await inv.client();
     const rev = flags.int('rev');
     // etcdctl drops the prefix from the mirrored keys when `--rev` skips the initial copy. Do the same when invoked as
     // etcdctl, so that switching between the tools does not create a second set of keys.
     const stripped = flags.bool('no-dest-prefix') || (!inv.isTsetcd && rev > 1);
     const newPrefix = destPrefix !== '' ? argumentToBytes(destPrefix) : stripped ? new Uint8Array(0) : prefix;
-    if (inv.isTsetcd && hasPrefix(newPrefix, prefix) && (await sameCluster(inv, source, target)))
+    let connecting: Promise<Client> | undefined;
+    const connectTarget = (): Promise<Client> => {
+      inv.readEnvironment();
+      if (flags.bool('sync') && inv.namespace.length > 0)
+        throw badArgsError(
+          '--namespace applies only to the source, so --sync could delete unrelated keys: use --prefix',
+        );
+      return (connecting ??= connectDestination(inv, endpoint));
+    };
+    const connectBoth = async (): Promise<PlanOptions> => ({
+      destination: { client: await connectTarget(), prefix: newPrefix },
+      source: { client: await inv.client(), prefix },
+      deletesMax: flags.given('max-deletes') ? flags.int('max-deletes') : Infinity,
+      force: flags.bool('force'),
+    });
+    const inspect = async (): Promise<MirrorReport> => {
+      const { previewSync, reportCopies } = await import('./sync-mirror.ts');
+      if (flags.bool('sync')) return previewSync(await connectBoth(), inv.commandTimeoutMs);
+      return flags.bool('promote') ? reportCopies(await connectTarget(), inv.commandTimeoutMs) : { items: [] };
+    };
+    const getPreview = async (): Promise<ActionPreview> => ({
+      ...preview(inv, endpoint, prefix),
+      ...(await inspect().catch(reportFailure)),
+    });
+    if (!(await confirmWithPreview(inv, getPreview, { at: endpoint.split(',') }))) return;
+    if (flags.bool('promote') || flags.bool('demote')) return changeRole(inv, endpoint, await connectTarget());
+    const options = await connectBoth();
+    const { source, destination } = options;
+    if (inv.isTsetcd && hasPrefix(newPrefix, prefix) && (await sameCluster(inv, source, destination)))
       throw badArgsError(
         'the destination is the same cluster, so the mirrored keys would be mirrored again: give a --dest-prefix outside of --prefix',
         'mirrorLoop',
       );
     if (flags.bool('sync')) {
       const { runSyncMirror } = await import('./sync-mirror.ts');
-      const options = {
-        source: { client: source, prefix },
-        destination: { client: target, prefix: newPrefix },
-        txnOpsMax: flags.int('max-txn-ops'),
-        deletesMax: flags.given('max-deletes') ? flags.int('max-deletes') : Infinity,
-        force: flags.bool('force'),
-      };
-      return runSyncMirror(options, flags.strings('listen-metrics-urls'));
+      return runSyncMirror({ ...options, txnOpsMax: flags.int('max-txn-ops') }, flags.strings('listen-metrics-urls'));
     }
-    const mirror = new Mirror(source, target, prefix, newPrefix);
+    const mirror = new Mirror(source.client, destination.client, prefix, newPrefix);
     mirror.recovers = inv.isTsetcd;
     const report = setInterval(() => writeStdout(`${mirror.copied}\n`), reportMs);
     const meter = await startProgressIndicator(inv, 'make-mirror', (n) => pluralizeCount(Math.round(n), 'key'));

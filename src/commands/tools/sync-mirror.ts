@@ -1,13 +1,95 @@
 /** The modes of `make-mirror` that etcdctl lacks: `--sync`, `--promote` and `--demote`. */
 import { KV } from '../../api/gen/methods.ts';
+import { RpcError } from '../../api/status.ts';
+import { emptyBytes, utf8Text } from '../../base/bytes.ts';
+import { formatDuration } from '../../base/duration.ts';
+import { quote } from '../../base/text/quote.ts';
+import { etcdErrorName } from '../../client/errors.ts';
 import type { Client } from '../../client/client.ts';
 import { processClock } from '../../host/process-clock.ts';
 import { serveJobMetrics } from '../../ops/job-metrics-server.ts';
-import { promotedKey } from '../../ops/mirror/record.ts';
+import { planMirror, type PlanOptions, readMirrorKeys } from '../../ops/mirror/plan.ts';
+import { parseRecord, promotedKey, recordKey } from '../../ops/mirror/record.ts';
+import { explainRefusal } from '../../ops/mirror/refusal.ts';
+import { SideError } from '../../ops/mirror/side.ts';
 import { MirrorStatus } from '../../ops/mirror/status.ts';
-import { SyncMirror, type SyncMirrorOptions } from '../../ops/mirror/sync-mirror.ts';
+import { describeSideError, SyncMirror, type SyncMirrorOptions } from '../../ops/mirror/sync-mirror.ts';
+import { describeUnreachable, hintsByReason } from '../cli/explain-error.ts';
 import { writeStderr } from '../process/output.ts';
 import { createStopSignal } from '../process/signals.ts';
+
+const mirrorHints: Readonly<Record<string, string>> = {
+  ...hintsByReason,
+  authFailed: 'check --user and its password',
+  permissionDenied: 'grant the permission to a role of --user',
+  requestTooLarge: "raise --max-request-bytes on the destination's members",
+  compacted: 'comparing again',
+  futureRev: 'comparing again',
+};
+
+/** Returns the cause of a failed call or its remedy, with the flags of the side that failed. */
+function explainFailure(error: unknown, { endpoints }: Client, isDestination: boolean): string | undefined {
+  if (!(error instanceof RpcError)) return undefined;
+  // The calls of a mirror have different timeouts.
+  const hint =
+    mirrorHints[etcdErrorName(error.status)] ??
+    describeUnreachable(error, endpoints.join(', '), 0)?.replace(' within 0 s', '');
+  return isDestination ? hint?.replace(/--(cacert|cert|key|user)\b/g, '--dest-$1') : hint;
+}
+
+/** Replaces the usual hint of an error, which would name the source's endpoints and flags. */
+export function addDestinationHint(error: unknown, destination: Client): unknown {
+  const hint = explainFailure(error, destination, true);
+  return hint === undefined ? error : Object.assign(error as RpcError, { hint: `at the destination, ${hint}` });
+}
+
+const withHints = <T extends PlanOptions>(options: T): T & Pick<SyncMirrorOptions, 'explain'> => ({
+  ...options,
+  explain: ({ cause, side }) => explainFailure(cause, side.client, side === options.destination),
+});
+
+/** Lines for people, and the same as fields for `-w json`. */
+export interface MirrorReport {
+  readonly items: readonly string[];
+  readonly counts?: object;
+}
+
+export async function previewSync(options: PlanOptions, timeoutMs: number): Promise<MirrorReport> {
+  try {
+    const target = await readMirrorKeys(options.destination, { timeoutMs });
+    const { refusal, effect, details } = await planMirror({ ...options, countsAll: true }, target, { timeoutMs });
+    const { created, changed, deleted, unchanged } = effect;
+    const verdict = refusal === undefined ? [] : [`the mirror would refuse, because ${explainRefusal(refusal)}`];
+    return { items: [...verdict, ...details], counts: { created, changed, deleted, unchanged, refusal } };
+  } catch (error) {
+    throw error instanceof SideError ? new Error(describeSideError(error, withHints(options))) : error;
+  }
+}
+
+/** Says how complete and how old each copy in a cluster is. */
+export async function reportCopies(client: Client, timeoutMs: number): Promise<MirrorReport> {
+  const { records } = await readMirrorKeys({ client, prefix: emptyBytes }, { timeoutMs }).catch(
+    ({ cause }: SideError) => Promise.reject(cause),
+  );
+  const items = records.length === 0 ? ['Warning: this cluster holds no copy: no --sync mirror has written to it'] : [];
+  const copies = records.map((stored) => {
+    const { revision, timeMs, isPartial } = parseRecord(stored);
+    const prefix = stored.key.subarray(recordKey(emptyBytes).length);
+    const complete = revision > 0 && isPartial !== true;
+    const ageSeconds = timeMs && Math.max(0, Math.round((processClock.wall() - timeMs) / 1000));
+    const age =
+      ageSeconds === undefined
+        ? 'its age is unknown'
+        : `it was last known to be current ${formatDuration(ageSeconds * 1000)} ago`;
+    items.push(
+      complete
+        ? `the copy of the prefix ${quote(prefix)} is complete up to source revision ${revision}; ${age}`
+        : `Warning: the copy of the prefix ${quote(prefix)} is incomplete, since its last comparison did not finish; ${age}`,
+    );
+    return { prefix: utf8Text(prefix), complete, revision, ageSeconds };
+  });
+  return { items, counts: { copies } };
+}
 
 export async function runSyncMirror(
   options: Omit<SyncMirrorOptions, 'clock' | 'log' | 'status'>,
@@ -16,7 +98,9 @@ export async function runSyncMirror(
   const status = new MirrorStatus(processClock);
   const closeMetrics = await serveJobMetrics(metricsUrls, status);
   const log = (message: string): void => writeStderr(`make-mirror: ${message}\n`);
-  await new SyncMirror({ ...options, clock: processClock, status, log }).run(createStopSignal()).finally(closeMetrics);
+  await new SyncMirror({ ...withHints(options), clock: processClock, status, log })
+    .run(createStopSignal())
+    .finally(closeMetrics);
 }
 
 export async function setPromoted(cluster: Client, isPromoted: boolean, timeoutMs: number): Promise<void> {

@@ -2,10 +2,12 @@
 import type { ResponseHeader } from '../../api/gen/etcdserverpb.ts';
 import { Event_EventType as EventType } from '../../api/gen/mvccpb.ts';
 import { Queue } from '../../base/queue.ts';
+import { quote } from '../../base/text/quote.ts';
 import { RangeFollower, type RangeState } from '../../client/range-follower.ts';
 import type { WatchBatch } from '../../client/watcher.ts';
-import { ContinuityLost, type MirrorSide, rangeOfPrefix, renameKey } from './compare.ts';
+import { rangeOfPrefix, renameKey } from './compare.ts';
 import { batchBytesMax, type Change, changeBytes } from './destination-writer.ts';
+import { ContinuityLost, type MirrorSide, SideError } from './side.ts';
 
 interface SourceTxn {
   readonly revision: number;
@@ -36,7 +38,10 @@ export class ChangeFeed {
     });
     signal.addEventListener('abort', () => this.#wake());
     this.#collect(signal).catch((error: unknown) => {
-      this.#failure = error;
+      this.#failure =
+        error instanceof ContinuityLost
+          ? error
+          : new SideError(source, `watch the prefix ${quote(source.prefix)}`, error);
       this.#wake();
     });
   }
@@ -84,7 +89,11 @@ export class ChangeFeed {
       if (key === undefined || (isLeased && kv.version === 1)) continue;
       if (txn?.revision !== kv.modRevision)
         this.#txns.push((txn = { revision: kv.modRevision, changes: [], bytes: 0 }));
-      const change = { key, value: type === EventType.DELETE || isLeased ? undefined : kv.value };
+      const change = {
+        key,
+        value: type === EventType.DELETE || isLeased ? undefined : kv.value,
+        isNew: kv.version === 1,
+      };
       txn.changes.push(change);
       txn.bytes += changeBytes(change);
       this.#bytes += changeBytes(change);

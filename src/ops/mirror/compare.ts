@@ -2,23 +2,16 @@
 import type { ResponseHeader } from '../../api/gen/etcdserverpb.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { compareBytes, hasPrefix, prefixEnd } from '../../base/bytes.ts';
-import type { Client } from '../../client/client.ts';
+import { quote } from '../../base/text/quote.ts';
+import { mirrorKeysPrefix } from '../../bulk/mirror-keys.ts';
 import { type KeyRange, readPages } from '../../client/pages.ts';
 import type { CallOptions } from '../../wire/channel.ts';
-import { mirrorKeysPrefix } from './record.ts';
+import { ContinuityLost, type MirrorSide, SideError } from './side.ts';
 
 /** Pages start small, since values may be large, and then adapt to about this many bytes. */
-const pageBytes = 1024 * 1024;
+const pageBytes = 512 * 1024;
 const pageKeysMin = 8;
 const pageKeysMax = 2000;
-
-export interface MirrorSide {
-  readonly client: Client;
-  readonly prefix: Uint8Array;
-}
-
-/** What the mirror knows about one side no longer holds, so it must compare again. */
-export class ContinuityLost extends Error {}
 
 export const rangeOfPrefix = (prefix: Uint8Array): KeyRange =>
   prefix.length === 0
@@ -33,45 +26,46 @@ export function renameKey(key: Uint8Array, from: Uint8Array, to: Uint8Array): Ui
     : renamed;
 }
 
-type Entry = Pick<KeyValue, 'key' | 'value'>;
-
 /** Yields the keys without a lease as of the header `at`, renamed to the prefix `to`. */
 export async function* readSide(
-  { client, prefix }: MirrorSide,
+  side: MirrorSide,
   at: Pick<ResponseHeader, 'clusterId' | 'revision'>,
   to: Uint8Array,
   options: CallOptions,
-): AsyncGenerator<Entry, undefined, void> {
+): AsyncGenerator<KeyValue, undefined, void> {
+  const { client, prefix } = side;
   const request = { ...rangeOfPrefix(prefix), revision: at.revision, limit: pageKeysMin };
-  for await (const { header, kvs } of readPages(client, request, options)) {
-    if (header.clusterId !== at.clusterId) throw new ContinuityLost('another cluster has responded');
-    const bytes = kvs.reduce((sum, kv) => sum + kv.key.length + kv.value.length, 1);
-    request.limit = Math.min(pageKeysMax, Math.ceil(request.limit * Math.min(4, pageBytes / bytes)));
-    for (const kv of kvs) {
-      const key = kv.lease === 0n ? renameKey(kv.key, prefix, to) : undefined;
-      if (key !== undefined) yield { key, value: kv.value };
+  try {
+    for await (const { header, kvs } of readPages(client, request, options, { pageBytes, pageKeysMax })) {
+      if (header.clusterId !== at.clusterId) throw new ContinuityLost('another cluster has responded');
+      for (const kv of kvs) {
+        const key = kv.lease === 0n ? renameKey(kv.key, prefix, to) : undefined;
+        if (key !== undefined) yield { ...kv, key };
+      }
     }
+  } catch (error) {
+    throw new SideError(side, `read the prefix ${quote(prefix)}`, error);
   }
 }
 
-/** A key with its value at the source, and at the destination. */
+/** A key as it is at the source, and at the destination. */
 export interface KeyPair {
   readonly key: Uint8Array;
-  readonly value: Uint8Array | undefined;
-  readonly copy: Uint8Array | undefined;
+  readonly original: KeyValue | undefined;
+  readonly copy: KeyValue | undefined;
 }
 
 /** Merges two sequences that are sorted by key. */
 export async function* pairKeys(
-  source: AsyncIterator<Entry, undefined>,
-  destination: AsyncIterator<Entry, undefined>,
+  source: AsyncIterator<KeyValue, undefined>,
+  destination: AsyncIterator<KeyValue, undefined>,
 ): AsyncGenerator<KeyPair, void, void> {
   let original = (await source.next()).value;
   let copy = (await destination.next()).value;
   while (original !== undefined || copy !== undefined) {
     const order = original === undefined ? 1 : copy === undefined ? -1 : compareBytes(original.key, copy.key);
-    const { key } = (order <= 0 ? original : copy) as Entry;
-    yield { key, value: order <= 0 ? original?.value : undefined, copy: order >= 0 ? copy?.value : undefined };
+    const { key } = (order <= 0 ? original : copy) as KeyValue;
+    yield { key, original: order <= 0 ? original : undefined, copy: order >= 0 ? copy : undefined };
     if (order <= 0) original = (await source.next()).value;
     if (order >= 0) copy = (await destination.next()).value;
   }

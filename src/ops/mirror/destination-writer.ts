@@ -3,15 +3,18 @@
  * is the one written last and the cluster is not promoted. That one guard stops a write that arrives late or twice, a
  * second mirror, and writes on top of a restored destination.
  */
-import { Compare_CompareTarget as Target, type RequestOp } from '../../api/gen/etcdserverpb.ts';
+import { Compare_CompareTarget as Target, type RequestOp, type ResponseOp } from '../../api/gen/etcdserverpb.ts';
 import { KV } from '../../api/gen/methods.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
 import { bytesToLatin1, equalBytes, hasPrefix, utf8Bytes } from '../../base/bytes.ts';
+import { quote } from '../../base/text/quote.ts';
+import { mirrorKeysPrefix } from '../../bulk/mirror-keys.ts';
 import { isTxnTooLarge } from '../../bulk/txn-splitter.ts';
 import { retryDuringOutage } from '../../client/outage.ts';
 import type { CallOptions } from '../../wire/channel.ts';
-import { ContinuityLost, type MirrorSide, rangeOfPrefix } from './compare.ts';
-import { mirrorKeysPrefix, type MirrorRecord, promotedKey, recordKey } from './record.ts';
+import { rangeOfPrefix } from './compare.ts';
+import { type MirrorRecord, promotedKey, recordKey } from './record.ts';
+import { ContinuityLost, type MirrorSide, SideError } from './side.ts';
 
 /** Source transactions are combined up to this size, which etcd's default limits admit: at most 2,048 changes. */
 export const batchBytesMax = 1024 * 1024;
@@ -23,6 +26,8 @@ const ownRevisionsMax = 10_000;
 export interface Change {
   readonly key: Uint8Array;
   readonly value: Uint8Array | undefined;
+  /** Whether the put has created the key at the source. */
+  readonly isNew?: boolean;
 }
 
 export const changeBytes = ({ key, value }: Change): number => bytesPerChange + key.length + (value?.length ?? 0);
@@ -35,9 +40,13 @@ interface WriterOptions {
   /** The stored record, if there is one, and the revision at which it was read. */
   readonly stored: Uint8Array | undefined;
   readonly revision: number;
+  /** Called after each failed attempt, including those that are repeated. */
+  readonly onFailure: (error: SideError) => void;
 }
 
 export class DestinationWriter {
+  /** The number of keys that this writer has deleted. */
+  deleted = 0;
   readonly #options: WriterOptions;
   readonly #key: Uint8Array;
   readonly #ownRevisions = new Set<number>();
@@ -60,18 +69,18 @@ export class DestinationWriter {
    * Writes source transactions as one. If that exceeds the destination's limits, splits between them, and within one
    * only if it is too large by itself.
    *
-   * @param revision  the source revision that the copy then equals
+   * @param update  the fields of the record that change once everything is written
    * @throws ContinuityLost if the guard fails
    */
-  async write(txns: readonly (readonly Change[])[], revision = this.#record.revision): Promise<void> {
+  async write(txns: readonly (readonly Change[])[], update: Partial<MirrorRecord> = {}): Promise<void> {
     const changes = [...new Map(txns.flat().map((change) => [bytesToLatin1(change.key), change])).values()];
     try {
-      await this.#commit(changes, revision);
+      await this.#commit(changes, update);
     } catch (error) {
-      if (!isTxnTooLarge(error) || changes.length <= 1) throw error;
+      if (!isTxnTooLarge((error as Error).cause) || changes.length <= 1) throw error;
       const parts = txns.length > 1 ? txns : changes.map((change) => [change]);
-      await this.write(parts.slice(0, parts.length >> 1));
-      await this.write(parts.slice(parts.length >> 1), revision);
+      await this.write(parts.slice(0, parts.length >> 1), { isPartial: true });
+      await this.write(parts.slice(parts.length >> 1), update);
     }
   }
 
@@ -79,17 +88,18 @@ export class DestinationWriter {
   async verify(): Promise<void> {
     if (this.#suspectRevisions.splice(0).some((revision) => !this.#ownRevisions.has(revision)))
       throw new ContinuityLost('another client has changed the copy');
-    const { revision } = await this.#guarded([]);
+    const { revision } = await this.#guarded(`read ${quote(this.#key)}`, []);
     if (revision > this.#soleWriterUpTo) void this.#watchCopy();
   }
 
-  async #commit(changes: readonly Change[], sourceRevision: number): Promise<void> {
-    const record = { ...this.#record, revision: sourceRevision, sequence: this.#record.sequence + 1 };
+  async #commit(changes: readonly Change[], update: Partial<MirrorRecord>): Promise<void> {
+    const record = { ...this.#record, ...update, sequence: this.#record.sequence + 1 };
     const stored = utf8Bytes(JSON.stringify(record));
     const ops = changes.map(({ key, value }) =>
       value === undefined ? { requestDeleteRange: { key } } : { requestPut: { key, value } },
     );
     const { revision } = await this.#guarded(
+      `write ${quote(changes[0]?.key ?? this.#key)}${changes.length > 1 ? ' and other keys' : ''}`,
       [{ requestPut: { key: this.#key, value: stored } }, ...nest(ops, this.#options.txnOpsMax)],
       stored,
     );
@@ -101,8 +111,12 @@ export class DestinationWriter {
   }
 
   /** @param next  the record that `success` writes. If it is found, an attempt whose response was lost has succeeded */
-  async #guarded(success: MessageInit<RequestOp>[], next?: Uint8Array): Promise<{ readonly revision: number }> {
-    const { destination, call } = this.#options;
+  async #guarded(
+    action: string,
+    success: MessageInit<RequestOp>[],
+    next?: Uint8Array,
+  ): Promise<{ readonly revision: number }> {
+    const { destination, call, onFailure } = this.#options;
     const isAbsent = { target: Target.VERSION, version: 0 };
     const isUnchanged = this.#stored === undefined ? isAbsent : { target: Target.VALUE, value: this.#stored };
     const compare = [
@@ -112,9 +126,14 @@ export class DestinationWriter {
     const txn = { compare, success, failure: [{ requestRange: { key: this.#key } }] };
     const { succeeded, header, responses } = await retryDuringOutage(
       'make-mirror',
-      () => destination.client.call(KV.txn, txn, call),
+      () =>
+        destination.client.call(KV.txn, txn, call).catch((error: unknown) => {
+          onFailure(new SideError(destination, action, error));
+          throw error;
+        }),
       call.signal,
-    );
+    ).catch((error: unknown) => Promise.reject(new SideError(destination, action, error)));
+    this.deleted += countDeleted(responses);
     if (succeeded) return { revision: header?.revision ?? 0 };
     const found = responses[0]?.responseRange?.kvs[0];
     if (next !== undefined && found !== undefined && equalBytes(found.value, next))
@@ -125,11 +144,14 @@ export class DestinationWriter {
   /** A watch sends every change back over the link, so it begins only when the cluster has other writers. */
   async #watchCopy(): Promise<void> {
     const { destination, call } = this.#options;
-    const options = { startRevision: this.#soleWriterUpTo + 1, signal: call.signal };
+    const options = { startRevision: this.#soleWriterUpTo + 1, prevKv: true, signal: call.signal };
     this.#soleWriterUpTo = Infinity;
     try {
       for await (const { events } of destination.client.watchRange(rangeOfPrefix(destination.prefix), options))
-        for (const { kv } of events) {
+        for (const { kv, prevKv } of events) {
+          // A deletion has version 0, and a new key version 1.
+          const wasMirrored = kv.version !== 1 && (prevKv?.lease ?? 0n) === 0n;
+          if (!wasMirrored && (kv.version === 0 || kv.lease !== 0n)) continue;
           const isKnown = this.#ownRevisions.has(kv.modRevision) || this.#suspectRevisions.at(-1) === kv.modRevision;
           if (isKnown || hasPrefix(kv.key, mirrorKeysPrefix)) continue;
           if (this.#suspectRevisions.push(kv.modRevision) > ownRevisionsMax) return;
@@ -140,6 +162,9 @@ export class DestinationWriter {
     }
   }
 }
+
+const countDeleted = (responses: readonly ResponseOp[] = []): number =>
+  responses.reduce((sum, op) => sum + (op.responseDeleteRange?.deleted ?? countDeleted(op.responseTxn?.responses)), 0);
 
 /** etcd limits the operations along each path of a nested transaction, so two levels admit thousands in all. */
 function nest(ops: MessageInit<RequestOp>[], txnOpsMax: number): MessageInit<RequestOp>[] {

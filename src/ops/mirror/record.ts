@@ -9,8 +9,6 @@ import { utf8Bytes, utf8Text } from '../../base/bytes.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import { quote } from '../../base/text/quote.ts';
 
-/** Keys under this prefix are never copied or deleted. */
-export const mirrorKeysPrefix = utf8Bytes('tsetcd-mirror/');
 export const promotedKey = utf8Bytes('tsetcd-mirror/promoted');
 export const recordKey = (prefix: Uint8Array): Uint8Array => Buffer.concat([utf8Bytes('tsetcd-mirror/copy/'), prefix]);
 
@@ -19,19 +17,25 @@ export interface MirrorRecord {
   /** The source's cluster id and prefix, in hexadecimal. */
   readonly cluster: string;
   readonly prefix: string;
-  /** The last source revision that the copy was equal to. */
+  /** The last source revision that the copy was equal to; 0 if there is none. */
   readonly revision: number;
   /** The lease that the writing mirror renews while it runs, in hexadecimal. */
   readonly lease: string;
   /** Counts that mirror's transactions, so that no two records are equal. */
   readonly sequence: number;
+  /** The source's marker lease, in hexadecimal. Version 0.2.0 writes neither this field nor the following ones. */
+  readonly marker?: string | undefined;
+  /** The copy has every write that the source had at this time, by the mirror's clock. */
+  readonly timeMs?: number | undefined;
+  /** Whether a comparison has written only a part of the differences. */
+  readonly isPartial?: boolean;
 }
 
 /** @throws OperationError */
 export function parseRecord({ key, value }: KeyValue): MirrorRecord {
   try {
     const record = JSON.parse(utf8Text(value)) as MirrorRecord;
-    if (record.format === 1 && /^[\da-f]+$/.test(record.lease)) return record;
+    if (record.format === 1 && [record.lease, record.marker ?? '0'].every((id) => /^[\da-f]+$/.test(id))) return record;
   } catch {
     // Reported below.
   }

@@ -1,7 +1,11 @@
-/** Decides whether a mirror may make its destination equal to the source. */
+/** Decides whether a mirror may make its destination equal to the source, from what that would do. */
 import { OperationError } from '../../base/operation-error.ts';
 
-const force = 'Check the endpoints and prefixes; to overwrite the destination, run once with --force';
+/** A first mirror may replace this many keys without any evidence, such as those of a smoke test. */
+const strayKeysMax = 3;
+
+const force =
+  'Check the endpoints, their order and the prefixes. If the source has lost data, --promote the destination; to overwrite the destination, run once with --force';
 const messages = {
   mirrorPromoted:
     'the destination was promoted. Mirror it back first: after make-mirror --demote, a mirror discards all changes made there',
@@ -9,40 +13,55 @@ const messages = {
   mirrorReversed: 'the source is a standby of the destination. To reverse the direction, promote the source first',
   mirrorOtherSource: `the destination holds a copy of another cluster or prefix. ${force}`,
   mirrorEmptySource: `the source has no keys to mirror, but the destination has some. ${force}`,
-  mirrorSourceReset: `the source's revision went back, and it has none of the destination's keys. ${force}`,
+  mirrorSourceReset: `most of the copy would be lost, and the source may have been wiped or restored. ${force}`,
+  mirrorNotACopy: `most of the destination's keys would be lost, and they are not known to come from the source. ${force}`,
   tooManyDeletes: 'it would delete more keys than --max-deletes allows. Check the source, then raise the limit',
 };
 export type MirrorRefusal = keyof typeof messages;
 
-export const refusalError = (reason: MirrorRefusal): OperationError =>
-  new OperationError('failed', `the mirror has stopped, because ${messages[reason]}`, { reason });
+export const explainRefusal = (reason: MirrorRefusal): string => messages[reason];
 
-export interface ClusterFacts {
-  readonly isLoop: boolean;
-  readonly isReversed: boolean;
-  readonly isOtherSource: boolean;
-}
+export const refusalError = (reason: MirrorRefusal, details: readonly string[] = []): OperationError =>
+  new OperationError('failed', [`the mirror has stopped, because ${messages[reason]}`, ...details].join('\n  '), {
+    reason,
+  });
 
-export function decideByClusters(facts: ClusterFacts, isForced: boolean): MirrorRefusal | undefined {
-  if (facts.isLoop) return 'mirrorLoop';
-  if (facts.isReversed) return 'mirrorReversed';
-  return facts.isOtherSource && !isForced ? 'mirrorOtherSource' : undefined;
-}
-
-/** The numbers of keys that only the source has, that both sides have, and that only the destination has. */
-export interface KeyCounts {
-  added: number;
-  kept: number;
+/** What a comparison would do to the destination, in keys. */
+export interface Effect {
+  created: number;
+  changed: number;
   deleted: number;
+  unchanged: number;
+  /** The changed keys that have the same create revision on both sides, and a later or an earlier version at the source. */
+  advanced: number;
+  reverted: number;
 }
 
-export function decideByKeys(
-  { added, kept, deleted }: KeyCounts,
-  context: { readonly hasGoneBack: boolean; readonly isForced: boolean; readonly deletesMax: number },
-): MirrorRefusal | undefined {
-  if (deleted > context.deletesMax) return 'tooManyDeletes';
-  if (context.isForced || deleted === 0 || kept > 0) return undefined;
-  if (added === 0) return 'mirrorEmptySource';
-  // A cluster that was wiped and bootstrapped with the same flags has the same id.
-  return context.hasGoneBack ? 'mirrorSourceReset' : undefined;
+export interface MirrorFacts {
+  readonly isPromoted: boolean;
+  readonly isReversed: boolean;
+  /** Whose copy the destination is, according to its records. */
+  readonly copyOf: 'nothing' | 'source' | 'other';
+  /** Whether the source is known to continue the history that was copied. Cluster ids and revisions do not prove it. */
+  readonly isContinued: boolean;
+  readonly isForced: boolean;
+  readonly deletesMax: number;
+}
+
+export const losesMost = ({ changed, deleted, unchanged }: Effect): boolean => changed + deleted > unchanged;
+
+export function decideRefusal(effect: Effect, facts: MirrorFacts): MirrorRefusal | undefined {
+  const { created, changed, deleted, unchanged, advanced, reverted } = effect;
+  if (facts.isPromoted) return 'mirrorPromoted';
+  if (facts.isReversed) return 'mirrorReversed';
+  if (facts.copyOf === 'other' && !facts.isForced) return 'mirrorOtherSource';
+  if (deleted > facts.deletesMax) return 'tooManyDeletes';
+  if (facts.isForced || !losesMost(effect)) return undefined;
+  if (created + changed + unchanged === 0) return 'mirrorEmptySource';
+  if (facts.isContinued) return undefined;
+  if (facts.copyOf === 'source') return 'mirrorSourceReset';
+  // A destination that was restored from a backup of the source has earlier versions of the same keys.
+  const isSeeded = !losesMost({ ...effect, changed: changed - advanced, unchanged: unchanged + advanced });
+  const hasOnlyStrayKeys = changed + deleted <= strayKeysMax && (deleted === 0 || created > deleted);
+  return reverted === 0 && (isSeeded || hasOnlyStrayKeys) ? undefined : 'mirrorNotACopy';
 }

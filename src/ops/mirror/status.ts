@@ -20,6 +20,8 @@ export class MirrorStatus {
   #freshMs: number;
   /** Why the mirror is not following the source. */
   interruption: string | undefined = 'starting';
+  /** The latest failure of a call that is being repeated. It matters only once the copy lags. */
+  lagCause: string | undefined;
 
   constructor(clock: Pick<Clock, 'mono'>) {
     this.#clock = clock;
@@ -44,7 +46,9 @@ export class MirrorStatus {
     const isLagging = this.#lagSeconds > lagSecondsMax;
     return (
       this.interruption ??
-      (isLagging ? `the copy is over ${lagSecondsMax} s old: a cluster is unreachable or slow` : undefined)
+      (isLagging
+        ? `the copy is over ${lagSecondsMax} s old: ${this.lagCause ?? 'a cluster is unreachable or slow'}`
+        : undefined)
     );
   }
 
@@ -54,10 +58,16 @@ export class MirrorStatus {
     if (this.#samples.push({ revision, atMs: this.#clock.mono() }) > samplesMax) this.#samples.shift();
   }
 
+  /** The latest time at which the source was seen without any write after `revision`, on the monotonic clock. */
+  findFreshMs(revision: number): number {
+    return this.#samples.findLast((sample) => sample.revision <= revision)?.atMs ?? this.#freshMs;
+  }
+
   /** Call this when the destination has confirmed that it equals the source at `revision`. */
   copied(revision: number): void {
     this.#copiedRevision = revision;
-    this.#freshMs = this.#samples.findLast((sample) => sample.revision <= revision)?.atMs ?? this.#freshMs;
+    if (this.findFreshMs(revision) > this.#freshMs) this.lagCause = undefined;
+    this.#freshMs = this.findFreshMs(revision);
     this.#samples = this.#samples.filter((sample) => sample.revision > revision);
   }
 }

@@ -3,73 +3,60 @@
  * the source. Whenever continuity is in doubt on either side, a new round begins.
  */
 import type { ResponseHeader } from '../../api/gen/etcdserverpb.ts';
-import { KV, Lease } from '../../api/gen/methods.ts';
-import type { KeyValue } from '../../api/gen/mvccpb.ts';
-import { asBuffer, equalBytes, hasPrefix } from '../../base/bytes.ts';
+import { equalBytes } from '../../base/bytes.ts';
 import type { Clock } from '../../base/clock.ts';
 import { sleep } from '../../base/sleep.ts';
-import { findEtcdErrorName } from '../../bulk/txn-splitter.ts';
+import { reportRetry } from '../../client/diagnostics.ts';
 import { isHistoryLost } from '../../client/errors.ts';
-import { isClusterOutageError, pauseBeforeRetry } from '../../client/outage.ts';
+import { isClusterOutageError } from '../../client/outage.ts';
+import { formatRpcError } from '../../client/rpc-error-text.ts';
 import type { CallOptions } from '../../wire/channel.ts';
 import { ChangeFeed } from './change-feed.ts';
-import { ContinuityLost, type KeyPair, type MirrorSide, pairKeys, rangeOfPrefix, readSide } from './compare.ts';
+import type { KeyPair } from './compare.ts';
+import { DeleteLimit } from './delete-limit.ts';
 import { batchBytesMax, type Change, changeBytes, DestinationWriter } from './destination-writer.ts';
-import { mirrorKeysPrefix, parseRecord, promotedKey, recordKey } from './record.ts';
-import { decideByClusters, decideByKeys, type KeyCounts, refusalError } from './refusal.ts';
+import { MarkerLeases } from './marker.ts';
+import {
+  identify,
+  type MirrorKeys,
+  overlap,
+  planMirror,
+  type PlanOptions,
+  readHeader,
+  readMirrorKeys,
+} from './plan.ts';
+import { type MirrorRecord, parseRecord } from './record.ts';
+import { refusalError } from './refusal.ts';
+import { ContinuityLost, grantLease, isOneCluster, readLeaseTtl, SideError } from './side.ts';
 import { type MirrorStatus, waitingForOtherMirror } from './status.ts';
 
 /** Interval at which both clusters are checked, ms. */
 const pollMs = 1000;
 /** Timeout of a call, ms: enough for a page or a batch at 0.3 Mbit/s. */
 const callMs = 30_000;
+/** Timeout of a round's first, small reads, after which the log says why a side is unreachable, ms. */
+const reachMs = 10_000;
+/** Pause before the next round, ms: after an outage, and after an error that an operator has to fix. */
+const outagePauseMs = 500;
+const errorPauseMs = 5000;
 /** A second mirror takes over when the first has been gone for this long. */
 const leaseTtlSeconds = 5;
 
-export interface SyncMirrorOptions {
-  readonly source: MirrorSide;
-  readonly destination: MirrorSide;
+export interface SyncMirrorOptions extends PlanOptions {
   readonly txnOpsMax: number;
-  readonly deletesMax: number;
-  /** Accepts an empty or different source, until the destination has been made equal to it once. */
-  readonly force: boolean;
-  readonly clock: Pick<Clock, 'after' | 'mono'>;
+  readonly clock: Pick<Clock, 'after' | 'mono' | 'wall'>;
+  /** Returns the cause of an error in the user's terms, or a remedy. */
+  readonly explain?: (error: SideError) => string | undefined;
   readonly status: MirrorStatus;
   readonly log: (message: string) => void;
 }
 
 type RoundCall = CallOptions & { readonly signal: AbortSignal };
 
-/** The mirrors' own keys in a cluster. */
-interface MirrorKeys {
-  readonly header: ResponseHeader;
-  readonly isPromoted: boolean;
-  /** The records of the copies that overlap the side's prefix. */
-  readonly records: readonly KeyValue[];
-}
-
-const overlap = (a: Uint8Array, b: Uint8Array): boolean => hasPrefix(a, b) || hasPrefix(b, a);
-const identify = ({ prefix }: MirrorSide, { clusterId }: ResponseHeader): { cluster: string; prefix: string } => ({
-  cluster: clusterId.toString(16),
-  prefix: asBuffer(prefix).toString('hex'),
-});
-
-function isCopyOf(record: KeyValue, side: MirrorSide, header: ResponseHeader): boolean {
-  const [recorded, actual] = [parseRecord(record), identify(side, header)];
-  return recorded.cluster === actual.cluster && recorded.prefix === actual.prefix;
-}
-
-async function readMirrorKeys({ client, prefix }: MirrorSide, call: CallOptions): Promise<MirrorKeys> {
-  const { header, kvs } = await client.call(KV.range, rangeOfPrefix(mirrorKeysPrefix), call);
-  return {
-    header: header as ResponseHeader,
-    isPromoted: kvs.some(({ key }) => equalBytes(key, promotedKey)),
-    records: kvs.filter(({ key }) => overlap(key, recordKey(prefix))),
-  };
-}
-
 export class SyncMirror {
   readonly #options: SyncMirrorOptions;
+  readonly #markers: MarkerLeases;
+  readonly #deleteLimit: DeleteLimit;
   #isForced: boolean;
   /** The lease of this mirror's latest round; undefined before the first. */
   #lease: bigint | undefined;
@@ -77,10 +64,12 @@ export class SyncMirror {
 
   constructor(options: SyncMirrorOptions) {
     this.#options = options;
+    this.#markers = new MarkerLeases(options.source, options.clock);
+    this.#deleteLimit = new DeleteLimit(options.deletesMax);
     this.#isForced = options.force;
   }
 
-  /** Runs until `stop` fires. @throws OperationError after a refusal; EtcdError for an error that is not an outage */
+  /** Runs until `stop` fires, and retries every failed call. @throws OperationError after a refusal */
   async run(stop: AbortSignal): Promise<void> {
     const ended = new AbortController();
     void this.#monitor(ended.signal);
@@ -99,115 +88,120 @@ export class SyncMirror {
     } catch (error) {
       round.abort();
       if (stop.aborted) return;
-      if (!(error instanceof ContinuityLost || isHistoryLost(error) || isClusterOutageError(error))) throw error;
-      this.#options.status.interruption = (error as Error).message;
-      await pauseBeforeRetry('make-mirror', error, stop);
+      if (!(error instanceof ContinuityLost || error instanceof SideError)) throw error;
+      const { cause } = error;
+      if (error instanceof SideError && error.side.client.connection.closed) throw cause;
+      this.#options.status.interruption = error instanceof SideError ? this.#describe(error) : error.message;
+      reportRetry('make-mirror', cause ?? error);
+      const isOutage = cause === undefined || isHistoryLost(cause) || isClusterOutageError(cause);
+      await sleep(this.#options.clock, isOutage ? outagePauseMs : errorPauseMs, stop);
     }
   }
 
+  #describe(error: SideError): string {
+    return describeSideError(error, this.#options);
+  }
+
   async #round(call: RoundCall): Promise<void> {
-    const { source, destination, status, txnOpsMax, log } = this.#options;
-    const target = await readMirrorKeys(destination, call);
-    if (target.isPromoted) throw refusalError('mirrorPromoted');
-    const header = await this.#readSourceHeader(call);
-    const stored = target.records.find(({ key }) => equalBytes(key, recordKey(destination.prefix)));
-    const previous = stored === undefined ? undefined : parseRecord(stored);
-    await this.#checkClusters(header, target, stored, call);
+    const { source, destination, status, txnOpsMax, clock, log } = this.#options;
+    const deletesMax = this.#deleteLimit.countRemaining(clock.mono());
+    const target = await this.#reachClusters({ ...call, timeoutMs: reachMs });
+    const { stored, records } = target;
+    const previous = stored && parseRecord(stored);
     if (previous !== undefined) await this.#yieldToMirror(BigInt(`0x${previous.lease}`), call);
+    const lease = await this.#holdLease(call);
+    void this.#markers.keepOnly(previous?.marker);
+    // The marker comes first: if the source is wiped after it was checked, it must not have one.
+    const marker = (await this.#markers.grant(call.signal)) ?? previous?.marker;
 
     status.interruption = 'comparing the clusters';
-    const readPairs = (): AsyncIterable<KeyPair> =>
-      pairKeys(
-        readSide(source, header, destination.prefix, call),
-        readSide(destination, target.header, destination.prefix, call),
+    const plan = await planMirror({ source, destination, deletesMax, force: this.#isForced }, target, call);
+    const { header } = plan;
+    if (plan.refusal !== undefined) {
+      await this.#markers.keepOnly(previous?.marker);
+      const earlier = this.#options.deletesMax - deletesMax;
+      throw refusalError(
+        plan.refusal,
+        plan.details.concat(earlier > 0 ? `keys already deleted by earlier batches: ${earlier}` : []),
       );
-    const revision = previous?.revision ?? 0;
-    await this.#checkKeys(readPairs(), header.revision < revision);
-
-    const record = {
-      format: 1,
-      ...identify(source, header),
-      revision,
-      lease: await this.#holdLease(call),
-      sequence: 0,
-    } as const;
+    }
+    this.#lease = BigInt(`0x${lease}`);
+    const revision = Math.min(previous?.revision ?? 0, header.revision);
     const writer = new DestinationWriter({
       destination,
       txnOpsMax,
       call,
-      record,
+      record: { ...previous, format: 1, ...identify(source, header), revision, lease, sequence: 0, marker },
       stored: stored?.value,
       revision: target.header.revision,
+      onFailure: (error) => (status.lagCause = this.#describe(error)),
     });
-    await writer.write(
-      target.records.filter((other) => other !== stored).map(({ key }) => [{ key, value: undefined }]),
-    );
-    const changed = await writeDifferences(readPairs(), writer, header.revision);
+    await writer.write(records.filter((other) => other !== stored).map(({ key }) => [{ key, value: undefined }]));
+    void this.#markers.keepOnly(marker);
+    const changed = await writeDifferences(plan.readPairs(), writer, this.#describeCopy(header.revision));
     log(`in sync at revision ${header.revision}; keys changed: ${changed}`);
+    if (this.#isForced)
+      log(
+        `remove --force before the next start. Until a compaction, the destination has its former keys at revision ${target.header.revision}`,
+      );
     this.#isForced = false;
     status.copied(header.revision);
     status.interruption = undefined;
-    await this.#follow(header, writer, call.signal);
+    await this.#follow(header, writer, marker, call);
   }
 
-  async #checkClusters(
-    header: ResponseHeader,
-    target: MirrorKeys,
-    stored: KeyValue | undefined,
-    call: CallOptions,
-  ): Promise<void> {
+  /** Returns the destination's records. A promotion is reported even while the source is down. */
+  async #reachClusters(call: CallOptions): Promise<MirrorKeys> {
     const { source, destination } = this.#options;
-    // The source's user needs no permission outside of the prefix.
-    const origin = await readMirrorKeys(source, call).catch((error: unknown) => {
-      if (findEtcdErrorName(error) !== 'permissionDenied') throw error;
-    });
-    const facts = {
-      isLoop: header.clusterId === target.header.clusterId && overlap(source.prefix, destination.prefix),
-      isReversed: origin?.isPromoted === false && origin.records.some((r) => isCopyOf(r, destination, target.header)),
-      isOtherSource: target.records.some((r) => r !== stored || !isCopyOf(r, source, header)),
-    };
-    const refusal = decideByClusters(facts, this.#isForced);
-    if (refusal !== undefined) throw refusalError(refusal);
+    const target = await readMirrorKeys(destination, call);
+    if (target.isPromoted) throw refusalError('mirrorPromoted');
+    const { clusterId } = await this.#readSourceHeader(call);
+    const mayLoop = clusterId === target.header.clusterId && overlap(source.prefix, destination.prefix);
+    if (mayLoop && (await isOneCluster(source, destination, call))) throw refusalError('mirrorLoop');
+    return target;
   }
 
-  async #checkKeys(pairs: AsyncIterable<KeyPair>, hasGoneBack: boolean): Promise<void> {
-    const { deletesMax } = this.#options;
-    const counts: KeyCounts = { added: 0, kept: 0, deleted: 0 };
-    for await (const { value, copy } of pairs) {
-      counts[copy === undefined ? 'added' : value === undefined ? 'deleted' : 'kept']++;
-      const isPlausible = counts.kept > 0 || (counts.added > 0 && !hasGoneBack);
-      if (counts.deleted > deletesMax || (isPlausible && deletesMax === Infinity)) break;
-    }
-    const refusal = decideByKeys(counts, { hasGoneBack, isForced: this.#isForced, deletesMax });
-    if (refusal !== undefined) throw refusalError(refusal);
+  /** The record's fields for a copy that equals the source at `revision`. */
+  #describeCopy(revision: number): Partial<MirrorRecord> {
+    const { clock, status } = this.#options;
+    return {
+      revision,
+      isPartial: false,
+      timeMs: Math.round(clock.wall() - clock.mono() + status.findFreshMs(revision)),
+    };
   }
 
   /** A new mirror tries to take over at once, as after a crash. After that, it waits while another one is running. */
   async #yieldToMirror(lease: bigint, call: CallOptions): Promise<void> {
     if (this.#lease === undefined || this.#lease === lease) return;
-    const { TTL } = await this.#options.destination.client.call(Lease.leaseTimeToLive, { ID: lease }, call);
-    if (TTL >= 0) throw new ContinuityLost(waitingForOtherMirror);
+    if ((await readLeaseTtl(this.#options.destination, lease, call)) > 0)
+      throw new ContinuityLost(waitingForOtherMirror);
   }
 
   async #holdLease(call: RoundCall): Promise<string> {
-    const { client } = this.#options.destination;
-    const { ID, TTL } = await client.call(Lease.leaseGrant, { TTL: leaseTtlSeconds }, call);
+    const { destination } = this.#options;
+    const id = await grantLease(destination, leaseTtlSeconds, call);
     call.signal.throwIfAborted();
-    const renewals = client.keepLease(ID, TTL);
+    const renewals = destination.client.keepLease(id, leaseTtlSeconds);
     call.signal.addEventListener('abort', () => renewals.stop());
-    this.#lease = ID;
-    return ID.toString(16);
+    return id.toString(16);
   }
 
-  async #follow(from: ResponseHeader, writer: DestinationWriter, signal: AbortSignal): Promise<void> {
-    const { source, destination, deletesMax, clock, status } = this.#options;
-    const feed = (this.#feed = new ChangeFeed(source, destination.prefix, from, signal));
-    for (let verifiedMs = clock.mono(); !signal.aborted;) {
+  async #follow(
+    from: ResponseHeader,
+    writer: DestinationWriter,
+    recorded: string | undefined,
+    call: RoundCall,
+  ): Promise<void> {
+    const { source, destination, clock, status } = this.#options;
+    const feed = (this.#feed = new ChangeFeed(source, destination.prefix, from, call.signal));
+    const record = this.#markers.renewWhileFollowing(recorded, call, () => feed.poll());
+    for (let verifiedMs = clock.mono(); !call.signal.aborted;) {
       const { txns, revision } = await feed.take();
-      // Some of the deleted keys may not have been mirrored, so let a comparison count them.
-      if (txns.some((txn) => txn.filter(({ value }) => value === undefined).length > deletesMax))
-        throw new ContinuityLost('a transaction has deleted many keys');
-      if (txns.length > 0) await writer.write(txns, revision);
+      if (this.#deleteLimit.mayExceed(txns, clock.mono())) throw new ContinuityLost('the source has deleted many keys');
+      const { deleted } = writer;
+      await record(txns.length > 0, (marker) => writer.write(txns, { ...this.#describeCopy(revision), marker }));
+      this.#deleteLimit.record(txns, writer.deleted - deleted, clock.mono());
       if (clock.mono() - verifiedMs >= pollMs) {
         verifiedMs = clock.mono();
         await writer.verify();
@@ -217,14 +211,9 @@ export class SyncMirror {
   }
 
   async #readSourceHeader(call: CallOptions): Promise<ResponseHeader> {
-    const { source, status } = this.#options;
-    const { header } = await source.client.call(
-      KV.range,
-      { key: rangeOfPrefix(source.prefix).key, countOnly: true },
-      call,
-    );
-    status.sourceSeen(header?.revision ?? 0);
-    return header as ResponseHeader;
+    const header = await readHeader(this.#options.source, call);
+    this.#options.status.sourceSeen(header.revision);
+    return header;
   }
 
   /** Samples the source's revision, and logs when the mirror's problem changes. */
@@ -233,32 +222,44 @@ export class SyncMirror {
     for (let logged = status.problem; !signal.aborted; await sleep(clock, pollMs, signal)) {
       if (status.problem !== logged) log((logged = status.problem) ?? 'following the source');
       // An unreachable source shows as lag.
-      await this.#readSourceHeader({ signal, timeoutMs: 5 * pollMs }).catch(() => undefined);
+      await this.#readSourceHeader({ signal, timeoutMs: 5 * pollMs }).catch(
+        (error: SideError) => (status.lagCause = this.#describe(error)),
+      );
       this.#feed?.poll();
     }
   }
+}
+
+export function describeSideError(
+  error: SideError,
+  { source, explain }: Pick<SyncMirrorOptions, 'source' | 'explain'>,
+): string {
+  const side = `${error.side === source ? 'source' : 'destination'} ${error.side.client.endpoints.join()}`;
+  const hint = explain?.(error);
+  return `cannot ${error.message} at the ${side}: ${formatRpcError(error.cause)}${hint === undefined ? '' : `; ${hint}`}`;
 }
 
 /** Returns the number of keys that were written or deleted. */
 async function writeDifferences(
   pairs: AsyncIterable<KeyPair>,
   writer: DestinationWriter,
-  revision: number,
+  complete: Partial<MirrorRecord>,
 ): Promise<number> {
   const batch: Change[] = [];
   let [bytes, changed] = [0, 0];
-  for await (const { key, value, copy } of pairs) {
-    if (value !== undefined && copy !== undefined && equalBytes(value, copy)) continue;
+  for await (const { key, original, copy } of pairs) {
+    const value = original?.value;
+    if (value !== undefined && copy !== undefined && equalBytes(value, copy.value)) continue;
     // A view would keep its whole page in memory.
     const change = { key, value: value && Buffer.from(value) };
     if (bytes + changeBytes(change) > batchBytesMax) {
-      await writer.write([batch.splice(0)]);
+      await writer.write([batch.splice(0)], { isPartial: true });
       bytes = 0;
     }
     batch.push(change);
     bytes += changeBytes(change);
     changed++;
   }
-  await writer.write([batch], revision);
+  await writer.write([batch], complete);
   return changed;
 }

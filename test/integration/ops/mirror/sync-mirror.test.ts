@@ -1,7 +1,8 @@
 // `make-mirror --sync` between two clusters in memory.
 import { readFileSync } from 'node:fs';
-import { describe, expect, it, type TestContext } from 'vitest';
-import { KV, Maintenance } from '../../../../src/api/gen/methods.ts';
+import { describe, expect, it, type TestContext, vi } from 'vitest';
+import { AlarmRequest_AlarmAction as AlarmAction, AlarmType } from '../../../../src/api/gen/etcdserverpb.ts';
+import { KV, Lease, Maintenance } from '../../../../src/api/gen/methods.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { setPromoted } from '../../../../src/commands/tools/sync-mirror.ts';
@@ -58,6 +59,9 @@ async function setUp(context: TestContext) {
   return { source, destination, mirror, converged };
 }
 const put = (key: string, value = 'v') => ({ requestPut: { key: utf8Bytes(key), value: utf8Bytes(value) } });
+const fill = ({ client }: Side, prefix: string, count: number, value = 'v') =>
+  client.call(KV.txn, { success: Array.from({ length: count }, (_, i) => put(`${prefix}${i}`, value)) });
+type Side = Awaited<ReturnType<typeof startSide>>;
 const deleteAll = { key: utf8Bytes('a/'), rangeEnd: utf8Bytes('a0') };
 
 describe.concurrent('make-mirror --sync', { timeout: 120_000 }, () => {
@@ -71,6 +75,7 @@ describe.concurrent('make-mirror --sync', { timeout: 120_000 }, () => {
       await source.client.put('a/kept', 'v');
       const restores = [await source.backUp(), await destination.backUp()];
       let running = mirror();
+      await running.ready();
       for (let step = 1; step <= 20; step++) {
         for (let i = 0; i < 5; i++) {
           const key = utf8Bytes(`a/${random.u32() % 30}`);
@@ -83,7 +88,20 @@ describe.concurrent('make-mirror --sync', { timeout: 120_000 }, () => {
           () => side.compact(),
           () => side.cluster.stop().then(() => side.cluster.start()),
           async () => restores.push(await side.backUp()),
-          () => pick(restores)(pick([0, 1000])),
+          async () => {
+            await pick(restores)(pick([0, 1000]));
+            // A restore that loses most keys needs --force.
+            let refusal: unknown;
+            void running.ended.then((reason) => (refusal = reason));
+            await source.client.put('a/kept', `restored ${step}`);
+            await until(
+              'a decision',
+              async () => refusal ?? (await destination.client.getText('b/kept')) === `restored ${step}`,
+            );
+            if (refusal === undefined) return;
+            expect(refusal).toMatch(/^mirror(SourceReset|NotACopy)$/);
+            await (running = mirror({ force: true })).ready();
+          },
           () => destination.client.put(`b/${random.u32() % 30}`, 'stray'),
           async () => {
             expect(await running.kill()).toBeUndefined();
@@ -183,14 +201,122 @@ describe.concurrent('make-mirror --sync', { timeout: 120_000 }, () => {
     await until('no lag', () => status.metrics.text().includes('_lag_revisions 0\n'));
   });
 
-  it('continues from a record of format 1', async (context) => {
+  it.for([3, 100])('ordinary case: continues after a long outage that replaced all %i keys', async (count, context) => {
+    const { source, mirror, converged } = await setUp(context);
+    await fill(source, 'a/old', count);
+    const first = mirror();
+    await first.ready();
+    await first.kill();
+    await source.client.call(KV.deleteRange, deleteAll);
+    await fill(source, 'a/new', count);
+    await source.compact();
+    expect(await Promise.race([mirror().ended, converged()])).toBe(true);
+  });
+
+  it.for(['updated and compacted', 'replaced'])(
+    'ordinary case: accepts a seeded standby whose keys were since %s',
+    async (change, context) => {
+      const { source, destination, mirror, converged } = await setUp(context);
+      // The same revisions as after a restore.
+      await Promise.all([fill(source, 'a/', 100), fill(destination, 'b/', 100)]);
+      if (change === 'replaced') await source.client.call(KV.deleteRange, deleteAll);
+      await fill(source, 'a/', 100, 'newer');
+      if (change !== 'replaced') await source.compact();
+      expect(await Promise.race([mirror().ended, converged()])).toBe(true);
+    },
+  );
+
+  it.for([0, 1000])('refuses a wiped source that has one of its keys again (revision + %i)', async (bump, context) => {
+    const { source, destination, mirror } = await setUp(context);
+    const wipe = await source.backUp();
+    await fill(source, 'a/', 100);
+    const first = mirror();
+    await first.ready();
+    await first.kill();
+    await wipe(bump);
+    await source.client.put('a/0', 'v');
+    expect(await mirror().ended).toBe('mirrorSourceReset');
+    expect(await destination.client.list('b/')).toHaveLength(100);
+    expect((await source.client.call(Lease.leaseLeases, {})).leases).toEqual([]);
+  });
+
+  it('counts the batches of a bulk deletion together for --max-deletes', async (context) => {
     const { source, destination, mirror, converged } = await setUp(context);
+    for (const batch of 'xyz') await fill(source, `a/${batch}`, 100);
+    const running = mirror({
+      deletesMax: 150,
+      clock: { after: (ms, fire) => clock.after(ms, fire), mono: () => 0, wall: () => 0 },
+    });
+    await running.ready();
+    await source.client.delete('a/x', { prefix: true });
+    await converged();
+    await source.client.delete('a/y', { prefix: true });
+    expect(await running.ended).toBe('tooManyDeletes');
+    expect(await destination.client.list('b/')).toHaveLength(200);
+  });
+
+  it('follows a queue that deletes more than --max-deletes in batches, and is refilled', async (context) => {
+    const { source, mirror, converged } = await setUp(context);
+    await mirror({ deletesMax: 150 }).ready();
+    for (const batch of 'xyz') {
+      await fill(source, `a/${batch}`, 100).then(converged);
+      await source.client.call(KV.deleteRange, deleteAll).then(converged);
+    }
+  });
+
+  it('reports a full destination, and continues when the alarm is disarmed', async (context) => {
+    const { source, destination, mirror, converged } = await setUp(context);
+    const { ready, status } = mirror();
+    await ready();
+    const alarm = { memberID: (await destination.client.status()).header!.memberId, alarm: AlarmType.NOSPACE };
+    await destination.client.call(Maintenance.alarm, { ...alarm, action: AlarmAction.ACTIVATE });
+    await source.client.put('a/key', 'v');
+    expect(await until('the error', () => status.problem)).toMatch(/"b\/key" at the destination m0: .*space exceeded/);
+    await destination.client.call(Maintenance.alarm, { ...alarm, action: AlarmAction.DEACTIVATE });
+    await converged();
+  });
+
+  it('compares again only if a leased key at the destination replaces a mirrored one', async (context) => {
+    const { source, destination, mirror, converged } = await setUp(context);
+    const lines: string[] = [];
+    await source.client.put('a/key', 'v');
+    await mirror({ log: (line) => lines.push(line) }).ready();
+    const { ID: lease } = await destination.client.grantLease(600);
+    for (const value of '12') await destination.client.put('b/lock', value, { lease });
+    await destination.client.delete('b/lock');
+    const calls = vi.spyOn(destination.client, 'call');
+    await until(
+      'four checks of the copy',
+      () => calls.mock.calls.filter(([method]) => method.name === 'Txn').length >= 4,
+    );
+    expect(lines.filter((line) => line.startsWith('in sync'))).toHaveLength(1);
+    await destination.client.put('b/key', 'leased', { lease });
+    await converged();
+  });
+
+  it('uses the history of the source if the record has no marker lease', async (context) => {
+    const { source, destination, mirror, converged } = await setUp(context);
+    const record = JSON.parse(readFileSync(new URL('../../../data/mirror-record-1.json', import.meta.url), 'utf8'));
+    await Promise.all([fill(source, 'a/', 100), fill(destination, 'b/', 100)]);
     await destination.client.put(
       'tsetcd-mirror/copy/b/',
-      readFileSync(new URL('../../../data/mirror-record-1.json', import.meta.url)),
+      JSON.stringify({ ...record, revision: await source.revision() }),
     );
-    await source.client.put('a/key', 'v');
-    const { ended } = mirror();
-    expect(await Promise.race([ended, converged()])).toBe(true);
+    await fill(source, 'a/', 100, 'newer');
+    expect(await Promise.race([mirror().ended, converged()])).toBe(true);
   });
+
+  it.for(['mirror-record-1.json', 'mirror-record-1-marker.json'])(
+    'continues from the record %s',
+    async (file, context) => {
+      const { source, destination, mirror, converged } = await setUp(context);
+      await destination.client.put(
+        'tsetcd-mirror/copy/b/',
+        readFileSync(new URL(`../../../data/${file}`, import.meta.url)),
+      );
+      await source.client.put('a/key', 'v');
+      const { ended } = mirror();
+      expect(await Promise.race([ended, converged()])).toBe(true);
+    },
+  );
 });

@@ -1,0 +1,121 @@
+// A standby on the command line: two clusters with the same id, and bulk commands beside the mirror's keys.
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { CliFixture } from '../../../support/command-line.ts';
+import { scratch } from '../../../support/scratch.ts';
+import { unreachableEndpoint } from '../../../support/unreachable-endpoint.ts';
+
+const soon = { timeout: 30_000 };
+const promoted = { 'tsetcd-mirror/promoted': '' };
+let from: CliFixture;
+let to: CliFixture;
+let secured: CliFixture;
+beforeAll(async () => {
+  const alike = {
+    name: 'm',
+    'initial-advertise-peer-urls': 'http://127.0.0.1:2380',
+    'initial-cluster': 'm=http://127.0.0.1:2380',
+  };
+  from = await CliFixture.open(alike);
+  to = await CliFixture.open(alike);
+  secured = await CliFixture.open({ 'bcrypt-cost': '4' });
+});
+beforeEach(async () => {
+  for (const { member } of [from, to]) await member.client.delete('', { prefix: true });
+});
+const mirror = (...flags: string[]): string[] => ['make-mirror', ...flags, ...to.member.endpoints];
+
+describe('make-mirror', { timeout: 60_000 }, () => {
+  it('mirrors to a cluster with the same id, and --promote reports the copy', async () => {
+    const [a, b] = await Promise.all([from, to].map(({ member }) => member.client.status()));
+    expect(a!.header!.clusterId).toBe(b!.header!.clusterId);
+    const revision = await from.put({ 'a/1': 'x' });
+    const running = from.start(mirror('--sync', '--prefix=a/'));
+    await expect.poll(() => to.pairs('a/'), soon).toEqual({ 'a/1': 'x' });
+    await to.put(promoted);
+    expect((await running.done).code).toBe(1);
+    expect((await from.run(mirror('--promote'))).stderr).toMatch(
+      new RegExp(`"a/" is complete up to source revision ${revision}; .* \\d+s ago`),
+    );
+  });
+
+  it('warns when it promotes an absent or incomplete copy', async () => {
+    expect(await from.run(mirror('--promote'))).toMatchObject({
+      code: 0,
+      stderr: expect.stringContaining('holds no copy'),
+    });
+    await to.put({ 'tsetcd-mirror/copy/a/': JSON.stringify({ format: 1, lease: '1', revision: 5, isPartial: true }) });
+    expect(await from.ok(mirror('--promote', '--dry-run'))).toContain('"a/" is incomplete');
+  });
+
+  it('refuses swapped arguments on the first run, with the same details as --dry-run', async () => {
+    await from.put({ hello: 'world' });
+    const keys = { a: '1', b: '2', c: '3' };
+    await to.put(keys);
+    const { code, stderr } = await from.run(mirror('--sync'));
+    expect(code).toBe(1);
+    for (const text of [
+      ...from.member.endpoints,
+      ...to.member.endpoints,
+      'delete: 3, to overwrite: 0, to create: 1',
+      '- b',
+    ])
+      expect(stderr).toContain(text);
+    expect(await from.ok(mirror('--sync', '--dry-run'))).toContain(stderr.slice(stderr.indexOf('because')));
+    expect(await to.pairs('')).toEqual(keys);
+  });
+
+  it('completes a dry run while the destination is down, and says so', async () => {
+    const output = await from.ok([
+      'make-mirror',
+      '--sync',
+      '--dry-run',
+      '--command-timeout=100ms',
+      unreachableEndpoint,
+    ]);
+    expect(output).toMatch(/^would write .*not checked: .* at the destination/s);
+  });
+
+  it('names --dest-user after a refused login, and continues when the password file is corrected', async () => {
+    await secured.ok(['user', 'add', 'root:right']);
+    await secured.ok(['auth', 'enable']);
+    const words = ['make-mirror', ...secured.member.endpoints];
+    expect((await from.run([...words, '--promote'])).stderr).toContain('give --dest-user');
+    const file = join(scratch().dir, 'password');
+    writeFileSync(file, 'wrong\n');
+    const running = from.start([...words, '--sync', '--dest-user=root', `--dest-password-file=${file}`]);
+    await expect.poll(() => running.stderr, soon).toMatch(/at the destination .*authentication failed.*--dest-user/);
+    writeFileSync(file, 'right\n');
+    await expect.poll(() => running.stderr, soon).toContain('in sync');
+    running.interrupt();
+    await running.done;
+  });
+});
+
+describe("the mirror's own keys", () => {
+  it('survive apply --prune and rollback of all keys, and appear in no diff or export', async () => {
+    const revision = await to.put({ a: '1' });
+    await to.put(promoted);
+    expect(await to.ok(['diff', `--rev=${revision}`])).toBe('');
+    expect(await to.ok(['export'])).not.toContain('tsetcd-mirror');
+    expect((await to.run(['apply', '-f', '-', '--prune='], { stdin: '{"b":"2"}' })).code).toBe(0);
+    expect((await to.run(['rollback', '', `--to=${revision}`])).code).toBe(0);
+    expect(await to.pairs('')).toEqual({ a: '1', ...promoted });
+  });
+
+  it.each(['import', 'apply -f -'])('are not written by %s', async (line) => {
+    const { stderr } = await to.run(line.split(' '), { stdin: JSON.stringify({ a: '1', ...promoted }) });
+    expect(stderr).toContain('skipped tsetcd-mirror/promoted');
+    expect(await to.pairs('')).toEqual({ a: '1' });
+  });
+
+  it('are exported, imported and rolled back if their prefix is named', async () => {
+    const revision = await to.put({ a: '1' });
+    await from.put(promoted);
+    await to.ok(['import'], { stdin: await from.ok(['export', 'tsetcd-mirror/']) });
+    expect(await to.pairs('t')).toEqual(promoted);
+    await to.ok(['rollback', 'tsetcd-mirror/', `--to=${revision}`]);
+    expect(await to.pairs('t')).toEqual({});
+  });
+});
