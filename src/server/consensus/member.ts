@@ -40,11 +40,10 @@ import { LateEntryDetector } from './late-entries.ts';
 import { handOverLeadership } from './shutdown-handover.ts';
 
 /**
- * New requests are refused while more committed entries than this wait to be applied. The second
- * limit is for priority requests.
+ * New requests are refused while more committed entries than this wait to be applied. The limit is
+ * twice as high for priority requests.
  */
 const applyGapMax = 5000;
-const applyGapMaxPriority = 10_000;
 /**
  * The limit on committed but unapplied entries, in bytes; twice as high for priority requests. etcd counts only
  * entries, but while the disk stalls, entries of a megabyte each would occupy gigabytes.
@@ -452,7 +451,7 @@ export class Member implements MemberFacade, ReadyLoopHooks {
   #tooBusy(priority: boolean): boolean {
     if (this.loop.unappliedBytes > (priority ? 2 : 1) * applyGapBytesMax) return true;
     // A gap that consists mostly of this member's own writes is a burst, which the limit on pending writes bounds.
-    const gapMax = Math.max(priority ? applyGapMaxPriority : applyGapMax, 2 * this.proposals.pending);
+    const gapMax = (priority ? 2 : 1) * Math.max(applyGapMax, 2 * this.proposals.pending);
     return this.#raft.commit > this.loop.applied + gapMax;
   }
 

@@ -1,7 +1,7 @@
 /**
  * Limits the writes that each connection has in raft. The log is first in, first out, so whatever one client puts into
- * it delays all others. A write never waits for another connection. Kubernetes and proxies put many callers on one
- * connection, so its small and large writes have separate lanes.
+ * it delays all others. A write never waits for another connection. The writes of one connection, its lane, keep their
+ * order: a client may send a value and its deletion without waiting in between.
  */
 import { errors, type Status } from '../../../api/status.ts';
 import type { Clock, Timer } from '../../../base/clock.ts';
@@ -9,7 +9,11 @@ import { connectionKey, type UnaryCall } from '../../../wire/call.ts';
 
 /** The bytes in flight at which a lane's further writes wait: four large values, or about 3,000 small puts. */
 const inFlightBytesMax = 4 * 1024 * 1024;
-/** One HTTP/2 frame. Larger requests are interleaved on the wire, so no client can rely on their order. */
+/**
+ * The limit while a small write waits behind large ones, in bytes. Kubernetes and proxies put many callers on one
+ * connection, and since the small write may not overtake, the large ones must move on.
+ */
+const mixedInFlightBytesMax = 4 * inFlightBytesMax;
 const smallRequestBytesMax = 16 * 1024;
 /** About the memory that a write takes besides its request, in bytes. */
 const overheadBytes = 1024;
@@ -30,21 +34,27 @@ export interface ScheduledWrite {
 
 class Lane {
   /** The writes in flight. */
-  window: { readonly lane: Lane; bytes: number } = { lane: this, bytes: 0 };
+  window: { readonly lane: Lane; bytes: number; smallBytes: number } = { lane: this, bytes: 0, smallBytes: 0 };
   hasProgressed = true;
   readonly waiting = new Set<ScheduledWrite>();
   waitingBytes = 0;
+  waitingSmallBytes = 0;
   /** Yields the oldest waiting write. A new iterator would first have to skip all deleted entries. */
   readonly oldest = this.waiting.values();
+
+  hasSpace(forSmallWrite = this.waitingSmallBytes > 0): boolean {
+    const { bytes, smallBytes } = this.window;
+    return forSmallWrite ? smallBytes < inFlightBytesMax && bytes < mixedInFlightBytesMax : bytes < inFlightBytesMax;
+  }
 }
 
 const writeBytes = ({ call }: ScheduledWrite): number => overheadBytes + call.requestBytes.length;
+const isSmall = ({ call }: ScheduledWrite): boolean => call.requestBytes.length <= smallRequestBytesMax;
 
 export class WriteScheduler {
   readonly #clock: Clock;
   readonly #pendingBytesMax: number;
-  readonly #smallLanes = new Map<unknown, Lane>();
-  readonly #largeLanes = new Map<unknown, Lane>();
+  readonly #lanes = new Map<unknown, Lane>();
   /** The size of all writes without a result, whether they wait here, for a leader or for a quorum. */
   #pendingBytes = 0;
   #isProposing = false;
@@ -60,53 +70,53 @@ export class WriteScheduler {
     return this.#clock.every(sweepMs, () => {
       const isSlow = member.leader !== 0n && member.appliedIndex < loggedIndex;
       loggedIndex = member.lastIndex;
-      for (const lanes of [this.#smallLanes, this.#largeLanes]) this.#sweep(lanes, isSlow);
+      this.#sweep(isSlow);
     });
   }
 
   submit(write: ScheduledWrite): void {
-    const { call } = write;
-    const isSmall = call.requestBytes.length <= smallRequestBytesMax;
-    const lanes = isSmall ? this.#smallLanes : this.#largeLanes;
-    let lane = lanes.get(connectionKey(call.peer));
-    if (lane === undefined) lanes.set(connectionKey(call.peer), (lane = new Lane()));
+    const connection = connectionKey(write.call.peer);
+    let lane = this.#lanes.get(connection);
+    if (lane === undefined) this.#lanes.set(connection, (lane = new Lane()));
     // Large writes leave some space for small ones.
-    while (this.#pendingBytes >= this.#pendingBytesMax - (isSmall ? 0 : inFlightBytesMax)) {
+    while (this.#pendingBytes >= this.#pendingBytesMax - (isSmall(write) ? 0 : inFlightBytesMax)) {
       const longest = this.#findLongestLane(lane);
       if (longest === lane) return write.refuse(errors.tooManyRequestsUnknown);
       this.#dequeue(longest).refuse(errors.tooManyRequestsUnknown);
     }
-    if (lane.waiting.size === 0 && lane.window.bytes < inFlightBytesMax) this.#propose(lane, write);
-    else this.#enqueue(lane, write);
+    if (lane.waiting.size === 0 && lane.hasSpace(isSmall(write))) return this.#propose(lane, write);
+    this.#enqueue(lane, write);
+    this.#proposeWaiting(lane);
   }
 
   finish(write: ScheduledWrite): void {
     const window = write.window as Lane['window'];
     this.#pendingBytes -= writeBytes(write);
     window.bytes -= writeBytes(write);
+    if (isSmall(write)) window.smallBytes -= writeBytes(write);
     this.#proposeWaiting(window.lane);
   }
 
-  #sweep(lanes: Map<unknown, Lane>, isSlow: boolean): void {
-    for (const [connection, lane] of lanes)
+  #sweep(isSlow: boolean): void {
+    for (const [connection, lane] of this.#lanes)
       if (lane.hasProgressed) lane.hasProgressed = false;
       else if (isSlow && lane.window.bytes > 0) continue;
-      else if (lane.waiting.size === 0) lanes.delete(connection);
+      else if (lane.waiting.size === 0) this.#lanes.delete(connection);
       else {
-        lane.window = { lane, bytes: 0 };
+        lane.window = { lane, bytes: 0, smallBytes: 0 };
         this.#proposeWaiting(lane);
       }
   }
 
   #findLongestLane(longest: Lane): Lane {
-    for (const lanes of [this.#smallLanes, this.#largeLanes])
-      for (const lane of lanes.values()) if (lane.waitingBytes > longest.waitingBytes) longest = lane;
+    for (const lane of this.#lanes.values()) if (lane.waitingBytes > longest.waitingBytes) longest = lane;
     return longest;
   }
 
   #enqueue(lane: Lane, write: ScheduledWrite): void {
     lane.waiting.add(write);
     lane.waitingBytes += writeBytes(write);
+    if (isSmall(write)) lane.waitingSmallBytes += writeBytes(write);
     this.#pendingBytes += writeBytes(write);
     write.call.onCancel = () => this.#dequeue(lane, write).refuse(errors.canceled);
   }
@@ -114,6 +124,7 @@ export class WriteScheduler {
   #dequeue(lane: Lane, write = lane.oldest.next().value as ScheduledWrite): ScheduledWrite {
     lane.waiting.delete(write);
     lane.waitingBytes -= writeBytes(write);
+    if (isSmall(write)) lane.waitingSmallBytes -= writeBytes(write);
     this.#pendingBytes -= writeBytes(write);
     write.call.onCancel = undefined;
     return write;
@@ -123,13 +134,14 @@ export class WriteScheduler {
     // A proposal may fail synchronously, which must not re-enter the loop.
     if (this.#isProposing) return;
     this.#isProposing = true;
-    while (lane.waiting.size > 0 && lane.window.bytes < inFlightBytesMax) this.#propose(lane, this.#dequeue(lane));
+    while (lane.waiting.size > 0 && lane.hasSpace()) this.#propose(lane, this.#dequeue(lane));
     this.#isProposing = false;
   }
 
   #propose(lane: Lane, write: ScheduledWrite): void {
     this.#pendingBytes += writeBytes(write);
     lane.window.bytes += writeBytes(write);
+    if (isSmall(write)) lane.window.smallBytes += writeBytes(write);
     lane.hasProgressed = true;
     write.window = lane.window;
     write.propose();

@@ -168,6 +168,13 @@ it('Member admits writes while the unapplied entries are a burst of its own clie
   expect(propose({ put: { key: Buffer.from('k') } })).toBeUndefined();
 });
 
+it('Member still admits lease revokes when it rejects writes during a burst', () => {
+  Object.defineProperty(member.proposals, 'pending', { value: 6000 });
+  raft.commit = 15_000;
+  expect(propose({ put: { key: Buffer.from('k') } })).toBeDefined();
+  expect(propose({ leaseRevoke: { ID: 1n } })).toBeUndefined();
+});
+
 it('Member lets a proposed write wait for its result when the disk stalls', () => {
   propose({ put: { key: Buffer.from('k') } });
   member.stall.update(3000, true);

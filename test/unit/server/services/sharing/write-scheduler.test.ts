@@ -34,11 +34,20 @@ const finishAll = (): void => {
 it.each([
   ['a small write of another connection', 'light', {}],
   ['a large write of another connection', 'light', large],
-  ['a small write of the same connection', 'heavy', {}],
 ])('WriteScheduler proposes %s at once while large writes wait', (_, address, call) => {
   submit('heavy', 50, large);
   const [write] = submit(address, 1, call);
   expect(proposed.indexOf(write!)).toBe(4);
+});
+
+it.each([
+  { before: 10, atOnce: 11 },
+  { before: 50, atOnce: 16 },
+])('WriteScheduler lets a small write push $before large ones ahead, but not overtake them', ({ before, atOnce }) => {
+  const submitted = [...submit('a', before, large), ...submit('a', 1), ...submit('a', 5, large)];
+  expect(proposed.length).toBe(atOnce);
+  finishAll();
+  expect(submitted.every((write, i) => write === proposed[i])).toBe(true);
 });
 
 it('WriteScheduler keeps the order of the small writes of a connection, over several bursts', () => {
