@@ -498,7 +498,8 @@ export class Http2ServerConnection implements ConnectionLoad, FrameReceiver, Fra
     }
     const held = stream.heldBytes - before;
     if (held <= 0) return;
-    if (!endStream && end - start < fragmentBytesMin) this.#countUselessFrame();
+    // The first frame may be a whole HTTP body, such as a short value for `/kv`.
+    if (before > 0 && !endStream && end - start < fragmentBytesMin) this.#countUselessFrame();
     if (this.#heldBytes() > this.limits.heldBytesMax) this.#streamError(stream, Http2ErrorCode.enhanceYourCalm);
   }
 

@@ -199,6 +199,16 @@ describe.each([
     },
   );
 
+  it('accepts more than controlFramesBurst short bodies that end with a separate frame', async () => {
+    await listen({ controlFramesBurst: 5 });
+    const session = openSession();
+    for (let i = 0; i < 10; i++) {
+      const { upload, response } = begin(put(1), session);
+      upload.write(put(1).body, () => upload.end());
+      expect(await response).toBeDefined();
+    }
+  });
+
   it('disconnects a client that resets more than resetsBurst requests', async () => {
     await listen({ resetsBurst: 1 });
     const session = openSession();
