@@ -43,6 +43,8 @@ export interface RangeState {
   readonly watch?: WatchedRange;
   /** Ranges in which any event causes another read. */
   readonly rereadOn?: readonly WatchedRange[];
+  /** Restricts `rereadOn` to the events of some keys. */
+  readonly isRelevant?: (key: Uint8Array) => boolean;
 }
 
 export interface FollowOptions {
@@ -130,13 +132,15 @@ export class RangeFollower<S extends RangeState> {
     }
   }
 
-  async *#watch({ header, watch, rereadOn = [] }: RangeState): AsyncGenerator<{ readonly batch: WatchBatch }, unknown> {
+  async *#watch(state: RangeState): AsyncGenerator<{ readonly batch: WatchBatch }, unknown> {
+    const { header, watch, rereadOn = [], isRelevant } = state;
     this.#ended = undefined;
     this.#watchers = [];
     const open = (range: WatchedRange): Watcher => this.#open(range, header?.clusterId);
     const triggers = rereadOn.map(async (range) => {
       try {
-        for await (const { events } of open(range)) if (events.length > 0) this.#endWatches('changed');
+        for await (const { events } of open(range))
+          if (events.some(({ kv }) => isRelevant?.(kv.key) ?? true)) this.#endWatches('changed');
       } catch (error) {
         this.#endWatches(error as Error);
       }

@@ -162,6 +162,8 @@ export async function findPrecedingWaiter(
 ): Promise<{
   readonly waiterKey?: KeyValue;
   readonly blockers: KeyValue[];
+  /** The number of keys under the prefix. */
+  readonly count: number;
   readonly header: ResponseHeader | undefined;
 }> {
   const range = { key: prefix, rangeEnd: prefixEnd(prefix), keysOnly: true };
@@ -169,10 +171,10 @@ export async function findPrecedingWaiter(
   const isWaiter = ({ key }: KeyValue): boolean =>
     waiterKeyPattern?.test(utf8Text(key.subarray(prefix.length))) !== false;
   for (let limit = holders; ; limit = Math.max(pageKeys, 2 * limit)) {
-    const { kvs, header } = await client.call(rpc.KV.range, { ...range, ...order, limit }, { signal });
+    const { kvs, header, count } = await client.call(rpc.KV.range, { ...range, ...order, limit }, { signal });
     const blockers = kvs.filter(isWaiter).slice(0, holders);
-    if (blockers.length === holders) return { waiterKey: blockers[0] as KeyValue, blockers, header };
-    if (kvs.length < limit) return { blockers: [], header };
+    if (blockers.length === holders) return { waiterKey: blockers[0] as KeyValue, blockers, header, count };
+    if (kvs.length < limit) return { blockers: [], header, count };
   }
 }
 
@@ -189,13 +191,15 @@ export function waitForEarlierWaiters(
   inspect?: (blockers: readonly KeyValue[]) => Promise<void>,
 ): Promise<void> {
   return waitForState(client, { operation: 'lock', signal: options.signal, retries: 'outages' }, async () => {
-    const { blockers, header } = await findPrecedingWaiter(client, prefix, revision, options);
+    const { blockers, header, count } = await findPrecedingWaiter(client, prefix, revision, options);
     await inspect?.(blockers);
-    if (blockers[0] === undefined) return { result: undefined };
-    // One watch for each blocker would make the cost of a release grow with the square of the holders.
-    const range =
-      blockers.length > 1 ? { key: prefix, rangeEnd: prefixEnd(prefix) } : { key: copyBytes(blockers[0].key) };
-    return { header, rereadOn: [{ ...range, only: 'delete' }] };
+    if (blockers.length === 0) return { result: undefined };
+    const keys = blockers.map(({ key }) => copyBytes(key));
+    // With a watch for each blocker, a release costs the square of the holders. With one for the prefix, it costs an
+    // event for each waiter. Choose the cheaper.
+    if (keys.length ** 2 <= count) return { header, rereadOn: keys.map((key) => ({ key, only: 'delete' })) };
+    const isRelevant = (deleted: Uint8Array): boolean => keys.some((key) => equalBytes(key, deleted));
+    return { header, rereadOn: [{ key: prefix, rangeEnd: prefixEnd(prefix), only: 'delete' }], isRelevant };
   });
 }
 

@@ -20,7 +20,7 @@ import { waitForState } from '../range-follower.ts';
 export class Barrier {
   readonly #client: Client;
   readonly #key: Uint8Array;
-  /** The create revision of this object's latest hold. */
+  /** The create revision of this object's latest hold, if that was bound to a session. */
   #revision: number | undefined;
 
   constructor(client: Client, name: Bytes) {
@@ -44,12 +44,12 @@ export class Barrier {
       throw error;
     });
     if (revision === undefined) throw new ErrorWithReason('barrier: held already', { reason: 'barrierHeld' });
-    this.#revision = revision;
+    this.#revision = options.session === undefined ? undefined : revision;
   }
 
   /**
-   * Releases the barrier, so that all waiting processes continue. An object that has held the barrier releases only its
-   * own hold. To release that of another process, use a new object.
+   * Releases the barrier, so that all waiting processes continue. Any process may release it. However, after a `hold`
+   * with a session, this object releases only that hold, since another process may have taken over.
    */
   async release(options: CallOptions = {}): Promise<void> {
     validateOptions(options, callOptionSchema, 'release');

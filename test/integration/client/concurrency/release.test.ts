@@ -21,7 +21,10 @@ const queued = {
   RWMutex: (own = session) => new RWMutex(own, 'job'),
   Election: (own = session) => asLock(new Election(own, 'job'), 'campaign', 'resign', 'me'),
 };
-const all = { ...queued, Barrier: () => asLock(new Barrier(client, 'job'), 'hold', 'release') };
+const all = {
+  ...queued,
+  Barrier: (own = session) => asLock(new Barrier(client, 'job'), 'hold', 'release', { session: own }),
+};
 
 describe.each(Object.entries(all))('the next holder keeps its %s', (_, create) => {
   it.each(['session', 'lease'])(
@@ -83,4 +86,28 @@ it('a Semaphore waiter needs one watch, however many hold it', async () => {
   expect(watch).toHaveBeenCalledOnce();
   await holders[3].unlock();
   await waiting;
+});
+
+it.each([2, 8])('a release of a Semaphore with limit %i wakes only the waiters that it blocked', async (limit) => {
+  const queue = Array.from({ length: 40 }, () => new Semaphore(session, 'job', limit));
+  const watch = vi.spyOn(client, 'watchRange');
+  const locked: Promise<void>[] = [];
+  for (const [i, semaphore] of queue.entries()) {
+    watch.mockClear();
+    locked.push(semaphore.lock());
+    await (i < limit ? locked[i] : until('the waiter to watch', () => watch.mock.calls.length > 0));
+  }
+  watch.mockClear();
+  for (const [i, semaphore] of queue.entries()) await locked[i].then(() => semaphore.unlock());
+  // In this order, each waiter gets its turn when it first wakes, and then watches only its own key.
+  expect(watch.mock.calls.length).toBeLessThanOrEqual(queue.length);
+});
+
+it('a Barrier that has held without a session still releases the hold of another process', async () => {
+  const [first, second] = [new Barrier(client, 'job'), new Barrier(client, 'job')];
+  await first.hold();
+  await second.release();
+  await second.hold();
+  await first.release();
+  expect(await countKeys()).toBe(0);
 });
