@@ -61,8 +61,9 @@ export async function* readPages(
       limit = 1;
       continue;
     }
-    if (revision <= 0) revision = page.header.revision;
-    const [last, bytes] = [page.kvs.at(-1), totalKeyValueBytes(page.kvs)];
+    if (revision <= 0) revision = page.header?.revision ?? 0;
+    const last = page.kvs.at(-1);
+    const bytes = pageBytes === Infinity ? 0 : totalKeyValueBytes(page.kvs);
     keysLeft -= page.kvs.length;
     failed.keysLeft -= page.kvs.length;
     yield { ...page, header: { ...page.header, revision } };

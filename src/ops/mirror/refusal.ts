@@ -40,7 +40,7 @@ export interface Effect {
 export interface MirrorFacts {
   readonly isPromoted: boolean;
   readonly isReversed: boolean;
-  /** Whose copy the destination is, according to its records. */
+  /** The origin of the destination's keys, according to its records. */
   readonly copyOf: 'nothing' | 'source' | 'other';
   /** Whether the source is known to continue the history that was copied. Cluster ids and revisions do not prove it. */
   readonly isContinued: boolean;

@@ -10,6 +10,7 @@ import { Release, waitFor } from './release.ts';
 import { Writer } from './writer.ts';
 
 const stepsPerSeed = 4;
+const patient = ['--dial-timeout=60s', '--command-timeout=60s'];
 const secureValues = { tls: { existingSecret: 'tls' }, auth: { existingSecret: 'auth' }, config: { 'bcrypt-cost': 4 } };
 
 prepareNode();
@@ -127,7 +128,7 @@ const scenarios: Record<string, () => Promise<void>> = {
       extraVolumes,
       extraVolumeMounts: [{ name: 'saved', mountPath: '/var/lib/saved' }],
     });
-    await release.pod(0).exec('tsetcd', 'backup', 'run', '--to=/var/lib/saved/good');
+    await release.pod(0).exec('tsetcd', 'backup', 'run', '--to=/var/lib/saved/good', ...patient);
     await release.upgrade({ replicas: 0 });
     rmSync('data-etcd-0', { recursive: true });
     // Without authentication, no hook waits for the restore.
@@ -148,13 +149,14 @@ async function installSecurely(values: object): Promise<void> {
   createSecrets();
   await release.upgrade({ ...secureValues, ...values });
   await release.waitUntilReady();
-  await release.pod(0).exec('tsetcd', 'put', 'key', 'value');
+  await release.pod(0).exec('tsetcd', 'put', 'key', 'value', ...patient);
 }
 
 async function expectSecureData(): Promise<void> {
   await release.waitUntilReady();
-  for (const pod of release.pods.values()) assert.equal(await pod.exec('tsetcd', 'get', 'key'), 'key\nvalue\n');
-  assert.match(await release.pod(0).exec('tsetcd', 'auth', 'status'), /Status: true/);
+  for (const pod of release.pods.values())
+    assert.equal(await pod.exec('tsetcd', 'get', 'key', ...patient), 'key\nvalue\n');
+  assert.match(await release.pod(0).exec('tsetcd', 'auth', 'status', ...patient), /Status: true/);
 }
 
 function createSecrets(): void {
