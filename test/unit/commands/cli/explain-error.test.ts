@@ -1,7 +1,7 @@
 // Why a call got no answer, from the errors that Node, TLS and gRPC give.
 import { expect, it } from 'vitest';
 import { Code, errors, RpcError } from '../../../../src/api/status.ts';
-import { explainError } from '../../../../src/commands/cli/explain-error.ts';
+import { explainError, hintsByReason } from '../../../../src/commands/cli/explain-error.ts';
 import { ParsedFlags } from '../../../../src/commands/cli/flags.ts';
 import { allGlobalFlags } from '../../../../src/commands/cli/globals.ts';
 import { CommandInvocation } from '../../../../src/commands/cli/invocation.ts';
@@ -70,4 +70,8 @@ it('explainError returns an explicit ErrorHint, and nothing for unknown errors',
   expect(explainError(new CommandError(1, 'x', { cause: new ErrorHint('try this') }), inv)).toBe('try this');
   expect(explainError(new CommandError(1, 'x', { cause: new Error('y') }), inv)).toBeUndefined();
   expect(explainError(new CommandError(1, 'x'), inv)).toBeUndefined();
+});
+
+it('the hint for "no leader" names a stalled disk as a possible cause', () => {
+  expect(hintsByReason['noLeader']).toContain('stalled disk');
 });

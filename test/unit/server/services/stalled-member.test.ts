@@ -1,7 +1,7 @@
 // What the services answer while the member's disk is stalled, and what they leave behind.
 import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { Election, KV, Lease, Lock, type MethodDef } from '../../../../src/api/gen/methods.ts';
-import { errors, noConnectionStatus } from '../../../../src/api/status.ts';
+import { errors } from '../../../../src/api/status.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { until } from '../../../support/wait.mjs';
@@ -51,7 +51,10 @@ it.each<[string, MethodDef, object]>([
     rejectionStatus(services.channel.unary(method, request, { metadata }));
   for (const metadata of [{}, { hasleader: 'true' }]) {
     expect(await call(metadata)).toEqual(errors.noLeader);
-    expect(await call({ ...metadata, 'client-api-version': '3.7' })).toEqual(noConnectionStatus);
+    expect(await call({ ...metadata, 'client-api-version': '3.7' })).toEqual({
+      code: 14,
+      message: 'there is no connection available',
+    });
   }
 });
 
