@@ -12,3 +12,19 @@ export interface TlsInfo {
   readonly allowedCommonNames: readonly string[];
   readonly allowedHostnames: readonly string[];
 }
+
+/** A certificate or CA that a member uses. */
+export interface LoadedCertificate {
+  /** The setting that names its file. */
+  readonly setting: 'cert-file' | 'client-cert-file' | 'trusted-ca-file';
+  readonly subject: string;
+  readonly serial: string;
+  readonly fromMs: number;
+  readonly untilMs: number;
+}
+
+/** The metrics in which members report these certificates. */
+export const certificateMetrics = {
+  start: 'tsetcd_certificate_start_timestamp_seconds',
+  expiry: 'tsetcd_certificate_expiry_timestamp_seconds',
+} as const;

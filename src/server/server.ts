@@ -39,6 +39,7 @@ import { etcdServerVersion } from '../base/version.ts';
 import type { Member } from './consensus/member.ts';
 import { formatListenAddress } from './http/addresses.ts';
 import { createHandlerErrorCallback } from './start/handler-errors.ts';
+import { registerCertificateMetrics } from './observe/certificate-metrics.ts';
 import { ServerMetrics } from './observe/server-metrics.ts';
 import { startAutoCompaction } from './maintenance/auto-compaction.ts';
 import { CorruptionMonitor } from './maintenance/corruption.ts';
@@ -122,6 +123,7 @@ async function startComponents(
   const { paths, initialized, inspectedWal, retireBoltFile } = await prepareDataDir(options, urls, undo);
   const fatalError = new FatalErrorLatch(options.onFatal);
   const metrics = new ServerMetrics(config.metricsLevel, clock);
+  registerCertificateMetrics(metrics.registry, { client: tls, peer: peerTls });
   metrics.bindDisk(disk, [paths.backendDir, paths.walDir]);
   const times = new RevisionTimes({ clock, disk, log, dir: paths.memberDir, isNew: !initialized });
   undo.push(() => times.flush().finally(() => times.close()));

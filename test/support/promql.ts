@@ -1,7 +1,7 @@
 /**
  * Evaluates a subset of PromQL over the scrapes of a test, with Prometheus' results. It contains
  * what etcd's alert rules and dashboards use: instant and range selectors, subqueries, `rate`,
- * `increase`, `changes`, `last_over_time`, `predict_linear`, `histogram_quantile`, `absent`,
+ * `increase`, `changes`, `last_over_time`, `predict_linear`, `histogram_quantile`, `absent`, `time`,
  * aggregations with `by` and `without`, arithmetic, comparisons with and without `bool`, `and`,
  * `or`, `unless`. Vectors are matched on all labels. Anything else throws an error, so that no
  * expression is evaluated wrongly.
@@ -354,6 +354,8 @@ function call(name: string, args: readonly Node[], table: SeriesTable, at: numbe
     });
   };
   switch (name) {
+    case 'time':
+      return at;
     case 'rate':
       return each(0, (points, range) => growth(points, range, at, true));
     case 'increase':

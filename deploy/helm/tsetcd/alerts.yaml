@@ -23,6 +23,12 @@ member:
     for: 10m
   - alert: LeaderChanges
     expr: increase(etcd_server_leader_changes_seen_total{JOB}[1h]) > 3
+  - alert: CertificateExpiring
+    expr: >-
+      tsetcd_certificate_expiry_timestamp_seconds{JOB} - time() < 30 * 86400
+      and tsetcd_certificate_expiry_timestamp_seconds{JOB} - time()
+      < (time() - tsetcd_certificate_start_timestamp_seconds{JOB}) / 3
+    for: 10m
 backup:
   - alert: BackupJobDown
     expr: up{JOB} == 0 or absent(up{JOB})

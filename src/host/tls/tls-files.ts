@@ -7,7 +7,7 @@
 import { errnoText } from '../../base/text/errno-text.ts';
 import { constants, createHash, createPrivateKey, X509Certificate } from 'node:crypto';
 import { type LookupAddress, promises as dns } from 'node:dns';
-import { readFileSync, statSync } from 'node:fs';
+import { existsSync, readFileSync, statSync } from 'node:fs';
 import { isIP, type LookupFunction } from 'node:net';
 import {
   checkServerIdentity,
@@ -30,7 +30,8 @@ import {
   TrustedCertificates,
   type CertificateUsage,
 } from '../../base/certificate-chain.ts';
-import type { TlsInfo } from '../../base/tls-info.ts';
+import { parsePemCertificates } from '../../base/pem.ts';
+import type { LoadedCertificate, TlsInfo } from '../../base/tls-info.ts';
 import { hostsFilePath } from '../platform/paths.ts';
 import { TlsFilesError } from './tls-files-error.ts';
 import { crlBytesMax, normalizeCertSerial, parseRevokedSerials } from './crl.ts';
@@ -70,6 +71,7 @@ interface LoadedTlsFiles {
   readonly server: SecureContextOptions;
   readonly dial: SecureContextOptions;
   readonly fingerprint: string;
+  readonly certificates: readonly LoadedCertificate[];
   /**
    * The TLS context for outgoing connections, created from `dial` on first use. It is cached because creating it takes
    * milliseconds, and a peer that is down is dialled many times per second.
@@ -170,6 +172,11 @@ export class TlsFiles {
     return this.#revocation(certificate);
   }
 
+  /** The certificates, with their chains, and the CAs that the next connection would use. */
+  certificates(): readonly LoadedCertificate[] {
+    return this.#current().certificates;
+  }
+
   #current(): LoadedTlsFiles {
     const stamp = statFingerprint(this.#watched);
     if (stamp === this.#stamp && stamp !== '') return this.#material;
@@ -232,7 +239,12 @@ export class TlsFiles {
     const dial: SecureContextOptions = { ...common, cert: clientCert, key: clientKey };
     checkContext(server, { cert: certFile, key: keyFile });
     if (own) checkContext(dial, { cert: clientCertFile, key: clientKeyFile });
-    return { server, dial, trusted: new TrustedCertificates(trusted?.authorities ?? []), fingerprint };
+    const certificates = [
+      ...describeCertificates('cert-file', parsePemCertificates(String(cert))),
+      ...describeCertificates('client-cert-file', own ? parsePemCertificates(String(clientCert)) : []),
+      ...describeCertificates('trusted-ca-file', trusted?.authorities ?? []),
+    ];
+    return { certificates, server, dial, trusted: new TrustedCertificates(trusted?.authorities ?? []), fingerprint };
   }
 
   #verify(socket: TLSSocket, sanLookup: LookupFunction | undefined): string | undefined | Promise<string | undefined> {
@@ -290,6 +302,20 @@ export class TlsFiles {
   }
 }
 
+function describeCertificates(
+  setting: LoadedCertificate['setting'],
+  all: readonly X509Certificate[],
+): LoadedCertificate[] {
+  return all.map(({ subject, serialNumber, validFrom, validTo }) => ({
+    setting,
+    // Node returns undefined for an empty subject.
+    subject: (subject as string | undefined)?.replaceAll('\n', ',') ?? '',
+    serial: serialNumber,
+    fromMs: Date.parse(validFrom),
+    untilMs: Date.parse(validTo),
+  }));
+}
+
 const notAllowed = 'client certificate authentication failed';
 
 /**
@@ -300,7 +326,8 @@ function statFingerprint(paths: readonly string[]): string {
   let stamp = '';
   const fresh = Date.now() - racyMs;
   for (const path of paths) {
-    const s = statSync(path, { throwIfNoEntry: false });
+    // Unlike `statSync`, `existsSync` does not throw for a directory that has become inaccessible.
+    const s = existsSync(path) ? statSync(path, { throwIfNoEntry: false }) : undefined;
     if (s === undefined || s.ctimeMs > fresh) return '';
     stamp += `${s.dev}:${s.ino}:${s.size}:${s.mtimeMs}:${s.ctimeMs} `;
   }

@@ -69,6 +69,7 @@ export interface CollectFactsOptions extends ProbeOptions {
 export async function collectFacts(options: CollectFactsOptions): Promise<DoctorFacts> {
   const unseen: string[] = [];
   const { username, password } = options.client;
+  const savedToken = options.client.token ?? options.client.tokens?.load();
   const login = await loginToAnyMember(options.client, options.probeTimeoutMs);
   const probeOptions = { ...options, client: login.client };
   const cluster = new Client({ ...probeOptions.client, connectTimeoutMs: options.probeTimeoutMs, failFast: true });
@@ -141,7 +142,8 @@ export async function collectFacts(options: CollectFactsOptions): Promise<Doctor
     );
     for (const v of probes) unseen.push(...describeSkippedChecks(v, whyRefused));
     const peerProbes = await probeAllPeerPorts(members ?? [], probeOptions);
-    unseen.push(...describeFailedPeerHandshakes(peerProbes));
+    if (peerProbes.length > 0 && peerProbes.every(({ portState }) => portState === 'silent'))
+      unseen.push('the peer ports: none can be reached from this machine, which is expected behind a firewall');
     // Measure before computing hashes, which puts load on the members.
     const latencies = await measureMemberLatencies(probes, probeOptions, {
       clock: options.clock,
@@ -171,6 +173,8 @@ export async function collectFacts(options: CollectFactsOptions): Promise<Doctor
       ...access,
       loginRefused: login.refused,
       sendsPassword: username !== undefined && password !== undefined,
+      // A simple token has two parts, and a JWT has three.
+      sendsSavedToken: savedToken?.split('.').length === 2 && savedToken === login.client.token,
       ownCertificate: ownCertificate(options),
       latencies,
       hashes: read.hashes,
@@ -226,14 +230,6 @@ async function completeProbes(
 
 const isLeaderless = (probes: readonly EndpointProbe[]): boolean =>
   probes.some((v) => v.status !== undefined) && probes.every((v) => (v.status?.leader ?? 0n) === 0n);
-
-const describeFailedPeerHandshakes = (probes: NonNullable<DoctorFacts['peerProbes']>): string[] =>
-  probes
-    .filter(
-      ({ url, certificate, portState }) =>
-        url.startsWith('https:') && portState === 'open' && certificate === undefined,
-    )
-    .map(({ url }) => `the certificate that ${url} presents to its peers: the handshake failed`);
 
 /** @param servesAnonymous  the cluster listed its members to an unauthenticated caller */
 async function collectAuthFacts(

@@ -2,21 +2,12 @@
 import type { Member } from '../../api/gen/etcdserverpb.ts';
 import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
 import type { RuleContext, DoctorFinding } from './rule-context.ts';
+import { checkCertificates } from './certificate-rules.ts';
+import { errors } from '../../api/status.ts';
 import { urlHostname, isLoopback } from '../../client/health/hosts.ts';
 import { didEndpointRespond } from '../../client/health/observation.ts';
-import {
-  isProbeUnanswered,
-  type ProbeFailure,
-  type CertValidityPeriod,
-  type EndpointProbe,
-} from '../../client/health/endpoint-probe.ts';
+import { isProbeUnanswered, type ProbeFailure, type EndpointProbe } from '../../client/health/endpoint-probe.ts';
 
-const dayMs = 24 * 60 * 60 * 1000;
-/**
- * A certificate is reported when its remaining validity is below this fraction of its lifetime or this number of days,
- * whichever is less.
- */
-const expiryThresholds = { warning: { share: 1 / 3, days: 30 }, critical: { share: 1 / 10, days: 3 } };
 /** Larger clock skew is reported, ms. It does not affect leases, but does affect tokens, certificates and logs. */
 const clockSkewMsMax = 2_000;
 
@@ -147,7 +138,20 @@ function* checkEndpointProbe(
   owner: Member | undefined,
 ): Generator<DoctorFinding, void> {
   const { failure } = probe;
-  if (failure === undefined || failure.kind === 'login') return;
+  if (failure === undefined) return;
+  if (refusesAcceptedCredentials(c, probe, owner)) {
+    yield {
+      id: failure.kind === 'login' ? 'credentials-refused' : failure.kind,
+      severity: 'critical',
+      endpoint: probe.endpoint,
+      member: owner?.ID.toString(16),
+      what: `${owner === undefined ? 'the member' : c.nameOf(owner.ID)} at ${text(probe.endpoint)} rejects credentials that other members accept: ${text(failure.text)}`,
+      remedy:
+        'give it the same --client-cert-auth, --trusted-ca-file and --auth-token as the others, and restart it. In a configuration file, the first two are under client-transport-security',
+    };
+    return;
+  }
+  if (failure.kind === 'login') return;
   // A member may advertise several URLs, some of them for clients in other networks.
   const isElsewhere =
     !probe.given && (failure.kind === 'unknown-name' || (failure.kind === 'silent' && failure.hangs !== true));
@@ -168,6 +172,22 @@ function* checkEndpointProbe(
       severity: c.met.length > 0 ? 'warning' : 'critical',
       what: `${where}: ${text(failure.text)}`,
     };
+}
+
+function refusesAcceptedCredentials(
+  c: RuleContext,
+  { failure, secure }: EndpointProbe,
+  owner: Member | undefined,
+): boolean {
+  // Without a leader, members report their status to anybody, and do not learn of new tokens.
+  if (!c.met.some(({ status }) => status.leader !== 0n)) return false;
+  if (owner !== undefined && (c.isPresent(owner.ID) || c.memberHealth(owner.ID)?.takesPart === false)) return false;
+  const sendsCertificate = secure && c.facts.ownCertificate !== undefined;
+  if (failure?.kind === 'client-certificate') return sendsCertificate && owner !== undefined;
+  // A member that denies permission has accepted the user. Some versions of etcd show their status only to root.
+  if (failure?.kind !== 'login' || failure.text === errors.permissionDenied.message) return false;
+  if (c.facts.sendsSavedToken === true) return false;
+  return c.facts.sendsPassword ? c.facts.loginRefused === undefined : sendsCertificate;
 }
 
 /** What a failed probe means for the member that advertises the endpoint. */
@@ -322,57 +342,4 @@ function* checkClocks({ met }: RuleContext): Generator<DoctorFinding, void> {
         what: `the clock of ${name} is ${words(ms)} this machine's`,
         remedy,
       };
-}
-
-function* checkCertificates(c: RuleContext): Generator<DoctorFinding, void> {
-  const { ownCertificate: own, nowMs } = c.facts;
-  if (own !== undefined) yield* checkExpiry(own, nowMs, 'your certificate (--cert)', {});
-  for (const { id, name, probe } of c.met)
-    if (probe.certificate !== undefined)
-      yield* checkExpiry(probe.certificate, nowMs, `the certificate of ${name}`, {
-        member: id.toString(16),
-        endpoint: probe.endpoint,
-      });
-  for (const { url, certificate } of c.facts.peerProbes ?? []) {
-    const owner = c.facts.members?.find((m) => m.peerURLs.includes(url));
-    // A certificate may serve clients and peers; report it only once.
-    const isReported = c.met.some(
-      ({ id, probe }) => id === owner?.ID && probe.certificate?.untilMs === certificate?.untilMs,
-    );
-    if (owner === undefined || certificate === undefined || isReported) continue;
-    const whose = `the certificate that ${c.nameOf(owner.ID)} presents to its peers (--peer-cert-file)`;
-    yield* checkExpiry(certificate, nowMs, whose, { member: owner.ID.toString(16), endpoint: url });
-  }
-}
-
-function* checkExpiry(
-  validity: CertValidityPeriod,
-  nowMs: number,
-  whose: string,
-  about: Pick<DoctorFinding, 'member' | 'endpoint'>,
-): Generator<DoctorFinding, void> {
-  if (validity.fromMs > nowMs) {
-    yield {
-      ...about,
-      id: 'certificate-ends',
-      severity: 'critical',
-      what: `${whose} is not valid before ${new Date(validity.fromMs).toISOString().replace(/\.\d+Z$/, 'Z')}`,
-      remedy:
-        'check the clocks of this machine and of the one that issued it; if they are correct, issue a new one: `cert issue`',
-    };
-    return;
-  }
-  const leftMs = validity.untilMs - nowMs;
-  const isDue = ({ share, days }: typeof expiryThresholds.warning): boolean =>
-    leftMs < Math.min(days * dayMs, share * (validity.untilMs - validity.fromMs));
-  if (!isDue(expiryThresholds.warning)) return;
-  const when = new Date(validity.untilMs).toISOString().slice(0, 10);
-  yield {
-    ...about,
-    id: 'certificate-ends',
-    severity: isDue(expiryThresholds.critical) ? 'critical' : 'warning',
-    what:
-      leftMs < 0 ? `${whose} expired on ${when}` : `${whose} expires on ${when}, in ${Math.floor(leftMs / dayMs)} days`,
-    remedy: 'issue a new one: use `cert issue` with the CA from `cert init`; members load new files without a restart',
-  };
 }

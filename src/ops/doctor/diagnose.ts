@@ -1,6 +1,7 @@
 /** Derives findings from facts. A pure function, so that tests can simulate every problem. */
 import { RuleContext, type DoctorFinding } from './rule-context.ts';
 import type { DoctorFacts } from './facts.ts';
+import { listUncheckedCertificates } from './certificate-rules.ts';
 import { findMetricProblems } from './metric-rules.ts';
 import { findMemberProblems } from './member-rules.ts';
 import { findConnectivityProblems } from './connectivity-rules.ts';
@@ -47,7 +48,7 @@ export function diagnoseCluster(facts: DoctorFacts, program: string): DoctorRepo
     // quorum, even if too few members could be reached from here.
     spare: leader === 0n && faultTolerance > 0 ? 0 : Math.max(0, faultTolerance),
     findings,
-    unseen: facts.unseen,
+    unseen: [...facts.unseen, ...listUncheckedCertificates(c)],
     ...(clients.length > 0 ? { clients } : {}),
   };
 }

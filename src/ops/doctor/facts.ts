@@ -39,6 +39,8 @@ export interface DoctorFacts {
   readonly loginRefused?: string | undefined;
   /** Whether a user name and a password were given. */
   readonly sendsPassword: boolean;
+  /** Whether a simple token from an earlier login was sent. A member that has restarted since does not know it. */
+  readonly sendsSavedToken?: boolean | undefined;
   readonly ownCertificate?: CertValidityPeriod | undefined;
   /** Current disk and network latency, by member. */
   readonly latencies?: readonly MemberLatencySample[] | undefined;

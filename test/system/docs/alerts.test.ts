@@ -6,6 +6,8 @@ import { parse } from 'yaml';
 import type { Manifest } from '../../../src/backup/catalog.ts';
 import { BackupJobStatus } from '../../../src/backup/job-status.ts';
 import { MirrorStatus, waitingForOtherMirror } from '../../../src/ops/mirror/status.ts';
+import { MetricsRegistry } from '../../../src/base/metrics.ts';
+import { registerCertificateMetrics } from '../../../src/server/observe/certificate-metrics.ts';
 import { parseScrape } from '../../conformance/surface/scrape.ts';
 import { repoRoot } from '../../support/member.ts';
 import { evaluate, SeriesTable } from '../../support/promql.ts';
@@ -27,6 +29,7 @@ const troubles: Readonly<Record<string, readonly [series: string, value: number]
   DiskStalled: ['tsetcd_disk_stalled', 1],
   SlowDisk: ['etcd_disk_wal_fsync_duration_seconds_bucket', NaN],
   LeaderChanges: ['etcd_server_leader_changes_seen_total', 9],
+  CertificateExpiring: ['tsetcd_certificate_expiry_timestamp_seconds', 600],
   BackupJobDown: ['up', 0],
   BackupStalled: ['tsetcd_backup_ready', 0],
   BackupFailures: ['tsetcd_backup_failures_total', 50],
@@ -42,9 +45,17 @@ memberForAll(
     job.backupMade({ timeMs: clock.wall(), revision: 1, bytes: 1 } as Manifest);
     const mirror = new MirrorStatus({ mono: () => 0 });
     mirror.interruption = undefined;
+    // A certificate for one day, in the middle of its life.
+    const certificate = { setting: 'cert-file', subject: 'CN=a', serial: '1', fromMs: -432e5, untilMs: 432e5 } as const;
+    const tls = new MetricsRegistry();
+    registerCertificateMetrics(tls, { client: undefined, peer: { certificates: () => [certificate] } });
     for (let at = 0; at <= last; at += 60) {
       await member.client.put('a', String(at));
-      table.scrape(at, { job: 'etcd', instance: 'a' }, parseScrape(member.metrics()).samples);
+      table.scrape(
+        at,
+        { job: 'etcd', instance: 'a' },
+        [member.metrics(), tls.text()].flatMap((text) => parseScrape(text).samples),
+      );
       table.scrape(at, { job: 'etcd-mirror', instance: 'c' }, parseScrape(mirror.metrics.text()).samples);
       table.scrape(at, { job: 'etcd-backup', instance: 'b' }, parseScrape(job.metrics.text()).samples);
     }

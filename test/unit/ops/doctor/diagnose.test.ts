@@ -9,6 +9,9 @@ import type { DoctorFinding } from '../../../../src/ops/doctor/rule-context.ts';
 import type { ProbeFailure, EndpointProbe } from '../../../../src/client/health/endpoint-probe.ts';
 import type { DoctorFacts } from '../../../../src/ops/doctor/facts.ts';
 import { diagnoseCluster } from '../../../../src/ops/doctor/diagnose.ts';
+import { MetricsRegistry } from '../../../../src/base/metrics.ts';
+import type { LoadedCertificate } from '../../../../src/base/tls-info.ts';
+import { registerCertificateMetrics } from '../../../../src/server/observe/certificate-metrics.ts';
 import { mentioning } from '../../../support/error-reason.ts';
 
 const hourMs = 3_600_000;
@@ -942,4 +945,45 @@ it('doctor reports members whose prefix quotas differ, ignoring their order', ()
     findings({ usage: new Map(members.map((prefixes, i) => [BigInt(i + 1), usageOf(prefixes)])) }).map((f) => f.id);
   expect(idsWith(['a', 'b'], ['b', 'a'])).toEqual([]);
   expect(idsWith(['a', 'b'], ['a'])).toEqual(['prefix-quotas-differ']);
+});
+
+describe('doctor on a cluster with certificates', () => {
+  const validFor = (days: number) => ({ fromMs: nowMs - 9000 * hourMs, untilMs: nowMs + days * 24 * hourMs });
+  const withThird = (more: Partial<EndpointProbe>) => ({
+    probes: [visitOf(1), visitOf(2), visitOf(3, { secure: true, ...more })],
+  });
+
+  it.each<[LoadedCertificate['setting'], number[], string[]]>([
+    ['cert-file', [100], []],
+    ['cert-file', [100, 2], ['critical']],
+    ['client-cert-file', [20], ['warning']],
+    ['trusted-ca-file', [2], ['critical']],
+    ['trusted-ca-file', [100, -1], ['warning']],
+  ])('judges a peer %s with %j days left from the metrics as %j', (setting, days, severities) => {
+    const registry = new MetricsRegistry();
+    const certificates = () =>
+      days.map((left) => ({ setting, subject: 'CN="x"', serial: `${left}`, ...validFor(left) }));
+    registerCertificateMetrics(registry, { client: undefined, peer: { certificates } });
+    const metrics = new ScrapedMetrics(`etcd_server_id{server_id="3"} 1\n${registry.text()}`);
+    expect(report(withThird({ metrics }))).toMatchObject({
+      findings: severities.map((severity) => ({ severity, what: mentioning('m3', `--peer-${setting}`) })),
+      unseen: [],
+    });
+  });
+
+  it('names a peer certificate that it could not check', () => {
+    const members = membersOf({}, {}, { peerURLs: ['https://10.0.0.3:2380'] });
+    expect(report({ members }).unseen).toEqual([mentioning('peer certificate', 'm3')]);
+  });
+
+  it.each<[string, string, Partial<DoctorFacts>, boolean]>([
+    ['a certificate', 'user name is empty', { ownCertificate: validFor(100) }, true],
+    ['a certificate', 'permission denied', { ownCertificate: validFor(100) }, false],
+    ['a new token', 'invalid auth token', { sendsPassword: true }, true],
+    ['a saved token', 'invalid auth token', { sendsPassword: true, sendsSavedToken: true }, false],
+    ['no credentials', 'user name is empty', {}, false],
+  ])('judges the only member that answers %s with "%s"', (_, text, facts, isReported) => {
+    const refused = withThird({ status: undefined, failure: { kind: 'login', text: `etcdserver: ${text}` } });
+    expect(findings({ ...facts, ...refused }).some(({ id }) => id === 'credentials-refused')).toBe(isReported);
+  });
 });
