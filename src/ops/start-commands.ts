@@ -1,4 +1,5 @@
-/** The command lines that start a new member on its machine. */
+/** How to start a new member on its machine: a command line, or the settings to change. */
+import { isIP } from 'node:net';
 import type { Member } from '../api/gen/etcdserverpb.ts';
 import { urlHostname, isLoopback } from '../client/health/hosts.ts';
 import { defaultQuotaBytes } from '../server/apply/quota.ts';
@@ -11,12 +12,14 @@ export const quoteShellWord = (text: string): string =>
 const clientFiles = ' --cert-file server.crt --key-file server.key';
 /** With this flag, a member accepts only clients that have a certificate. */
 const clientCaFlag = ' --trusted-ca-file ca.crt';
-const peerFiles = ' --peer-cert-file peer.crt --peer-key-file peer.key --peer-trusted-ca-file ca.crt';
-const isSecure = (urls: readonly string[]): boolean => urls.some((url) => url.startsWith('https:'));
+const peerFiles =
+  ' --peer-cert-file peer.crt --peer-key-file peer.key --peer-trusted-ca-file peer-ca.crt --peer-client-cert-auth';
+export const isSecure = (urls: readonly string[]): boolean => urls.some((url) => url.startsWith('https:'));
 
 /** A reminder to add the settings that members do not report, and that the printed command line therefore lacks. */
 export const otherSettingsHint =
-  'Add the other settings of your members, such as --quota-backend-bytes and --auto-compaction-retention.';
+  'Add the other settings of your members, such as --quota-backend-bytes and --auto-compaction-retention, and all their security settings. ' +
+  'If they use --config-file, flags are ignored: put these settings into a copy of that file, in place of initial-cluster and initial-cluster-state.';
 
 /** The `--quota-backend-bytes` flag; empty if the quota is the default or unknown (0). */
 const quotaFlag = (bytes: number): string =>
@@ -46,7 +49,8 @@ function tlsFileFlags(clientUrl: string, peerUrls: readonly string[], how: Clust
   // the peer URLs have no TLS: without a peer CA, the new member uses the client CA to verify the other members.
   const asksClients = how?.certificate !== false || !isPeerSecure;
   const forClients = isSecure([clientUrl]) ? `${clientFiles}${asksClients ? clientCaFlag : ''}` : '';
-  return `${forClients}${isPeerSecure ? peerFiles : ''}`;
+  const forUsers = forClients !== '' && how?.certificate === true ? ' --client-cert-auth' : '';
+  return `${forClients}${isPeerSecure ? peerFiles : ''}${forUsers}`;
 }
 
 /** The command line with which a member joins in one step. */
@@ -56,6 +60,35 @@ export function formatJoinCommand({ name, dataDir, peerUrls, clientUrl, join, ho
   return (
     `tsetcd server --name ${quoteShellWord(name)} --data-dir ${quoteShellWord(dataDir)} --join ${quoteShellWord(join.join(','))} ` +
     `--listen-peer-urls ${quoteShellWord(peerUrls.join(','))} --listen-client-urls ${quoteShellWord(clientUrl)}${login}${tlsFileFlags(clientUrl, peerUrls, how)}`
+  );
+}
+
+/**
+ * What to change in a copy of an existing member's configuration. Members do not report their CAs, allowed names or
+ * revocation lists, so where certificates grant access, a complete command line would drop some of them.
+ */
+export function formatJoinSettings({ name, peerUrls, clientUrl, join, how }: JoinCommandOptions): string {
+  // A listener needs an address.
+  const listen = (url: string): string =>
+    isIP(urlHostname(url)) === 0 && !isLoopback(urlHostname(url))
+      ? url.replace(/^(https?:\/\/)[^:]*/, '$10.0.0.0')
+      : url;
+  const settings = {
+    name,
+    join: join.join(','),
+    ...(how === undefined || how.user === '' ? {} : { 'join-user': how.user, 'join-password-file': 'password.txt' }),
+    'listen-client-urls': listen(clientUrl),
+    'advertise-client-urls': clientUrl,
+    'listen-peer-urls': [...new Set(peerUrls.map(listen))].join(','),
+    'initial-advertise-peer-urls': peerUrls.join(','),
+  };
+  return (
+    "If `cluster init` wrote the cluster's files, install the member's directory; `cluster init NAME=HOST --dir DIR` writes a missing one.\n" +
+    "Otherwise copy an existing member's configuration file (/etc/tsetcd/etcd.conf.yml for the systemd unit) or flags. Remove initial-cluster and initial-cluster-state, and set:\n\n" +
+    Object.entries(settings)
+      .map(([key, value]) => `  ${key}: ${JSON.stringify(value)}\n`)
+      .join('') +
+    '\nAlso give it its own data-dir, listen-metrics-urls, certificates and keys. Keep all other settings, above all client-cert-auth and the CA of each port.\n'
   );
 }
 
@@ -95,8 +128,24 @@ function chooseClientPort(
 /**
  * @param members  the cluster's members; may contain the new one, which is recognised by its URLs
  * @param replaced  client URLs of the member being replaced, whose port clients may know
- * @param quotaBytes  as the members report it; 0 if unknown
  */
+export function planNewMember(
+  name: string,
+  peerUrls: readonly string[],
+  members: readonly Member[],
+  how: ClusterAuthMethod | undefined,
+  replaced: readonly string[],
+): JoinCommandOptions {
+  const join = [...new Set(members.flatMap((m) => reachableClientUrls(m.clientURLs, m.peerURLs)))];
+  // Assume the same scheme and client port as for the other members.
+  const [, scheme = 'http://', port = '2379'] = /^(https?:\/\/).*:(\d+)$/.exec(join[0] ?? '') ?? [];
+  const host = /^https?:\/\/(.*):\d+$/.exec(peerUrls[0] ?? '')?.[1] ?? 'ADDRESS';
+  const own = `${scheme}${host}:${chooseClientPort([...replaced.map(parsePort), Number(port)], peerUrls, members)}`;
+  const dataDir = `/var/lib/${name.replace(/[^\w.-]/g, '_')}.etcd`;
+  return { name, dataDir, peerUrls, clientUrl: own, join, how };
+}
+
+/** @param quotaBytes  as the members report it; 0 if unknown */
 export function formatMemberStartCommands(
   name: string,
   peerUrls: readonly string[],
@@ -105,20 +154,16 @@ export function formatMemberStartCommands(
   replaced: readonly string[] = [],
   quotaBytes = 0,
 ): string {
-  const join = [...new Set(members.flatMap((m) => reachableClientUrls(m.clientURLs, m.peerURLs)))];
-  // Assume the same scheme and client port as for the other members.
-  const [, scheme = 'http://', port = '2379'] = /^(https?:\/\/).*:(\d+)$/.exec(join[0] ?? '') ?? [];
-  const host = /^https?:\/\/(.*):\d+$/.exec(peerUrls[0] ?? '')?.[1] ?? 'ADDRESS';
-  const own = `${scheme}${host}:${chooseClientPort([...replaced.map(parsePort), Number(port)], peerUrls, members)}`;
+  const options = planNewMember(name, peerUrls, members, how, replaced);
+  const { dataDir, clientUrl: own } = options;
   const peers = quoteShellWord(peerUrls.join(','));
-  const dataDir = `/var/lib/${name.replace(/[^\w.-]/g, '_')}.etcd`;
   const initial = members
     .flatMap((m) => m.peerURLs.map((url) => `${peerUrls.includes(url) ? name : m.name}=${url}`))
     .join(',');
   const files = tlsFileFlags(own, peerUrls, how);
   return (
     `Start it on its machine, with an empty data directory${files === '' ? '' : ' and its certificates'}:\n\n` +
-    `  ${formatJoinCommand({ name, dataDir, peerUrls, clientUrl: own, join, how })}${quotaFlag(quotaBytes)}\n\n` +
+    `  ${formatJoinCommand(options)}${quotaFlag(quotaBytes)}\n\n` +
     `or etcd, with the same version as the other members:\n\n` +
     `  etcd --name ${quoteShellWord(name)} --data-dir ${quoteShellWord(dataDir)} --initial-cluster-state existing --initial-cluster ${quoteShellWord(initial)} --listen-peer-urls ${peers} ` +
     `--initial-advertise-peer-urls ${peers} --listen-client-urls ${quoteShellWord(own)} --advertise-client-urls ${quoteShellWord(own)}${files}${quotaFlag(quotaBytes)}\n\n` +

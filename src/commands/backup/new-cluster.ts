@@ -100,6 +100,14 @@ export function adviseOnRestoringPeers(
   return ['restore the other members to the same state, each on its own machine:', ...commands, ...token];
 }
 
+/** A member's configuration may still list members that were replaced since, and its first start would be refused. */
+export function adviseOnSettings(member: RestoredMemberOptions): string[] {
+  if (peerUrlsOfOtherMembers(member).size === 0) return [];
+  return [
+    `in each member's configuration file (/etc/tsetcd/etcd.conf.yml for the systemd unit) or flags, data-dir must be its restored directory, and initial-cluster, if set, must be ${member.initialCluster}; keep all other settings`,
+  ];
+}
+
 /** Replaces a member's name where it ends the name of a directory, as in `/data/m1.etcd` or `/data/etcd-m1/wal`. */
 function replaceMemberNameInPath(path: string, names: readonly string[], to: string): string {
   // In /var/lib/etcd, `etcd` is not a member name, even if a member happens to have that name.

@@ -11,6 +11,7 @@ import {
   adviseOnRevisionBump,
   adviseOnRestoringPeers,
   adviseOnQuota,
+  adviseOnSettings,
   restoredMemberFlags,
   parseRestoredMember,
   peerUrlsOfOtherMembers,
@@ -123,6 +124,7 @@ export const backupRestoreCommand = defineCommand({
         const advice = [
           ...adviseOnQuota(made.sizeBytes, revision, entry.quotaBytes),
           ...adviseOnRevisionBump(revision, seenRevision, member.bumpRevision),
+          ...adviseOnSettings(member),
           ...adviseOnRestoringPeers(flags, member, selection, repeated, readStoredMembers(content)),
           ...adviseOnAlarms(made.alarms),
         ];

@@ -15,7 +15,14 @@ import { defineCommand, type FlagsOf, type FlagSpec } from '../cli/spec.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { writeStdout, writeStderr } from '../process/output.ts';
 import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
-import { reachableClientUrls, formatJoinCommand, otherSettingsHint, quoteShellWord } from '../../ops/start-commands.ts';
+import {
+  reachableClientUrls,
+  formatJoinCommand,
+  formatJoinSettings,
+  isSecure,
+  otherSettingsHint,
+  quoteShellWord,
+} from '../../ops/start-commands.ts';
 import { listenForPeerConnection } from '../../ops/peer-listener.ts';
 import type * as offlineTools from '../util/offline.ts';
 import type { RescueCopySpace, SurvivingMember } from '../util/offline.ts';
@@ -120,15 +127,19 @@ export const rescueCommand = defineCommand({
     );
     const address = (urls: readonly string[], port: number): string =>
       `${urls[0]?.startsWith('https:') ? 'https' : 'http'}://ADDRESS:${port}`;
-    const join = formatJoinCommand({
+    const next = {
       ...{ name: 'NAME', dataDir: 'DIR', peerUrls: [address(peerUrls, 2380)], clientUrl: address(clientUrls, 2379) },
       join: clientUrls.length === 0 ? ['HOST'] : reachableClientUrls(clientUrls, peerUrls),
       how: { user: flags.string('user').replace(/:.*/s, ''), certificate: true },
-    });
+    };
+    const join = formatJoinCommand(next);
+    const usesTls = isSecure([...next.peerUrls, next.clientUrl]);
     explain(
-      `\n${newest.dataDir} is ready; its previous state is saved in ${copy}${walDir === '' ? '' : ` and ${copy}.wal`}. Start its member with its usual flags.\n` +
+      `\n${newest.dataDir} is ready; its previous state is saved in ${copy}${walDir === '' ? '' : ` and ${copy}.wal`}. Start its member with its usual ${usesTls ? 'configuration' : 'flags'}.\n` +
         `Once it is serving, start each of the other members with an empty data directory; never start them with their old ones:\n\n` +
-        `  ${join}\n\n${otherSettingsHint}\n`,
+        (usesTls
+          ? `  tsetcd member add NAME --learner --peer-urls ${address(peerUrls, 2380)}\n\n${formatJoinSettings(next)}`
+          : `  ${join}\n\n${otherSettingsHint}\n`),
     );
     return inv.printResult({ ...result, copy, joinCommand: join }, '');
   },

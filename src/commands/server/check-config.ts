@@ -10,19 +10,15 @@ import { formatServerFlagValue } from '../../server/config/flag-values.ts';
 import type { RawServerOptions } from '../../server/config/options.ts';
 
 /** Explains the configuration as text. @throws ConfigError when a member would not start */
-export function explainConfig(
-  options: RawServerOptions,
-  given: { readonly argv: readonly string[]; readonly env: NodeJS.ProcessEnv },
-): string {
+export function explainConfig(options: RawServerOptions, given: { readonly argv: readonly string[] }): string {
   const { remarks } = buildServerConfig(options, findDefaultRouteAddress, readMemoryLimitBytes());
   const lines: string[] = [];
   const flags = serverFlagTable.filter((f) =>
     given.argv.some((a) => a.replace(/^--?/, '').split('=', 1)[0] === f.name && a.startsWith('-')),
   );
-  const variables = serverFlagTable.map((f) => flagEnvVarName(f.name)).filter((name) => (given.env[name] ?? '') !== '');
   if (options.configFile !== undefined) {
     lines.push(`Configuration read from ${options.configFile}.`);
-    const ignored = [...flags.filter((f) => f.name !== 'config-file').map((f) => `--${f.name}`), ...variables];
+    const { ignored = [] } = options;
     if (ignored.length > 0) lines.push(`Ignored, because a configuration file is used: ${ignored.join(', ')}.`);
   } else lines.push('From flags and the environment; there is no config file.');
   const settings =
@@ -38,7 +34,7 @@ export function explainConfig(
       options.configFile !== undefined ? flag.key : flags.includes(flag) ? `--${flag.name}` : flagEnvVarName(flag.name);
     lines.push(`  ${flag.name} = ${shown}  (${from}; default ${JSON.stringify(flag.value)})`);
   }
-  const warnings = remarks.filter((r) => r.level === 'warn');
+  const warnings = remarks.filter((r) => r.level === 'warn' && !('ignored' in r.fields));
   if (warnings.length > 0)
     lines.push(
       '',

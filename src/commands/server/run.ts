@@ -45,6 +45,7 @@ import { DataDirLockedError, resolveDataDirPaths, UnusableDataError } from '../.
 import { buildServerConfig, type ServerConfigResult } from '../../server/config/build-config.ts';
 import { parseZapLogLevel } from '../../server/config/verify-flags.ts';
 import type { ServerConfig } from '../../server/config/config.ts';
+import { adviseOnConfigFile } from '../../server/config/file-advice.ts';
 import { parseJoinAddress } from '../../server/config/join.ts';
 import { parseLogRotation } from '../../server/config/log-rotation.ts';
 import { reducedStoreMemory } from '../../server/config/memory-budget.ts';
@@ -130,6 +131,7 @@ export async function runServer(
   const shutdown = new AbortController();
   let checkReadiness: ServerOptions['checkReadiness'];
   try {
+    refuseIgnoredJoin(options, described, disk);
     const server = await applyDiscovery(described, { disk, log, env, findHold: pod?.findHold });
     // `waitsForPeers` resolves once startup depends on other members. A shutdown then stops waiting for startup to
     // finish, since that could take forever.
@@ -153,7 +155,12 @@ export async function runServer(
           void running?.stop().finally(() => flushLogAndExit(log, 0));
           return;
         }
-        log.fatal(fatalStopMessage(error), { error, code: (error as { code?: unknown }).code, ...reasonField(error) });
+        log.fatal(fatalStopMessage(error), {
+          error,
+          code: (error as { code?: unknown }).code,
+          ...reasonField(error),
+          ...adviseOnConfigFile(error, options.configFile),
+        });
         flushLogAndExit(log, serverExitCode(error));
       },
     });
@@ -193,12 +200,23 @@ export async function runServer(
     deferV8Optimisation(clock);
   } catch (error) {
     if (shutdown.signal.aborted) return;
-    startupFailure(log, error, called);
+    startupFailure(log, error, called, adviseOnConfigFile(error, options.configFile));
   }
   notifySystemdReady(log, env);
   onReady?.();
   if (called !== 'etcd' && isatty(2))
     process.stderr.write(`\n${formatReadyMessage(described.advertiseClientUrls)}\n\n`);
+}
+
+/** @throws BootstrapError if a member that was told to join would bootstrap a separate cluster */
+function refuseIgnoredJoin({ ignored = [], configFile }: RawServerOptions, config: ServerConfig, disk: RealDisk): void {
+  const join = ignored.find((name) => name === '--join' || name === 'ETCD_JOIN');
+  if (join === undefined || config.initialClusterState === 'existing') return;
+  if (isDataDirInitialized(disk, resolveDataDirPaths(config))) return;
+  throw new BootstrapError(
+    `${join} is ignored because of the configuration file, so this member would bootstrap a separate cluster. In ${configFile}, add "join: ENDPOINTS", and remove initial-cluster and initial-cluster-state`,
+    { reason: 'joinIgnored' },
+  );
 }
 
 /** Logs whether the directory already contains a member; exits if it is unreadable. */
@@ -446,7 +464,7 @@ async function configure(
     if (words.includes('--container-defaults')) options = applyContainerDefaults(options);
     if (words.includes('--check-config')) {
       const { explainConfig } = await import('./check-config.ts');
-      process.stdout.write(explainConfig(options, { argv, env }));
+      process.stdout.write(explainConfig(options, { argv }));
       process.exit(0);
     }
     log = openConfiguredLog(options, isHumanReadableLog(program, options)) ?? fallback;
@@ -458,7 +476,7 @@ async function configure(
     return { options, log, config, onReady };
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error;
-    configFailure(log, error, program, args);
+    configFailure(log, error, program, args, options.configFile);
   }
 }
 
@@ -508,7 +526,14 @@ function formatFileOpenError(error: unknown): string {
   return errnoText(code) ?? code;
 }
 
-function configFailure(log: HostLog, error: ConfigError, program: string, args: readonly string[]): never {
+function configFailure(
+  log: HostLog,
+  error: ConfigError,
+  program: string,
+  args: readonly string[],
+  configFile?: string,
+): never {
+  const fields = { error: error.message, ...reasonField(error), ...adviseOnConfigFile(error, configFile) };
   switch (error.kind) {
     case 'usage':
       process.stderr.write(
@@ -523,65 +548,66 @@ function configFailure(log: HostLog, error: ConfigError, program: string, args: 
       flushLogAndExit(log, ExitCode.Startup);
     case 'verify':
       log.info('Running: ', { args });
-      log.warn('failed to verify flags', { error: error.message, ...reasonField(error) });
+      log.warn('failed to verify flags', fields);
       if (error.fields['advertise-client-urls'] === 'missing')
         log.warn('advertise client URLs are not set', { error: error.message });
       flushLogAndExit(log, ExitCode.Startup);
     case 'setup':
       log.info('Running: ', { args });
-      log.fatal('discovery failed', { error: error.message, ...reasonField(error) });
+      log.fatal('discovery failed', fields);
       flushLogAndExit(log, ExitCode.Startup);
   }
 }
 
 /** @param called  the name by which the program was called; as `etcd`, it prints etcd's messages */
-function startupFailure(log: HostLog, error: unknown, called: string): never {
+function startupFailure(log: HostLog, error: unknown, called: string, advice: LogFields): never {
+  const fatal = (message: string, fields: LogFields): void => log.fatal(message, { ...fields, ...advice });
   if (error instanceof BootstrapError && error.discovery !== undefined) {
     const { token, endpoints } = error.discovery;
     const fields = { 'discovery-token': token, 'discovery-endpoints': endpoints, error };
     log.warn('failed to bootstrap; discovery token was already used', fields);
     log.warn('do not reuse discovery token; generate a new one to bootstrap a cluster');
   } else if (error instanceof JoinError) {
-    log.fatal('cannot join the cluster', { event: 'joinFailed', error, ...reasonField(error) });
+    fatal('cannot join the cluster', { event: 'joinFailed', error, ...reasonField(error) });
     if (isatty(2)) process.stderr.write(escapeTextForTerminal(`\nCannot join the cluster: ${error.message}\n`));
   }
   // etcd gives no details about invalid token options.
   else if (error instanceof AuthTokenOptionsError)
-    log.fatal('discovery failed', {
+    fatal('discovery failed', {
       error: 'auth: invalid auth options',
       ...reasonField(error),
       detail: error.message,
     });
   else if (error instanceof BootstrapError || error instanceof DataInconsistencyError)
-    log.fatal('discovery failed', { error, ...reasonField(error) });
+    fatal('discovery failed', { error, ...reasonField(error) });
   else if (
     error instanceof UnusableDataError ||
     error instanceof WalError ||
     error instanceof StoreCorruptError ||
     error instanceof BackendFormatError
   )
-    log.fatal('refused the data directory', { event: 'dataDirRefused', error, ...reasonField(error) });
+    fatal('refused the data directory', { event: 'dataDirRefused', error, ...reasonField(error) });
   else if (error instanceof DataDirLockedError || error instanceof UnsupportedPlatformError)
-    log.fatal('failed to lock the data directory', { error, ...reasonField(error) });
+    fatal('failed to lock the data directory', { error, ...reasonField(error) });
   else if (error instanceof DiskError) {
     const { op, path, code } = error;
     const words = errnoText(code);
-    log.fatal('failed to use the data directory', {
+    fatal('failed to use the data directory', {
       event: 'dataDirUnusable',
       error: words === undefined ? error : `${op} ${path}: ${words}`,
       path,
       errno: code,
     });
-  } else if (error instanceof TlsFilesError) log.fatal(error.summary, { error, ...reasonField(error) });
+  } else if (error instanceof TlsFilesError) fatal(error.summary, { error, ...reasonField(error) });
   else if (isListenError(error)) {
     const taken = called === 'etcd' ? undefined : addressInUseMessage(error);
-    log.fatal('discovery failed', {
+    fatal('discovery failed', {
       error: formatListenError(error),
       ...(taken === undefined ? {} : { reason: 'addressInUse', detail: taken }),
     });
     if (taken !== undefined && isatty(2)) process.stderr.write(`\n${taken}\n`);
   } else
-    log.fatal('failed to start', {
+    fatal('failed to start', {
       event: 'startFailed',
       error,
       stack: error instanceof Error ? error.stack : undefined,

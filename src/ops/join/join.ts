@@ -20,6 +20,7 @@ import { checkJoinableClusterVersion, type RemoteClusterSource } from '../../ser
 import { createRemoteClusterClient } from '../../server/peer/peer-network.ts';
 import { openPeerTls, openClientTls, reservePorts } from '../../server/start/listeners.ts';
 import type { CleanupStack } from '../../server/start/cleanup-stack.ts';
+import { quoteShellWord } from '../start-commands.ts';
 import { JoinError } from './join-error.ts';
 import { checkJoinQuota } from './join-quota.ts';
 import { findMissingVoterConnection, type MemberParticipation } from './voter-connectivity.ts';
@@ -358,7 +359,8 @@ class ClusterJoiner {
       case 'authFailed':
       case 'invalidAuthToken':
         throw new JoinError(
-          `authentication is enabled, and adding a member requires a user with the root role (${what}): pass --join-user NAME, with the password in TSETCD_JOIN_PASSWORD or --join-password-file`,
+          `authentication is enabled, and adding a member requires a user with the root role (${what}): pass --join-user NAME, with the password in TSETCD_JOIN_PASSWORD or --join-password-file. ` +
+            `If your users have certificates instead, run this as such a user, and start this member again: tsetcd member add ${quoteShellWord(this.#config.name)} --learner --peer-urls ${quoteShellWord(this.#config.initialAdvertisePeerUrls.join(','))}`,
           { reason: 'rootRoleRequired' },
         );
       case 'peerURLExist':

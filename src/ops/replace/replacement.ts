@@ -16,7 +16,7 @@ import {
 } from './replace-plan.ts';
 import { promoteLearner } from '../promote.ts';
 import { peersMissingFromSuccessor, probeMemberPresence } from '../fault-tolerance-change.ts';
-import { formatMemberStartCommands } from '../start-commands.ts';
+import { formatJoinSettings, formatMemberStartCommands, isSecure, planNewMember } from '../start-commands.ts';
 import { formatUnpaddedHexId } from '../../base/text/hex-id.ts';
 import type { ActionPreview } from '../action-preview.ts';
 import { OperationError } from '../../base/operation-error.ts';
@@ -211,8 +211,11 @@ export class Replacement {
     const quotas = health.map((m) => m.status?.dbSizeQuota ?? 0);
     // A negative quota is no limit.
     const quotaBytes = quotas.find((bytes) => bytes < 0) ?? Math.max(0, ...quotas);
+    const { name, urls } = this.#planner;
     this.#options.print(
-      formatMemberStartCommands(this.#planner.name, this.#planner.urls, members, how, replaced, quotaBytes),
+      how.certificate || isSecure(urls)
+        ? `Start it on its machine, with an empty data directory.\n${formatJoinSettings(planNewMember(name, urls, members, how, replaced))}\n`
+        : formatMemberStartCommands(name, urls, members, how, replaced, quotaBytes),
     );
     const limitMs = this.#options.waitMs;
     if (limitMs <= 0) return false;

@@ -62,7 +62,7 @@ function refuseNewClusterIfAdded(
   );
   if (added === undefined) return;
   throw new BootstrapError(
-    `a running cluster is waiting for this member, which was added to it as ${formatIdAsHex(added.id)}: start it with --initial-cluster-state=existing`,
+    `a running cluster is waiting for this member, which was added to it as ${formatIdAsHex(added.id)}: start it with --initial-cluster-state=existing, and with the current members in --initial-cluster`,
     { reason: 'memberAddedToRunningCluster' },
   );
 }

@@ -20,6 +20,8 @@ export interface RawServerOptions {
   /** Names of the flags that were given explicitly. */
   readonly given: ReadonlySet<string>;
   readonly configFile: string | undefined;
+  /** The flags, with dashes, and the variables that have no effect because of the file. */
+  readonly ignored?: readonly string[];
   readonly remarks: readonly DeferredLogMessage[];
 }
 
@@ -50,7 +52,18 @@ export function readServerOptions(sources: ServerOptionSources): RawServerOption
     });
     for (const key of unknown)
       remarks.push({ level: 'warn', message: 'unrecognized key in the configuration file', fields: { key, path } });
-    return finish(values, path, remarks);
+    const settings = serverFlagTable.filter((f) => f.section !== 'Meta' && f.name !== 'config-file').map((f) => f.name);
+    const ignored = [
+      ...settings.filter((name) => given.has(name)).map((name) => `--${name}`),
+      ...settings.map(flagEnvVarName).filter((variable) => (sources.env[variable] ?? '') !== ''),
+    ];
+    if (ignored.length > 0)
+      remarks.push({
+        level: 'warn',
+        message: 'flags and variables are ignored because a configuration file is used; set them in that file',
+        fields: { ignored: ignored.join(', '), path },
+      });
+    return { ...finish(values, path, remarks), ignored };
   }
   readEnvironment(sources.env, given, remarks);
   return finish(given, undefined, remarks);

@@ -9,7 +9,12 @@ import {
   saveMemberRemovalRecord,
   readMemberRemovalRecord,
 } from '../../../../src/ops/replace/removal-record.ts';
-import { formatMemberStartCommands } from '../../../../src/ops/start-commands.ts';
+import {
+  formatJoinCommand,
+  formatJoinSettings,
+  formatMemberStartCommands,
+  planNewMember,
+} from '../../../../src/ops/start-commands.ts';
 import { renderTopLines } from '../../../../src/commands/cluster/top/view.ts';
 import { runCli, CliFixture } from '../../../support/command-line.ts';
 import { FakeCluster } from '../../../support/fake-member.ts';
@@ -241,6 +246,25 @@ describe('adding or replacing a member', () => {
     expect(
       formatMemberStartCommands('m2', ['http://127.0.0.1:2'], [{ ...shy, peerURLs: ['http://127.0.0.1:1'] }]),
     ).toContain('--join http://localhost:2379,');
+  });
+
+  it('drops no security setting for a member of a cluster with certificate users', () => {
+    const next = planNewMember(
+      'no',
+      ['https://db2.test:2380'],
+      [member('m1', 1, 'https')],
+      { user: '', certificate: true },
+      [],
+    );
+    expect(formatJoinSettings(next).match(/(?<=^  ).*/gm)).toEqual([
+      'name: "no"',
+      'join: "https://10.0.0.1:1234"',
+      'listen-client-urls: "https://0.0.0.0:1234"',
+      'advertise-client-urls: "https://db2.test:1234"',
+      'listen-peer-urls: "https://0.0.0.0:2380"',
+      'initial-advertise-peer-urls: "https://db2.test:2380"',
+    ]);
+    expect(formatJoinCommand(next)).toContain('peer-ca.crt --peer-client-cert-auth --client-cert-auth');
   });
 
   it('includes --quota-backend-bytes in the start command unless the quota is the default', () => {

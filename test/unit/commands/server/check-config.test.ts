@@ -5,7 +5,7 @@ import { parseConfigYaml } from '../../../../src/server/config/config-yaml.ts';
 
 function explain(argv: readonly string[], env: Record<string, string> = {}, file = ''): string {
   const options = readServerOptions({ argv, env, readFile: () => file, parseYaml: parseConfigYaml });
-  return explainConfig(options, { argv, env });
+  return explainConfig(options, { argv });
 }
 
 describe('--check-config', () => {
