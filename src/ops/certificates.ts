@@ -2,4 +2,4 @@
 
 export { CertificateError } from './certificates/common.ts';
 export { inspectCertificate } from './certificates/inspect.ts';
-export { createCa, issueCertificate } from './certificates/issue.ts';
+export { createCa, issueCertificate, renewCertificates } from './certificates/issue.ts';

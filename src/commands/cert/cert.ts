@@ -15,6 +15,13 @@ const dirFlag = {
   complete: 'files',
 } as const satisfies FlagSpec;
 const forceFlag = { name: 'force', type: 'bool', usage: 'overwrite existing files' } as const satisfies FlagSpec;
+const daysFlag = {
+  name: 'days',
+  type: 'int',
+  default: '365',
+  value: 'N',
+  usage: 'validity in days, limited by that of the CA',
+} as const satisfies FlagSpec;
 const purposes = ['member', 'client', 'server'] as const;
 const forFlag = {
   name: 'for',
@@ -108,13 +115,7 @@ const issue = defineCommand({
     forFlag,
     hostFlag('host names and IP addresses (subject alternative names), comma-separated'),
     { name: 'cn', type: 'string', value: 'NAME', usage: 'common name; NAME by default' },
-    {
-      name: 'days',
-      type: 'int',
-      default: '365',
-      value: 'N',
-      usage: 'validity in days, limited by that of the CA',
-    },
+    daysFlag,
     forceFlag,
   ],
   async run(inv) {
@@ -144,6 +145,32 @@ function reportIssued(format: 'simple' | 'json', made: { certFile: string; keyFi
     );
   else writeStdout(`${made.certFile}\n${made.keyFile}\nvalid until ${made.notAfter.toISOString().slice(0, 10)}\n`);
 }
+
+const renew = defineCommand({
+  name: 'renew',
+  args: '<certificate>…',
+  summary: 'Renew certificates',
+  about: [
+    'Replaces each certificate with one that is valid from now, and has the same key, names and usage. CA certificates among the files are skipped.',
+    'The first CA in ca.crt of --dir signs. A certificate is refused unless one of the CAs in that file has issued it.',
+  ],
+  examples: [
+    { command: 'cert renew pki/m1.crt', about: 'for another year' },
+    { command: 'cert renew pki/m1.crt --dir pki --days 90', about: 'for 90 days' },
+  ],
+  flags: [{ ...dirFlag, usage: 'directory of the CA files' }, daysFlag],
+  complete: ['files'],
+  async run(inv) {
+    if (inv.args.length === 0) throw badArgsError('cert renew command requires certificate files as its arguments');
+    const format = parseOutputFormat(inv);
+    const renewed = await withCertificates((c) =>
+      c.renewCertificates(inv.flags.string('dir'), inv.args, { days: inv.flags.int('days'), nowMs: Date.now() }),
+    );
+    const rows = renewed.map(({ certFile, notAfter }) => ({ cert: certFile, not_after: notAfter.toISOString() }));
+    if (format === 'json') writeStdout(`${JSON.stringify(rows)}\n`);
+    else for (const row of rows) writeStdout(`${row.cert} is valid until ${row.not_after.slice(0, 10)}\n`);
+  },
+});
 
 const check = defineCommand({
   name: 'check',
@@ -213,5 +240,5 @@ export const certCommand: CommandSpec = {
   tsetcdOnly: true,
   summary: 'Create and check TLS certificates',
   about: ['Creates a CA, issues certificates for members and users, and checks existing certificates.'],
-  commands: [init, issue, check],
+  commands: [init, issue, renew, check],
 };

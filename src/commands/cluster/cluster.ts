@@ -1,4 +1,5 @@
 import type { CommandSpec } from '../cli/spec.ts';
+import { clusterInitCommand } from './init.ts';
 import { clusterReplaceCommand } from './replace.ts';
 
 /** @param rescue  the subcommand for data directories, which belongs to the offline tools */
@@ -6,9 +7,9 @@ export const createClusterCommand = (rescue: CommandSpec): CommandSpec => ({
   name: 'cluster',
   group: 'Cluster maintenance commands',
   tsetcdOnly: true,
-  summary: 'Replace a member, or recover from quorum loss',
+  summary: 'Set up a cluster, replace a member, or recover from quorum loss',
   about: [
     'Multi-step maintenance procedures. Each step checks the current state first, so an interrupted command can be run again.',
   ],
-  commands: [clusterReplaceCommand, rescue],
+  commands: [clusterInitCommand, clusterReplaceCommand, rescue],
 });

@@ -5,12 +5,13 @@
  * Files are PEM: `ca.crt` and `ca.key` for the CA, `NAME.crt` and `NAME.key` for issued certificates. Keys have mode
  * 0600, in a directory with mode 0700.
  */
-import { createPrivateKey, X509Certificate, type KeyObject, webcrypto } from 'node:crypto';
-import { mkdirSync, statSync } from 'node:fs';
+import { createPrivateKey, randomBytes, X509Certificate, type KeyObject, webcrypto } from 'node:crypto';
+import { chownSync, mkdirSync, type Stats, realpathSync, statSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
 import * as x509 from '@peculiar/x509';
 import { generate } from 'selfsigned';
+import { parsePemCertificates, pemCertificatePattern } from '../../base/pem.ts';
 import { writeFileAtomically } from '../../host/disk/atomic-write.ts';
 import { dayMs, type CertificatePurpose, CertificateError, readText, fileError } from './common.ts';
 
@@ -62,6 +63,8 @@ export async function issueCertificate(
   dir: string,
   options: {
     readonly name: string;
+    /** Where the files are written; the CA's directory by default. */
+    readonly outDir?: string;
     readonly purpose: CertificatePurpose;
     readonly commonName: string;
     readonly hosts: readonly string[];
@@ -84,21 +87,15 @@ export async function issueCertificate(
       'give --host NAME or --host ADDRESS, as often as needed',
     );
   const ca = readCa(dir);
-  const caEnd = Date.parse(ca.certificate.validTo);
-  if (caEnd <= options.nowMs)
-    throw new CertificateError(`the CA in ${dir} has expired`, 'create a new one: cert init --force', {
-      reason: 'caExpired',
-    });
-  const files = { certFile: join(dir, `${name}.crt`), keyFile: join(dir, `${name}.key`) };
+  const span = validityWithinCa(dir, ca.certificate, options);
+  const { outDir = dir } = options;
+  const files = { certFile: join(outDir, `${name}.crt`), keyFile: join(outDir, `${name}.key`) };
   refuseExisting([files.certFile, files.keyFile], options.force);
-  // A certificate must not outlive its CA.
-  const requested = validityPeriod(options);
-  const span = { ...requested, notAfterDate: new Date(Math.min(requested.notAfterDate.getTime(), caEnd)) };
   const kind = ca.key.asymmetricKeyType === 'rsa' ? 'rsa' : 'ec';
   const made = await generate([{ name: 'commonName', value: commonName }], {
     ...keyOptions(kind),
     ...span,
-    ca: { cert: ca.certPem, key: ca.keyPem },
+    ca: { cert: ca.certificate.toString(), key: ca.keyPem },
     extensions: [
       { name: 'basicConstraints', cA: false, critical: true },
       {
@@ -120,35 +117,97 @@ export async function issueCertificate(
           ]),
     ],
   });
-  const issued = await resignWithExactCaName(made.cert, ca.certificate, ca.key);
-  const leaf = new X509Certificate(issued);
-  if (!leaf.checkIssued(ca.certificate) || !leaf.verify(ca.certificate.publicKey))
-    throw new CertificateError(`the CA in ${dir} cannot sign: its key does not match its certificate`);
+  const issued = await resignWithExactCaName(made.cert, ca, span);
   writePemFile(files.keyFile, made.private, 0o600);
   writePemFile(files.certFile, issued, 0o644);
   return { ...files, notAfter: span.notAfterDate };
 }
 
 /**
+ * Signs certificates again for a new period, with their keys, names and usages. Skips CAs, so that `*.crt` can be given.
+ * Each must come from a CA in `ca.crt`, which lists the old CA after the new one during a switch. A user's certificate
+ * therefore cannot become a peer's by mistake.
+ * @throws CertificateError; all files are checked before one is replaced
+ */
+export async function renewCertificates(
+  dir: string,
+  paths: readonly string[],
+  options: { readonly days: number; readonly nowMs: number },
+): Promise<Omit<IssuedCertificate, 'keyFile'>[]> {
+  const ca = readCa(dir);
+  const span = validityWithinCa(dir, ca.certificate, options);
+  const trusted = parsePemCertificates(ca.certPem);
+  const renewed = new Map<string, string>();
+  for (const path of paths) {
+    const text = readText(path);
+    const [leaf] = parsePemCertificates(text);
+    if (leaf === undefined) throw new CertificateError(`no certificate found in ${path}`);
+    if (leaf.ca) continue;
+    if (!trusted.some(({ publicKey }) => leaf.verify(publicKey)))
+      throw new CertificateError(
+        `${path} was not issued by a CA in ${join(dir, caFileNames.cert)}`,
+        'pass the directory of its CA in --dir',
+        { reason: 'otherCa' },
+      );
+    // The file may also hold a chain or the key.
+    renewed.set(
+      path,
+      text.replace(pemCertificatePattern, (await resignWithExactCaName(leaf.toString(), ca, span)).trim()),
+    );
+  }
+  if (renewed.size === 0)
+    throw new CertificateError('a CA cannot be renewed', 'switch to a new one: docs/runbooks/rotate-certificates.md');
+  for (const [path, text] of renewed)
+    writePemFile(realpathSync(path), text, statSync(path).mode & 0o777, statSync(path));
+  return [...renewed.keys()].map((certFile) => ({ certFile, notAfter: span.notAfterDate }));
+}
+
+type ValidityPeriod = ReturnType<typeof validityPeriod>;
+
+/** A certificate must not outlive its CA. */
+function validityWithinCa(
+  dir: string,
+  ca: X509Certificate,
+  options: { readonly days: number; readonly nowMs: number },
+): ValidityPeriod {
+  const caEnd = Date.parse(ca.validTo);
+  if (caEnd <= options.nowMs)
+    throw new CertificateError(`the CA in ${dir} has expired`, 'create a new one: cert init --force', {
+      reason: 'caExpired',
+    });
+  const requested = validityPeriod(options);
+  return { ...requested, notAfterDate: new Date(Math.min(requested.notAfterDate.getTime(), caEnd)) };
+}
+
+/**
  * Signs the certificate again with the CA's name copied byte for byte as the issuer. Go compares the raw bytes, and a
  * name has several encodings: openssl writes UTF8String where this library writes PrintableString.
  */
-async function resignWithExactCaName(pem: string, ca: X509Certificate, key: KeyObject): Promise<string> {
+async function resignWithExactCaName(
+  pem: string,
+  { dir, certificate: ca, key }: SigningCa,
+  span: ValidityPeriod,
+): Promise<string> {
+  if (!ca.checkPrivateKey(key))
+    throw new CertificateError(`the CA in ${dir} cannot sign: its key does not match its certificate`);
   const draft = new x509.X509Certificate(pem);
   const issuer = new x509.X509Certificate(new Uint8Array(ca.raw));
   const signingAlgorithm = { ...issuer.publicKey.algorithm, hash: 'SHA-256' };
   const pkcs8 = key.export({ type: 'pkcs8', format: 'der' });
   const issued = await x509.X509CertificateGenerator.create({
-    serialNumber: draft.serialNumber,
+    serialNumber: `01${randomBytes(15).toString('hex')}`,
     subject: draft.subjectName,
     issuer: issuer.subjectName,
-    notBefore: draft.notBefore,
-    notAfter: draft.notAfter,
-    extensions: draft.extensions,
+    notBefore: span.notBeforeDate,
+    notAfter: span.notAfterDate,
+    // A renewed certificate may have another CA than before.
+    extensions: draft.extensions.filter((e) => !(e instanceof x509.AuthorityKeyIdentifierExtension)),
     publicKey: draft.publicKey,
     signingAlgorithm,
     signingKey: await webcrypto.subtle.importKey('pkcs8', pkcs8, signingAlgorithm, false, ['sign']),
   });
+  if (!new X509Certificate(issued.toString('pem')).checkIssued(ca))
+    throw new CertificateError(`the CA in ${dir} cannot sign: its certificate does not allow that`);
   return `${issued.toString('pem')}\n`;
 }
 
@@ -196,22 +255,32 @@ function makeDir(dir: string): void {
   }
 }
 
-function writePemFile(path: string, text: string, mode: number): void {
+function writePemFile(path: string, text: string, mode: number, owner?: Stats): void {
   try {
-    writeFileAtomically(path, text, { mode });
+    // Without a final newline, `cat` would join two CAs into a file that OpenSSL cannot read.
+    writeFileAtomically(path, `${text.trimEnd()}\n`, { mode });
+    if (owner !== undefined && process.getuid?.() === 0) chownSync(path, owner.uid, owner.gid);
   } catch (error) {
     throw fileError(path, error);
   }
 }
 
-function readCa(dir: string): { certPem: string; keyPem: string; certificate: X509Certificate; key: KeyObject } {
+interface SigningCa {
+  readonly dir: string;
+  readonly certPem: string;
+  readonly keyPem: string;
+  readonly certificate: X509Certificate;
+  readonly key: KeyObject;
+}
+
+function readCa(dir: string): SigningCa {
   const certFile = join(dir, caFileNames.cert);
   if (statSync(certFile, { throwIfNoEntry: false }) === undefined)
     throw new CertificateError(`no CA found in ${dir}`, `create one first: cert init --dir ${dir}`);
   const certPem = readText(certFile);
   const keyPem = readText(join(dir, caFileNames.key));
   try {
-    return { certPem, keyPem, certificate: new X509Certificate(certPem), key: createPrivateKey(keyPem) };
+    return { dir, certPem, keyPem, certificate: new X509Certificate(certPem), key: createPrivateKey(keyPem) };
   } catch (error) {
     throw new CertificateError(`the CA in ${dir} cannot be read: ${(error as Error).message}`);
   }

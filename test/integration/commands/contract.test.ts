@@ -66,6 +66,8 @@ const offline: Record<string, string> = {
   'cluster rescue': 'restored --yes',
   'cert init': '--dir ca',
   'cert issue': 'm1 --dir ca --host localhost',
+  'cert renew': 'ca/m1.crt --dir ca',
+  'cluster init': 'a=127.0.0.1 --dir prod',
   'cert check': 'ca/m1.crt --cacert ca/ca.crt',
   'context list': '',
   'context show': '',

@@ -132,9 +132,12 @@ export const exampleSettings: readonly (readonly [RegExp, ExampleSettings])[] = 
   ],
   [/^user passwd/, { before: ['user delete alice', 'user add alice:old'] }],
   [/^user (add|passwd) alice$/, { stdin: 'secret\nsecret\n' }],
-  [/^cert (issue|check)|--listen-cert|^context add prod/, { before: ['cert init', shell('cp pki/ca.crt ca.pem')] }],
   [
-    /^cert check (pki|\/etc)/,
+    /^cert (issue|renew|check)|--listen-cert|^context add prod/,
+    { before: ['cert init', shell('cp pki/ca.crt ca.pem')] },
+  ],
+  [
+    /^cert (check|renew) (pki|\/etc)/,
     { before: ['cert issue m1 --host 127.0.0.1'], replace: { '/etc/etcd/server.pem': 'pki/m1.crt' } },
   ],
   [/^cert check alice/, { before: ['cert issue alice --for client', shell('cp pki/* .')] }],

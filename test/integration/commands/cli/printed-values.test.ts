@@ -224,6 +224,8 @@ describe('control characters in terminal output', () => {
     ['cert init', `--dir=${files}`, `--name=${evil}`],
     ['cert issue', 'client', `--dir=${files}`, '--for=client', `--cn=${evil}`],
     ['cert check', join(files, 'client.crt')],
+    ['cert renew', join(files, 'client.crt'), `--dir=${files}`],
+    ['cluster init', 'a=127.0.0.1', `--dir=${join(files, evil)}`],
     ['context add', 'c', '--endpoints=ENDPOINT', `--user=${evil}`, `--namespace=${evil}`],
     ['context list'],
     ['context show', 'c'],

@@ -1,0 +1,56 @@
+#!/bin/sh
+# Adds the context, creates the users and enables authentication. Run it once all members are installed.
+# Run it again after you add or delete a member's directory: it updates every list of members in these directories.
+set -eu
+cd -P "$(dirname "$0")"
+context='@CONTEXT@'
+fail() { echo "setup.sh: $*" >&2; exit 1; }
+setting() { sed -n "s/^$1: *//p" "$2" | tr -d '"'; }
+edit() { text=$(sed -E "$1" "$2"); printf '%s\n' "$text" >"$2"; }
+# These variables would override the context, and may belong to another cluster.
+for variable in $(env | sed -n 's/^\(ETCDCTL_[A-Z_]*\)=.*/\1/p') TSETCD_CONTEXT; do unset "$variable"; done
+
+endpoints='' targets=''
+for file in ../*/etcd.conf.yml; do
+  url=$(setting advertise-client-urls "$file") metrics=$(setting listen-metrics-urls "$file")
+  address=${url#https://}
+  endpoints=${endpoints:+$endpoints,}$url
+  targets="${targets:+$targets, }\"${address%:*}:${metrics##*:}\""
+done
+
+set -- --endpoints "$endpoints" --cacert pki/ca.crt --cert pki/root.crt --key pki/root.key
+if saved=$(tsetcd context show "$context" 2>/dev/null); then
+  case $saved in
+    *"--cacert=$PWD/pki/ca.crt"*) ;;
+    *) fail "the context $context belongs to another directory: remove it, or change the name in this script" ;;
+  esac
+  case $saved in *--protected*) set -- "$@" --protected ;; esac
+fi
+tsetcd context add "$context" "$@"
+export TSETCD_CONTEXT="$context"
+
+echo 'Waiting for all members…'
+deadline=$(($(date +%s) + 120))
+until status=$(tsetcd endpoint health 2>&1 && tsetcd auth status 2>&1); do
+  [ "$(date +%s)" -lt $deadline ] || fail "$status
+Check each machine with journalctl -u tsetcd, delete the directories of removed members, and run this script again."
+  sleep 1
+done
+
+if echo "$status" | grep -q 'Authentication Status: false'; then
+  for user in root backup app; do tsetcd user list | grep -qx $user || tsetcd user add $user --no-password; done
+  tsetcd role list | grep -qx app || tsetcd role add app
+  tsetcd role grant-permission app readwrite app/ --prefix
+  tsetcd user grant-role app app
+  tsetcd user grant-role backup root
+  tsetcd user grant-role root root
+  tsetcd auth enable
+fi
+
+# The cluster exists now. A member that is installed again must join it, and never bootstrap another.
+case $endpoints in
+  *,*) for file in ../*/etcd.conf.yml; do edit "s#^(initial-cluster|join):.*#join: \"$endpoints\"#" "$file"; done ;;
+esac
+edit "s|targets: .* # members|targets: [$targets] # members|" prometheus.yml
+edit "s|^ETCDCTL_ENDPOINTS=.*|ETCDCTL_ENDPOINTS='$endpoints'|" ../backup-job/backup.env
+echo "The context $context has the endpoints $endpoints."

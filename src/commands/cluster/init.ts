@@ -1,0 +1,96 @@
+import { join } from 'node:path';
+import { quoteShellWord } from '../../ops/doctor/remedy-command.ts';
+import type { InitResult } from '../../ops/init/init-cluster.ts';
+import { adminDir, backupDir, bracketHost, formatPeerUrl } from '../../ops/init/member-spec.ts';
+import { defineCommand } from '../cli/spec.ts';
+import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
+
+export const clusterInitCommand = defineCommand({
+  name: 'init',
+  args: '<name=host>…',
+  tsetcdOnly: true,
+  summary: 'Write the files for a production cluster, or for new members',
+  about: [
+    "Writes a directory for each member, with its configuration file, certificates, systemd unit and install script, and one for an encrypted continuous backup. The directory admin gets the client and peer CAs, the users' certificates, the backup's private key, Prometheus settings, and a script that enables authentication. The command contacts no machine, and prints the commands to run next.",
+    'A member is NAME=HOST[:CLIENT_PORT[:PEER_PORT[:METRICS_PORT]]]. The default ports are 2379 and the next two. Put an IPv6 address in brackets if a port follows.',
+    'Existing files are never changed. If --dir already has members, a new member gets their settings, and joins their cluster.',
+  ],
+  examples: [
+    { command: 'cluster init a=10.0.0.1 b=10.0.0.2 c=10.0.0.3 --dir prod', about: 'three members' },
+    {
+      command: 'cluster init a=db1.example.net:3379 --dir staging --backup-to /mnt/backups',
+      about: 'one member on ports 3379 to 3381',
+    },
+  ],
+  flags: [
+    {
+      name: 'dir',
+      type: 'string',
+      value: 'DIR',
+      usage: 'directory for the files; the context is named after it',
+      complete: 'files',
+    },
+    {
+      name: 'backup-to',
+      type: 'string',
+      value: 'LOCATION',
+      usage: "directory on the backup job's machine, or s3://BUCKET/PREFIX; /var/backups/tsetcd by default",
+    },
+    {
+      name: 'backup-host',
+      type: 'string',
+      value: 'HOST',
+      usage: 'machine of the backup job, as HOST[:METRICS_PORT]; by default this one, with metrics on 127.0.0.1:2382',
+    },
+  ],
+  required: ['dir'],
+  async run(inv) {
+    const { flags, args } = inv;
+    const dir = flags.string('dir');
+    if (args.length === 0 || dir === '')
+      throw badArgsError('cluster init needs members, as NAME=HOST, and a directory in --dir', 'missingArgument');
+    const { format } = await inv.printer();
+    if (format !== 'simple' && !inv.printsJson)
+      throw new CommandError(ExitCode.BadFeature, `${format} not supported as output format`);
+    const { initCluster } = await import('../../ops/init/init-cluster.ts');
+    const result = await initCluster({
+      dir,
+      members: args,
+      backupTo: flags.given('backup-to') ? flags.string('backup-to') : undefined,
+      backupHost: flags.given('backup-host') ? flags.string('backup-host') : undefined,
+      nowMs: Date.now(),
+    });
+    const added = result.added.map(({ name }) => name);
+    const commands = added.length === 0 ? [] : listNextCommands(dir, result);
+    const note = result.isNewCluster
+      ? `Backups go to ${result.backup.location}. Keep a copy of ${join(dir, adminDir)} in a safe place: it has the CA keys, and the only key that decrypts the backups.`
+      : `To replace a member, use \`cluster replace\` instead of \`member add\`. Afterwards, install ${join(dir, backupDir)} and prometheus.yml again: setup.sh updates their endpoints.`;
+    await inv.printResult(
+      { dir, context: result.context, added, commands },
+      added.length === 0
+        ? `${dir} already has these members; nothing was changed.\n`
+        : `Wrote the files for ${added.join(', ')} to ${dir}. Next, run:\n\n  ${commands.join('\n  ')}\n\n${note}\n`,
+    );
+  },
+});
+
+function listNextCommands(dir: string, { isNewCluster, added, context, backup }: InitResult): string[] {
+  // scp would take a leading dash for an option, and the text before a colon for a host.
+  const path = (...names: string[]): string => quoteShellWord(join(dir, ...names).replace(/^(?=-|[^/]{2,}:)/, './'));
+  const install = ({ name, host }: { name: string; host: string }): string[] => [
+    `scp -r ${path(name)} ${quoteShellWord(`${bracketHost(host)}:`)}`,
+    `ssh -t ${host} sudo sh ${name}/install.sh`,
+  ];
+  const addLearners = added.map(
+    (m) => `tsetcd member add ${m.name} --learner --peer-urls ${quoteShellWord(formatPeerUrl(m))} --context ${context}`,
+  );
+  const installBackup =
+    backup.host === '127.0.0.1'
+      ? [`sudo sh ${path(backupDir, 'install.sh')}`]
+      : install({ name: backupDir, host: backup.host });
+  const start = [...added.flatMap(install), `sh ${path(adminDir, 'setup.sh')}`];
+  return [
+    ...(isNewCluster ? [...start, ...installBackup] : [...addLearners, ...start]),
+    `tsetcd doctor --context ${context}`,
+  ];
+}

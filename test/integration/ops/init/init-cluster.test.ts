@@ -1,0 +1,153 @@
+import { X509Certificate } from 'node:crypto';
+import { appendFileSync, existsSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { beforeEach, describe, expect, it } from 'vitest';
+import { readDeployFiles } from '../../../../scripts/generate/deploy-files.mjs';
+import { renewCertificates } from '../../../../src/ops/certificates.ts';
+import embedded from '../../../../src/ops/init/deploy-files.json' with { type: 'json' };
+import { initCluster, type InitOptions } from '../../../../src/ops/init/init-cluster.ts';
+import { buildServerConfig } from '../../../../src/server/config/build-config.ts';
+import { parseConfigYaml } from '../../../../src/server/config/config-yaml.ts';
+import { readServerOptions } from '../../../../src/server/config/options.ts';
+import { withReason } from '../../../support/error-reason.ts';
+import { scratch } from '../../../support/member.ts';
+
+const temp = scratch();
+const three = 'a=10.0.0.1 b=10.0.0.2 c=db3.test';
+let dir: string;
+let count = 0;
+beforeEach(() => void (dir = join(temp.dir, String(count++))));
+
+const init = (members: string, more: Partial<InitOptions> = {}) =>
+  initCluster({
+    dir,
+    members: members.split(' '),
+    backupTo: undefined,
+    backupHost: undefined,
+    nowMs: Date.now(),
+    ...more,
+  });
+const read = (file: string): string => readFileSync(join(dir, file), 'utf8');
+const listFiles = (): string[] =>
+  readdirSync(dir, { recursive: true, encoding: 'utf8' })
+    .filter((f) => statSync(join(dir, f)).isFile())
+    .sort();
+const readAll = () => Object.fromEntries(listFiles().map((file) => [file, read(file)]));
+const configure = (name: string) =>
+  buildServerConfig(
+    readServerOptions({
+      argv: [`--config-file=${name}/etcd.conf.yml`],
+      env: {},
+      readFile: read,
+      parseYaml: parseConfigYaml,
+    }),
+  );
+
+describe('cluster init', () => {
+  it('embeds the current files of deploy/ (npm run generate)', () => {
+    expect(embedded).toEqual(readDeployFiles());
+  });
+
+  it('writes each key once, with mode 600, and gives a member only its own', async () => {
+    await init(three);
+    const keys = listFiles().filter((file) => /PRIVATE KEY|AGE-SECRET/.test(read(file)));
+    expect(new Set(keys.map(read)).size).toBe(12);
+    expect(keys.map((file) => statSync(join(dir, file)).mode & 0o777)).toEqual(Array(12).fill(0o600));
+    expect(keys.filter((file) => /^(a|backup-job)\//.test(file))).toEqual([
+      'a/peer-pki/member.key',
+      'a/pki/member.key',
+      'backup-job/pki/backup.key',
+    ]);
+    expect(new X509Certificate(read('a/pki/member.crt')).subject).toBe('CN=member:a');
+  });
+
+  it.each([
+    ['no', 'DB1.test', 'db1.test:2379', 'db1.test:2380'],
+    ['1e3', 'fd00:0::1', '[fd00::1]:2379', '[fd00::1]:2380'],
+    ['007', '[::1]:3379', '[::1]:3379', '[::1]:3380'],
+    ['null', '10.0.0.1:4001:7001:9000', '10.0.0.1:4001', '10.0.0.1:7001'],
+  ])('configures %s=%s without a warning, and changes nothing when run again', async (name, host, client, peer) => {
+    await init(`${name}=${host}`);
+    const { config, remarks } = configure(name);
+    expect(config).toMatchObject({
+      name,
+      advertiseClientUrls: [`https://${client}`],
+      initialAdvertisePeerUrls: [`https://${peer}`],
+    });
+    expect(remarks.filter(({ level }) => level === 'warn')).toEqual([]);
+    const before = readAll();
+    expect(await init(`${name}=${host}`)).toMatchObject({ added: [] });
+    expect(readAll()).toEqual(before);
+  });
+
+  it("writes only a new member's directory, which joins and keeps the others' settings", async () => {
+    await init(three);
+    appendFileSync(join(dir, 'a/etcd.conf.yml'), 'tls-min-version: TLS1.3\nforce-new-cluster: true\n');
+    const before = readAll();
+    await init(`${three} d=10.0.0.4`);
+    expect(configure('d').config).toMatchObject({
+      dataDir: '/var/lib/tsetcd/d.etcd',
+      initialClusterState: 'existing',
+      forceNewCluster: false,
+      tlsMinVersion: 'TLSv1.3',
+      join: { endpoints: ['https://10.0.0.1:2379', 'https://10.0.0.2:2379', 'https://db3.test:2379'] },
+    });
+    rmSync(join(dir, 'd'), { recursive: true });
+    expect(readAll()).toEqual(before);
+  });
+
+  it.each([
+    ['a', 'invalidMember'],
+    ...['', '../a', '$(x)', 'a,b', 'a\n', 'Admin', 'root', 'x'.repeat(57)].map((name) => [
+      `${name}=h`,
+      'invalidMemberName',
+    ]),
+    ...['', 'https://h', '10.0.0.256', '0.0.0.0', '-h', 'h;x', '[1.2.3.4]', 'fe80::1%eth0'].map((host) => [
+      `a=${host}`,
+      'invalidHost',
+    ]),
+    ...['h:80', 'h:65535', '127.0.0.1:2382'].map((host) => [`a=${host}`, 'invalidPort']),
+    ...['a=h A=i', 'a=h b=H:2381', 'a=::1 b=0::1'].map((members) => [members, 'duplicateMember']),
+  ])('rejects %j before it writes anything', async (members, reason) => {
+    await expect(init(members)).rejects.toEqual(withReason(reason));
+    expect(existsSync(dir)).toBe(false);
+  });
+
+  it('changes nothing if the request conflicts with the files, or a CA key is missing', async () => {
+    await init(three);
+    rmSync(join(dir, 'admin/peer-pki/ca.key'));
+    const before = readAll();
+    await expect(init('a=10.0.0.9')).rejects.toEqual(withReason('duplicateMember'));
+    await expect(init('d=fd00::4')).rejects.toEqual(withReason('mixedAddressFamilies'));
+    await expect(init(three, { backupTo: '/other' })).rejects.toEqual(withReason('backupJobDiffers'));
+    await expect(init('d=10.0.0.4')).rejects.toThrow('peer-pki/ca.key');
+    expect(readAll()).toEqual(before);
+  });
+});
+
+describe('cert renew', () => {
+  const renew = (...files: string[]) =>
+    renewCertificates(
+      join(dir, 'admin/peer-pki'),
+      files.map((file) => join(dir, file)),
+      { days: 10, nowMs: Date.now() },
+    );
+
+  it('renews an expired certificate with its key, names and usage, and skips the CA', async () => {
+    await init(three, { nowMs: Date.now() - 400 * 86_400_000 });
+    const before = new X509Certificate(read('a/peer-pki/member.crt'));
+    expect(await renew('a/peer-pki/ca.crt', 'a/peer-pki/member.crt')).toHaveLength(1);
+    const after = new X509Certificate(read('a/peer-pki/member.crt'));
+    for (const field of ['subject', 'subjectAltName', 'keyUsage'] as const) expect(after[field]).toEqual(before[field]);
+    expect(after.publicKey.equals(before.publicKey)).toBe(true);
+    expect(after.serialNumber).not.toBe(before.serialNumber);
+    expect(Date.parse(after.validTo)).toBeGreaterThan(Date.now());
+  });
+
+  it("renews nothing if the peer CA is given a user's certificate", async () => {
+    await init(three);
+    const before = readAll();
+    await expect(renew('a/peer-pki/member.crt', 'admin/pki/app.crt')).rejects.toEqual(withReason('otherCa'));
+    expect(readAll()).toEqual(before);
+  });
+});
