@@ -13,7 +13,14 @@ cd "$work"
 mean a
 typed 'snapshot save'
 BACKUPS=$work/backups
-tsetcd backup run --to "$BACKUPS"
+typed 'backup run'
+
+step 'the cron job takes a backup, and has nothing to mail'
+first=$(find "$BACKUPS" -name '*.db')
+job=$(block '30 2 * * *' | tail -n 1 | cut -d ' ' -f 6-)
+mail=$(env -i PATH="$PATH" BACKUPS="$BACKUPS" ETCDCTL_ENDPOINTS="$ETCDCTL_ENDPOINTS" sh -c "$job" 2>&1 || true)
+[ -z "$mail" ] || fail "cron would mail: $mail"
+[ -n "$(find "$BACKUPS" -name '*.db' ! -path "$first")" ] || fail 'the cron job took no backup'
 etcdctl put after/backup lost >/dev/null
 
 step 'a truncated backup is rejected'
@@ -23,6 +30,7 @@ tail -n 1 "$work/refusal"
 
 step 'kill all members'
 for name in a b c; do stop "$name" KILL; done
+if ETCDCTL_COMMAND_TIMEOUT=1s typed 'backup run'; then fail 'a backup without members succeeded'; fi
 
 step 'restore on every member, from the same file'
 typed 'backup fetch'
@@ -35,7 +43,7 @@ for name in a b c; do
 done
 for name in a b c; do
   mean "$name"
-  serve 'etcd $FLAGS'
+  serve 'server $FLAGS'
 done
 for name in a b c; do healthy "$name"; done
 

@@ -1,6 +1,6 @@
 # Helpers for the rehearsal scripts. Members listen on free local ports, and keep their data in a temporary directory that is removed on exit.
 # A script reads its commands from the runbook page, and fails unless it has run every code block of that page.
-# The scripts use whichever `etcd`, `etcdctl` and `etcdutl` are in the PATH.
+# The scripts use whichever `etcd`, `etcdctl` and `etcdutl` are in the PATH, and otherwise tsetcd.
 # shellcheck shell=bash disable=SC2034
 set -euo pipefail
 
@@ -20,15 +20,22 @@ scheme=http
 common=()
 declare -A client peer pid
 page=$(cd "$(dirname "$0")" && pwd)/$(basename "$0" .sh).md
-export ETCDCTL_ENDPOINTS
+# A rehearsal must never reach a real cluster through the caller's settings.
+unset "${!ETCDCTL_@}" TSETCD_CONTEXT
+export ETCDCTL_ENDPOINTS XDG_CONFIG_HOME=$work/config XDG_CACHE_HOME=$work/cache
+mkdir "$work/bin"
+for name in etcd etcdctl etcdutl; do ln -s "$(command -v tsetcd)" "$work/bin/$name"; done
+PATH=$PATH:$work/bin
 
 finish() {
   local status=$?
   trap - EXIT
-  if [ "$status" -eq 0 ] && [ "$(sort -u "$work/typed" | wc -l | tr -d ' ')" != "$(blocks | tail -n 1 | cut -f 1)" ]; then
-    echo "not all code blocks of $page were run, only these:" $(sort -nu "$work/typed") >&2
-    status=1
-  fi
+  local n
+  [ "$status" -ne 0 ] || while read -r page; do
+    for n in $(blocks | cut -f 1 | uniq); do
+      grep -qxF "$page $n" "$work/typed" || { echo "code block $n of $page was not run" >&2; status=1; }
+    done
+  done < <({ echo "$page"; sed 's/ [0-9]*$//' "$work/typed"; } | sort -u)
   if [ "$status" -ne 0 ]; then
     for log in "$work"/*.log; do [ -f "$log" ] && { echo "--- $log"; tail -n 15 "$log"; }; done >&2
   fi
@@ -65,7 +72,7 @@ block() {
   local n
   n=$(blocks | grep -F -e "$1" | head -n 1 | cut -f 1)
   [ -n "$n" ] || fail "$page has no block with '$1'"
-  echo "$n" >>"$work/typed"
+  echo "$page $n" >>"$work/typed"
   blocks | sed -n "s/^$n"$'\t//p'
 }
 
@@ -182,23 +189,11 @@ healthy() { retry "$1 to be healthy" at "$1" etcdctl endpoint health; }
 # id_of NAME: the member id in hex, as `etcdctl member` expects it.
 id_of() { etcdctl member list | awk -F ', ' -v name="$1" '$3 == name { print $1 }'; }
 
-# leader: prints the leader's name.
-leader() {
-  local name
-  for name in "$@"; do
-    if at "$name" etcdctl endpoint status | awk -F ', ' '{ exit $9 != "true" }'; then
-      echo "$name"
-      return
-    fi
-  done
-  return 1
-}
-
 # want KEY VALUE [FLAG…]: fails unless the key has that value.
 want() {
   local key=$1 value=$2 seen
   shift 2
-  seen=$(etcdctl get "$key" --print-value-only "$@")
+  seen=$(tsetcd get "$key" --print-value-only "$@")
   [ "$seen" = "$value" ] || fail "$key is '$seen' instead of '$value'"
 }
 
@@ -208,8 +203,9 @@ load() {
   (
     n=0
     while :; do
-      if etcdctl put "load/$n" x >/dev/null 2>&1; then echo "load/$n" >>"$work/written"; fi
+      if tsetcd put "load/$n" x >/dev/null 2>&1; then echo "load/$n" >>"$work/written"; fi
       n=$((n + 1))
+      sleep 1
     done
   ) &
   pid[load]=$!

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Rehearses new-cluster.md: creates certificates, bootstraps three members, and writes a key.
+# Rehearses new-cluster.md: bootstraps three members, replaces two under load, and forces a new cluster.
 . "$(dirname "$0")/lib.sh"
 
 step 'certificates'
@@ -13,16 +13,48 @@ step 'three members'
 CLUSTER=$(cluster a b c)
 TOKEN=first
 ETCDCTL_ENDPOINTS=$(endpoints a b c)
+configure() { mean "$1" && typed 'FLAGS="'; }
 for name in a b c; do
-  mean "$name"
-  serve 'etcd --name'
+  configure "$name"
+  serve '--initial-cluster-token'
 done
-
-step 'check'
 export ETCDCTL_CACERT=pki/ca.crt ETCDCTL_CERT=pki/root.crt ETCDCTL_KEY=pki/root.key
 for name in a b c; do healthy "$name"; done
 unset ETCDCTL_CACERT ETCDCTL_CERT ETCDCTL_KEY
-typed 'put greeting'
-for name in a b c; do at "$name" want greeting hello; done
-[ "$(etcdctl member list | grep -c ', started, ')" = 3 ] || fail 'not three members'
-echo 'bootstrapped'
+typed 'auth enable'
+tsetcd put greeting hello
+load
+
+# lose NAME: loses a member with its data, and adds it again as a learner.
+lose() {
+  configure "$1"
+  ID=$(id_of "$1")
+  stop "$1" KILL
+  rm -r "$DIR"
+  retry "the removal of $1" typed 'member remove'
+  retry "the cluster to accept $1" typed 'member add'
+}
+
+step 'replace b with --join; it is killed during its join'
+lose b
+serve '--join'
+retry 'b to start joining' grep -q 'joining a' b.log
+stop b KILL
+serve '--join'
+healthy b
+
+step 'replace c as an etcd member'
+lose c
+serve 'state existing'
+ID=$(tsetcd member list | awk -F ', ' -v url="$PEER" '$4 == url { print $1 }')
+retry 'c to be in sync' typed 'member promote'
+loaded a b c
+
+step 'force a new cluster from a'
+typed 'endpoint status'
+for name in a b c; do stop "$name" KILL; done
+configure a
+typed 'cp -a'
+serve 'force-new-cluster'
+healthy a
+at a want greeting hello

@@ -18,10 +18,10 @@ etcdctl alarm list | grep 'alarm:NOSPACE' >/dev/null || fail 'no alarm'
 
 step 'compact, defragment, disarm'
 mean a
-typed 'etcdctl compaction'
+typed 'tsetcd compaction'
 PREFIX=nothing-of/this
-typed 'etcdctl del'
-typed 'etcdctl defrag'
+typed 'tsetcd del'
+typed 'tsetcd defrag'
 typed 'alarm disarm'
 
 step 'check'

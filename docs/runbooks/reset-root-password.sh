@@ -14,7 +14,7 @@ typed 'cert init'
 stop a
 mean a
 PORT=$(free_port)
-serve 'etcd $FLAGS'
+serve 'server $FLAGS'
 
 step 'set a new password'
 set_password() { eval "$(block 'user passwd') --interactive=false" <<<'new'; }

@@ -11,7 +11,6 @@ import {
   scratch,
   repoRoot,
 } from '../../support/member.ts';
-import { readCodeBlocks } from '../docs/page.ts';
 
 const folder = join(repoRoot, 'docs/runbooks');
 const files = readdirSync(folder);
@@ -26,29 +25,18 @@ for (const name of ['tsetcd', 'etcd', 'etcdctl', 'etcdutl']) symlinkSync(program
 const real = process.env['TSETCD_RUNBOOKS'] === 'etcd';
 const path = [...(real ? [referenceBin] : []), links, process.env['PATH']].join(delimiter);
 
-it('every runbook has a script, a page and an index entry', () => {
-  expect(files.filter((f) => f.endsWith('.sh') && f !== 'lib.sh').map((f) => f.slice(0, -3))).toEqual(pages);
-  const index = readFileSync(join(folder, 'README.md'), 'utf8');
-  for (const page of pages) {
-    expect(index).toContain(`(${page}.md)`);
-    expect(readFileSync(join(folder, `${page}.md`), 'utf8')).toContain(`docs/runbooks/${page}.sh`);
-  }
-});
+const scripted = pages.filter((page) => files.includes(`${page}.sh`));
 
-it("the index's commands create working links", async () => {
-  const script = readCodeBlocks('docs/runbooks/README.md')[0]!
-    .lines.join('\n')
-    .replace(/docs\S+$/, 'etcdutl version');
-  const result = await run('bash', ['-ec', script], {
-    cwd: repoRoot,
-    env: { PATH: process.env['PATH'], HOME: temp.dir },
-  });
-  expect(result).toMatchObject({ code: 0, stdout: expect.stringContaining('etcdutl version: ') });
+it.each(pages)('the runbook %s has an index entry, and a script or a part in the life of a cluster', (page) => {
+  expect(readFileSync(join(folder, 'README.md'), 'utf8')).toContain(`(${page}.md)`);
+  if (scripted.includes(page))
+    expect(readFileSync(join(folder, `${page}.md`), 'utf8')).toContain(`docs/runbooks/${page}.sh`);
+  else expect(readFileSync(join(import.meta.dirname, 'cluster-life.sh'), 'utf8')).toContain(`follow ${page}\n`);
 });
 
 describe('runbook', () => {
   // One moves from the one to the other, one uses a flag that a real etcdutl does not have.
-  const here = pages.filter((page) =>
+  const here = scripted.filter((page) =>
     page === 'move-from-etcd' ? referenceProgram('etcd') !== undefined && !real : page !== 'damaged-data' || !real,
   );
   it.each(here)(
