@@ -61,13 +61,8 @@ async function addValueDecoding(
   return withDecodedValues(table, decode, format === 'simple' ? (d) => d.text() : formatDecodedLine);
 }
 
-async function loadFormat(
-  format: string,
-  { pairColumns, headings }: PrintOptions,
-  own: boolean,
-): Promise<FormatFactory> {
+async function loadFormat(format: string, { pairColumns }: PrintOptions, own: boolean): Promise<FormatFactory> {
   if (pairColumns !== undefined && format === 'simple') return (await import('./extra-formats.ts')).columnLinesFormat;
-  if (headings === true && format === 'simple') return (await import('./table.ts')).headedSimpleFormat;
   if (pairColumns !== undefined && format !== 'csv' && format !== 'grid')
     throw new CommandError(
       ExitCode.BadFeature,

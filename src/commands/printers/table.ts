@@ -1,11 +1,10 @@
 /** `-w table`, for the four lists that etcdctl prints as tables. */
 import { formatDuration } from '../../base/duration.ts';
 import { renderBoxTable, renderFittedBoxTable } from './box-table.ts';
-import { endpointStatusCells, simpleFormat } from './simple.ts';
+import { endpointStatusCells } from './simple.ts';
 import type { OutputFormat } from './response-kinds.ts';
 import { formatUnpaddedHexId } from '../../base/text/hex-id.ts';
 import type { PrintOptions } from './print-options.ts';
-import { writeStdout } from '../process/output.ts';
 
 export const endpointStatusHeader = [
   'endpoint',
@@ -75,16 +74,4 @@ export function tableFormat(options: PrintOptions): OutputFormat {
   return createEtcdctlTableFormat((header, rows, wide) =>
     options.page(wide ? renderFittedBoxTable(header, rows, options.columns) : renderBoxTable(header, rows)),
   );
-}
-
-/** Formats rows as the `simple` format does, below a line of headings. */
-const formatHeadedRows = (header: readonly string[], rows: readonly (readonly string[])[]): string =>
-  [header.map((name) => name.toUpperCase()), ...rows].map((row) => `${row.join(', ')}\n`).join('');
-
-/** The `simple` format, with headings above the lists that have columns. */
-export function headedSimpleFormat(options: PrintOptions): OutputFormat {
-  const { endpointHealth: _sentences, ...lists } = createEtcdctlTableFormat((header, rows) => {
-    if (rows.length > 0) writeStdout(formatHeadedRows(header, rows));
-  });
-  return { ...simpleFormat(options), ...lists };
 }

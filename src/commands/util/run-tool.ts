@@ -74,7 +74,6 @@ export async function printOfflineToolResult(inv: CommandInvocation, finding: Of
   const format = inv.flags.string('write-out');
   switch (format) {
     case 'simple':
-      if (inv.showsHeadings) writeStdout(`${finding.header.join(', ').toUpperCase()}\n`);
       return writeStdout(`${finding.simple.join(', ')}\n`);
     case 'json':
       return writeStdout(`${JSON.stringify(finding.json)}\n`);

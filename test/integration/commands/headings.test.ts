@@ -8,12 +8,18 @@ beforeAll(async () => {
   cli = await CliFixture.open();
   await cli.put({ a: '1' });
   await cli.run(['backup', 'run', '--to=backups'], { cwd });
+  await cli.run(['snapshot', 'save', 'a.db'], { cwd });
 });
 
+it.each(['member list', 'endpoint status', 'endpoint hashkv', 'util snapshot status a.db'])(
+  '`%s` prints only its row at a terminal, which a script has under `ssh -t`',
+  async (line) => {
+    const { stdout } = await cli.run(line.split(' '), { cwd, terminal: true });
+    expect(stdout.match(/^.*, .*, /gm)).toHaveLength(1);
+  },
+);
+
 it.each([
-  ['member list', 'PEER ADDRS'],
-  ['endpoint status', 'DB SIZE'],
-  ['endpoint hashkv', 'HASH REVISION'],
   ['history a', 'REVISION'],
   ['backup list --from=backups --no-pager', 'ENCRYPTED'],
 ])('`%s` has headings only at a terminal, and only by default', async (line, heading) => {
