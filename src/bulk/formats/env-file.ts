@@ -24,12 +24,6 @@ const escapes: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', '
  */
 export type EnvDialect = 'env' | 'dotenv' | 'docker-env';
 
-/** A backtick is no quote if text follows the closing one, as in the `dotenv` package for Node. */
-const openingQuotes: Readonly<Partial<Record<EnvDialect, RegExp>>> = {
-  env: /^["']/,
-  dotenv: /^(["']|`(?![^`]*`(\S|[ \t]+[^\s#])))/,
-};
-
 /** Whether a line is a `NAME=value` assignment, which suggests a file of environment variables. */
 export function isDotenvLine(line: string): boolean {
   return assignment.test(line);
@@ -95,14 +89,42 @@ interface Assignment {
 }
 
 /** @throws OperationError */
-function parseAssignment(start: InputLine, dialect: EnvDialect, where: string): Assignment {
+function parseAssignment(start: EnvLine, dialect: EnvDialect, where: string): Assignment {
   if (start.text.trimStart().startsWith('['))
     throw invalidInputError(`${where}: INI sections are not supported: write the full name of each key`);
   const [, variable, text] = assignment.exec(start.text.replace(/\r$/, '')) ?? [];
   if (variable === undefined || text === undefined)
     throw invalidInputError(`${where}: neither NAME=value nor a comment`, 'invalidEnvLine');
   const value = dialect === 'dotenv' ? text.replace(/^[ \t]+(?=["'`])/, '') : text;
-  return { variable, quote: openingQuotes[dialect]?.exec(value)?.[0], texts: [value], start };
+  const quote = dialect === 'docker-env' ? undefined : (start.hasBacktickQuotes ? /^["'`]/ : /^["']/).exec(value)?.[0];
+  return { variable, quote, texts: [value], start };
+}
+
+interface EnvLine extends InputLine {
+  readonly hasBacktickQuotes?: boolean;
+}
+
+/**
+ * Marks the lines whose first backtick can open a quoted value. As in the `dotenv` package for Node, it is an ordinary
+ * character unless the next backtick, which may be in a later line, ends a value.
+ */
+async function* markBacktickQuotes(lines: AsyncIterable<InputLine>): AsyncGenerator<EnvLine, void> {
+  const closes = (text: string): boolean => /^[^`]*`([ \t\r]*$|[ \t]+#)/.test(text);
+  let held: InputLine[] = [];
+  for await (const line of lines) {
+    const at = line.text.indexOf('`');
+    const [first] = held;
+    if (first !== undefined && (at >= 0 || line.at - first.at > inputTextBytesMax)) {
+      yield { ...first, hasBacktickQuotes: closes(line.text) };
+      yield* held.slice(1);
+      held = [];
+    }
+    const after = line.text.slice(at + 1);
+    if (after.includes('`')) yield { ...line, hasBacktickQuotes: closes(after) };
+    else if (at >= 0 || held.length > 0) held.push(line);
+    else yield line;
+  }
+  yield* held;
 }
 
 /** Searches only the newest line, since searching the whole value each time would take quadratic time. */
@@ -120,7 +142,7 @@ export async function* readDotenvKeyValues(
   errors: Pick<InputErrors, 'attempt'>,
 ): AsyncGenerator<PositionedKeyValue, void> {
   let open: Assignment | undefined;
-  for await (const line of lines) {
+  for await (const line of dialect === 'dotenv' ? markBacktickQuotes(lines) : lines) {
     if (open !== undefined) open.texts.push(line.text.replace(/\r$/, ''));
     else if (!/^\s*(#|$)/.test(line.text))
       open = errors.attempt(() => parseAssignment(line, dialect, `${name}:${line.number}`));

@@ -5,6 +5,7 @@
 import { equalBytes } from '../../base/bytes.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import { quoteIfUnprintable } from '../../base/text/quote.ts';
+import { findEtcdErrorName } from '../txn-splitter.ts';
 import { readDotenvKeyValues } from './env-file.ts';
 import type { InputErrors } from './input-errors.ts';
 import type { InputLine } from './input-text.ts';
@@ -36,7 +37,10 @@ export async function findStoredAsEnv(
       const { key, value } = pair.entry;
       const java = attempt(() => parseProperty(lastLine, name));
       if (java !== undefined && equalBytes(java.key, key) && equalBytes(java.value, value)) continue;
-      const now = await stored.read(key);
+      const now = await stored.read(key).catch((error: unknown) => {
+        // A continuation line can look like the assignment of a key outside the user's prefix.
+        if (findEtcdErrorName(error) !== 'permissionDenied') throw error;
+      });
       if (now === undefined || !equalBytes(now, value)) continue;
       kept.push(pair);
       stored.warn(

@@ -51,6 +51,21 @@ it('--format dotenv reads backticks around a whole value as quotes', async () =>
   expect(await cli.pairs('E')).toEqual({ E1: 'build #12', E2: 'a\nb\\n', E3: '`pwd`/bin' });
 });
 
+it('--format dotenv keeps a backtick that no other one closes', async () => {
+  await cli.ok(['import', '--format=dotenv', save('b.env', 'F1=`a\nF2=b\nF3=`c`\nF4=`d # e\nF5=f\n')]);
+  expect(await cli.pairs('F')).toEqual({ F1: '`a', F2: 'b', F3: 'c', F4: '`d', F5: 'f' });
+});
+
+it('a .properties file needs permission only for its own keys', async () => {
+  const secured = await CliFixture.open();
+  const setup = ['user add root:p', 'user grant-role root root', 'user add app:p', 'role add app'];
+  setup.push('role grant-permission app readwrite s. --prefix', 'user grant-role app app', 'auth enable');
+  await secured.run(['shell'], { stdin: `${setup.join('\n')}\n` });
+  expect((await secured.run(['get', 'password', '--user=app:p'])).stderr).toContain('permission denied');
+  const file = save('jaas.properties', 's.jaas=Login required \\\n  password="x"\n');
+  expect(await secured.run(['import', file, '--user=app:p'])).toMatchObject({ code: 0 });
+});
+
 it('lock refuses --limit after the name of its command', async () => {
   expect(await cli.run(['lock', 'job', 'echo', '--limit', '9'])).toMatchObject({ code: 128, stdout: '' });
   expect(await cli.ok(['lock', 'job', '--limit', '9', 'echo', 'ran'])).toBe('ran\n');
