@@ -149,7 +149,7 @@ class Parser extends ExpressionScanner {
     const subject = args[0] ?? piped?.[0];
     if (name === 'exists' && count === 1 && !this.#mayBeMissing(subject))
       this.fail('exists takes an object and a field (to test for a key, use getv KEY "")');
-    if (name === 'replace' && count === 3 && piped !== undefined && 'literal' in (subject?.of ?? {}))
+    if (name === 'replace' && count === 3 && piped !== undefined && isHelmReplace(args))
       this.fail('replace takes TEXT OLD NEW, so the text cannot come from a pipe');
   }
 
@@ -331,6 +331,12 @@ class Evaluation {
     }
     return value;
   }
+}
+
+/** Whether the two arguments before a piped value mean OLD NEW, and not a text and a placeholder in it. */
+function isHelmReplace(args: readonly Operand[]): boolean {
+  const [text, old] = args.map(({ of }) => ('literal' in of ? formatTemplateValue(of.literal) : undefined));
+  return text !== undefined && !(old !== undefined && /[^\s\-_./]/.test(old) && text.includes(old));
 }
 
 function itemsOf(v: TemplateValue): readonly (readonly [JsonTree, JsonTree])[] {

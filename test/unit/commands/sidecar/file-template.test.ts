@@ -29,6 +29,7 @@ it.each([
     '{{replace (getv "k") "," "-"}} {{exists (index . "none")}} {{printf "%03d %s %.1f" "7" 7 "7"}}',
     'a-b-c false 007 7 7.0',
   ],
+  ['{{getv "k" | replace "http://HOST/" "HOST"}}', 'http://a,b,c/'],
   ['{{$x := index . "none"}}{{exists $x}}', 'false'],
 ])('a file template renders %s', (text, expected) => expect(render(text)).toBe(expected));
 
@@ -59,6 +60,8 @@ it.each([
   '"k" | exists',
   'exists (printf "%s" "k")',
   'getv "k" | replace "," "-"',
+  'getv "k" | replace "," ""',
+  'getv "k" | replace "--" "-"',
   'getv "k" "a" "b"',
   'getv "none"',
 ])('a file template names the line of the mistake in {{%s}}', (action) =>
