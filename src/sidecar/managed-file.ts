@@ -59,11 +59,9 @@ export class ManagedFile {
   }
 
   async #replace(path: string, contents: Buffer, onStaged?: Hook): Promise<void> {
-    // The name must not match a pattern such as `include *.conf`.
-    const staged = join(
-      dirname(path),
-      `.${basename(path)}.${randomUUID()}${requiredExtension.exec(path)?.[0] ?? '.tmp'}`,
-    );
+    // Unless a check needs the extension, the name must not match a pattern such as `include *.conf`.
+    const extension = (this.#options.check && requiredExtension.exec(path)?.[0]) ?? '.tmp';
+    const staged = join(dirname(path), `.${basename(path)}.${randomUUID()}${extension}`);
     const writeInPlace = (advice: string): void => {
       overwrite(path, contents);
       this.#options.reporter.warn(`${path} ${advice} to have it replaced atomically`);

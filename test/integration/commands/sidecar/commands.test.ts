@@ -8,6 +8,7 @@ import {
   symlinkSync,
   chownSync,
   readFileSync,
+  watch,
   writeFileSync,
 } from 'node:fs';
 import { runCli } from '../../../support/command-line.ts';
@@ -203,6 +204,15 @@ describe('render', () => {
 
   it('stages a script under a name that `node --check` accepts', async () => {
     expect(await work.tsetcd(`${render}.mjs --check`, `"${process.execPath}" --check "$TSETCD_FILE"`).exit).toBe(0);
+  });
+
+  it('without --check, shows no second script to a program that watches the directory', async ({ onTestFinished }) => {
+    const names = new Set<string>();
+    const watcher = watch(work.dir, (_, name) => names.add(String(name)));
+    onTestFinished(() => watcher.close());
+    expect(await work.tsetcd(`${render}.mjs`).exit).toBe(0);
+    await until('the file to appear', () => names.has('out.mjs'));
+    expect([...names].filter((name) => name.endsWith('.mjs'))).toEqual(['out.mjs']);
   });
 
   it('warns of a neighbouring prefix, and does not log an undecodable value', async () => {
