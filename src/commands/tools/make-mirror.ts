@@ -33,7 +33,8 @@ const reportMs = 30_000;
 async function resolveDestinationLogin({
   flags,
 }: CommandInvocation<MirrorFlags>): Promise<Pick<ClientOptions, 'username' | 'password'>> {
-  const [user, file] = [flags.string('dest-user'), flags.string('dest-password-file')];
+  const user = flags.string('dest-user');
+  const file = flags.has('dest-password-file') ? flags.string('dest-password-file') : '';
   if (file === '') return user === '' ? {} : resolveUserAndPassword(user, flags.string('dest-password'));
   if (user === '' || user.includes(':') || flags.given('dest-password'))
     throw badArgsError('--dest-password-file needs --dest-user NAME, and no other password');
