@@ -72,6 +72,7 @@ try {
   const ours = [process.execPath, join(top, 'bin/tsetcd')];
 
   check('version', execFileSync(file, ['version'], options), execFileSync(ours[0], [ours[1], 'version'], options));
+  check('cluster init', JSON.parse(tool('cluster', 'init', 'a=127.0.0.1', '--dir=prod', '-w=json')).added[0], 'a');
   let ended = start(file);
   check('put', tool('put', 'k', 'v'), 'OK\n');
   for (const other of [[file], ours]) {

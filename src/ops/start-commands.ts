@@ -145,6 +145,18 @@ export function planNewMember(
   return { name, dataDir, peerUrls, clientUrl: own, join, how };
 }
 
+function formatInitialCluster({ name, peerUrls }: JoinCommandOptions, members: readonly Member[]): string {
+  return members.flatMap((m) => m.peerURLs.map((url) => `${peerUrls.includes(url) ? name : m.name}=${url}`)).join(',');
+}
+
+/** The counterpart of `formatMemberStartCommands` for a cluster in which certificates grant access. */
+export function formatMemberStartSettings(options: JoinCommandOptions, members: readonly Member[]): string {
+  return (
+    `Start it on its machine, with an empty data directory.\n${formatJoinSettings(options)}` +
+    `If it runs etcd, replace join with: --initial-cluster-state existing --initial-cluster ${quoteShellWord(formatInitialCluster(options, members))}\n\n`
+  );
+}
+
 /** @param quotaBytes  as the members report it; 0 if unknown */
 export function formatMemberStartCommands(
   name: string,
@@ -157,9 +169,7 @@ export function formatMemberStartCommands(
   const options = planNewMember(name, peerUrls, members, how, replaced);
   const { dataDir, clientUrl: own } = options;
   const peers = quoteShellWord(peerUrls.join(','));
-  const initial = members
-    .flatMap((m) => m.peerURLs.map((url) => `${peerUrls.includes(url) ? name : m.name}=${url}`))
-    .join(',');
+  const initial = formatInitialCluster(options, members);
   const files = tlsFileFlags(own, peerUrls, how);
   return (
     `Start it on its machine, with an empty data directory${files === '' ? '' : ' and its certificates'}:\n\n` +

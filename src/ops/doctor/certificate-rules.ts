@@ -101,7 +101,7 @@ export function listUncheckedCertificates(c: RuleContext): string[] {
     const hasPeerTls = findPeerUrls(c, id).some((url) => url.startsWith('https:'));
     if ((!probe.secure && !hasPeerTls) || readReportedCertificates(c, id).length > 0) return [];
     return hasPeerTls && findPeerCertificate(c, id) === undefined
-      ? `the peer certificate and the CAs of ${name}: it does not report them, and no handshake with its peer port succeeded`
+      ? `the CAs of ${name}, and the certificate that it presents to its peers: the handshake failed, and it does not report them`
       : `the CAs of ${name}: it does not report them`;
   });
 }

@@ -16,7 +16,7 @@ import {
 } from './replace-plan.ts';
 import { promoteLearner } from '../promote.ts';
 import { peersMissingFromSuccessor, probeMemberPresence } from '../fault-tolerance-change.ts';
-import { formatJoinSettings, formatMemberStartCommands, isSecure, planNewMember } from '../start-commands.ts';
+import { formatMemberStartCommands, formatMemberStartSettings, isSecure, planNewMember } from '../start-commands.ts';
 import { formatUnpaddedHexId } from '../../base/text/hex-id.ts';
 import type { ActionPreview } from '../action-preview.ts';
 import { OperationError } from '../../base/operation-error.ts';
@@ -214,7 +214,7 @@ export class Replacement {
     const { name, urls } = this.#planner;
     this.#options.print(
       how.certificate || isSecure(urls)
-        ? `Start it on its machine, with an empty data directory.\n${formatJoinSettings(planNewMember(name, urls, members, how, replaced))}\n`
+        ? formatMemberStartSettings(planNewMember(name, urls, members, how, replaced), members)
         : formatMemberStartCommands(name, urls, members, how, replaced, quotaBytes),
     );
     const limitMs = this.#options.waitMs;

@@ -973,7 +973,7 @@ describe('doctor on a cluster with certificates', () => {
 
   it('names a peer certificate that it could not check', () => {
     const members = membersOf({}, {}, { peerURLs: ['https://10.0.0.3:2380'] });
-    expect(report({ members }).unseen).toEqual([mentioning('peer certificate', 'm3')]);
+    expect(report({ members }).unseen).toEqual([mentioning('presents to its peers', 'm3')]);
   });
 
   it.each<[string, string, Partial<DoctorFacts>, boolean]>([
