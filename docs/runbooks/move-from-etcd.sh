@@ -25,7 +25,7 @@ for name in c b a; do
   mean "$name"
   typed 'systemctl'
   serve 'tsetcd server' --initial-cluster "$(cluster a b c)" --initial-cluster-token rehearsal
-  retry "$name to be healthy" typed 'etcdctl endpoint health'
+  retry "$name to be healthy" typed 'endpoint health'
   etcdctl put "moved/$name" yes >/dev/null
   retry 'members to agree' same_hash
   typed 'endpoint hashkv'
