@@ -257,8 +257,7 @@ function makeDir(dir: string): void {
 
 function writePemFile(path: string, text: string, mode: number, owner?: Stats): void {
   try {
-    // Without a final newline, `cat` would join two CAs into a file that OpenSSL cannot read.
-    writeFileAtomically(path, `${text.trimEnd()}\n`, { mode });
+    writeFileAtomically(path, text, { mode });
     if (owner !== undefined && process.getuid?.() === 0) chownSync(path, owner.uid, owner.gid);
   } catch (error) {
     throw fileError(path, error);
