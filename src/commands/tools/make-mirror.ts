@@ -219,6 +219,7 @@ function checkModeFlags({ flags }: CommandInvocation<MirrorFlags>): void {
     throw badArgsError('give only one of --sync, --promote, --demote and --rev');
   for (const name of ['force', 'max-deletes', 'listen-metrics-urls'] as const)
     if (flags.given(name) && !flags.bool('sync')) throw badArgsError(`--${name} needs --sync`);
+  if (flags.bool('sum-batches') && !flags.given('max-deletes')) throw badArgsError('--sum-batches needs --max-deletes');
   if (flags.bool('sync') && flags.int('max-txn-ops') < 2)
     throw badArgsError('--sync needs a --max-txn-ops of at least 2');
 }
@@ -283,6 +284,12 @@ const mirrorFlags = [
     type: 'uint',
     value: 'N',
     usage: 'with --sync, exit with status 1 instead of deleting more than N keys at once',
+    tsetcdOnly: true,
+  },
+  {
+    name: 'sum-batches',
+    type: 'bool',
+    usage: 'apply --max-deletes to all batches of a bulk deletion together',
     tsetcdOnly: true,
   },
   {
@@ -371,7 +378,8 @@ export const makeMirrorCommand = defineCommand({
       );
     if (flags.bool('sync')) {
       const { runSyncMirror } = await import('./sync-mirror.ts');
-      return runSyncMirror({ ...options, txnOpsMax: flags.int('max-txn-ops') }, flags.strings('listen-metrics-urls'));
+      const limits = { txnOpsMax: flags.int('max-txn-ops'), sumsBatches: flags.bool('sum-batches') };
+      return runSyncMirror({ ...options, ...limits }, flags.strings('listen-metrics-urls'));
     }
     const mirror = new Mirror(source.client, destination.client, prefix, newPrefix);
     mirror.recovers = inv.isTsetcd;

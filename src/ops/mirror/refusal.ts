@@ -14,7 +14,7 @@ const messages = {
   mirrorOtherSource: `the destination holds a copy of another cluster or prefix. ${force}`,
   mirrorEmptySource: `the source has no keys to mirror, but the destination has some. ${force}`,
   mirrorSourceReset: `most of the copy would be lost, and the source may have been wiped or restored. ${force}`,
-  mirrorNotACopy: `most of the destination's keys would be lost, and they are not known to come from the source. ${force}`,
+  mirrorNotACopy: `the destination would lose most of its keys or its latest writes, and they are not known to come from the source. ${force}`,
   tooManyDeletes: 'it would delete more keys than --max-deletes allows. Check the source, then raise the limit',
 };
 export type MirrorRefusal = keyof typeof messages;
@@ -56,7 +56,11 @@ export function decideRefusal(effect: Effect, facts: MirrorFacts): MirrorRefusal
   if (facts.isReversed) return 'mirrorReversed';
   if (facts.copyOf === 'other' && !facts.isForced) return 'mirrorOtherSource';
   if (deleted > facts.deletesMax) return 'tooManyDeletes';
-  if (facts.isForced || !losesMost(effect)) return undefined;
+  if (facts.isForced) return undefined;
+  // With swapped arguments, a standby that was restored from a backup would undo all writes since that backup.
+  const isOlderCopy = facts.copyOf === 'nothing' && reverted > 0 && advanced === 0;
+  if (isOlderCopy && changed + deleted > strayKeysMax) return 'mirrorNotACopy';
+  if (!losesMost(effect)) return undefined;
   if (created + changed + unchanged === 0) return 'mirrorEmptySource';
   if (facts.isContinued) return undefined;
   if (facts.copyOf === 'source') return 'mirrorSourceReset';

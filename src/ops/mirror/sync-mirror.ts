@@ -44,6 +44,8 @@ const leaseTtlSeconds = 5;
 
 export interface SyncMirrorOptions extends PlanOptions {
   readonly txnOpsMax: number;
+  /** Applies `deletesMax` to consecutive batches together. That also stops at a routine clean-up. */
+  readonly sumsBatches?: boolean;
   readonly clock: Pick<Clock, 'after' | 'mono' | 'wall'>;
   /** Returns the cause of an error in the user's terms, or a remedy. */
   readonly explain?: (error: SideError) => string | undefined;
@@ -65,7 +67,7 @@ export class SyncMirror {
   constructor(options: SyncMirrorOptions) {
     this.#options = options;
     this.#markers = new MarkerLeases(options.source, options.clock);
-    this.#deleteLimit = new DeleteLimit(options.deletesMax);
+    this.#deleteLimit = new DeleteLimit(options.deletesMax, options.sumsBatches ?? false);
     this.#isForced = options.force;
   }
 

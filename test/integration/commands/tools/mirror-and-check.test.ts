@@ -70,12 +70,16 @@ describe('make-mirror', () => {
     await ended(line);
   });
 
-  it.each(['--force', '--max-deletes=1', '--sync --rev=5', '--sync --promote', '--sync --namespace=a/'])(
-    'rejects %s with status 128',
-    async (flags) => {
-      expect((await mirror(...flags.split(' ')).done).code).toBe(128);
-    },
-  );
+  it.each([
+    '--force',
+    '--max-deletes=1',
+    '--sync --sum-batches',
+    '--sync --rev=5',
+    '--sync --promote',
+    '--sync --namespace=a/',
+  ])('rejects %s with status 128', async (flags) => {
+    expect((await mirror(...flags.split(' ')).done).code).toBe(128);
+  });
 
   it('rewrites the prefix with --dest-prefix, and strips it with --no-dest-prefix', async () => {
     await from.put({ 'a/1': 'x' });

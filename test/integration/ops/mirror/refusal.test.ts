@@ -26,6 +26,9 @@ it.each<[string, string | undefined, Partial<Effect>, Partial<MirrorFacts>?]>([
   ['a first run over four unrelated keys', 'mirrorNotACopy', { created: 500, deleted: 4 }],
   ['a first run over three unrelated keys', undefined, { created: 500, deleted: 3 }],
   ['a first run over three other values', undefined, { changed: 3 }],
+  ['a seeded standby after a smoke test', undefined, { unchanged: 9, changed: 1, reverted: 1, deleted: 2 }],
+  ['a seeded standby if both sides have changed', undefined, { unchanged: 9, changed: 5, reverted: 4, advanced: 1 }],
+  ['a seeded standby if only it has changed', 'mirrorNotACopy', { unchanged: 9, changed: 4, reverted: 4 }],
   ['a first run over three newer values', 'mirrorNotACopy', { changed: 3, reverted: 3 }],
 ])('the refusal for %s is %s', (_, refusal, effect, facts = {}) => {
   expect(decideRefusal({ ...none, ...effect }, { ...firstRun, ...facts })).toBe(refusal);

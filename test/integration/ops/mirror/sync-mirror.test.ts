@@ -240,11 +240,38 @@ describe.concurrent('make-mirror --sync', { timeout: 120_000 }, () => {
     expect((await source.client.call(Lease.leaseLeases, {})).leases).toEqual([]);
   });
 
-  it('counts the batches of a bulk deletion together for --max-deletes', async (context) => {
+  it('refuses swapped arguments if the standby was seeded from a recent backup', async (context) => {
+    const { source, destination, mirror } = await setUp(context);
+    await Promise.all([fill(source, 'a/', 100), fill(destination, 'b/', 100)]);
+    await fill(source, 'a/', 20, 'newer');
+    await fill(source, 'a/new', 20);
+    const good = await source.contents();
+    const swapped = await new Promise((log) =>
+      mirror({
+        source: destination,
+        destination: source,
+        log: (line) => line.startsWith('in sync') && log(line),
+      }).ended.then(log),
+    );
+    expect(swapped).toBe('mirrorNotACopy');
+    expect(await source.contents()).toBe(good);
+  });
+
+  it('follows a backlog that is drained in batches below --max-deletes', async (context) => {
+    const { source, mirror, converged } = await setUp(context);
+    const { ready, ended } = mirror({ deletesMax: 150 });
+    await ready();
+    for (const batch of 'xyz') await fill(source, `a/${batch}`, 100).then(converged);
+    for (const batch of 'xyz') await source.client.delete(`a/${batch}`, { prefix: true });
+    expect(await Promise.race([ended, converged()])).toBe(true);
+  });
+
+  it('counts the batches of a bulk deletion together with --sum-batches', async (context) => {
     const { source, destination, mirror, converged } = await setUp(context);
     for (const batch of 'xyz') await fill(source, `a/${batch}`, 100);
     const running = mirror({
       deletesMax: 150,
+      sumsBatches: true,
       clock: { after: (ms, fire) => clock.after(ms, fire), mono: () => 0, wall: () => 0 },
     });
     await running.ready();
@@ -257,11 +284,23 @@ describe.concurrent('make-mirror --sync', { timeout: 120_000 }, () => {
 
   it('follows a queue that deletes more than --max-deletes in batches, and is refilled', async (context) => {
     const { source, mirror, converged } = await setUp(context);
-    await mirror({ deletesMax: 150 }).ready();
+    await mirror({ deletesMax: 150, sumsBatches: true }).ready();
     for (const batch of 'xyz') {
       await fill(source, `a/${batch}`, 100).then(converged);
       await source.client.call(KV.deleteRange, deleteAll).then(converged);
     }
+  });
+
+  it('follows a full source, which grants no marker lease', async (context) => {
+    const { source, mirror, converged } = await setUp(context);
+    await fill(source, 'a/', 10);
+    const alarm = { memberID: (await source.client.status()).header!.memberId, alarm: AlarmType.NOSPACE };
+    await source.client.call(Maintenance.alarm, { ...alarm, action: AlarmAction.ACTIVATE });
+    await mirror().ready();
+    await source.client.delete('a/0').then(converged);
+    await source.client.call(Maintenance.alarm, { ...alarm, action: AlarmAction.DEACTIVATE });
+    await fill(source, 'a/', 10, 'newer').then(converged);
+    await until('one marker', async () => (await source.client.call(Lease.leaseLeases, {})).leases.length === 1);
   });
 
   it('reports a full destination, and continues when the alarm is disarmed', async (context) => {
