@@ -85,7 +85,7 @@ function openDist(dist) {
   return (name) => {
     const file = `${dist}/${name}`;
     // A chunk that cannot be read is reported when it is needed.
-    if (name === 'cli/main.cjs') setTimeout(() => readChunks().catch(() => {}), shortCommandMsMax).unref();
+    if (name === 'cli/main.cjs') setTimeout(() => void readChunks().catch(() => {}), shortCommandMsMax).unref();
     if (name.startsWith('lib/')) return require(file);
     return sources.has(name) ? run(compileText(sources.get(name), file), file) : load(file);
   };

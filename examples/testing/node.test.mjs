@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { Session } from 'tsetcd';
 import { startCluster } from 'tsetcd/testing';
 
-test('a process that is cut off loses its session', async (t) => {
+await test('a process that is cut off loses its session', async (t) => {
   const cluster = await startCluster({ members: 3 });
   t.after(() => cluster.close());
   const session = await Session.create(cluster.connect({ member: 'm1' }), { ttlSeconds: 10 });

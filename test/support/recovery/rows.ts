@@ -217,12 +217,13 @@ export const rows: Readonly<Record<string, Row>> = {
   withLock: waiter(({ client, name, ttlSeconds }) => lib.withLock(client, name, () => undefined, { ttlSeconds })),
   runAsLeader: waiter(
     ({ client, name, ttlSeconds }) =>
-      new Promise((resolve, reject) => lib.runAsLeader(client, name, resolve, { ttlSeconds }).catch(reject)),
+      new Promise((resolve, reject) => void lib.runAsLeader(client, name, resolve, { ttlSeconds }).catch(reject)),
   ),
   runPeriodically: waiter(
     ({ client, name, ttlSeconds }) =>
-      new Promise((resolve, reject) =>
-        lib.runPeriodically(client, name, { ttlSeconds, everyMs: 1000 }, resolve).catch(reject),
+      new Promise(
+        (resolve, reject) =>
+          void lib.runPeriodically(client, name, { ttlSeconds, everyMs: 1000 }, resolve).catch(reject),
       ),
   ),
   observe: {

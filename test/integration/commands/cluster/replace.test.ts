@@ -298,7 +298,7 @@ describe('cluster replace', () => {
 
   it('leaves the new member a learner with --for=0s', async () => {
     startsAs = '';
-    away();
+    await away();
     expect((await replace('--for=0s')).stderr).toBe(
       `${may(0)}removed m2 (2)\nadded m4 as a learner\nonce the new member is running, run this command again; a member that was started with --join is promoted automatically\n`,
     );

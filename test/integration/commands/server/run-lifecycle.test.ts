@@ -19,6 +19,7 @@ import * as hostProcess from '../../../../src/host/process.ts';
 import * as runtimeFigures from '../../../../src/host/runtime-metrics.ts';
 import { BootstrapError } from '../../../../src/server/bootstrap/bootstrap.ts';
 import { UnusableDataError } from '../../../../src/server/bootstrap/data-dir.ts';
+import type { RunningServer, ServerOptions } from '../../../../src/server/server-types.ts';
 import * as server from '../../../../src/server/server.ts';
 import * as headerTrace from '../../../../src/wire/header-trace.ts';
 import { stubModule } from '../../../support/command-line.ts';
@@ -32,8 +33,8 @@ const temp = scratch();
 let count = 0;
 let dir: string;
 let log: hostLog.HostLog;
-let given: server.ServerOptions;
-let start: (options: server.ServerOptions) => Promise<server.RunningServer>;
+let given: ServerOptions;
+let start: (options: ServerOptions) => Promise<RunningServer>;
 let stopped: number;
 let exits: unknown[];
 let fatal: unknown[];
@@ -45,7 +46,7 @@ let listeners: readonly unknown[];
 const running = {
   member: { cluster: { members: () => [] } },
   stop: async () => void stopped++,
-} as unknown as server.RunningServer;
+} as unknown as RunningServer;
 
 beforeEach(() => {
   dir = join(temp.dir, String(count++));

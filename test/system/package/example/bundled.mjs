@@ -1,7 +1,7 @@
 import { connect } from 'tsetcd';
 
 const client = connect({ endpoints: [process.argv[2]] });
-client
+void client
   .getText('foo')
   .then((text) => console.log(text))
   .finally(() => client.close());

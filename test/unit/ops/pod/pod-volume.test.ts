@@ -8,7 +8,7 @@ describe('PodVolume', () => {
   let disk: MemoryDisk;
   let volume: PodVolume;
   beforeEach(() => {
-    disk = new MemoryDisk();
+    disk = new MemoryDisk({ defer: queueMicrotask });
     disk.mkdir('/v', 0o700);
     volume = new PodVolume(disk, '/v/data');
   });
