@@ -36,7 +36,7 @@ export const backupListCommand = defineCommand({
       inv.page(
         format === 'json'
           ? `${JSON.stringify({ backups: entries.map(manifestToJsonObject), ...(spans.length > 0 ? { continuous: spans } : {}) })}\n`
-          : await formatManifests(entries, inv.showsHeadings && entries.length > 0 ? 'table' : format),
+          : await formatManifests(entries, format, inv.showsHeadings && entries.length > 0),
       );
       // Exit with an error if no backup was listed and some manifests were unreadable, since the location only appears
       // to be empty.

@@ -46,8 +46,13 @@ export function manifestToJsonObject({
   return rest;
 }
 
-export async function formatManifests(manifests: readonly Manifest[], format: 'simple' | 'table'): Promise<string> {
-  if (format === 'simple') return manifests.map((e) => `${row(e).join(', ')}\n`).join('');
+export async function formatManifests(
+  manifests: readonly Manifest[],
+  format: 'simple' | 'table',
+  showsHeadings = false,
+): Promise<string> {
+  const headings = showsHeadings ? `${header.join(', ').toUpperCase()}\n` : '';
+  if (format === 'simple') return headings + manifests.map((e) => `${row(e).join(', ')}\n`).join('');
   const { renderFittedBoxTable } = await import('../printers/box-table.ts');
   return renderFittedBoxTable(header, manifests.map(row), process.stdout.columns);
 }

@@ -135,9 +135,7 @@ async function backUpOnce(
       for (const note of notes) writeStderr(`${note}\n`);
       if (format !== 'json') for (const note of describeDifferentialBackups([entry])) writeStderr(`${note}\n`);
       writeStdout(
-        format === 'json'
-          ? `${JSON.stringify(manifestToJsonObject(entry))}\n`
-          : await formatManifests([entry], inv.showsHeadings ? 'table' : format),
+        format === 'json' ? `${JSON.stringify(manifestToJsonObject(entry))}\n` : await formatManifests([entry], format),
       );
       made?.(entry);
       await revokeMarkerLeases(cluster, markersServed);
