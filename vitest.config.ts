@@ -75,7 +75,7 @@ function project(mode: Mode): TestProjectInlineConfiguration {
 
 /** These take minutes. Started last, one of them would still run when everything else is done. */
 const longest =
-  /\/system\/(cli\/(cli|backup|backup-continuous|doctor)|console\/live-updates|package\/package|processes\/join|runbooks\/runbooks)\.test\.ts$/;
+  /\/system\/(cli\/(cli|backup|backup-continuous|doctor)|console\/live-updates|package\/package|processes\/join|runbooks\/(runbooks|cluster-life))\.test\.ts$/;
 
 class LongestFirst extends BaseSequencer {
   override async sort(specifications: TestSpecification[]): Promise<TestSpecification[]> {
