@@ -45,11 +45,11 @@ export const loads = {
     );
   },
 
-  /** A lost lease counts as a failed request. */
+  /** 1,500 leases beside a slow leader. A lost lease counts as a failed request. */
   async 'many-leases'({ cluster, connect, measure, countFailure }) {
     const client = connect(0, 1, 2);
-    await inParallel(1500, async () => {
-      client.keepLease((await client.grantLease(10)).ID, 10).onLost = countFailure;
+    await inParallel(30, async () => {
+      for (let i = 0; i < 50; i++) client.keepLease((await client.grantLease(10)).ID, 10).onLost = countFailure;
     });
     cluster.delaySyncs([0], 700);
     await atRate(5, 25, () => measure(client.put('key', 'v')));
