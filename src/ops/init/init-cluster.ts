@@ -74,7 +74,10 @@ function planInit(options: InitOptions): InitPlan {
   const found = readMembers(dir);
   const existing = found.map(({ spec }) => spec);
   const added = wanted.filter((m) => !existing.some((e) => JSON.stringify(e) === JSON.stringify(m)));
-  checkDistinct([...existing, ...added], `; to replace a member, first delete its directory in ${dir}`);
+  checkDistinct(
+    [...existing, ...added],
+    `; to replace a member of a running cluster, first delete its directory in ${dir}. If the cluster has never run, start again with another --dir`,
+  );
   const model = found[0]?.settings;
   const isNewCluster = model === undefined;
   if (!isNewCluster) checkBackupUnchanged(options, backup);
