@@ -18,6 +18,7 @@ export interface LoadedCertificate {
   /** The setting that names its file. */
   readonly setting: 'cert-file' | 'client-cert-file' | 'trusted-ca-file';
   readonly subject: string;
+  readonly issuer: string;
   readonly serial: string;
   readonly fromMs: number;
   readonly untilMs: number;

@@ -306,10 +306,11 @@ function describeCertificates(
   setting: LoadedCertificate['setting'],
   all: readonly X509Certificate[],
 ): LoadedCertificate[] {
-  return all.map(({ subject, serialNumber, validFrom, validTo }) => ({
+  return all.map(({ subject, issuer, serialNumber, validFrom, validTo }) => ({
     setting,
-    // Node returns undefined for an empty subject.
+    // Node returns undefined for an empty name.
     subject: (subject as string | undefined)?.replaceAll('\n', ',') ?? '',
+    issuer: (issuer as string | undefined)?.replaceAll('\n', ',') ?? '',
     serial: serialNumber,
     fromMs: Date.parse(validFrom),
     untilMs: Date.parse(validTo),

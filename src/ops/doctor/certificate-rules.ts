@@ -16,6 +16,7 @@ interface ReportedCertificate extends CertValidityPeriod {
   /** The flag that names its file. */
   readonly flag: string;
   readonly subject: string;
+  readonly issuer: string;
   readonly serial: string;
 }
 
@@ -87,12 +88,28 @@ function* checkReportedCertificates(c: RuleContext, id: bigint): Generator<Docto
     const uses = all.filter(({ serial, subject }) => serial === one.serial && subject === one.subject);
     if (uses[0] !== one || shown.get(one.flag)?.untilMs === one.untilMs) continue;
     const whose = `the ${isCa ? 'CA' : 'certificate'} "${one.subject}" of ${c.nameOf(id)} (${uses.map(({ flag }) => flag).join(', ')})`;
-    // One of several CAs may just be left over from a switch.
-    const mayBeUnused = all.some((other) => other.flag === one.flag && other.untilMs > one.untilMs);
+    const mayBeUnused = isCa && uses.every((use) => mayBeUnusedCa(use, all, c.facts.nowMs));
+    // Bundles often keep expired CAs. One that is about to expire may still have users.
+    if (mayBeUnused && !isValidAt(one, c.facts.nowMs)) continue;
     const remedy = `${mayBeUnused ? 'remove it from the file if it is unused, or ' : ''}switch to a new CA: docs/runbooks/rotate-certificates.md`;
     for (const finding of checkExpiry(one, c.facts.nowMs, whose, { member: id.toString(16) }))
       yield isCa ? { ...finding, remedy, severity: mayBeUnused ? 'warning' : finding.severity } : finding;
   }
+}
+
+const isValidAt = ({ fromMs, untilMs }: CertValidityPeriod, nowMs: number): boolean =>
+  fromMs <= nowMs && nowMs <= untilMs;
+
+/** Whether the CA's file has another that can take its place. For the issuer of a loaded certificate, that needs the same name. */
+function mayBeUnusedCa(ca: ReportedCertificate, all: readonly ReportedCertificate[], nowMs: number): boolean {
+  const isIssuer = all.some((one) => one.issuer === ca.subject && one.subject !== ca.subject && isValidAt(one, nowMs));
+  return all.some(
+    (other) =>
+      other.flag === ca.flag &&
+      isValidAt(other, nowMs) &&
+      (other.untilMs > ca.untilMs || ca.fromMs > nowMs) &&
+      (!isIssuer || other.subject === ca.subject),
+  );
 }
 
 /** Names what neither a handshake nor the metrics showed. etcd and tsetcd 0.2.0 do not report their certificates. */
@@ -122,6 +139,7 @@ function readReportedCertificates(c: RuleContext, id: bigint): ReportedCertifica
     return {
       flag: `--${label('port') === 'peer' ? 'peer-' : ''}${label('setting')}`,
       subject: label('subject'),
+      issuer: label('issuer'),
       serial: label('serial'),
       fromMs: (metrics?.sum(certificateMetrics.start, labels) ?? 0) * 1000,
       untilMs: value * 1000,

@@ -10,16 +10,16 @@ export function registerCertificateMetrics(
   registry: MetricsRegistry,
   sources: Readonly<Record<'client' | 'peer', CertificateSource | undefined>>,
 ): void {
-  const labels = ['port', 'setting', 'subject', 'serial'];
+  const labels = ['port', 'setting', 'subject', 'issuer', 'serial'];
   const expiry = registry.gauges(certificateMetrics.expiry, 'When a loaded certificate or CA expires.', labels);
   const start = registry.gauges(certificateMetrics.start, 'When a loaded certificate or CA became valid.', labels);
   registry.onCollect(() => {
     expiry.clear();
     start.clear();
     for (const [port, source] of Object.entries(sources))
-      for (const { setting, subject, serial, fromMs, untilMs } of source?.certificates() ?? []) {
-        expiry.with(port, setting, subject, serial).set(untilMs / 1000);
-        start.with(port, setting, subject, serial).set(fromMs / 1000);
+      for (const { setting, subject, issuer, serial, fromMs, untilMs } of source?.certificates() ?? []) {
+        expiry.with(port, setting, subject, issuer, serial).set(untilMs / 1000);
+        start.with(port, setting, subject, issuer, serial).set(fromMs / 1000);
       }
   });
 }

@@ -46,7 +46,14 @@ memberForAll(
     const mirror = new MirrorStatus({ mono: () => 0 });
     mirror.interruption = undefined;
     // A certificate for one day, in the middle of its life.
-    const certificate = { setting: 'cert-file', subject: 'CN=a', serial: '1', fromMs: -432e5, untilMs: 432e5 } as const;
+    const certificate = {
+      setting: 'cert-file',
+      subject: 'CN=a',
+      issuer: 'CN=ca',
+      serial: '1',
+      fromMs: -432e5,
+      untilMs: 432e5,
+    } as const;
     const tls = new MetricsRegistry();
     registerCertificateMetrics(tls, { client: undefined, peer: { certificates: () => [certificate] } });
     for (let at = 0; at <= last; at += 60) {

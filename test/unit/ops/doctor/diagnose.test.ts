@@ -958,17 +958,36 @@ describe('doctor on a cluster with certificates', () => {
     ['cert-file', [100, 2], ['critical']],
     ['client-cert-file', [20], ['warning']],
     ['trusted-ca-file', [2], ['critical']],
-    ['trusted-ca-file', [100, -1], ['warning']],
+    ['trusted-ca-file', [100, 2], ['warning']],
+    ['trusted-ca-file', [100, -1], []],
   ])('judges a peer %s with %j days left from the metrics as %j', (setting, days, severities) => {
     const registry = new MetricsRegistry();
     const certificates = () =>
-      days.map((left) => ({ setting, subject: 'CN="x"', serial: `${left}`, ...validFor(left) }));
+      days.map((left) => ({ setting, subject: 'CN="x"', issuer: 'CN=ca', serial: `${left}`, ...validFor(left) }));
     registerCertificateMetrics(registry, { client: undefined, peer: { certificates } });
     const metrics = new ScrapedMetrics(`etcd_server_id{server_id="3"} 1\n${registry.text()}`);
     expect(report(withThird({ metrics }))).toMatchObject({
       findings: severities.map((severity) => ({ severity, what: mentioning('m3', `--peer-${setting}`) })),
       unseen: [],
     });
+  });
+
+  it.each([
+    ['has expired', validFor(-1)],
+    ['is not valid yet', { ...validFor(900), fromMs: nowMs + hourMs }],
+  ])("reports one of several CAs that %s only if it issued the member's certificate", (_, validity) => {
+    const judge = (issuer: string): string[] => {
+      const registry = new MetricsRegistry();
+      const certificates = (): LoadedCertificate[] => [
+        { setting: 'cert-file', subject: 'm3', issuer, serial: '1', ...validFor(100) },
+        { setting: 'trusted-ca-file', subject: 'valid', issuer: 'valid', serial: '2', ...validFor(100) },
+        { setting: 'trusted-ca-file', subject: 'invalid', issuer: 'invalid', serial: '3', ...validity },
+      ];
+      registerCertificateMetrics(registry, { client: undefined, peer: { certificates } });
+      const metrics = new ScrapedMetrics(`etcd_server_id{server_id="3"} 1\n${registry.text()}`);
+      return findings(withThird({ metrics })).map(({ severity }) => severity);
+    };
+    expect([judge('valid'), judge('invalid')]).toEqual([[], ['critical']]);
   });
 
   it('names a peer certificate that it could not check', () => {
