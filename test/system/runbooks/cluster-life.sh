@@ -135,6 +135,9 @@ check
 
 follow restore-to-a-time
 tsetcd put app/state right
+# The job may date a change slightly after its write, so take the time only once it is stored.
+is_stored() { tsetcd backup show app/state --from $BACKUPS --identity-file prod/admin/identity.txt | grep -x right; }
+retry 'the change to be stored' is_stored
 TIME=$(node -p 'new Date().toISOString()')
 tsetcd put app/state wrong
 shows_right() { typed 'backup show' | grep -x right; }
