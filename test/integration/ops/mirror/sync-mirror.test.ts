@@ -246,12 +246,13 @@ describe.concurrent('make-mirror --sync', { timeout: 120_000 }, () => {
     await fill(source, 'a/', 20, 'newer');
     await fill(source, 'a/new', 20);
     const good = await source.contents();
-    const swapped = await new Promise((log) =>
-      mirror({
-        source: destination,
-        destination: source,
-        log: (line) => line.startsWith('in sync') && log(line),
-      }).ended.then(log),
+    const swapped = await new Promise(
+      (log) =>
+        void mirror({
+          source: destination,
+          destination: source,
+          log: (line) => line.startsWith('in sync') && log(line),
+        }).ended.then(log),
     );
     expect(swapped).toBe('mirrorNotACopy');
     expect(await source.contents()).toBe(good);
