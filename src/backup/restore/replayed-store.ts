@@ -134,13 +134,15 @@ interface ChangeStamp extends RevisionStamp {
 
 /**
  * Selects the revision at a time, from `base` up to `last`, the last one that was read.
+ * @param endMs  the end of the period that the stamps describe, if that is before now
  * @throws BackupError if the stamps do not show which one it is
  */
 export function selectBackupRevision(
   stamps: readonly RevisionStamp[],
   { atMs, base, last }: { readonly atMs: number; readonly base: number; readonly last: number },
+  endMs: number = Infinity,
 ): number {
-  const found = selectRevisionAtTime(stamps, { atMs, nowMs: Math.max(atMs, Date.now()), last });
+  const found = selectRevisionAtTime(stamps, { atMs, nowMs: Math.max(atMs, Math.min(endMs, Date.now())), last });
   const from = Math.min(last, Math.max(base, found.from));
   if (from >= found.to) return from;
   throw new BackupError(

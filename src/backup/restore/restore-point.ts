@@ -173,7 +173,9 @@ function isBackdated(
   if (backup.corrupt === true || timeMs <= base.timeMs) return false;
   if (next.revision > revision || next.timeMs <= timeMs + clockSkewToleranceMs) return false;
   const all = [{ first: revision + 1, timeMs }, ...stamps].sort((a, b) => a.first - b.first);
-  return selectBackupRevision(all, { atMs, base: backupRevision(base), last: revision }) < revision;
+  // The time since the last change that was read must not count as a quiet period that supports the backup's clock.
+  const endMs = all.reduce((latest, stamp) => Math.max(latest, stamp.timeMs), 0);
+  return selectBackupRevision(all, { atMs, base: backupRevision(base), last: revision }, endMs) < revision;
 }
 
 const isLaterState = (
