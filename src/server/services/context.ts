@@ -266,11 +266,11 @@ export class ServiceContext {
    * for ranges and streams.
    */
   fail(call: FailableCall, status: Status): void {
+    if (status !== errors.noLeader || this.member.stall.state === 'none') return call.fail(status);
     const { method, metadata, peer } = call;
-    const isStallRefusal = status === errors.noLeader && this.member.stall.state !== 'none';
     const isGoClient = metadata.has('client-api-version') && peer.within === undefined;
     const isRangeOrStream = method.path === KV.range.path || method.responseStream;
-    call.fail(isStallRefusal && isGoClient && !isRangeOrStream ? noConnectionStatus : status);
+    call.fail(isGoClient && !isRangeOrStream ? noConnectionStatus : status);
   }
 
   /**
