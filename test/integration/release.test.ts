@@ -66,27 +66,33 @@ describe('the time of files in packages', () => {
 });
 
 describe('the dependencies', () => {
-  /** The native module is loaded by its path, and is never bundled. */
-  const imported = Object.keys(manifest.dependencies).filter((name) => name !== 'fs-native-extensions');
+  /** The packages that the source imports, apart from the browser code. */
+  const imported = readdirSync(join(repoRoot, 'src'), { recursive: true, encoding: 'utf8' })
+    .filter((file) => file.endsWith('.ts') && !file.startsWith(join('console', 'page')))
+    .flatMap((file) => [
+      ...read('src', file).matchAll(/(?:^(?:import (?!type).*|\}) from |\bimport\()'([@\w][^':]*)'/gm),
+    ])
+    .map(([, name]) => name!);
 
-  it('are exactly the packages that the source imports, apart from the browser code', () => {
-    const names = readdirSync(join(repoRoot, 'src'), { recursive: true, encoding: 'utf8' })
-      .filter((file) => file.endsWith('.ts') && !file.startsWith(join('console', 'page')))
-      .flatMap((file) => [
-        ...read('src', file).matchAll(/(?:^(?:import (?!type).*|\}) from |\bimport\()'([@\w][^':]*)'/gm),
-      ])
-      .map(([, name]) => name);
-    expect(new Set(names)).toEqual(new Set(imported));
+  it('are all imported by the source, except the native module, which is loaded by its path', () => {
+    expect(Object.keys(manifest.dependencies).filter((name) => !imported.includes(name))).toEqual([
+      'fs-native-extensions',
+    ]);
   });
 
-  it('are in the SBOM with their installed versions if they are bundled, as are those of the console', () => {
+  it('include, with the development dependencies, every package that the source imports', () => {
+    expect(Object.keys({ ...manifest.dependencies, ...manifest.devDependencies })).toEqual(
+      expect.arrayContaining(imported),
+    );
+  });
+
+  it('are in the SBOM with their installed versions, as are all other bundled packages', () => {
     const { components } = JSON.parse(read('dist/sbom.cdx.json')) as { components: { name: string }[] };
-    for (const name of [...imported.filter((name) => name !== '@grpc/grpc-js'), 'preact']) {
+    for (const name of [...imported, 'preact']) {
       const installed = JSON.parse(read('node_modules', name, 'package.json')) as { version: string };
       expect(components).toContainEqual(
         expect.objectContaining({ name, purl: `pkg:npm/${name.replace('@', '%40')}@${installed.version}` }),
       );
     }
-    expect(components.map(({ name }) => name)).not.toContain('@grpc/grpc-js');
   });
 });
