@@ -32,9 +32,10 @@ export async function holdLockUntilStopped(
   );
 }
 
-/** Revokes the session's lease when the command ends. etcdctl leaves it to expire. */
+/** In `shell`, revokes the session's lease when the command ends. Elsewhere it is left to expire, as by etcdctl. */
 export function revokeAtEnd(inv: CommandInvocation, session: Session): void {
+  if (inv.program.shell === undefined) return;
   inv.scope.defer(async () => {
-    if (inv.isTsetcd && !session.lost.aborted) await session.close({ timeoutMs: waiterKeyDeleteTimeoutMs });
+    if (!session.lost.aborted) await session.close({ timeoutMs: waiterKeyDeleteTimeoutMs });
   });
 }
