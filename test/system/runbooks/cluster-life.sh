@@ -70,6 +70,7 @@ typed 'backup-job'
 members=(a b c d e)
 check
 
+[ -n "${TSETCD_FULL:-}" ] || exit 0
 follow replace-a-dead-member
 replace() {
   OLD=$1
@@ -81,7 +82,7 @@ replace() {
 }
 members=(a b d e f)
 replace c f
-[ -z "${TSETCD_FULL:-}" ] || replace b b
+replace b b
 targets=$(grep -o '"[^"]*"' prod/admin/prometheus.yml | tr -d '"')
 [ "$(wc -l <<<"$targets")" = 6 ] || fail "Prometheus scrapes $targets"
 for target in $targets; do curl -fsSo /dev/null "http://$target/metrics"; done
@@ -160,7 +161,6 @@ check
 [ -s written ] || fail 'the load wrote nothing'
 [ -z "$(tsetcd get load/ --prefix --keys-only | sort | comm -13 - <(sort written))" ] || fail 'acknowledged writes are lost'
 
-[ -n "${TSETCD_FULL:-}" ] || exit 0
 step "a second cluster with IPv6 and other ports, after $SECONDS s"
 systemctl kill tsetcd-backup
 for name in "${members[@]}"; do ssh "${host[$name]}" systemctl kill tsetcd; done

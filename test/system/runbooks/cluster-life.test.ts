@@ -1,5 +1,5 @@
-// Runs cluster-life.sh in its own namespaces, which needs root. With TSETCD_FULL=1, the members begin with the last release,
-// a disk is replaced, and a second cluster uses IPv6.
+// Runs cluster-life.sh in its own namespaces, which needs root. The short form installs the cluster and grows it. With
+// TSETCD_FULL=1, the members begin with the last release, all runbooks follow, and a second cluster uses IPv6.
 import { spawnSync } from 'node:child_process';
 import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -12,7 +12,7 @@ const canRun = spawnSync('unshare', [...namespaces, 'sh', '-c', probe]).status =
 const isFull = process.env['TSETCD_FULL'] === '1';
 
 it.skipIf(!canRun)(
-  'the production cluster stays secure, writable and backed up through every runbook',
+  'the production cluster stays secure, writable and backed up through the runbooks',
   async () => {
     const { code, stdout } = await run(
       'unshare',
