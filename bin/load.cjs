@@ -1,13 +1,13 @@
 'use strict';
 // Loads a bundle of dist/ with the code that V8 made of it at build time, where that fits this Node and this very bundle.
-const { readFileSync, writeFileSync } = require('node:fs');
+const { readdirSync, readFileSync, writeFileSync } = require('node:fs');
 const { basename, dirname, join } = require('node:path');
 const { isatty } = require('node:tty');
 const { Script } = require('node:vm');
 
 /** The bundle's first line, which the cache begins with as well: `//` and 32 hexadecimal digits. */
 const nameBytes = 34;
-const shortCommandMsMax = 1000;
+const shortCommandMsMax = 3000;
 
 /** Beside the bundle, by what the code depends on. */
 function cacheFile(file) {
@@ -78,9 +78,10 @@ function linkChunks(bundle) {
 function openDist(dist) {
   const sources = new Map();
   const readChunks = async () => {
-    const { readdir, readFile } = require('node:fs/promises');
-    for (const name of await readdir(join(dist, 'cli')))
-      if (name.endsWith('.cjs')) sources.set(`cli/${name}`, await readFile(join(dist, 'cli', name), 'latin1'));
+    for (const name of readdirSync(join(dist, 'cli')).filter((file) => file.endsWith('.cjs'))) {
+      sources.set(`cli/${name}`, readFileSync(join(dist, 'cli', name), 'latin1'));
+      await new Promise(setImmediate);
+    }
   };
   return (name) => {
     const file = `${dist}/${name}`;
