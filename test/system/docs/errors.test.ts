@@ -22,7 +22,9 @@ it('the error reference lists exactly the findings of doctor', () => {
   const sources = [...readdirSync(folder).map((f) => join(folder, f)), join(repoRoot, 'src/commands/cluster/doctor.ts')]
     .map((f) => readFileSync(f, 'utf8'))
     .join('\n');
-  const findings = new Set([...sources.matchAll(/\b(?:id: |case )'([a-z-]+)'/g)].map(([, id]) => `\`${id}\``));
+  const findings = new Set(
+    [...sources.matchAll(/\b(?:id: (?:.* \? )?|case )'([a-z-]+)'/g)].map(([, id]) => `\`${id}\``),
+  );
   expect(findings.size).toBeGreaterThan(40);
   expect(firstColumn('Findings of doctor').sort()).toEqual([...findings].sort());
 });

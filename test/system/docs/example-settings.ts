@@ -283,4 +283,5 @@ export const exampleSettings: readonly (readonly [RegExp, ExampleSettings])[] = 
   ],
   [/10\.0\.0\./, { replace: { '10.0.0.7': '127.0.0.1', '10.0.0.': '127.0.0.' } }],
   [/[ =]\/(etc|fast|mnt|usr|var)\//, { replace: { ' /': ' ', '=/': '=' } }],
+  [/--backup-to \//, { replace: { '--backup-to ': '--backup-to "$PWD"/' } }],
 ];
