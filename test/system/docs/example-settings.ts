@@ -216,7 +216,8 @@ export const exampleSettings: readonly (readonly [RegExp, ExampleSettings])[] = 
     {
       before: [
         ({ member }) => {
-          const timer = setInterval(() => void member.client.put('config/app', 'new'), 50);
+          // The last put may be in flight when the member closes.
+          const timer = setInterval(() => void member.client.put('config/app', 'new').catch(() => {}), 50);
           atTestEnd(() => clearInterval(timer));
         },
       ],

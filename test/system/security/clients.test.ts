@@ -100,7 +100,8 @@ describe('members without a quorum', () => {
           (e: RpcError) => e.message,
         ),
       );
-    const answers = await Promise.all([...ofSize(150, value), ...ofSize(3000, Buffer.from('x'))]);
+    // About 60 MB more than the limit of 256 MiB on pending writes.
+    const answers = await Promise.all([...ofSize(330, value), ...ofSize(3000, Buffer.from('x'))]);
     expect(answers).not.toContain('done');
     expect(answers.filter((a) => a.includes('too many requests')).length).toBeGreaterThan(50);
     cluster.cut.clear();
