@@ -134,9 +134,13 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
     await page.getByRole('menuitem', { name: 'Delete' }).click();
     const dialog = page.getByRole('dialog');
     await dialog.getByLabel('Type many/').fill('many/');
+    // Click from inside the page, at the first progress report. A click through Playwright may come after the last.
+    await page.evaluate(`new MutationObserver(() => {
+      const buttons = [...document.querySelectorAll('dialog button')];
+      if (buttons.some((button) => /[1-9].* of 30,000…/.test(button.textContent)))
+        buttons.find((button) => button.textContent === 'Stop')?.click();
+    }).observe(document.body, { subtree: true, childList: true, characterData: true })`);
     await dialog.getByRole('button', { name: 'Delete' }).click();
-    await dialog.getByRole('button', { name: 'of 30,000…' }).waitFor();
-    await dialog.getByRole('button', { name: 'Stop' }).click();
     // It may have had no time to say how many.
     await page.getByText(/keys deleted|Keys may be gone/).waitFor();
     await page.getByRole('link', { name: 'Cluster' }).click();

@@ -3,7 +3,7 @@
 import { mkdirSync, writeFileSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Page } from 'playwright-core';
-import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { op, rpc } from '../../../src/client/index.ts';
 import { scratch } from '../../support/member.ts';
 import { accessibilityViolations, browserPath, row, startUi, type MonitoredPage } from './browser.ts';
@@ -210,6 +210,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console of %s', (kin
     }`);
     let samples = 0;
     await page.route('**/api/figures', (route) => (samples++ === 0 ? route.continue() : undefined));
+    onTestFinished(() => page.unroute('**/api/figures'));
     await go('cluster');
     const times = (): Promise<number> => page.evaluate(`[...labels].filter((text) => /^..:..:..$/.test(text)).length`);
     await expect.poll(times, patient).toBeGreaterThanOrEqual(2);
