@@ -14,7 +14,7 @@ export class InvariantError extends Error {
 
 /**
  * Throws when `condition` is false. `what` describes the condition that should be true. Also active
- * in production.
+ * in production. Code that runs for every request tests the condition itself, so that `values` is not allocated.
  */
 export function invariant(
   condition: boolean,

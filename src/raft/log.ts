@@ -296,7 +296,7 @@ export class RaftLog {
     if (index <= this.#snapshotIndex) return;
     invariant(index <= this.#applied, 'only what is applied is dropped', { index, applied: this.#applied });
     const term = this.#at(index).Term;
-    this.#entries = this.#entries.slice(index - this.#snapshotIndex);
+    this.#entries.splice(0, index - this.#snapshotIndex);
     this.#snapshotIndex = index;
     this.#snapshotTerm = term;
   }

@@ -112,8 +112,6 @@ export interface UnaryCall<Req = unknown, Res = unknown> extends CallBase {
   replyPart(parts: readonly Uint8Array[]): boolean;
   /** Called when the output has drained, after `replyPart` returned false. */
   onDrain?: (() => void) | undefined;
-  /** Holds the handler's own state, so that it needs no closure. */
-  state: unknown;
   /** For the slow request log: the number of keys returned (`rows`), and the number that matched (`rowsInAll`). */
   rows?: number;
   rowsInAll?: number;

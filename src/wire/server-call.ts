@@ -303,7 +303,6 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Complet
   readonly span: CallSpan | undefined;
   request: unknown = undefined;
   requestBytes: Uint8Array = emptyBody;
-  state: unknown = undefined;
   answer: readonly Uint8Array[] | undefined = undefined;
   response: unknown = undefined;
   failure: Status | undefined = undefined;
@@ -433,27 +432,27 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Complet
   // ---- called by the binding
 
   /**
-   * Handles bytes of the request's body, in order. They are kept until their messages are handled.
+   * Handles `chunk[start, end)`, the next bytes of the request's body. They are kept until their messages are handled.
    */
-  data(chunk: Uint8Array): void {
+  data(chunk: Uint8Array, start: number, end: number): void {
     if (this.done) return;
     if (this.#reader === undefined) {
       // The usual case: a whole message in a single chunk.
-      if (!this.#paused && chunk.length >= 5 && chunk[0] === 0) {
+      if (!this.#paused && end - start >= 5 && chunk[start] === 0) {
         const length =
-          (((chunk[1] as number) << 24) |
-            ((chunk[2] as number) << 16) |
-            ((chunk[3] as number) << 8) |
-            (chunk[4] as number)) >>>
+          (((chunk[start + 1] as number) << 24) |
+            ((chunk[start + 2] as number) << 16) |
+            ((chunk[start + 3] as number) << 8) |
+            (chunk[start + 4] as number)) >>>
           0;
-        if (length === chunk.length - 5 && length <= this.#server.limits.recvMessageBytesMax) {
-          this.#deliver(chunk.subarray(5));
+        if (length === end - start - 5 && length <= this.#server.limits.recvMessageBytesMax) {
+          this.#deliver(chunk.subarray(start + 5, end));
           return;
         }
       }
       this.#reader = new GrpcMessageReader();
     }
-    this.#reader.push(chunk);
+    this.#reader.push(chunk.subarray(start, end));
     this.#pump();
   }
 
@@ -605,7 +604,8 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Complet
 
   #sendBody(parts: readonly Uint8Array[], last: boolean): void {
     let bytes = 0;
-    for (const part of parts) bytes += part.length;
+    // `for…of` would allocate an iterator for each response.
+    for (let i = 0; i < parts.length; i++) bytes += (parts[i] as Uint8Array).length;
     if (this.#isTooLarge(bytes)) return;
     if (last) this.done = true;
     if (this.#head.gzip && bytes >= gzipResponseBytesMin && bytes <= gzipResponseBytesMax) {

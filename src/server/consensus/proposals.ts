@@ -101,7 +101,7 @@ export class ProposalTracker {
   /** All proposals, ordered by start time. A finished proposal stays in the queue until it reaches the head. */
   readonly #byStartTime = new Queue<PendingProposal>();
   /** Proposals not yet passed to raft: collected in this event-loop turn, or waiting for a leader. */
-  #notYetProposed: PendingProposal[] = [];
+  readonly #notYetProposed = new Queue<PendingProposal>();
   #notYetProposedBytes = 0;
   #block = Buffer.allocUnsafeSlow(blockBytes);
   #blockUsed = 0;
@@ -268,25 +268,27 @@ export class ProposalTracker {
     // Hold proposals back while this leader may have been replaced: the new leader would discard the entries, and their
     // callers would wait until the timeout.
     if (leads && this.#options.mayBeDeposed?.() === true) return;
-    const held: PendingProposal[] = [];
-    const data: Uint8Array[] = [];
-    for (const proposal of this.#notYetProposed) {
+    // Allocate the batch once: an array that grows leaves several times its size as garbage.
+    const held = new Array<PendingProposal>(this.#notYetProposed.length);
+    let count = 0;
+    while (this.#notYetProposed.length > 0) {
+      const proposal = this.#notYetProposed.shift() as PendingProposal;
       // The proposal timed out before raft received it, and must not take effect later.
       if (proposal.completion === undefined || proposal.data === undefined) continue;
       if (proposal.onlyInTerm !== 0 && !(leads && raft.term === proposal.onlyInTerm)) {
         this.#fail(proposal, errors.notLeader);
         continue;
       }
-      held.push(proposal);
-      data.push(proposal.data);
+      held[count++] = proposal;
       const { span } = proposal.completion;
       if (span !== undefined) this.#options.spans.proposed(proposal.data, span);
     }
-    this.#notYetProposed = [];
     this.#notYetProposedBytes = 0;
-    if (held.length === 0) return;
+    if (count === 0) return;
+    held.length = count;
+    const data = held.map((proposal) => proposal.data as Uint8Array);
     const result = data.length === 1 ? raft.propose(data[0] as Uint8Array) : raft.proposeBatch(data);
-    if (result === 'ok') for (const proposal of held) this.#proposed(proposal, leads);
+    if (result === 'ok') held.forEach((proposal) => this.#proposed(proposal, leads));
     else this.#dropped(held, leads, result);
   }
 
@@ -321,13 +323,16 @@ export class ProposalTracker {
 
   /** Frees the proposals that wait for a leader although they were cancelled or have timed out. */
   #dropAbandoned(): void {
-    for (const proposal of this.#notYetProposed) {
-      if (proposal.completion?.cancelled === true) this.#fail(proposal, errors.canceled);
-      if (proposal.completion !== undefined) continue;
+    const abandoned: PendingProposal[] = [];
+    for (const proposal of this.#notYetProposed.takeAll())
+      if (proposal.completion === undefined || proposal.completion.cancelled === true) abandoned.push(proposal);
+      else this.#notYetProposed.push(proposal);
+    // Only now, since a callback may propose again, and must not overtake those that wait.
+    for (const proposal of abandoned) {
+      this.#fail(proposal, errors.canceled);
       this.#notYetProposedBytes -= proposal.data?.length ?? 0;
       proposal.data = undefined;
     }
-    this.#notYetProposed = this.#notYetProposed.filter(({ data }) => data !== undefined);
   }
 
   /** Removes finished proposals from the head of the queue, so that it does not grow much beyond the pending ones. */
@@ -341,7 +346,7 @@ export class ProposalTracker {
 
   stop(): void {
     this.#stopped = true;
-    this.#notYetProposed = [];
+    this.#notYetProposed.takeAll();
     this.#proposedAsLeader.takeAll();
     for (const proposal of this.#byStartTime.takeAll()) this.#fail(proposal, errors.stopped);
   }

@@ -239,11 +239,13 @@ export class ReadyLoop {
   wake(): void {
     if (this.#scheduled || this.#stopped) return;
     this.#scheduled = true;
-    this.#clock.defer(() => {
-      this.#scheduled = false;
-      this.#turn();
-    });
+    this.#clock.defer(this.#runScheduledTurn);
   }
+
+  readonly #runScheduledTurn = (): void => {
+    this.#scheduled = false;
+    this.#turn();
+  };
 
   /**
    * Takes a message from another member. The caller has checked that it is addressed to this member

@@ -223,7 +223,7 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
   }
 
   write(): WriteTxn {
-    invariant(this.#txn === undefined, 'one write txn at a time', { rev: this.#rev });
+    if (this.#txn !== undefined) invariant(false, 'one write txn at a time', { rev: this.#rev });
     const txn = new WriteTxn(this, this.#rev, this.#hub.hasSynced);
     this.#txn = txn;
     return txn;

@@ -197,11 +197,13 @@ export class ServiceContext {
       this.member.linearizableRead(admission.read);
       admission.waits = true;
     };
+    // A closure inside `admit` would cost every call an allocation.
+    const enterLater = (call: UnaryCall<Req, Res>): void => this.#afterCatchUp(call, () => enter(call));
     const admit = (call: UnaryCall<Req, Res>): void => {
       const refused = this.#admit(call.metadata, this.member.isLearner && !(learner?.(call.request) ?? false));
       if (refused !== undefined) this.fail(call, refused);
       else if (this.#knowsToken(call.metadata)) enter(call);
-      else this.#afterCatchUp(call, () => enter(call));
+      else enterLater(call);
     };
     this.table.addUnary<Req, Res>(method, admit, short ?? !largeResponseMethods.has(method.path));
   }

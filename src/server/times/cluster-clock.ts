@@ -5,15 +5,18 @@
 import type { Clock } from '../../base/clock.ts';
 import { clockSkewToleranceMs } from '../../store/times/select-revision.ts';
 
+/** The clocks are compared at most once in this many ms. It divides a second, so the local second is exact. */
+const compareIntervalMs = 20;
+
 export class ClusterClock {
   /** Returns the peers' current times; see `PeerTransport.peerClocks`. Set when the member is created. */
   peerClocks: () => readonly number[] = () => [];
   /** Returns the number of voting members, including those whose clocks are unknown. Set when the member is created. */
   voterCount: () => number = () => 1;
   readonly #clock: Pick<Clock, 'wall'>;
-  /** The cached result of `seconds`, and the local wall clock time for which it was computed. */
+  /** The cached result of `seconds`, and the interval of the local wall clock in which it was computed. */
   #seconds = 0;
-  #wallMs = -1;
+  #interval = -1;
 
   constructor(clock: Pick<Clock, 'wall'>) {
     this.#clock = clock;
@@ -22,8 +25,9 @@ export class ClusterClock {
   /** Seconds since 1970; 0 if no majority of the clocks agrees. Runs for each proposal. */
   seconds(): number {
     const wallMs = this.#clock.wall();
-    if (wallMs !== this.#wallMs) {
-      this.#wallMs = wallMs;
+    const interval = Math.floor(wallMs / compareIntervalMs);
+    if (interval !== this.#interval) {
+      this.#interval = interval;
       // Require a majority of all voters, so that a partitioned member does not trust its own clock: its proposals may
       // be committed after it reconnects.
       const majorityMs = findMajorityClock([wallMs, ...this.peerClocks()], this.voterCount());

@@ -92,6 +92,9 @@ export function cellKey(store: IndexPageStore, b: Buffer, v: DataView, c: number
   return Buffer.from(b.subarray(c + header, c + header + inline));
 }
 
+/** Up to this many bytes, a loop compares faster than a native call. */
+const loopCompareBytesMax = 48;
+
 /** Compares a cell's whole key with another one: negative, 0 or positive. */
 export function compareCellKey(
   store: IndexPageStore,
@@ -104,7 +107,8 @@ export function compareCellKey(
   const inline = v.getUint16(c + inlineKeyLengthOffset, true);
   const k = c + header;
   const m = Math.min(inline, key.length);
-  const d = m === 0 ? 0 : b.compare(key, 0, m, k, k + m);
+  let d = m > loopCompareBytesMax ? b.compare(key, 0, m, k, k + m) : 0;
+  if (m <= loopCompareBytesMax) for (let i = 0; i < m && d === 0; i++) d = (b[k + i] as number) - (key[i] as number);
   if (d !== 0) return d;
   if (((b[c] as number) & indexCellFlag.longKey) === 0) return inline - key.length;
   if (key.length <= inline) return 1;

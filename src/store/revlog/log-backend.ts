@@ -272,14 +272,8 @@ export class LogBackend implements Backend {
   }
 
   append({ main, sub, tombstone, key, kv, lease, version = 0, createRevision = 0 }: RowToAppend): void {
-    invariant(
-      main > this.#state.lastMain || (main === this.#state.lastMain && sub > this.#state.lastSub),
-      'revisions go up',
-      {
-        main,
-        sub,
-      },
-    );
+    const isNewer = main > this.#state.lastMain || (main === this.#state.lastMain && sub > this.#state.lastSub);
+    if (!isNewer) invariant(false, 'revisions go up', { main, sub });
     const size = rowRecordBytes(tombstone, kv.length);
     const log = this.#log;
     const tail = log.tail;

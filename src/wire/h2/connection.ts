@@ -492,7 +492,7 @@ export class Http2ServerConnection implements ConnectionLoad, FrameReceiver, Fra
       if (start === end && !endStream) this.#countUselessFrame();
     }
     const before = stream.heldBytes;
-    if (!stream.data(b.subarray(start, end), flowBytes, endStream)) {
+    if (!stream.data(b, start, end, flowBytes, endStream)) {
       this.#streamError(stream, Http2ErrorCode.protocolError);
       return;
     }

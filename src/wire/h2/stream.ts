@@ -135,7 +135,7 @@ export class Http2Stream implements CallTransport, IncomingBody {
     this.#deferredBytes = 0;
     this.bodyProgressMs = this.connection.nowMs;
     this.#begin();
-    for (const chunk of chunks) this.#deliver(chunk);
+    for (const chunk of chunks) this.#deliver(chunk, 0, chunk.length);
     if (this.remoteClosed) this.#deliverEnd();
     else this.#credit();
   }
@@ -188,24 +188,24 @@ export class Http2Stream implements CallTransport, IncomingBody {
   }
 
   /**
-   * Handles the content of a DATA frame.
+   * Handles the content of a DATA frame, `bytes[start, end)`.
    * @param flowBytes  the frame's size as flow control counts it, including padding
    * @returns false if the body's length contradicts the `content-length` header
    */
-  data(chunk: Uint8Array, flowBytes: number, endStream: boolean): boolean {
+  data(bytes: Uint8Array, start: number, end: number, flowBytes: number, endStream: boolean): boolean {
     this.#uncredited += flowBytes;
     // Data that follows the response does not extend the timeout.
-    recordBodyProgress(this, chunk.length, this.localClosed ? this.bodyProgressMs : this.connection.nowMs);
+    recordBodyProgress(this, end - start, this.localClosed ? this.bodyProgressMs : this.connection.nowMs);
     const { contentLength } = this.head;
     if (contentLength >= 0 && this.bodyBytes > contentLength) return false;
     if (endStream && this.bodyBytes < contentLength && !this.#isResponseComplete) return false;
     // Set `remoteClosed` before delivering the data, so that a synchronous response can close the stream.
     if (endStream) this.remoteClosed = true;
-    if (chunk.length > 0) {
+    if (end > start) {
       if (this.#deferred !== undefined) {
-        this.#deferred.push(chunk);
-        this.#deferredBytes += chunk.length;
-      } else this.#deliver(chunk);
+        this.#deferred.push(bytes.subarray(start, end));
+        this.#deferredBytes += end - start;
+      } else this.#deliver(bytes, start, end);
     }
     if (endStream) this.ended();
     else this.#credit();
@@ -249,10 +249,10 @@ export class Http2Stream implements CallTransport, IncomingBody {
     return this.#heldEnd !== undefined || this.#end === 'data';
   }
 
-  #deliver(chunk: Uint8Array): void {
+  #deliver(bytes: Uint8Array, start: number, end: number): void {
     const call = this.#ownCall();
-    if (call !== undefined) call.data(chunk);
-    else this.exchange?.data(chunk);
+    if (call !== undefined) call.data(bytes, start, end);
+    else this.exchange?.data(bytes.subarray(start, end));
   }
 
   #deliverEnd(): void {
@@ -376,7 +376,7 @@ export class Http2Stream implements CallTransport, IncomingBody {
       w.reserve(length);
       putMessagePrefix(w.buf, w.pos, bytes, compressed);
       w.pos += messagePrefixBytes;
-      for (const part of parts) w.raw(part);
+      for (let i = 0; i < parts.length; i++) w.raw(parts[i] as Uint8Array);
       this.sendWindow -= length;
       connection.consumeSendWindow(length);
       if (last) this.#writeTrailers(undefined);

@@ -36,7 +36,6 @@ class Call {
   readonly connectionLoad: Connection;
   cancelled = false;
   onCancel: (() => void) | undefined = undefined;
-  state: unknown = undefined;
   answer: RangeResponse | undefined;
   failed: Status | undefined;
   readonly #answered: (call: Call) => void;
