@@ -38,7 +38,7 @@ export function tool(name, argv, signal) {
 /** The last of its kind: some loads sum up how they prepared first. */
 export const last = (re, text) => Number([...text.matchAll(new RegExp(re, 'g'))].at(-1)?.[1] ?? NaN);
 /** One run of a load: rate, latencies in ms, CPU of members and load generator. */
-async function load(members, ops, name, argv) {
+export async function load(members, ops, name, argv) {
   const [before, mainBefore] = [members.cpu(), members.mainThreadCpu()];
   const t = performance.now();
   const { out, cpu } = await tool(name, argv);

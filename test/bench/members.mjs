@@ -201,6 +201,10 @@ export class Cluster {
       rmSync(learner.dir, { recursive: true, force: true });
     };
   }
+  async findLeader() {
+    const statuses = await Promise.all(this.members.map((m) => m.status()));
+    return this.members[statuses.findIndex((s) => s.leader === s.header.member_id)];
+  }
   get endpoints() {
     return this.members.map((m) => (this.tls ? m.url : m.endpoint)).join(',');
   }

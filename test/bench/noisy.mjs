@@ -7,15 +7,15 @@ import { LightClient } from './light-client.mjs';
 const runLoad = (...args) =>
   promisify(execFile)(process.execPath, [fileURLToPath(new URL('runaway.mjs', import.meta.url)), ...args]);
 
-async function measure(load, { members }) {
-  const statuses = await Promise.all(members.map((m) => m.status()));
-  const leader = members[statuses.findIndex((s) => s.leader === s.header.member_id)];
+async function measure(load, cluster) {
+  const leader = await cluster.findLeader();
+  const { raftTerm } = await leader.status();
   await runLoad('fill', leader.url);
   const client = new LightClient([leader.endpoint]);
   await client.start(50);
   const runawayCalls = Number((await runLoad(load, leader.url)).stdout);
   const { p99Ms, failed, leasesLost } = await client.stop();
-  return { p99Ms, failed, leasesLost, newTerms: (await leader.status()).raftTerm - statuses[0].raftTerm, runawayCalls };
+  return { p99Ms, failed, leasesLost, newTerms: (await leader.status()).raftTerm - raftTerm, runawayCalls };
 }
 
 export const noisy = Object.fromEntries(

@@ -38,10 +38,10 @@ if (!existsSync(join(bin, 'etcd'))) {
 
 /** Runs one round of a workload. If it fails, prints the error and returns no metrics. */
 async function measure(name, workload, kind) {
-  const { members: count, tls } = workload;
+  const { members: count, tls, nodeFlags } = workload;
   const [family, program] = kind === 'baseline' ? ['tsetcd', resolve(flags.baseline)] : [kind, workload.program];
   const Kind = kind === 'zookeeper' ? ZooKeeperMember : undefined;
-  const members = new Cluster(family, { members: count, tls, dir: flags.dir, program, Kind });
+  const members = new Cluster(family, { members: count, tls, nodeFlags, dir: flags.dir, program, Kind });
   try {
     if (!workload.bare) await members.start();
     if (workload.setup) await workload.setup(members);

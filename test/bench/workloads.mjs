@@ -13,6 +13,7 @@ import { mirror } from './mirror.mjs';
 import { noisy } from './noisy.mjs';
 import { outages } from './outages/faults.mjs';
 import { latency } from './outages/topologies.mjs';
+import { putCost } from './put-cost.mjs';
 import { scale } from './scale.mjs';
 import { sidecars } from './sidecars.mjs';
 import { threeMembers } from './three-members.mjs';
@@ -180,6 +181,7 @@ export function workloadsFor(count) {
     'tls-range-linear-1000': { tls: true, setup: oneKey, run: (m) => range(m, many) },
     'tls-range-serial-1000': { tls: true, setup: oneKey, run: (m) => range(m, many, '--consistency=s') },
     ...threeMembers(count),
+    'put-cost': putCost(count),
     ...controlPlane(count),
     ...muchAtOnce(count),
     ...catchUp(count),

@@ -73,19 +73,33 @@ func call(client *clientv3.Client, op clientv3.Op) {
 	})
 }
 
-func main() {
-	client := must(clientv3.New(clientv3.Config{
-		Endpoints:            os.Args[1:],
+func connect(endpoints ...string) *clientv3.Client {
+	return must(clientv3.New(clientv3.Config{
+		Endpoints:            endpoints,
 		DialKeepAliveTime:    10 * time.Second,
 		DialKeepAliveTimeout: 3 * time.Second,
 	}))
+}
+
+// keepLease begins to renew at the given member. Otherwise, chance would decide whether a fault hits the lease.
+func keepLease(first string) {
+	client := connect(first)
 	lease := must(client.Grant(context.Background(), 10))
 	renewals := must(client.KeepAlive(context.Background(), lease.ID))
+	<-renewals
+	client.SetEndpoints(os.Args[1:]...)
 	go func() {
 		for range renewals {
 		}
 		record(func() { leasesLost++ })
 	}()
+}
+
+func main() {
+	for _, endpoint := range os.Args[1:] {
+		keepLease(endpoint)
+	}
+	client := connect(os.Args[1:]...)
 	puts.last, events.last = time.Now(), time.Now()
 	go watch(client)
 	running, stop := context.WithCancel(context.Background())
