@@ -5,6 +5,7 @@
  */
 import { errors, type Status } from '../../../api/status.ts';
 import type { Clock, Timer } from '../../../base/clock.ts';
+import { Queue } from '../../../base/queue.ts';
 import { connectionKey, type UnaryCall } from '../../../wire/call.ts';
 
 /** The bytes in flight at which a lane's further writes wait: four large values, or about 3,000 small puts. */
@@ -32,15 +33,18 @@ export interface ScheduledWrite {
   refuse(status: Status): void;
 }
 
+interface QueueSlot {
+  write: ScheduledWrite | undefined;
+}
+
 class Lane {
   /** The writes in flight. */
   window: { readonly lane: Lane; bytes: number; smallBytes: number } = { lane: this, bytes: 0, smallBytes: 0 };
   hasProgressed = true;
-  readonly waiting = new Set<ScheduledWrite>();
+  /** A cancelled write leaves an empty slot, but the first slot is never empty. */
+  readonly waiting = new Queue<QueueSlot>();
   waitingBytes = 0;
   waitingSmallBytes = 0;
-  /** Yields the oldest waiting write. A new iterator would first have to skip all deleted entries. */
-  readonly oldest = this.waiting.values();
 
   hasSpace(forSmallWrite = this.waitingSmallBytes > 0): boolean {
     const { bytes, smallBytes } = this.window;
@@ -84,7 +88,7 @@ export class WriteScheduler {
       if (longest === lane) return write.refuse(errors.tooManyRequestsUnknown);
       this.#dequeue(longest).refuse(errors.tooManyRequestsUnknown);
     }
-    if (lane.waiting.size === 0 && lane.hasSpace(isSmall(write))) return this.#propose(lane, write);
+    if (lane.waiting.length === 0 && lane.hasSpace(isSmall(write))) return this.#propose(lane, write);
     this.#enqueue(lane, write);
     this.#proposeWaiting(lane);
   }
@@ -101,7 +105,7 @@ export class WriteScheduler {
     for (const [connection, lane] of this.#lanes)
       if (lane.hasProgressed) lane.hasProgressed = false;
       else if (isSlow && lane.window.bytes > 0) continue;
-      else if (lane.waiting.size === 0) this.#lanes.delete(connection);
+      else if (lane.waiting.length === 0) this.#lanes.delete(connection);
       else {
         lane.window = { lane, bytes: 0, smallBytes: 0 };
         this.#proposeWaiting(lane);
@@ -114,15 +118,18 @@ export class WriteScheduler {
   }
 
   #enqueue(lane: Lane, write: ScheduledWrite): void {
-    lane.waiting.add(write);
+    const slot = { write };
+    lane.waiting.push(slot);
     lane.waitingBytes += writeBytes(write);
     if (isSmall(write)) lane.waitingSmallBytes += writeBytes(write);
     this.#pendingBytes += writeBytes(write);
-    write.call.onCancel = () => this.#dequeue(lane, write).refuse(errors.canceled);
+    write.call.onCancel = () => this.#dequeue(lane, slot).refuse(errors.canceled);
   }
 
-  #dequeue(lane: Lane, write = lane.oldest.next().value as ScheduledWrite): ScheduledWrite {
-    lane.waiting.delete(write);
+  #dequeue(lane: Lane, slot = lane.waiting.head as QueueSlot): ScheduledWrite {
+    const write = slot.write as ScheduledWrite;
+    slot.write = undefined;
+    while (lane.waiting.length > 0 && lane.waiting.head?.write === undefined) lane.waiting.shift();
     lane.waitingBytes -= writeBytes(write);
     if (isSmall(write)) lane.waitingSmallBytes -= writeBytes(write);
     this.#pendingBytes -= writeBytes(write);
@@ -134,7 +141,7 @@ export class WriteScheduler {
     // A proposal may fail synchronously, which must not re-enter the loop.
     if (this.#isProposing) return;
     this.#isProposing = true;
-    while (lane.waiting.size > 0 && lane.hasSpace()) this.#propose(lane, this.#dequeue(lane));
+    while (lane.waiting.length > 0 && lane.hasSpace()) this.#propose(lane, this.#dequeue(lane));
     this.#isProposing = false;
   }
 

@@ -1,3 +1,6 @@
+import { setImmediate } from 'node:timers/promises';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import { beforeEach, expect, it } from 'vitest';
 import { type ScheduledWrite, WriteScheduler } from '../../../../../src/server/services/sharing/write-scheduler.ts';
 import { FakeClock } from '../../../../support/fake-clock.ts';
@@ -109,4 +112,24 @@ it('WriteScheduler does not take writes for lost while the log has unapplied ent
   member.lastIndex = 4;
   clock.advance(5000);
   expect(proposed).toHaveLength(4);
+});
+
+it('WriteScheduler skips cancelled writes anywhere in its queue', () => {
+  const submitted = submit('a', 10, large);
+  for (const i of [5, 4, 7, 9]) submitted[i]!.call.onCancel!();
+  finishAll();
+  submitted.push(...submit('a', 1, large));
+  expect(proposed.map((write) => submitted.indexOf(write))).toEqual([0, 1, 2, 3, 6, 8, 10]);
+});
+
+it('WriteScheduler keeps no reference to cancelled writes', async () => {
+  submit('a', 5, large);
+  const cancelled = submit('a', 50, large).map(({ call }) => {
+    call.onCancel!();
+    return new WeakRef(call);
+  });
+  await setImmediate();
+  setFlagsFromString('--expose-gc');
+  runInNewContext('gc()');
+  expect(cancelled.filter((call) => call.deref() !== undefined).length).toBe(0);
 });
