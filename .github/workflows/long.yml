@@ -52,11 +52,12 @@ jobs:
       - run: |
           git config --global --add safe.directory "$PWD"
           apt-get update
-          apt-get install -y --no-install-recommends python3-venv default-jdk-headless maven
+          apt-get install -y --no-install-recommends python3-venv default-jdk-headless maven systemd
       - if: matrix.part == 'ci'
         run: bash .ci/run
       - if: matrix.part != 'ci'
-        run: bash .ci/setup && npm run test:long -- --part "$PART"
+        # With CI=true, a failed file is run again, and a random test may then pass with another seed.
+        run: bash .ci/setup && CI=false npm run test:long -- --part "$PART"
         env:
           PART: ${{ matrix.part }}
       - if: ${{ !cancelled() }}
