@@ -52,11 +52,11 @@ jobs:
       - run: |
           git config --global --add safe.directory "$PWD"
           apt-get update
-          apt-get install -y --no-install-recommends python3-venv default-jdk-headless maven systemd
+          apt-get install -y --no-install-recommends python3-venv default-jdk-headless maven
       - if: matrix.part == 'ci'
         run: bash .ci/run
       - if: matrix.part != 'ci'
-        # With CI=true, a failed file is run again, and a random test may then pass with another seed.
+        # With CI=true, a failed file is run again, which could hide a race.
         run: bash .ci/setup && CI=false npm run test:long -- --part "$PART"
         env:
           PART: ${{ matrix.part }}

@@ -142,7 +142,7 @@ async function main() {
   console.log(
     `${count.excepted} failed as expected\n${count.pass} passed, ${count.fail} failed, ${count.skip} skipped`,
   );
-  if (failed.length > 0) process.exitCode = 1;
+  if (failed.length > 0 || count.pass + count.excepted === 0) process.exitCode = 1;
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) await main();

@@ -41,6 +41,7 @@ const parts = {
     ].map((flags) => `npm run --silent sim -- ${flags}`),
   ],
   ...Object.fromEntries(Object.keys(fileParts).map((part) => [part, listCommands(part)])),
+  'drill-faults': ['node test/system/robustness/drill/faults.mjs'],
   containers: ['TSETCD_FULL=1 node scripts/test/containers.mjs --long'],
   upstream: [`${etcdTests} --last-release "$PWD/.cache/reference/bin/etcd-3.6"`, 'node test/system/kubernetes/run.mjs'],
 };

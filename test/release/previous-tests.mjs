@@ -16,7 +16,8 @@ import { top } from '../../scripts/lib/project.mjs';
 import { releasesDir } from '../../scripts/lib/release.mjs';
 
 /** Tests of the command line, the library, the examples and the runbooks. */
-const publicTests = /^test\/(integration\/(client|testing|commands)|conformance\/cli|system\/(cli|runbooks))\//;
+const publicTests =
+  /^test\/(integration\/(client|testing|commands)|conformance\/cli|system\/(cli|runbooks|etcd\/client))\/|^test\/system\/(docs\/\w+-examples|package\/package)\.test/;
 /** Tests whose members are processes, so that client and server can be of different releases. */
 const clientTests =
   /^test\/system\/(cli\/(key-commands|extensions|import|output)|etcd\/client\/(view|history)|robustness\/(failover|recipes|stalled-disk))\.test/;
@@ -85,7 +86,12 @@ function runVitest(label, cwd, files, env = {}) {
   const [report, log] = ['json', 'log'].map((extension) => join(releasesDir, `${label}.${extension}`));
   rmSync(report, { force: true });
   const args = ['run', '--maxWorkers=3', '--reporter=default', '--reporter=json', `--outputFile=${report}`, ...files];
-  const options = { cwd, env: { ...process.env, ...env }, encoding: 'utf8', maxBuffer: 2 ** 28 };
+  const options = {
+    cwd,
+    env: { ...process.env, TSETCD_REQUIRE_REFERENCE: '1', ...env },
+    encoding: 'utf8',
+    maxBuffer: 2 ** 28,
+  };
   const { status, stdout, stderr } = spawnSync(process.execPath, ['node_modules/vitest/vitest.mjs', ...args], options);
   writeFileSync(log, stdout + stderr);
   if (!existsSync(report)) throw new Error(`vitest did not finish; see ${log}`);

@@ -48,6 +48,7 @@ let [passed, failed] = [0, 0];
 for (const name of flags.part) {
   console.log(`\n== ${name}`);
   const { unchanged, differences } = await parts[name](comparison);
+  if (flags.only === '' && unchanged === 0) differences.push('nothing passed');
   for (const difference of differences) {
     const isAccepted = accepted?.some((entry) => entry.differences.some((text) => difference.includes(text)));
     console.log(`${isAccepted ? 'accepted' : 'DIFFERENT'}: ${difference}`);

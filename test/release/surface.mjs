@@ -63,7 +63,7 @@ function findHttpPaths(dir) {
   return new Set(sources.flatMap(({ text }) => findAll(text, /['"](\/[a-z][\w/-]*)['"]/g)));
 }
 
-/** The paths that a running cluster serves, with their status for GET, and its metrics with their types. */
+/** The paths that a running cluster serves, with their status for GET, and its metrics with their types and labels. */
 async function probeCluster(dir, paths) {
   const cluster = new Cluster('tsetcd', { members: 3, dir: tmpdir(), program: join(dir, 'bin/tsetcd') });
   try {
@@ -73,6 +73,8 @@ async function probeCluster(dir, paths) {
       await member.ask('kv/put', { key: btoa('key') });
       const page = await (await fetch(`${member.url}/metrics`)).text();
       metric.push(...findAll(page, /^# TYPE (.*)/gm));
+      // The values of labels, such as ids, differ between clusters.
+      metric.push(...findAll(page.replace(/="(?:[^"\\]|\\.)*"/g, ''), /^(\w+\{.*\}) /gm));
     }
     const [{ url, peer }] = cluster.members;
     for (const [port, base] of Object.entries({ client: url, peer }))

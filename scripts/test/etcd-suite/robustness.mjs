@@ -91,7 +91,7 @@ async function runScenario({ title, name, env }, options) {
     writeFileSync(join(dir, 'output.log'), output);
     console.log(`  ${reason}\n  ${dir}`);
   }
-  return { outcome, fault, isMixed };
+  return { outcome, fault, isMixed, isRegression: name.startsWith('TestRobustnessRegression') };
 }
 
 function printSummary(results, faults) {
@@ -105,4 +105,5 @@ function printSummary(results, faults) {
   );
   console.log(`${passed} passed, ${failed} failed${skipped > 0 ? `, ${skipped} skipped` : ''}`);
   if (passed === 0 || failed > 0 || undecided > undecidedShareMax * results.length) process.exitCode = 1;
+  if (results.some(({ isRegression, outcome }) => isRegression && outcome === 'undecided')) process.exitCode = 1;
 }

@@ -8,9 +8,9 @@ import { type Client, connect, rpc } from '../../../src/client/index.ts';
 import { freePorts, startSingleMember, type MemberProcess } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 import { History, isAmbiguous, type Change } from './history.ts';
+import { runSeed as seed } from '../../support/run-seed.ts';
 
 const rounds = process.env['TSETCD_FULL'] === '1' ? 5 : 1;
-const seed = Number(process.env['TSETCD_SEED'] ?? Date.now() % 1_000_000);
 const writers = 8;
 const keys = 60;
 

@@ -6,12 +6,12 @@ import { describe, expect, it } from 'vitest';
 import type { ServerKind } from '../../../support/cluster.ts';
 import { referenceProgram } from '../../../support/member.ts';
 import { runExperiment, type Fault, quantile } from './experiment.ts';
+import { runSeed as seed } from '../../../support/run-seed.ts';
 
 const seconds = process.env['TSETCD_FULL'] === '1' ? 600 : 0;
 const mixed = referenceProgram('etcd') === undefined ? '' : ',etcd+tsetcd+tsetcd,etcd+etcd+tsetcd';
 /** One kind of all members, or each one's own. */
 const clusters = (process.env['TSETCD_CHAOS_KINDS'] ?? `tsetcd${mixed}`).split(',');
-const seed = Number(process.env['TSETCD_SEED'] ?? Date.now() % 1_000_000);
 const some: readonly Fault[] = ['kill leader', 'pause leader', 'isolate leader', 'kill all'];
 /** What the two programs must agree on: who leads, what was acknowledged, and what a member lacks that was away. */
 const someMixed: readonly Fault[] = ['kill leader', 'isolate leader', 'kill all'];

@@ -11,9 +11,9 @@ import { freePorts, type MemberProcess } from '../../../support/member.ts';
 import { sleep, until } from '../../../support/wait.mjs';
 import { checkHistory } from './checker.ts';
 import { prefix, Traffic, WatchLog } from './traffic.ts';
+import { runSeed as seed } from '../../../support/run-seed.ts';
 
 const all = process.env['TSETCD_FULL'] === '1';
-const seed = Number(process.env['TSETCD_SEED'] ?? Date.now() % 1_000_000);
 
 type Role = 'leader' | 'follower';
 /** What leads a member there. Nothing: the traffic does. */

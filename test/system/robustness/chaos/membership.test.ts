@@ -7,8 +7,7 @@ import { type MemberProcess } from '../../../support/member.ts';
 import { until } from '../../../support/wait.mjs';
 import { checkHistory } from './checker.ts';
 import { prefix, Traffic, WatchLog } from './traffic.ts';
-
-const seed = Number(process.env['TSETCD_SEED'] ?? Date.now() % 1_000_000);
+import { runSeed as seed } from '../../../support/run-seed.ts';
 
 describe(`membership changes under load (seed ${seed})`, () => {
   let cluster: ProcessCluster;
