@@ -162,6 +162,10 @@ export class TrustedCertificates {
     }
   }
 
+  get hasSharedNames(): boolean {
+    return [...this.#bySubject.values()].some((same) => same.length > 1);
+  }
+
   /**
    * Returns Go's error message for an invalid certificate, or undefined if it is trusted.
    * @param presented  the certificates that the peer sent with it, in any order; may include the leaf itself
@@ -268,7 +272,9 @@ const recheckableErrorCodes: ReadonlySet<string> = new Set([
 ]);
 
 /** Whether a certificate that OpenSSL refused with `code` should be checked again by Go's rules. */
-export function shouldReverifyByGoRules(code: unknown): boolean {
+export function shouldReverifyByGoRules(code: unknown, trusted?: TrustedCertificates): boolean {
+  // Without key identifiers, OpenSSL tries only the first CA that has the issuer's name.
+  if (code === 'CERT_SIGNATURE_FAILURE') return trusted?.hasSharedNames === true;
   return recheckableErrorCodes.has(String(code));
 }
 

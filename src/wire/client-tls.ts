@@ -121,7 +121,7 @@ export class ClientTlsContext {
     let wrong: string | undefined;
     if (!isCertValidForHost(certificate, host)) wrong = hostnameMismatchText(certificate, host);
     else if (socket.authorized) return undefined;
-    else if (shouldReverifyByGoRules(socket.authorizationError))
+    else if (shouldReverifyByGoRules(socket.authorizationError, this.#pool()))
       wrong = this.#pool().verify(certificate, peerCertificateChain(certificate), {
         usage: 'server',
         nowMs: Date.now(),
