@@ -269,7 +269,7 @@ export class TlsFiles {
     usage: CertificateUsage,
   ): string | undefined {
     if (certificate === undefined) return 'tls: no certificate';
-    if (!shouldReverifyByGoRules(socket.authorizationError))
+    if (!shouldReverifyByGoRules(socket.authorizationError, this.#current().trusted))
       return opensslErrorToGoText(socket.authorizationError, certificate, Date.now());
     return this.#current().trusted.verify(certificate, peerCertificateChain(certificate), { usage, nowMs: Date.now() });
   }

@@ -49,7 +49,7 @@ export async function createCa(
     ],
   });
   writePemFile(files.keyFile, made.private, 0o600);
-  writePemFile(files.certFile, made.cert, 0o644);
+  writePemFile(files.certFile, `${made.cert.trimEnd()}\n`, 0o644);
   return { ...files, notAfter: span.notAfterDate };
 }
 

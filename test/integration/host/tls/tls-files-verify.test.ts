@@ -1,7 +1,7 @@
 // Who is let in after a handshake, and which server is believed, told from what Node says of the connection.
 import { X509Certificate } from 'node:crypto';
 import { promises as dns } from 'node:dns';
-import { copyFileSync, readFileSync, rmSync, utimesSync } from 'node:fs';
+import { copyFileSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import type { LookupFunction } from 'node:net';
 import type { PeerCertificate, TLSSocket } from 'node:tls';
 import { afterEach, describe, expect, it, vi } from 'vitest';
@@ -56,6 +56,16 @@ function socket(pair: CertKeyPair | undefined, { error, cn, from = '127.0.0.1' }
 
 describe('TlsFiles client verification', () => {
   const verify = (over: Partial<TlsFilesOptions>, from: TLSSocket): unknown => filesOf(over).listenerTls().verify(from);
+
+  it('tries each trusted CA that has the name of the issuer', () => {
+    const [second, untrusted] = [new TestCA(`${temp.dir}/second`), new TestCA(`${temp.dir}/untrusted`)];
+    const trustedCaFile = `${temp.dir}/bundle.crt`;
+    writeFileSync(trustedCaFile, Buffer.concat([readFileSync(ca.ca), readFileSync(second.ca)]));
+    const verifyClientOf = (issuer: TestCA) =>
+      verify({ trustedCaFile }, socket(issuer.issue('client', {}), { error: 'CERT_SIGNATURE_FAILURE' }));
+    expect(verifyClientOf(second)).toBeUndefined();
+    expect(verifyClientOf(untrusted)).toContain('unknown authority');
+  });
 
   it('requires a certificate when a trusted CA or clientCertAuth is set', () => {
     const missing = "tls: client didn't provide a certificate";
