@@ -123,6 +123,8 @@ export class SupervisedCommand {
 export interface Supervisor {
   /** Fires when this process is asked to shut down. The owner decides when to call `stop`. */
   readonly shutdown: AbortSignal;
+  /** Fires at a SIGINT that is left to the command, which may now be shutting down by itself. */
+  readonly interrupted: AbortSignal;
   /** Starts a command. The previous one must have ended. @throws CommandError */
   start(words: readonly string[], env: NodeJS.ProcessEnv): SupervisedCommand;
   /** Stops the command with the signal that asked for the shutdown. Resolves with its status; 0 if none was started. */
@@ -135,11 +137,12 @@ export async function supervise<T>(
   work: (supervisor: Supervisor) => Promise<T>,
 ): Promise<T> {
   const shutdown = new AbortController();
+  const interrupted = new AbortController();
   let command: SupervisedCommand | undefined;
   const handlers = new Map<NodeJS.Signals, () => void>();
   const stopOn = (name: NodeJS.Signals): unknown => handlers.set(name, () => shutdown.abort(name));
   const forward = (name: NodeJS.Signals): unknown => handlers.set(name, () => command?.forward(name));
-  handlers.set('SIGINT', () => command?.delegateInterrupt() === true || shutdown.abort('SIGINT'));
+  handlers.set('SIGINT', () => (command?.delegateInterrupt() === true ? interrupted : shutdown).abort('SIGINT'));
   for (const name of ['SIGTERM', 'SIGQUIT'] as const) stopOn(name);
   for (const name of userSignals) forward(name);
   exitOnHangup();
@@ -155,6 +158,7 @@ export async function supervise<T>(
   try {
     return await work({
       shutdown: shutdown.signal,
+      interrupted: interrupted.signal,
       start: (words, env) => (command = new SupervisedCommand(words, env, options)),
       stop,
     });

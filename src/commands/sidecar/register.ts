@@ -9,6 +9,7 @@ import { registerWhileHealthy } from '../../sidecar/registrar.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { defineCommand, type FlagsOf, type FlagSpec } from '../cli/spec.ts';
 import { badArgsError } from '../process/exit.ts';
+import { waitForAbort } from '../process/signals.ts';
 import { supervise } from '../process/supervisor.ts';
 import {
   createReporter,
@@ -122,9 +123,10 @@ export const registerCommand = defineCommand({
           const wasRegistered = await registerWhileHealthy(client, {
             ...options,
             timeoutMs: inv.commandTimeoutMs,
-            signal,
+            signal: combineAbortSignals(signal, supervisor.interrupted).signal,
           });
           if (wasRegistered) await sleep(clientClock, drainMs, command?.exited);
+          await waitForAbort(signal);
           return supervisor.stop();
         },
       ),

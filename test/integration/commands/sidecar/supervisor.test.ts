@@ -205,6 +205,19 @@ describe.each(['lock a --on-lost stop --stdin', 'register a h:1 --drain 0s', 'ex
   });
 });
 
+it('register removes its keys at Ctrl-C, while its command is still shutting down', async () => {
+  const script = `trap : INT; echo ready; while [ ! -e go ]; do sleep 0.05; done; exit 7`;
+  const words = 'register a h:1 --drain 0s --kill-after 0s -- sh -c'.split(' ');
+  const terminal = startOnTerminal([...command, ...words, script]);
+  atTestEnd(() => work.write('go'));
+  await terminal.waitForOutput('ready');
+  await hasKeys(1);
+  terminal.type('\x03');
+  await hasKeys(0);
+  work.write('go');
+  expect(await terminal.exit).toBe(7);
+});
+
 describe('lock', () => {
   const hold = (flags: string, script = '') =>
     work.tsetcd(`lock a ${flags} -- sh -c`, `${script} echo ready; exec sleep 200`);
