@@ -13,7 +13,7 @@ const clientFiles = ' --cert-file server.crt --key-file server.key';
 /** With this flag, a member accepts only clients that have a certificate. */
 const clientCaFlag = ' --trusted-ca-file ca.crt';
 const peerFiles =
-  ' --peer-cert-file peer.crt --peer-key-file peer.key --peer-trusted-ca-file peer-ca.crt --peer-client-cert-auth';
+  ' --peer-cert-file peer.crt --peer-key-file peer.key --peer-trusted-ca-file ca.crt --peer-client-cert-auth';
 export const isSecure = (urls: readonly string[]): boolean => urls.some((url) => url.startsWith('https:'));
 
 /** A reminder to add the settings that members do not report, and that the printed command line therefore lacks. */
@@ -149,7 +149,7 @@ function formatInitialCluster({ name, peerUrls }: JoinCommandOptions, members: r
   return members.flatMap((m) => m.peerURLs.map((url) => `${peerUrls.includes(url) ? name : m.name}=${url}`)).join(',');
 }
 
-/** The counterpart of `formatMemberStartCommands` for a cluster in which certificates grant access. */
+/** The counterpart of `formatMemberStartCommands` for a cluster whose users log in with certificates. */
 export function formatMemberStartSettings(options: JoinCommandOptions, members: readonly Member[]): string {
   return (
     `Start it on its machine, with an empty data directory.\n${formatJoinSettings(options)}` +
@@ -177,6 +177,9 @@ export function formatMemberStartCommands(
     `or etcd, with the same version as the other members:\n\n` +
     `  etcd --name ${quoteShellWord(name)} --data-dir ${quoteShellWord(dataDir)} --initial-cluster-state existing --initial-cluster ${quoteShellWord(initial)} --listen-peer-urls ${peers} ` +
     `--initial-advertise-peer-urls ${peers} --listen-client-urls ${quoteShellWord(own)} --advertise-client-urls ${quoteShellWord(own)}${files}${quotaFlag(quotaBytes)}\n\n` +
-    `${otherSettingsHint}\n\n`
+    `${otherSettingsHint}\n\n` +
+    (how?.certificate === true || isSecure(peerUrls)
+      ? `These commands assume one CA for both ports. It is safer to start from an existing configuration.\n${formatJoinSettings(options)}\n`
+      : '')
   );
 }

@@ -1,6 +1,6 @@
 /** Replaces a member step by step: add a learner, wait for it, promote it, remove the old member. */
 import type { Member } from '../../api/gen/etcdserverpb.ts';
-import { Cluster, Maintenance } from '../../api/gen/methods.ts';
+import { Auth, Cluster, Maintenance } from '../../api/gen/methods.ts';
 import { RpcError } from '../../api/status.ts';
 import { type MemberHealth, canCountOnForQuorum } from '../../client/health/presence.ts';
 import { isMemberUnreachableError } from '../list-members.ts';
@@ -16,7 +16,7 @@ import {
 } from './replace-plan.ts';
 import { promoteLearner } from '../promote.ts';
 import { peersMissingFromSuccessor, probeMemberPresence } from '../fault-tolerance-change.ts';
-import { formatMemberStartCommands, formatMemberStartSettings, isSecure, planNewMember } from '../start-commands.ts';
+import { formatMemberStartCommands, formatMemberStartSettings, planNewMember } from '../start-commands.ts';
 import { formatUnpaddedHexId } from '../../base/text/hex-id.ts';
 import type { ActionPreview } from '../action-preview.ts';
 import { OperationError } from '../../base/operation-error.ts';
@@ -212,8 +212,11 @@ export class Replacement {
     // A negative quota is no limit.
     const quotaBytes = quotas.find((bytes) => bytes < 0) ?? Math.max(0, ...quotas);
     const { name, urls } = this.#planner;
+    // Scripts read the commands, so they are omitted only where the exact TLS settings decide who can log in.
+    const auth = how.certificate && how.user === '' && callCluster(this.#cluster, Auth.authStatus, {});
+    const hasCertificateUsers = auth !== false && (await auth.catch(() => undefined))?.enabled !== false;
     this.#options.print(
-      how.certificate || isSecure(urls)
+      hasCertificateUsers
         ? formatMemberStartSettings(planNewMember(name, urls, members, how, replaced), members)
         : formatMemberStartCommands(name, urls, members, how, replaced, quotaBytes),
     );

@@ -264,7 +264,9 @@ describe('adding or replacing a member', () => {
       'listen-peer-urls: "https://0.0.0.0:2380"',
       'initial-advertise-peer-urls: "https://db2.test:2380"',
     ]);
-    expect(formatJoinCommand(next)).toContain('peer-ca.crt --peer-client-cert-auth --client-cert-auth');
+    expect(formatJoinCommand(next)).toContain(
+      '--peer-trusted-ca-file ca.crt --peer-client-cert-auth --client-cert-auth',
+    );
   });
 
   it('includes --quota-backend-bytes in the start command unless the quota is the default', () => {

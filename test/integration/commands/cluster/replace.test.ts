@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { Member } from '../../../../src/api/gen/etcdserverpb.ts';
-import { Cluster, Maintenance } from '../../../../src/api/gen/methods.ts';
+import { Auth, Cluster, Maintenance } from '../../../../src/api/gen/methods.ts';
 import { Code, errors, RpcError, type Status } from '../../../../src/api/status.ts';
 import { runCli, type CliResult, startCli } from '../../../support/command-line.ts';
 import { speedUpProcessClock } from '../../../support/fast-clock.ts';
@@ -295,6 +295,27 @@ describe('cluster replace', () => {
       stderr: `${may(0)}removed m2 (2)\n`,
     });
   });
+
+  it.each([
+    ['peer TLS', false, true, true],
+    ['a client certificate', true, false, true],
+    ['certificate users', true, true, false],
+  ])(
+    'with %s, prints settings, and commands unless certificates are users',
+    async (_, hasCert, enabled, hasCommands) => {
+      startsAs = '';
+      one.on(Auth.authStatus, () => ({ enabled }));
+      await runCli(['cert', 'init', `--dir=${dir}`]);
+      const { stdout } = await runCli(
+        ['cluster', 'replace', 'm2', '--name=m4', `--peer-urls=${newUrl.replace('http', 'https')}`, '--for=0s'].concat(
+          hasCert ? [`--cert=${join(dir, 'ca.crt')}`, `--key=${join(dir, 'ca.key')}`] : [],
+        ),
+        { env: { ETCDCTL_ENDPOINTS: one.url, XDG_CACHE_HOME: dir } },
+      );
+      expect(stdout).toContain('  name: "m4"\n');
+      expect(/^ {2}tsetcd server --name m4 .* --peer-trusted-ca-file ca.crt /m.test(stdout)).toBe(hasCommands);
+    },
+  );
 
   it('leaves the new member a learner with --for=0s', async () => {
     startsAs = '';
