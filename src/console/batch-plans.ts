@@ -175,11 +175,14 @@ function parseImport(batch: ImportBatch): BatchPlanner {
     const { openKeyValueFile } = await import('../bulk/formats/key-value-file.ts');
     const { chooseImportAction, readImportBatches, checkImportFile, replaceKeyPrefix } =
       await import('../bulk/import-plan.ts');
-    const file = await openKeyValueFile(name, content);
+    const reader = new BatchedKeyReader(createCaller(context), context.revision);
+    const file = await openKeyValueFile(name, content, undefined, {
+      read: async (key) => (await reader.find([Buffer.concat([to, key])]))[0]?.value,
+      warn: () => context.onNote?.('storedAsEnv'),
+    });
     try {
       await checkImportFile(file);
       const prefixes = { from: await findReplacedPrefix(file, to), to };
-      const reader = new BatchedKeyReader(createCaller(context), context.revision);
       for await (const entries of readImportBatches(file)) {
         const renamed = entries.map((entry) => ({ ...entry, key: replaceKeyPrefix(entry.key, prefixes) }));
         const found = await reader.find(renamed.map(({ key }) => key));

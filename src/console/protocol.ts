@@ -359,7 +359,7 @@ export type KeyBatchOperation =
 /**
  * Remarks on individual keys in the preview of a batch: caveats of a rollback, or reasons why an import skips a key.
  */
-export type PlanNote = 'ended' | 'foreign' | 'lock' | 'keepsLease' | 'leased' | 'exists' | 'hasLease';
+export type PlanNote = 'ended' | 'foreign' | 'lock' | 'keepsLease' | 'leased' | 'exists' | 'hasLease' | 'storedAsEnv';
 
 export interface KeyDiff {
   readonly key: JsonBytes;
