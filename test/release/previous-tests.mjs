@@ -88,7 +88,7 @@ function runVitest(label, cwd, files, env = {}) {
   const args = ['run', '--maxWorkers=3', '--reporter=default', '--reporter=json', `--outputFile=${report}`, ...files];
   const options = {
     cwd,
-    env: { ...process.env, TSETCD_REQUIRE_REFERENCE: '1', ...env },
+    env: { ...process.env, TSETCD_REQUIRE_REFERENCE: '1', NO_COLOR: '1', ...env },
     encoding: 'utf8',
     maxBuffer: 2 ** 28,
   };
@@ -105,7 +105,8 @@ function runVitest(label, cwd, files, env = {}) {
         (title) => `${relative(cwd, file.name)} > ${title}`,
       );
     });
-  if (stderr.includes('Unhandled Error') || (status !== 0 && failures.length === 0))
-    failures.push('an unhandled error');
+  for (const text of stderr.split(/⎯ (?:Unhandled Rejection|Unhandled Error|Uncaught Exception) ⎯+\n/).slice(1))
+    failures.push(`${/originated in "(.*?)"/.exec(text)?.[1] ?? 'vitest'} > unhandled ${text.split('\n')[0]}`);
+  if (status !== 0 && failures.length === 0) failures.push(`vitest exited with status ${status}`);
   return { passed: numPassedTests, failures: [...new Set(failures)] };
 }
