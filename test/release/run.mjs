@@ -5,6 +5,7 @@
 //   tests    its unchanged tests of the command line and the library, its examples and its runbook scripts
 //   clients  its library and command line against the candidate's server, and the reverse
 //   setups   the packed library in users' projects
+//   upgrade  a rolling upgrade and downgrade under load
 //   loads    ordinary loads on both releases, as medians of N rounds (default: 3); needs root, iproute2 and strace
 // --only selects test files and loads by name.
 import { readFileSync } from 'node:fs';
@@ -14,6 +15,7 @@ import { flagsOf, misuse } from '../../scripts/lib/flags.mjs';
 import { buildCheckout, buildRelease, lastRelease } from '../../scripts/lib/release.mjs';
 import { compareLoads } from './compare-loads.mjs';
 import { crossClients, runPreviousTests, runSetups } from './previous-tests.mjs';
+import { runRollingUpgrade } from './rolling-upgrade.mjs';
 import { compareSurface } from './surface.mjs';
 
 /** Each part returns the number of things that it found `unchanged`, and its `differences` as lines of text. */
@@ -22,6 +24,7 @@ const parts = {
   tests: runPreviousTests,
   clients: crossClients,
   setups: runSetups,
+  upgrade: runRollingUpgrade,
   loads: compareLoads,
 };
 
