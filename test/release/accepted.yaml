@@ -19,3 +19,7 @@
 - reason: The test sometimes closes its member while one of its own puts is in flight, and does not catch the error.
   differences:
     - 'command-examples.test.ts > unhandled EtcdError: grpc: the client connection is closing'
+- reason: Requests at a stalled or paused member wait and succeed, where 0.2.0 failed them early.
+  differences:
+    - disk-stall p99Ms
+    - member-pause p99Ms

@@ -26,7 +26,7 @@ export async function runRollingUpgrade({ previous, candidate }) {
     const found = { 'the watch': watched };
     for (const { name, endpoint } of cluster.members) {
       client.endpoints = [endpoint];
-      found[name] = new Set((await client.list('key/')).map(({ text }) => text));
+      found[name] = new Set((await client.list('key/')).map(({ value }) => String(value)));
     }
     client.close();
     console.log(`${acknowledged.length} puts were acknowledged`);
