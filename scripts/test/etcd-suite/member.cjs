@@ -4,4 +4,5 @@
 process.on('exit', (status) => {
   if (status !== 0) require('node:fs').writeSync(2, `member exited unexpectedly with status ${status}\n`);
 });
-require(process.env.TSETCD_PROGRAM ?? '../../../bin/tsetcd');
+// The suite does not pass on its environment, so a link beside this one names the build under test.
+require(require('node:path').join(process.argv[1], '../tsetcd'));

@@ -45,7 +45,8 @@ export async function runRobustness(flags) {
 function linkPrograms() {
   const dir = mkdtempSync(join(tmpdir(), 'etcd-tests-bin-'));
   symlinkSync(join(import.meta.dirname, 'member.cjs'), join(dir, 'etcd'));
-  for (const name of ['etcdctl', 'etcdutl']) symlinkSync(join(top, 'bin/tsetcd'), join(dir, name));
+  const program = resolve(process.env.TSETCD_PROGRAM ?? join(top, 'bin/tsetcd'));
+  for (const name of ['tsetcd', 'etcdctl', 'etcdutl']) symlinkSync(program, join(dir, name));
   return dir;
 }
 
