@@ -64,6 +64,18 @@ export function prepareLastRelease() {
   return program;
 }
 
+/**
+ * The only change to the suite's own files. Nothing reads the errors of its peer proxy, which stops accepting
+ * connections for good once 16 have queued up. Peers cause that many while a member takes half a second to restart.
+ */
+function drainProxyErrors() {
+  const file = join(module, 'framework/e2e/etcd_process.go');
+  const [source, anchor] = [readFileSync(file, 'utf8'), 'case <-ep.proxy.Ready():'];
+  if (!source.includes(anchor)) throw new Error(`cannot find where ${file} starts the proxy`);
+  const drain = 'go func(p proxy.Server) { for { select { case <-p.Error(): case <-p.Done(): return } } }(ep.proxy)';
+  writeFileSync(file, source.replace(anchor, `${anchor} ${drain}`));
+}
+
 /** Fetches and compiles the test suites that are not compiled yet. */
 export function prepare(wanted) {
   mkdirSync(cache, { recursive: true });
@@ -91,7 +103,7 @@ export function prepare(wanted) {
   // from sibling directories.
   const mod = readFileSync(join(module, 'go.mod'), 'utf8');
   writeFileSync(join(module, 'go.mod'), mod.replace(/^replace \([^)]*\)\n/ms, ''));
-  // These files only add to the suite. None of its own files is changed.
+  drainProxyErrors();
   cpSync(join(import.meta.dirname, 'additions'), join(module, 'robustness'), { recursive: true });
   const ldflags = `-ldflags=-X go.etcd.io/etcd/api/v3/version.Version=${expectedVersion}`;
   for (const suite of missing)

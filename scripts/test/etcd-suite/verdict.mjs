@@ -6,6 +6,14 @@ const checkerTimeout = /^linearization: (Timeout|DeadlineExceeded)/;
 /** If the suite cannot read any request from the WALs, it omits the last two checks and still passes. */
 const requiredChecks = ['Linearization success', 'Watch validation success', 'Serializable validation success'];
 
+/**
+ * Each member encodes the first entries itself, and only etcd 3.6 includes their id of 0. The suite takes the majority's
+ * bytes, but a replaced member may have no vote.
+ */
+const isBootstrapTie = (output) =>
+  /mismatching entries on raft index 1,(.*\n){3}\s*[-+]\s+"\\b\\x00",\n/.test(output) &&
+  /etcd-last-release \(Test/.test(output);
+
 /** @returns the `outcome` (`passed`, `failed`, `undecided` or `skipped`), and a `reason` unless it passed */
 export function judgeScenario(output) {
   const crash = memberCrash.exec(output)?.[0];
@@ -17,6 +25,8 @@ export function judgeScenario(output) {
   }
   const errors = [...output.matchAll(/^ +(?:\w+_test|traffic)\.go:\d+:\s+(.*)/gm)].map(([, text]) => text);
   const error = errors.find((text) => !checkerTimeout.test(text));
+  if (errors.length === 1 && isBootstrapTie(output))
+    return { outcome: 'undecided', reason: 'the suite cannot merge the WALs of etcd 3.6 and 3.7 after a replacement' };
   if (error !== undefined) return { outcome: 'failed', reason: error };
   const isTimedOut = output.includes('panic: test timed out');
   const isChecking =
