@@ -187,8 +187,9 @@ let token: string;
 const nameOf = ({ path }: { readonly path: string }): string => path.slice(path.lastIndexOf('.') + 1);
 const entries = (): Entry[] =>
   readFileSync(file, 'utf8')
-    .trimEnd()
     .split('\n')
+    // The last line may still be incomplete.
+    .slice(0, -1)
     .map((line) => JSON.parse(line) as Entry);
 
 async function enableAuth(): Promise<void> {
