@@ -241,15 +241,17 @@ describe('the CLI on a terminal', { timeout: 120_000 }, () => {
     } finally {
       await remove();
     }
-    // A disk that takes a second in all for the first hundred reads.
+    // A disk that is slow for the first hundred reads of the snapshot. Reads of the program's own files do not count.
     const slowDisk = join(dir, 'slow-disk.cjs');
     writeFileSync(
       slowDisk,
       `const fs = require('node:fs');
        const { readSync } = fs;
+       const { ino } = fs.statSync(${JSON.stringify(file)});
        let slow = 100;
        fs.readSync = (...read) => {
-         if (slow-- > 0) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10);
+         if (fs.fstatSync(read[0]).ino === ino && slow-- > 0)
+           Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 30);
          return readSync(...read);
        };`,
     );
