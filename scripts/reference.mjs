@@ -29,7 +29,8 @@ mkdirSync(bin, { recursive: true });
 const has = (program, args = ['--version']) => spawnSync(program, args, { stdio: 'ignore' }).status === 0;
 const run = (program, args, options = {}) => execFileSync(program, args, { stdio: ['ignore', 2, 2], ...options });
 
-const goEnv = { ...process.env, GOBIN: bin, GOFLAGS: '-buildvcs=false' };
+/** Linking is much faster without debug information. */
+const goEnv = { ...process.env, GOBIN: bin, GOFLAGS: '-buildvcs=false -ldflags=-w' };
 
 /** Installs the tools that a Go module declares, unless they were already installed from an identical `go.mod`. */
 function installTools(module) {

@@ -105,7 +105,7 @@ export function prepare(wanted) {
   writeFileSync(join(module, 'go.mod'), mod.replace(/^replace \([^)]*\)\n/ms, ''));
   drainProxyErrors();
   cpSync(join(import.meta.dirname, 'additions'), join(module, 'robustness'), { recursive: true });
-  const ldflags = `-ldflags=-X go.etcd.io/etcd/api/v3/version.Version=${expectedVersion}`;
+  const ldflags = `-ldflags=-w -X go.etcd.io/etcd/api/v3/version.Version=${expectedVersion}`;
   for (const suite of missing)
     go(['test', '-c', '-tags', 'e2e', ldflags, '-o', binaryOf(suite), `./${suite}`], { cwd: module });
 }
