@@ -16,8 +16,8 @@ function cacheFile(file) {
 
 /** @param cached bytes of a cache file, or undefined */
 function compile(file, cached) {
-  // The bundle is plain ASCII.
-  return compileText(readFileSync(file, 'latin1'), file, cached);
+  // The bundle is plain ASCII. Only for UTF-8 does Node read a file in one native call.
+  return compileText(readFileSync(file, 'utf8'), file, cached);
 }
 
 function compileText(source, filename, cached) {
@@ -63,7 +63,7 @@ function fail(error) {
 function linkChunks(bundle) {
   const loaded = new Map();
   const requireChunk = (path) => {
-    if (!path.startsWith('.')) return require(path);
+    if (!path.startsWith('.')) return process.getBuiltinModule(path) ?? require(path);
     if (!loaded.has(path))
       loaded.set(path, path.startsWith('../') ? bundle(path.slice(3)) : bundle(`cli/${path.slice(2)}`)(requireChunk));
     return loaded.get(path);

@@ -32,8 +32,10 @@ function restoreFeatures() {
 }
 
 disableFeature('flush-bytecode');
+// V8 records which functions reached the baseline compiler, and would compile them again at every start.
+disableFeature('sparkplug');
 // The higher compiler tiers depend on timing. They stay on in other builds, since Node 22 cannot restore their flags.
-if (isReproducible) for (const name of ['sparkplug', 'maglev', 'turbofan']) disableFeature(name);
+if (isReproducible) for (const name of ['maglev', 'turbofan']) disableFeature(name);
 
 const [dist, program] = [resolve(process.argv[2]), process.argv[3]];
 const scripts = new Map();
@@ -58,15 +60,16 @@ async function compileProgram() {
   );
 }
 
-/** Runs typical commands against a stub server that answers every call with an empty message. */
+/** Runs typical commands against a stub server that answers every call with only a header. */
 async function useCli(bundle) {
+  const response = Buffer.from('000000000a0a080801100118012001', 'hex');
   const server = http2.createServer();
   server.on('stream', (stream) => {
     stream.on('error', () => {});
     stream.respond({ ':status': 200, 'content-type': 'application/grpc' }, { waitForTrailers: true });
     stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': '0' }));
     stream.resume();
-    stream.on('end', () => stream.end(Buffer.alloc(5)));
+    stream.on('end', () => stream.end(response));
   });
   await new Promise((resolve) => server.listen(0, '127.0.0.1', resolve));
   const at = `--endpoints=127.0.0.1:${server.address().port}`;

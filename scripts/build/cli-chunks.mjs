@@ -5,7 +5,7 @@ import { basename, join, relative } from 'node:path';
 import { build, bundleUrl, commonJs, src } from './esbuild.mjs';
 
 /** What nearly every command needs. */
-const core = ['commands/control.ts', 'wire/http2-channel.ts'];
+const core = 'commands/control.ts';
 
 /** esbuild makes a chunk for each set of entry points that share code. If all import the core, it stays one chunk. */
 const undividedCore = {
@@ -17,7 +17,7 @@ const undividedCore = {
         : { namespace: 'entry', path: relative(src, join(resolveDir, path)).replaceAll('\\', '/') },
     );
     b.onLoad({ filter: /./, namespace: 'entry' }, ({ path }) => ({
-      contents: `${core.map((file) => `import './${file}';`).join('')}export * from './${path}';`,
+      contents: `import './${core}';export * from './${path}';`,
       resolveDir: src,
     }));
   },

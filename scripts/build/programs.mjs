@@ -40,10 +40,12 @@ const fasterStart = (libDir) => ({
     const inLib = (name) => ({ path: `${libDir}/${name}.cjs`, external: true });
     b.onResolve({ filter: /\/page\.html$/ }, () => inLib('page'));
     b.onResolve({ filter: /\/kubernetes-schema\.json$/ }, () => inLib('kubernetes-schema'));
-    // Commander loads this module only to run subcommands as separate programs, which tsetcd never does. Loading it
-    // would slow down the start of every command.
+    // Commander needs `child_process` only to run subcommands as separate programs, which tsetcd never does. Loading
+    // these modules would slow down the start of every command.
     b.onLoad({ filter: /[/\\]commander[/\\]lib[/\\]command\.js$/ }, ({ path }) => ({
-      contents: readFileSync(path, 'utf8').replace("require('node:child_process')", 'undefined'),
+      contents: readFileSync(path, 'utf8')
+        .replace("require('node:child_process')", 'undefined')
+        .replace("require('node:process')", 'globalThis.process'),
     }));
   },
 });

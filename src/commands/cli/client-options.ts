@@ -1,6 +1,7 @@
 /** Creates the options of the connection from the global flags. */
 import type { ClientOptions } from '../../client/options.ts';
 import type { ChannelTls, TlsMaterial } from '../../wire/channel-options.ts';
+import { connectHttp2 } from '../../wire/http2-channel.ts';
 import { loadTlsFromFiles } from '../../wire/tls-from-files.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import type { ParsedFlags } from './flags.ts';
@@ -26,8 +27,6 @@ export const unresolvableEndpoint = 'endpoint.invalid:0';
  * @throws CommandError for unreadable files, contradicting flags, or missing endpoints
  */
 export async function clientOptionsFromFlags(flags: ParsedFlags, gatherMs?: number): Promise<ClientOptions> {
-  // Loading Node's HTTP/2 takes a third of the startup time, so commands that need no server avoid it.
-  const { connectHttp2 } = await import('../../wire/http2-channel.ts');
   const endpoints = await resolveEndpoints(flags);
   const tls = loadTlsFromFlags(flags);
   const login = await resolveLogin(flags);

@@ -223,7 +223,7 @@ export class CommandInvocation<Flags = object> {
       hex: flags.bool('hex'),
       valueOnly: flags.bool('print-value-only'),
       utf8: flags.bool('utf8'),
-      columns: this.isTsetcd ? process.stdout.columns : undefined,
+      columns: this.isTsetcd && isatty(1) ? process.stdout.columns : undefined,
       headings: this.showsHeadings,
       page: (text: string) => this.page(text),
     };

@@ -5,7 +5,6 @@ import { etcdErrorName } from '../../client/errors.ts';
 import { parseEndpoint } from '../../client/options.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { clientOptionsFromFlags } from '../cli/client-options.ts';
-import { reportUnreachableEndpoint } from '../cli/explain-error.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStderr } from '../process/output.ts';
 import { type CommandSpec, defineCommand } from '../cli/spec.ts';
@@ -38,7 +37,7 @@ async function probe(inv: CommandInvocation, endpoint: string): Promise<Endpoint
   } catch (e) {
     if (!(e instanceof RpcError)) throw e;
     error = formatRpcError(e);
-    reportUnreachableEndpoint(e, inv, endpoint);
+    (await import('../cli/explain-error.ts')).reportUnreachableEndpoint(e, inv, endpoint);
   }
   const tookMs = performance.now() - began;
   client.close();

@@ -1,8 +1,6 @@
 /** Selects the output format, and prints responses in it. */
 import { CommandError, ExitCode } from '../process/exit.ts';
-import { fieldsFormat } from './fields.ts';
 import { needsHiddenFields } from './hidden-fields.ts';
-import { jsonFormat } from './json.ts';
 import type {
   OutputFormat,
   ResponseKind,
@@ -11,7 +9,6 @@ import type {
   ResponsePrinters,
   RangeMetadata,
 } from './response-kinds.ts';
-import { protobufFormat } from './protobuf.ts';
 import { simpleFormat } from './simple.ts';
 import type { PrintOptions } from './print-options.ts';
 
@@ -27,12 +24,12 @@ export interface Printer {
 
 type FormatFactory = (options: PrintOptions) => OutputFormat;
 
-/** etcdctl's formats. The most common ones are always loaded, tables only when needed. */
+/** etcdctl's formats. All but the default are loaded only when needed. */
 const formats: Readonly<Record<string, () => FormatFactory | Promise<FormatFactory>>> = {
   simple: () => simpleFormat,
-  json: () => jsonFormat,
-  fields: () => fieldsFormat,
-  protobuf: () => protobufFormat,
+  json: async () => (await import('./json.ts')).jsonFormat,
+  fields: async () => (await import('./fields.ts')).fieldsFormat,
+  protobuf: async () => (await import('./protobuf.ts')).protobufFormat,
   table: async () => (await import('./table.ts')).tableFormat,
 };
 

@@ -1,5 +1,6 @@
 /** `-w protobuf`: the encoded response, without a line end. */
 import * as pb from '../../api/gen/etcdserverpb.ts';
+import { methods } from '../../api/gen/methods.ts';
 import type { ProtoCodec, MessageInit } from '../../api/proto-io.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { BufferedStdout, writeStdout } from '../process/output.ts';
@@ -17,7 +18,7 @@ export function protobufFormat(_options: PrintOptions): OutputFormat {
     (m: T): void =>
       writeStdout(codec.encode(m as MessageInit<T>));
   const printMessage = ({ typeName, message }: ResponseWithMessage): void => {
-    const codec = (pb as unknown as Record<string, ProtoCodec<object>>)[typeName.replace('etcdserverpb.', '')];
+    const codec = methods.find(({ response }) => response.typeName === typeName)?.response;
     if (codec !== undefined) writeStdout(codec.encode(message));
   };
   return {

@@ -1,4 +1,5 @@
 /** `-w simple`: the default format, which scripts parse. */
+import { isatty } from 'node:tty';
 import { enumName } from '../../api/enum-name.ts';
 import {
   AlarmType,
@@ -29,7 +30,7 @@ export function formatAlarm(a: AlarmMember): string {
 export function simpleFormat(options: PrintOptions): OutputFormat {
   // On a terminal, escape control characters in keys and values. Unlike the escaping of other output, this also applies
   // when invoked as etcdctl.
-  const terminal = process.stdout.isTTY === true;
+  const terminal = isatty(1);
   const shown = (b: Uint8Array): Uint8Array =>
     options.hex ? Buffer.from(formatHexEscapes(b), 'latin1') : terminal ? escapeBytesForTerminal(b) : b;
   const pair = (out: BufferedStdout, kv: KeyValue, valueOnly: boolean): void => {

@@ -30,6 +30,8 @@ let dropsLog = false;
 /** Drops what cannot be written to standard error, for a command whose job matters more than its log. */
 export function setLogDropping(on: boolean): void {
   dropsLog = on;
+  // Opening the stream makes a pipe non-blocking, including one that standard error shares.
+  if (on) void process.stdout;
 }
 
 function writeAll(fd: number, bytes: Uint8Array): void {
@@ -164,6 +166,8 @@ let backgroundOutput: BackgroundOutput | undefined;
 
 /** Makes later writes to standard output go through a background queue. Resolves when the caller may write more. */
 export function waitForStdoutCapacity(): Promise<void> {
+  // `process.exit` waits for a blocked write. Opening the stream makes a pipe non-blocking.
+  void process.stdout;
   backgroundOutput ??= new BackgroundOutput();
   return backgroundOutput.room();
 }

@@ -77,7 +77,8 @@ function classifyField(name: string, value: string): HeaderFieldKind {
   }
 }
 
-const staticEntries: readonly HpackEntry[] = hpackStaticTable.map(([name, value]) => new HpackEntry(name, value));
+/** Filled on first use, since a command needs only one or two of them. */
+const staticEntries: (HpackEntry | undefined)[] = hpackStaticTable.map(() => undefined);
 const staticCount = staticEntries.length;
 
 export class HpackDecoder {
@@ -152,7 +153,8 @@ export class HpackDecoder {
   }
 
   #entry(index: number): HpackEntry {
-    if (index > 0 && index <= staticCount) return staticEntries[index - 1] as HpackEntry;
+    if (index > 0 && index <= staticCount)
+      return (staticEntries[index - 1] ??= new HpackEntry(...(hpackStaticTable[index - 1] as [string, string])));
     const entry = index === 0 ? undefined : this.#dynamic[this.#dynamic.length - (index - staticCount)];
     if (entry === undefined) throw new H2Error(Http2ErrorCode.compressionError, `no table entry ${index}`);
     return entry;
