@@ -204,6 +204,8 @@ export interface RaftMachine {
   readonly firstIndex: number;
   /** Whether there is no other voter or learner, so that no member will request old entries. */
   readonly isLone: boolean;
+  /** The last index that all voters and learners have acknowledged; 0 unless this member is the leader. */
+  readonly replicatedIndex: number;
   readonly lastIndex: number;
   readonly term: number;
   readonly lead: MemberId;

@@ -217,6 +217,11 @@ export class RawNode implements RaftMachine {
     return this.#raft.tracker.isLone;
   }
 
+  get replicatedIndex(): number {
+    if (this.state !== StateType.Leader) return 0;
+    return this.#raft.tracker.members.reduce((lowest, { match }) => Math.min(lowest, match), this.lastIndex);
+  }
+
   get firstIndex(): number {
     return this.#raft.log.firstIndex;
   }

@@ -90,12 +90,12 @@ export class RaftLogCompactor {
     cuts.push({ index: this.#applied.index, bytes: this.#applied.bytes });
     const neededAfter = this.#retention.neededAfter(this.#options.clock.mono());
     const alone = this.#raft.isLone;
-    // A member without peers keeps applied entries only while its log still starts at index 1, so that a second member
-    // can catch up from the log. After that, a new member needs a snapshot anyway.
-    let upTo = Math.min(
-      neededAfter,
-      this.#applied.index - (alone && this.#raft.firstIndex > 1 ? 0 : this.#options.snapshotCatchupEntries),
-    );
+    let upTo = this.#applied.index - this.#options.snapshotCatchupEntries;
+    // Entries that every member has are kept only while the log still starts at index 1, so that a new member can catch
+    // up from it. After that, it needs a snapshot anyway, and they would only cause full garbage collections.
+    const replicated = alone ? this.#applied.index : Math.min(this.#applied.index, this.#raft.replicatedIndex);
+    if (this.#raft.firstIndex > 1 && replicated > upTo) upTo = replicated;
+    upTo = Math.min(upTo, neededAfter);
     const { retainedLogBytes = retainedLogBytesDefault } = this.#options;
     const kept =
       neededAfter < Infinity

@@ -46,6 +46,7 @@ let counts: { stepped: number; ticks: number; feeds: number; cancelled: number }
 let reported: string[];
 let lead: bigint;
 let isLone: boolean;
+let replicatedIndex: number;
 let firstIndex: number;
 /** The disk answers before it returns. */
 let instant: boolean;
@@ -104,6 +105,7 @@ function build(
   behind = undefined;
   state = StateType.Leader;
   stepResult = 'ok';
+  replicatedIndex = 0;
   counts = { stepped: 0, ticks: 0, feeds: 0, cancelled: 0 };
   [reported, lead, isLone, firstIndex, instant, spans] = [[], 1n, false, 1, false, new RaftTraceSpans()];
   const ask = (what: string, done: () => void): void => {
@@ -123,6 +125,9 @@ function build(
     lastIndex: 20,
     get lead() {
       return lead;
+    },
+    get replicatedIndex() {
+      return replicatedIndex;
     },
     get isLone() {
       return isLone;
@@ -853,6 +858,12 @@ describe('ReadyLoop: log retention', () => {
     build({ catchup: 150 });
     isLone = true;
     expect(cuts(400, 1)).toEqual(['200: 50', '300: 300', '400: 400']);
+  });
+
+  it('keeps only the entries that a follower lacks after its first log compaction, up to the catch-up limit', () => {
+    build({ catchup: 150 });
+    replicatedIndex = 380;
+    expect(cuts(600, 1)).toEqual(['200: 50', '300: 300', '400: 380', '600: 450']);
   });
 
   it('compacts the in-memory log at each local snapshot', () => {
