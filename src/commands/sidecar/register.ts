@@ -126,6 +126,7 @@ export const registerCommand = defineCommand({
             signal: combineAbortSignals(signal, supervisor.interrupted).signal,
           });
           if (wasRegistered) await sleep(clientClock, drainMs, command?.exited);
+          if (!signal.aborted) options.reporter.info('interrupted; the keys stay removed until register is restarted');
           await waitForAbort(signal);
           return supervisor.stop();
         },

@@ -214,6 +214,7 @@ it('register removes its keys at Ctrl-C, while its command is still shutting dow
   await hasKeys(1);
   terminal.type('\x03');
   await hasKeys(0);
+  await terminal.waitForOutput('until register is restarted');
   work.write('go');
   expect(await terminal.exit).toBe(7);
 });
