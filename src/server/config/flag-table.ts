@@ -418,7 +418,7 @@ section('Features', (flag) => {
     'snapshot-catchup-entries',
     'uint',
     '5000',
-    'Number of raft entries kept after a snapshot, so that slow followers can catch up.',
+    'Maximum number of applied raft entries kept in memory, so that slow followers can catch up.',
   );
   flag('downgrade-check-time', 'duration', '5s', 'Interval between downgrade status checks; has no effect in tsetcd.');
 });
