@@ -16,8 +16,8 @@ function cacheFile(file) {
 
 /** @param cached bytes of a cache file, or undefined */
 function compile(file, cached) {
-  // The bundle is plain ASCII. Only for UTF-8 does Node read a file in one native call.
-  return compileText(readFileSync(file, 'utf8'), file, cached);
+  // The bundle is plain ASCII. Node reads a small file faster as UTF-8, and keeps a large one off the heap as Latin-1.
+  return compileText(readFileSync(file, file.endsWith('member.cjs') ? 'latin1' : 'utf8'), file, cached);
 }
 
 function compileText(source, filename, cached) {
