@@ -90,7 +90,7 @@ for (const [name, workload] of Object.entries(workloads)) {
   const runs = Object.fromEntries(kinds.map((k) => [k, []]));
   for (let round = 0; round < (workload.once ? 1 : rounds); round++)
     // Alternate, so that a change in the machine's speed affects all programs equally.
-    for (const kind of kinds) {
+    for (const kind of round % 2 === 0 ? kinds : kinds.toReversed()) {
       if ((workload.only ?? kind) !== kind) continue;
       runs[kind].push(await measure(name, workload, kind));
     }

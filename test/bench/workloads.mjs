@@ -74,8 +74,8 @@ const range = (members, total, ...flags) =>
 const txns = (members, total) =>
   ours(members, total, 'txn', '-total', String(total), '-clients', '500', '-conns', '50');
 const oneKey = (members) => etcdctl(members, 'put', 'key', 'v'.repeat(256));
-const fanOut = (members, watchers, puts) =>
-  bench(
+async function fanOut(members, watchers, puts) {
+  const metrics = await bench(
     members,
     watchers * puts,
     'watch',
@@ -85,6 +85,10 @@ const fanOut = (members, watchers, puts) =>
     `--put-total=${puts}`,
     '--put-rate=0',
   );
+  // The tool starts these clocks after it has received an event, so they time only its own queue.
+  for (const name of ['meanMs', 'p50ms', 'p99ms']) delete metrics[name];
+  return metrics;
+}
 
 /**
  * Median wall time of command lines, ms. With hyperfine where it is installed; else, and then in turn so that a drift of the machine meets all
