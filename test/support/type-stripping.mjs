@@ -9,6 +9,8 @@ const cache = fileURLToPath(new URL('../../node_modules/.cache/tsetcd-stripped/'
 export const pageModule = `export default '<title>console</title>'`;
 
 export function resolve(specifier, context, next) {
+  // Node's resolver would check the file system again for each of the thousands of imports.
+  if (/^\.\.?\/.*\.ts$/.test(specifier)) return { url: new URL(specifier, context.parentURL).href, shortCircuit: true };
   if (!specifier.endsWith('/page.html')) return next(specifier, context);
   return { url: `data:text/javascript,${encodeURIComponent(pageModule)}`, shortCircuit: true };
 }
