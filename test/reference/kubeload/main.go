@@ -35,6 +35,9 @@ var (
 	patience  = flag.Duration("timeout", 5*time.Minute, "for everything")
 )
 
+// compacted is the highest revision for which a compaction was requested.
+var compacted atomic.Int64
+
 // times collects durations of one kind of operation.
 type times struct {
 	mu  sync.Mutex
@@ -111,8 +114,11 @@ func (w *watcher) run(ctx context.Context, lists, lag *times, events, bookmarks 
 		if err := w.list(ctx, lists); err != nil {
 			return err
 		}
-		ch := w.c.Watch(clientv3.WithRequireLeader(ctx), prefix, clientv3.WithPrefix(), clientv3.WithRev(w.at.Load()+1), clientv3.WithPrevKV(),
+		watching, cancel := context.WithCancel(ctx)
+		defer cancel()
+		ch := w.c.Watch(clientv3.WithRequireLeader(watching), prefix, clientv3.WithPrefix(), clientv3.WithRev(w.at.Load()+1), clientv3.WithPrevKV(),
 			clientv3.WithProgressNotify())
+	responses:
 		for r := range ch {
 			if r.CompactRevision > 0 {
 				break
@@ -136,8 +142,12 @@ func (w *watcher) run(ctx context.Context, lists, lag *times, events, bookmarks 
 					return fmt.Errorf("event of revision %d behind %d", e.Kv.ModRevision, w.at.Load())
 				}
 				key := string(e.Kv.Key)
+				if e.PrevKv == nil && !e.IsCreate() && e.Kv.ModRevision <= compacted.Load() {
+					// The previous version was compacted while the event waited. Kubernetes lists again.
+					break responses
+				}
 				if before := w.state[key]; (e.PrevKv == nil && before != 0) || (e.PrevKv != nil && e.PrevKv.ModRevision != before) {
-					return fmt.Errorf("%s: event over %v, known %d", key, e.PrevKv, before)
+					return fmt.Errorf("%s: event %d over %v, known %d", key, e.Kv.ModRevision, e.PrevKv, before)
 				}
 				if e.Type == clientv3.EventTypeDelete {
 					delete(w.state, key)
@@ -151,6 +161,7 @@ func (w *watcher) run(ctx context.Context, lists, lag *times, events, bookmarks 
 			}
 			events.Add(int64(len(r.Events)))
 		}
+		cancel()
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -241,6 +252,7 @@ func load() (map[string]any, error) {
 			}
 			if now := newest.Load(); now-mark >= *every {
 				if mark > 0 {
+					compacted.Store(mark)
 					if _, err := c.Compact(ctx, mark); err != nil {
 						done <- err
 						return
@@ -388,6 +400,7 @@ func load() (map[string]any, error) {
 	}
 	out["lists"], out["listP50Ms"], out["listP99Ms"] = total, lists.at(0.5), lists.at(0.99)
 	out["events"], out["bookmarks"], out["eventLagP50Ms"], out["eventLagP99Ms"] = events.Load(), bookmarks.Load(), lag.at(0.5), lag.at(0.99)
+	out["eventLagMaxMs"] = lag.at(1)
 	out["compactions"], out["keptAlive"] = compactions.Load(), kept.Load()
 	return out, nil
 }
