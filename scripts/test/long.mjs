@@ -5,9 +5,10 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { flagsOf, misuse } from '../lib/flags.mjs';
 import { top } from '../lib/project.mjs';
+import { slowFiles } from './slow-files.mjs';
 import { finishSteps, runStep } from './steps.mjs';
 
-/** A test file that mentions TSETCD_FULL belongs to the first part that matches its path. */
+/** A test file that is slow or mentions TSETCD_FULL belongs to the first part that matches its path. */
 const fileParts = {
   drill: /\/drill\.test/,
   chaos: /^test\/system\/robustness\/chaos\//,
@@ -20,7 +21,7 @@ const fileParts = {
 const longFiles = readdirSync(join(top, 'test'), { recursive: true })
   .map((file) => `test/${file}`)
   .filter((file) => file.endsWith('.test.ts') && !/^test\/system\/(containers|kubernetes)\//.test(file))
-  .filter((file) => readFileSync(join(top, file), 'utf8').includes('TSETCD_FULL'));
+  .filter((file) => slowFiles.includes(file) || readFileSync(join(top, file), 'utf8').includes('TSETCD_FULL'));
 const findPart = (file) => Object.keys(fileParts).find((name) => fileParts[name].test(file));
 // One file at a time, since some long forms check latency and memory.
 const listCommands = (part) =>

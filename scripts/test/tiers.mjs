@@ -1,8 +1,10 @@
 // Runs one tier of tests (unit, integration or system), or the files that the arguments select. Prints failures in
 // full, then the ten slowest files, then the line "N passed, N failed". See docs/internals/testing.md.
+import { readdirSync } from 'node:fs';
 import { relative } from 'node:path';
 import { Writable } from 'node:stream';
 import { startVitest } from 'vitest/node';
+import { slowFiles } from './slow-files.mjs';
 
 const tiers = {
   unit: ['test/tidy.test.ts', 'test/unit/', 'test/datadriven/', 'test/smoke/'],
@@ -10,13 +12,13 @@ const tiers = {
   system: ['test/system/'],
 };
 /** More workers than the two cores of CI, since these tests spend much of their time waiting for sockets and processes. */
-const workersOfTier = { '--integration': 3, '--system': 4 };
+const workersOfTier = { '--integration': 3, '--system': 4, '--system-short': 4 };
 const slowestShown = 10;
 /** If more files than this fail, the failures are not flaky, and the files are not rerun. */
 const rerunFilesMax = 12;
 const recentChunksMax = 1000;
 
-/** @param args  `--all`, `--unit`, `--integration`, `--system`, or parts of paths. Without any, the unit tier. */
+/** @param args  `--all`, `--unit`, `--integration`, `--system`, `--system-short`, or parts of paths. Default: `--unit`. */
 export async function runTests(args) {
   const filters = (args.length === 0 ? ['--unit'] : args).flatMap(selectFiles);
   const files = await run(filters, { maxWorkers: workersOfTier[args.join()] ?? 2 });
@@ -38,9 +40,15 @@ export async function runTests(args) {
 
 function selectFiles(arg) {
   if (!arg.startsWith('-')) return [arg];
+  if (arg === '--system-short') {
+    console.log(`Left to \`npm run test:long\`: the ${slowFiles.length} files of scripts/test/slow-files.mjs`);
+    return readdirSync('test/system', { recursive: true })
+      .map((file) => `test/system/${file.replaceAll('\\', '/')}`)
+      .filter((file) => file.endsWith('.test.ts') && !slowFiles.includes(file));
+  }
   const filters = arg === '--all' ? Object.values(tiers).flat() : tiers[arg.slice(2)];
   if (filters !== undefined) return filters;
-  console.error(`unknown flag ${arg}; use --all, --unit, --integration, --system, or a part of a path`);
+  console.error(`unknown flag ${arg}; use --all, --unit, --integration, --system, --system-short, or a part of a path`);
   process.exit(2);
 }
 
