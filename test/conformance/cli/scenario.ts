@@ -316,6 +316,12 @@ export class ScenarioRun {
         );
       return [200, 404].includes(await this.#health(s));
     });
+    // A new member is healthy before its cluster version is committed.
+    if (this.#scenario.steps[0]?.run?.[0] === 'downgrade')
+      await until('the cluster version', async () => {
+        const response = await fetch(`${s.clientUrl}/version`);
+        return !(await response.text()).includes('not_decided');
+      });
   }
 
   #health(s: Server): Promise<number> {
