@@ -3,7 +3,7 @@ import { RawNode } from '../../../src/raft/raw-node.ts';
 import { MessageType } from '../../../src/raft/types.ts';
 import { confStateWith, message, raftConfig } from './support.ts';
 
-it('replicatedIndex follows the slowest voter or learner, and is 0 after the leader steps down', () => {
+it('RawNode.replicatedIndex is the last index that all voters and learners acknowledged, and 0 on a follower', () => {
   const node = new RawNode(raftConfig(1, confStateWith({ voters: [1n, 2n], learners: [3n] }), { preVote: false }));
   const persist = () => {
     while (node.hasReady()) node.appendDone(node.ready().token);

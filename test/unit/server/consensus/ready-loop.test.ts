@@ -860,7 +860,7 @@ describe('ReadyLoop: log retention', () => {
     expect(cuts(400, 1)).toEqual(['200: 50', '300: 300', '400: 400']);
   });
 
-  it('keeps only the entries that a follower lacks after its first log compaction, up to the catch-up limit', () => {
+  it('frees in-memory log entries that all members have, and keeps at most the catch-up limit for a slow one', () => {
     build({ catchup: 150 });
     replicatedIndex = 380;
     expect(cuts(600, 1)).toEqual(['200: 50', '300: 300', '400: 380', '600: 450']);
