@@ -247,7 +247,8 @@ const isProgress = (m) => !m.created && !m.canceled && (m.events ?? []).length =
 function perWatch(side) {
   const byId = {};
   for (const m of side.messages) {
-    const id = String(m.watch_id ?? 0);
+    // Refusals have the id -1, which a watch may have too, and etcd does not order them with its events.
+    const id = m.created && m.canceled ? 'refused' : String(m.watch_id ?? 0);
     const list = (byId[id] ??= []);
     if (m.created || m.canceled || isProgress(m)) {
       const { events: _, ...rest } = m;
