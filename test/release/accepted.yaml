@@ -19,6 +19,9 @@
 - reason: The test sometimes closes its member while one of its own puts is in flight, and does not catch the error.
   differences:
     - 'command-examples.test.ts > unhandled EtcdError: grpc: the client connection is closing'
+- reason: A write at a frozen member waits for a failed keepalive, which the test's simulated connection does not have.
+  differences:
+    - integration/client/recovery.test.ts > every long-lived client object recovers from a frozen member
 - reason: Requests at a stalled or paused member wait and succeed, where 0.2.0 failed them early.
   differences:
     - disk-stall p99Ms
