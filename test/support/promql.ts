@@ -333,7 +333,7 @@ function subquery(of: Node, range: number, step: number, table: SeriesTable, at:
   return [...gathered.all()];
 }
 
-function call(name: string, args: readonly Node[], table: SeriesTable, at: number): Vector {
+function call(name: string, args: readonly Node[], table: SeriesTable, at: number): Value {
   const argument = (i: number): Value => {
     const node = args[i];
     if (node === undefined) throw new Error(`${name} wants more arguments`);

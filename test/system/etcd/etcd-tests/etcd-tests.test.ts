@@ -1,7 +1,6 @@
 // A handful of etcd's own end-to-end tests, on our program; the whole suite is run by hand: node scripts/test/etcd-tests.mjs.
 import { rmSync } from 'node:fs';
 import { afterAll, describe, expect, it } from 'vitest';
-// @ts-expect-error a script without types
 import { isPrepared, programs, runTest } from '../../../../scripts/test/etcd-tests.mjs';
 
 interface Result {

@@ -1,4 +1,3 @@
-// When reads begin: how many at a time, for how long in one turn, and what becomes of those that wait.
 import { beforeEach, expect, it } from 'vitest';
 import { ReadScheduler, type ScheduledRead } from '../../../../../src/server/services/range/read-scheduler.ts';
 import { FakeClock } from '../../../../support/fake-clock.ts';
@@ -24,6 +23,9 @@ class Reading implements ScheduledRead {
     this.boundless = boundless;
     const peer = { address: name, commonName: undefined, viaGateway: false };
     this.call = { peer, fail() {}, cancelled: false, connectionLoad: { largeReads: 0 }, ...connection };
+  }
+  hasLargeResponse(): boolean {
+    return this.boundless;
   }
   estimateCost(): number {
     return this.boundless ? 10_000 : 1;
