@@ -39,12 +39,19 @@ const parts = {
       '--liveness --seeds 200',
       '--all-slow --seeds 200',
       '--fencing --seeds 10000',
+      '--fencing --rows',
     ].map((flags) => `npm run --silent sim -- ${flags}`),
   ],
   ...Object.fromEntries(Object.keys(fileParts).map((part) => [part, listCommands(part)])),
   'drill-faults': ['node test/system/robustness/drill/faults.mjs'],
   containers: ['TSETCD_FULL=1 node scripts/test/containers.mjs --long'],
-  upstream: [`${etcdTests} --last-release "$PWD/.cache/reference/bin/etcd-3.6"`, 'node test/system/kubernetes/run.mjs'],
+  installs: ['node scripts/test/install.mjs --matrix'],
+  upstream: [
+    `${etcdTests} --last-release "$PWD/.cache/reference/bin/etcd-3.6"`,
+    'node test/system/kubernetes/run.mjs',
+    'TSETCD_RUNBOOKS=etcd npm test --silent test/system/runbooks/runbooks',
+    'node scripts/reference.mjs rust && TSETCD_FULL=1 npm test --silent test/system/clients/clients',
+  ],
 };
 
 const flags = flagsOf(import.meta.filename, {

@@ -98,7 +98,7 @@ describe.each([
     ['-cp', join(java, '*'), join(import.meta.dirname, 'java/Check.java')],
     14,
   ],
-  ...(rustcheck === undefined ? [] : ([['tonic (crate etcd-client)', true, rustcheck, [], 10]] as const)),
+  ['tonic (crate etcd-client)', rustcheck !== undefined, rustcheck ?? '', [], 10],
 ] as const)('%s', (_name, here, program, args, checks) => {
   it.skipIf(!here)('runs its API compatibility script against tsetcd, with a graceful restart under load', async () => {
     const r = await run(program, [...args, rustcheck === program ? member.url : member.endpoint], {
