@@ -48,6 +48,12 @@ const exceptions = new Map([
       'expects a quarter of all requests to fail while a member defragments; here none does: it serves meanwhile',
     ],
   ],
+  [
+    'TestForceNewCluster_BackendConsistentIndexAheadOfWAL',
+    "expects etcd's wording; tsetcd refuses that start too, with the reason walBehindStore",
+  ],
+  ['TestSnapDBDirSyncErrorRecovery', 'needs the failpoint snapDBDirSyncError, which tsetcd does not have'],
+  ['TestSnapDBReceiveCrashWindow', 'needs the failpoint snapDBRenameBeforeDirSync, which tsetcd does not have'],
 ]);
 
 /**
