@@ -220,8 +220,9 @@ describe.each([1, 3])(`a cluster of %d with a crashing member (seed ${seed})`, (
         case 'traffic':
           break;
       }
-    } catch {
-      // It died on the way, as it should; when it did not, that shows below.
+    } catch (error) {
+      // Expected if the member panics. The log is printed only if the test fails, and then shows why it did not.
+      console.log(`while triggering ${name}: ${error}`);
     } finally {
       void victim.exit?.then(() => {
         client.close();
