@@ -201,6 +201,8 @@ class Trial {
       this.#held = [];
     }
     const { runs = [] } = index.roots;
+    // Releases that know only one tree must refuse this index.
+    if (runs.length > 0) expect(this.store.layout).toBe(indexPageLayout.runs);
     this.runsMax = Math.max(this.runsMax, runs.length);
     this.partsMax = Math.max(this.partsMax, ...runs.map(({ filter }) => 1 + (filter?.bounds.length ?? 0)));
   }
@@ -453,7 +455,6 @@ describe('KeyIndex with many sorted runs', () => {
         if (round % 20 === 15) trial.rebuild();
       }
       expect(trial.runsMax).toBeGreaterThan(3);
-      expect(trial.store.layout).toBe(indexPageLayout.runs);
       trial.clear();
     },
   );
