@@ -23,6 +23,7 @@ it(`backups lose no restorable state in ${steps} random steps`, { timeout: 30_00
     keyReloads: 0,
     restores: 0,
     replays: 0,
+    ambiguousTimes: 0,
   };
   for (let world = seed; world < seed + steps / stepsEach; world++) {
     const backups = new BackupSimulation(world, {}, world % 4 === 0 ? yearPace : 1);
@@ -42,6 +43,8 @@ it(`backups lose no restorable state in ${steps} random steps`, { timeout: 30_00
   expect(counts.replays).toBeGreaterThan(0);
   expect(counts.removed).toBeGreaterThan(steps / 50);
   expect(counts.continued).toBeGreaterThan(steps / 50);
+  // Even with wrong clocks, `--at` must rarely be refused.
+  expect(counts.ambiguousTimes).toBeLessThanOrEqual(1 + counts.restores / 100);
 });
 
 it('continuous backup runs for a simulated year with credentials rotated weekly', { timeout: 120_000 }, async () => {

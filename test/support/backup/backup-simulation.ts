@@ -139,6 +139,7 @@ export class BackupSimulation {
     keyReloads: 0,
     restores: 0,
     replays: 0,
+    ambiguousTimes: 0,
   };
 
   /** @param pace  how much longer than usual a step takes */
@@ -412,16 +413,7 @@ export class BackupSimulation {
     const path = graph.pathFrom(this.#one(own));
     const revision = Math.max(1, path.base.revision, path.revision - this.#below(20));
     const moment = this.#one([{}, { atMs: path.timeMs }, { revision }, { revision }]);
-    const point = await this.#open(storage, { ...moment, clusterId }).catch((error: unknown) => {
-      const advice = /--backup=(\S+) --revision=(\d+)|select one with --backup; .* are (\S+) by/.exec(String(error));
-      if (!(error instanceof BackupError) || advice === null) throw error;
-      const [, name, reached, twin] = advice;
-      return this.#open(
-        storage,
-        { clusterId, revision: reached === undefined ? undefined : Number(reached) },
-        name ?? twin,
-      );
-    });
+    const point = await this.#openAsAdvised(storage, { ...moment, clusterId });
     const { entry, changes } = point;
     const { store } = this.#stateIn(storage, entry);
     const last = contiguousSegmentsAfter(groupSegmentsByChain(files).get(entry.line ?? '') ?? [], store.revision).find(
@@ -432,6 +424,23 @@ export class BackupSimulation {
       point,
       changes.revision > store.revision ? (this.#endOf.get(last?.name ?? '') as State).store : store,
     );
+  }
+
+  #openAsAdvised(storage: MemoryStorage, target: RestoreTarget): Promise<RestorePoint> {
+    const { clusterId } = target;
+    return this.#open(storage, target).catch((error: unknown) => {
+      if (!(error instanceof BackupError)) throw error;
+      const candidates = /choose one from --revision=(\d+) to --revision=(\d+)/.exec(String(error));
+      if (candidates !== null && target.atMs !== undefined) {
+        this.counts.ambiguousTimes++;
+        return this.#openAsAdvised(storage, { clusterId, revision: Number(this.#one(candidates.slice(1))) });
+      }
+      const advice = /--backup=(\S+) --revision=(\d+)|select one with --backup; .* are (\S+) by/.exec(String(error));
+      if (advice === null) throw error;
+      const [, name, reached, twin] = advice;
+      const revision = reached === undefined ? undefined : Number(reached);
+      return this.#open(storage, { clusterId, revision }, name ?? twin);
+    });
   }
 
   /** Selects and reads as `backup restore` does. */
