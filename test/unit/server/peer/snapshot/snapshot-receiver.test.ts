@@ -163,6 +163,15 @@ describe('receiveSnapshot', () => {
     t.settle();
     expect([t.outcomes.length, t.paused, t.disk.list('snap')]).toEqual([1, false, []]);
   });
+
+  it('reports an error when the directory cannot be synced after the rename', () => {
+    const t = new Transfer().send(framed(snapshot(42))).send(database);
+    t.disk.fault = (op) => (op === 'syncDir' ? 'EIO' : undefined);
+    t.request.onEnd?.();
+    t.settle();
+    expect(t.outcomes).toMatchObject([{ error: { kind: 'save' }, index: undefined }]);
+    expect([t.open, t.saved]).toEqual([0, 0]);
+  });
 });
 
 describe('receiveSnapshot errors', () => {
