@@ -28,33 +28,33 @@ export { isPrepared, prepare } from './etcd-suite/suite.mjs';
 
 const suites = ['e2e', 'common'];
 
-/** Tests that may fail, with the reason. If an entry also has a pattern, only the subtests that match it may fail. */
-const exceptions = new Map([
-  [
-    'TestEtcdHealthyWithTinySnapshotCatchupEntries',
-    'starts etcdctl 1000 times in 30 s; a Node program needs some 50 ms of CPU to start, so this takes more than two processors',
-  ],
-  [
-    'TestHTTPLivezReadyzHandler',
-    [
-      /^corrupt$/,
-      'kills a member and changes its database as a bbolt file; a killed member leaves only a placeholder there',
-    ],
-  ],
-  [
-    'TestFailoverOnDefrag',
-    [
-      /^defrag_blocks_one-third_of_requests/,
-      'expects a quarter of all requests to fail while a member defragments; here none does: it serves meanwhile',
-    ],
-  ],
-  [
-    'TestForceNewCluster_BackendConsistentIndexAheadOfWAL',
-    "expects etcd's wording; tsetcd refuses that start too, with the reason walBehindStore",
-  ],
-  ['TestSnapDBDirSyncErrorRecovery', 'needs the failpoint snapDBDirSyncError, which tsetcd does not have'],
-  ['TestSnapDBReceiveCrashWindow', 'needs the failpoint snapDBRenameBeforeDirSync, which tsetcd does not have'],
-]);
+/** Tests that may fail. With `subtests`, only the matching ones may; with `output`, only if the test printed that. */
+const exceptions = {
+  TestEtcdHealthyWithTinySnapshotCatchupEntries: {
+    reason:
+      'starts etcdctl 1000 times in 30 s; a Node program needs some 50 ms of CPU to start, so this takes more than two processors',
+  },
+  TestHTTPLivezReadyzHandler: {
+    subtests: /^corrupt$/,
+    reason: 'kills a member and changes its database as a bbolt file; a killed member leaves only a placeholder there',
+  },
+  TestFailoverOnDefrag: {
+    subtests: /^defrag_blocks_one-third_of_requests/,
+    reason: 'expects a quarter of all requests to fail while a member defragments; here none does: it serves meanwhile',
+  },
+  TestForceNewCluster_BackendConsistentIndexAheadOfWAL: {
+    output: /walBehindStore/,
+    reason: "expects etcd's wording; tsetcd refuses that start too",
+  },
+  TestSnapDBDirSyncErrorRecovery: {
+    output: /failpoint: "\w+" does not exist/,
+    reason: 'needs the failpoint snapDBDirSyncError, which tsetcd does not have',
+  },
+  TestSnapDBReceiveCrashWindow: {
+    output: /failpoint: "\w+" does not exist/,
+    reason: 'needs the failpoint snapDBRenameBeforeDirSync, which tsetcd does not have',
+  },
+};
 
 /**
  * These tests look up the address of the machine's default route, which may not exist. So they run in their own network
@@ -64,11 +64,11 @@ const ownNetwork = new Set(['TestEtcdPeerLocalAddr']);
 
 /** The reason why a test is allowed to fail; undefined if it has any unexpected failure. */
 function excuse(name, output) {
-  const exception = exceptions.get(name);
-  if (!Array.isArray(exception)) return exception;
-  const [expected, reason] = exception;
-  const parts = [...output.matchAll(/^ +--- FAIL: [^/ ]+\/(\S+)/gm)].map((m) => m[1]);
-  return parts.length > 0 && parts.every((p) => expected.test(p)) ? reason : undefined;
+  const exception = exceptions[name];
+  if (exception === undefined || exception.output?.test(output) === false) return undefined;
+  const { subtests, reason } = exception;
+  const failed = [...output.matchAll(/^ +--- FAIL: [^/ ]+\/(\S+)/gm)].map((m) => m[1]);
+  return subtests === undefined || (failed.length > 0 && failed.every((p) => subtests.test(p))) ? reason : undefined;
 }
 
 /** Creates a directory of binaries for the tests, as symlinks to this checkout's program. The caller removes it. */
