@@ -53,6 +53,11 @@ jobs:
           git config --global --add safe.directory "$PWD"
           apt-get update
           apt-get install -y --no-install-recommends python3-venv default-jdk-headless maven
+      # For the Rust client. Debian's cargo is too old for it.
+      - if: matrix.part == 'upstream'
+        uses: dtolnay/rust-toolchain@stable
+      - if: matrix.part == 'upstream'
+        run: apt-get install -y --no-install-recommends protobuf-compiler libprotobuf-dev
       - if: matrix.part == 'ci'
         run: bash .ci/run
       - if: matrix.part != 'ci'
