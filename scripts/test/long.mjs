@@ -43,6 +43,10 @@ const parts = {
     ].map((flags) => `npm run --silent sim -- ${flags}`),
   ],
   ...Object.fromEntries(Object.keys(fileParts).map((part) => [part, listCommands(part)])),
+  differential: [
+    'node test/system/cli/differential.mjs --seeds 1,2,3',
+    'node test/system/etcd/config-differential.mjs',
+  ],
   'drill-faults': ['node test/system/robustness/drill/faults.mjs'],
   containers: ['TSETCD_FULL=1 node scripts/test/containers.mjs --long'],
   installs: ['node scripts/test/install.mjs --matrix'],

@@ -1,4 +1,4 @@
-// A sample of the comparison with etcd's own tools, live; all of it by hand: `node test/system/cli/differential.mjs --seeds 1,2,3`.
+// A sample of the comparison with etcd's own tools. All of it: `npm run test:long -- --part differential`.
 import { afterAll, describe, expect, it } from 'vitest';
 import { differences, referencePrograms } from './differential.ts';
 import { cases } from './differential-cases.ts';
