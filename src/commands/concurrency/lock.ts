@@ -96,9 +96,11 @@ function validateFlags({ flags }: LockInvocation): void {
 /** Connects and creates a session. @throws the reason of `noAnswer` */
 async function openSession(
   inv: Pick<CommandInvocation, 'client'>,
-  ttlSeconds: number,
+  ttl: number,
   { ms, noAnswer }: WaitLimit,
 ): Promise<Session> {
+  // As in etcdctl, a TTL that is not positive selects the session's default.
+  const ttlSeconds = ttl > 0 ? ttl : undefined;
   if (ms === Infinity) return Session.create(await inv.client(), { ttlSeconds });
   const client = await connectDespiteOutage(inv, noAnswer);
   return retryDuringOutage('lock', () => Session.create(client, { ttlSeconds, signal: noAnswer }), noAnswer);

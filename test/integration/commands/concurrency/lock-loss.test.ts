@@ -26,6 +26,8 @@ it.each([
   [[], 10],
   [['--ttl=30'], 30],
   [['--ttl=2m'], 120],
+  [['--ttl=0'], 60],
+  [['--ttl=-5'], 60],
 ])('`lock` with flags %j uses a lease TTL of %d seconds', async (words, seconds) => {
   const held = cli.start(['lock', 'l', ...words]);
   await held.waitForOutput(/^l\/[0-9a-f]+\n\n$/);
