@@ -4,7 +4,7 @@ export interface Clock {
   mono(): number;
   /** Milliseconds since the Unix epoch; may jump. */
   wall(): number;
-  /** Runs `fn` once after `ms`, unless cancelled. Does not keep the process alive. */
+  /** Runs `fn` once after `ms`, which may be negative, unless cancelled. Does not keep the process alive. */
   after(ms: number, fn: () => void): Timer;
   /** Runs `fn` every `ms` until cancelled. Missed runs are not repeated. */
   every(ms: number, fn: () => void): Timer;

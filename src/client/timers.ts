@@ -9,7 +9,7 @@ import { EtcdError } from './errors.ts';
 export const clientClock: Pick<Clock, 'mono' | 'after'> = {
   mono: () => performance.now(),
   after(ms, fn) {
-    const handle = setTimeout(fn, Math.min(ms, timerMsMax));
+    const handle = setTimeout(fn, Math.min(Math.max(0, ms), timerMsMax));
     return { cancel: () => clearTimeout(handle) };
   },
 };

@@ -5,7 +5,7 @@ export const processClock: OperationClock = {
   mono: () => performance.now(),
   wall: () => Date.now(),
   after(ms, fn) {
-    const timer = setTimeout(fn, ms);
+    const timer = setTimeout(fn, Math.max(0, ms));
     return { cancel: () => clearTimeout(timer) };
   },
 };

@@ -34,7 +34,7 @@ class OneShotTimer implements Timer {
   }
 
   #arm(ms: number, fn: () => void): void {
-    if (ms <= timerMsMax) this.#handle = setTimeout(fn, ms);
+    if (ms <= timerMsMax) this.#handle = setTimeout(fn, Math.max(0, ms));
     else this.#handle = setTimeout(() => this.#arm(ms - timerMsMax, fn), timerMsMax);
     this.#handle.unref();
   }

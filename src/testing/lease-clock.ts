@@ -40,7 +40,7 @@ export class TestLeaseClock {
 
   #arm(timer: PendingTimer): void {
     clearTimeout(timer.handle);
-    timer.handle = setTimeout(() => this.#fire(timer), Math.min(timer.at - this.mono(), timerMsMax));
+    timer.handle = setTimeout(() => this.#fire(timer), Math.min(Math.max(0, timer.at - this.mono()), timerMsMax));
   }
 
   #fire(timer: PendingTimer): void {
