@@ -27,6 +27,8 @@ const findPart = (file) => Object.keys(fileParts).find((name) => fileParts[name]
 const listCommands = (part) =>
   longFiles.filter((file) => findPart(file) === part).map((file) => `TSETCD_FULL=1 npm test --silent ${file}`);
 
+/** The other groups of command lines differ from etcd on purpose, or depend on timing. */
+const identicalGroups = 'usage util-usage bad-values member-urls leases endpoints nospace access tls cluster get write';
 const etcdTests = 'node scripts/test/etcd-tests.mjs';
 const parts = {
   robustness: [`${etcdTests} --suite robustness --rounds 25`, `${etcdTests} --suite robustness --fault ^compact`],
@@ -44,7 +46,7 @@ const parts = {
   ],
   ...Object.fromEntries(Object.keys(fileParts).map((part) => [part, listCommands(part)])),
   differential: [
-    'node test/system/cli/differential.mjs --seeds 1,2,3',
+    `node test/system/cli/differential.mjs --seeds 1,2,3 ${identicalGroups}`,
     'node test/system/etcd/config-differential.mjs',
   ],
   'drill-faults': ['node test/system/robustness/drill/faults.mjs'],

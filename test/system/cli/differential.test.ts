@@ -1,4 +1,4 @@
-// A sample of the comparison with etcd's own tools. All of it: `npm run test:long -- --part differential`.
+// A sample of the comparison with etcd's own tools. `test:long` runs more of it, and differential.mjs all of it.
 import { afterAll, describe, expect, it } from 'vitest';
 import { differences, referencePrograms } from './differential.ts';
 import { cases } from './differential-cases.ts';

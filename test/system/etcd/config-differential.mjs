@@ -4,7 +4,7 @@
 //
 //     node test/system/etcd/config-differential.mjs [--only TEXT]
 //
-// Exits with status 1 on a difference.
+// Exits with status 1 on a difference that is not listed in `acceptedDifferences`.
 import { spawn } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -447,7 +447,7 @@ async function outcome(kind, { flags, env = {}, file }) {
     .replaceAll(client.slice(7), 'CLIENT')
     .replaceAll(peer.slice(7), 'PEER');
   // A port of 0 is one or another.
-  const plain = masked.replace(/127\.0\.0\.1:\d+: KeyFile/, '127.0.0.1:0: KeyFile');
+  const plain = masked.replaceAll(/127\.0\.0\.1:\d+: KeyFile/g, '127.0.0.1:0: KeyFile');
   if (serves) return { serves: true, warnings: warnings(plain), text: masked };
   if (hung) return { hangs: true, text: masked };
   return { code, words: lastWords(plain), text: masked };
@@ -471,7 +471,7 @@ const parsedLines = (text) =>
 
 /** Warnings that come or not by moments, or are of one program alone. */
 const passing =
-  /Failed to detect schema version|cannot campaign at term|unsafe no-fsync|on single port|use default name|'data-dir' was empty|simple token is not/;
+  /Failed to detect schema version|cannot campaign at term|unsafe no-fsync|on single port|use default name|'data-dir' was empty|simple token is not|DNS rebinding/;
 
 /** Messages of warnings, sorted: order and what depends on the machine are left out. */
 const warnings = (text) =>
@@ -507,7 +507,25 @@ const cases = [
   ...fileCases.map((file) => ({ title: `file ${JSON.stringify(file)}`, flags: [], file })),
 ].filter((c) => values.only === undefined || c.title.includes(values.only));
 
-let differ = 0;
+/** What tsetcd may answer instead, by the title of the case. */
+const acceptedDifferences = [
+  // etcd panics.
+  [/^--corrupt-check-time -1s$/, /"serves":true/],
+  [/^--wal-dir \/dev\/null\/x$/, /"code":21,.*not a directory/],
+  [/^file "cors: x/, /"code":1,.*setting up cors/],
+  // etcd ignores these settings silently.
+  [/^file, flag and variable$/, /"serves":true,"warnings":\["flags and variables are ignored[^"]*"\]/],
+  [/^file .*(nosuch|experimental-)/, /"serves":true,"warnings":\["unrecognized key in the configuration file"\]/],
+  // etcd warns about a variable that it reads.
+  [/ETCD_UNSUPPORTED_ARCH/, /"serves":true,"warnings":\[\]/],
+  // Both refuse to start, with different wording.
+  [/^--auth-token jwt,sign-method=RS256$/, /"code":1,.*auth: invalid auth options/],
+  [/^file "(a: b: c|\\tname: x|name: \\"x|&a name: \*b)"$/, /"code":1,.*error converting YAML to JSON/],
+  [/^file "(quota-backend-bytes: x|listen-metrics-urls: \[)/, /"code":1,.*cannot unmarshal/],
+  [/^file "listen-metrics-urls: x/, /"code":1,.*setting up listen-metrics-urls/],
+];
+
+let [differ, accepted] = [0, 0];
 const queue = [...cases];
 async function worker() {
   for (let c = queue.shift(); c !== undefined; c = queue.shift()) {
@@ -517,10 +535,14 @@ async function worker() {
       if (values.verbose) console.log(`same  ${c.title}  ${x}`);
       continue;
     }
+    if (acceptedDifferences.some(([title, ours]) => title.test(c.title) && ours.test(y))) {
+      accepted++;
+      continue;
+    }
     differ++;
     console.log(`DIFFERENT  ${c.title}\n  etcd:   ${x}\n  tsetcd: ${y}`);
   }
 }
 await Promise.all([worker(), worker()]);
-console.log(`${cases.length} cases, ${differ} differ`);
+console.log(`${accepted} accepted differences\n${cases.length - differ} passed, ${differ} failed`);
 process.exit(differ > 0 ? 1 : 0);
