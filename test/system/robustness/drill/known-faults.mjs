@@ -224,6 +224,8 @@ export const faults = [
         'const urls = new Set(members.flatMap((m) => m.peerURLs));',
         "const urls = new Set(members.flatMap((m) => m.peerURLs).filter((url) => url.startsWith('http:')));",
       ],
+      // Members also report their certificates as metrics.
+      ['src/ops/doctor/certificate-rules.ts', 'yield* checkReportedCertificates(c, id);', ';'],
     ],
   },
 ];
