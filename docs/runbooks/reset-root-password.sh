@@ -14,7 +14,9 @@ typed 'cert init'
 stop a
 mean a
 PORT=$(free_port)
-serve 'server $FLAGS'
+# Restart the same program, which may be a real etcd.
+line=$(block 'server $FLAGS')
+eval "start a ${line#*FLAGS}"
 
 step 'set a new password'
 set_password() { eval "$(block 'user passwd') --interactive=false" <<<'new'; }
