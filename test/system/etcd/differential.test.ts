@@ -6,8 +6,8 @@ import { referenceProgram, run, repoRoot } from '../../support/member.ts';
 const script = join(repoRoot, 'test/system/etcd/differential.mjs');
 const calls = process.env['TSETCD_FULL'] === '1' ? '20000' : undefined;
 const seed = process.env['TSETCD_SEED'] ?? '7';
-/** A busy machine makes some twenty calls a second. */
-const timeoutMs = 150_000 + 50 * Number(calls ?? 0);
+/** With restarts, a busy machine makes about ten calls a second. */
+const timeoutMs = 150_000 + 100 * Number(calls ?? 0);
 
 describe.skipIf(referenceProgram('etcd') === undefined)('tsetcd compared with etcd', () => {
   it.each([
