@@ -3,9 +3,11 @@ import { KV } from '../api/gen/methods.ts';
 import type { KeyValue } from '../api/gen/mvccpb.ts';
 import { errors, RpcError } from '../api/status.ts';
 import { emptyBytes } from '../base/bytes.ts';
+import type { Timer } from '../base/clock.ts';
 import type { Client } from '../client/client.ts';
 import { EtcdError, WatchCanceledError } from '../client/errors.ts';
 import { responseRevision } from '../client/revision.ts';
+import { clientClock } from '../client/timers.ts';
 import { WatchClient } from '../client/watch.ts';
 import type { Watcher } from '../client/watcher.ts';
 import { isTsetcdMember } from '../client/revision-metadata.ts';
@@ -87,10 +89,10 @@ export async function forEachHistoryEvent(
     if (state === 'reading') state = how;
     watcher.cancel();
   };
-  let timer: NodeJS.Timeout | undefined;
+  let timer: Timer | undefined;
   const wait = (): void => {
-    clearTimeout(timer);
-    timer = setTimeout(() => end('late'), span.timeoutMs);
+    timer?.cancel();
+    timer = clientClock.after(span.timeoutMs, () => end('late'));
   };
   let probe: Promise<unknown> | undefined;
   // When the key has no recent change, no event marks the end: a progress notification says that
@@ -114,7 +116,7 @@ export async function forEachHistoryEvent(
     if (!(error instanceof WatchCanceledError) || error.compactRevision === 0) throw error;
     return error.compactRevision;
   } finally {
-    clearTimeout(timer);
+    timer?.cancel();
     clearInterval(progressTimer);
     watches.close();
   }

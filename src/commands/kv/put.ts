@@ -109,7 +109,7 @@ async function putWithConditionOrTtl(
   const { flags } = inv;
   const absent = flags.bool('if-absent');
   if (absent && flags.given('if-rev')) throw badArgsError('--if-absent and --if-rev cannot be given together');
-  const ttl = Number(flags.bigint('ttl'));
+  const ttl = flags.int('ttl');
   if (ttl > 0 && (flags.given('lease') || flags.bool('ignore-lease')))
     throw badArgsError('--ttl grants a lease of its own: leave out --lease and --ignore-lease');
   const lease = ttl > 0 ? (await inv.call(Lease.leaseGrant, { TTL: ttl })).ID : request.lease;

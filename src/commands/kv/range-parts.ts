@@ -18,6 +18,7 @@ import { Code, errors, RpcError, type Status } from '../../api/status.ts';
 import type { Client } from '../../client/client.ts';
 import { EtcdError } from '../../client/errors.ts';
 import { readPages, totalKeyValueBytes } from '../../client/pages.ts';
+import { clientClock } from '../../client/timers.ts';
 import type { RangeMetadata } from '../printers/response-kinds.ts';
 import { waitForStdoutCapacity } from '../process/output.ts';
 
@@ -181,9 +182,9 @@ export async function* readRangeStream(
         return;
       }
       await new Promise<void>((resolve) => {
-        const timer = setTimeout(resolve, timeoutMs);
+        const timer = clientClock.after(timeoutMs, resolve);
         wake = () => {
-          clearTimeout(timer);
+          timer.cancel();
           resolve();
         };
         // Resume the stream only now that the caller has consumed all received messages.

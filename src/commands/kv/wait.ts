@@ -7,6 +7,7 @@ import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { quote, argumentToBytes } from '../../base/text/quote.ts';
 import { connectDespiteOutage, noAnswerError, startWaitLimit } from '../cli/wait-limit.ts';
 import { followKey } from '../../client/range-follower.ts';
+import { clientClock } from '../../client/timers.ts';
 import { writeStderr } from '../process/output.ts';
 
 export const waitCommand = defineCommand({
@@ -55,20 +56,22 @@ export const waitCommand = defineCommand({
     let hasRead = false;
     noAnswer.addEventListener('abort', () => stop.abort());
     late.addEventListener('abort', () => hasRead && stop.abort());
-    const notice = setTimeout(() => writeStderr('no member has answered yet; still waiting\n'), inv.commandTimeoutMs);
+    const notice = clientClock.after(inv.commandTimeoutMs, () =>
+      writeStderr('no member has answered yet; still waiting\n'),
+    );
     try {
       const client = await connectDespiteOutage(inv, noAnswer);
       const options = { operation: 'wait', signal: stop.signal, retries: 'outages', replays: true } as const;
       for await (const kv of followKey(client, { key }, options)) {
         hasRead = true;
-        clearTimeout(notice);
+        notice.cancel();
         if (isSo(kv)) return;
         if (late.aborted) break;
       }
     } catch (error) {
       if (!noAnswer.aborted) throw waitErrorToCommandError(error, undefined);
     } finally {
-      clearTimeout(notice);
+      notice.cancel();
     }
     if (!hasRead) throw noAnswerError();
     throw new CommandError(

@@ -20,6 +20,7 @@ import { parseInteractiveWatchArgs, parseWatchArgs, parseWatchRange, type WatchA
 import { OperationError } from '../../base/operation-error.ts';
 import { formatRpcError } from '../../client/rpc-error-text.ts';
 import { waitAtMost } from '../../client/timers.ts';
+import { RealClock } from '../../host/real-clock.ts';
 import { firstCheckMsMin } from '../cli/wait-limit.ts';
 import { createStopSignal } from '../process/signals.ts';
 
@@ -148,13 +149,13 @@ async function followWatch(
   const timer =
     enough.forMs <= 0
       ? undefined
-      : setTimeout(() => {
+      : new RealClock().after(enough.forMs, () => {
           const end = (): void => {
             late = true;
             watcher.cancel();
           };
           waitAtMost(Math.max(0, firstCheckMsMin - enough.forMs), watcher.ready).then(end, () => undefined);
-        }, enough.forMs);
+        });
   try {
     for await (const batch of watcher) {
       await handleBatch(taker, enough.count > 0 ? truncateBatch(batch, left) : batch);
@@ -172,7 +173,7 @@ async function followWatch(
     } else if (error instanceof EtcdError) writeStderr(`watch was canceled (${formatRpcError(error)})\n`);
     else throw error;
   } finally {
-    clearTimeout(timer);
+    timer?.cancel();
   }
   if (late && !watcher.confirmed)
     throw new CommandError(

@@ -342,3 +342,23 @@ describe('leases', () => {
     expect(await cli.ok(['lease', 'grant', '2500ms'])).toContain('TTL(3s)');
   });
 });
+
+describe('very long durations', () => {
+  it('put refuses the largest TTL instead of granting a short lease', async () => {
+    const { code, stderr } = await cli.start(['put', 'a', '1', '--ttl=9223372036854775807']).done;
+    expect([code, await cli.pairs('')]).toEqual([1, {}]);
+    expect(stderr).toContain('too large lease TTL');
+  });
+
+  it.each([
+    'watch a --rev={revision} --count=1 --for=720h',
+    'history a --command-timeout=720h',
+    'get a --prefix --stream --command-timeout=720h',
+    'wait a --for=1m --command-timeout=720h',
+  ])('%s sets no timer that overflows', async (line) => {
+    const revision = await cli.put({ a: '1' });
+    using timers = vi.spyOn(globalThis, 'setTimeout');
+    await cli.ok(line.replace('{revision}', String(revision)).split(' '));
+    expect(timers.mock.calls.filter(([, ms = 0]) => ms >= 2 ** 31)).toEqual([]);
+  });
+});
