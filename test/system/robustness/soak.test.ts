@@ -25,7 +25,12 @@ describe(`a member under mixed load for ${seconds} s`, () => {
   let member: Awaited<ReturnType<typeof startSingleMember>>;
   beforeAll(async () => {
     member = await startSingleMember({
-      args: ['--auto-compaction-mode=revision', '--auto-compaction-retention=1000', '--snapshot-count=5000'],
+      args: [
+        '--auto-compaction-mode=revision',
+        '--auto-compaction-retention=1000',
+        '--snapshot-count=5000',
+        '--max-wals=1',
+      ],
     });
   });
 
@@ -147,8 +152,8 @@ describe(`a member under mixed load for ${seconds} s`, () => {
       expect(median(last, (s) => s.rssAnon)).toBeLessThan(250e6);
       expect(grown((s) => s.handles)).toBeLessThanOrEqual(4);
       expect(grown((s) => s.db)).toBeLessThan(long ? 10e6 : 60e6);
-      // Up to five WAL segments of 64 MB stay.
-      expect(grown((s) => s.disk)).toBeLessThan(long ? 40e6 : 250e6);
+      // WAL segments have 64 MB: the current one, the preallocated one, and one that waits to be purged.
+      expect(median(last, (s) => s.disk)).toBeLessThan(210e6);
     },
     60_000 + seconds * 1500,
   );
