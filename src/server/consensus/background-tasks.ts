@@ -10,6 +10,7 @@ import { formatDuration } from '../../base/duration.ts';
 import { utf8Bytes, utf8Text } from '../../base/bytes.ts';
 import type { AuthInfo } from '../../api/proposal.ts';
 import type { Lessor } from '../lease/lessor.ts';
+import { initialClusterVersion } from '../membership/remote-cluster.ts';
 import type { MemberComponentOptions } from './component-options.ts';
 import { completionFromCallback, type ProposalTracker } from './proposals.ts';
 import type { ReadIndex } from './read-index.ts';
@@ -126,6 +127,14 @@ export class MemberBackgroundTasks {
   }
 
   /**
+   * Call this when any member's published attributes were applied. That member now reports its version, so a new cluster
+   * need not wait for the next periodic check.
+   */
+  memberPublished(): void {
+    if ((this.#options.cluster.version ?? initialClusterVersion) === initialClusterVersion) this.monitorVersion();
+  }
+
+  /**
    * Updates the schema version of the store. If this member leads, it also sets the cluster
    * version: to the lowest version of any member, or to the target of a downgrade.
    */
@@ -135,7 +144,7 @@ export class MemberBackgroundTasks {
     if (!leadership.isLeader || this.#settingVersion || this.#stopped) return;
     const own = withoutPatch(serverVersion);
     transport.versions((versions) => {
-      if (!leadership.isLeader || this.#stopped) return;
+      if (!leadership.isLeader || this.#settingVersion || this.#stopped) return;
       let lowest: string | undefined = own;
       for (const m of cluster.members()) {
         if (m.id === memberId) continue;
@@ -150,7 +159,7 @@ export class MemberBackgroundTasks {
       // If some members' versions are unknown, a new cluster starts with cluster version 3.0, which is raised later.
       const wanted =
         current === undefined
-          ? (lowest ?? '3.0.0')
+          ? (lowest ?? initialClusterVersion)
           : lowest === undefined
             ? undefined
             : this.#nextVersion(current, lowest);
@@ -173,6 +182,8 @@ export class MemberBackgroundTasks {
           if (failed !== undefined) log.warn('failed to update cluster version', { error: failed.message });
           else log.info('cluster version is updated', { 'cluster-version': majorMinorVersion(wanted) });
           this.updateStorageVersion();
+          // The missing members may have started during this proposal.
+          if (failed === undefined && wanted === initialClusterVersion) this.monitorVersion();
         }),
       );
     });

@@ -42,6 +42,8 @@ export interface EntryApplierOptions extends Pick<
   readonly onApplied?: ((request: InternalRaftRequest, result: ApplyResult, ms: number) => void) | undefined;
   /** Reports the total duration of one time slice of consecutively applied entries. */
   readonly onSlice?: ((ms: number) => void) | undefined;
+  /** Reports that a member has published its name and client URLs. */
+  readonly onMemberPublished?: (() => void) | undefined;
 }
 
 export class EntryApplier {
@@ -145,6 +147,7 @@ export class EntryApplier {
     }
     if (cluster.version !== undefined && cluster.version !== versionBefore)
       this.#logVersionChange(cluster.version, versionBefore);
+    if (request.clusterMemberAttrSet !== undefined) this.#options.onMemberPublished?.();
     this.#applied(entry, request, result);
     return true;
   }

@@ -296,6 +296,7 @@ export class Member implements MemberFacade, ReadyLoopHooks {
       spans: this.#spans,
       onApplied,
       onSlice,
+      onMemberPublished: () => this.clock.defer(() => this.duties.memberPublished()),
     });
   }
 

@@ -13,7 +13,7 @@ const oldestToJoin = '3.6.0';
  * The cluster version until the leader has learned every member's version. It says nothing about the members' actual
  * versions.
  */
-const initialClusterVersion = '3.0.0';
+export const initialClusterVersion = '3.0.0';
 
 /** A member's response on its peer port until it has loaded its data. */
 export const peerStartingMessage = 'the member is starting\n';

@@ -1,8 +1,9 @@
 // Three members on one event loop: leader and follower paths, forwarding, membership, lost leaders.
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { KV, Lease } from '../../../../src/api/gen/methods.ts';
 import { errors } from '../../../../src/api/status.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
+import { RealClock } from '../../../../src/host/real-clock.ts';
 import { MessageType } from '../../../../src/raft/types.ts';
 import { TestCluster } from '../../../unit/server/consensus/cluster.ts';
 import { until } from '../../../support/wait.mjs';
@@ -16,6 +17,25 @@ const get = async (s: RunningServer, key: string, serializable = false): Promise
   const kv = r.kvs[0];
   return kv === undefined ? undefined : Buffer.from(kv.value).toString();
 };
+
+it('raises the cluster version as soon as a late member of a new cluster has started', async () => {
+  const cluster = new TestCluster(['a', 'b', 'c']);
+  // Without the periodic check of the versions.
+  const { every } = RealClock.prototype;
+  const timers = vi.spyOn(RealClock.prototype, 'every').mockImplementation(function (this: RealClock, ms, fn) {
+    return every.call(this, ms, ms === 4000 ? () => {} : fn);
+  });
+  onTestFinished(async () => {
+    timers.mockRestore();
+    await cluster.stop();
+  });
+  const allAt = (version: string) => [...cluster.servers.values()].every((s) => s.member.cluster.version === version);
+  await Promise.all([cluster.startOne('a'), cluster.startOne('b')]);
+  await until('the initial version', () => allAt('3.0.0'));
+  await cluster.startOne('c');
+  await until('the version of the members', () => allAt('3.7.0'));
+  expect(cluster.fatal).toEqual([]);
+});
 
 describe('a three-member cluster', () => {
   let cluster: TestCluster;

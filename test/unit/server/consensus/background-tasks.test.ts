@@ -222,6 +222,38 @@ describe('the cluster version', () => {
     expect(bench.proposed).toEqual([]);
   });
 
+  it.each([
+    [undefined, 1],
+    ['3.0.0', 1],
+    ['3.6.0', 0],
+  ])('%s causes %i checks when a member publishes its attributes', (version, checks) => {
+    bench.cluster.version = version;
+    bench.asked = [];
+    bench.duties.memberPublished();
+    expect(bench.asked).toHaveLength(checks);
+  });
+
+  it('is raised for a member that started while 3.0.0 was being proposed', () => {
+    const all = bench.versions;
+    bench.versions = new Map();
+    bench.duties.monitorVersion();
+    bench.versions = all;
+    bench.duties.memberPublished();
+    bench.cluster.version = '3.0.0';
+    bench.answer();
+    expect(bench.proposed.map((p) => p.request)).toEqual([{ clusterVersionSet: { ver: '3.7.0' } }]);
+  });
+
+  it('is not lowered to 3.0.0 by an older check that finishes later', () => {
+    bench.asked = [];
+    bench.duties.monitorVersion();
+    bench.duties.monitorVersion();
+    bench.asked.pop()?.();
+    bench.versions = new Map();
+    bench.asked.pop()?.();
+    expect(bench.proposed.map((p) => p.request)).toEqual([{ clusterVersionSet: { ver: '3.7.0' } }]);
+  });
+
   it('is the lowest version that any of four members reports', () => {
     bench.members.push({ id: 3n }, { id: 4n });
     bench.versions = new Map(
