@@ -72,6 +72,8 @@ export interface ChannelOptions {
  * without traffic, such as a watch, a lock or a long defragmentation.
  */
 const keepaliveMinMs = 10_000;
+/** Replaces a ping timeout of 0, as in grpc-go, or a negative one. */
+const defaultPingTimeoutMs = 20_000;
 /** The longest time that Node's timers accept. */
 export const timerMsMax = 2 ** 31 - 1;
 
@@ -80,7 +82,7 @@ export function clientPingIntervalMs(requestedMs: number): number {
 }
 
 export function clientPingTimeoutMs(requestedMs: number): number {
-  return Math.min(requestedMs, timerMsMax);
+  return requestedMs > 0 ? Math.min(requestedMs, timerMsMax) : defaultPingTimeoutMs;
 }
 
 /**

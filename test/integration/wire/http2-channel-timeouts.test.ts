@@ -342,6 +342,14 @@ describe('connectHttp2 keepalive', () => {
     expect(channel.ready).toBe(false);
   });
 
+  it.each([0, -1_000])('waits 20 s for the reply to a ping if the timeout is %i', async (keepaliveTimeoutMs) => {
+    const { channel } = await pinged({ keepaliveMs: 60_000, keepaliveTimeoutMs, keepaliveWithoutCalls: true });
+    vi.advanceTimersByTime(60_000 + 19_999);
+    expect(channel.ready).toBe(true);
+    vi.advanceTimersByTime(1);
+    expect(channel.ready).toBe(false);
+  });
+
   it('pings without calls if keepaliveWithoutCalls is set, and never with keepaliveMs 0', async () => {
     const { pings } = await pinged({ keepaliveMs: 12_000, keepaliveWithoutCalls: true });
     expect(await within(11_999, pings)).toBe(0);
