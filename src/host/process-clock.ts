@@ -1,11 +1,16 @@
 import type { OperationClock } from '../base/clock.ts';
+import { timerMsMax } from './real-clock.ts';
 
 /** A clock whose timers keep the process alive, unlike `RealClock`: for commands with nothing else to wait for. */
 export const processClock: OperationClock = {
   mono: () => performance.now(),
   wall: () => Date.now(),
   after(ms, fn) {
-    const timer = setTimeout(fn, Math.max(0, ms));
+    let timer: NodeJS.Timeout;
+    const arm = (leftMs: number): void => {
+      timer = setTimeout(leftMs > timerMsMax ? () => arm(leftMs - timerMsMax) : fn, Math.min(leftMs, timerMsMax));
+    };
+    arm(Math.max(0, ms));
     return { cancel: () => clearTimeout(timer) };
   },
 };

@@ -2,7 +2,7 @@
 import type { Clock, Timer } from '../base/clock.ts';
 
 /** The longest delay that Node's timers support; a longer one is treated as 1 ms. */
-const timerMsMax = 2 ** 31 - 1;
+export const timerMsMax = 2 ** 31 - 1;
 
 export class RealClock implements Clock {
   mono(): number {

@@ -3,6 +3,7 @@ import { lookup } from 'node:dns/promises';
 import { isatty } from 'node:tty';
 import { isUtf8 } from 'node:buffer';
 import { utf8Text } from '../../../base/bytes.ts';
+import type { Timer } from '../../../base/clock.ts';
 import type { Client } from '../../../client/client.ts';
 import { clientOptionsFromFlags } from '../../cli/client-options.ts';
 import type { CommandInvocation } from '../../cli/invocation.ts';
@@ -91,7 +92,7 @@ function runLiveView(
   return new Promise((resolve, reject) => {
     let shown: { load: ClusterLoad; changes: HotKeysSummary } | undefined;
     let paused = false;
-    let timer: NodeJS.Timeout | undefined;
+    let timer: Timer | undefined;
     let over = false;
     const draw = (): void => {
       const keys = paused ? 'paused: p resumes, q quits' : `every ${intervalMs / 1000} s: p pauses, q quits`;
@@ -101,7 +102,7 @@ function runLiveView(
     const finish = (done: () => void): void => {
       if (over) return;
       over = true;
-      clearTimeout(timer);
+      timer?.cancel();
       process.stdout.off('resize', draw);
       screen.close();
       done();
@@ -122,11 +123,11 @@ function runLiveView(
         draw();
       }
       changing.next();
-      timer = setTimeout(again, intervalMs);
+      timer = processClock.after(intervalMs, again);
     };
     const again = (): void => void step().catch((error: unknown) => finish(() => reject(error as Error)));
     draw();
-    timer = setTimeout(again, intervalMs);
+    timer = processClock.after(intervalMs, again);
   });
 }
 
