@@ -1,5 +1,6 @@
 // Mixed load with compaction and watches: private memory, size on disk and open handles level off.
 // Ten minutes: TSETCD_FULL=1 npm test test/system/robustness/soak
+import { readdirSync } from 'node:fs';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { type Client, compare, connect, EtcdError, op, rpc } from '../../../src/client/index.ts';
@@ -152,8 +153,11 @@ describe(`a member under mixed load for ${seconds} s`, () => {
       expect(median(last, (s) => s.rssAnon)).toBeLessThan(250e6);
       expect(grown((s) => s.handles)).toBeLessThanOrEqual(4);
       expect(grown((s) => s.db)).toBeLessThan(long ? 10e6 : 60e6);
-      // WAL segments have 64 MB: the current one, the preallocated one, and one that waits to be purged.
-      expect(median(last, (s) => s.disk)).toBeLessThan(210e6);
+      // Most of the time there are two WAL segments of 64 MB: the current one, and the preallocated one.
+      expect(median(last, (s) => s.disk)).toBeLessThan(150e6);
+      const segments = readdirSync(`${member.options.dataDir}/member/wal`);
+      const hasFirstSegment = segments.some((name) => name.startsWith('0000000000000000-'));
+      expect(long && hasFirstSegment, 'a long run purges the first WAL segment').toBe(false);
     },
     60_000 + seconds * 1500,
   );
