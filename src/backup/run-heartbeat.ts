@@ -3,6 +3,7 @@
  * backup jobs on any machine distinguish the leftovers of a killed backup job from a backup in progress. Only the
  * storage's clock is used, since it is the same for all machines.
  */
+import { clampTimerDelay } from '../base/timer-delay.ts';
 import { pluralizeCount } from '../base/text/plural.ts';
 import {
   backupDataFileName,
@@ -53,13 +54,14 @@ export class BackupRunHeartbeat {
       throw new BackupError(`${this.#storage.name} does not list a file that was just written to it`, undefined, {
         reason: 'heartbeatNotListed',
       });
+    const intervalMs = clampTimerDelay(this.#silenceMs / heartbeatsPerTimeout);
     this.#timer = setInterval(() => {
       // Errors are ignored here, since the next update follows soon. `check` throws if updates
       // failed for too long.
       this.#writing ??= this.#writeRunFile()
         .catch(() => undefined)
         .finally(() => (this.#writing = undefined));
-    }, this.#silenceMs / heartbeatsPerTimeout);
+    }, intervalMs);
     return now;
   }
 

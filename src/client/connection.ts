@@ -1,9 +1,10 @@
 /** Calls with failover, retry and login: the base of the client library. */
+import { timerMsMax } from '../base/timer-delay.ts';
 import { Auth, Maintenance, type MethodDef } from '../api/gen/methods.ts';
 import type { MessageInit } from '../api/proto-io.ts';
 import { Code, errors, RpcError, type Status } from '../api/status.ts';
 import type { CallOptions, ClientStream } from '../wire/channel.ts';
-import { channelClosedStatus, timerMsMax } from '../wire/channel-options.ts';
+import { channelClosedStatus } from '../wire/channel-options.ts';
 import { EndpointBalancer, type BalancerEndpoint } from './balancer.ts';
 import { areCallsTraced, callTracingChannel, type CallTrace } from './diagnostics.ts';
 import { EtcdError, unreachableError, unreachableDeadlineError, etcdErrorName } from './errors.ts';

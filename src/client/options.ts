@@ -128,7 +128,7 @@ export interface ClientOptions {
    * `requestTimeoutMs`. Default: 10 s with `connect`, otherwise none.
    */
   readonly keepaliveMs?: number | undefined;
-  /** How long to wait for the response to a ping. Default: 10 s with `connect`, otherwise 6 s. */
+  /** How long to wait for the response to a ping; 0 means 20 s. Default: 10 s with `connect`, otherwise 6 s. */
   readonly keepaliveTimeoutMs?: number | undefined;
   /**
    * Also pings while no call is open. By default, an etcd server allows that only every two hours.

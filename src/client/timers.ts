@@ -2,7 +2,7 @@
 import { errors, RpcError } from '../api/status.ts';
 import type { Clock } from '../base/clock.ts';
 import { sleep } from '../base/sleep.ts';
-import { timerMsMax } from '../wire/channel-options.ts';
+import { timerMsMax } from '../base/timer-delay.ts';
 import type { CallOptions } from '../wire/channel.ts';
 import { EtcdError } from './errors.ts';
 

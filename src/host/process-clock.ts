@@ -1,5 +1,5 @@
 import type { OperationClock } from '../base/clock.ts';
-import { timerMsMax } from './real-clock.ts';
+import { timerMsMax } from '../base/timer-delay.ts';
 
 /** A clock whose timers keep the process alive, unlike `RealClock`: for commands with nothing else to wait for. */
 export const processClock: OperationClock = {

@@ -1,8 +1,6 @@
 /** The system's clocks. */
+import { timerMsMax } from '../base/timer-delay.ts';
 import type { Clock, Timer } from '../base/clock.ts';
-
-/** The longest delay that Node's timers support; a longer one is treated as 1 ms. */
-export const timerMsMax = 2 ** 31 - 1;
 
 export class RealClock implements Clock {
   mono(): number {

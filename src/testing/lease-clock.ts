@@ -3,7 +3,7 @@
  * ahead. Raft keeps the real clock, because a member interprets a jump of its own clock as a process suspension.
  */
 import type { Timer } from '../base/clock.ts';
-import { timerMsMax } from '../wire/channel-options.ts';
+import { timerMsMax } from '../base/timer-delay.ts';
 
 interface PendingTimer {
   readonly at: number;

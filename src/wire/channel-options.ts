@@ -1,5 +1,6 @@
 /** The options of a client channel. The option types of the client library have the same shape. */
 import { basename } from 'node:path';
+import { timerMsMax } from '../base/timer-delay.ts';
 import { Code, errors, type Status } from '../api/status.ts';
 
 export interface ChannelTarget {
@@ -74,8 +75,6 @@ export interface ChannelOptions {
 const keepaliveMinMs = 10_000;
 /** Replaces a ping timeout of 0, as in grpc-go, or a negative one. */
 const defaultPingTimeoutMs = 20_000;
-/** The longest time that Node's timers accept. */
-export const timerMsMax = 2 ** 31 - 1;
 
 export function clientPingIntervalMs(requestedMs: number): number {
   return Math.min(Math.max(requestedMs, keepaliveMinMs), timerMsMax);

@@ -4,6 +4,7 @@ import { request as httpRequest, type IncomingMessage, type RequestOptions } fro
 import { request as httpsRequest } from 'node:https';
 import { isIP } from 'node:net';
 import type { TLSSocket } from 'node:tls';
+import { clampTimerDelay } from '../../base/timer-delay.ts';
 import type { StatusResponse } from '../../api/gen/etcdserverpb.ts';
 import { Maintenance } from '../../api/gen/methods.ts';
 import { Code, RpcError, formatGrpcStatus } from '../../api/status.ts';
@@ -217,7 +218,8 @@ export function probeHttp(
   }
   const where = target.unix ? { socketPath: target.address } : splitTcpAddress(target.address);
   // Start the timeout after loading the system's CA certificates, which is slow on a busy machine.
-  const options: RequestOptions = { ...where, path, agent: false, signal: AbortSignal.timeout(probeTimeoutMs) };
+  const signal = AbortSignal.timeout(clampTimerDelay(probeTimeoutMs));
+  const options: RequestOptions = { ...where, path, agent: false, signal };
   const beganMs = Date.now();
   let certificate: CertValidityPeriod | undefined;
   let isConnected = false;

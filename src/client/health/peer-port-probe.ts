@@ -4,6 +4,7 @@
  */
 import { connect as connectTcp, isIP } from 'node:net';
 import { connect as connectTls } from 'node:tls';
+import { clampTimerDelay } from '../../base/timer-delay.ts';
 import { splitTcpAddress } from '../../wire/channel-options.ts';
 import { ClientTlsContext } from '../../wire/client-tls.ts';
 import { parseEndpoint } from '../options.ts';
@@ -70,7 +71,7 @@ export async function probePeerPort(url: string, probeOptions: ProbeOptions): Pr
     };
     const timer = setTimeout(
       () => finish(isOpen ? 'open' : 'silent', isOpen ? '' : 'no answer'),
-      probeOptions.probeTimeoutMs,
+      clampTimerDelay(probeOptions.probeTimeoutMs),
     );
     const socket = target.secure
       ? connectTls({ ...where, rejectUnauthorized: false, ...probeTlsContext(probeOptions) }, () => {

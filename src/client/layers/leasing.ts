@@ -8,6 +8,7 @@
  * layout is that of etcd's leasing package, so both libraries can share a prefix. Ranges, reads at a revision,
  * transactions and other requests go to the members; their writes follow the same rule.
  */
+import { timerMsMax } from '../../base/timer-delay.ts';
 import {
   type Compare,
   type DeleteRangeRequest,
@@ -51,8 +52,6 @@ const reacquireCooldownMs = 2000;
  */
 const sessionTtlSeconds = 60;
 const revokeMarker = 'REVOKE';
-/** The longest time that Node's timers accept. */
-const timerMsMax = 2 ** 31 - 1;
 
 interface OwnedKey {
   /** The create revision of the leasing key. */

@@ -1,8 +1,9 @@
 /** Time limits of commands that wait, which include connecting and logging in. */
+import { clampTimerDelay, timerMsMax } from '../../base/timer-delay.ts';
 import type { Client } from '../../client/client.ts';
 import { isClusterOutageError } from '../../client/outage.ts';
 import type { CommandInvocation } from './invocation.ts';
-import { timerMsMax, waitForAbort } from '../process/signals.ts';
+import { waitForAbort } from '../process/signals.ts';
 import { errors, RpcError } from '../../api/status.ts';
 import { rpcErrorToCommandError } from './rpc-failure.ts';
 
@@ -11,7 +12,7 @@ export const firstCheckMsMin = 2000;
 
 /** A signal that fires after `ms`, or never for Infinity. */
 const abortAfter = (ms: number): AbortSignal =>
-  ms > timerMsMax ? new AbortController().signal : AbortSignal.timeout(Math.max(0, Math.ceil(ms)));
+  ms > timerMsMax ? new AbortController().signal : AbortSignal.timeout(clampTimerDelay(ms));
 
 export interface WaitLimit {
   /** How long to wait; 0 to check once, Infinity without a limit. */

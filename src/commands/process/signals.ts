@@ -99,6 +99,3 @@ export function waitForAbort(signal: AbortSignal): Promise<void> {
     else signal.addEventListener('abort', () => resolve(), { once: true });
   });
 }
-
-/** The longest delay that Node's timers accept, ms: 24 days. A longer one fires immediately. */
-export const timerMsMax = 2 ** 31 - 1;

@@ -547,6 +547,16 @@ describe('BackupRunHeartbeat', () => {
     expect(held.written).toBe(101);
   });
 
+  it('does not rewrite its file continuously if the expiry period is a year', async () => {
+    vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
+    const held = new Listed();
+    const hold = new BackupRunHeartbeat(held.storage, a, 365 * 86_400_000);
+    await hold.begin();
+    await vi.advanceTimersByTimeAsync(1_000);
+    expect(held.written).toBe(1);
+    await hold.end();
+  });
+
   it('expires after its writes have failed for half the expiry period', async () => {
     const held = new Listed();
     const hold = await begun(held);

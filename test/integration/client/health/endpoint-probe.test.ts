@@ -176,6 +176,13 @@ describe('probeEndpoint failures', () => {
   });
 });
 
+it.each([5000.5, 30 * 86_400_000, 90 * 86_400_000])('probeHttp accepts a timeout of %d ms', async (probeTimeoutMs) => {
+  const endpoint = await listening(createHttp((_request, response) => void setTimeout(() => response.end(), 20)));
+  const target = { text: endpoint, address: endpoint, secure: false, unix: false };
+  const { code } = await probeHttp(target, '/', { client: { endpoints: [endpoint] }, probeTimeoutMs });
+  expect(code).toBe(200);
+});
+
 describe('clock offset estimation', () => {
   it.each([
     [0, 0],

@@ -31,6 +31,7 @@ it('raises the cluster version as soon as a late member of a new cluster has sta
   });
   const allAt = (version: string) => [...cluster.servers.values()].every((s) => s.member.cluster.version === version);
   await Promise.all([cluster.startOne('a'), cluster.startOne('b')]);
+  expect(timers).toHaveBeenCalledWith(4000, expect.any(Function));
   await until('the initial version', () => allAt('3.0.0'));
   await cluster.startOne('c');
   await until('the version of the members', () => allAt('3.7.0'));
