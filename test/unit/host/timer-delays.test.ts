@@ -26,7 +26,7 @@ it.each(clocks)('%s limits a delay of a year to the maximum of Node', (_, clock)
   expect(timers.mock.calls[0]?.[1]).toBe(2 ** 31 - 1);
 });
 
-it('processClock waits for 30 days, unless the timer is cancelled', () => {
+it('processClock fires a 30-day timer on time, and can cancel it beyond 24.8 days', () => {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
   const monthMs = 30 * 86_400_000;

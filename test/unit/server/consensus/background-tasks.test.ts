@@ -226,14 +226,17 @@ describe('the cluster version', () => {
     [undefined, 1],
     ['3.0.0', 1],
     ['3.6.0', 0],
-  ])('%s causes %i checks when a member publishes its attributes', (version, checks) => {
-    bench.cluster.version = version;
-    bench.asked = [];
-    bench.duties.memberPublished();
-    expect(bench.asked).toHaveLength(checks);
-  });
+  ])(
+    'is checked after a member publishes its attributes only while undecided (version %s: %i checks)',
+    (version, checks) => {
+      bench.cluster.version = version;
+      bench.asked = [];
+      bench.duties.memberPublished();
+      expect(bench.asked).toHaveLength(checks);
+    },
+  );
 
-  it('is raised for a member that started while 3.0.0 was being proposed', () => {
+  it('is raised from 3.0.0 at once if the last member started during that proposal', () => {
     const all = bench.versions;
     bench.versions = new Map();
     bench.duties.monitorVersion();
