@@ -4,8 +4,8 @@ import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path';
 import { top } from './project.mjs';
 
-/** The commit of version 0.2.0. */
-export const lastRelease = '15ac1c8d';
+/** The commit of version 0.3.0. */
+export const lastRelease = '881dc391';
 export const releasesDir = join(top, '.cache/releases');
 
 const run = (cwd, program, ...args) => execFileSync(program, args, { cwd, stdio: ['ignore', 2, 2] });

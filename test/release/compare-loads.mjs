@@ -12,19 +12,22 @@ const tolerated = {
   p99Ms: (before) => 1.5 * before + 250,
   peakMemoryMiB: (before) => 1.25 * before,
 };
+/** Lock calls wait for their holders, so they have metrics of their own. */
+Object.assign(tolerated, { lockFailed: tolerated.failed, lockP99Ms: tolerated.p99Ms });
 
 export async function compareLoads({ previous, candidate, only, rounds }) {
   const result = { unchanged: 0, differences: [] };
-  for (const name of Object.keys(loads).filter((load) => only.test(load))) {
+  for (const load of Object.keys(loads).filter((name) => only.test(name))) {
     const runs = [];
     for (let round = 0; round < rounds; round++)
-      runs.push([await measure(name, previous), await measure(name, candidate)]);
-    for (const [metric, limit] of Object.entries(tolerated)) {
-      const [before, after] = [0, 1].map((side) => Math.round(median(runs.map((run) => run[side][metric]))));
-      const line = `${name} ${metric}: ${before} → ${after}, ratio ${(after === before ? 1 : after / before).toFixed(2)}`;
-      console.log(line);
-      if (after <= limit(before)) result.unchanged++;
-      else result.differences.push(line);
+      runs.push([await measure(load, previous), await measure(load, candidate)]);
+    for (const metric of Object.keys(runs[0][0])) {
+      const [before, value] = [0, 1].map((side) => Math.round(median(runs.map((run) => run[side][metric]))));
+      const name = `${load} ${metric}`;
+      const detail = `${before} → ${value}, ratio ${(value === before ? 1 : value / before).toFixed(2)}`;
+      console.log(`${name}: ${detail}`);
+      if (value <= tolerated[metric](before)) result.unchanged++;
+      else result.differences.push({ name, value, detail });
     }
   }
   return result;

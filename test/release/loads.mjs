@@ -1,5 +1,6 @@
 // What ordinary clients do, on three members of which member 0 leads. A load passes to `measure` the requests whose
-// failures and latency count. It may use only what the library of every compared release has.
+// failures and latency count, and to `measureLock` those that wait for a lock. It may use only what the library of every
+// compared release has.
 import { sleep } from '../support/wait.mjs';
 
 const megabyte = Buffer.alloc(1e6);
@@ -22,6 +23,17 @@ export const loads = {
       atRate(20, 10, () => measure(shared.put('small', 'v'))),
       atRate(1, 10, () => measure(other.put('other', 'v'))),
     ]);
+  },
+
+  /** Members are linked at 10 Mbit/s, and 40 clients each put 500 kB once. Only another client's small puts count. */
+  async 'slow-link-burst'({ cluster, connect, measure }) {
+    const [light, ...bulk] = await inParallel(41, () => connect(0));
+    await Promise.all([light, ...bulk].map((client) => client.put('key', 'v')));
+    for (const i of [0, 1, 2]) cluster.shape(i, (i + 1) % 3, 1, 10);
+    const traffic = atRate(2, 20, () => measure(light.put('key', 'v', { timeoutMs: 5000 })));
+    await sleep(1000);
+    await Promise.allSettled(bulk.map((client, i) => client.put(`large${i}`, megabyte.subarray(0, 500_000))));
+    await traffic;
   },
 
   /** Members are 60 ms apart. Transactions write one key, and would count a large prefix on a conflict. */
@@ -56,13 +68,13 @@ export const loads = {
   },
 
   /** A follower's disk hangs for 8 s while Lock calls wait there. */
-  async 'disk-stall'({ cluster, connect, measure }) {
+  async 'disk-stall'({ cluster, connect, measure, measureLock }) {
     const [leader, follower] = cluster.members;
     const client = connect(0);
     const lock = async (member, i) =>
       member.ask('lock/lock', { name: btoa(`lock${i}`), lease: String((await client.grantLease(600)).ID) });
     const held = await inParallel(5, (i) => lock(leader, i));
-    const waiting = inParallel(5, (i) => measure(lock(follower, i)));
+    const waiting = inParallel(5, (i) => measureLock(lock(follower, i)));
     const traffic = atRate(5, 11, () => measure(client.put('key', 'v')));
     await sleep(1000);
     cluster.delaySyncs([1], 600_000);
@@ -82,6 +94,19 @@ export const loads = {
     await sleep(6000);
     cluster.heal();
     await traffic;
+  },
+
+  /** A follower freezes, and a client that knows all members releases six locks. Their waiters are at the leader. */
+  async 'lock-handover'({ cluster, connect, measureLock, library: { Mutex, Session } }) {
+    const client = connect(0, 1, 2);
+    const [holder, waiter] = await Promise.all([client, connect(0)].map((c) => Session.create(c)));
+    const held = await inParallel(6, (i) => new Mutex(holder, `lock${i}`));
+    for (const mutex of held) await mutex.lock();
+    const waiting = held.map((_, i) => new Mutex(waiter, `lock${i}`).lock());
+    await atRate(20, 1, () => client.get('key'));
+    cluster.members[1].child.kill('SIGSTOP');
+    for (const mutex of held) mutex.unlock().catch(() => {});
+    await Promise.all(waiting.map(measureLock));
   },
 
   /** The peer connections are reset while a follower forwards large writes. Only later requests are measured. */

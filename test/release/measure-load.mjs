@@ -11,22 +11,39 @@ const cluster = new FaultyCluster('tsetcd', dir);
 for (const member of cluster.members) member.program = join(release, 'bin/tsetcd');
 await cluster.start();
 
-const latencies = [];
-let failed = 0;
+/** The outcomes of one kind of request. */
+class Requests {
+  failed = 0;
+  latencies = [];
+
+  measure = async (request) => {
+    const startMs = performance.now();
+    await request.catch(() => this.failed++);
+    this.latencies.push(performance.now() - startMs);
+  };
+
+  get p99Ms() {
+    return this.latencies.toSorted((a, b) => a - b)[Math.floor(0.99 * this.latencies.length)];
+  }
+}
+
+const [requests, locks] = [new Requests(), new Requests()];
 await loads[name]({
   cluster,
   library,
   connect: (...members) =>
     library.connect({ endpoints: members.map((i) => cluster.members[i].endpoint), requestTimeoutMs: 15_000 }),
-  countFailure: () => failed++,
-  async measure(request) {
-    const startMs = performance.now();
-    await request.catch(() => failed++);
-    latencies.push(performance.now() - startMs);
-  },
+  countFailure: () => requests.failed++,
+  measure: requests.measure,
+  measureLock: locks.measure,
 });
 
 const readPeakMiB = ({ pid }) => Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))[1]) / 1024;
-const p99Ms = latencies.sort((a, b) => a - b)[Math.floor(0.99 * latencies.length)];
-console.log(JSON.stringify({ failed, p99Ms, peakMemoryMiB: Math.max(...cluster.members.map(readPeakMiB)) }));
+console.log(
+  JSON.stringify({
+    ...(requests.latencies.length > 0 && { failed: requests.failed, p99Ms: requests.p99Ms }),
+    ...(locks.latencies.length > 0 && { lockFailed: locks.failed, lockP99Ms: locks.p99Ms }),
+    peakMemoryMiB: Math.max(...cluster.members.map(readPeakMiB)),
+  }),
+);
 process.exit(0);

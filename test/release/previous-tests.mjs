@@ -67,7 +67,7 @@ function compareRuns(label, files, { tests, client, server }) {
     symlinkSync(join(top, '.cache/reference'), join(dir, '.cache/reference'));
     if (client !== server) writeDispatcher(join(dir, 'bin/tsetcd'), { client, server });
     const { passed, failures } = runVitest(label, dir, files);
-    return { unchanged: passed, differences: failures.map((name) => `${label}: ${name}`) };
+    return { unchanged: passed, differences: failures.map((test) => ({ ...test, name: `${label}: ${test.name}` })) };
   } finally {
     rmSync(dir, { recursive: true });
   }
@@ -97,16 +97,16 @@ function runVitest(label, cwd, files, env = {}) {
   if (!existsSync(report)) throw new Error(`vitest did not finish; see ${log}`);
   const { numPassedTests, numPendingTests, testResults } = JSON.parse(readFileSync(report, 'utf8'));
   console.log(`${label}: ${files.length} files, ${numPendingTests} tests skipped; see ${log}`);
-  const failures = testResults
-    .filter((file) => file.status === 'failed')
-    .flatMap((file) => {
-      const titles = file.assertionResults.filter((test) => test.status === 'failed').map((test) => test.fullName);
-      return (titles.length > 0 ? titles : [`outside its tests: ${file.message}`]).map(
-        (title) => `${relative(cwd, file.name)} > ${title}`,
-      );
-    });
+  const failures = new Map();
+  const fail = (name, error) => failures.set(name, { name, error, detail: error.split('\n')[0] });
+  for (const file of testResults.filter((result) => result.status === 'failed')) {
+    const path = relative(cwd, file.name);
+    const tests = file.assertionResults.filter((test) => test.status === 'failed');
+    for (const test of tests) fail(`${path} > ${test.fullName}`, test.failureMessages.join('\n'));
+    if (tests.length === 0) fail(`${path} > outside its tests`, file.message);
+  }
   for (const text of stderr.split(/⎯ (?:Unhandled Rejection|Unhandled Error|Uncaught Exception) ⎯+\n/).slice(1))
-    failures.push(`${/originated in "(.*?)"/.exec(text)?.[1] ?? 'vitest'} > unhandled ${text.split('\n')[0]}`);
-  if (status !== 0 && failures.length === 0) failures.push(`vitest exited with status ${status}`);
-  return { passed: numPassedTests, failures: [...new Set(failures)] };
+    fail(`${/originated in "(.*?)"/.exec(text)?.[1] ?? 'vitest'} > unhandled ${text.split('\n')[0]}`, text);
+  if (status !== 0 && failures.size === 0) fail('vitest', `exited with status ${status}`);
+  return { passed: numPassedTests, failures: [...failures.values()] };
 }

@@ -1,12 +1,13 @@
 // `npm run test:release [-- --previous COMMIT] [--candidate COMMIT] [--part NAME …] [--only RE] [--rounds N]`
 // Lets the previous release judge this checkout, or the commit --candidate. Builds are kept in .cache/releases.
-// Exits with status 1 for any difference that test/release/accepted.yaml does not explain. The parts:
+// Exits with status 1 for any difference that test/release/accepted.yaml does not explain, or an unused entry there.
+// The parts:
 //   surface  exported types, flags, routes, metric names and chart values
 //   tests    its unchanged tests of the command line and the library, its examples and its runbook scripts
 //   clients  its library and command line against the candidate's server, and the reverse
 //   setups   the packed library in users' projects
 //   upgrade  a rolling upgrade and downgrade under load
-//   loads    ordinary loads on both releases, as medians of N rounds (default: 3); needs root, iproute2 and strace
+//   loads    ordinary loads, also against 0.2.0, as medians of N rounds (default: 3); needs root, iproute2 and strace
 // --only selects test files and loads by name.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -17,8 +18,12 @@ import { compareLoads } from './compare-loads.mjs';
 import { crossClients, runPreviousTests, runSetups } from './previous-tests.mjs';
 import { runRollingUpgrade } from './rolling-upgrade.mjs';
 import { compareSurface } from './surface.mjs';
+import { checkEntries, judgeDifferences } from './verdict.mjs';
 
-/** Each part returns the number of things that it found `unchanged`, and its `differences` as lines of text. */
+/** Version 0.2.0. Loads are also compared with it, so that one release's loss cannot become the baseline. */
+const loadBaseline = '15ac1c8d';
+
+/** Each part returns the number of things that it found `unchanged`, and its `differences`: see `judgeDifferences`. */
 const parts = {
   surface: compareSurface,
   tests: runPreviousTests,
@@ -29,7 +34,7 @@ const parts = {
 };
 
 const flags = flagsOf(import.meta.filename, {
-  previous: { type: 'string', default: lastRelease },
+  previous: { type: 'string' },
   candidate: { type: 'string' },
   part: { type: 'string', multiple: true, default: Object.keys(parts) },
   only: { type: 'string', default: '' },
@@ -39,26 +44,43 @@ for (const name of flags.part) if (!Object.hasOwn(parts, name)) misuse(import.me
 if (!/^[1-9]\d*$/.test(flags.rounds)) misuse(import.meta.filename, '--rounds must be a positive integer');
 for (const name of Object.keys(process.env)) if (/^(ETCD|ETCDCTL|TSETCD)_/.test(name)) delete process.env[name];
 
+const entries = parse(readFileSync(join(import.meta.dirname, 'accepted.yaml'), 'utf8')) ?? [];
+checkEntries(entries);
+for (const { part, release, name } of entries)
+  if (!Object.hasOwn(parts, part) || !listReleases(part).includes(release))
+    throw new Error(`accepted.yaml: no run compares the part ${part} with ${release}: ${name}`);
 const comparison = {
-  previous: buildRelease(flags.previous),
   candidate: flags.candidate === undefined ? buildCheckout() : buildRelease(flags.candidate),
   only: new RegExp(flags.only),
   rounds: Number(flags.rounds),
 };
-const accepted =
-  flags.previous === lastRelease ? parse(readFileSync(join(import.meta.dirname, 'accepted.yaml'), 'utf8')) : [];
+const isComplete = flags.only === '';
 let [passed, failed] = [0, 0];
-for (const name of flags.part) {
-  console.log(`\n== ${name}`);
-  const { unchanged, differences } = await parts[name](comparison);
-  if (flags.only === '' && unchanged === 0) differences.push('nothing passed');
-  for (const difference of differences) {
-    const isAccepted = accepted?.some((entry) => entry.differences.some((text) => difference.includes(text)));
-    console.log(`${isAccepted ? 'accepted' : 'DIFFERENT'}: ${difference}`);
-    if (!isAccepted) failed++;
+for (const part of flags.part)
+  for (const release of flags.previous === undefined ? listReleases(part) : [flags.previous]) {
+    console.log(`\n== ${part}, against ${release}`);
+    const { unchanged, differences } = await parts[part]({ ...comparison, previous: buildRelease(release) });
+    const { accepted, rejected, unused } = judgeDifferences(
+      entries.filter((entry) => entry.part === part && entry.release === release),
+      differences.map((difference) => (typeof difference === 'string' ? { name: difference } : difference)),
+    );
+    const failures = rejected.map((difference) => `DIFFERENT: ${describe(difference)}`);
+    if (isComplete) failures.push(...unused.map(({ name }) => `UNUSED in accepted.yaml: ${name}`));
+    if (isComplete && unchanged === 0) failures.push('DIFFERENT: nothing passed');
+    for (const difference of accepted) console.log(`accepted: ${describe(difference)}`);
+    for (const failure of failures) console.log(failure);
+    console.log(`== ${part}: ${unchanged} unchanged, ${differences.length} different`);
+    passed += unchanged;
+    failed += failures.length;
   }
-  console.log(`== ${name}: ${unchanged} unchanged, ${differences.length} different`);
-  passed += unchanged;
-}
 console.log(`\n${passed} passed, ${failed} failed`);
 process.exit(failed > 0 || passed === 0 ? 1 : 0);
+
+/** The table of set-ups needs no second run, since it holds those of all releases. */
+function listReleases(part) {
+  return part === 'loads' ? [lastRelease, loadBaseline] : [lastRelease];
+}
+
+function describe({ name, detail }) {
+  return detail === undefined ? name : `${name}: ${detail}`;
+}
