@@ -103,6 +103,10 @@ export default defineConfig({
   },
   test: {
     pool: 'forks',
+    tags: [
+      { name: 'slow', description: 'A system test file that takes minutes, which `.ci/run` leaves out.' },
+      { name: 'short', description: 'A test in a slow file that `.ci/run` runs, since it guards against lost data.' },
+    ],
     setupFiles: ['register-type-stripping.mjs', 'loopback-only.ts', 'teardown-setup.ts']
       .concat(process.env['TSETCD_DISK'] === 'windows' ? ['windows-disk-setup.ts'] : [])
       .map((name) => path(`test/support/${name}`)),

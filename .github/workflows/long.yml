@@ -1,4 +1,4 @@
-# The release gate: `.ci/run`, and each part of `npm run test:long` as a job.
+# Runs each part of `npm run test:long` as a job, or the parts that the caller names.
 name: long
 
 on:
@@ -6,6 +6,10 @@ on:
     - cron: '17 2 * * 6'
   workflow_dispatch:
   workflow_call:
+    inputs:
+      parts:
+        description: A JSON list of parts. Besides those of `npm run test:long`, there are `ci` and `slow`.
+        type: string
 
 permissions:
   contents: read
@@ -24,14 +28,14 @@ jobs:
           node-version: 22
       - id: list
         shell: bash
-        run: node scripts/test/long.mjs --list | jq -r '"parts=\(["ci"] + .)"' >> "$GITHUB_OUTPUT"
+        run: echo "parts=$(node scripts/test/long.mjs --list)" >> "$GITHUB_OUTPUT"
 
   run:
     needs: list
     strategy:
       fail-fast: false
       matrix:
-        part: ${{ fromJSON(needs.list.outputs.parts) }}
+        part: ${{ fromJSON(inputs.parts || needs.list.outputs.parts) }}
     runs-on: ubuntu-latest
     timeout-minutes: 360
     # The tests need root on Debian, and create namespaces and mounts.
@@ -60,7 +64,9 @@ jobs:
         run: apt-get install -y --no-install-recommends protobuf-compiler libprotobuf-dev
       - if: matrix.part == 'ci'
         run: bash .ci/run
-      - if: matrix.part != 'ci'
+      - if: matrix.part == 'slow'
+        run: bash .ci/setup && TSETCD_REQUIRE_REFERENCE=1 npm test -- --system-slow
+      - if: matrix.part != 'ci' && matrix.part != 'slow'
         # With CI=true, a failed file is run again, which could hide a race.
         run: bash .ci/setup && CI=false npm run test:long -- --part "$PART"
         env:

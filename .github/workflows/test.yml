@@ -2,7 +2,8 @@ name: test
 
 on:
   push:
-    branches: [main]
+    # For a tag, the release workflow calls this one.
+    branches: ['**']
   pull_request:
   workflow_call:
 
@@ -14,6 +15,12 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
+  system:
+    uses: ./.github/workflows/long.yml
+    with:
+      parts: '["ci", "slow"]'
+
+  # On the Node of the executable and the images. `.ci/run` runs the same on Node 22.
   check:
     runs-on: ubuntu-latest
     timeout-minutes: 40
@@ -21,9 +28,12 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+      - name: Read the version of the shipped Node
+        id: shipped
+        run: node -e "import('./scripts/package/node-version.mjs').then((m) => console.log('version=' + m.version))" >> "$GITHUB_OUTPUT"
       - uses: actions/setup-node@v4
         with:
-          node-version: 22
+          node-version: ${{ steps.shipped.outputs.version }}
           cache: npm
       - run: npm run check
 

@@ -1,12 +1,10 @@
 // `npm run test:long [-- --part NAME …] [--list]`: runs the tests that are too long for CI, which takes many hours.
 // Needs root on Debian, set up by `bash .ci/setup`. Runs every part even if one fails, and names what it skipped.
 // --list prints the names of the parts as JSON.
-import { readdirSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { flagsOf, misuse } from '../lib/flags.mjs';
 import { top } from '../lib/project.mjs';
-import { slowFiles } from './slow-files.mjs';
 import { finishSteps, runStep } from './steps.mjs';
+import { listTestFiles } from './test-files.mjs';
 
 /** A test file that is slow or mentions TSETCD_FULL belongs to the first part that matches its path. */
 const fileParts = {
@@ -18,10 +16,10 @@ const fileParts = {
   system: /^test\/system\//,
   integration: /^test\//,
 };
-const longFiles = readdirSync(join(top, 'test'), { recursive: true })
-  .map((file) => `test/${file}`)
-  .filter((file) => file.endsWith('.test.ts') && !/^test\/system\/(containers|kubernetes)\//.test(file))
-  .filter((file) => slowFiles.includes(file) || readFileSync(join(top, file), 'utf8').includes('TSETCD_FULL'));
+const longFiles = listTestFiles('test')
+  .filter(({ text, isSlow }) => isSlow || text.includes('TSETCD_FULL'))
+  .map(({ path }) => path)
+  .filter((path) => !/^test\/system\/(containers|kubernetes)\//.test(path));
 const findPart = (file) => Object.keys(fileParts).find((name) => fileParts[name].test(file));
 // One file at a time, since some long forms check latency and memory.
 const listCommands = (part) =>

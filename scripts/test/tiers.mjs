@@ -1,28 +1,43 @@
 // Runs one tier of tests (unit, integration or system), or the files that the arguments select. Prints failures in
 // full, then the ten slowest files, then the line "N passed, N failed". See docs/internals/testing.md.
-import { readdirSync } from 'node:fs';
 import { relative } from 'node:path';
 import { Writable } from 'node:stream';
 import { startVitest } from 'vitest/node';
-import { slowFiles } from './slow-files.mjs';
+import { listTestFiles } from './test-files.mjs';
 
+const unit = ['test/tidy.test.ts', 'test/unit/', 'test/datadriven/', 'test/smoke/'];
+const integration = ['test/integration/', 'test/conformance/', 'test/simulation/'];
+const findSystemFiles = (isSelected) =>
+  listTestFiles('test/system')
+    .filter(isSelected)
+    .map(({ path }) => path);
+/**
+ * What each flag selects, and its options for vitest. Most tiers have more workers than the two cores of CI, since
+ * their tests spend much of their time waiting for sockets and processes.
+ */
 const tiers = {
-  unit: ['test/tidy.test.ts', 'test/unit/', 'test/datadriven/', 'test/smoke/'],
-  integration: ['test/integration/', 'test/conformance/', 'test/simulation/'],
-  system: ['test/system/'],
+  '--all': { paths: [...unit, ...integration, 'test/system/'] },
+  '--unit': { paths: unit },
+  '--integration': { paths: integration, maxWorkers: 3 },
+  '--system': { paths: ['test/system/'], maxWorkers: 4 },
+  '--system-short': {
+    paths: findSystemFiles(({ isSlow, text }) => !isSlow || text.includes("tags: ['short']")),
+    maxWorkers: 4,
+    tagsFilter: ['!slow || short'],
+  },
+  '--system-slow': { paths: findSystemFiles(({ isSlow }) => isSlow), maxWorkers: 3 },
 };
-/** More workers than the two cores of CI, since these tests spend much of their time waiting for sockets and processes. */
-const workersOfTier = { '--integration': 3, '--system': 4, '--system-short': 4 };
 const slowestShown = 10;
 /** If more files than this fail, the failures are not flaky, and the files are not rerun. */
 const rerunFilesMax = 12;
 const recentChunksMax = 1000;
 
-/** @param args  `--all`, `--unit`, `--integration`, `--system`, `--system-short`, or parts of paths. Default: `--unit`. */
+/** @param args  the flags of `tiers`, or parts of paths. Default: `--unit`. */
 export async function runTests(args) {
   const filters = (args.length === 0 ? ['--unit'] : args).flatMap(selectFiles);
-  const files = await run(filters, { maxWorkers: workersOfTier[args.join()] ?? 2 });
-  const reruns = await rerunFailedSystemTests(files);
+  const { maxWorkers = 2, tagsFilter } = tiers[args.join()] ?? {};
+  const files = await run(filters, { maxWorkers, tagsFilter });
+  const reruns = await rerunFailedSystemTests(files, tagsFilter);
 
   const slowest = [...files].sort(([, a], [, b]) => b.ms - a.ms).slice(0, slowestShown);
   console.log(
@@ -40,15 +55,8 @@ export async function runTests(args) {
 
 function selectFiles(arg) {
   if (!arg.startsWith('-')) return [arg];
-  if (arg === '--system-short') {
-    console.log(`Left to \`npm run test:long\`: the ${slowFiles.length} files of scripts/test/slow-files.mjs`);
-    return readdirSync('test/system', { recursive: true })
-      .map((file) => `test/system/${file.replaceAll('\\', '/')}`)
-      .filter((file) => file.endsWith('.test.ts') && !slowFiles.includes(file));
-  }
-  const filters = arg === '--all' ? Object.values(tiers).flat() : tiers[arg.slice(2)];
-  if (filters !== undefined) return filters;
-  console.error(`unknown flag ${arg}; use --all, --unit, --integration, --system, --system-short, or a part of a path`);
+  if (Object.hasOwn(tiers, arg)) return tiers[arg].paths;
+  console.error(`unknown flag ${arg}; use ${Object.keys(tiers).join(', ')}, or a part of a path`);
   process.exit(2);
 }
 
@@ -56,14 +64,14 @@ function selectFiles(arg) {
  * System tests depend on other programs meeting real deadlines, so on CI a failed file is rerun once, alone. Unit and
  * integration tests are never rerun. Updates `files`, and returns the names of the tests that passed only on the rerun.
  */
-async function rerunFailedSystemTests(files) {
+async function rerunFailedSystemTests(files, tagsFilter) {
   const failed = [...files]
     .filter(([file, f]) => f.failures.length > 0 && file.startsWith('test/system/'))
     .map(([file]) => file);
   if (process.env.CI !== 'true' || failed.length === 0 || failed.length > rerunFilesMax) return [];
   console.log(`\nRunning once more, alone: ${failed.join(' ')}`);
   const recovered = [];
-  for (const [file, second] of await run(failed, { maxWorkers: 1, fileParallelism: false })) {
+  for (const [file, second] of await run(failed, { maxWorkers: 1, fileParallelism: false, tagsFilter })) {
     recovered.push(...(files.get(file)?.failures ?? []).filter((name) => !second.failures.includes(name)));
     files.set(file, second);
   }

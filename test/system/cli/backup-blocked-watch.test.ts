@@ -1,5 +1,6 @@
 // `backup run --continuous` when the connection of its watch is lost, no new one can be opened, and other calls are still answered: behind a proxy that is
 // full, or with a certificate that has expired.
+// @module-tag slow
 import { spawn } from 'node:child_process';
 import { readdirSync } from 'node:fs';
 import { connect as dial, createServer, type AddressInfo, type Socket } from 'node:net';

@@ -1,4 +1,5 @@
 // `backup` to buckets of several services: versitygw gives names as they are, moto encodes them, and a stand-in lets nobody remove anything.
+// @module-tag slow
 import { beforeAll, expect, it } from 'vitest';
 import { connect } from '../../../src/client/index.ts';
 import {

@@ -1,5 +1,6 @@
 // `backup run --continuous`: random transactions before members of ours and of etcd, while the backup is killed and the member too. Any moment is restored with
 // the hash that the cluster had. TSETCD_FULL=1 takes more transactions, TSETCD_SEED other ones.
+// @module-tag slow
 import { type ChildProcess, spawn } from 'node:child_process';
 import { cpSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -116,7 +117,7 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
 
   const revisionNow = async (): Promise<number> => (await client.get('x')).header.revision;
 
-  it('restores random revisions with the same hash as the cluster', async () => {
+  it('restores random revisions with the same hash as the cluster', { tags: ['short'] }, async () => {
     const next = random(seed);
     const below = (n: number): number => Math.floor(next() * n);
     const leases: bigint[] = [];

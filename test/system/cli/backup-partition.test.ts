@@ -1,4 +1,5 @@
 // `backup run --continuous` of a cluster with a member that clients reach, and the other members do not.
+// @module-tag slow
 import { spawn } from 'node:child_process';
 import { afterAll, expect, it } from 'vitest';
 import { ProcessCluster } from '../../support/cluster.ts';

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { spawn } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
@@ -66,7 +67,7 @@ describe.each(kinds)('`tsetcd backup` against %s', { timeout: 120_000 }, (kind) 
     }
   }
 
-  it('makes a backup, lists it and restores it', async () => {
+  it('makes a backup, lists it and restores it', { tags: ['short'] }, async () => {
     await client.put('k', 'first');
     const made = await backup('run', '--to=plain');
     expect(made, made.stderr).toMatchObject({ code: 0, stderr: '' });
@@ -88,7 +89,7 @@ describe.each(kinds)('`tsetcd backup` against %s', { timeout: 120_000 }, (kind) 
       expect(await run(etcdutl, ['snapshot', 'status', join(temp.dir, 'plain', name)])).toMatchObject({ code: 0 });
   });
 
-  it('takes a differential backup if the server supports it, otherwise a full one', async () => {
+  it('takes a differential backup if the server supports it, otherwise a full one', { tags: ['short'] }, async () => {
     await client.put('new', 'first');
     await client.put('gone', 'soon');
     const made = async (): Promise<{ name: string; since?: string }> => {
@@ -107,7 +108,7 @@ describe.each(kinds)('`tsetcd backup` against %s', { timeout: 120_000 }, (kind) 
     expect(await restored('gone', '--from=newer')).toBeUndefined();
   });
 
-  it('encrypts with a key from a file or a command', async () => {
+  it('encrypts with a key from a file or a command', { tags: ['short'] }, async () => {
     await client.put('secret', 'do not tell');
     writeFileSync(join(temp.dir, 'backup.key'), `${'5a'.repeat(32)}\n`);
     const byFile = '--encryption-key-file=backup.key';
@@ -130,7 +131,7 @@ describe.each(kinds)('`tsetcd backup` against %s', { timeout: 120_000 }, (kind) 
     );
   });
 
-  it('detects a corrupt backup in verify and refuses to restore it', async () => {
+  it('detects a corrupt backup in verify and refuses to restore it', { tags: ['short'] }, async () => {
     for (let i = 0; i < 3; i++) await backup('run', '--to=damaged');
     const names = filesIn('damaged').filter((n) => n.endsWith('.db'));
     const [a = '', b = '', c = ''] = names;

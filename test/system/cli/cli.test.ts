@@ -1,4 +1,5 @@
 // Recorded command lines of etcd's own tools, against our program as client, offline tool and server.
+// @module-tag slow
 import { afterAll, describe, expect, it } from 'vitest';
 import { loadAreas, runsInProcess } from '../../conformance/cli/corpus.ts';
 import { ourPrograms, Replayer } from './replay.ts';

@@ -2,6 +2,7 @@
  * `doctor` on real clusters: each that is well has nothing, each staged trouble is found with nothing else, and what its remedy says is pasted into the
  * same shell. Short in CI; `TSETCD_FULL=1` takes every cluster and trouble, with both programs.
  */
+// @module-tag slow
 import { writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';

@@ -1,4 +1,5 @@
 // `doctor` before troubles that are staged with real members, or with members that say what a test wants them to.
+// @module-tag slow
 import { createServer as createHttpServer } from 'node:http';
 import { createServer, type AddressInfo, type Server } from 'node:net';
 import { dirname } from 'node:path';
@@ -52,7 +53,7 @@ describe.each(kinds)('doctor on a cluster of %s', { timeout: 120_000 }, (kind) =
     }
   };
 
-  it('reports healthy, then an unstarted learner, a member that is down and a lost leader', () =>
+  it('reports healthy, then an unstarted learner, a member that is down and a lost leader', { tags: ['short'] }, () =>
     cluster(3, async (c) => {
       const { endpoint } = c.member(0);
       expect(await tsetcd([endpoint])).toEqual({ code: 0, stdout: 'healthy: 3 members, 1 may fail\n', stderr: '' });
@@ -81,7 +82,8 @@ describe.each(kinds)('doctor on a cluster of %s', { timeout: 120_000 }, (kind) =
       await c.member(2).stop('SIGKILL');
       await until('the leader to be missed', async () => stagedIn(await report([endpoint])).includes('no-leader'));
       expect((await report([endpoint])).unseen).toContain('alarms: members without a leader do not receive new alarms');
-    }));
+    }),
+  );
 
   it('reports alarms, users without auth enabled, a downgrade and a wrong port or scheme', () =>
     cluster(1, async (c) => {

@@ -1,4 +1,5 @@
 // What can be done with keys and folders in a real browser.
+// @module-tag slow
 import type { Page } from 'playwright-core';
 import { afterEach, describe, expect, it } from 'vitest';
 import { op } from '../../../src/client/index.ts';

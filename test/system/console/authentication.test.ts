@@ -1,4 +1,5 @@
 // The page lets some visitors in and tells the others why it does not: new tabs, ended sessions, clusters with and without users, proxies.
+// @module-tag slow
 import { createServer, request as httpRequest, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { Browser, Page } from 'playwright-core';

@@ -1,4 +1,5 @@
 // An operator's day in a real browser: colleagues who write the same keys, leases that end, answers that get lost, work in several tabs.
+// @module-tag slow
 import type { Page } from 'playwright-core';
 import { afterEach, describe, expect, it } from 'vitest';
 import { op } from '../../../src/client/index.ts';

@@ -1,4 +1,5 @@
 // The console in a real browser, before a member of ours and before a real etcd.
+// @module-tag slow
 import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,5 @@
 // Changes of many keys whose page, connection or cluster goes while they are under way.
+// @module-tag slow
 import { createServer } from 'node:net';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';

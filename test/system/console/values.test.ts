@@ -1,4 +1,5 @@
 // Values in a real browser: shown, edited, compared and brought back.
+// @module-tag slow
 import { describe, expect, it } from 'vitest';
 import { browserPath } from './browser.ts';
 import { kinds, useConsole } from './fixture.ts';

@@ -1,4 +1,5 @@
 // Runs each example of the command reference, and so of `--help` and the man pages, in bash against a new member.
+// @module-tag slow
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';

@@ -1,4 +1,5 @@
 // etcd's documented procedures, under the names etcd, etcdctl and etcdutl: no file is removed by hand but data directories.
+// @module-tag slow
 import { rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';

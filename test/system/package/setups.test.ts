@@ -1,5 +1,6 @@
 // Installs the packed package in each project setup of `setups.ts`, without settings. Needs the npm registry.
 // TSETCD_FULL=1 adds the slower setups. With TSETCD_PROGRAM, the package is that of the program's built checkout.
+// @module-tag slow
 import { execFile } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { delimiter, dirname, join } from 'node:path';

@@ -1,4 +1,5 @@
 // Node for Windows under Wine. Wine lets some things pass that Windows refuses: `test/support/windows-disk.ts` covers those.
+// @module-tag slow
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { hasWine, runUnderWine, windowsPath } from '../../../scripts/lib/wine.mjs';

@@ -1,4 +1,5 @@
 // `tsetcd server --join`: a member that a running cluster takes in one step, wherever it is ended on the way; and clusters that must not be made worse.
+// @module-tag slow
 import { spawn } from 'node:child_process';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -83,6 +84,7 @@ const stages = [
 
 it.each(kinds)(
   '--join adds one member to a busy %s cluster and loses no write, though killed at each step',
+  { tags: ['short'], timeout: 240_000 },
   async (kind) => {
     const { c, client } = await cluster(kind);
     let written = 0;
@@ -122,7 +124,6 @@ it.each(kinds)(
     await late.start();
     expect(await client.members()).toHaveLength(2);
   },
-  240_000,
 );
 
 const missingLinks = (log: string): string[] =>
@@ -202,16 +203,21 @@ describe('server --join', () => {
     expect(await client.members()).toHaveLength(2);
   }, 120_000);
 
-  it('fails while a member is down, or if the joining member has lost its data', async () => {
-    const { c, client } = await cluster('tsetcd', 'tsetcd', 'tsetcd');
-    await c.member(2).stop('SIGKILL');
-    const away = `m2 (http://127.0.0.1:${c.member(2).options.peerPort})`;
-    expect(await refusal(await joiner(c.member(0).endpoint))).toEqual(withReason('quorumAtRisk', away));
-    expect(await client.members()).toHaveLength(3);
-    const { clientPort, peerPort } = c.member(2).options;
-    const forgetful = await joiner(c.member(0).endpoint, { name: 'm2', clientPort, peerPort });
-    expect(await refusal(forgetful)).toEqual(withReason('memberDataMissing'));
-  }, 120_000);
+  it(
+    'fails while a member is down, or if the joining member has lost its data',
+    { tags: ['short'] },
+    async () => {
+      const { c, client } = await cluster('tsetcd', 'tsetcd', 'tsetcd');
+      await c.member(2).stop('SIGKILL');
+      const away = `m2 (http://127.0.0.1:${c.member(2).options.peerPort})`;
+      expect(await refusal(await joiner(c.member(0).endpoint))).toEqual(withReason('quorumAtRisk', away));
+      expect(await client.members()).toHaveLength(3);
+      const { clientPort, peerPort } = c.member(2).options;
+      const forgetful = await joiner(c.member(0).endpoint, { name: 'm2', clientPort, peerPort });
+      expect(await refusal(forgetful)).toEqual(withReason('memberDataMissing'));
+    },
+    120_000,
+  );
 });
 
 it('--join works with auth and TLS without exposing the password', async () => {

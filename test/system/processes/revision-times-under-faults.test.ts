@@ -4,6 +4,7 @@
  *
  *     TSETCD_FULL=1 TSETCD_SEED=7 npx vitest run test/system/processes/revision-times-under-faults.test.ts
  */
+// @module-tag slow
 import { expect, it } from 'vitest';
 import { type ServerKind, ProcessCluster } from '../../support/cluster.ts';
 import { httpGet, type MemberProcess, referenceProgram } from '../../support/member.ts';

@@ -1,4 +1,5 @@
 // Random failures and operator mistakes: see drill/drill.ts.
+// @module-tag slow
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';

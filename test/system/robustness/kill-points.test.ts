@@ -1,6 +1,7 @@
 // A member that dies at a named place (compaction's marks and batches, an index checkpoint, a segment rewrite, the WAL's and the store's
 // syncs): after the restart acknowledged writes, revisions and hashes are right. The same member goes through all of it.
 // Longer: TSETCD_FULL=1 npm test test/system/robustness/kill-points
+// @module-tag slow
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { request } from 'node:http';
 import { SeededRandom } from '../../support/seeded-random.ts';
@@ -41,7 +42,7 @@ const points: readonly (readonly [string, Trigger])[] = [
   ['afterCommit', 'writes'],
 ];
 
-describe(`a member that crashes at a failpoint (seed ${seed})`, () => {
+describe(`a member that crashes at a failpoint (seed ${seed})`, { tags: ['short'] }, () => {
   let member: MemberProcess & { remove(): Promise<void> };
   let control: number;
   const random = new SeededRandom(seed);

@@ -1,6 +1,7 @@
 // Two hundred logins a second against a worker that can compare sixteen: others do not feel it, the leader stays, every right password gets in, though
 // somebody guesses beside them.
 // Longer, on a machine that is quiet otherwise: TSETCD_FULL=1 npx vitest run test/system/robustness/login-storm.test.ts
+// @module-tag slow
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Auth, KV } from '../../../src/api/gen/methods.ts';
 import { Code, RpcError } from '../../../src/api/status.ts';

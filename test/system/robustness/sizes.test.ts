@@ -1,4 +1,5 @@
 // Keys and values of all sizes, and HashKV at a revision that was just compacted: the same writes to a real etcd give the same answers.
+// @module-tag slow
 import { mkdirSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../support/seeded-random.ts';

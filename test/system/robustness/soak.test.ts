@@ -1,5 +1,6 @@
 // Mixed load with compaction and watches: private memory, size on disk and open handles level off.
 // Ten minutes: TSETCD_FULL=1 npm test test/system/robustness/soak
+// @module-tag slow
 import { readdirSync } from 'node:fs';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../support/seeded-random.ts';

@@ -1,6 +1,7 @@
 // The data directory of a killed member with its WAL cut at every byte of the last record, or with a flipped bit: it starts with what was
 // whole, or is refused by name; never other content.
 // Every byte and 400 bits: TSETCD_FULL=1 npm test test/system/robustness/wal-corruption
+// @module-tag slow
 import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';

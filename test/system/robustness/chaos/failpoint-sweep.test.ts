@@ -1,6 +1,7 @@
 // A member dies at a named place while others ask: acknowledged writes, revisions, watches and hashes are right afterwards, of a member alone and of
 // three. The same cluster goes through one place after the other. Here a sample; every place: TSETCD_FULL=1 npm test chaos/failpoint-sweep
 // `beforeCheckpointInLeaseRenew` is not among them: its path opens five minutes after a lease was granted.
+// @module-tag slow
 import { request } from 'node:http';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../support/seeded-random.ts';
