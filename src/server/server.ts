@@ -57,11 +57,9 @@ import { BoltSnapshot, viewAfterRevision } from '../store/bbolt/bolt-snapshot.ts
 import type { ServerOptions, RunningServer } from './server-types.ts';
 import { registerQuotaMetrics } from './services/sharing/prefix-quotas.ts';
 import { invariant } from '../base/invariant.ts';
+import { logRemoval, MemberRemovedError } from './fencing/removal.ts';
 
-/** The member has applied its own removal from the cluster. */
-export class MemberRemovedError extends Error {
-  readonly code = 'member-removed';
-}
+export { MemberRemovedError };
 
 /**
  * Resolves once the member serves clients.
@@ -174,7 +172,13 @@ async function startComponents(
       peers,
       peerTls,
       onFatal: fatalError.report,
-      onRemoved: (forcedBy) => reportRemoval(log, fatalError, forcedBy),
+      onRemoved(forcedBy) {
+        if (fatalError.removed) return;
+        fatalError.removed = true;
+        // A removal in the member's own log is found again at the next start. A peer's notice is not.
+        if (forcedBy !== undefined) markers.tryWrite('removed', new Set([forcedBy]));
+        fatalError.report(logRemoval(log, forcedBy));
+      },
     },
     undo,
   );
@@ -411,36 +415,6 @@ async function recoverRaftState(
   });
   if (state.repaired) metrics.walRepairs.inc();
   return state;
-}
-
-/**
- * Logs that this member was removed from the cluster, and reports that as a fatal error.
- * @param forcedBy  the member that removed this one by forcing a new cluster; `noMemberId` if peers report the removal
- * but name no such member; undefined if the removal is in this member's own log
- */
-function reportRemoval(log: Log, fatalError: FatalErrorLatch, forcedBy: MemberId | undefined): void {
-  const error = 'the member has been permanently removed from the cluster';
-  if (!fatalError.removed) {
-    log.warn('server error', { error });
-    // After a regular removal, tell the operator to delete the data directory. If a peer may have forced a new cluster,
-    // warn against deleting it: this member may have the only copy of the latest writes, and the other former members
-    // may still be serving where this one cannot reach them.
-    const message = 'data-dir used by this member must be removed';
-    if (forcedBy === undefined) log.warn(message);
-    else if (forcedBy === noMemberId)
-      log.warn(message, {
-        unless:
-          'the cluster was rescued, or forced to continue with one member: in that case keep the data directory, since it may have the only copy of some writes',
-      });
-    else
-      log.warn(
-        'another member was forced into a new cluster (--force-new-cluster, cluster rescue), and has removed this one. Keep the data directory: it may have the only copy of some writes. ' +
-          'If the rest of the old cluster is still serving, start this member again once it can reach those members. To join the new cluster, start with an empty directory and --join set to the address of that cluster',
-        { event: 'removedByForcedCluster', 'remote-peer-id': forcedBy },
-      );
-  }
-  fatalError.removed = true;
-  fatalError.report(new MemberRemovedError(error));
 }
 
 interface ServerComponents {

@@ -200,6 +200,7 @@ export async function runServer(
     deferV8Optimisation(clock);
   } catch (error) {
     if (shutdown.signal.aborted) return;
+    if (error instanceof MemberRemovedError) flushLogAndExit(log, 0);
     startupFailure(log, error, called, adviseOnConfigFile(error, options.configFile));
   }
   notifySystemdReady(log, env);

@@ -10,7 +10,7 @@ import {
 } from './bootstrap-options.ts';
 import { checkJoinData } from './join-data.ts';
 import { Markers } from '../fencing/markers.ts';
-import { checkDataStart, checkForcedStart } from '../fencing/start-checks.ts';
+import { checkDataStart, checkForcedStart, checkRemovedStart } from '../fencing/start-checks.ts';
 import { bootstrapNewCluster, computeNewClusterState } from './new-cluster.ts';
 import { findRejoinableMembers, recordForcedRemovals } from '../fencing/raft-log.ts';
 import { checkMaxLearners, findBootstrappedPeers, fetchRemotePeers, otherInitialPeerUrls } from './existing-cluster.ts';
@@ -63,6 +63,7 @@ export async function bootstrapFromDataDir(
     const newerCopy =
       left.length > 0 ? await options.copyInUse?.({ wal: recovered, snapshotIndex, snapshotTerm }) : undefined;
     refuseStartIf(await checkForcedStart(current, { ...former, left, newerCopy }));
+    await checkRemovedStart(current, { ...former, left });
     checkFlaggedMembers(current, memberId);
     return await resumeFromLog(options, former, snapshotter);
   } catch (error) {

@@ -40,6 +40,9 @@ export const rules = {
     replaced: { action: 'stop', when: (e) => e.successor !== undefined },
     copied: { action: 'stop', when: (e) => e.runningAt !== undefined },
   },
+  removedStart: {
+    'still-removed': { action: 'stop', when: (e) => !e.lists.some((list) => hasServedIn(list, e.memberId)) },
+  },
   forcedStart: {
     'outdated-rescue': { action: 'stop', when: (e) => e.newerCopy !== undefined },
     'others-serve': {

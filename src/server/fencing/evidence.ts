@@ -50,6 +50,12 @@ export interface Evidence {
      */
     readonly successor: ClusterMember | undefined;
   };
+  /** The member starts after it has accepted a notice of removal. */
+  readonly removedStart: {
+    readonly memberId: MemberId;
+    /** The member lists of a peer that has a leader, and of the member that had forced a new cluster. */
+    readonly lists: readonly (Members | undefined)[];
+  };
   /** The member starts with `--force-new-cluster`, or after `cluster rescue` with no writes since. */
   readonly forcedStart: {
     readonly memberId: MemberId;

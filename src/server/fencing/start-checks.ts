@@ -1,11 +1,11 @@
 /**
- * Startup checks that query the other members before raft starts. Each returns a `StartRefusal`, or
+ * Startup checks that query the other members before raft starts. Most return a `StartRefusal`, or
  * undefined. With `--unsafe-skip-fencing`, no check refuses.
  */
 import { utf8Bytes } from '../../base/bytes.ts';
 import type { Disk } from '../../base/disk.ts';
 import type { Log } from '../../base/log.ts';
-import type { MemberId } from '../../raft/types.ts';
+import { type MemberId, noMemberId } from '../../raft/types.ts';
 import type { Backend } from '../../store/backend.ts';
 import type { ServerConfig } from '../config/config.ts';
 import { hasServed } from '../membership/cluster.ts';
@@ -16,6 +16,7 @@ import type { MemberIdentity, RemoteClusterSource, RemoteClusterView } from '../
 import { byId, decide, peerGraceMs, type Verdict } from './decide.ts';
 import type { Evidence, Members } from './evidence.ts';
 import { Markers } from './markers.ts';
+import { logRemoval } from './removal.ts';
 
 /** How long an ordinary start waits for a peer's response, ms. It is short, since the peers' machines may be down. */
 const quickProbeMs = 1000;
@@ -164,6 +165,39 @@ interface ForcedMember extends MemberIdentity {
   /** The members that this member removed by forcing a new cluster; empty if clients have written since. */
   readonly left: Members;
   readonly newerCopy?: string | undefined;
+}
+
+/**
+ * Keeps a member out that has accepted a notice of removal. Its own log still lists it, so several such members could
+ * otherwise resume their former cluster while the members that removed them are down.
+ * @throws MemberRemovedError
+ */
+export async function checkRemovedStart(
+  { config, remote, backend, disk, paths, log }: StartCheckOptions,
+  { memberId, clusterId, left }: ForcedMember,
+): Promise<void> {
+  const markers = new Markers(disk, paths.memberDir, log);
+  if (!markers.has('removed')) return;
+  if (!config.skipFencing && !config.forceNewCluster && left.length === 0) {
+    const [forcedBy = noMemberId] = markers.read('removed').keys();
+    const members = readStoredMembers(backend);
+    const fetchList = async (urls: readonly string[]): Promise<Members | undefined> => {
+      const found = await remote?.members(urls, peerGraceMs, true);
+      return found?.clusterId === clusterId ? found.members : undefined;
+    };
+    const peers = otherUrls(members, memberId).map(async (url) =>
+      (await remote?.serves?.(clusterId, [url], peerGraceMs)) === undefined ? undefined : fetchList([url]),
+    );
+    const lists = await Promise.all([...peers, fetchList(members.find(byId(forcedBy))?.peerUrls ?? [])]);
+    if (decide('removedStart', { memberId, lists }).action === 'stop') {
+      log.warn(
+        `a peer has reported earlier that this member was removed. To resume the former cluster instead, stop all members of the cluster that removed this one, and delete ${paths.memberDir}/removed`,
+        { event: 'removedEarlier' },
+      );
+      throw logRemoval(log, forcedBy);
+    }
+  }
+  markers.remove('removed');
 }
 
 /**

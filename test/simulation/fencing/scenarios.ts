@@ -292,6 +292,9 @@ export const fencingScenarios = {
     await s.launch(a, b);
     await s.stopped(a, b);
     await s.expectKeys([c], 'old', 'new');
+    s.kill(c);
+    await s.launch(a, b);
+    await s.stopped(a, b);
   },
   async 'forced: just after the majority has started'(s) {
     const [a, b] = await forceAfterStart(s);

@@ -155,6 +155,32 @@ it('old members that return after --force-new-cluster exit instead of re-forming
   for (const m of [a, b]) expect([m.log.includes(ended), m.log.includes(endedByForce)]).toEqual([false, true]);
 }, 300_000);
 
+it('members that were told of their removal stay out after a restart, unless the rescue is undone', async () => {
+  const [a, b, c] = await apart();
+  await Promise.all([a, b, c].map((m) => m.stop('SIGKILL')));
+  const [file = '', ...words] = command;
+  const { dataDir } = c.options;
+  await run(file, [...words, 'cluster', 'rescue', dataDir, '--yes', '--end-other-members']);
+  c.spawn();
+  await c.ready();
+  cluster.net?.heal();
+  for (const m of [a, b]) m.spawn();
+  await Promise.all([a.exit, b.exit]);
+  await c.stop();
+  for (const m of [a, b]) m.spawn();
+  for (const m of [a, b]) expect(await m.exit).toEqual({ code: 0, signal: null });
+  expect(a.log).toContain('"event":"removedEarlier"');
+
+  rmSync(dataDir, { recursive: true });
+  renameSync(`${dataDir}.before-rescue`, dataDir);
+  c.spawn();
+  await until('the former member to answer its peers', async () => {
+    return (await fetch(`http://127.0.0.1:${c.options.peerPort}/members`).catch(() => undefined))?.ok === true;
+  });
+  for (const m of [a, b]) m.spawn();
+  for (const m of [a, b, c]) await m.ready();
+}, 300_000);
+
 it('an unused rescued member refuses to start once its peers are back, but rejoins from its copy', async () => {
   const [a, b, c] = await apart();
   await Promise.all([a, b, c].map((m) => m.stop('SIGKILL')));

@@ -17,6 +17,7 @@ function newDisk(): MemoryDisk {
 it.each([
   ['split-off', 1, [0xc0ffeen, 0x8e9e05c52164694dn]],
   ['sole-by-choice', 1, [0xbn, 0xc0ffeen]],
+  ['removed', 1, [0xc0ffeen]],
   ['others-ran', 2, [0xbn, 0xc0ffeen]],
 ] as const)('Markers reads and writes the %s file in format version %i', (name, version, ids) => {
   const sample = readFileSync(join(import.meta.dirname, `../../../data/stores/${name}-${version}.txt`));
