@@ -5,6 +5,9 @@ export function splitHostPort(authority: string): { host: string; port: number }
   return { host: m[1] ?? m[2] ?? '', port: Number(m[3]) };
 }
 
+/** A host as it is written in a URL or before a port: an IPv6 address gets brackets. */
+export const bracketHost = (host: string): string => (host.includes(':') ? `[${host}]` : host);
+
 /**
  * The options for Node's `listen`. As in Go, "all interfaces" of either address family means both families, which Node
  * provides only if it gets no host.

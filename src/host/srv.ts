@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { hostname } from 'node:os';
 import { dnsSearchNames, parseResolvConf } from '../base/resolv-conf.ts';
+import { bracketHost } from '../base/host-port.ts';
 
 /** Timeout of a DNS query, ms. */
 const queryTimeoutMs = 5000;
@@ -68,7 +69,7 @@ function readFileOrEmpty(path: string): string {
 
 function serverOf(resolverInstance: Resolver): string {
   const server = resolverInstance.getServers()[0] ?? '';
-  return isIP(server) === 0 ? server : server.includes(':') ? `[${server}]:53` : `${server}:53`;
+  return isIP(server) === 0 ? server : `${bracketHost(server)}:53`;
 }
 
 const noSuchHost = 'no such host';
@@ -139,5 +140,5 @@ export async function discoverClients(domain: string, serviceName: string): Prom
 }
 
 export function formatSrvAddress({ target, port }: Pick<SrvRecord, 'target' | 'port'>): string {
-  return target.includes(':') ? `[${target}]:${port}` : `${target}:${port}`;
+  return `${bracketHost(target)}:${port}`;
 }

@@ -3,10 +3,7 @@ import { isIP } from 'node:net';
 import type { Member } from '../api/gen/etcdserverpb.ts';
 import { urlHostname, isLoopback } from '../client/health/hosts.ts';
 import { defaultQuotaBytes } from '../server/apply/quota.ts';
-
-/** Quotes a word for a shell if necessary. */
-export const quoteShellWord = (text: string): string =>
-  /^[\w@%+=:,./[\]-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
+import { quoteShellWord } from '../base/text/shell-word.ts';
 
 /** Placeholders for certificate files, whose names differ on each machine. */
 const clientFiles = ' --cert-file server.crt --key-file server.key';

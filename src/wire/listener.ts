@@ -25,6 +25,7 @@ import type { GrpcServer } from './server-call.ts';
 import { parseKeyLogSecret, buildServerTlsAlert } from './tls-alert.ts';
 import { formatTlsHandshakeError } from './tls-error-messages.ts';
 import { sleep } from '../base/sleep.ts';
+import { bracketHost } from '../base/host-port.ts';
 
 /** TLS settings of a listener. */
 export interface ListenerTls {
@@ -503,7 +504,7 @@ export function socketPeerInfo(duplex: Duplex): CallPeerInfo {
 function formatSocketAddress(address: string | undefined, port: number | undefined): string | undefined {
   if (address === undefined || port === undefined) return undefined;
   const host = address.replace(/^::ffff:(?=\d+\.)/, '');
-  return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
+  return `${bracketHost(host)}:${port}`;
 }
 
 /** Parses a certificate's alternative names for the log. */

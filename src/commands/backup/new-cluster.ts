@@ -6,8 +6,8 @@ import type { RestoredMemberOptions } from '../../server/offline/restore.ts';
 import type { ClusterMember } from '../../server/membership/member-json.ts';
 import type { ParsedFlags } from '../cli/flags.ts';
 import { parseRestoreMemberFlags, restoreMemberFlags, type RestoreMemberFlags } from '../util/snapshot.ts';
-import { quoteShellWord } from '../../ops/doctor/remedy-command.ts';
 import type { AnyFlags } from '../cli/command-tree.ts';
+import { quoteShellWord } from '../../base/text/shell-word.ts';
 
 /** The data from which the new cluster starts. */
 export interface RestoredClusterOrigin {

@@ -1,9 +1,10 @@
 import { join } from 'node:path';
-import { quoteShellWord } from '../../ops/doctor/remedy-command.ts';
 import type { InitResult } from '../../ops/init/init-cluster.ts';
-import { adminDir, backupDir, bracketHost, formatPeerUrl } from '../../ops/init/member-spec.ts';
+import { adminDir, backupDir, formatPeerUrl } from '../../ops/init/member-spec.ts';
 import { defineCommand } from '../cli/spec.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
+import { quoteShellWord } from '../../base/text/shell-word.ts';
+import { bracketHost } from '../../base/host-port.ts';
 
 export const clusterInitCommand = defineCommand({
   name: 'init',

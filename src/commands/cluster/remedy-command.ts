@@ -1,7 +1,8 @@
 /** Captures a command's connection flags, so that the remedies it prints can repeat them. */
 import { connectionFlags } from '../cli/contexts.ts';
 import type { ParsedFlags } from '../cli/flags.ts';
-import { type DoctorConnectionArgs, quoteShellWord } from '../../ops/doctor/remedy-command.ts';
+import type { DoctorConnectionArgs } from '../../ops/doctor/remedy-command.ts';
+import { quoteShellWord } from '../../base/text/shell-word.ts';
 
 /** Flags that the suggested commands repeat: connection settings and the user, but no password or token. */
 const repeatedFlags = ['context', ...connectionFlags] as const;

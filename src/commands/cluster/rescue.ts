@@ -21,7 +21,6 @@ import {
   formatJoinSettings,
   isSecure,
   otherSettingsHint,
-  quoteShellWord,
 } from '../../ops/start-commands.ts';
 import { listenForPeerConnection } from '../../ops/peer-listener.ts';
 import type * as offlineTools from '../util/offline.ts';
@@ -32,6 +31,7 @@ import { formatUnpaddedHexId } from '../../base/text/hex-id.ts';
 import { sleep } from '../../base/sleep.ts';
 import { processClock } from '../../host/process-clock.ts';
 import { hasMajority } from '../../base/majority.ts';
+import { quoteShellWord } from '../../base/text/shell-word.ts';
 
 /** Timeout for probing a member, ms. */
 const probeMs = 3000;

@@ -1,11 +1,11 @@
 /** Safeguards of commands that change many keys: `--max-deletes`, and the warning about the whole key space. */
 import { pluralizeCount } from '../../base/text/plural.ts';
-import { quoteShellWord } from '../../ops/start-commands.ts';
 import { contextFlags } from '../cli/contexts.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import type { FlagsOf, FlagSpec } from '../cli/spec.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { writeStderr } from '../process/output.ts';
+import { quoteShellWord } from '../../base/text/shell-word.ts';
 
 export const maxDeletesFlag = {
   name: 'max-deletes',

@@ -2,25 +2,22 @@
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { fetchKeyCompletions } from '../cli/key-completion.ts';
 import { writeStderr } from '../process/output.ts';
-
-/** A word as it must be typed in a shell. */
-const quoteAsTyped = (word: string): string =>
-  /^[\w./:@=+,-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`;
+import { quoteShellWord } from '../../base/text/shell-word.ts';
 
 /** Suggests what to type instead of a key that matched nothing; undefined without a good guess. */
 async function guessIntendedKey(inv: CommandInvocation<{ prefix: 'bool' }>, key: string): Promise<string | undefined> {
   const isPrefix = inv.flags.bool('prefix');
-  const command = (prefix: string): string => `\`${inv.path.spec.name} ${quoteAsTyped(prefix)} --prefix\``;
+  const command = (prefix: string): string => `\`${inv.path.spec.name} ${quoteShellWord(prefix)} --prefix\``;
   const exists = async (prefix: string): Promise<boolean> => (await fetchKeyCompletions(inv, prefix)).length > 0;
   const star = key.indexOf('*');
   if (star >= 0)
     return /^\*+$/.test(key.slice(star))
       ? `* is not a wildcard here: ${command(key.slice(0, star))} means all keys with that prefix`
-      : `* is not a wildcard here: \`find --name=${quoteAsTyped(key)}\` matches patterns`;
+      : `* is not a wildcard here: \`find --name=${quoteShellWord(key)}\` matches patterns`;
   if (!isPrefix && (await exists(key))) return `no key has exactly this name, but some begin with it: ${command(key)}`;
   const other = key.startsWith('/') ? key.slice(1) : `/${key}`;
   if (key === '' || other === '' || !(await exists(other))) return undefined;
-  return `a leading slash is part of the name: there are keys that begin with ${quoteAsTyped(other)}`;
+  return `a leading slash is part of the name: there are keys that begin with ${quoteShellWord(other)}`;
 }
 
 /** Prints a hint after a command that matched no key, if there is a likely reason. */
@@ -30,6 +27,6 @@ export async function printNoMatchHint(inv: CommandInvocation<{ prefix: 'bool'; 
   const hint =
     rangeEnd === undefined
       ? await guessIntendedKey(inv, key)
-      : `the two arguments were read as the key range from ${quoteAsTyped(key)} up to ${quoteAsTyped(rangeEnd)}; if you meant one key that contains a space, quote it`;
+      : `the two arguments were read as the key range from ${quoteShellWord(key)} up to ${quoteShellWord(rangeEnd)}; if you meant one key that contains a space, quote it`;
   if (hint !== undefined) writeStderr(`hint: ${hint}\n`);
 }

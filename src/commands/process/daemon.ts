@@ -1,5 +1,5 @@
 /** Common code for the member, the gateway and the gRPC proxy as running services. */
-import { splitHostPort } from '../../base/host-port.ts';
+import { bracketHost, splitHostPort } from '../../base/host-port.ts';
 import type { Log } from '../../base/log.ts';
 
 /** A promise that never resolves. A command that runs until it gets a signal returns this in place of an exit code. */
@@ -22,7 +22,7 @@ export function formatListenError(error: unknown): string {
   const known = words[code ?? ''];
   if (known === undefined) return message;
   if (isSocketFile(error)) return `listen unix ${address}: ${known}`;
-  return `listen tcp ${address?.includes(':') === true ? `[${address}]` : (address ?? '')}:${port ?? ''}: ${known}`;
+  return `listen tcp ${bracketHost(address ?? '')}:${port ?? ''}: ${known}`;
 }
 
 /** Whether a listen error concerns a Unix socket, for which Node reports port -1. */

@@ -21,6 +21,7 @@ import { defaultWireLimits } from '../../wire/limits.ts';
 import { ClientListener } from '../../wire/listener.ts';
 import { GrpcServer } from '../../wire/server-call.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
+import { bracketHost } from '../../base/host-port.ts';
 
 /** Messages for visitors who can authenticate with neither a token nor a login. */
 const needsToken = 'This URL has no valid token. Open the URL that tsetcd printed.';
@@ -136,7 +137,7 @@ export async function serveConsole(options: ServeConsoleOptions): Promise<Consol
     );
   }
   const host = address.host === '' || address.host === '0.0.0.0' || address.host === '::' ? 'localhost' : address.host;
-  const listening = `${secure ? 'https' : 'http'}://${host.includes(':') ? `[${host}]` : host}:${listener.port}/`;
+  const listening = `${secure ? 'https' : 'http'}://${bracketHost(host)}:${listener.port}/`;
   const site = publicUrl === '' ? listening : `${new URL(publicUrl).origin}/`;
   const url = invites ? `${site}#token=${served.invite(own)}` : site;
   if (options.open) openBrowser(invites ? `${site}#once=${served.inviteOnce(own)}` : site, options.warn);

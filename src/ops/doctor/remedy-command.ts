@@ -1,5 +1,5 @@
 /** Writes the commands for remedies so that they reach the cluster when pasted into the same shell. */
-import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
+import { quoteShellWord } from '../../base/text/shell-word.ts';
 
 export interface DoctorConnectionArgs {
   /** The connection flags that `doctor` was called with, formatted for pasting into a shell. */
@@ -38,10 +38,4 @@ export function formatRemedyCommand(
   else if (target !== undefined) line.push(`--endpoints=${quoteShellWord(target)}`);
   if (target !== undefined && context !== undefined) line.push(`--context=${quoteShellWord(context)}`);
   return [...line, ...flags].join(' ');
-}
-
-export function quoteShellWord(text: string): string {
-  return /^[\w.:/,@%+=-]+$/.test(text)
-    ? text
-    : `'${quoteIfUnprintable(argumentToBytes(text)).replaceAll("'", `'\\''`)}'`;
 }

@@ -2,7 +2,8 @@
 import { isIP } from 'node:net';
 import { stringify } from 'yaml';
 import deploy from './deploy-files.json' with { type: 'json' };
-import { bracketHost, formatClientUrl, formatPeerUrl, type MemberSpec, usageError } from './member-spec.ts';
+import { formatClientUrl, formatPeerUrl, type MemberSpec, usageError } from './member-spec.ts';
+import { bracketHost } from '../../base/host-port.ts';
 
 /** The content of a member's configuration file. */
 export type MemberSettings = Readonly<Record<string, unknown>>;

@@ -1,6 +1,7 @@
 /** Parses and checks the members of `cluster init`: `NAME=HOST[:CLIENT_PORT[:PEER_PORT[:METRICS_PORT]]]`. */
 import { isIP } from 'node:net';
 import { OperationError } from '../../base/operation-error.ts';
+import { bracketHost } from '../../base/host-port.ts';
 
 export interface MemberSpec {
   readonly name: string;
@@ -23,7 +24,6 @@ const hostNamePattern = /^(\w[\w-]{0,62}\.)*(?!\d+$)\w[\w-]{0,62}$/;
 export const usageError = (reason: string, message: string): OperationError =>
   new OperationError('usage', message, { reason });
 
-export const bracketHost = (host: string): string => (isIP(host) === 6 ? `[${host}]` : host);
 export const formatClientUrl = (m: MemberSpec): string => `https://${bracketHost(m.host)}:${m.clientPort}`;
 export const formatPeerUrl = (m: MemberSpec): string => `https://${bracketHost(m.host)}:${m.peerPort}`;
 
@@ -44,7 +44,8 @@ export function parseMemberSpec(text: string): MemberSpec {
 
 /** Returns the host in its canonical spelling, so that duplicates are found. @throws OperationError */
 export function parseHostAndPorts(text: string, portsMax: number): { host: string; ports: number[] } {
-  const [, written = '', rest = ''] = /^(\[[\da-f:.]+\]|[\w.-]+)((?::\d+)*)$/i.exec(bracketHost(text)) ?? [];
+  const [, written = '', rest = ''] =
+    /^(\[[\da-f:.]+\]|[\w.-]+)((?::\d+)*)$/i.exec(isIP(text) === 6 ? bracketHost(text) : text) ?? [];
   const isIPv6 = isIP(written.slice(1, -1)) === 6;
   const host = isIPv6 ? new URL(`https://${written}`).hostname.slice(1, -1) : written.toLowerCase();
   const ports = rest.split(':').slice(1).map(Number);

@@ -20,7 +20,6 @@ import { checkJoinableClusterVersion, type RemoteClusterSource } from '../../ser
 import { createRemoteClusterClient } from '../../server/peer/peer-network.ts';
 import { openPeerTls, openClientTls, reservePorts } from '../../server/start/listeners.ts';
 import type { CleanupStack } from '../../server/start/cleanup-stack.ts';
-import { quoteShellWord } from '../start-commands.ts';
 import { JoinError } from './join-error.ts';
 import { checkJoinQuota } from './join-quota.ts';
 import { findMissingVoterConnection, type MemberParticipation } from './voter-connectivity.ts';
@@ -28,6 +27,7 @@ import type { ClientOptions } from '../../client/options.ts';
 import { sleep } from '../../base/sleep.ts';
 import type { OperationClock } from '../../base/clock.ts';
 import type { RunningServer } from '../../server/server-types.ts';
+import { quoteShellWord } from '../../base/text/shell-word.ts';
 
 /**
  * How long to retry a step that the cluster keeps rejecting for the same reason, ms. Members that have just connected

@@ -7,6 +7,7 @@
  */
 import type { Clock } from '../../base/clock.ts';
 import { sleep } from '../../base/sleep.ts';
+import { bracketHost } from '../../base/host-port.ts';
 
 /** Returns the first address of a host; undefined while there is none. */
 export type HostResolver = (host: string) => Promise<string | undefined>;
@@ -84,10 +85,7 @@ function hostToResolve(url: string): string | undefined {
 }
 
 function withHost(url: string, address: string): string {
-  return url.replace(
-    /^(https?:\/\/)[^:/]+/,
-    (_all, scheme: string) => scheme + (address.includes(':') ? `[${address}]` : address),
-  );
+  return url.replace(/^(https?:\/\/)[^:/]+/, (_all, scheme: string) => scheme + bracketHost(address));
 }
 
 function equalLists(a: readonly string[], b: readonly string[]): boolean {

@@ -2,7 +2,7 @@
  * `--join`: the member joins a running cluster, found by the client endpoints of some of its
  * members.
  */
-import { splitHostPort } from '../../base/host-port.ts';
+import { bracketHost, splitHostPort } from '../../base/host-port.ts';
 import { ConfigError } from './config-error.ts';
 import type { RawServerOptions } from './options.ts';
 
@@ -83,6 +83,6 @@ export function deriveAdvertiseUrls(listen: readonly string[], host: () => strin
   return listen.map((url) => {
     const [, scheme, all, port] = /^(https?:\/\/)(0\.0\.0\.0|\[::\])(:\d+)$/.exec(url) ?? [];
     const address = all === undefined ? undefined : host();
-    return address === undefined ? url : `${scheme}${address.includes(':') ? `[${address}]` : address}${port}`;
+    return address === undefined ? url : `${scheme}${bracketHost(address)}${port}`;
   });
 }

@@ -1,5 +1,5 @@
 /** Builds the settings that identify a member, and that determine how it finds its initial cluster. */
-import { splitHostPort } from '../../base/host-port.ts';
+import { bracketHost, splitHostPort } from '../../base/host-port.ts';
 import type { ServerConfig } from './config.ts';
 import { parseUrlListFlag, FlagValueError } from './flag-values.ts';
 import { deriveAdvertiseUrls } from './join.ts';
@@ -45,7 +45,7 @@ export function buildMemberSettings(
     if (host === undefined) return urls;
     const message = 'detected default host for advertise';
     if (!remarks.some((r) => r.message === message)) remarks.push({ level: 'info', message, fields: { host } });
-    return [`http://${host.includes(':') ? `[${host}]` : host}:${port}`];
+    return [`http://${bracketHost(host)}:${port}`];
   };
   const advertisePeer = advertise('peer', list('initial-advertise-peer-urls'));
   const advertiseClient = advertise('client', list('advertise-client-urls'));

@@ -14,22 +14,22 @@ export class MemberRemovedError extends Error {
  */
 export function logRemoval(log: Log, forcedBy: MemberId | undefined): MemberRemovedError {
   const error = 'the member has been permanently removed from the cluster';
-    log.warn('server error', { error });
-    // After a regular removal, tell the operator to delete the data directory. If a peer may have forced a new cluster,
-    // warn against deleting it: this member may have the only copy of the latest writes, and the other former members
-    // may still be serving where this one cannot reach them.
-    const message = 'data-dir used by this member must be removed';
-    if (forcedBy === undefined) log.warn(message);
-    else if (forcedBy === noMemberId)
-      log.warn(message, {
-        unless:
-          'the cluster was rescued, or forced to continue with one member: in that case keep the data directory, since it may have the only copy of some writes',
-      });
-    else
-      log.warn(
-        'another member was forced into a new cluster (--force-new-cluster, cluster rescue), and has removed this one. Keep the data directory: it may have the only copy of some writes. ' +
-          'If the rest of the old cluster is still serving, start this member again once it can reach those members. To join the new cluster, start with an empty directory and --join set to the address of that cluster',
-        { event: 'removedByForcedCluster', 'remote-peer-id': forcedBy },
-      );
+  log.warn('server error', { error });
+  // After a regular removal, tell the operator to delete the data directory. If a peer may have forced a new cluster,
+  // warn against deleting it: this member may have the only copy of the latest writes, and the other former members
+  // may still be serving where this one cannot reach them.
+  const message = 'data-dir used by this member must be removed';
+  if (forcedBy === undefined) log.warn(message);
+  else if (forcedBy === noMemberId)
+    log.warn(message, {
+      unless:
+        'the cluster was rescued, or forced to continue with one member: in that case keep the data directory, since it may have the only copy of some writes',
+    });
+  else
+    log.warn(
+      'another member was forced into a new cluster (--force-new-cluster, cluster rescue), and has removed this one. Keep the data directory: it may have the only copy of some writes. ' +
+        'If the rest of the old cluster is still serving, start this member again once it can reach those members. To join the new cluster, start with an empty directory and --join set to the address of that cluster',
+      { event: 'removedByForcedCluster', 'remote-peer-id': forcedBy },
+    );
   return new MemberRemovedError(error);
 }

@@ -3,7 +3,7 @@
  * SRV records. A member that refuses a connection gets no more until it accepts one again.
  */
 import { connect, createServer, type Server, type Socket } from 'node:net';
-import { toListenOptions } from '../../base/host-port.ts';
+import { bracketHost, toListenOptions } from '../../base/host-port.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
 import type { Random } from '../../base/random.ts';
@@ -225,7 +225,7 @@ export class TcpGateway {
 }
 
 function formatAddress({ host, port }: TcpGatewayTarget): string {
-  return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
+  return `${bracketHost(host)}:${port}`;
 }
 
 /** Formats the error like Go. */
