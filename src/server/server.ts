@@ -28,8 +28,6 @@ import { buildMissingIndex } from './start/missing-index.ts';
 import type { RemoteClusterSource } from './membership/remote-cluster.ts';
 import type { Clock } from '../base/clock.ts';
 import { formatDuration } from '../base/duration.ts';
-import type { Log } from '../base/log.ts';
-import { type MemberId, noMemberId } from '../raft/types.ts';
 import { GrpcHandlerTable } from '../wire/call.ts';
 import type { HttpHandler } from '../wire/http.ts';
 import { InProcessChannel } from '../wire/in-process.ts';

@@ -177,7 +177,7 @@ const check = defineCommand({
   args: '<certificate> [key]',
   summary: 'Check a certificate for problems',
   about: [
-    "Checks a certificate's expiry, private key and key file permissions, its signature by the CA in --ca, its key usage, host names, common name and key strength. Exits with status 1 on an error, and with 0 if there are only warnings.",
+    "Checks a certificate's expiry, private key and key file permissions, its signature by the CA in --ca, its key usage, host names, common name and key strength. Warns if strict clients, such as Python 3.13, will reject it. Exits with status 1 on an error, and with 0 if there are only warnings.",
   ],
   examples: [
     { command: 'cert check pki/m1.crt pki/m1.key --ca pki/ca.crt --host 10.0.0.1', about: "a member's" },

@@ -5,6 +5,7 @@ import { isIP } from 'node:net';
 import { TrustedCertificates } from '../../base/certificate-chain.ts';
 import { permissionBits } from '../../host/platform/file-system.ts';
 import { dayMs, type CertificatePurpose, readText } from './common.ts';
+import { findStrictProblem } from './strict-rules.ts';
 
 /** Remaining days below which a certificate causes a warning. */
 const expiryWarningDays = 30;
@@ -22,7 +23,8 @@ export interface CertificateFinding {
     | 'usage'
     | 'names'
     | 'common name'
-    | 'strength';
+    | 'strength'
+    | 'strict clients';
   readonly text: string;
   /** What to do about it. */
   readonly advice: string;
@@ -121,7 +123,7 @@ export function inspectCertificate(o: CertificateCheckOptions): CertificateRepor
   if (leaf === undefined) return { findings, certificate: undefined };
 
   examineValidity(leaf, 'the certificate', o.nowMs, add);
-  if (o.caFile !== undefined) examineChain(chain, o.caFile, o, read, add);
+  const ca = o.caFile === undefined ? undefined : examineChain(chain, o.caFile, o, read, add);
   const usages = leaf.keyUsage?.map((oid) => usageOids[oid] ?? oid) ?? [];
   examineUsage(leaf, usages, o.purpose, add);
   const names = parseAltNames(leaf.subjectAltName);
@@ -144,6 +146,8 @@ export function inspectCertificate(o: CertificateCheckOptions): CertificateRepor
   else if (commonName !== '')
     add('ok', 'common name', o.purpose === 'client' ? `the user is ${commonName}` : commonName);
   examineStrength(leaf, add);
+  const strict = findStrictProblem(ca === undefined ? chain : [...chain, ca]);
+  if (strict !== undefined) add('warning', 'strict clients', strict.text, strict.advice);
   return {
     findings,
     certificate: {
@@ -241,15 +245,16 @@ function examineValidity(c: X509Certificate, what: string, nowMs: number, add: A
   else add('ok', 'validity', `${what} is valid until ${formatDate(to)} (${days} days)`);
 }
 
+/** Returns the CA in `file` that has signed the chain, if any. */
 function examineChain(
   chain: readonly X509Certificate[],
   file: string,
   { nowMs, purpose }: Pick<CertificateCheckOptions, 'nowMs' | 'purpose'>,
   read: (path: string) => string | undefined,
   add: AddFinding,
-): void {
+): X509Certificate | undefined {
   const pem = read(file);
-  if (pem === undefined) return;
+  if (pem === undefined) return undefined;
   const cas: X509Certificate[] = [];
   for (const block of splitPemCertificates(pem)) {
     try {
@@ -260,12 +265,12 @@ function examineChain(
   }
   if (cas.length === 0) {
     add('error', 'chain', `${file} holds no CA certificate`, 'it must be PEM');
-    return;
+    return undefined;
   }
   const leaf = chain[0] as X509Certificate;
   if (cas.some((a) => a.raw.equals(leaf.raw))) {
     add('ok', 'chain', `${file} holds the certificate itself`);
-    return;
+    return undefined;
   }
   // Follow the chain upwards from the leaf. Further certificates in its file may link it to a CA.
   let at = leaf;
@@ -282,7 +287,7 @@ function examineChain(
       else if (!(Date.parse(trusted.validTo) > nowMs && Date.parse(trusted.validFrom) <= nowMs))
         examineValidity(trusted, `the CA ${oneLine(trusted.subject)}`, nowMs, add);
       else examineAsMember(chain, cas, trusted, { nowMs, purpose }, add);
-      return;
+      return trusted;
     }
     const between = chain.find((c) => c !== at && isSignerOf(c, at));
     if (between === undefined) break;
@@ -300,6 +305,7 @@ function examineChain(
       ? 'the CA has been recreated since: issue a new certificate, or trust both CAs'
       : 'pass the CA that issued it, and put intermediate certificates in the certificate file',
   );
+  return undefined;
 }
 
 /** Checks a complete certificate chain by the rules that members and their clients apply. */

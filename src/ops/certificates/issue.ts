@@ -48,8 +48,11 @@ export async function createCa(
       { name: 'keyUsage', keyCertSign: true, cRLSign: true, critical: true },
     ],
   });
+  const draft = new x509.X509Certificate(made.cert);
+  const self = { dir, certificate: new X509Certificate(made.cert), key: createPrivateKey(made.private) };
+  const signed = await signCertificate(draft, await withSubjectKeyId(draft), self, span);
   writePemFile(files.keyFile, made.private, 0o600);
-  writePemFile(files.certFile, `${made.cert.trimEnd()}\n`, 0o644);
+  writePemFile(files.certFile, signed, 0o644);
   return { ...files, notAfter: span.notAfterDate };
 }
 
@@ -110,14 +113,15 @@ export async function issueCertificate(
         : [
             {
               name: 'subjectAltName' as const,
-              altNames: [...new Set(hosts)].map((h) =>
+              altNames: [...new Set(hosts.map(normalizeHost))].map((h) =>
                 isIP(h) === 0 ? { type: 2 as const, value: h } : { type: 7 as const, ip: h },
               ),
             },
           ]),
     ],
   });
-  const issued = await resignWithExactCaName(made.cert, ca, span);
+  const draft = new x509.X509Certificate(made.cert);
+  const issued = await signCertificate(draft, withAuthorityKeyId(await withSubjectKeyId(draft), ca), ca, span);
   writePemFile(files.keyFile, made.private, 0o600);
   writePemFile(files.certFile, issued, 0o644);
   return { ...files, notAfter: span.notAfterDate };
@@ -149,11 +153,15 @@ export async function renewCertificates(
         'pass the directory of its CA in --dir',
         { reason: 'otherCa' },
       );
+    const draft = new x509.X509Certificate(new Uint8Array(leaf.raw));
+    // Keep the identifier, unless another CA signs now. Version 0.3.0 dropped it at each renewal.
+    const isCurrent =
+      draft.extensions.some(isAuthorityKeyId) &&
+      leaf.checkIssued(ca.certificate) &&
+      leaf.verify(ca.certificate.publicKey);
+    const extensions = isCurrent ? draft.extensions : withAuthorityKeyId(draft.extensions, ca);
     // The file may also hold a chain or the key.
-    renewed.set(
-      path,
-      text.replace(pemCertificatePattern, (await resignWithExactCaName(leaf.toString(), ca, span)).trim()),
-    );
+    renewed.set(path, text.replace(pemCertificatePattern, (await signCertificate(draft, extensions, ca, span)).trim()));
   }
   if (renewed.size === 0)
     throw new CertificateError('a CA cannot be renewed', 'switch to a new one: docs/runbooks/rotate-certificates.md');
@@ -179,20 +187,37 @@ function validityWithinCa(
   return { ...requested, notAfterDate: new Date(Math.min(requested.notAfterDate.getTime(), caEnd)) };
 }
 
+const isAuthorityKeyId = (e: x509.Extension): boolean => e instanceof x509.AuthorityKeyIdentifierExtension;
+
+/** Strict clients require both key identifiers (RFC 5280, 4.2.1.1 and 4.2.1.2). They also tell CAs of one name apart. */
+async function withSubjectKeyId(draft: x509.X509Certificate): Promise<x509.Extension[]> {
+  return [...draft.extensions, await x509.SubjectKeyIdentifierExtension.create(draft.publicKey)];
+}
+
+/** Names the CA's key in place of any other. A CA of version 0.3.0 or earlier has no identifier to name. */
+function withAuthorityKeyId(extensions: readonly x509.Extension[], { certificate }: SigningCa): x509.Extension[] {
+  const id = new x509.X509Certificate(new Uint8Array(certificate.raw)).getExtension(x509.SubjectKeyIdentifierExtension);
+  const others = extensions.filter((e) => !isAuthorityKeyId(e));
+  return id === null ? others : [...others, new x509.AuthorityKeyIdentifierExtension(id.keyId)];
+}
+
 /**
- * Signs the certificate again with the CA's name copied byte for byte as the issuer. Go compares the raw bytes, and a
+ * Signs the draft's subject and key, with the CA's name copied byte for byte as the issuer. Go compares the raw bytes, and a
  * name has several encodings: openssl writes UTF8String where this library writes PrintableString.
  */
-async function resignWithExactCaName(
-  pem: string,
-  { dir, certificate: ca, key }: SigningCa,
+async function signCertificate(
+  draft: x509.X509Certificate,
+  extensions: x509.Extension[],
+  { dir, certificate: ca, key }: Pick<SigningCa, 'dir' | 'certificate' | 'key'>,
   span: ValidityPeriod,
 ): Promise<string> {
   if (!ca.checkPrivateKey(key))
     throw new CertificateError(`the CA in ${dir} cannot sign: its key does not match its certificate`);
-  const draft = new x509.X509Certificate(pem);
   const issuer = new x509.X509Certificate(new Uint8Array(ca.raw));
-  const signingAlgorithm = { ...issuer.publicKey.algorithm, hash: 'SHA-256' };
+  // A renewal keeps a stronger hash. Ed25519 has none.
+  const used = (draft.signatureAlgorithm.hash as { name: string } | undefined)?.name;
+  const hash = used === 'SHA-384' || used === 'SHA-512' ? used : 'SHA-256';
+  const signingAlgorithm = { ...issuer.publicKey.algorithm, hash };
   const pkcs8 = key.export({ type: 'pkcs8', format: 'der' });
   const issued = await x509.X509CertificateGenerator.create({
     serialNumber: `01${randomBytes(15).toString('hex')}`,
@@ -200,8 +225,7 @@ async function resignWithExactCaName(
     issuer: issuer.subjectName,
     notBefore: span.notBeforeDate,
     notAfter: span.notAfterDate,
-    // A renewed certificate may have another CA than before.
-    extensions: draft.extensions.filter((e) => !(e instanceof x509.AuthorityKeyIdentifierExtension)),
+    extensions,
     publicKey: draft.publicKey,
     signingAlgorithm,
     signingKey: await webcrypto.subtle.importKey('pkcs8', pkcs8, signingAlgorithm, false, ['sign']),
@@ -238,6 +262,14 @@ function checkHost(host: string): void {
       `${JSON.stringify(host)} is neither a name nor an address`,
       'give it without scheme and port: --host db1.example.net',
     );
+}
+
+/** The X.509 library misreads an IPv6 address that ends in dotted form. A mapped IPv4 address is that IPv4 address. */
+function normalizeHost(host: string): string {
+  if (isIP(host) !== 6) return host;
+  const address = new URL(`https://[${host.replace(/%.*/, '')}]`).hostname.slice(1, -1);
+  const groups = /^::ffff:(\w+):(\w+)$/.exec(address)?.slice(1);
+  return groups === undefined ? address : Buffer.from(groups.map((g) => g.padStart(4, '0')).join(''), 'hex').join('.');
 }
 
 function refuseExisting(files: readonly string[], force: boolean): void {

@@ -180,7 +180,7 @@ async function writeAdministration(
     'recipients.txt': `${await identityToRecipient(identity)}\n`,
   });
   for (const [side, ca] of Object.entries(caDirs))
-    await createCa(join(dir, adminDir, ca), { name: `tsetcd ${side} CA`, days: caDays, nowMs, force: false });
+    await createCa(join(dir, adminDir, ca), { name: `tsetcd ${side} CA ${randomUUID().slice(0, 8)}`, days: caDays, nowMs, force: false });
   for (const name of userNames) {
     const outDir = join(dir, name === 'backup' ? backupDir : adminDir, caDirs.client);
     await issueWithCa(join(dir, adminDir, caDirs.client), { outDir, name, commonName: name, hosts: [], nowMs });

@@ -276,6 +276,7 @@ export function forceSingleMemberCluster(tool: OfflineToolContext, options: Forc
         markers.write('sole-by-choice', new Set());
         clearLostEntriesMarker(disk, paths.walDir);
         markers.remove('others-ran');
+        markers.remove('removed');
       } catch (error) {
         if (!(error instanceof DiskError)) throw error;
         throw new OfflineToolError(
