@@ -1,6 +1,7 @@
 // Builds the package's entry points as ES modules and as CommonJS. They contain their dependencies, so that they work
-// in any bundler, under fake timers, and beside any version of grpc-js. package.json lists the main ones for audits. It
-// has grpc-js in `bundleDependencies`, since pnpm would otherwise refuse the install script of its protobufjs.
+// in any bundler, under fake timers, and beside any version of grpc-js. package.json lists the main ones for audits.
+// grpc-js is among the development dependencies: pnpm refuses the install script of its protobufjs, and Yarn 1 cannot
+// install a package with `bundleDependencies` from a git URL.
 // Code that several entry points use goes into shared chunks, so that there is one copy of each class.
 import { transform } from 'esbuild';
 import { writeFileSync } from 'node:fs';

@@ -160,7 +160,9 @@ describe('the files of one program', () => {
   });
 
   it('contain the versions that package.json pins', () => {
-    const { 'fs-native-extensions': _native, ...pinned } = JSON.parse(read('package.json')).dependencies;
+    const { dependencies, devDependencies } = JSON.parse(read('package.json'));
+    const { 'fs-native-extensions': _native, ...pinned } = dependencies;
+    pinned['@grpc/grpc-js'] = devDependencies['@grpc/grpc-js'];
     const bundled = JSON.parse(read('dist/sbom.cdx.json')).components.map(({ name, version }) => [name, version]);
     expect(bundled).toEqual(expect.arrayContaining(Object.entries(pinned)));
   });

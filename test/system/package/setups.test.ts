@@ -1,9 +1,12 @@
-// Installs the packed package in each project setup of `setups.ts`, without settings. Needs the npm registry.
+// Installs the package in each project setup of `setups.ts`. Needs the npm registry.
 // TSETCD_FULL=1 adds the slower setups. With TSETCD_PROGRAM, the package is that of the program's built checkout.
 // @module-tag slow
-import { execFile } from 'node:child_process';
+import { execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { cpSync, existsSync, mkdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:net';
 import { delimiter, dirname, join } from 'node:path';
+import { pipeline } from 'node:stream';
 import { promisify } from 'node:util';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { program, scratch } from '../../support/member.ts';
@@ -16,7 +19,8 @@ const { dir } = scratch();
 const tarball = join(dir, 'tsetcd.tgz');
 // The variables that npm and vitest set would point child processes at this project.
 const inherited = Object.entries(process.env).filter(
-  ([name]) => !/^(npm_(package|lifecycle|config_local_prefix)|VITEST|NODE_(ENV|PATH|OPTIONS))/.test(name),
+  ([name]) =>
+    !/^(npm_(package|lifecycle|execpath|config_(local_prefix|user_agent))|VITEST|NODE_(ENV|PATH|OPTIONS))/.test(name),
 );
 const env = {
   ...Object.fromEntries(inherited),
@@ -30,6 +34,8 @@ const env = {
   YARN_ENABLE_IMMUTABLE_INSTALLS: '0',
   DENO_NO_UPDATE_CHECK: '1',
   TARBALL: tarball,
+  GIT_URL: '',
+  COMMIT: '',
 };
 
 async function run(script: string, cwd: string): Promise<string> {
@@ -62,8 +68,26 @@ async function pack(): Promise<void> {
   await run('npm pack --silent; mv tsetcd-*.tgz "$TARBALL"', copy);
 }
 
+/** Commits the checkout's sources to a new repository, and serves it. Returns a function that stops the server. */
+async function publishSources(): Promise<() => void> {
+  const base = join(dir, 'git');
+  const git = `git --git-dir='${base}/tsetcd.git' --work-tree=. -c user.name=test -c user.email=test@example.com`;
+  await run(`git init -q --bare '${base}/tsetcd.git'; ${git} add -A; ${git} commit -qm sources`, checkout);
+  env.COMMIT = (await run(`${git} rev-parse HEAD`, checkout)).trim();
+  // Yarn Berry accepts no git+file URL.
+  const server = createServer((socket) => {
+    const daemon = spawn('git', ['daemon', '--inetd', '--export-all', '--log-destination=none', `--base-path=${base}`]);
+    pipeline(socket, daemon.stdin, () => undefined);
+    pipeline(daemon.stdout, socket, () => undefined);
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  env.GIT_URL = `git://127.0.0.1:${server.address().port}/tsetcd.git`;
+  return () => void server.close();
+}
+
 describe.runIf(existsSync(join(checkout, 'package.json')))('the packed package', () => {
   beforeAll(pack, timeout);
+  if (isFull) beforeAll(publishSources, timeout);
 
   for (const [name, { manager, packages = '', files, script, isQuick }] of Object.entries(setups))
     it.runIf(isQuick || isFull)(`works with ${name}`, { timeout, concurrent: true }, async () => {

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { repoRoot } from '../../support/member.ts';
 
 export interface Setup {
-  /** The package of another package manager. `script` then installs `$TARBALL` with it. */
+  /** The package of another package manager. `script` then installs `$TARBALL` or `$GIT_URL` with it. */
   readonly manager?: string;
   /** What npm installs beside the package. */
   readonly packages?: string;
@@ -104,6 +104,30 @@ export const setups: Readonly<Record<string, Setup>> = {
     script: `YARN_NPM_REGISTRY_SERVER=${registry} yarn add "tsetcd@file:$TARBALL"; yarn node main.mjs`,
   },
   Bun: { manager: 'bun', files: main, script: `bun add --registry ${registry} "$TARBALL"; bun main.mjs` },
+  'npm from a git URL': { manager: 'npm@11', files: main, script: 'npm install "$GIT_URL"; node main.mjs' },
+  'pnpm from a git URL': {
+    manager: 'pnpm@12',
+    files: main,
+    script: `printf 'allowBuilds:\\n  "tsetcd@git+%s#%s": true\\n' "$GIT_URL" "$COMMIT" > pnpm-workspace.yaml
+      pnpm add --registry ${registry} "$GIT_URL#$COMMIT"; node main.mjs`,
+  },
+  'Yarn 1 from a git URL': {
+    manager: 'yarn@1',
+    files: main,
+    // With parallel downloads, Yarn 1 can corrupt its cache while it builds any git dependency.
+    script: `YARN_REGISTRY=${registry} yarn add --cache-folder ../cache --network-concurrency 1 "$GIT_URL"; node main.mjs`,
+  },
+  'Yarn Berry from a git URL': {
+    manager: '@yarnpkg/cli-dist@4',
+    files: { ...main, 'yarn.lock': '' },
+    script: `yarn config set approvedGitRepositories --json '["git://127.0.0.1:*/**"]'
+      YARN_NPM_REGISTRY_SERVER=${registry} yarn add "tsetcd@$GIT_URL"; yarn node main.mjs`,
+  },
+  'Bun from a git URL': {
+    manager: 'bun',
+    files: main,
+    script: `BUN_CONFIG_REGISTRY=${registry} bun add --trust "tsetcd@$GIT_URL"; bun main.mjs`,
+  },
   Deno: { packages: 'deno', files: main, script: 'deno run -A main.mjs' },
   'grpc-js overridden with 1.9': overridden('1.9'),
   'grpc-js overridden with 1.12': overridden('1.12'),
