@@ -20,12 +20,12 @@ export interface KeyValueDiff {
 
 /**
  * Yields one item for each key on either side, in key order. For a key with the same value on both sides, the item is
- * undefined unless `wanted.same` is set. Mirrors' keys are skipped.
+ * undefined unless `wanted.same` is set. Mirrors' keys are skipped unless `wanted.mirrorKeys` is set.
  */
 export async function* diffKeyValues(
   left: SortedKeyValues,
   right: SortedKeyValues,
-  wanted: { readonly same: boolean } = { same: false },
+  wanted: { readonly same: boolean; readonly mirrorKeys?: boolean } = { same: false },
 ): AsyncGenerator<KeyValueDiff | undefined, void> {
   const { pairs: a } = left;
   const { pairs: b } = right;
@@ -33,11 +33,11 @@ export async function* diffKeyValues(
     let one = (await a.next()).value;
     let other = (await b.next()).value;
     while (one !== undefined || other !== undefined) {
-      if (one !== undefined && isSkippedMirrorKey(one.key, left.prefix)) {
+      if (one !== undefined && !wanted.mirrorKeys && isSkippedMirrorKey(one.key, left.prefix)) {
         one = (await a.next()).value;
         continue;
       }
-      if (other !== undefined && isSkippedMirrorKey(other.key, right.prefix)) {
+      if (other !== undefined && !wanted.mirrorKeys && isSkippedMirrorKey(other.key, right.prefix)) {
         other = (await b.next()).value;
         continue;
       }

@@ -8,6 +8,7 @@ import { equalBytes } from '../base/bytes.ts';
 import { batchChanges } from './change-batcher.ts';
 import { isOpAlreadyApplied, requestOpKey } from './guarded-writer.ts';
 import { diffKeyValues, type SortedKeyValues } from './key-value-diff.ts';
+import { demotedKey, isSkippedMirrorKey, promotedKey } from './mirror-keys.ts';
 import { isLockKey } from './lock-key.ts';
 import { type KeyConflict, planWrite, type ReversibleChange } from './planned-change.ts';
 import { BatchedKeyReader, findEtcdErrorName, type RpcCaller } from './txn-splitter.ts';
@@ -85,7 +86,7 @@ async function restoreKey(
 
 /**
  * Plans the changes that restore the keys of `present` to their state in `past`, regardless of who has written them
- * since.
+ * since. A mirror's key is only recreated, so that undoing a deletion restores a promotion.
  */
 export async function* planRollback(
   caller: RpcCaller,
@@ -93,9 +94,15 @@ export async function* planRollback(
   report: (note: RestoreNote) => void,
 ): AsyncGenerator<ReversibleChange, void> {
   const leases = new LeaseReuseChecker(caller);
-  for await (const diff of diffKeyValues(present, past, { same: true })) {
+  let isDemoted = false;
+  for await (const diff of diffKeyValues(present, past, { same: true, mirrorKeys: true })) {
     if (diff === undefined) continue;
     const versions = { key: Buffer.concat([present.prefix, diff.key]), now: diff.old, then: diff.new };
+    if (isSkippedMirrorKey(versions.key, present.prefix)) {
+      // A promotion that `--demote` has ended since then stays ended.
+      if (equalBytes(versions.key, demotedKey)) isDemoted = (diff.old?.modRevision ?? 0) > (diff.new?.modRevision ?? 0);
+      if (diff.old !== undefined || (isDemoted && equalBytes(versions.key, promotedKey))) continue;
+    }
     if (isUnchanged(versions)) continue;
     const isLock = diff.old !== undefined && isLockKey(diff.old);
     const { change, note } = isLock ? { note: 'lock' as const } : await restoreKey(versions, leases);
