@@ -2,17 +2,17 @@
 # Rehearses fail-over.md: loses the primary, promotes its mirror, and fails back, with TLS and users.
 . "$(dirname "$0")/lib.sh"
 
-# mirror FROM: starts the page's mirror from PRIMARY or STANDBY in the background.
+# mirror FROM [FLAG]: starts the page's mirror from PRIMARY or STANDBY in the background.
 mirror() {
   local code
   code=$(block "=\$$1 tsetcd make-mirror")
-  eval "exec env $code" >"$work/mirror.log" 2>&1 &
+  eval "exec env $code ${2-}" >"$work/mirror.log" 2>&1 &
   pid[mirror]=$!
 }
 mirror_refuses() {
   if wait "${pid[mirror]}"; then fail 'the mirror exited with status 0'; fi
   unset 'pid[mirror]'
-  grep 'was promoted' "$work/mirror.log"
+  grep "${1-was promoted}" "$work/mirror.log"
 }
 has() { [ "$(at "$1" tsetcd get "$2" --print-value-only)" = "$3" ]; }
 # site NAME: starts a cluster of one member with TLS.
@@ -61,12 +61,15 @@ has b app/site standby || fail 'the standby was overwritten'
 step 'fail back'
 typed 'tsetcd export'
 mirror STANDBY
+mirror_refuses app/stray
+has a app/stray write || fail 'the primary has lost a write without --force'
+mirror STANDBY --force
 retry 'the comparison' grep 'in sync' "$work/mirror.log"
 typed 'tsetcd wait'
 typed 'promote "$PRIMARY"'
 mirror_refuses
 has a app/site standby || fail 'the primary lacks a write of the standby'
-has a app/stray '' || fail 'the primary has kept a stray write'
+has a app/stray '' || fail 'the primary has kept a write in spite of --force'
 
 step 'mirror in the usual direction again'
 mirror PRIMARY

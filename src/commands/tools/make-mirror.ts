@@ -276,7 +276,7 @@ const mirrorFlags = [
   {
     name: 'force',
     type: 'bool',
-    usage: 'with --sync, let the first comparison replace most keys of the destination',
+    usage: 'with --sync, let the first comparison discard any values of the destination',
     tsetcdOnly: true,
   },
   {
@@ -320,7 +320,7 @@ export const makeMirrorCommand = defineCommand({
     'With --rev there is no initial copy: only changes from that revision on are mirrored. The number of copied keys is printed every 30 seconds.',
     'The destination may be a comma-separated list of endpoints; its user then also needs read permission. The mirror waits while either cluster is down.',
     'Without --sync, the copy is not a standby: it keeps keys that were deleted while the mirror was stopped or a member hung, and its copies of leased keys never expire. The mirror exits with status 1 if the source is restored, or compacts changes that were not mirrored yet.',
-    'With --sync, it also deletes keys that only the destination has, skips leased keys, and recovers from restores and compactions. It retries after errors, and exits only for a refusal: for example, if most keys of the destination would be lost, and the source is not known to continue the history that was copied. --dry-run shows what it would change.',
+    'With --sync, it also deletes keys that only the destination has, skips leased keys, and recovers from restores and compactions. It retries after errors, and exits only for a refusal: for example, if it would discard a value that a primary has acknowledged, and that the source is not known to have replaced. --dry-run shows what it would change.',
     'To fail over, run it with --promote, which needs only the destination and the --dest-* flags, and reports how complete and how old the copy is.',
   ],
   examples: [

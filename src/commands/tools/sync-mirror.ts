@@ -1,15 +1,19 @@
 /** The modes of `make-mirror` that etcdctl lacks: `--sync`, `--promote` and `--demote`. */
+import { Compare_CompareTarget as Target } from '../../api/gen/etcdserverpb.ts';
 import { KV } from '../../api/gen/methods.ts';
 import { RpcError } from '../../api/status.ts';
 import { emptyBytes, utf8Text } from '../../base/bytes.ts';
 import { formatDuration } from '../../base/duration.ts';
 import { quote } from '../../base/text/quote.ts';
+import { demotedKey, promotedKey } from '../../bulk/mirror-keys.ts';
+import { findEtcdErrorName } from '../../bulk/txn-splitter.ts';
 import { etcdErrorName } from '../../client/errors.ts';
 import type { Client } from '../../client/client.ts';
 import { processClock } from '../../host/process-clock.ts';
 import { serveJobMetrics } from '../../ops/job-metrics-server.ts';
-import { planMirror, type PlanOptions, readMirrorKeys } from '../../ops/mirror/plan.ts';
-import { parseRecord, promotedKey, recordKey } from '../../ops/mirror/record.ts';
+import { MarkerLeases } from '../../ops/mirror/marker.ts';
+import { planMirror, type PlanOptions } from '../../ops/mirror/plan.ts';
+import { findMarker, type MirrorRecord, parseRecord, readMirrorKeys, recordKey } from '../../ops/mirror/record.ts';
 import { explainRefusal } from '../../ops/mirror/refusal.ts';
 import { SideError } from '../../ops/mirror/side.ts';
 import { MirrorStatus } from '../../ops/mirror/status.ts';
@@ -57,7 +61,11 @@ export interface MirrorReport {
 export async function previewSync(options: PlanOptions, timeoutMs: number): Promise<MirrorReport> {
   try {
     const target = await readMirrorKeys(options.destination, { timeoutMs });
-    const { refusal, effect, details } = await planMirror({ ...options, countsAll: true }, target, { timeoutMs });
+    const hasMarker = (record: MirrorRecord): Promise<boolean> =>
+      new MarkerLeases(options.source).has(findMarker(record), { timeoutMs });
+    const { refusal, effect, details } = await planMirror({ ...options, hasMarker, countsAll: true }, target, {
+      timeoutMs,
+    });
     const { created, changed, deleted, unchanged } = effect;
     const verdict = refusal === undefined ? [] : [`the mirror would refuse, because ${explainRefusal(refusal)}`];
     return { items: [...verdict, ...details], counts: { created, changed, deleted, unchanged, refusal } };
@@ -104,6 +112,18 @@ export async function runSyncMirror(
 }
 
 export async function setPromoted(cluster: Client, isPromoted: boolean, timeoutMs: number): Promise<void> {
-  if (isPromoted) await cluster.call(KV.put, { key: promotedKey }, { timeoutMs });
-  else await cluster.call(KV.deleteRange, { key: promotedKey }, { timeoutMs });
+  const key = promotedKey;
+  if (isPromoted) return void (await cluster.call(KV.put, { key }, { timeoutMs }));
+  const demotion = {
+    compare: [{ key, target: Target.VERSION, version: 0 }],
+    failure: [{ requestDeleteRange: { key } }, { requestPut: { key: demotedKey } }],
+  };
+  await cluster.call(KV.txn, demotion, { timeoutMs }).catch(async (error: Error) => {
+    if (!['noSpace', 'permissionDenied'].includes(findEtcdErrorName(error) ?? '')) throw error;
+    // A full cluster, or a user without read permission, can still delete the key.
+    if ((await cluster.call(KV.deleteRange, { key }, { timeoutMs })).deleted > 0)
+      writeStderr(
+        `Warning: the demotion was not recorded (${error.message}), so the next mirror discards the writes made since the promotion\n`,
+      );
+  });
 }

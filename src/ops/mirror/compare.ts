@@ -1,12 +1,13 @@
 /** Compares the keys of two clusters, holding one page of each at a time. */
 import type { ResponseHeader } from '../../api/gen/etcdserverpb.ts';
+import { KV } from '../../api/gen/methods.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
-import { compareBytes, hasPrefix, prefixEnd } from '../../base/bytes.ts';
+import { compareBytes, equalBytes, hasPrefix, prefixEnd } from '../../base/bytes.ts';
 import { quote } from '../../base/text/quote.ts';
 import { mirrorKeysPrefix } from '../../bulk/mirror-keys.ts';
 import { type KeyRange, readPages } from '../../client/pages.ts';
 import type { CallOptions } from '../../wire/channel.ts';
-import { ContinuityLost, type MirrorSide, SideError } from './side.ts';
+import { callSide, ContinuityLost, type MirrorSide, SideError } from './side.ts';
 
 /** Pages start small, since values may be large, and then adapt to about this many bytes. */
 const pageBytes = 512 * 1024;
@@ -24,6 +25,12 @@ export function renameKey(key: Uint8Array, from: Uint8Array, to: Uint8Array): Ui
   return renamed.length === 0 || hasPrefix(key, mirrorKeysPrefix) || hasPrefix(renamed, mirrorKeysPrefix)
     ? undefined
     : renamed;
+}
+
+export async function readHeader(side: MirrorSide, call: CallOptions): Promise<ResponseHeader> {
+  const request = { key: rangeOfPrefix(side.prefix).key, countOnly: true };
+  return (await callSide(side, `read the prefix ${quote(side.prefix)}`, KV.range, request, call))
+    .header as ResponseHeader;
 }
 
 /** Yields the keys without a lease as of the header `at`, renamed to the prefix `to`. */
@@ -53,6 +60,7 @@ export interface KeyPair {
   readonly key: Uint8Array;
   readonly original: KeyValue | undefined;
   readonly copy: KeyValue | undefined;
+  readonly isEqual: boolean;
 }
 
 /** Merges two sequences that are sorted by key. */
@@ -65,7 +73,8 @@ export async function* pairKeys(
   while (original !== undefined || copy !== undefined) {
     const order = original === undefined ? 1 : copy === undefined ? -1 : compareBytes(original.key, copy.key);
     const { key } = (order <= 0 ? original : copy) as KeyValue;
-    yield { key, original: order <= 0 ? original : undefined, copy: order >= 0 ? copy : undefined };
+    const isEqual = order === 0 && equalBytes((original as KeyValue).value, (copy as KeyValue).value);
+    yield { key, original: order <= 0 ? original : undefined, copy: order >= 0 ? copy : undefined, isEqual };
     if (order <= 0) original = (await source.next()).value;
     if (order >= 0) copy = (await destination.next()).value;
   }

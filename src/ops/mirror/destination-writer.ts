@@ -1,19 +1,24 @@
 /**
  * Writes to a mirror's destination. Each transaction replaces the mirror's record, and takes effect only if the record
- * is the one written last and the cluster is not promoted. That one guard stops a write that arrives late or twice, a
+ * is the one written last and the cluster has not been promoted. That one guard stops a write that arrives late or twice, a
  * second mirror, and writes on top of a restored destination.
  */
-import { Compare_CompareTarget as Target, type RequestOp, type ResponseOp } from '../../api/gen/etcdserverpb.ts';
+import {
+  Compare_CompareResult as Result,
+  Compare_CompareTarget as Target,
+  type RequestOp,
+  type ResponseOp,
+} from '../../api/gen/etcdserverpb.ts';
 import { KV } from '../../api/gen/methods.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
-import { bytesToLatin1, equalBytes, hasPrefix, utf8Bytes } from '../../base/bytes.ts';
+import { bytesToLatin1, equalBytes, hasPrefix, prefixEnd, utf8Bytes } from '../../base/bytes.ts';
 import { quote } from '../../base/text/quote.ts';
-import { mirrorKeysPrefix } from '../../bulk/mirror-keys.ts';
+import { demotedKey, mirrorKeysPrefix, promotedKey } from '../../bulk/mirror-keys.ts';
 import { isTxnTooLarge } from '../../bulk/txn-splitter.ts';
 import { retryDuringOutage } from '../../client/outage.ts';
 import type { CallOptions } from '../../wire/channel.ts';
 import { rangeOfPrefix } from './compare.ts';
-import { type MirrorRecord, promotedKey, recordKey } from './record.ts';
+import { type MirrorRecord, recordKey } from './record.ts';
 import { ContinuityLost, type MirrorSide, SideError } from './side.ts';
 
 /** Source transactions are combined up to this size, which etcd's default limits admit: at most 2,048 changes. */
@@ -63,6 +68,11 @@ export class DestinationWriter {
     this.#record = options.record;
     this.#stored = options.stored;
     this.#soleWriterUpTo = options.revision;
+  }
+
+  /** The record that was written last. */
+  get record(): MirrorRecord {
+    return this.#record;
   }
 
   /**
@@ -116,11 +126,18 @@ export class DestinationWriter {
     success: MessageInit<RequestOp>[],
     next?: Uint8Array,
   ): Promise<{ readonly revision: number }> {
-    const { destination, call, onFailure } = this.#options;
+    const { destination, call, onFailure, revision } = this.#options;
     const isAbsent = { target: Target.VERSION, version: 0 };
     const isUnchanged = this.#stored === undefined ? isAbsent : { target: Target.VALUE, value: this.#stored };
     const compare = [
-      { key: promotedKey, ...isAbsent },
+      // A promotion may also have begun and ended while the destination was unreachable.
+      {
+        key: demotedKey,
+        rangeEnd: prefixEnd(promotedKey),
+        target: Target.MOD,
+        result: Result.LESS,
+        modRevision: revision + 1,
+      },
       { key: this.#key, ...isUnchanged },
     ];
     const txn = { compare, success, failure: [{ requestRange: { key: this.#key } }] };

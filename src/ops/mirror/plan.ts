@@ -1,20 +1,18 @@
 /** Gathers the facts for `decideRefusal`. It writes nothing, so `--dry-run` uses it too. */
 import type { ResponseHeader } from '../../api/gen/etcdserverpb.ts';
-import { KV } from '../../api/gen/methods.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
-import { asBuffer, equalBytes, hasPrefix } from '../../base/bytes.ts';
 import { quote, quoteIfUnprintable } from '../../base/text/quote.ts';
-import { mirrorKeysPrefix } from '../../bulk/mirror-keys.ts';
-import { findEtcdErrorName } from '../../bulk/txn-splitter.ts';
 import { isHistoryLost } from '../../client/errors.ts';
 import type { CallOptions } from '../../wire/channel.ts';
-import { type KeyPair, pairKeys, rangeOfPrefix, readSide } from './compare.ts';
-import { hasMarker } from './marker.ts';
-import { type MirrorRecord, parseRecord, promotedKey, recordKey } from './record.ts';
-import { decideRefusal, type Effect, losesMost, type MirrorFacts, type MirrorRefusal } from './refusal.ts';
-import { callSide, type MirrorSide, type SideError } from './side.ts';
+import { type KeyPair, pairKeys, readHeader, readSide } from './compare.ts';
+import { findPairing, type Pairing, type PairingOptions } from './pairing.ts';
+import type { MirrorKeys } from './record.ts';
+import { decideRefusal, type Effect, losesMost, type MirrorRefusal } from './refusal.ts';
+import type { MirrorSide, SideError } from './side.ts';
 
-const listedKeysMax = 5;
+/** The keys that a report names: as examples, and as writes that never reached the source. */
+const examplesMax = 5;
+const unmirroredKeysMax = 100;
 
 export interface PlanOptions {
   readonly source: MirrorSide;
@@ -22,15 +20,6 @@ export interface PlanOptions {
   readonly deletesMax: number;
   /** Accepts any source, until the destination has been made equal to it once. */
   readonly force: boolean;
-}
-
-/** The mirrors' own keys in a cluster. */
-export interface MirrorKeys {
-  readonly header: ResponseHeader;
-  readonly isPromoted: boolean;
-  /** The records of the copies that overlap the side's prefix, and the one for exactly that prefix. */
-  readonly records: readonly KeyValue[];
-  readonly stored: KeyValue | undefined;
 }
 
 export interface MirrorPlan {
@@ -43,124 +32,102 @@ export interface MirrorPlan {
   readPairs(): AsyncIterable<KeyPair>;
 }
 
-export const overlap = (a: Uint8Array, b: Uint8Array): boolean => hasPrefix(a, b) || hasPrefix(b, a);
-export const identify = (
-  { prefix }: MirrorSide,
-  { clusterId }: ResponseHeader,
-): Pick<MirrorRecord, 'cluster' | 'prefix'> => ({
-  cluster: clusterId.toString(16),
-  prefix: asBuffer(prefix).toString('hex'),
-});
-
-function isCopyOf(record: MirrorRecord, side: MirrorSide, header: ResponseHeader): boolean {
-  const { cluster, prefix } = identify(side, header);
-  return record.cluster === cluster && record.prefix === prefix;
-}
-
-export async function readMirrorKeys(side: MirrorSide, call: CallOptions): Promise<MirrorKeys> {
-  const action = `read the prefix ${quote(mirrorKeysPrefix)}`;
-  const { header, kvs } = await callSide(side, action, KV.range, rangeOfPrefix(mirrorKeysPrefix), call);
-  return {
-    header: header as ResponseHeader,
-    isPromoted: kvs.some(({ key }) => equalBytes(key, promotedKey)),
-    records: kvs.filter(({ key }) => overlap(key, recordKey(side.prefix))),
-    stored: kvs.find(({ key }) => equalBytes(key, recordKey(side.prefix))),
-  };
-}
-
-export async function readHeader(side: MirrorSide, call: CallOptions): Promise<ResponseHeader> {
-  const request = { key: rangeOfPrefix(side.prefix).key, countOnly: true };
-  return (await callSide(side, `read the prefix ${quote(side.prefix)}`, KV.range, request, call))
-    .header as ResponseHeader;
-}
-
 /** @throws SideError; OperationError for an invalid record */
 export async function planMirror(
-  options: PlanOptions & { readonly countsAll?: boolean },
+  options: PlanOptions & PairingOptions & { readonly countsAll?: boolean },
   target: MirrorKeys,
   call: CallOptions,
 ): Promise<MirrorPlan> {
-  const { source, destination, deletesMax, countsAll = false } = options;
+  const { source, destination, deletesMax, force: isForced } = options;
   const header = await readHeader(source, call);
-  const facts = await gatherFacts(options, header, target, call);
+  const pairing = await findPairing(options, header, target, call);
   const readCopy = (): AsyncGenerator<KeyValue, undefined> =>
     readSide(destination, target.header, destination.prefix, call);
-  const readPairs = (revision = header.revision): AsyncIterable<KeyPair> =>
-    pairKeys(readSide(source, { ...header, revision }, destination.prefix, call), readCopy());
+  const readPairs = (revision = header.revision, copies = readCopy()): AsyncIterable<KeyPair> =>
+    pairKeys(readSide(source, { ...header, revision }, destination.prefix, call), copies);
 
-  // Counting reads both sides once more, so it stops as soon as further keys cannot lead to a refusal.
+  // Counting reads both sides once more, so it stops at the source's first key if no other can lead to a refusal.
+  const { copyOf, isReversed, isMarked, isUnmirrored } = pairing;
+  const isProven = isForced || (isMarked && copyOf === 'source' && isUnmirrored === undefined);
   const isSafe =
-    ((facts.isContinued || facts.isForced) && deletesMax === Infinity) || (await readCopy().next()).done === true;
-  const { effect, keys, newestRevision } = await countEffect(
-    readPairs(),
-    (partial) => isSafe && !countsAll && decideRefusal(partial, facts) === undefined,
-  );
-  let refusal = decideRefusal(effect, facts);
-  const copiedRevision = target.stored === undefined ? newestRevision : parseRecord(target.stored).revision;
-  // Without a marker lease, the source's history can show that it once had the destination's keys.
-  if (refusal !== decideRefusal(effect, { ...facts, isContinued: true }))
+    (isProven && deletesMax === Infinity) ||
+    ((isForced || (copyOf !== 'other' && isUnmirrored === undefined)) && (await readCopy().next()).done === true);
+  const count = await countEffect(readPairs(), pairing, isSafe && !isReversed && !options.countsAll);
+  const { effect } = count;
+  const { created, changed, deleted, unchanged, unmirrored } = effect;
+
+  /** Whether the source once had the values that the destination would lose; undefined if that history is compacted. */
+  async function findInHistory(): Promise<boolean | undefined> {
+    const revision = pairing.equalRevision ?? count.newestRevision;
+    if (revision === 0 || revision > header.revision) return false;
     try {
-      const past = await countEffect(readPairs(copiedRevision), () => false);
-      refusal = decideRefusal(effect, { ...facts, isContinued: !losesMost(past.effect) });
+      if (copyOf === 'nothing') return !losesMost((await countEffect(readPairs(revision), pairing)).effect);
+      // What was written at a standby after the mirror's last write never was at the source.
+      const newest = copyOf === 'source' ? (target.stored?.modRevision ?? 0) : Infinity;
+      for await (const { copy, isEqual } of readPairs(revision, selectLostCopies(readPairs())))
+        if (copy !== undefined && copy.modRevision <= newest && !isEqual) return false;
+      return true;
     } catch (error) {
       if (!isHistoryLost((error as SideError).cause)) throw error;
+      return undefined;
     }
-  const { created, changed, deleted, unchanged } = effect;
+  }
+  const needsHistory = !isMarked && !isForced && (copyOf === 'nothing' ? losesMost(effect) : changed + deleted > 0);
+  const history = needsHistory ? await findInHistory() : isMarked;
+  const facts = { copyOf, isReversed, isPromoted: target.isPromoted, isForced, deletesMax };
+  const refusal = decideRefusal(effect, { ...facts, isContinued: history ?? count.hasWitness });
+
   const details = [
     `source: ${describeSide(source, header, created + changed + unchanged)}`,
     `destination: ${describeSide(destination, target.header, deleted + changed + unchanged)}`,
-    `keys to delete: ${deleted}, to overwrite: ${changed}, to create: ${created}${keys.length > 0 ? '; for example:' : ''}`,
-    ...keys,
+    `keys to delete: ${deleted}, to overwrite: ${changed}, to create: ${created}${changed + deleted > 0 ? '; for example:' : ''}`,
+    ...count.examples,
+    ...(unmirrored > 0 ? [`writes that never reached the source: ${unmirrored}`, ...count.unmirroredKeys] : []),
   ];
+  if (refusal === 'mirrorSourceReset')
+    details.push(
+      history === undefined
+        ? 'the source lacks the marker lease, and its history is compacted: it was restored, or it is intact and the record is outdated'
+        : `the source lacks values that were copied up to its revision ${pairing.equalRevision}: it was wiped or restored`,
+    );
   return { header, refusal, effect, details, readPairs };
 }
 
 const describeSide = ({ client, prefix }: MirrorSide, { revision }: ResponseHeader, keys: number): string =>
   `${client.endpoints.join()}, prefix ${quote(prefix)}, revision ${revision}, keys: ${keys}`;
 
-async function gatherFacts(
-  { source, destination, force, deletesMax }: PlanOptions,
-  header: ResponseHeader,
-  target: MirrorKeys,
-  call: CallOptions,
-): Promise<MirrorFacts> {
-  const { stored, records, isPromoted } = target;
-  // The source's user needs no permission outside of the prefix.
-  const origin = await readMirrorKeys(source, call).catch((error: SideError) => {
-    if (findEtcdErrorName(error.cause) !== 'permissionDenied') throw error;
-  });
-  const reverse = origin?.records.map(parseRecord).find((record) => isCopyOf(record, destination, target.header));
-  const facts = { isPromoted, isReversed: reverse !== undefined && !origin?.isPromoted, isForced: force, deletesMax };
-  if (records.some((record) => record !== stored)) return { ...facts, copyOf: 'other', isContinued: false };
-  // After a failover, the source has a copy of the destination from after the last write of a mirror there.
-  if (reverse !== undefined && origin?.stored !== undefined && reverse.revision >= (stored?.modRevision ?? 1))
-    if (reverse.marker === undefined || (await hasMarker(destination, reverse.marker, call)))
-      return { ...facts, copyOf: 'source', isContinued: true };
-  if (stored === undefined) return { ...facts, copyOf: 'nothing', isContinued: false };
-  const record = parseRecord(stored);
-  const isContinued = header.revision >= record.revision && (await hasMarker(source, record.marker, call));
-  return { ...facts, copyOf: isCopyOf(record, source, header) ? 'source' : 'other', isContinued };
+async function* selectLostCopies(pairs: AsyncIterable<KeyPair>): AsyncGenerator<KeyValue, undefined> {
+  for await (const { copy, isEqual } of pairs) if (copy !== undefined && !isEqual) yield copy;
 }
 
-/** Also returns some keys that would be lost, and the highest mod revision at the destination. */
-async function countEffect(
-  pairs: AsyncIterable<KeyPair>,
-  isEnough: (partial: Effect) => boolean,
-): Promise<{ effect: Effect; keys: string[]; newestRevision: number }> {
-  const effect: Effect = { created: 0, changed: 0, deleted: 0, unchanged: 0, advanced: 0, reverted: 0 };
-  const keys: string[] = [];
-  let newestRevision = 0;
-  for await (const { key, original, copy } of pairs) {
-    newestRevision = Math.max(newestRevision, copy?.modRevision ?? 0);
-    if (copy === undefined) effect.created++;
-    else if (original !== undefined && equalBytes(original.value, copy.value)) effect.unchanged++;
-    else {
-      effect[original === undefined ? 'deleted' : 'changed']++;
+interface Count {
+  readonly effect: Effect;
+  readonly examples: string[];
+  readonly unmirroredKeys: string[];
+  /** The highest mod revision at the destination. */
+  newestRevision: number;
+  hasWitness: boolean;
+}
+
+async function countEffect(pairs: AsyncIterable<KeyPair>, pairing: Pairing, stopsEarly = false): Promise<Count> {
+  const effect = { created: 0, changed: 0, deleted: 0, unchanged: 0, advanced: 0, reverted: 0, unmirrored: 0 };
+  const count: Count = { effect, examples: [], unmirroredKeys: [], newestRevision: 0, hasWitness: false };
+  for await (const pair of pairs) {
+    const { original, copy, isEqual } = pair;
+    count.newestRevision = Math.max(count.newestRevision, copy?.modRevision ?? 0);
+    count.hasWitness ||= pairing.isWitness?.(pair) === true;
+    effect[isEqual ? 'unchanged' : copy === undefined ? 'created' : original === undefined ? 'deleted' : 'changed']++;
+    if (!isEqual && copy !== undefined) {
       if (original?.createRevision === copy.createRevision && original.version !== copy.version)
         effect[original.version > copy.version ? 'advanced' : 'reverted']++;
-      if (keys.length < listedKeysMax) keys.push(`${original === undefined ? '-' : '~'} ${quoteIfUnprintable(key)}`);
+      if (count.examples.length < examplesMax) count.examples.push(describeChange(pair));
     }
-    if (isEnough(effect)) break;
+    if (!isEqual && pairing.isUnmirrored?.(pair) && ++effect.unmirrored <= unmirroredKeysMax)
+      count.unmirroredKeys.push(describeChange(pair));
+    if (stopsEarly && original !== undefined) break;
   }
-  return { effect, keys, newestRevision };
+  return count;
 }
+
+const describeChange = ({ key, original, copy }: KeyPair): string =>
+  `${original === undefined ? '-' : copy === undefined ? '+' : '~'} ${quoteIfUnprintable(key)}`;

@@ -35,8 +35,11 @@ export const callSide = <Req, Res>(
 ): Promise<Res> =>
   side.client.call(method, request, call).catch((error: unknown) => Promise.reject(new SideError(side, action, error)));
 
-export const grantLease = async (side: MirrorSide, TTL: number, call: CallOptions): Promise<bigint> =>
-  (await callSide(side, 'grant a lease', Lease.leaseGrant, { TTL }, call)).ID;
+export const grantLease = async (
+  side: MirrorSide,
+  lease: { ID?: bigint; TTL: number },
+  call: CallOptions,
+): Promise<bigint> => (await callSide(side, 'grant a lease', Lease.leaseGrant, lease, call)).ID;
 
 /** The granted TTL in seconds; 0 if the lease does not exist. */
 export const readLeaseTtl = async (side: MirrorSide, ID: bigint, call: CallOptions): Promise<number> =>
@@ -48,6 +51,6 @@ export const revokeLease = ({ client }: MirrorSide, ID: bigint, call: CallOption
 
 /** Whether two sides with the same cluster id are one cluster. Sites that were installed alike share an id too. */
 export async function isOneCluster(source: MirrorSide, destination: MirrorSide, call: CallOptions): Promise<boolean> {
-  const id = await grantLease(destination, probeTtlSeconds, call);
+  const id = await grantLease(destination, { TTL: probeTtlSeconds }, call);
   return (await readLeaseTtl(source, id, call).finally(() => revokeLease(destination, id, call))) === probeTtlSeconds;
 }

@@ -3,7 +3,6 @@
  * the source. Whenever continuity is in doubt on either side, a new round begins.
  */
 import type { ResponseHeader } from '../../api/gen/etcdserverpb.ts';
-import { equalBytes } from '../../base/bytes.ts';
 import type { Clock } from '../../base/clock.ts';
 import { sleep } from '../../base/sleep.ts';
 import { reportRetry } from '../../client/diagnostics.ts';
@@ -12,20 +11,20 @@ import { isClusterOutageError } from '../../client/outage.ts';
 import { formatRpcError } from '../../client/rpc-error-text.ts';
 import type { CallOptions } from '../../wire/channel.ts';
 import { ChangeFeed } from './change-feed.ts';
-import type { KeyPair } from './compare.ts';
+import { type KeyPair, readHeader } from './compare.ts';
 import { DeleteLimit } from './delete-limit.ts';
 import { batchBytesMax, type Change, changeBytes, DestinationWriter } from './destination-writer.ts';
-import { MarkerLeases } from './marker.ts';
+import { MarkerLeases, MarkerRenewer } from './marker.ts';
+import { planMirror, type PlanOptions } from './plan.ts';
 import {
+  findMarker,
   identify,
   type MirrorKeys,
+  type MirrorRecord,
   overlap,
-  planMirror,
-  type PlanOptions,
-  readHeader,
+  parseRecord,
   readMirrorKeys,
-} from './plan.ts';
-import { type MirrorRecord, parseRecord } from './record.ts';
+} from './record.ts';
 import { refusalError } from './refusal.ts';
 import { ContinuityLost, grantLease, isOneCluster, readLeaseTtl, SideError } from './side.ts';
 import { type MirrorStatus, waitingForOtherMirror } from './status.ts';
@@ -63,10 +62,15 @@ export class SyncMirror {
   /** The lease of this mirror's latest round; undefined before the first. */
   #lease: bigint | undefined;
   #feed: ChangeFeed | undefined;
+  /** The writer of the latest round. */
+  #writer: DestinationWriter | undefined;
 
   constructor(options: SyncMirrorOptions) {
     this.#options = options;
-    this.#markers = new MarkerLeases(options.source, options.clock);
+    this.#markers = new MarkerLeases(options.source, async (call) => {
+      const { stored } = await readMirrorKeys(options.destination, call);
+      return stored && findMarker(parseRecord(stored));
+    });
     this.#deleteLimit = new DeleteLimit(options.deletesMax, options.sumsBatches ?? false);
     this.#isForced = options.force;
   }
@@ -112,15 +116,21 @@ export class SyncMirror {
     const previous = stored && parseRecord(stored);
     if (previous !== undefined) await this.#yieldToMirror(BigInt(`0x${previous.lease}`), call);
     const lease = await this.#holdLease(call);
-    void this.#markers.keepOnly(previous?.marker);
+    const recorded = previous && findMarker(previous);
     // The marker comes first: if the source is wiped after it was checked, it must not have one.
-    const marker = (await this.#markers.grant(call.signal)) ?? previous?.marker;
+    const markerLease = (await this.#markers.grantNext(recorded, call.signal)) ?? recorded;
 
     status.interruption = 'comparing the clusters';
-    const plan = await planMirror({ source, destination, deletesMax, force: this.#isForced }, target, call);
+    const hasMarker = (record: MirrorRecord): Promise<boolean> => this.#hasMarker(record, call);
+    const plan = await planMirror({ source, destination, deletesMax, force: this.#isForced, hasMarker }, target, call);
     const { header } = plan;
+    if (plan.refusal === 'mirrorSourceReset') {
+      const { stored: latest } = await readMirrorKeys(destination, call);
+      if (latest?.modRevision !== stored?.modRevision)
+        throw new ContinuityLost('another mirror may have replaced the marker lease');
+    }
     if (plan.refusal !== undefined) {
-      await this.#markers.keepOnly(previous?.marker);
+      await this.#markers.dropPending(call);
       const earlier = this.#options.deletesMax - deletesMax;
       throw refusalError(
         plan.refusal,
@@ -133,13 +143,23 @@ export class SyncMirror {
       destination,
       txnOpsMax,
       call,
-      record: { ...previous, format: 1, ...identify(source, header), revision, lease, sequence: 0, marker },
+      record: {
+        ...previous,
+        format: 1,
+        ...identify(source, header),
+        revision,
+        lease,
+        sequence: 0,
+        marker: undefined,
+        markerLease,
+      },
       stored: stored?.value,
       revision: target.header.revision,
       onFailure: (error) => (status.lagCause = this.#describe(error)),
     });
     await writer.write(records.filter((other) => other !== stored).map(({ key }) => [{ key, value: undefined }]));
-    void this.#markers.keepOnly(marker);
+    this.#writer = writer;
+    await this.#markers.retirePredecessor(markerLease);
     const changed = await writeDifferences(plan.readPairs(), writer, this.#describeCopy(header.revision));
     log(`in sync at revision ${header.revision}; keys changed: ${changed}`);
     if (this.#isForced)
@@ -149,7 +169,16 @@ export class SyncMirror {
     this.#isForced = false;
     status.copied(header.revision);
     status.interruption = undefined;
-    await this.#follow(header, writer, marker, call);
+    await this.#follow(header, writer, call);
+  }
+
+  /** A restored destination may have the record of an earlier version. This mirror's own marker then vouches for it. */
+  async #hasMarker(record: MirrorRecord, call: CallOptions): Promise<boolean> {
+    const own = this.#writer?.record;
+    const isCovered = own !== undefined && record.markerLease === undefined && record.revision <= own.revision;
+    return (
+      (await this.#markers.has(findMarker(record), call)) || (isCovered && this.#markers.has(own.markerLease, call))
+    );
   }
 
   /** Returns the destination's records. A promotion is reported even while the source is down. */
@@ -182,27 +211,27 @@ export class SyncMirror {
 
   async #holdLease(call: RoundCall): Promise<string> {
     const { destination } = this.#options;
-    const id = await grantLease(destination, leaseTtlSeconds, call);
+    const id = await grantLease(destination, { TTL: leaseTtlSeconds }, call);
     call.signal.throwIfAborted();
     const renewals = destination.client.keepLease(id, leaseTtlSeconds);
     call.signal.addEventListener('abort', () => renewals.stop());
     return id.toString(16);
   }
 
-  async #follow(
-    from: ResponseHeader,
-    writer: DestinationWriter,
-    recorded: string | undefined,
-    call: RoundCall,
-  ): Promise<void> {
+  async #follow(from: ResponseHeader, writer: DestinationWriter, call: RoundCall): Promise<void> {
     const { source, destination, clock, status } = this.#options;
     const feed = (this.#feed = new ChangeFeed(source, destination.prefix, from, call.signal));
-    const record = this.#markers.renewWhileFollowing(recorded, call, () => feed.poll());
+    const renewer = new MarkerRenewer(
+      { leases: this.#markers, clock, call, wake: () => feed.poll() },
+      writer.record.markerLease,
+    );
     for (let verifiedMs = clock.mono(); !call.signal.aborted;) {
       const { txns, revision } = await feed.take();
       if (this.#deleteLimit.mayExceed(txns, clock.mono())) throw new ContinuityLost('the source has deleted many keys');
       const { deleted } = writer;
-      await record(txns.length > 0, (marker) => writer.write(txns, { ...this.#describeCopy(revision), marker }));
+      await renewer.record(txns.length > 0, (markerLease) =>
+        writer.write(txns, { ...this.#describeCopy(revision), markerLease }),
+      );
       this.#deleteLimit.record(txns, writer.deleted - deleted, clock.mono());
       if (clock.mono() - verifiedMs >= pollMs) {
         verifiedMs = clock.mono();
@@ -249,11 +278,10 @@ async function writeDifferences(
 ): Promise<number> {
   const batch: Change[] = [];
   let [bytes, changed] = [0, 0];
-  for await (const { key, original, copy } of pairs) {
-    const value = original?.value;
-    if (value !== undefined && copy !== undefined && equalBytes(value, copy.value)) continue;
+  for await (const { key, original, isEqual } of pairs) {
+    if (isEqual) continue;
     // A view would keep its whole page in memory.
-    const change = { key, value: value && Buffer.from(value) };
+    const change = { key, value: original && Buffer.from(original.value) };
     if (bytes + changeBytes(change) > batchBytesMax) {
       await writer.write([batch.splice(0)], { isPartial: true });
       bytes = 0;

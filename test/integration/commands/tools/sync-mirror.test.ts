@@ -93,7 +93,73 @@ describe('make-mirror', { timeout: 60_000 }, () => {
   });
 });
 
+describe('the advice of a refusal', { timeout: 60_000 }, () => {
+  const back = (...flags: string[]): string[] => ['make-mirror', ...flags, ...from.member.endpoints];
+  /** Runs a mirror until it is in sync. Returns its error instead, if it refuses. */
+  async function sync(source: CliFixture, ...flags: string[]): Promise<string | undefined> {
+    const running = source.start((source === from ? mirror : back)('--sync', '--prefix=a/', ...flags));
+    await expect.poll(() => running.stderr, soon).toMatch(/in sync|has stopped/);
+    if (running.stderr.includes('in sync')) running.interrupt();
+    return (await running.done).code === 1 ? running.stderr : undefined;
+  }
+  beforeEach(async () => {
+    await from.put({ 'a/1': 'x', 'a/2': 'x' });
+    expect(await sync(from)).toBeUndefined();
+    await from.run(mirror('--promote'));
+    expect(await sync(from)).toMatch(/was promoted.* failed back.* --demote/);
+  });
+
+  it.each([['--prefix=a/'], ['--prefix=']])('keeps the live primary after a false alarm, with %s', async (prefix) => {
+    await from.put({ 'a/order': 'paid' });
+    expect(await sync(to, prefix)).toMatch(/never have reached the source.*mirror in the other direction.*- a\/order/s);
+    await from.run(mirror('--demote'));
+    expect(await sync(from)).toBeUndefined();
+    expect(await to.pairs('a/')).toEqual({ 'a/1': 'x', 'a/2': 'x', 'a/order': 'paid' });
+  });
+
+  it('keeps the writes of a promoted standby that was demoted by mistake', async () => {
+    await to.put({ 'a/1': 'failed over' });
+    await from.run(mirror('--demote'));
+    expect(await sync(from)).toMatch(/never reached the source: 1\s+~ a\/1/);
+    // "Mirror in the other direction", which in turn asks for the promotion.
+    expect(await sync(to)).toContain('--promote the source');
+    await from.run(mirror('--promote'));
+    expect(await sync(to)).toBeUndefined();
+    expect(await from.pairs('a/')).toEqual({ 'a/1': 'failed over', 'a/2': 'x' });
+  });
+
+  it('saves the writes of both sides in a fail-back', async () => {
+    await from.put({ 'a/late': 'primary' });
+    await from.member.client.delete('a/2');
+    await to.put({ 'a/1': 'standby' });
+    expect(await sync(to)).toMatch(/never reached the source: 2\s+\+ a\/2\s+- a\/late/);
+    expect(await to.run(back('--sync', '--prefix=a/', '--dry-run'))).toMatchObject({ code: 0 });
+    await to.ok(['import'], { stdin: await from.ok(['export', 'a/late']) });
+    expect(await sync(to, '--force')).toBeUndefined();
+    expect(await from.pairs('a/')).toEqual({ 'a/1': 'standby', 'a/2': 'x', 'a/late': 'primary' });
+  });
+
+  it('keeps the writes of a promoted standby after a deletion of all keys was undone', async () => {
+    const revision = await to.put({ 'a/order': 'paid' });
+    await to.run(['del', '--prefix', '']);
+    await to.run(['rollback', '', `--to=${revision}`]);
+    expect(await sync(from)).toContain('was promoted');
+    await from.run(mirror('--demote'));
+    expect(await sync(from)).toContain('- a/order');
+  });
+});
+
 describe("the mirror's own keys", () => {
+  it('are recreated by a rollback, unless --demote has ended the promotion', async () => {
+    const revision = await to.put({ a: '1', ...promoted });
+    await to.member.client.delete('', { prefix: true });
+    await to.run(['rollback', '', `--to=${revision}`]);
+    expect(await to.pairs('')).toEqual({ a: '1', ...promoted });
+    await from.ok(mirror('--demote'));
+    await to.run(['rollback', '', `--to=${revision}`]);
+    expect(await to.pairs('tsetcd-mirror/promoted')).toEqual({});
+  });
+
   it('survive apply --prune and rollback of all keys, and appear in no diff or export', async () => {
     const revision = await to.put({ a: '1' });
     await to.put(promoted);

@@ -1,11 +1,14 @@
 // The real mirror between two model clusters, through seeded histories of ordinary events and accidents.
-// Where the two look alike, `refusal.test.ts` has the choice: the source is never empty here, for example.
+// No value that a primary acknowledged may be discarded without --force, and no ordinary event may cause a refusal.
+// Where the two look alike, `refusal.test.ts` has the choice: the source is never empty here, for example. The mirror
+// has a second to replace its marker lease before the source is lost.
 import { setImmediate } from 'node:timers/promises';
 import { expect, it } from 'vitest';
+import { setPromoted } from '../../../../src/commands/tools/sync-mirror.ts';
 import { MirrorStatus } from '../../../../src/ops/mirror/status.ts';
 import { SyncMirror, type SyncMirrorOptions } from '../../../../src/ops/mirror/sync-mirror.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
-import { emptyState, ModelCluster, type ModelState } from './model-cluster.ts';
+import { emptyState, ModelCluster, type ModelState, type Write } from './model-cluster.ts';
 
 const firstSeed = Number(process.env['TSETCD_SEED'] ?? 1);
 const histories = process.env['TSETCD_FULL'] === '1' ? 2000 : 100;
@@ -18,7 +21,12 @@ class History {
   #primary = new ModelCluster(1n);
   #standby: ModelCluster;
   #backups: ModelState[] = [];
+  #standbyBackups: ModelState[] = [];
+  /** The values that a primary has acknowledged, and that no client has replaced. All values are different. */
+  readonly #acknowledged = new Set<string>();
+  readonly #discarded: string[] = [];
   #mirror: { stop: AbortController; refusal?: unknown } | undefined;
+  #isForced = false;
   #nowMs = 0;
   #serial = 0;
   readonly steps: string[] = [];
@@ -27,6 +35,9 @@ class History {
     this.#random = new SeededRandom(seed);
     this.#standby = new ModelCluster(this.#pick([1n, 2n]));
     this.#keyCount = this.#pick([3, 3, 10, 25]);
+    this.#primary.onDiscard = this.#standby.onDiscard = (value) => {
+      if (this.#acknowledged.delete(value) && !this.#isForced) this.#discarded.push(value);
+    };
   }
 
   async run(): Promise<void> {
@@ -45,14 +56,37 @@ class History {
       this.steps.push(name);
       await happen();
       if (this.#pick([true, false])) await this.#settle();
+      expect(this.#discarded).toEqual([]);
     }
     await this.#expectConvergence();
     this.#stop();
+    expect(this.#discarded).toEqual([]);
   }
 
   readonly #ordinary = {
     update: () => this.#updateKeys(),
     replace: () => this.#replaceKeys(),
+    changeOne: () => this.#changeOneKey(),
+    strayWrite: () => this.#standby.write([[this.#pick(['app/stray', ...this.#standby.contents().keys()]), 'stray']]),
+    backUpStandby: () => this.#standbyBackups.push(this.#standby.backUp()),
+    restoreStandby: () =>
+      this.#standby.restore(this.#pick([this.#standby.backUp(), ...this.#standbyBackups]), this.#pick([0, 1000])),
+    takeOver: async () => {
+      const first = this.#mirror;
+      this.#mirror = undefined;
+      this.#start();
+      await this.#settle();
+      const [stopped, spare] =
+        first === undefined || this.#pick([true, false]) ? [first, this.#mirror] : [this.#mirror, first];
+      this.#mirror = stopped;
+      this.#stop();
+      this.#mirror = spare;
+    },
+    promoteAndDemote: async () => {
+      await this.#expectConvergence();
+      this.#stop();
+      for (const isPromoted of [true, false]) await setPromoted(this.#standby.client, isPromoted, 0);
+    },
     compact: () => this.#pickCluster().compact(),
     backUp: () => this.#backups.push(this.#primary.backUp()),
     restartCluster: (cluster = this.#pickCluster()) => cluster.restore(cluster.backUp()),
@@ -67,11 +101,8 @@ class History {
       this.#stop();
     },
     failOver: async () => {
-      await this.#settle();
-      this.#stop();
-      this.#standby.write([['tsetcd-mirror/promoted', '']]);
-      this.#primary.write([['tsetcd-mirror/promoted', undefined]]);
-      [this.#primary, this.#standby, this.#backups] = [this.#standby, this.#primary, []];
+      await this.#expectConvergence();
+      await this.#swapRoles();
       this.#replaceKeys();
       this.#primary.compact();
       await this.#expectConvergence();
@@ -81,6 +112,29 @@ class History {
   readonly #accidents = {
     wipe: () => this.#losePrimary(emptyState),
     restore: () => this.#losePrimary(this.#pick([emptyState, ...this.#backups])),
+    wipeAndRedeploy: () => this.#losePart(emptyState),
+    restoreRecent: async () => (await this.#expectConvergence(), this.#losePart(this.#primary.backUp())),
+    /** The primary's last write was not mirrored, and the standby may have been promoted in a false alarm. */
+    failOverLagging: async () => {
+      await this.#expectConvergence();
+      this.#stop();
+      this.#changeOneKey();
+      await this.#swapRoles();
+      if (this.#pick([true, false])) this.#write([[`app/${this.#serial}`, `${this.#serial++}`]]);
+      for (const cluster of [this.#primary, this.#standby]) if (this.#pick([true, false])) cluster.compact();
+      this.#start();
+      await this.#forceAfterRefusal('mirrorUnmirroredWrites');
+    },
+    /** The mirror may not notice the promotion, as if it could not reach the standby. */
+    demoteAfterWrites: async () => {
+      await this.#expectConvergence();
+      if (this.#pick([true, false])) this.#stop();
+      await setPromoted(this.#standby.client, true, 0);
+      this.#changeOneKey(this.#standby);
+      await setPromoted(this.#standby.client, false, 0);
+      if (this.#mirror === undefined) this.#start();
+      await this.#forceAfterRefusal('mirrorUnmirroredWrites');
+    },
     wipeStandby: () => (this.#standby.restore(emptyState), this.#expectConvergence()),
     swap: async () => {
       const good = this.#primary.contents();
@@ -101,29 +155,82 @@ class History {
     // Applications write again: nothing, one of the former keys, or all of them with default values.
     for (const [name, value] of [...good].slice(0, this.#pick([0, 1, Infinity])))
       this.#primary.write([[name, this.#primary.contents().size === 0 ? value : `default ${this.#serial++}`]]);
+    await this.#expectKept(good);
+  }
+
+  /** The source loses a single key, and has all others again. */
+  async #losePart(backup: ModelState): Promise<void> {
+    const lost = `app/${this.#serial}`;
+    this.#write([[lost, `${this.#serial++}`]]);
+    await this.#expectConvergence();
+    const good = this.#standby.contents();
+    if (this.#pick([true, false])) this.#stop();
+    this.#primary.restore(backup, this.#pick([0, 1000]));
+    this.#primary.write([...good].filter(([name]) => name !== lost));
+    await this.#expectKept(good);
+  }
+
+  async #expectKept(good: Map<string, string>): Promise<void> {
     for (let i = this.#pick([0, 60]); i > 0; i--) this.#primary.write([['elsewhere', '']]);
     if (this.#mirror === undefined) this.#start();
     await this.#settle();
-    expect(this.#standby.contents()).toEqual(good);
+    // A refusal must leave nothing behind that lets the next start pass.
     this.#acceptRefusal();
+    this.#start();
+    await this.#settle();
+    expect(this.#standby.contents()).toEqual(good);
     this.#replaceKeys();
+    await this.#forceAfterRefusal(expect.stringMatching(/^mirror(SourceReset|EmptySource)$/));
+  }
+
+  async #forceAfterRefusal(reason: string): Promise<void> {
+    await this.#settle();
+    this.#acceptRefusal(reason);
     this.#start({ force: true });
     await this.#expectConvergence();
+    this.#isForced = false;
+    // Earlier backups hold values that were discarded on purpose.
+    this.#standbyBackups = [];
+  }
+
+  async #swapRoles(): Promise<void> {
+    this.#stop();
+    await setPromoted(this.#standby.client, true, 0);
+    await setPromoted(this.#primary.client, false, 0);
+    [this.#primary, this.#standby, this.#backups, this.#standbyBackups] = [this.#standby, this.#primary, [], []];
+  }
+
+  /** A client's write at a primary. */
+  #write(writes: readonly Write[], cluster = this.#primary): void {
+    const before = cluster.contents();
+    for (const [name, value] of writes) {
+      this.#acknowledged.delete(before.get(name) ?? '');
+      if (value !== undefined) this.#acknowledged.add(value);
+    }
+    cluster.write(writes);
+  }
+
+  #changeOneKey(cluster = this.#primary): void {
+    const names = [...cluster.contents().keys()];
+    const value = `${this.#serial++}`;
+    const deletion: Write = [this.#pick(names), names.length > 1 ? undefined : value];
+    this.#write([this.#pick<Write>([[`app/${value}`, value], [this.#pick(names), value], deletion])], cluster);
   }
 
   #updateKeys(): void {
-    this.#primary.write([...this.#primary.contents().keys()].map((name) => [name, `${this.#serial++}`]));
+    this.#write([...this.#primary.contents().keys()].map((name) => [name, `${this.#serial++}`]));
   }
 
   /** As in a queue, no key remains. */
   #replaceKeys(): void {
     const old = [...this.#primary.contents().keys()];
-    this.#primary.write(Array.from({ length: this.#keyCount }, () => [`app/${this.#serial++}`, 'new']));
-    this.#primary.write(old.map((name) => [name, undefined]));
+    this.#write(Array.from({ length: this.#keyCount }, () => [`app/${this.#serial}`, `${this.#serial++}`]));
+    this.#write(old.map((name) => [name, undefined]));
   }
 
   #start(options: Partial<SyncMirrorOptions> = {}): void {
     this.#stop();
+    this.#isForced = options.force ?? false;
     const after = (_: number, fire: () => void) => (
       this.#timers.add(fire),
       { cancel: () => this.#timers.delete(fire) }
@@ -142,8 +249,8 @@ class History {
     this.#mirror = undefined;
   }
 
-  #acceptRefusal(): void {
-    expect(this.#mirror?.refusal).toMatchObject({ reason: expect.stringMatching(/^mirror/) });
+  #acceptRefusal(reason = expect.stringMatching(/^mirror/)): void {
+    expect(this.#mirror?.refusal).toMatchObject({ reason });
     this.#mirror = undefined;
   }
 

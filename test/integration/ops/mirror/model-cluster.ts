@@ -1,5 +1,5 @@
 /** The part of a cluster and its client that a mirror uses. It has no timers, so a history takes milliseconds. */
-import type { RangeRequest, RequestOp, TxnRequest } from '../../../../src/api/gen/etcdserverpb.ts';
+import type { Compare, RangeRequest, RequestOp, TxnRequest } from '../../../../src/api/gen/etcdserverpb.ts';
 import type { KeyValue } from '../../../../src/api/gen/mvccpb.ts';
 import { Code, errors, RpcError, type Status } from '../../../../src/api/status.ts';
 import type { Client } from '../../../../src/client/client.ts';
@@ -13,7 +13,7 @@ export interface ModelState {
   readonly leases: Map<bigint, number>;
 }
 type Row = KeyValue & { readonly name: string };
-type Write = readonly [name: string, value: string | undefined];
+export type Write = readonly [name: string, value: string | undefined];
 
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1');
 const failure = (status: Status): EtcdError => new EtcdError(new RpcError(status), 'model');
@@ -33,6 +33,10 @@ export class ModelCluster {
   #waiting: (() => void)[] = [];
   /** Called before each call of a mirror. */
   onCall = (): void => {};
+  /** Called for each value that a mirror deletes or overwrites. */
+  onDiscard = (_value: string): void => {};
+  /** Every lease id that was ever granted, which is what etcd keeps in memory. */
+  readonly leaseIds = new Set<bigint>();
 
   readonly client = {
     endpoints: ['model'],
@@ -81,9 +85,10 @@ export class ModelCluster {
     return copyState(this.#state);
   }
 
-  /** Also ends all watches. */
+  /** Also ends all watches, and lets the short leases of running mirrors expire. */
   restore(backup: ModelState, bumpRevision = 0): void {
     this.#state = { ...copyState(backup), revision: backup.revision + bumpRevision };
+    for (const [id, ttl] of this.#state.leases) if (ttl < 60) this.#state.leases.delete(id);
     if (bumpRevision > 0) this.compact();
     this.write([]);
   }
@@ -109,15 +114,26 @@ export class ModelCluster {
       }
       case 'Txn': {
         const now = this.#read();
-        const succeeded = request.compare.every(
-          ({ key, value }) => now.get(text(key))?.value.toString() === (value && text(value)),
-        );
-        if (succeeded) this.write(request.success.flatMap(listWrites));
+        const holds = ({ key, rangeEnd, value, modRevision }: Compare): boolean =>
+          rangeEnd === undefined
+            ? now.get(text(key))?.value.toString() === (value && text(value))
+            : [...now.values()].filter(inRange({ key, rangeEnd })).every((row) => row.modRevision < modRevision!);
+        const succeeded = request.compare.every(holds);
+        const writes = (succeeded ? request.success : request.failure)?.flatMap(listWrites) ?? [];
+        for (const [name] of writes) if (now.has(name)) this.onDiscard(text(now.get(name)!.value));
+        this.write(writes);
         return { succeeded, responses: [] };
       }
-      case 'LeaseGrant':
-        leases.set(++lastLeaseId, request.TTL);
-        return { ID: lastLeaseId };
+      case 'Put':
+        this.write(listWrites({ requestPut: request as never }));
+        return {};
+      case 'LeaseGrant': {
+        const ID = request.ID ?? ++lastLeaseId;
+        if (leases.has(ID)) throw failure(errors.leaseExist);
+        leases.set(ID, request.TTL);
+        this.leaseIds.add(ID);
+        return { ID };
+      }
       case 'LeaseTimeToLive':
         return { grantedTTL: leases.get(request.ID) ?? 0 };
       case 'LeaseRevoke':
@@ -141,5 +157,6 @@ export class ModelCluster {
 }
 
 function listWrites({ requestPut: put, requestDeleteRange: del, requestTxn: txn }: RequestOp): Write[] {
-  return txn?.success.flatMap(listWrites) ?? [[text((put ?? del)!.key), put && text(put.value)]];
+  if ((put ?? del) === undefined) return txn?.success.flatMap(listWrites) ?? [];
+  return [[text((put ?? del)!.key), put && text(put.value ?? Buffer.of())]];
 }

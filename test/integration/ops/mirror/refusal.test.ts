@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { decideRefusal, type Effect, type MirrorFacts } from '../../../../src/ops/mirror/refusal.ts';
 
-const none = { created: 0, changed: 0, deleted: 0, unchanged: 0, advanced: 0, reverted: 0 };
+const none = { created: 0, changed: 0, deleted: 0, unchanged: 0, advanced: 0, reverted: 0, unmirrored: 0 };
 const firstRun = {
   isPromoted: false,
   isReversed: false,
@@ -20,7 +20,12 @@ it.each<[string, string | undefined, Partial<Effect>, Partial<MirrorFacts>?]>([
     { copyOf: 'source', isContinued: true },
   ],
   ['a busy prefix without a marker lease or history', 'mirrorSourceReset', { changed: 3 }, { copyOf: 'source' }],
-  ['a restored source that has half of the keys', undefined, { deleted: 5, unchanged: 5 }, { copyOf: 'source' }],
+  [
+    'a restored source that has half of the keys',
+    'mirrorSourceReset',
+    { deleted: 5, unchanged: 5 },
+    { copyOf: 'source' },
+  ],
   ['a seeded standby whose keys were all replaced and compacted', 'mirrorNotACopy', { created: 9, deleted: 9 }],
   ['a first run with one unrelated key on each side', 'mirrorNotACopy', { created: 1, deleted: 1 }],
   ['a first run over four unrelated keys', 'mirrorNotACopy', { created: 500, deleted: 4 }],

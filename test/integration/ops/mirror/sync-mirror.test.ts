@@ -62,6 +62,15 @@ const put = (key: string, value = 'v') => ({ requestPut: { key: utf8Bytes(key), 
 const fill = ({ client }: Side, prefix: string, count: number, value = 'v') =>
   client.call(KV.txn, { success: Array.from({ length: count }, (_, i) => put(`${prefix}${i}`, value)) });
 type Side = Awaited<ReturnType<typeof startSide>>;
+const readRecord = (file: string) =>
+  JSON.parse(readFileSync(new URL(`../../../data/${file}`, import.meta.url), 'utf8'));
+/** Writes at the source, and waits until the record names another marker lease. Returns its id. */
+async function renewMarker({ client }: Side, write: () => Promise<unknown>) {
+  const read = async () => JSON.parse((await client.getText('tsetcd-mirror/copy/b/'))!).markerLease.id;
+  const before = await read();
+  await write();
+  return until('the next marker lease', () => read().then((id) => id !== before && id));
+}
 const deleteAll = { key: utf8Bytes('a/'), rangeEnd: utf8Bytes('a0') };
 
 describe.concurrent('make-mirror --sync', { timeout: 120_000 }, () => {
@@ -336,7 +345,7 @@ describe.concurrent('make-mirror --sync', { timeout: 120_000 }, () => {
 
   it('uses the history of the source if the record has no marker lease', async (context) => {
     const { source, destination, mirror, converged } = await setUp(context);
-    const record = JSON.parse(readFileSync(new URL('../../../data/mirror-record-1.json', import.meta.url), 'utf8'));
+    const record = readRecord('mirror-record-1.json');
     await Promise.all([fill(source, 'a/', 100), fill(destination, 'b/', 100)]);
     await destination.client.put(
       'tsetcd-mirror/copy/b/',
@@ -346,7 +355,95 @@ describe.concurrent('make-mirror --sync', { timeout: 120_000 }, () => {
     expect(await Promise.race([mirror().ended, converged()])).toBe(true);
   });
 
-  it.for(['mirror-record-1.json', 'mirror-record-1-marker.json'])(
+  it('uses the last copied write as proof if the record has no marker lease and the history is compacted', async (context) => {
+    const { source, destination, mirror, converged } = await setUp(context);
+    const early = await fill(source, 'a/', 10).then(() => source.backUp());
+    await Promise.all([fill(source, 'a/last', 1), fill(destination, 'b/', 10), fill(destination, 'b/last', 1)]);
+    const record = JSON.stringify({ ...readRecord('mirror-record-1.json'), revision: await source.revision() });
+    await destination.client.put('tsetcd-mirror/copy/b/', record);
+    await fill(source, 'a/', 10, 'newer');
+    await source.compact();
+    const intact = await source.backUp();
+    await early(1000);
+    expect(await mirror().ended).toBe('mirrorSourceReset');
+    await intact();
+    expect(await Promise.race([mirror().ended, converged()])).toBe(true);
+  });
+
+  it('accepts the marker lease of version 0.3.0 after a compaction', async (context) => {
+    const { source, destination, mirror, converged } = await setUp(context);
+    await fill(destination, 'b/', 10);
+    const marker = (await source.client.grantLease(90 * 24 * 3600)).ID.toString(16);
+    const record = { ...readRecord('mirror-record-1-generation.json'), marker };
+    await destination.client.put('tsetcd-mirror/copy/b/', JSON.stringify(record));
+    await fill(source, 'a/new', 10);
+    await source.compact();
+    expect(await Promise.race([mirror().ended, converged()])).toBe(true);
+  });
+
+  it('refuses a wiped source that has most of its keys again', async (context) => {
+    const { source, destination, mirror } = await setUp(context);
+    const wipe = await source.backUp();
+    await Promise.all([fill(source, 'a/setting', 60), fill(source, 'a/order', 40)]);
+    const first = mirror();
+    await first.ready();
+    await first.kill();
+    await wipe();
+    await fill(source, 'a/setting', 60);
+    expect(await mirror().ended).toBe('mirrorSourceReset');
+    expect(await destination.client.list('b/')).toHaveLength(100);
+  });
+
+  it('notices a source that was restored from a backup one marker lease earlier', async (context) => {
+    const { source, destination, mirror } = await setUp(context);
+    await fill(source, 'a/', 10);
+    const running = mirror();
+    await running.ready();
+    const restore = await source.backUp();
+    await renewMarker(destination, () => source.client.put('a/order', 'v'));
+    await restore(1000);
+    expect(await running.ended).toBe('mirrorSourceReset');
+    expect(await destination.client.getText('b/order')).toBe('v');
+  });
+
+  it('grants its marker leases under two ids, so that etcd retains no more', async (context) => {
+    const { source, destination, mirror } = await setUp(context);
+    await mirror().ready();
+    const ids = new Set();
+    for (const value of '1234') ids.add(await renewMarker(destination, () => source.client.put('a/key', value)));
+    expect(ids.size).toBe(2);
+  });
+
+  it.for(['running', 'stopped'])(
+    'catches up after a restore of the standby, while it was %s',
+    async (state, context) => {
+      const { source, destination, mirror, converged } = await setUp(context);
+      await fill(source, 'a/', 20);
+      const first = mirror();
+      await first.ready();
+      const restore = await destination.backUp();
+      await renewMarker(destination, () => fill(source, 'a/', 20, 'newer'));
+      await source.compact();
+      if (state === 'stopped') await first.kill();
+      await restore();
+      expect(await Promise.race([(state === 'stopped' ? mirror() : first).ended, converged()])).toBe(true);
+    },
+  );
+
+  it('keeps a cloned standby and its original in sync without further comparisons', async (context) => {
+    const { source, destination, mirror } = await setUp(context);
+    const clone = await startSide(context, 'b/');
+    const lines: string[] = [];
+    const log = (line: string) => void lines.push(line);
+    await mirror({ log }).ready();
+    await clone.client.put('tsetcd-mirror/copy/b/', (await destination.client.getText('tsetcd-mirror/copy/b/'))!);
+    await mirror({ destination: clone, log }).ready();
+    for (const value of '123')
+      await renewMarker(clone, () => renewMarker(destination, () => source.client.put('a/key', value)));
+    expect(lines.filter((line) => line.startsWith('in sync'))).toHaveLength(2);
+  });
+
+  it.for(['mirror-record-1.json', 'mirror-record-1-marker.json', 'mirror-record-1-generation.json'])(
     'continues from the record %s',
     async (file, context) => {
       const { source, destination, mirror, converged } = await setUp(context);

@@ -1,0 +1,114 @@
+/** Finds out from the records of both clusters which one has copied the other, and up to which revision. */
+import type { ResponseHeader } from '../../api/gen/etcdserverpb.ts';
+import type { KeyValue } from '../../api/gen/mvccpb.ts';
+import { findEtcdErrorName } from '../../bulk/txn-splitter.ts';
+import type { CallOptions } from '../../wire/channel.ts';
+import type { KeyPair } from './compare.ts';
+import { MarkerLeases } from './marker.ts';
+import {
+  findMarker,
+  identify,
+  type MirrorKeys,
+  type MirrorRecord,
+  overlap,
+  parseRecord,
+  readMirrorKeys,
+} from './record.ts';
+import type { MirrorFacts } from './refusal.ts';
+import type { MirrorSide, SideError } from './side.ts';
+
+export interface Pairing extends Pick<MirrorFacts, 'copyOf' | 'isReversed'> {
+  /** Whether a marker lease proves that the cluster that was copied continues its history. */
+  readonly isMarked: boolean;
+  /** The source's revision at which the two were last equal. */
+  readonly equalRevision?: number;
+  /** Whether a key speaks for the continuity, if neither a marker lease nor the source's history is left. */
+  readonly isWitness?: (pair: KeyPair) => boolean;
+  /** Whether the destination wrote a differing key as a primary, and the source never received that write. */
+  readonly isUnmirrored?: (pair: KeyPair) => boolean;
+}
+
+export interface PairingOptions {
+  readonly source: MirrorSide;
+  readonly destination: MirrorSide;
+  /** Whether the source has the marker lease of the destination's record. */
+  readonly hasMarker: (record: MirrorRecord) => Promise<boolean>;
+}
+
+/** @throws SideError; OperationError for an invalid record */
+export async function findPairing(
+  { source, destination, hasMarker }: PairingOptions,
+  header: ResponseHeader,
+  target: MirrorKeys,
+  call: CallOptions,
+): Promise<Pairing> {
+  const { stored } = target;
+  // The source's user needs no permission outside of the prefix.
+  const origin = await readMirrorKeys(source, call).catch((error: SideError) => {
+    if (findEtcdErrorName(error.cause) !== 'permissionDenied') throw error;
+  });
+  const back = origin?.records.find((kv) => overlapsCopy(parseRecord(kv), destination, target.header));
+  const isExact = back !== undefined && isCopyOf(parseRecord(back), destination, target.header);
+  const isReversed = isExact && origin?.isPromoted === false;
+  if (target.records.some((kv) => kv !== stored)) return { isReversed, copyOf: 'other', isMarked: false };
+
+  if (back !== undefined) {
+    const failBack = { isReversed, copyOf: 'destination', equalRevision: back.modRevision } as const;
+    const known =
+      isExact && back === origin?.stored ? await followFailover(back, destination, target, call) : undefined;
+    if (known !== undefined || stored === undefined) return { ...failBack, isMarked: false, ...known };
+  }
+  if (stored === undefined) return { isReversed, copyOf: 'nothing', isMarked: false };
+
+  const record = parseRecord(stored);
+  // Without the source's records, a promotion that was failed back looks like one that was not.
+  const wasPrimary = origin !== undefined && target.demotedAt > stored.modRevision;
+  const isUnmirrored = ({ original, copy }: KeyPair): boolean =>
+    copy === undefined
+      ? (original?.modRevision ?? 0) <= record.revision
+      : copy.modRevision > findLastMirrorWrite(stored) && copy.modRevision < target.demotedAt;
+  return {
+    isReversed,
+    copyOf: isCopyOf(record, source, header) ? 'source' : 'other',
+    isMarked: header.revision >= record.revision && (await hasMarker(record)),
+    equalRevision: record.revision,
+    // The source still has the last write that was copied.
+    isWitness: ({ original, isEqual }) =>
+      record.markerLease === undefined && isEqual && original?.modRevision === record.revision,
+    ...(wasPrimary && { isUnmirrored }),
+  };
+}
+
+/** @returns undefined unless the destination is as it was copied to the source, apart from its clients' later writes */
+async function followFailover(
+  back: KeyValue,
+  destination: MirrorSide,
+  { header, stored }: MirrorKeys,
+  call: CallOptions,
+): Promise<Pick<Pairing, 'isMarked' | 'isWitness' | 'isUnmirrored'> | undefined> {
+  const record = parseRecord(back);
+  if (record.revision < (stored?.modRevision ?? 1) || record.revision > header.revision) return undefined;
+  const marker = findMarker(record);
+  const isMarked = await new MarkerLeases(destination).has(marker, call);
+  if (marker !== undefined && !isMarked) return undefined;
+  return {
+    isMarked,
+    // Version 0.2.0 has no marker. The writes after a restore of the destination still show in their revisions.
+    isWitness: () => true,
+    isUnmirrored: ({ original, copy }) =>
+      copy === undefined
+        ? isMarked && (original?.modRevision ?? 0) <= findLastMirrorWrite(back)
+        : copy.modRevision > record.revision,
+  };
+}
+
+/** A mirror writes its record at least twice. The revision of one that `rollback` has recreated says nothing. */
+const findLastMirrorWrite = ({ version, modRevision }: KeyValue): number => (version > 1 ? modRevision : 0);
+
+function isCopyOf(record: MirrorRecord, side: MirrorSide, header: ResponseHeader): boolean {
+  const { cluster, prefix } = identify(side, header);
+  return record.cluster === cluster && record.prefix === prefix;
+}
+
+const overlapsCopy = (record: MirrorRecord, side: MirrorSide, header: ResponseHeader): boolean =>
+  record.cluster === identify(side, header).cluster && overlap(Buffer.from(record.prefix, 'hex'), side.prefix);
