@@ -60,8 +60,8 @@ export interface WireLimits {
   readonly streamWindowBytes: number;
   readonly connectionWindowBytes: number;
   /**
-   * Bytes of incomplete or paused messages per connection. A stream that would exceed this is
-   * reset.
+   * Bytes of incomplete or paused messages per connection. Flow control keeps a client below this
+   * (h2/upload-throttle.ts). A stream that exceeds it anyway is reset.
    */
   readonly heldBytesMax: number;
   /** Bytes of output queued on a stream above which `send` returns false. */

@@ -38,6 +38,7 @@ import { HpackDecoder, type HpackEntry } from './hpack-decoder.ts';
 import { areValidTrailers, readGrpcTimeoutMs } from './request-head.ts';
 import { Http2Stream } from './stream.ts';
 import { RecentStreamIds } from './recent-stream-ids.ts';
+import { grantThrottledWindows, shouldThrottle, throttledWindowBytes } from './upload-throttle.ts';
 import type { OutputBufferPool } from './writer-pool.ts';
 import { type FrameReceiver, FrameReader } from './frame-reader.ts';
 import { type FrameWriterOwner, FrameWriter } from './frame-writer.ts';
@@ -129,6 +130,7 @@ export class Http2ServerConnection implements ConnectionLoad, FrameReceiver, Fra
   readonly #decoder: HpackDecoder;
   #recvWindow: number;
   #uncredited = 0;
+  isThrottled = false;
   #reading = false;
   #readStopped = false;
   readonly #recentResets = new RecentStreamIds();
@@ -302,8 +304,8 @@ export class Http2ServerConnection implements ConnectionLoad, FrameReceiver, Fra
       this.#fatal(Http2ErrorCode.enhanceYourCalm, 'headers took too long');
       return;
     }
-    // Deferred calls may have been waiting for other connections' output to drain.
-    if (this.#deferred.size > 0) this.markDirty();
+    // Deferred calls may have been waiting for other connections' output to drain, and uploads for a handler.
+    if (this.#deferred.size > 0 || this.isThrottled) this.markDirty();
     for (const stream of this.#streams.values()) this.#sweepStream(stream, nowMs);
     switch (this.#keepalive.tick(nowMs)) {
       case 'ping':
@@ -317,6 +319,8 @@ export class Http2ServerConnection implements ConnectionLoad, FrameReceiver, Fra
 
   #sweepStream(stream: Http2Stream, nowMs: number): void {
     const { limits } = this;
+    // Waiting for a window is not the client's delay.
+    if (this.isThrottled && stream.isReceiving && stream.grantedBytes <= 0) stream.bodyProgressMs = nowMs;
     if (isBodyOverdue(stream, limits, nowMs))
       return this.resetStream(stream, stream.localClosed ? Http2ErrorCode.noError : Http2ErrorCode.cancel);
     // A handler keeps the rest of a large response in memory until the queue is down to half the high-water mark.
@@ -395,7 +399,7 @@ export class Http2ServerConnection implements ConnectionLoad, FrameReceiver, Fra
       this.#socket.pause();
       this.host.grpc.clock.defer(this.#resumeReading);
     }
-    if (this.#dirty) this.flush();
+    if (this.#dirty || this.isThrottled) this.flush();
     if (!this.#readStopped && this.#socket.writableLength > this.limits.socketHighWaterBytes * readStopFactor) {
       this.#readStopped = true;
       this.#socket.pause();
@@ -500,7 +504,28 @@ export class Http2ServerConnection implements ConnectionLoad, FrameReceiver, Fra
     if (held <= 0) return;
     // The first frame may be a whole HTTP body, such as a short value for `/kv`.
     if (before > 0 && !endStream && end - start < fragmentBytesMin) this.#countUselessFrame();
-    if (this.#heldBytes() > this.limits.heldBytesMax) this.#streamError(stream, Http2ErrorCode.enhanceYourCalm);
+    const heldBytes = this.#heldBytes();
+    if (heldBytes > this.limits.heldBytesMax) this.#streamError(stream, Http2ErrorCode.enhanceYourCalm);
+    else if (!this.isThrottled && shouldThrottle(heldBytes, false, this.limits)) this.#setThrottled(true);
+  }
+
+  get initialWindowBytes(): number {
+    return this.isThrottled ? throttledWindowBytes(this.limits) : this.limits.streamWindowBytes;
+  }
+
+  /** `recvWindow` stays as it is, since data may be on its way. A client that ignores this meets `heldBytesMax`. */
+  #setThrottled(isThrottled: boolean): void {
+    this.isThrottled = isThrottled;
+    writeSettingsFrame(this.writer.out(), [[Http2Setting.initialWindowSize, this.initialWindowBytes]]);
+    // For the acknowledgement.
+    this.#control.earn(1);
+  }
+
+  #throttle(): void {
+    const streams = this.#streams.values();
+    if (shouldThrottle(this.#heldBytes(), true, this.limits)) return grantThrottledWindows(streams, this.limits);
+    this.#setThrottled(false);
+    for (const stream of streams) if (stream.isReceiving) stream.grant(this.limits.streamWindowBytes);
   }
 
   /**
@@ -856,9 +881,9 @@ export class Http2ServerConnection implements ConnectionLoad, FrameReceiver, Fra
     if (!this.#streams.delete(stream.id)) return;
     this.host.grpc.openStreams--;
     if (stream.queuedBytes > 0) this.queued(-stream.queuedBytes);
-    if (this.#deferred.size === 0) return;
+    if (this.#deferred.size === 0 && !this.isThrottled) return;
     this.#deferred.delete(stream);
-    // Schedule a flush, which starts any deferred calls if the connection is no longer congested.
+    // Schedule a flush, which starts deferred calls and resumes uploads if there is space now.
     this.markDirty();
   }
 
@@ -949,6 +974,7 @@ export class Http2ServerConnection implements ConnectionLoad, FrameReceiver, Fra
 
   /** Sends the output of this turn. */
   flush(): void {
+    if (this.isThrottled && !this.closing) this.#throttle();
     for (let round = 0; ; round++) {
       this.#dirty = false;
       if (this.#isClosed) return;

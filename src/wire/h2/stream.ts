@@ -28,6 +28,7 @@ import type { RequestHead } from './request-head.ts';
 import type { HttpHandler } from '../http.ts';
 import type { WireLimits } from '../limits.ts';
 import { type IncomingBody, recordBodyProgress } from '../transfer-limits.ts';
+import type { ThrottledStream } from './upload-throttle.ts';
 
 const messagePrefixBytes = 5;
 /**
@@ -53,6 +54,11 @@ export interface StreamConnection extends ConnectionLoad {
   readonly limits: WireLimits;
   readonly nowMs: number;
   readonly congested: boolean;
+  /** Whether the connection decides which streams get a window; see upload-throttle.ts. */
+  readonly isThrottled: boolean;
+  /** The window that the client's streams start with, by our latest SETTINGS. */
+  readonly initialWindowBytes: number;
+  markDirty(): void;
   readonly writer: FrameWriter;
   resetStream(stream: Http2Stream, code: Http2ErrorCode): void;
   removeStream(stream: Http2Stream): void;
@@ -65,7 +71,7 @@ export interface StreamConnection extends ConnectionLoad {
   beginNow(stream: Http2Stream): void;
 }
 
-export class Http2Stream implements CallTransport, IncomingBody {
+export class Http2Stream implements CallTransport, IncomingBody, ThrottledStream {
   readonly id: number;
   readonly connection: StreamConnection;
   readonly head: RequestHead;
@@ -94,7 +100,7 @@ export class Http2Stream implements CallTransport, IncomingBody {
   /** Delays the end of an HTTP response that is complete before its request. */
   #heldEnd: Timer | undefined = undefined;
   #paused = false;
-  /** Received bytes not yet returned to the peer's flow-control window. */
+  /** Received bytes not yet returned to the peer's flow-control window; negative after a larger grant. */
   #uncredited = 0;
   /** Data that arrived while the call was deferred. */
   #deferred: Uint8Array[] | undefined = undefined;
@@ -302,13 +308,25 @@ export class Http2Stream implements CallTransport, IncomingBody {
     if (!paused) this.#credit();
   }
 
+  get isReceiving(): boolean {
+    return !this.#paused && this.#deferred === undefined && !this.remoteClosed && !this.localClosed;
+  }
+
+  get grantedBytes(): number {
+    return this.connection.initialWindowBytes - this.#uncredited;
+  }
+
+  grant(bytes: number): void {
+    const increment = bytes - this.grantedBytes;
+    if (increment * 2 < bytes) return;
+    this.connection.windowUpdate(this.id, increment);
+    this.recvWindow += increment;
+    this.#uncredited -= increment;
+  }
+
   #credit(): void {
-    if (this.#paused || this.#deferred !== undefined || this.remoteClosed || this.localClosed) return;
-    const { streamWindowBytes } = this.connection.limits;
-    if (this.#uncredited * 2 < streamWindowBytes) return;
-    this.connection.windowUpdate(this.id, this.#uncredited);
-    this.recvWindow += this.#uncredited;
-    this.#uncredited = 0;
+    if (this.connection.isThrottled) this.connection.markDirty();
+    else if (this.isReceiving) this.grant(this.connection.limits.streamWindowBytes);
   }
 
   // ---- gRPC responses

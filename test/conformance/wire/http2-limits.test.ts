@@ -173,6 +173,44 @@ describe('HTTP/2 server connection', () => {
     expect(socket.take().length).toBe(3);
   });
 
+  describe('with incomplete requests above half of heldBytesMax', () => {
+    const put = grpcFields(KV.put.path);
+    const part = message(Buffer.alloc(1_000_000)).subarray(0, 16_000);
+    const initialWindow = (frames: Frame[]) => frames.findLast((f) => f.type === SETTINGS)?.payload.readUInt32BE(2);
+    const granted = (frames: Frame[]) => frames.filter((f) => f.type === WINDOW && f.id > 0).map((f) => f.id);
+    let frames: Frame[];
+    beforeEach(() => {
+      open({ heldBytesMax: 120_000, concurrentStreamsMax: 100 });
+      send(headers(1, END_HEADERS, grpcFields(Watch.watch.path)), frame(DATA, 0, 1, message(Buffer.alloc(0))));
+      send(...[3, 5, 7, 9].flatMap((id) => [headers(id, END_HEADERS, put), frame(DATA, 0, id, part)]));
+      frames = socket.take();
+    });
+
+    it('shrinks all windows, grants one to the oldest request, and serves short ones', () => {
+      expect({ window: initialWindow(frames), granted: granted(frames) }).toEqual({ window: 300, granted: [3] });
+      send(call(11, 'abc'));
+      expect(dataBytes(socket.take(), 11)).toBeGreaterThan(0);
+    });
+
+    it('keeps renewing the small window of a stream of requests', () => {
+      for (let i = 0; i < 40; i++) send(frame(DATA, 0, 1, message(Buffer.alloc(0))));
+      expect(granted(socket.take())).toEqual([1]);
+    });
+
+    it('times out only the request that has a window, and then grants one to the next', async () => {
+      clock.advance(defaultWireLimits.bodyMs + 1000);
+      await nextTurn();
+      frames = socket.take();
+      const resets = frames.filter((f) => f.type === RST).map((f) => f.id);
+      expect({ resets, granted: granted(frames) }).toEqual({ resets: [3], granted: [5] });
+    });
+
+    it('restores the windows when the requests are gone', () => {
+      send(...[3, 5, 7].map((id) => frame(RST, 0, id, u32(8))));
+      expect(initialWindow(socket.take())).toBe(defaultWireLimits.streamWindowBytes);
+    });
+  });
+
   it('S-063: reassembles messages from tiny DATA frames in bounded memory', () => {
     open({ controlFramesBurst: 1e9 });
     const put = grpcFields(KV.put.path);

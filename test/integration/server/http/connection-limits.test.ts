@@ -189,7 +189,7 @@ describe.each([
   // An HTTP/1.1 connection has one request at a time.
   if (http === 1) return;
 
-  it.each([{ heldBytesMax: 100_000 }, { concurrentStreamsMax: 1 }, { streamsMax: 1, concurrentStreamsWhenFull: 1 }])(
+  it.each([{ concurrentStreamsMax: 1 }, { streamsMax: 1, concurrentStreamsWhenFull: 1 }])(
     'resets one of two incomplete requests of a connection with %j',
     async (limits) => {
       await listen(limits);
@@ -198,6 +198,19 @@ describe.each([
       expect(openRequests()).toBe(1);
     },
   );
+
+  it.each([
+    { count: 100, bytes: 1e6, limits: {} },
+    // More than the limit within the streams' first windows.
+    { count: 200, bytes: 100_000, limits: { heldBytesMax: 8e6 } },
+  ])('slows $count concurrent uploads of $bytes bytes, and resets none', async ({ count, bytes, limits }) => {
+    await listen(limits);
+    const session = connectHttp2(`http://${listener.address}`, { maxSessionMemory: 1000 }).on('error', () => {});
+    const request = put(bytes);
+    const results = await Promise.all(Array.from({ length: count }, () => succeeds(request, session)));
+    expect(results.filter((isServed) => !isServed)).toHaveLength(0);
+    expect(await succeeds(put(1e6), session)).toBe(true);
+  });
 
   it('accepts more than controlFramesBurst short bodies that end with a separate frame', async () => {
     await listen({ controlFramesBurst: 5 });

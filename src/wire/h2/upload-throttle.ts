@@ -1,0 +1,49 @@
+/**
+ * Slows a client whose incomplete requests approach `heldBytesMax`, so that none has to be reset.
+ *
+ * Every new stream starts with a window, so withholding WINDOW_UPDATE is not enough, and withholding the connection's
+ * window would leave all requests incomplete. Instead, SETTINGS shrinks the windows of all streams (RFC 9113 §6.9.2),
+ * and the oldest requests get theirs back. Shares of `heldBytesMax`:
+ *
+ *     1/2   throttling begins; it ends at 1/4
+ *     5/8   up to here, windows are granted in the order of the requests
+ *     1/4   the small windows of all streams together, through which short requests pass
+ *     1/8   the oldest request, which always proceeds, and data that was already on its way
+ */
+import type { WireLimits } from '../limits.ts';
+
+/** What the throttle needs from an `Http2Stream`. */
+export interface ThrottledStream {
+  readonly heldBytes: number;
+  /** Whether more of the request is expected, and would be read. */
+  readonly isReceiving: boolean;
+  /** The bytes that the client may still send; may be negative. */
+  readonly grantedBytes: number;
+  /** Raises the client's window to `bytes`, if at least half of that is used. */
+  grant(bytes: number): void;
+}
+
+export const throttledWindowBytes = ({ heldBytesMax, concurrentStreamsMax, streamWindowBytes }: WireLimits): number =>
+  Math.min(streamWindowBytes, Math.ceil(heldBytesMax / 4 / concurrentStreamsMax));
+
+export const shouldThrottle = (heldBytes: number, isThrottled: boolean, { heldBytesMax }: WireLimits): boolean =>
+  heldBytes > heldBytesMax / (isThrottled ? 4 : 2);
+
+/** Grants windows to the streams of a throttled connection, given oldest first. */
+export function grantThrottledWindows(streams: readonly ThrottledStream[], limits: WireLimits): void {
+  const smallBytes = throttledWindowBytes(limits);
+  const uploads: ThrottledStream[] = [];
+  let freeBytes = (limits.heldBytesMax * 5) / 8;
+  for (const stream of streams) {
+    freeBytes -= stream.heldBytes;
+    if (!stream.isReceiving) continue;
+    freeBytes -= Math.max(0, stream.grantedBytes - smallBytes);
+    if (stream.heldBytes > 0) uploads.push(stream);
+    else stream.grant(smallBytes);
+  }
+  for (const upload of uploads) {
+    const before = Math.max(0, upload.grantedBytes);
+    upload.grant(limits.streamWindowBytes);
+    if ((freeBytes -= upload.grantedBytes - before) < limits.streamWindowBytes) return;
+  }
+}
