@@ -208,7 +208,8 @@ export class WatcherCatchUpPass {
     this.#clock = options.clock;
     this.#hub = options.hub;
     this.owner = options.members[0]?.stream.owner;
-    this.#members = new Set(options.members);
+    // If a stream cannot take all batches, those of the watchers that are furthest behind come first.
+    this.#members = new Set(options.members.toSorted((a, b) => a.nextRev - b.nextRev));
     this.#end = options.store.currentRev + 1;
     let from = this.#end;
     for (const w of this.#members) {

@@ -28,6 +28,8 @@ export const victimRetryMs = 10;
  * ms.
  */
 const watchersPerStep = 64;
+/** Number of watchers that can be sorted without yielding, which takes about 3 ms. */
+const sortedWatchersMax = 50_000;
 
 /** Maximum number of unanswered progress requests per stream. A further request replaces the last one. */
 export const pendingProgressRequestsMax = 16;
@@ -270,7 +272,8 @@ export class WatchHub {
   /**
    * Buffers events that the receiver refused, for a retry. The caller has already removed the watcher from the synced
    * or unsynced group, and advanced its next revision past these events. If the stream's buffer is full, the events are
-   * dropped, and the watcher reads them from the log again.
+   * dropped, and the watcher reads them from the log again. Its next batch is larger still, so it would starve if
+   * catching up did not serve the watchers that are furthest behind first.
    */
   keep(w: Watcher, d: WatchDelivery): void {
     if (w.state === 'closed') return;
@@ -369,10 +372,11 @@ export class WatchHub {
    */
   *#enterParked(stream: WatchStream): CooperativeTask {
     let entered = 0;
-    for (const w of stream.parked) {
+    // Passes take the watchers that entered last, so those that are furthest behind enter last.
+    const { parked } = stream;
+    for (const w of parked.size > sortedWatchersMax ? parked : [...parked].sort((a, b) => b.nextRev - a.nextRev)) {
       if (stream.blocked) return;
-      stream.parked.delete(w);
-      this.enter(w);
+      if (parked.delete(w)) this.enter(w);
       if (++entered % watchersPerStep === 0) yield;
     }
   }

@@ -32,11 +32,15 @@ var (
 	workers   = flag.Int("workers", 32, "that write at a time")
 	size      = flag.Int("size", 2048, "bytes of a pod")
 	every     = flag.Int64("compact", 5000, "revisions between compactions; each goes to where the store was at the one before")
+	saturated = flag.Bool("saturated", false, "the watchers may fall behind a compaction: count the events without a previous value instead of failing")
 	patience  = flag.Duration("timeout", 5*time.Minute, "for everything")
 )
 
 // compacted is the highest revision for which a compaction was requested.
 var compacted atomic.Int64
+
+// lostPrevKv counts the events whose previous value was compacted before they were sent.
+var lostPrevKv atomic.Int64
 
 // times collects durations of one kind of operation.
 type times struct {
@@ -142,8 +146,9 @@ func (w *watcher) run(ctx context.Context, lists, lag *times, events, bookmarks 
 					return fmt.Errorf("event of revision %d behind %d", e.Kv.ModRevision, w.at.Load())
 				}
 				key := string(e.Kv.Key)
-				if e.PrevKv == nil && !e.IsCreate() && e.Kv.ModRevision <= compacted.Load() {
+				if *saturated && e.PrevKv == nil && !e.IsCreate() && e.Kv.ModRevision <= compacted.Load() {
 					// The previous version was compacted while the event waited. Kubernetes lists again.
+					lostPrevKv.Add(1)
 					break responses
 				}
 				if before := w.state[key]; (e.PrevKv == nil && before != 0) || (e.PrevKv != nil && e.PrevKv.ModRevision != before) {
@@ -400,7 +405,7 @@ func load() (map[string]any, error) {
 	}
 	out["lists"], out["listP50Ms"], out["listP99Ms"] = total, lists.at(0.5), lists.at(0.99)
 	out["events"], out["bookmarks"], out["eventLagP50Ms"], out["eventLagP99Ms"] = events.Load(), bookmarks.Load(), lag.at(0.5), lag.at(0.99)
-	out["eventLagMaxMs"] = lag.at(1)
+	out["eventLagMaxMs"], out["lostPrevKv"] = lag.at(1), lostPrevKv.Load()
 	out["compactions"], out["keptAlive"] = compactions.Load(), kept.Load()
 	return out, nil
 }
