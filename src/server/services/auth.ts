@@ -86,7 +86,7 @@ function authenticate(
   member.linearizableRead((error) => {
     if (error !== undefined) {
       checked('unknown');
-      return call.fail(error);
+      return context.fail(call, error);
     }
     const request = InternalRaftRequest.create();
     request.authenticate = { name: call.request.name, password: call.request.password, simpleToken: '' };
@@ -97,7 +97,7 @@ function authenticate(
       member.propose(prepared, undefined, {
         complete(failed: Status | undefined, result: ApplyResult | undefined) {
           const status = failed ?? result?.error;
-          if (status !== undefined) call.fail(status);
+          if (status !== undefined) context.fail(call, status);
           else if (member.auth.revision !== revision) {
             if (attemptsLeft > 1) authenticate(context, call, attemptsLeft - 1, checked);
             else call.fail(errors.authOldRevision);

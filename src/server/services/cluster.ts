@@ -5,6 +5,7 @@ import { errors, type Status } from '../../api/status.ts';
 import { mustExist } from '../../base/invariant.ts';
 import type { MemberChangeCallback } from '../consensus/facade.ts';
 import type { UnaryCall } from '../../wire/call.ts';
+import type { FailableCall } from './call-authorizer.ts';
 import { failCallOnError, type ServiceContext } from './context.ts';
 import type { ClusterMember } from '../membership/member-json.ts';
 
@@ -12,18 +13,24 @@ const memberChangeInvariant = 'a change that was made tells the members';
 
 export function registerClusterService(context: ServiceContext): void {
   const { member } = context;
+  /** A stalled member would make the change and then time out. It only forwards a promotion, which works. */
+  const admitsChange = (call: FailableCall): boolean => {
+    if (member.stall.state !== 'none') context.fail(call, errors.noLeader);
+    return member.stall.state === 'none';
+  };
   context.unary(Cluster.memberList, (call) => {
     const reply = (): void =>
       call.reply({ header: context.headerMessage(0), members: member.cluster.members().map(toWireMember) });
     if (!call.request.linearizable) return reply();
     member.linearizableRead((error) => {
-      if (error !== undefined) call.fail(error);
+      if (error !== undefined) context.fail(call, error);
       else reply();
     });
   });
   context.unary(
     Cluster.memberAdd,
     (call) => {
+      if (!admitsChange(call)) return;
       member.addMember(normalizePeerUrls(call.request.peerURLs) ?? [], call.request.isLearner, (error, result) => {
         if (error !== undefined) return call.fail(memberErrorStatus(error));
         const { member: added, members } = mustExist(result, memberChangeInvariant);
@@ -43,10 +50,12 @@ export function registerClusterService(context: ServiceContext): void {
         ),
     },
   );
-  context.unary(Cluster.memberRemove, (call) => member.removeMember(call.request.ID, listReply(context, call)));
-  context.unary(Cluster.memberUpdate, (call) =>
-    member.updateMember(call.request.ID, call.request.peerURLs, listReply(context, call)),
-  );
+  context.unary(Cluster.memberRemove, (call) => {
+    if (admitsChange(call)) member.removeMember(call.request.ID, listReply(context, call));
+  });
+  context.unary(Cluster.memberUpdate, (call) => {
+    if (admitsChange(call)) member.updateMember(call.request.ID, call.request.peerURLs, listReply(context, call));
+  });
   context.unary(Cluster.memberPromote, (call) => member.promoteMember(call.request.ID, listReply(context, call)));
 }
 

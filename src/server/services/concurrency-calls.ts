@@ -7,7 +7,7 @@ import type { TxnResponse } from '../../api/gen/etcdserverpb.ts';
 import type { MethodDef } from '../../api/gen/methods.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { Code, errors, RpcError, type Status } from '../../api/status.ts';
-import { utf8Bytes } from '../../base/bytes.ts';
+import { bytesToLatin1, emptyBytes, equalBytes, utf8Bytes } from '../../base/bytes.ts';
 import { HandleList } from '../../base/handle-list.ts';
 import { sleep } from '../../base/sleep.ts';
 import type { BalancerEndpoint } from '../../client/balancer.ts';
@@ -40,6 +40,8 @@ export interface WaitQueueEntry {
   readonly lease: bigint;
   /** The create revision of the key. */
   readonly revision: number;
+  /** The revision at which the key was written for this call. Undefined if the call only found it. */
+  readonly writtenAt: number | undefined;
   /** The oldest key in the queue. */
   readonly owner: KeyValue | undefined;
   /** The response of the transaction that created the key, or found that it already existed. */
@@ -51,6 +53,8 @@ export class LockElectionContext {
   readonly #channel: InProcessChannel;
   /** Each callback aborts one call, and resolves when its caller has been sent a response. */
   readonly #abortCallbacks = new HandleList<() => Promise<void>>();
+  /** The number of this member's calls that wait with each key. The last one to leave deletes it. */
+  readonly #waitingCalls = new Map<string, number>();
 
   constructor(context: ServiceContext, onHandlerError: ((error: unknown) => void) | undefined) {
     const { table, member, audit } = context;
@@ -141,7 +145,7 @@ export class LockElectionContext {
    */
   async enqueueAndWait<T>(
     client: Client,
-    wanted: { readonly name: Uint8Array; readonly lease: bigint; readonly value: Uint8Array },
+    wanted: { readonly name: Uint8Array; readonly lease: bigint; readonly value?: Uint8Array },
     { signal }: AbortController,
     wait: (waiter: WaitQueueEntry) => Promise<T>,
   ): Promise<T> {
@@ -150,34 +154,36 @@ export class LockElectionContext {
     const prefix = waitQueuePrefix(wanted.name);
     const key = lockWaiterKey(prefix, lease);
     const hadLeader = this.context.member.leader !== 0n;
+    const place = { prefix, key, lease };
+    const isShared = (): boolean => this.#countCalls(key, 0) > 1;
     let mayHaveKey = false;
-    let entered: Pick<WaitQueueEntry, 'revision' | 'owner' | 'response'> | undefined;
+    let entered: WaitQueueEntry | undefined;
     const joinAndWait = async (): Promise<T> => {
       signal.throwIfAborted();
-      // This request is deliberately not abortable: if the key gets written, this call must learn of it, so that it can
-      // delete the key.
-      entered ??= await joinLockQueue({ client, lease }, prefix, key, wanted.value, {}).catch((error: unknown) => {
+      entered ??= await enterQueue(client, place, { value: wanted.value, signal, isShared }).catch((error: unknown) => {
         mayHaveKey ||= errorName(error).startsWith('timeout') && (hadLeader || this.context.member.leader !== 0n);
         throw error;
       });
       mayHaveKey = true;
-      return wait({ prefix, key, lease, ...entered });
+      return wait(entered);
     };
+    this.#countCalls(key, 1);
     try {
       const result = await this.#retryDuringOutage(joinAndWait, () => mayHaveKey && !signal.aborted);
       signal.throwIfAborted();
+      this.#countCalls(key, -1);
       return result;
     } catch (error) {
-      if (!mayHaveKey) throw error;
-      const leaves = this.#retryDuringOutage(async () => {
-        const revision = entered?.revision ?? (await client.getOne(key))?.createRevision;
-        if (revision === undefined) return;
-        // If the lease was created for this call, no retry of the call can be using the key, so it is always safe to
-        // delete.
-        await (wanted.lease === 0n
-          ? deleteWaiterKey(client, key, revision, {})
-          : leaveQueue(client, { prefix, key, revision }));
-      });
+      if (this.#countCalls(key, -1) > 0 || !mayHaveKey) throw error;
+      const leave = async (): Promise<void> => {
+        // If the lease was created for this call, no retry of the call can be using the key.
+        if (wanted.lease === 0n) return deleteWaiterKey(client, key, entered?.revision, {});
+        if (entered !== undefined) return leaveQueue(client, entered);
+        const revision = (await client.getOne(key))?.createRevision;
+        if (revision !== undefined) await leaveQueue(client, { prefix, key, revision, writtenAt: revision });
+      };
+      // If the outcome of the write is unknown, a key that is found after an outage may be a later call's.
+      const leaves = this.#retryDuringOutage(leave, () => entered !== undefined || wanted.lease === 0n);
       await leaves.catch((failure: unknown) =>
         this.context.member.log.warn('failed to delete the key of an abandoned lock or campaign request', {
           error: toUnknownStatus(failure).message,
@@ -185,6 +191,14 @@ export class LockElectionContext {
       );
       throw error;
     }
+  }
+
+  #countCalls(key: Uint8Array, more: number): number {
+    const text = bytesToLatin1(key);
+    const count = (this.#waitingCalls.get(text) ?? 0) + more;
+    if (count > 0) this.#waitingCalls.set(text, count);
+    else this.#waitingCalls.delete(text);
+    return count;
   }
 
   async #retryDuringOutage<T>(attempt: () => Promise<T>, mayRetry = (): boolean => true): Promise<T> {
@@ -201,27 +215,60 @@ export class LockElectionContext {
 const errorName = (error: unknown): string => (error instanceof RpcError ? etcdErrorName(error.status) : 'unknown');
 
 /**
- * Deletes a key, but only if an older key is ahead of it in the queue. The first key stays until its lease expires: the
- * caller may have retried the call, possibly on another member, and the retry may have found the key and acquired the
- * lock or won the election.
+ * Creates the caller's key. If an earlier call with the same lease has left it waiting, writes it again: that keeps its
+ * place, and keeps the earlier call from deleting it, which a stalled member may attempt much later.
+ *
+ * The writes are deliberately not abortable: if the key gets written, this call must learn of it, so that it can delete
+ * the key.
+ * @param value  undefined: a new key is empty, and an existing one keeps its value
+ * @param isShared  whether the earlier call still waits at this member, which makes the second write unnecessary
+ */
+async function enterQueue(
+  client: Client,
+  place: Pick<WaitQueueEntry, 'prefix' | 'key' | 'lease'>,
+  { value, signal, isShared }: { value: Uint8Array | undefined; signal: AbortSignal; isShared: () => boolean },
+): Promise<WaitQueueEntry> {
+  const { prefix, key, lease } = place;
+  for (; ; signal.throwIfAborted()) {
+    const joined = await joinLockQueue({ client, lease }, prefix, key, value ?? emptyBytes, {});
+    const { response, revision, owner } = joined;
+    if (response.succeeded) return { ...place, ...joined, writtenAt: revision };
+    const former = response.responses[0]?.responseRange?.kvs[0];
+    if (owner?.createRevision === revision || signal.aborted) return { ...place, ...joined, writtenAt: undefined };
+    if (isShared() && former !== undefined && equalBytes(former.value, value ?? former.value))
+      return { ...place, ...joined, writtenAt: former.modRevision };
+    const { succeeded, header } = await client
+      .txn()
+      .if(compare.createRevision(key, '=', revision))
+      .then(op.put(key, value ?? former?.value ?? emptyBytes, { lease }))
+      .commit();
+    if (succeeded) return { ...place, ...joined, writtenAt: header.revision };
+  }
+}
+
+/**
+ * Deletes a key, unless a later call has written it again, or it is first in the queue. The first key stays until its
+ * lease expires: the caller may have retried the call, possibly on another member, and the retry may have found the key
+ * and acquired the lock or won the election.
  */
 async function leaveQueue(
   client: Client,
-  { prefix, key, revision }: Pick<WaitQueueEntry, 'prefix' | 'key' | 'revision'>,
+  { prefix, key, revision, writtenAt }: Pick<WaitQueueEntry, 'prefix' | 'key' | 'revision' | 'writtenAt'>,
 ): Promise<void> {
+  if (writtenAt === undefined) return;
   for (;;) {
     const { waiterKey } = await findPrecedingWaiter(client, prefix, revision, {});
     if (waiterKey === undefined) return;
     const { succeeded, responses } = await client
       .txn()
       .if(
-        compare.createRevision(key, '=', revision),
+        compare.modRevision(key, '=', writtenAt),
         compare.createRevision(waiterKey.key, '=', waiterKey.createRevision),
       )
       .then(op.delete(key))
       .else(op.get(key, { keysOnly: true }))
       .commit();
-    if (succeeded || responses[0]?.responseRange?.kvs[0]?.createRevision !== revision) return;
+    if (succeeded || responses[0]?.responseRange?.kvs[0]?.modRevision !== writtenAt) return;
   }
 }
 

@@ -265,14 +265,13 @@ export class ServiceContext {
   /**
    * Fails a call. A stalled member's "no leader" means that the call had no effect, and sends our library to another
    * member. etcd's Go client, which identifies itself by `client-api-version`, needs another status for that, except
-   * for ranges and streams.
+   * for ranges. It would close a watch or a keepalive stream whose token this member has not applied.
    */
   fail(call: FailableCall, status: Status): void {
     if (status !== errors.noLeader || this.member.stall.state === 'none') return call.fail(status);
     const { method, metadata, peer } = call;
     const isGoClient = metadata.has('client-api-version') && peer.within === undefined;
-    const isRangeOrStream = method.path === KV.range.path || method.responseStream;
-    call.fail(isGoClient && !isRangeOrStream ? noConnectionStatus : status);
+    call.fail(isGoClient && method.path !== KV.range.path ? noConnectionStatus : status);
   }
 
   /**
@@ -350,6 +349,7 @@ class ProposalCall implements ProposalCallback, ScheduledWrite {
   readonly span: TraceSpan | undefined;
   readonly call: EncodedUnaryCall;
   window: ScheduledWrite['window'] = undefined;
+  start: ScheduledWrite['start'] = undefined;
   readonly #context: ServiceContext;
   readonly #info: AuthInfo | undefined;
   readonly #request: RaftRequest | number;

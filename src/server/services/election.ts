@@ -16,9 +16,10 @@ import type { StreamCallScope } from './stream-scope.ts';
 
 export function registerElectionService(calls: LockElectionContext): void {
   calls.unary(Election.campaign, (client, request, disconnected) =>
-    calls.enqueueAndWait(client, request, disconnected, async ({ prefix, key, revision, lease, owner, response }) => {
+    calls.enqueueAndWait(client, request, disconnected, async (entry) => {
+      const { prefix, key, revision, lease, owner, response } = entry;
       const leader = { name: request.name, key, rev: revision, lease };
-      const former = response.succeeded ? undefined : response.responses[0]?.responseRange?.kvs[0];
+      const former = entry.writtenAt === undefined ? response.responses[0]?.responseRange?.kvs[0] : undefined;
       if (former !== undefined && !equalBytes(former.value, request.value))
         await proclaim(client, leader, request.value);
       await waitForEarlierWaiters(client, prefix, revision, disconnected);

@@ -47,7 +47,7 @@ export function registerLeaseService(context: ServiceContext, quota: QuotaGuard)
   context.unary(Lease.leaseTimeToLive, (call, info) => {
     const { ID, keys } = call.request;
     member.leaseTimeToLive(ID, keys, (error, lease) => {
-      if (error !== undefined) return call.fail(error);
+      if (error !== undefined) return context.fail(call, error);
       // Check permissions again, since keys may have been attached to the lease during the request to the leader.
       const denied = keys ? (context.recheckAuth(info) ?? member.auth.checkLease(info, ID, false)) : undefined;
       if (denied !== undefined) call.fail(denied);

@@ -7,24 +7,18 @@
  */
 import { Lock } from '../../api/gen/methods.ts';
 import { errors, RpcError } from '../../api/status.ts';
-import { emptyBytes } from '../../base/bytes.ts';
 import { waitForEarlierWaiters } from '../../client/concurrency/wait-queue.ts';
 import type { LockElectionContext } from './concurrency-calls.ts';
 
 export function registerLockService(calls: LockElectionContext): void {
   calls.unary(Lock.lock, (client, request, disconnected) =>
-    calls.enqueueAndWait(
-      client,
-      { ...request, value: emptyBytes },
-      disconnected,
-      async ({ prefix, key, revision, owner, response }) => {
-        if (owner?.createRevision === revision) return { header: response.header, key };
-        await waitForEarlierWaiters(client, prefix, revision, disconnected);
-        const { kvs, header } = await client.get(key);
-        if (kvs[0]?.createRevision !== revision) throw new RpcError(errors.sessionExpired);
-        return { header, key };
-      },
-    ),
+    calls.enqueueAndWait(client, request, disconnected, async ({ prefix, key, revision, owner, response }) => {
+      if (owner?.createRevision === revision) return { header: response.header, key };
+      await waitForEarlierWaiters(client, prefix, revision, disconnected);
+      const { kvs, header } = await client.get(key);
+      if (kvs[0]?.createRevision !== revision) throw new RpcError(errors.sessionExpired);
+      return { header, key };
+    }),
   );
   calls.unary(Lock.unlock, async (client, { key }) => ({ header: (await client.delete(key)).header }));
 }

@@ -135,13 +135,13 @@ function downgrade(context: ServiceContext, call: UnaryCall<DowngradeRequest, Do
   const { action, version } = call.request;
   if (action < 0 || action > DowngradeRequest_DowngradeAction.CANCEL) return call.fail(errors.unknownMethod);
   member.linearizableRead((error) => {
-    if (error !== undefined) return call.fail(error);
+    if (error !== undefined) return context.fail(call, error);
     const current = member.cluster.version;
     if (current === undefined) return call.fail(errors.clusterVersionUnavailable);
     const shown = majorMinorVersion(current);
     const reply = (failed: Status | undefined): void => {
       if (failed === undefined) call.reply({ header: context.currentHeader(), version: shown });
-      else call.fail(failed);
+      else context.fail(call, failed);
     };
     const propose = (enabled: boolean, ver: string): void =>
       member.propose({ downgradeInfoSet: { enabled, ver } }, undefined, {

@@ -1,11 +1,11 @@
 // What the services answer while the member's disk is stalled, and what they leave behind.
 import { beforeEach, describe, expect, it, vi } from 'vitest';
-import { Election, KV, Lease, Lock, type MethodDef } from '../../../../src/api/gen/methods.ts';
-import { errors } from '../../../../src/api/status.ts';
+import { Auth, Cluster, Election, KV, Lease, Lock, type MethodDef, methods } from '../../../../src/api/gen/methods.ts';
+import { diskStalledStatus, errors, noConnectionStatus } from '../../../../src/api/status.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { until } from '../../../support/wait.mjs';
-import { rejectionStatus, ServicesFixture } from './raftless-member.ts';
+import { noAuth, rejectionStatus, ServicesFixture } from './raftless-member.ts';
 
 const name = utf8Bytes('l');
 let clock: FakeClock;
@@ -58,6 +58,55 @@ it.each<[string, MethodDef, object]>([
   }
 });
 
+describe("etcd's Go client at a stalled member", () => {
+  const metadata = { 'client-api-version': '3.7' };
+  const leader = { name, key: name, rev: 1, lease: 1n };
+  const requests: Record<string, object> = {
+    Txn: { success: [{ requestPut: { key: name } }] },
+    MemberAdd: { peerURLs: ['http://127.0.0.1:1'] },
+    MemberList: { linearizable: true },
+    Proclaim: { leader },
+    Resign: { leader },
+  };
+  /** These need neither the member's disk nor its latest data, or concern only this member. */
+  const local = new Set(['Status', 'Hash', 'HashKV', 'MoveLeader', 'LeaseLeases', Cluster.memberPromote.name]);
+  const etcdMethods = methods.filter(({ path }) => /^\/(etcdserverpb|v3lockpb|v3electionpb)\./.test(path));
+  /** The status after which the client calls its next endpoint. It repeats a range after any `Unavailable`. */
+  const movesOn = (method: MethodDef) => (method === KV.range ? errors.noLeader : noConnectionStatus);
+  const unaryStatus = (method: MethodDef) =>
+    rejectionStatus(services.channel.unary(method, { key: name, name, ...requests[method.name] }, { metadata }));
+
+  it.each(etcdMethods.filter((method) => !method.responseStream && !local.has(method.name)))(
+    'moves on from $name',
+    async (method) => {
+      stall();
+      vi.spyOn(services.member, 'leaseTimeToLive').mockImplementation((_id, _keys, done) =>
+        done(errors.noLeader, undefined),
+      );
+      const isAboutText = /^(User|Role|Authenticate)/.test(method.name);
+      requests[method.name] ??= isAboutText ? { name: 'n' } : {};
+      expect(await unaryStatus(method)).toEqual(method.name === 'Defragment' ? diskStalledStatus : movesOn(method));
+    },
+  );
+
+  it('moves on from Authenticate if the member can read but not write', async () => {
+    stall().mockImplementation((done) => done(undefined));
+    expect(await rejectionStatus(services.channel.unary(Auth.authenticate, { name: 'n' }, { metadata }))).toEqual(
+      noConnectionStatus,
+    );
+  });
+
+  it.each(etcdMethods)('moves on from $name with a token that the member has not applied', async (method) => {
+    services = new ServicesFixture({ clock, auth: { ...noAuth, enabled: true, tokenIndex: () => Infinity } });
+    stall();
+    const call = method.responseStream ? services.stream(method, metadata) : undefined;
+    const status = call
+      ? await until(() => call.end)
+      : await rejectionStatus(services.channel.unary(method, {}, { metadata }));
+    expect(status).toEqual(movesOn(method));
+  });
+});
+
 it("a stalled member does not invite etcd's Go client to repeat a write that it has proposed", async () => {
   services.member.stall.update(3000, true);
   services.member.proposeEncoded = (_f, _r, _a, done) => done.complete(errors.timeout, undefined);
@@ -100,6 +149,60 @@ describe.each<MethodDef>([Lock.lock, Election.campaign])('$name', (method) => {
     await until(() => read.mock.calls.length > 0);
     recover();
     await advanceUntil(() => services.member.listeners === 0);
+    expect(services.member.backend.leaseKeys(2n)).toEqual([]);
+  });
+
+  it('keeps the key and its place if the caller has repeated the call before the disk recovers', async () => {
+    const leave = new AbortController();
+    void rejectionStatus(acquire(2n, leave.signal));
+    await until(isWaiting);
+    const waiterKey = async () => (await services.channel.unary(KV.range, { key: utf8Bytes('l/2') })).kvs[0];
+    const { createRevision } = (await waiterKey())!;
+    const read = stall();
+    leave.abort();
+    await until(() => read.mock.calls.length > 0);
+    // The clean-up is waiting for the clock, so this call comes first, as it would at a healthy member.
+    recover();
+    const repeated = acquire(2n);
+    await until(isWaiting);
+    await advanceUntil(() => services.member.listeners === 2);
+    expect(await waiterKey()).toMatchObject({ createRevision });
+    await release();
+    await expect(repeated).resolves.toHaveProperty('header');
+  });
+
+  it("keeps a later call's key if its own write timed out during a stall", async () => {
+    let timeOut: (() => void) | undefined;
+    vi.spyOn(services.member, 'proposeEncoded').mockImplementationOnce((_f, _r, _a, done) => {
+      timeOut = () => done.complete(errors.timeout, undefined);
+    });
+    const leave = new AbortController();
+    const first = rejectionStatus(acquire(2n, leave.signal));
+    await until(() => timeOut);
+    const read = stall();
+    leave.abort();
+    await first;
+    timeOut!();
+    await until(() => read.mock.calls.length > 0);
+    recover();
+    const repeated = acquire(2n);
+    await until(isWaiting);
+    await advanceUntil(() => services.member.listeners === 2);
+    await release();
+    await expect(repeated).resolves.toHaveProperty('header');
+  });
+
+  it('deletes the key of two waiting calls only when both are cancelled', async () => {
+    const callers = [new AbortController(), new AbortController()];
+    for (const [i, { signal }] of callers.entries()) {
+      void rejectionStatus(acquire(2n, signal));
+      await until(() => services.member.kv.watchers.watcherCount === i + 1);
+    }
+    callers[0]!.abort();
+    await until(() => services.member.listeners === 2);
+    expect(services.member.backend.leaseKeys(2n)).toHaveLength(1);
+    callers[1]!.abort();
+    await until(() => services.member.listeners === 0);
     expect(services.member.backend.leaseKeys(2n)).toEqual([]);
   });
 });
