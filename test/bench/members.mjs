@@ -74,7 +74,8 @@ export class Member {
         '--advertise-client-urls',
         this.url,
       ],
-      ...['--listen-peer-urls', this.peer, '--initial-advertise-peer-urls', this.peer, '--initial-cluster', cluster],
+      ...['--listen-peer-urls', this.listenPeer ?? this.peer, '--initial-advertise-peer-urls', this.peer],
+      ...['--initial-cluster', cluster, ...(this.flags ?? [])],
       ...['--log-level', 'warn', '--quota-backend-bytes', '68719476736', ...extra],
     ];
     const ours =

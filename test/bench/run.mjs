@@ -1,7 +1,7 @@
 // `npm run bench [-- NAME …] [--quick] [--rounds N] [--json FILE] [--keys N] [--seconds N] [--kind etcd,tsetcd] [--dir DIR]`
 // Runs the workloads of workloads.mjs against the reference etcd and tsetcd (and ZooKeeper, for `peers`), in alternating
 // rounds, with the same load generators and disk. Prints the median and range of each metric and of its ratio to etcd.
-// `--baseline PROGRAM` adds the members of another build's `bin/tsetcd`, and the ratio to them.
+// Each `--baseline [NAME=]PROGRAM` adds the members of another build's `bin/tsetcd`, and the ratio to them.
 import { execFileSync } from 'node:child_process';
 import { existsSync, writeFileSync } from 'node:fs';
 import { cpus, loadavg, tmpdir, totalmem } from 'node:os';
@@ -19,7 +19,7 @@ const { values: flags, positionals: wanted } = parseArgs({
     rounds: { type: 'string' },
     json: { type: 'string' },
     kind: { type: 'string' },
-    baseline: { type: 'string' },
+    baseline: { type: 'string', multiple: true, default: [] },
     keys: { type: 'string' },
     seconds: { type: 'string' },
     dir: { type: 'string', default: tmpdir() },
@@ -29,6 +29,7 @@ const scale = flags.quick ? 0.1 : 1;
 const count = (n) => Math.max(20, Math.round(n * scale));
 const rounds = Number(flags.rounds ?? (flags.quick ? 1 : 3));
 const keys = Number(flags.keys ?? count(1_000_000));
+const baselines = new Map(flags.baseline.map((text) => (text.includes('=') ? text.split('=') : ['baseline', text])));
 const isKind = (k) => flags.kind === undefined || flags.kind.split(',').includes(k);
 
 if (!existsSync(join(bin, 'etcd'))) {
@@ -39,7 +40,7 @@ if (!existsSync(join(bin, 'etcd'))) {
 /** Runs one round of a workload. If it fails, prints the error and returns no metrics. */
 async function measure(name, workload, kind) {
   const { members: count, tls, nodeFlags } = workload;
-  const [family, program] = kind === 'baseline' ? ['tsetcd', resolve(flags.baseline)] : [kind, workload.program];
+  const [family, program] = baselines.has(kind) ? ['tsetcd', resolve(baselines.get(kind))] : [kind, workload.program];
   const Kind = kind === 'zookeeper' ? ZooKeeperMember : undefined;
   const members = new Cluster(family, { members: count, tls, nodeFlags, dir: flags.dir, program, Kind });
   try {
@@ -82,7 +83,7 @@ const isWanted = (name) =>
 for (const [name, workload] of Object.entries(workloads)) {
   if (!isWanted(name)) continue;
   const kinds = ['etcd', 'tsetcd', ...(workload.beside ? ['zookeeper'] : [])].filter(isKind);
-  if (flags.baseline !== undefined) kinds.push('baseline');
+  kinds.push(...baselines.keys());
   if (kinds.includes('zookeeper') && !existsSync(jars)) {
     console.error(`${name}: no ZooKeeper: run node scripts/reference.mjs zookeeper (needs Java and Maven)`);
     continue;
@@ -103,7 +104,7 @@ for (const [name, workload] of Object.entries(workloads)) {
     const cells = [
       ...kinds.flatMap((kind) => formatCell(kind, valuesOf(kind))),
       ...formatCell('ratio', ratiosTo('etcd')),
-      ...formatCell('to baseline', ratiosTo('baseline')),
+      ...[...baselines.keys()].flatMap((kind) => formatCell(`to ${kind}`, ratiosTo(kind))),
     ];
     if (cells.length > 0) console.log(`  ${field.padEnd(18)} ${cells.join('   ')}`);
   }

@@ -1,34 +1,12 @@
 // `runaway.mjs LOAD URL`: one of the loads of noisy.mjs. It discards responses undecoded, so that it needs little CPU.
 // Stops after 12 s, and prints the number of its completed calls.
-import { connect } from 'node:http2';
-import protobuf from 'protobufjs';
+import { frame, openSession, rawCall } from './raw-grpc.mjs';
 
 const durationMs = 12_000;
 const [name, url] = process.argv.slice(2);
 
-/** Encodes a message, given as its values by field number. */
-function encode(fields) {
-  const writer = protobuf.Writer.create();
-  for (const [number, values] of Object.entries(fields))
-    for (const value of [values].flat())
-      if (typeof value === 'number') writer.uint32(number * 8).uint32(value);
-      else writer.uint32(number * 8 + 2).bytes(typeof value === 'string' ? Buffer.from(value) : encode(value));
-  return writer.finish();
-}
-
-function frame(fields) {
-  const message = Buffer.concat([Buffer.alloc(5), encode(fields)]);
-  message.writeUInt32BE(message.length - 5, 1);
-  return message;
-}
-
-const open = () => connect(url, { maxSessionMemory: 1000 }).on('error', () => {});
-const shared = open();
-const call = (method, body, session = shared) =>
-  new Promise((resolve) => {
-    const headers = { ':method': 'POST', ':path': `/etcdserverpb.${method}`, 'content-type': 'application/grpc' };
-    session.request(headers).on('error', resolve).on('close', resolve).resume().end(body);
-  });
+const shared = openSession(url);
+const call = (method, body, session = shared) => rawCall(session, method, body);
 const repeat = (method, body) => () => call(method, body);
 
 const allKeys = { 1: 'noisy/', 2: 'noisy0' };
@@ -44,7 +22,7 @@ const loads = {
     callers: 500,
     calls: 20_000,
     async next() {
-      const session = open();
+      const session = openSession(url);
       await call('KV/Range', frame({ 1: 'key' }), session);
       session.destroy();
     },

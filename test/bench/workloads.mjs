@@ -15,6 +15,7 @@ import { outages } from './outages/faults.mjs';
 import { latency } from './outages/topologies.mjs';
 import { putCost } from './put-cost.mjs';
 import { scale } from './scale.mjs';
+import { scheduler } from './scheduler.mjs';
 import { sidecars } from './sidecars.mjs';
 import { threeMembers } from './three-members.mjs';
 
@@ -144,21 +145,16 @@ export function workloadsFor(count) {
     warm: (m) => ours(m, count(5000), 'watch-latency', '-total', String(count(5000)), '-rate', '2000'),
     run: (m) => ours(m, count(3000), 'watch-latency', '-total', String(count(3000)), '-rate', '500'),
   };
-  const kubernetes = {
+  const kubernetes = (pods, compactRevisions) => ({
     async run(m) {
       const before = m.cpu();
-      const { out, cpu } = await tool('kubeload', [
-        '-endpoints',
-        m.endpoints,
-        '-pods',
-        String(count(5000)),
-        '-watchers',
-        '100',
-      ]);
+      const size = [`-pods=${count(pods)}`, `-compact=${compactRevisions}`, '-watchers=100'];
+      // A lost previous value is reported as `lostPrevKv`, so that the round still has its other metrics.
+      const { out, cpu } = await tool('kubeload', ['-endpoints', m.endpoints, ...size, '-saturated']);
       const seen = JSON.parse(out.slice(out.indexOf('{')));
       return { ...seen, serverCpuSeconds: m.cpu() - before, loadCpuSeconds: cpu };
     },
-  };
+  });
   return {
     'put-1': { warm: (m) => put(m, count(15_000), 1, 1), run: (m) => put(m, count(10_000), 1, 1) },
     'put-1-cold': { run: (m) => put(m, count(5000), 1, 1) },
@@ -205,9 +201,10 @@ export function workloadsFor(count) {
     'library-gets': { setup: oneKey, warm: (m) => range(m, count(20_000)), run: libraryGets },
     view: { run: (m) => library('view', m.endpoints, count(100_000)) },
     // A Kubernetes control plane: pods by transactions, watchers that list by RangeStream and follow, leases, compaction (test/reference/kubeload).
-    kubernetes,
+    kubernetes: kubernetes(5000, 5000),
+    'kubernetes-compactions': kubernetes(2000, 1000),
     // The same when V8 has compiled what transactions need.
-    'kubernetes-warm': { warm: (m) => txns(m, count(50_000)), ...kubernetes },
+    'kubernetes-warm': { warm: (m) => txns(m, count(50_000)), ...kubernetes(5000, 5000) },
     // One command line from its start to its end, in ms and in start-ups of an empty Node program. TSETCD_PROGRAM=packages/tsetcd-linux-x64 is the single
     // executable; TSETCD_NODE the Node to compare with, which should be the same.
     'cli-start': {
@@ -310,6 +307,7 @@ export function workloadsFor(count) {
     ...mirror,
     ...sidecars(count),
     ...noisy,
+    ...scheduler,
     ...latency,
     ...outages,
   };

@@ -11,6 +11,12 @@ export class Link {
   #blocked;
   #generation = 0;
   #sockets = new Set();
+  #sleepUntil;
+
+  /** @param isExact  false: delays may be a millisecond late, but never block the event loop */
+  constructor({ isExact = true } = {}) {
+    this.#sleepUntil = isExact ? sleepExactlyUntil : sleepUntil;
+  }
 
   /** Holds all data back, as TCP does while its packets are lost. */
   cut() {
@@ -44,15 +50,17 @@ export class Link {
       if (this.#blocked !== undefined) await new Promise((resume) => this.#blocked.push(resume));
       if (generation !== this.#generation) return;
       const dueMs = performance.now() + this.delayMs;
-      delivered = delivered.then(() => sleepExactlyUntil(dueMs)).then(action);
+      delivered = delivered.then(() => this.#sleepUntil(dueMs)).then(action);
     };
     try {
-      for await (const chunk of from)
-        for (let at = 0; at < chunk.length; at += quantumBytes) {
-          const part = chunk.subarray(at, at + quantumBytes);
+      for await (const chunk of from) {
+        const step = this.mbitPerSecond === Infinity ? chunk.length : quantumBytes;
+        for (let at = 0; at < chunk.length; at += step) {
+          const part = chunk.subarray(at, at + step);
           await this.#transmit(part.length);
           await deliver(() => to.write(part));
         }
+      }
       await deliver(() => to.end());
     } catch {
       await deliver(() => to.destroy());
