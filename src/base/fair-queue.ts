@@ -22,7 +22,16 @@ export class FairQueue<T> {
   /** The owners that have items, the next one last. */
   readonly #order: Flow<T>[] = [];
   #virtualTime = 0;
+  readonly #favoursCheap: boolean;
   length = 0;
+
+  /**
+   * @param favoursCheap  Normally, once one of many items that are due together is taken, a new item waits for all of
+   * them. With this option, virtual time advances by a third of an owner's share, so a cheap item still passes them.
+   */
+  constructor({ favoursCheap = false } = {}) {
+    this.#favoursCheap = favoursCheap;
+  }
 
   push(owner: unknown, item: T, cost: number): void {
     const flow = this.#byOwner.get(owner) ?? { owner, waiting: new Queue(), cost: 0, due: 0 };
@@ -37,7 +46,9 @@ export class FairQueue<T> {
   /** Removes the next item. Skips the owners whose oldest item is not ready. */
   take(isReady: (item: T) => boolean = () => true): T | undefined {
     const at = this.#order.findLastIndex(({ waiting: { head } }) => head !== undefined && isReady(head.item));
-    this.#virtualTime = Math.max(this.#virtualTime, this.#order[at]?.due ?? 0);
+    const flow = this.#order[at];
+    if (!this.#favoursCheap) this.#virtualTime = Math.max(this.#virtualTime, flow?.due ?? 0);
+    else if (flow !== undefined) this.#virtualTime += (flow.waiting.head?.cost ?? 0) / (3 * this.#order.length);
     return this.#takeAt(at);
   }
 

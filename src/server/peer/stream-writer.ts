@@ -101,6 +101,8 @@ export class PeerStreamWriter {
       return false;
     if (m.type === MessageType.MsgHeartbeat && failpoint('raftDropHeartbeat') !== undefined) return true;
     attached.encoder.message(m);
+    // Otherwise a burst of large entries would make the encoder's buffer grow, and be copied each time.
+    if (attached.encoder.bytes >= writeBytesMax) this.flush();
     return true;
   }
 

@@ -390,7 +390,7 @@ class ProposalCall implements ProposalCallback, ScheduledWrite {
     const failed = error ?? result?.error;
     if (failed !== undefined) this.#context.fail(this.call, failed);
     else if (result !== undefined) this.call.replyEncoded(this.#context.frame(result));
-    this.#context.writes.finish(this);
+    this.#context.writes.finish(this, error === undefined);
   }
 }
 

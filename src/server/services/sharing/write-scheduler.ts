@@ -1,55 +1,70 @@
 /**
- * Limits the writes that each connection has in raft. The log is first in, first out, so whatever one client puts into
- * it delays all others. A write never waits for another connection. The writes of one connection, its lane, keep their
+ * Limits the writes that this member has in raft. The log is first in, first out, so whatever one client puts into it
+ * delays all others. Large writes share a window whose size follows the commit rate (`InFlightLimit`). Small writes have
+ * a window of their own, and use the shared one only when that is full.
+ *
+ * A write that fits neither waits in the lane of its connection, and the lanes take turns by bytes. A lane keeps its
  * order: a client may send a value and its deletion without waiting in between.
  */
 import { errors, type Status } from '../../../api/status.ts';
 import type { Clock, Timer } from '../../../base/clock.ts';
+import { FairQueue } from '../../../base/fair-queue.ts';
 import { Queue } from '../../../base/queue.ts';
 import { connectionKey, type UnaryCall } from '../../../wire/call.ts';
+import { InFlightLimit } from './in-flight-limit.ts';
 
-/** The bytes in flight at which a lane's further writes wait: four large values, or about 3,000 small puts. */
-const inFlightBytesMax = 4 * 1024 * 1024;
-/**
- * The limit while a small write waits behind large ones, in bytes. Kubernetes and proxies put many callers on one
- * connection, and since the small write may not overtake, the large ones must move on.
- */
-const mixedInFlightBytesMax = 4 * inFlightBytesMax;
 const smallRequestBytesMax = 16 * 1024;
+/** The window of small writes: about 2,500 short puts, and at most 2.5 s on a link of 10 Mbit/s. */
+const smallWindowBytes = 3 * 1024 * 1024;
+/** The part of the memory limit that large writes leave to small ones. */
+const smallReserveBytes = 4 * 1024 * 1024;
 /** About the memory that a write takes besides its request, in bytes. */
 const overheadBytes = 1024;
-/**
- * Raft does not report lost proposals. If a lane makes no progress from one sweep to the next, although the member keeps
- * up with its log, its writes in flight no longer count, so that they do not block it until they time out.
- */
 const sweepMs = 500;
+/** A write that has waited this long, during which nothing was committed, times out as it would in raft, ms. */
+const outageWaitMsMax = 7000;
 
 export interface ScheduledWrite {
   readonly call: Pick<UnaryCall, 'onCancel' | 'peer' | 'requestBytes'>;
   /** Set by the scheduler: the window in which the write was proposed. */
-  window?: Lane['window'] | undefined;
+  window?: Window | undefined;
+  /** Set by the scheduler if it measures the write: the time and the committed bytes at its proposal. */
+  start?: { readonly ms: number; readonly committedBytes: number } | undefined;
   /** Proposes the write. It must call `WriteScheduler.finish` when it has a result. */
   propose(): void;
   refuse(status: Status): void;
 }
 
-interface QueueSlot {
-  write: ScheduledWrite | undefined;
+interface ScheduledMember {
+  readonly lastIndex: number;
+  readonly appliedIndex: number;
+  readonly leader: bigint;
+  readonly stall?: { readonly state: string };
 }
 
-class Lane {
-  /** The writes in flight. */
-  window: { readonly lane: Lane; bytes: number; smallBytes: number } = { lane: this, bytes: 0, smallBytes: 0 };
-  hasProgressed = true;
-  /** A cancelled write leaves an empty slot, but the first slot is never empty. */
-  readonly waiting = new Queue<QueueSlot>();
-  waitingBytes = 0;
-  waitingSmallBytes = 0;
+/** Writes in flight. */
+class Window {
+  readonly isShared: boolean;
+  bytes = 0;
+  /** The time without progress, ms. */
+  silentMs = 0;
 
-  hasSpace(forSmallWrite = this.waitingSmallBytes > 0): boolean {
-    const { bytes, smallBytes } = this.window;
-    return forSmallWrite ? smallBytes < inFlightBytesMax && bytes < mixedInFlightBytesMax : bytes < inFlightBytesMax;
+  constructor(isShared: boolean) {
+    this.isShared = isShared;
   }
+}
+
+interface QueueSlot {
+  write: ScheduledWrite | undefined;
+  readonly sinceMs: number;
+}
+
+/** The waiting writes of one connection. */
+interface Lane {
+  readonly connection: unknown;
+  /** A cancelled write leaves an empty slot, but the first slot is never empty. */
+  readonly waiting: Queue<QueueSlot>;
+  bytes: number;
 }
 
 const writeBytes = ({ call }: ScheduledWrite): number => overheadBytes + call.requestBytes.length;
@@ -58,9 +73,20 @@ const isSmall = ({ call }: ScheduledWrite): boolean => call.requestBytes.length 
 export class WriteScheduler {
   readonly #clock: Clock;
   readonly #pendingBytesMax: number;
+  readonly #limit = new InFlightLimit();
+  /** Each lane is also in `#turns`, once. It may be empty, if its writes were cancelled. */
   readonly #lanes = new Map<unknown, Lane>();
+  readonly #turns = new FairQueue<Lane>({ favoursCheap: true });
+  #member: ScheduledMember | undefined;
+  #small = new Window(false);
+  #shared = new Window(true);
   /** The size of all writes without a result, whether they wait here, for a leader or for a quorum. */
   #pendingBytes = 0;
+  /** The total size of the writes that were committed from the shared window. */
+  #committedBytes = 0;
+  /** The latest latency in the shared window, and the time since any write was committed, ms. */
+  #latencyMs = 0;
+  #outageMs = 0;
   #isProposing = false;
 
   constructor(clock: Clock, pendingBytesMax: number) {
@@ -68,89 +94,153 @@ export class WriteScheduler {
     this.#pendingBytesMax = pendingBytesMax;
   }
 
-  /** Sweeps the lanes at intervals, until the timer is cancelled. */
-  start(member: { readonly lastIndex: number; readonly appliedIndex: number; readonly leader: bigint }): Timer {
-    let loggedIndex = 0;
+  /** Checks for lost and overdue writes at intervals, until the timer is cancelled. */
+  start(member: ScheduledMember): Timer {
+    this.#member = member;
+    let { lastIndex, leader } = member;
     return this.#clock.every(sweepMs, () => {
-      const isSlow = member.leader !== 0n && member.appliedIndex < loggedIndex;
-      loggedIndex = member.lastIndex;
+      const isSlow = member.leader !== 0n && member.appliedIndex < lastIndex;
+      if (member.leader !== leader) this.#latencyMs = 0;
+      ({ lastIndex, leader } = member);
       this.#sweep(isSlow);
     });
   }
 
   submit(write: ScheduledWrite): void {
     const connection = connectionKey(write.call.peer);
-    let lane = this.#lanes.get(connection);
-    if (lane === undefined) this.#lanes.set(connection, (lane = new Lane()));
-    // Large writes leave some space for small ones.
-    while (this.#pendingBytes >= this.#pendingBytesMax - (isSmall(write) ? 0 : inFlightBytesMax)) {
-      const longest = this.#findLongestLane(lane);
-      if (longest === lane) return write.refuse(errors.tooManyRequestsUnknown);
+    while (this.#pendingBytes >= this.#pendingBytesMax - (isSmall(write) ? 0 : smallReserveBytes)) {
+      const longest = this.#findLaneAbove((this.#lanes.get(connection)?.bytes ?? 0) + writeBytes(write));
+      if (longest === undefined) return write.refuse(errors.tooManyRequestsUnknown);
       this.#dequeue(longest).refuse(errors.tooManyRequestsUnknown);
     }
-    if (lane.waiting.length === 0 && lane.hasSpace(isSmall(write))) return this.#propose(lane, write);
+    let lane = this.#lanes.get(connection);
+    const window = lane?.waiting.head === undefined ? this.#findWindow(write) : undefined;
+    if (window !== undefined) return this.#propose(write, window);
+    if (lane === undefined) {
+      this.#lanes.set(connection, (lane = { connection, waiting: new Queue(), bytes: 0 }));
+      this.#turns.push(lane, lane, writeBytes(write));
+    }
     this.#enqueue(lane, write);
-    this.#proposeWaiting(lane);
   }
 
-  finish(write: ScheduledWrite): void {
-    const window = write.window as Lane['window'];
+  /** @param isCommitted  false if the write was refused or has timed out, which says nothing about the commit rate */
+  finish(write: ScheduledWrite, isCommitted = true): void {
+    const window = write.window as Window;
+    const wasSmallWindowFull = this.#small.bytes >= smallWindowBytes;
     this.#pendingBytes -= writeBytes(write);
     window.bytes -= writeBytes(write);
-    if (isSmall(write)) window.smallBytes -= writeBytes(write);
-    this.#proposeWaiting(window.lane);
+    if (isCommitted) this.#recordCommit(write, window);
+    // The writes in the shared window are queued behind these, not lost.
+    if (wasSmallWindowFull) this.#shared.silentMs = 0;
+    if (window.isShared || wasSmallWindowFull) this.#proposeWaiting();
   }
 
+  #recordCommit(write: ScheduledWrite, { isShared }: Window): void {
+    this.#outageMs = 0;
+    (isShared ? this.#shared : this.#small).silentMs = 0;
+    if (write.start === undefined) return;
+    const latencyMs = this.#clock.mono() - write.start.ms;
+    if (!isShared) return this.#limit.recordSmallWrite(latencyMs);
+    const bytes = writeBytes(write);
+    this.#latencyMs = latencyMs;
+    this.#committedBytes += bytes;
+    const committedBytes = this.#committedBytes - write.start.committedBytes;
+    this.#limit.recordLargeWrite({ bytes, latencyMs, committedBytes });
+  }
+
+  /**
+   * Raft does not report lost proposals. If a window makes no progress although the member keeps up with its log, its
+   * writes no longer count, so that they do not block others until they time out. To a follower, a slow link looks the
+   * same, so the wait is twice the latest latency, and doubles each time.
+   */
   #sweep(isSlow: boolean): void {
-    for (const [connection, lane] of this.#lanes)
-      if (lane.hasProgressed) lane.hasProgressed = false;
-      else if (isSlow && lane.window.bytes > 0) continue;
-      else if (lane.waiting.length === 0) this.#lanes.delete(connection);
-      else {
-        lane.window = { lane, bytes: 0, smallBytes: 0 };
-        this.#proposeWaiting(lane);
-      }
+    const isLost = (window: Window, waitMs: number): boolean =>
+      window.bytes > 0 && (window.silentMs += sweepMs) >= Math.max(2 * sweepMs, waitMs) && !isSlow;
+    if (isLost(this.#small, 0)) this.#small = new Window(false);
+    if (isLost(this.#shared, 2 * this.#latencyMs)) {
+      this.#latencyMs = this.#shared.silentMs;
+      this.#shared = new Window(true);
+      this.#limit.restart();
+    }
+    this.#limit.tick(sweepMs);
+    if ((this.#outageMs += sweepMs) >= outageWaitMsMax) this.#refuseOverdue();
+    this.#proposeWaiting();
   }
 
-  #findLongestLane(longest: Lane): Lane {
-    for (const lane of this.#lanes.values()) if (lane.waitingBytes > longest.waitingBytes) longest = lane;
+  #refuseOverdue(): void {
+    const dueMs = this.#clock.mono() - outageWaitMsMax;
+    for (const lane of this.#lanes.values())
+      while ((lane.waiting.head?.sinceMs ?? Infinity) <= dueMs) this.#dequeue(lane).refuse(errors.timeout);
+  }
+
+  /** The longest lane, if it has more than `bytes`. */
+  #findLaneAbove(bytes: number): Lane | undefined {
+    let longest: Lane | undefined;
+    for (const lane of this.#lanes.values()) if (lane.bytes > (longest?.bytes ?? bytes)) longest = lane;
     return longest;
   }
 
+  /** The window that has space for a write. */
+  #findWindow(write: ScheduledWrite): Window | undefined {
+    if (isSmall(write) && this.#small.bytes < smallWindowBytes) return this.#small;
+    return this.#hasSharedSpace ? this.#shared : undefined;
+  }
+
+  /** A stalled member refuses all writes, so that clients go elsewhere. None has to wait for that. */
+  get #hasSharedSpace(): boolean {
+    return this.#shared.bytes < this.#limit.bytes || (this.#member?.stall?.state ?? 'none') !== 'none';
+  }
+
   #enqueue(lane: Lane, write: ScheduledWrite): void {
-    const slot = { write };
+    const slot = { write, sinceMs: this.#clock.mono() };
     lane.waiting.push(slot);
-    lane.waitingBytes += writeBytes(write);
-    if (isSmall(write)) lane.waitingSmallBytes += writeBytes(write);
+    lane.bytes += writeBytes(write);
     this.#pendingBytes += writeBytes(write);
-    write.call.onCancel = () => this.#dequeue(lane, slot).refuse(errors.canceled);
+    write.call.onCancel = () => {
+      const wasFirst = slot === lane.waiting.head;
+      this.#dequeue(lane, slot).refuse(errors.canceled);
+      // Later, since the connection may be cancelling all its writes.
+      if (wasFirst && lane.waiting.length > 0) this.#clock.defer(() => this.#proposeWaiting());
+    };
   }
 
   #dequeue(lane: Lane, slot = lane.waiting.head as QueueSlot): ScheduledWrite {
     const write = slot.write as ScheduledWrite;
     slot.write = undefined;
     while (lane.waiting.length > 0 && lane.waiting.head?.write === undefined) lane.waiting.shift();
-    lane.waitingBytes -= writeBytes(write);
-    if (isSmall(write)) lane.waitingSmallBytes -= writeBytes(write);
+    lane.bytes -= writeBytes(write);
     this.#pendingBytes -= writeBytes(write);
     write.call.onCancel = undefined;
     return write;
   }
 
-  #proposeWaiting(lane: Lane): void {
+  /** Whether the lane's first write fits a window, or the lane is empty and can be removed. */
+  readonly #isReady = ({ waiting: { head } }: Lane): boolean =>
+    head?.write === undefined || this.#findWindow(head.write) !== undefined;
+
+  #proposeWaiting(): void {
     // A proposal may fail synchronously, which must not re-enter the loop.
     if (this.#isProposing) return;
     this.#isProposing = true;
-    while (lane.waiting.length > 0 && lane.hasSpace()) this.#propose(lane, this.#dequeue(lane));
+    while (this.#turns.length > 0 && (this.#small.bytes < smallWindowBytes || this.#hasSharedSpace)) {
+      const lane = this.#turns.take(this.#isReady);
+      if (lane === undefined) break;
+      const first = lane.waiting.head?.write;
+      if (first !== undefined) this.#propose(this.#dequeue(lane), this.#findWindow(first) as Window);
+      const next = lane.waiting.head?.write;
+      if (next === undefined) this.#lanes.delete(lane.connection);
+      else this.#turns.push(lane, lane, writeBytes(next));
+    }
     this.#isProposing = false;
   }
 
-  #propose(lane: Lane, write: ScheduledWrite): void {
+  #propose(write: ScheduledWrite, window: Window): void {
+    if (window.bytes === 0) window.silentMs = 0;
+    window.bytes += writeBytes(write);
     this.#pendingBytes += writeBytes(write);
-    lane.window.bytes += writeBytes(write);
-    if (isSmall(write)) lane.window.smallBytes += writeBytes(write);
-    lane.hasProgressed = true;
-    write.window = lane.window;
+    write.window = window;
+    // Without large writes, small ones need no clock.
+    if (this.#shared.bytes > 0) write.start = { ms: this.#clock.mono(), committedBytes: this.#committedBytes };
     write.propose();
   }
 }

@@ -6,7 +6,7 @@ import { type ScheduledWrite, WriteScheduler } from '../../../../../src/server/s
 import { FakeClock } from '../../../../support/fake-clock.ts';
 
 const large = { requestBytes: new Uint8Array(1 << 20) };
-const member = { lastIndex: 0, appliedIndex: 0, leader: 1n };
+const member = { lastIndex: 0, appliedIndex: 0, leader: 1n, stall: { state: 'none' } };
 let clock: FakeClock;
 let writes: WriteScheduler;
 let proposed: ScheduledWrite[];
@@ -15,6 +15,7 @@ beforeEach(() => {
   clock = new FakeClock();
   [writes, proposed, refused] = [new WriteScheduler(clock, 64 << 20), [], []];
   member.lastIndex = 0;
+  member.stall.state = 'none';
   writes.start(member);
 });
 
@@ -34,23 +35,63 @@ const finishAll = (): void => {
   for (const write of proposed) writes.finish(write);
 };
 
-it.each([
-  ['a small write of another connection', 'light', {}],
-  ['a large write of another connection', 'light', large],
-])('WriteScheduler proposes %s at once while large writes wait', (_, address, call) => {
+it('WriteScheduler proposes a small write of another connection at once while large writes wait', () => {
   submit('heavy', 50, large);
-  const [write] = submit(address, 1, call);
-  expect(proposed.indexOf(write!)).toBe(4);
+  const [write] = submit('light', 1);
+  expect(proposed.indexOf(write!)).toBe(1);
 });
 
-it.each([
-  { before: 10, atOnce: 11 },
-  { before: 50, atOnce: 16 },
-])('WriteScheduler lets a small write push $before large ones ahead, but not overtake them', ({ before, atOnce }) => {
-  const submitted = [...submit('a', before, large), ...submit('a', 1), ...submit('a', 5, large)];
-  expect(proposed.length).toBe(atOnce);
+it('WriteScheduler gives a large write of another connection the next turn but one', () => {
+  submit('heavy', 50, large);
+  const [write] = submit('light', 1, large);
+  finishAll();
+  expect(proposed.indexOf(write!)).toBe(2);
+});
+
+it('WriteScheduler does not let a small write overtake the large ones of its connection', () => {
+  const submitted = [...submit('a', 10, large), ...submit('a', 1), ...submit('a', 5, large)];
+  expect(proposed).toHaveLength(1);
   finishAll();
   expect(submitted.every((write, i) => write === proposed[i])).toBe(true);
+});
+
+it('WriteScheduler proposes a small write once the large ones before it are cancelled', () => {
+  const [, waiting] = submit('a', 2, large);
+  const [small] = submit('a', 1);
+  waiting!.call.onCancel!();
+  clock.drain();
+  expect(proposed.at(-1)).toBe(small);
+});
+
+it('WriteScheduler does not starve a large write beside a flood of small ones', () => {
+  submit('flood', 20_000);
+  const [write] = submit('other', 1, large);
+  finishAll();
+  expect(proposed.indexOf(write!)).toBeLessThan(15_000);
+});
+
+it('WriteScheduler holds no write back at a stalled member, which refuses them all', () => {
+  submit('a', 5, large);
+  member.stall.state = 'outdated';
+  submit('b', 1, large);
+  expect(proposed).toHaveLength(2);
+  clock.advance(500);
+  expect(proposed).toHaveLength(6);
+});
+
+it('WriteScheduler times out waiting writes if nothing is committed for seven seconds', () => {
+  submit('a', 10, large);
+  member.lastIndex = 1;
+  clock.advance(6900);
+  expect(refused).toHaveLength(0);
+  clock.advance(600);
+  expect({ proposed: proposed.length, refused: refused.length }).toEqual({ proposed: 1, refused: 9 });
+});
+
+it('WriteScheduler does not measure the commit rate by refused writes', () => {
+  submit('a', 20, large);
+  for (let i = 0; i < 10; i++) writes.finish(proposed.shift()!, false);
+  expect(proposed).toHaveLength(1);
 });
 
 it('WriteScheduler keeps the order of the small writes of a connection, over several bursts', () => {
@@ -77,14 +118,15 @@ it('WriteScheduler refuses the writes of the longest queue at its memory limit',
 it('WriteScheduler bounds the large writes of many connections, and still admits a small one', () => {
   for (let i = 0; i < 100; i++) submit(`heavy ${i}`, 1, large);
   submit('light', 1);
+  finishAll();
   expect(proposed).toHaveLength(61);
   expect(refused).not.toContain('light');
 });
 
 it('WriteScheduler frees the space of cancelled writes at once, and never proposes them', () => {
   for (const { call } of submit('cancelled', 60, large)) call.onCancel?.();
-  expect(refused.splice(0)).toHaveLength(56);
-  submit('next', 56, large);
+  expect(refused.splice(0)).toHaveLength(59);
+  submit('next', 59, large);
   finishAll();
   expect({ proposed: proposed.length, refused }).toEqual({ proposed: 60, refused: [] });
 });
@@ -93,9 +135,9 @@ it('WriteScheduler stops counting lost proposals within a second', () => {
   submit('a', 20, large);
   const lost = proposed.splice(0);
   clock.advance(1000);
-  expect(proposed).toHaveLength(4);
-  for (const write of lost) writes.finish(write);
-  expect(proposed).toHaveLength(4);
+  expect(proposed).toHaveLength(1);
+  for (const write of lost) writes.finish(write, false);
+  expect(proposed).toHaveLength(1);
 });
 
 it('WriteScheduler keeps the limit of a connection whose writes are slow but complete', () => {
@@ -104,14 +146,15 @@ it('WriteScheduler keeps the limit of a connection whose writes are slow but com
     clock.advance(400);
     writes.finish(proposed.shift()!);
   }
-  expect({ inFlight: proposed.length, refused }).toEqual({ inFlight: 4, refused: [] });
+  expect(proposed.length).toBeLessThanOrEqual(2);
+  expect(refused).toEqual([]);
 });
 
 it('WriteScheduler does not take writes for lost while the log has unapplied entries', () => {
   submit('a', 50, large);
   member.lastIndex = 4;
   clock.advance(5000);
-  expect(proposed).toHaveLength(4);
+  expect(proposed).toHaveLength(1);
 });
 
 it('WriteScheduler skips cancelled writes anywhere in its queue', () => {

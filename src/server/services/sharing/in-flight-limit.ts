@@ -1,0 +1,75 @@
+/**
+ * Derives from commit latencies how many bytes of large writes a member should have in raft: enough to keep distant
+ * members busy, and so few that a small write does not wait long behind them.
+ *
+ * If `bytes` were committed while a write took `ms`, the cluster commits `bytes / ms`. The limit is that rate times a
+ * target latency: the latency of a write that waits behind no other, plus an allowance for queueing. For 1 MB values:
+ *
+ *     link                   alone    target   rate        limit
+ *     150 ms round trip      170 ms   255 ms   50 MB/s     12 MB
+ *     10 Mbit/s              800 ms   1.2 s    1.25 MB/s   one or two values
+ *
+ * Below the link's capacity, latency stays under the target, so the limit grows with every round trip.
+ */
+
+/** The limit before anything is measured, and its lower bound: 0.4 s on a link of 10 Mbit/s. */
+export const inFlightBytesMin = 512 * 1024;
+/** Leaves space in the 32 MiB that the stream to a peer can buffer. */
+export const inFlightBytesMax = 24 * 1024 * 1024;
+/** The upper bound of the allowance for queueing, ms. Several members may each add theirs to the same link. */
+const queueingMsMax = 500;
+/** The latency of a small write is remembered for one or two periods of this length, ms. */
+const smallLatencyPeriodMs = 3000;
+/** After this time without a sample, the link may have changed, and the limit starts again from its lower bound, ms. */
+const idleMsMax = 30_000;
+
+export interface CommitSample {
+  readonly bytes: number;
+  readonly latencyMs: number;
+  /** The bytes that were committed during that latency, including the write's own. */
+  readonly committedBytes: number;
+}
+
+export class InFlightLimit {
+  bytes = inFlightBytesMin;
+  /** The latency of a large write that waits behind no other. */
+  #aloneMs = Infinity;
+  /** The lowest latency of a small write beside large ones, in this period and in the previous one. */
+  #smallMs = Infinity;
+  #earlierSmallMs = Infinity;
+  #periodMs = 0;
+  #idleMs = 0;
+
+  recordLargeWrite({ bytes, latencyMs, committedBytes }: CommitSample): void {
+    const ms = Math.max(latencyMs, 1);
+    this.#idleMs = 0;
+    this.#aloneMs = committedBytes === bytes ? ms : Math.min(this.#aloneMs, ms);
+    // Queueing may add half to the latency of any write, so small ones lower the allowance.
+    const queueingMs = Math.min(this.#aloneMs, this.#smallMs, this.#earlierSmallMs) / 2;
+    const targetMs = this.#aloneMs + Math.min(queueingMs, queueingMsMax);
+    // Any space admits a whole write, so round down: by a little while there is no delay, and otherwise by a write.
+    const wanted = (committedBytes * targetMs) / ms - (ms > targetMs ? bytes : bytes / 4);
+    if (wanted > this.bytes) this.bytes = Math.min(wanted, inFlightBytesMax);
+    // A low rate without delay only shows low demand. One slow sync must not undo the limit, so it shrinks gradually.
+    else if (ms > targetMs || committedBytes >= this.bytes)
+      this.bytes = Math.max(inFlightBytesMin, this.bytes - (this.bytes - wanted) * Math.min(1, bytes / this.bytes));
+  }
+
+  recordSmallWrite(latencyMs: number): void {
+    this.#smallMs = Math.min(this.#smallMs, latencyMs);
+  }
+
+  /** Forgets outdated measurements. */
+  tick(elapsedMs: number): void {
+    if ((this.#idleMs += elapsedMs) >= idleMsMax) this.restart();
+    if ((this.#periodMs += elapsedMs) < smallLatencyPeriodMs) return;
+    this.#periodMs = 0;
+    this.#earlierSmallMs = this.#smallMs;
+    this.#smallMs = Infinity;
+  }
+
+  restart(): void {
+    this.bytes = inFlightBytesMin;
+    this.#aloneMs = Infinity;
+  }
+}

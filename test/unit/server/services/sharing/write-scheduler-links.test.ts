@@ -1,0 +1,178 @@
+// The scheduler in front of a modelled log: writes pass a link in order, and are committed a round trip later.
+import { describe, expect, it } from 'vitest';
+import { type ScheduledWrite, WriteScheduler } from '../../../../../src/server/services/sharing/write-scheduler.ts';
+import { FakeClock } from '../../../../support/fake-clock.ts';
+
+const sharedBytes = new Uint8Array(1.5e6);
+const slowLink = { mbPerSecond: 1.25, roundTripMs: 2 };
+
+class Model {
+  readonly clock = new FakeClock();
+  link: { mbPerSecond: number; roundTripMs: number };
+  readonly lightMs: number[] = [];
+  committedBytes = 0;
+  inFlightBytesMax = 0;
+  refused = 0;
+  #inFlightBytes = 0;
+  #linkFreeMs = 0;
+  /** Three members. Like followers, they see no entry in their logs until it is committed. */
+  readonly #schedulers = [0, 1, 2].map(() => new WriteScheduler(this.clock, 256 << 20));
+
+  constructor(link: Model['link']) {
+    this.link = link;
+    for (const writes of this.#schedulers) writes.start({ lastIndex: 0, appliedIndex: 0, leader: 1n });
+  }
+
+  put(address: string, bytes: number, done = (_ms: number): void => {}, member = 0): void {
+    const [writes, startMs] = [this.#schedulers[member]!, this.clock.mono()];
+    const peer = { address, commonName: undefined, viaGateway: false };
+    const commit = (): void => {
+      this.#inFlightBytes -= bytes;
+      this.committedBytes += bytes;
+      writes.finish(write);
+      done(this.clock.mono() - startMs);
+    };
+    const write: ScheduledWrite = {
+      call: { onCancel: undefined, peer, requestBytes: sharedBytes.subarray(0, bytes) },
+      refuse: () => void this.refused++,
+      propose: () => {
+        this.inFlightBytesMax = Math.max(this.inFlightBytesMax, (this.#inFlightBytes += bytes));
+        this.#linkFreeMs = Math.max(this.#linkFreeMs, this.clock.mono()) + bytes / (1000 * this.link.mbPerSecond);
+        this.clock.after(this.#linkFreeMs + this.link.roundTripMs - this.clock.mono(), commit);
+      },
+    };
+    writes.submit(write);
+  }
+
+  startLightClient(everyMs: number, bytes = 10): void {
+    this.clock.every(everyMs, () => this.put('light', bytes, (ms) => this.lightMs.push(ms)));
+  }
+
+  /** Callers that put one value after another, until the returned function is called. */
+  startBulkLoad({ callers = 50, connections = 50, bytes = 1e6, members = 1 }): () => void {
+    let isRunning = true;
+    const next = (i: number): void => {
+      if (isRunning) this.put(`bulk ${i % connections}`, bytes, () => next(i), i % members);
+    };
+    for (let i = 0; i < callers; i++) next(i);
+    return () => (isRunning = false);
+  }
+
+  /** Returns the rate during that time, MB/s. */
+  run(ms: number): number {
+    const before = this.committedBytes;
+    this.clock.advance(ms);
+    return (this.committedBytes - before) / ms / 1000;
+  }
+}
+
+describe('WriteScheduler on a link of 10 Mbit/s', () => {
+  it.each([
+    { connections: 40, bytes: 500_000, lightMsMax: 1300 },
+    { connections: 1, bytes: 500_000, lightMsMax: 1300 },
+    { connections: 13, bytes: 1.5e6, lightMsMax: 3700 },
+    { connections: 40, bytes: 100_000, lightMsMax: 700 },
+    { connections: 1000, bytes: 20_000, lightMsMax: 700 },
+    { connections: 1000, bytes: 16_000, lightMsMax: 3600 },
+    { connections: 1, bytes: 4000, lightMsMax: 3600 },
+  ])('serves a light client beside 20 MB in writes of $bytes bytes on $connections connections', (burst) => {
+    const model = new Model(slowLink);
+    const count = Math.floor(20e6 / burst.bytes);
+    for (let i = 0; i < count; i++) model.put(`bulk ${i % burst.connections}`, burst.bytes);
+    model.startLightClient(500);
+    model.run(18_000);
+    expect(model.committedBytes).toBeGreaterThan(count * burst.bytes);
+    expect(model.lightMs.length).toBeGreaterThan(30);
+    expect(Math.max(...model.lightMs)).toBeLessThan(burst.lightMsMax);
+  });
+
+  it('does not let small writes on the same connections push a burst into the log', () => {
+    const model = new Model(slowLink);
+    for (let i = 0; i < 40; i++) for (const bytes of [500_000, 10]) model.put(`mixed ${i % 10}`, bytes);
+    model.run(18_000);
+    expect(model.inFlightBytesMax).toBeLessThan(1.6e6);
+  });
+
+  it('lets a client with values of 50 kB pass the burst', () => {
+    const model = new Model(slowLink);
+    model.startBulkLoad({ bytes: 500_000 });
+    model.startLightClient(1000, 50_000);
+    model.run(30_000);
+    expect(model.lightMs.length).toBeGreaterThan(27);
+    expect(Math.max(...model.lightMs)).toBeLessThan(2000);
+  });
+
+  it.each([100_000, 500_000, 1e6])(
+    'keeps the queue short while three members each write values of %i bytes',
+    (bytes) => {
+      const model = new Model(slowLink);
+      model.startBulkLoad({ bytes, members: 3 });
+      model.startLightClient(500);
+      expect(model.run(120_000)).toBeGreaterThan(1.2);
+      expect(Math.max(...model.lightMs)).toBeLessThan(5000);
+    },
+  );
+
+  it('forgets the limit of a faster link while it is idle', () => {
+    const model = new Model({ mbPerSecond: 100, roundTripMs: 150 });
+    const stop = model.startBulkLoad({});
+    model.run(5000);
+    stop();
+    model.run(35_000);
+    Object.assign(model, { link: slowLink, inFlightBytesMax: 0 });
+    model.startBulkLoad({ bytes: 500_000 });
+    model.run(10_000);
+    expect(model.inFlightBytesMax).toBeLessThan(1.6e6);
+  });
+});
+
+describe.each([
+  { mbPerSecond: 40, roundTripMs: 60 },
+  { mbPerSecond: 40, roundTripMs: 150 },
+  { mbPerSecond: 100, roundTripMs: 20 },
+  { mbPerSecond: 100, roundTripMs: 150 },
+  { mbPerSecond: 12.5, roundTripMs: 300 },
+])('WriteScheduler at $mbPerSecond MB/s and $roundTripMs ms', (link) => {
+  it.each([
+    { connections: 1, bytes: 1e6 },
+    { connections: 40, bytes: 1e6 },
+    { connections: 40, bytes: 100_000, callers: 500 },
+  ])('fills the link with values of $bytes bytes on $connections connections', (load) => {
+    const model = new Model(link);
+    model.startBulkLoad(load);
+    expect(model.run(10_000)).toBeGreaterThan(0.8 * link.mbPerSecond);
+  });
+
+  it('fills the link, and less than doubles the latency of a light client', () => {
+    const model = new Model(link);
+    model.startBulkLoad({});
+    model.startLightClient(50);
+    expect(model.run(10_000)).toBeGreaterThan(0.8 * link.mbPerSecond);
+    expect(Math.max(...model.lightMs)).toBeLessThan(2 * (link.roundTripMs + 1000 / link.mbPerSecond));
+  });
+});
+
+it('WriteScheduler keeps one large write at a time ahead of a light client if members are close', () => {
+  const model = new Model({ mbPerSecond: 40, roundTripMs: 2 });
+  model.startBulkLoad({});
+  model.run(1000);
+  model.startLightClient(20);
+  model.run(1000);
+  model.inFlightBytesMax = 0;
+  expect(model.run(20_000)).toBeGreaterThan(0.8 * 40);
+  expect(model.inFlightBytesMax).toBeLessThan(1.1e6);
+});
+
+it.each([
+  { change: 'slower', link: slowLink },
+  { change: 'longer', link: { mbPerSecond: 40, roundTripMs: 200 } },
+])('WriteScheduler follows a link that becomes $change during a bulk load', ({ link }) => {
+  const model = new Model({ mbPerSecond: 40, roundTripMs: 20 });
+  model.startBulkLoad({});
+  model.run(3000);
+  model.link = link;
+  model.run(6000);
+  model.startLightClient(500);
+  expect(model.run(20_000)).toBeGreaterThan(0.8 * link.mbPerSecond);
+  expect(Math.max(...model.lightMs)).toBeLessThan(2500);
+});
