@@ -43,13 +43,15 @@ export const watchBatchBytesMax = 16 << 20;
  * at the next revision boundary.
  */
 export const catchUpPassBytesMax = 32 << 20;
+/** The memory that an event takes in a further batch. */
+const pointerBytes = 8;
 
 /** The parts of `WatchHub` that are used to let unsynced watchers catch up. */
 export interface CatchUpHub {
   readonly rev: number;
   enter(w: Watcher): void;
   deliver(w: Watcher, events: readonly WatchEvent[], rev: number): boolean;
-  keep(w: Watcher, d: WatchDelivery): void;
+  keep(w: Watcher, d: WatchDelivery, bytes?: number): void;
   endCompacted(w: Watcher): void;
   previous(key: Uint8Array, modRev: number): Uint8Array | undefined;
 }
@@ -203,6 +205,8 @@ export class WatcherCatchUpPass {
   #bytes = 0;
   #main = 0;
   #rowsInSlice = 0;
+  /** The latest watcher whose batch was refused. */
+  #refused: Watcher | undefined;
 
   constructor(options: { clock: Clock; hub: CatchUpHub; store: WatchHistorySource; members: readonly Watcher[] }) {
     this.#clock = options.clock;
@@ -341,7 +345,13 @@ export class WatcherCatchUpPass {
     if (w.pass !== this) return false;
     if (taken) return true;
     this.leave(w);
-    this.#hub.keep(w, { watcher: w, events: batch, rev, compactRev: 0 });
+    const isShared = this.#refused !== undefined && keepsEvents(this.#refused, w, batch);
+    this.#hub.keep(
+      w,
+      { watcher: w, events: batch, rev, compactRev: 0 },
+      isShared ? batch.length * pointerBytes : bytes,
+    );
+    this.#refused = w;
     return false;
   }
 
@@ -353,6 +363,13 @@ export class WatcherCatchUpPass {
     w.batchRevs = 0;
     w.batchLastRev = 0;
   }
+}
+
+/** Whether the stream of `w` already buffers these events for `other`. */
+function keepsEvents(other: Watcher, w: Watcher, events: readonly WatchEvent[]): boolean {
+  const kept = other.stream === w.stream ? (other.kept?.events ?? []) : [];
+  const offset = kept.length - events.length;
+  return offset >= 0 && events.every((event, i) => event === kept[offset + i]);
 }
 
 /** The parts of the store that `WatchHub` uses. */

@@ -274,8 +274,10 @@ export class WatchHub {
    * or unsynced group, and advanced its next revision past these events. If the stream's buffer is full, the events are
    * dropped, and the watcher reads them from the log again. Its next batch is larger still, so it would starve if
    * catching up did not serve the watchers that are furthest behind first.
+   *
+   * @param bytes  the memory that buffering the events takes
    */
-  keep(w: Watcher, d: WatchDelivery): void {
+  keep(w: Watcher, d: WatchDelivery, bytes = watchDeliveryBytes(d.events)): void {
     if (w.state === 'closed') return;
     const { stream } = w;
     if (!stream.blocked) {
@@ -283,7 +285,6 @@ export class WatchHub {
       this.#blocked.add(stream);
       this.#retryTimer ??= this.#clock.after(victimRetryMs, this.#retryAll);
     }
-    const bytes = watchDeliveryBytes(d.events);
     const first = d.events[0];
     // Always buffer one delivery, however large: retrying it shows when the receiver has capacity again.
     if (first !== undefined && stream.victims.size > 0 && stream.keptBytes + bytes > this.#bufferBytes) {

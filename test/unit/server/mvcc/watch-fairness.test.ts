@@ -10,6 +10,7 @@ const pauseRevisions = 100;
 function simulate({ watchers, keys, bufferEvents }: { watchers: number; keys: number; bufferEvents: number }) {
   const eventBytes = valueBytes + 90;
   const h = new Harness({ watchBufferBytes: bufferEvents * eventBytes });
+  const buffered = new Set<unknown>();
   const seen = Array.from({ length: watchers }, () => 1);
   let creditBytes = 0;
   const stream = h.store.watchers.open(({ watcher, events }) => {
@@ -29,7 +30,9 @@ function simulate({ watchers, keys, bufferEvents }: { watchers: number; keys: nu
     });
     h.clock.drain();
     behindMax = Math.max(behindMax, h.store.currentRev - Math.min(...seen));
-    bufferedEventsMax = Math.max(bufferedEventsMax, h.store.watchers.pendingEvents);
+    buffered.clear();
+    if (n % 10 === 0) for (const { kept } of stream.victims) for (const event of kept!.events) buffered.add(event);
+    bufferedEventsMax = Math.max(bufferedEventsMax, buffered.size);
   }
   return { behindMax, bufferedEventsMax };
 }
@@ -44,6 +47,6 @@ test.each([
 ])('none of $watchers watchers of $keys keys starves with a buffer of $bufferEvents events', (load) => {
   const { behindMax, bufferedEventsMax } = simulate(load);
   // In a fair round, the last watcher is e^(1 / 1.2) = 2.3 pauses behind.
-  expect(behindMax).toBeLessThan(2.6 * pauseRevisions);
+  expect(behindMax).toBeLessThan(2.4 * pauseRevisions);
   expect(bufferedEventsMax).toBeLessThan(1.1 * Math.max(load.bufferEvents, behindMax));
 });
