@@ -3,10 +3,159 @@
 # With --certificates, it only replaces the certificates, which needs no restart.
 set -eu
 cd "$(dirname "$0")"
-fail() { echo "install.sh: $*" >&2; exit 1; }
+fail() { printf 'install.sh: %s\n' "$*" >&2; exit 1; }
 # Renames the file into place, so that a running service never reads half of it.
 put() { install -D -o tsetcd -g tsetcd -m 600 "$1" "$2.new"; mv "$2.new" "$2"; }
-identify() { grep -E '^(name|initial-cluster-token):|^# Cluster ' "$1" | tr -d '"' | sort; }
+
+# Only the program reads the settings. `describe FILE` prints a member's, and `setting DESCRIPTION NAME` selects one.
+describe() { "$program" server --config-file "$1" --check-config; }
+setting() { printf '%s\n' "$1" | sed -n "s/^  $2 = \(.*\)  ([^ ]*; default .*/\1/p"; }
+ask() { "$program" cluster init --dir=. --script-task "$@"; }
+# Versions before 0.3.1 lack that flag. With them, a file must be written as `cluster init` writes it.
+is_current() { [ -n "$(ask list 2>/dev/null)" ]; }
+# variable FILE NAME: prints NAME=VALUE if the environment file sets it.
+variable() {
+  if is_current; then ask variable "$1" "$2"; else tr -d "'\"\r" <"$1" | sed -n "/^ *$2=/p"; fi
+}
+forbid_bootstrap() {
+  if is_current; then
+    ask forbid-bootstrap "$1"
+    chown tsetcd:tsetcd "$1"
+  elif ! describe "$1" | grep -Eq '^  (join =|initial-cluster-state = existing) '; then
+    printf '\ninitial-cluster-state: existing\n' >>"$1"
+  fi
+}
+
+# These functions take a description.
+data_dir() (
+  dir=$(setting "$1" data-dir)
+  case $dir in /*) echo "$dir" ;; *) echo "/var/lib/tsetcd/${dir:-$(setting "$1" name).etcd}" ;; esac
+)
+has_data() (
+  dir=$(setting "$1" wal-dir)
+  case $dir in /*) ;; '') dir=$(data_dir "$1")/member/wal ;; *) dir=/var/lib/tsetcd/$dir ;; esac
+  [ -n "$1" ] && ls "$dir"/*.wal >/dev/null 2>&1
+)
+# is_serving DESCRIPTION URLS: whether one of these members is healthy. Its report is left in $health.
+is_serving() {
+  health=$("$program" endpoint health --endpoints "$2" --command-timeout 2s --cacert="$(setting "$1" trusted-ca-file)" \
+    --cert="$(setting "$1" cert-file)" --key="$(setting "$1" key-file)" 2>&1) || true
+  case $health in *' is healthy'*) ;; *) return 1 ;; esac
+}
+# The Debian package starts an example member that listens only on this machine. It may be replaced if it has no keys.
+is_unused_example() {
+  [ "$(setting "$1" listen-client-urls)" = http://127.0.0.1:2379 ] || return 1
+  has_data "$1" || return 0
+  {
+    "$program" snapshot status "$(data_dir "$1")/member/snap/db.store" --timeout 1s -w fields ||
+      "$program" get '' --prefix --count-only --endpoints http://127.0.0.1:2379 -w fields
+  } 2>/dev/null | grep -Eqx '"(Keys|Count)" : 0'
+}
+
+# Whether the installed settings are those of this directory's member or job.
+is_same_owner() {
+  if [ -n "$old" ] && [ -n "$new" ]; then
+    for key in name initial-cluster-token; do [ "$(setting "$old" $key)" = "$(setting "$new" $key)" ] || return 1; done
+  elif [ $unit = tsetcd.service ]; then
+    cmp -s pki/member.key $target/pki/member.key
+  elif ours=$(grep -aoE '# Cluster [[:graph:]]+' $settings) && theirs=$(grep -aoE '# Cluster [[:graph:]]+' $installed); then
+    [ "$ours" = "$theirs" ]
+  else
+    # A job that was written from `admin` alone has no comment that names its cluster.
+    cmp -s pki/backup.key $target/pki/backup.key || cmp -s pki/ca.crt $target/pki/ca.crt
+  fi
+}
+
+check_backup_location() {
+  location=$(variable $settings BACKUP_LOCATION) || exit 1
+  location=${location#*=}
+  case $location in
+    s3://*) return ;;
+    /*) ;;
+    *) fail "set BACKUP_LOCATION in $settings to an absolute path or to s3://BUCKET/PREFIX" ;;
+  esac
+  case $(readlink -m "$location")/ in
+    /tmp/* | /var/tmp/* | /home/* | /root/*) fail "systemd hides $location from the job: choose another in $settings and $unit" ;;
+  esac
+  grep '^ *ReadWritePaths *=' $unit | grep -qF "${location%/}" ||
+    fail "BACKUP_LOCATION is $location: set ReadWritePaths and RequiresMountsFor in $unit to that directory"
+  [ -d "$location" ] || install -d -o tsetcd -g tsetcd -m 700 "$location"
+  runuser -u tsetcd -- test -w "$location" || fail "allow the user tsetcd to write to $location"
+}
+
+# Renames FILE.next to FILE, and keeps the previous one. A file that has failed does not replace the last working one.
+replace() {
+  if [ -f "$1" ] && cmp -s "$1.failed" "$1"; then
+    changed="$changed $1"
+  elif [ -f "$1" ] && ! cmp -s "$1.next" "$1"; then
+    cp -p "$1" "$1.before"
+    changed="$changed $1"
+    echo "The previous settings are in $1.before."
+  fi
+  mv "$1.next" "$1"
+}
+
+# Shows why the service is not working, and how to undo this installation.
+fail_start() {
+  journalctl -u $unit --since "@$started" --no-pager -o cat 2>/dev/null | grep -v '"level":"info"' | tail -n 12 >&2
+  undo=''
+  for file in $changed; do
+    cp -p "$file" "$file.failed"
+    undo="${undo}sudo cp -p $file.before $file && "
+  done
+  if [ -n "$was_member" ] && [ -z "$had_data" ]; then
+    echo "$(data_dir "$new") has no data. If its volume is missing, mount it. To bootstrap a new cluster, move $installed away." >&2
+  fi
+  if [ -n "$undo" ]; then
+    echo "To get the previous settings back: ${undo}sudo systemctl daemon-reload && sudo systemctl restart $unit" >&2
+  fi
+  fail "$unit $1. Correct this before you install another machine. Its log: journalctl -u $unit"
+}
+
+# Only a member's first start may bootstrap. Otherwise a boot without the data volume would form a new, empty cluster.
+finish() {
+  status=$?
+  # Stopping systemctl leaves the service alone.
+  [ -z "$waiting" ] || kill "$waiting" 2>/dev/null || true
+  if [ -n "$bootstraps" ] && has_data "$new"; then
+    forbid_bootstrap $installed
+  elif [ -n "$bootstraps" ] && [ $status != 0 ]; then
+    systemctl stop $unit
+    systemctl disable $unit
+  fi
+}
+
+# Restarts the member. On a running cluster, waits until it is healthy. Otherwise it cannot be ready before a majority
+# runs, so this waits only for an early failure.
+start_member() {
+  urls=$(setting "$new" advertise-client-urls)
+  # A large store takes longer to open.
+  megabytes=$(du -sm "$(data_dir "$new")" 2>/dev/null | cut -f 1)
+  deadline=$((started + 40 + ${megabytes:-0} / 25))
+  systemctl restart $unit 2>/dev/null &
+  waiting=$!
+  while kill -0 $waiting 2>/dev/null; do
+    now=$(date +%s)
+    if [ -z "$is_running$was_active$is_alone" ]; then
+      if [ -n "$bootstraps" ]; then has_data "$new" && return; else [ "$now" -lt $((started + 6)) ] || return 0; fi
+    fi
+    if [ "$now" -ge $deadline ]; then
+      # A new member may need long to download the data.
+      [ -z "$had_data" ] && has_data "$new" && return
+      fail_start "is not ready after $((now - started)) seconds"
+    fi
+    sleep 0.2
+  done
+  waiting=''
+  wait $! || fail_start 'failed to start'
+  [ -n "$is_running" ] && [ -n "$had_data" ] || return 0
+  deadline=$(($(date +%s) + 15))
+  until is_serving "$new" "$urls"; do
+    [ "$(date +%s)" -lt $deadline ] || fail_start "is running, but its clients cannot use it: $health"
+    sleep 1
+  done
+  state=healthy
+}
 
 case $* in '' | --certificates) ;; *) fail 'the only option is --certificates' ;; esac
 [ "$(id -u)" = 0 ] || fail 'run this script as root'
@@ -16,6 +165,7 @@ program=$(command -v tsetcd) || fail 'install tsetcd first'
 case $(readlink -f "$program") in
   /home/* | /root/*) fail "a service cannot run $program from a home directory: install tsetcd under /usr/local" ;;
 esac
+for name in $(env | sed -n 's/^\(ETCD\(CTL\)\{0,1\}_[A-Z_]*\)=.*/\1/p') TSETCD_CONTEXT; do unset "$name"; done
 if [ -f etcd.conf.yml ]; then
   unit=tsetcd.service settings=etcd.conf.yml target=/etc/tsetcd
 else
@@ -23,44 +173,78 @@ else
 fi
 for file in $unit $settings; do [ -s "$file" ] || fail 'this directory is incomplete: copy it again'; done
 installed=/etc/tsetcd/$settings
-if [ $unit = tsetcd.service ] && grep -s '^ *DAEMON_ARGS=' /etc/default/tsetcd | grep -qvF $installed; then
-  fail "DAEMON_ARGS in /etc/default/tsetcd configures another member. If this is the right machine, move that file away"
+old='' new='' waiting='' changed='' state=starting
+is_installed='' was_member='' had_data='' bootstraps='' was_active='' is_running='' is_alone=''
+
+if [ $unit = tsetcd.service ]; then
+  new=$(describe $settings) || [ $# != 0 ] || fail "$settings is not valid; nothing was changed"
+  printf '%s\n' "$new" | sed -n '/^Warnings:/,/^$/s/^  /Warning: /p' >&2
+  old=$(describe $installed 2>/dev/null) || true
+  if [ -f /etc/default/tsetcd ]; then
+    arguments=$(variable /etc/default/tsetcd DAEMON_ARGS) || exit 1
+    case $arguments in
+      '' | *$installed*) ;;
+      *) fail 'DAEMON_ARGS in /etc/default/tsetcd configures another member. If this is the right machine, move that file away' ;;
+    esac
+  fi
 fi
-# The Debian package's example, a member that listens only on this machine, may be replaced.
-if [ -f $installed ] && ! grep -qx 'listen-client-urls: http://127.0.0.1:2379' $installed; then
-  [ "$(identify $installed)" = "$(identify $settings)" ] ||
-    fail "$installed belongs to another member or cluster, and a machine runs only one. If this is the right machine, move that file away"
+if [ -f $installed ]; then
+  if is_same_owner; then
+    is_installed=yes
+  elif ! is_unused_example "$old"; then
+    fail "$installed belongs to another member or cluster, which may hold data, and a machine runs only one. If this is the right machine, stop $unit, move that file away, and run install.sh without options"
+  fi
 fi
 
 id tsetcd >/dev/null 2>&1 || useradd --system --user-group --home-dir /var/lib/tsetcd --shell /usr/sbin/nologin tsetcd
 for file in *pki/*.key *pki/*.crt; do put "$file" "$target/$file"; done
-[ $# = 0 ] || exit 0
+if [ $# != 0 ]; then
+  # Never leave a service without settings for its next start.
+  [ -f $installed ] || put $settings $installed
+  if has_data "$new" && [ -z "$old$is_installed" ]; then forbid_bootstrap $installed; fi
+  exit 0
+fi
 
 (cd / && runuser -u tsetcd -- "$program" version >/dev/null) ||
   fail "the user tsetcd cannot run $program: install tsetcd and Node under /usr/local, readable by all users"
 if [ $unit = tsetcd.service ]; then
-  "$program" server --config-file $settings --check-config >/dev/null
-else
-  put recipients.txt $target/recipients.txt
-  directory=$(sed -n "s|^BACKUP_LOCATION='\(/.*\)'$|\1|p" $settings)
-  if [ -n "$directory" ]; then
-    case $(readlink -m "$directory")/ in
-      /tmp/* | /var/tmp/* | /home/* | /root/*) fail "systemd hides $directory from the job: choose another in $settings and $unit" ;;
-    esac
-    grep '^ReadWritePaths=' $unit | grep -qF "$directory" ||
-      fail "set ReadWritePaths and RequiresMountsFor in $unit to $directory"
-    [ -d "$directory" ] || install -d -o tsetcd -g tsetcd -m 700 "$directory"
-    runuser -u tsetcd -- test -w "$directory" || fail "allow the user tsetcd to write to $directory"
+  if has_data "$new"; then had_data=yes; fi
+  if [ -n "$is_installed" ]; then
+    if has_data "$old"; then forbid_bootstrap $installed && old=$(describe $installed); fi
+    if [ "$(setting "$old" initial-cluster-state)" = existing ] || [ -n "$(setting "$old" join)" ]; then was_member=yes; fi
+    if [ -n "$had_data" ] || has_data "$old"; then systemctl is-active --quiet $unit && was_active=yes; fi
   fi
+  others=$(setting "$new" join)
+  if [ -n "$was_active" ] && is_serving "$old" "$(setting "$old" advertise-client-urls)"; then
+    is_running=yes
+  elif [ -n "$others" ] && is_serving "$new" "$others"; then
+    is_running=yes
+  fi
+  case $(setting "$new" initial-cluster) in '' | *,*) ;; *) is_alone=yes ;; esac
+  put $settings $installed.next
+  # A machine that has been a member never bootstraps again, even from an old copy of this directory.
+  if [ -n "$had_data$was_member" ]; then forbid_bootstrap $installed.next; elif [ -z "$others" ]; then bootstraps=yes; fi
+else
+  check_backup_location
+  put recipients.txt $target/recipients.txt
+  put $settings $installed.next
 fi
-if [ -f $installed ] && ! cmp -s $settings $installed; then
-  cp -p $installed $installed.before
-  echo "The previous settings are in $installed.before."
-fi
-put $settings $installed
-sed "s|^ExecStart=[^ ]*|ExecStart=$program|" $unit >/etc/systemd/system/$unit
+trap finish EXIT
+trap 'exit 1' HUP INT TERM
+replace $installed
+sed "s|^ExecStart=[^ ]*|ExecStart=$program|" $unit >/etc/systemd/system/$unit.next
+replace /etc/systemd/system/$unit
 systemctl daemon-reload
 systemctl enable $unit
-# A member is not ready until a majority runs, so do not wait for it.
-systemctl restart --no-block $unit
-echo "$unit is starting. Its log: journalctl -u $unit"
+systemctl reset-failed $unit 2>/dev/null || true
+started=$(date +%s)
+if [ $unit = tsetcd.service ]; then
+  start_member
+else
+  systemctl restart $unit || fail_start 'failed to start'
+  # The job exits at once if a setting is invalid.
+  sleep 3
+  [ "$(systemctl is-active $unit)" != failed ] || fail_start 'failed to start'
+fi
+rm -f $installed.failed /etc/systemd/system/$unit.failed
+echo "$unit is $state. Its log: journalctl -u $unit"

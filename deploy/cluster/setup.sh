@@ -5,18 +5,12 @@ set -eu
 cd -P "$(dirname "$0")"
 context='@CONTEXT@'
 fail() { echo "setup.sh: $*" >&2; exit 1; }
-setting() { sed -n "s/^$1: *//p" "$2" | tr -d '"'; }
-edit() { text=$(sed -E "$1" "$2"); printf '%s\n' "$text" >"$2"; }
+ask() { tsetcd cluster init --dir="${PWD%/*}/" --script-task "$1"; }
 # These variables would override the context, and may belong to another cluster.
 for variable in $(env | sed -n 's/^\(ETCDCTL_[A-Z_]*\)=.*/\1/p') TSETCD_CONTEXT; do unset "$variable"; done
 
-endpoints='' targets=''
-for file in ../*/etcd.conf.yml; do
-  url=$(setting advertise-client-urls "$file") metrics=$(setting listen-metrics-urls "$file")
-  address=${url#https://}
-  endpoints=${endpoints:+$endpoints,}$url
-  targets="${targets:+$targets, }\"${address%:*}:${metrics##*:}\""
-done
+ask list >/dev/null 2>&1 || fail 'this script needs tsetcd 0.3.1 or later on this machine'
+endpoints=$(ask endpoints)
 
 set -- --endpoints "$endpoints" --cacert pki/ca.crt --cert pki/root.crt --key pki/root.key
 if saved=$(tsetcd context show "$context" 2>/dev/null); then
@@ -48,9 +42,5 @@ if echo "$status" | grep -q 'Authentication Status: false'; then
 fi
 
 # The cluster exists now. A member that is installed again must join it, and never bootstrap another.
-case $endpoints in
-  *,*) for file in ../*/etcd.conf.yml; do edit "s#^(initial-cluster|join):.*#join: \"$endpoints\"#" "$file"; done ;;
-esac
-edit "s|targets: .* # members|targets: [$targets] # members|" prometheus.yml
-edit "s|^ETCDCTL_ENDPOINTS=.*|ETCDCTL_ENDPOINTS='$endpoints'|" ../backup-job/backup.env
+ask record-members
 echo "The context $context has the endpoints $endpoints."

@@ -97,7 +97,7 @@ export function adviseOnRestoringPeers(
   const token = flags.given(tokenFlag)
     ? []
     : [`with \`snapshot restore\`, also --${tokenFlag}=${member.initialClusterToken}`];
-  return ['restore the other members to the same state, each on its own machine:', ...commands, ...token];
+  return ['restore the other members to the same state, here or each on its own machine:', ...commands, ...token];
 }
 
 /** A member's configuration may still list members that were replaced since, and its first start would be refused. */

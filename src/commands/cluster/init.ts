@@ -5,6 +5,7 @@ import { defineCommand } from '../cli/spec.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { quoteShellWord } from '../../base/text/shell-word.ts';
 import { bracketHost } from '../../base/host-port.ts';
+import { printWarnings, runScriptTask } from './init-script-tasks.ts';
 
 export const clusterInitCommand = defineCommand({
   name: 'init',
@@ -14,7 +15,8 @@ export const clusterInitCommand = defineCommand({
   about: [
     "Writes a directory for each member, with its configuration file, certificates, systemd unit and install script, and one for an encrypted continuous backup. The directory admin gets the client and peer CAs, the users' certificates, the backup's private key, Prometheus settings, and a script that enables authentication. The command contacts no machine, and prints the commands to run next.",
     'A member is NAME=HOST[:CLIENT_PORT[:PEER_PORT[:METRICS_PORT]]]. The default ports are 2379 and the next two. Put an IPv6 address in brackets if a port follows.',
-    'Existing files are never changed. If --dir already has members, a new member gets their settings, and joins their cluster.',
+    'If --dir already has members, a new member gets their settings, and joins their cluster. If it has admin but no members, the members form a new cluster with the existing CAs, as after the loss of all machines.',
+    'Existing files are never changed, except by --update-scripts.',
   ],
   examples: [
     { command: 'cluster init a=10.0.0.1 b=10.0.0.2 c=10.0.0.3 --dir prod', about: 'three members' },
@@ -43,16 +45,31 @@ export const clusterInitCommand = defineCommand({
       value: 'HOST',
       usage: 'machine of the backup job, as HOST[:METRICS_PORT]; by default this one, with metrics on 127.0.0.1:2382',
     },
+    {
+      name: 'update-scripts',
+      type: 'bool',
+      usage: 'instead of adding members, update the scripts and units that an earlier version wrote to --dir',
+    },
+    { name: 'script-task', type: 'string', value: 'TASK', hidden: true, usage: 'answer a question of the scripts' },
   ],
   required: ['dir'],
   async run(inv) {
     const { flags, args } = inv;
     const dir = flags.string('dir');
-    if (args.length === 0 || dir === '')
+    if (flags.given('script-task')) return runScriptTask(flags.string('script-task'), dir, args);
+    const isUpdate = flags.bool('update-scripts');
+    if (isUpdate && args.length > 0) throw badArgsError('cluster init --update-scripts takes no members');
+    if ((args.length === 0 && !isUpdate) || dir === '')
       throw badArgsError('cluster init needs members, as NAME=HOST, and a directory in --dir', 'missingArgument');
     const { format } = await inv.printer();
     if (format !== 'simple' && !inv.printsJson)
       throw new CommandError(ExitCode.BadFeature, `${format} not supported as output format`);
+    if (isUpdate) {
+      const { updateScripts } = await import('../../ops/init/cluster-directory.ts');
+      const updated = updateScripts(dir);
+      const lines = updated.map((path) => `Updated ${path}. The former file is ${path}.before.\n`);
+      return inv.printResult({ dir, updated }, lines.join('') || `The scripts in ${dir} are up to date.\n`);
+    }
     const { initCluster } = await import('../../ops/init/init-cluster.ts');
     const result = await initCluster({
       dir,
@@ -61,16 +78,21 @@ export const clusterInitCommand = defineCommand({
       backupHost: flags.given('backup-host') ? flags.string('backup-host') : undefined,
       nowMs: Date.now(),
     });
+    printWarnings(result.warnings);
     const added = result.added.map(({ name }) => name);
     const commands = added.length === 0 ? [] : listNextCommands(dir, result);
     const note = result.isNewCluster
       ? `Backups go to ${result.backup.location}. Keep a copy of ${join(dir, adminDir)} in a safe place: it has the CA keys, and the only key that decrypts the backups.`
       : `To replace a member, use \`cluster replace\` instead of \`member add\`. Afterwards, install ${join(dir, backupDir)} and prometheus.yml again: setup.sh updates their endpoints.`;
+    const lead =
+      result.isNewCluster && result.hadAdmin
+        ? 'They have the existing CAs, and default settings. To restore the data, follow docs/runbooks/restore-to-a-time.md now.\nTo start an EMPTY cluster instead, run:'
+        : 'Next, run:';
     await inv.printResult(
       { dir, context: result.context, added, commands },
       added.length === 0
         ? `${dir} already has these members; nothing was changed.\n`
-        : `Wrote the files for ${added.join(', ')} to ${dir}. Next, run:\n\n  ${commands.join('\n  ')}\n\n${note}\n`,
+        : `Wrote the files for ${added.join(', ')} to ${dir}. ${lead}\n\n  ${commands.join('\n  ')}\n\n${note}\n`,
     );
   },
 });

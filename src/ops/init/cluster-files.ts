@@ -68,9 +68,48 @@ export function buildJoinSettings(
   return { ...Object.fromEntries(kept), join: existing.map(formatClientUrl).join(',') };
 }
 
-export function renderMemberFiles(member: MemberSpec, shared: MemberSettings): TextFiles {
+/**
+ * Adapts the settings of the member `model` to another machine. Its URLs get the new member's host, and a listener on
+ * any other address is omitted. Returns a warning for each setting that the administrator has to check.
+ */
+export function adaptSettings(
+  shared: MemberSettings,
+  { model, member }: Readonly<Record<'model' | 'member', MemberSpec>>,
+): { settings: MemberSettings; warnings: string[] } {
+  const own = buildOwnSettings(member, shared);
+  const warnings: string[] = [];
+  const entries = Object.entries(shared).flatMap(([key, value]): [string, unknown][] => {
+    if (key in own || key === 'join' || model.host === member.host) return [[key, value]];
+    if (!key.endsWith('-urls') || typeof value !== 'string' || value === '') {
+      if (
+        JSON.stringify(value)
+          .toLowerCase()
+          .split(/[^\w.:-]|:\d+(?![\w:])/)
+          .includes(model.host)
+      )
+        warnings.push(`${member.name}'s ${key} names the host of ${model.name}: check it in ${configFileName}`);
+      return [[key, value]];
+    }
+    const isListener = key.includes('listen-');
+    const urls = value.split(',').flatMap((url) => {
+      const [, scheme, written = '', rest] = /^\s*(https?:\/\/)(\[.*\]|[^:/]*)(.*?)\s*$/.exec(url) ?? [];
+      const host = URL.canParse(url) ? new URL(url).hostname : written;
+      if (host === bracketHost(model.host))
+        return `${scheme}${(isListener ? listenHost : bracketHost)(member.host)}${rest}`;
+      if (!isListener || scheme === undefined || /^(localhost|127\..*|0\.0\.0\.0|\[::1?\])$/.test(host)) return url;
+      warnings.push(
+        `${member.name}'s ${key} omits ${url}, an address of ${model.name}: add its own in ${configFileName}`,
+      );
+      return [];
+    });
+    return urls.length === 0 ? [] : [[key, urls.join(',')]];
+  });
+  return { settings: Object.fromEntries(entries), warnings };
+}
+
+function buildOwnSettings(member: MemberSpec, shared: MemberSettings): MemberSettings {
   const host = listenHost(member.host);
-  const own = {
+  return {
     name: member.name,
     'data-dir': shared['data-dir'] ?? defaultDataDir(member.name),
     'listen-client-urls': `https://${host}:${member.clientPort}`,
@@ -79,6 +118,10 @@ export function renderMemberFiles(member: MemberSpec, shared: MemberSettings): T
     'initial-advertise-peer-urls': formatPeerUrl(member),
     'listen-metrics-urls': `http://${host}:${member.metricsPort}`,
   };
+}
+
+export function renderMemberFiles(member: MemberSpec, shared: MemberSettings): TextFiles {
+  const own = buildOwnSettings(member, shared);
   const settings = new Map([...Object.entries(own), ...Object.entries(shared).filter(([key]) => !(key in own))]);
   return {
     // Quotes keep names such as `no` and `1e3` text.
@@ -88,15 +131,13 @@ export function renderMemberFiles(member: MemberSpec, shared: MemberSettings): T
   };
 }
 
-export const formatBackupLocation = ({ location }: BackupJobSpec): string => `BACKUP_LOCATION='${location}'`;
-export const formatBackupMetrics = ({ host, port }: BackupJobSpec): string =>
-  `BACKUP_METRICS='http://${listenHost(host)}:${port}'`;
+export const formatBackupMetricsUrl = ({ host, port }: BackupJobSpec): string => `http://${listenHost(host)}:${port}`;
 
-export function renderBackupFiles(job: BackupJobSpec, members: readonly MemberSpec[], token: string): TextFiles {
+/** @param token  identifies the job's cluster to install.sh; undefined if the job may be installed under an unknown one */
+export function renderBackupFiles(job: BackupJobSpec, members: readonly MemberSpec[], token?: string): TextFiles {
   return {
-    'backup.env': `# Cluster ${token}
-${formatBackupLocation(job)}
-${formatBackupMetrics(job)}
+    'backup.env': `${token === undefined ? '' : `# Cluster ${token}\n`}BACKUP_LOCATION='${job.location}'
+BACKUP_METRICS='${formatBackupMetricsUrl(job)}'
 BACKUP_FLAGS='--keep=7d,4w --recipients-file=/etc/tsetcd/backup/recipients.txt'
 ETCDCTL_ENDPOINTS='${members.map(formatClientUrl).join(',')}'
 ETCDCTL_CACERT=/etc/tsetcd/backup/pki/ca.crt

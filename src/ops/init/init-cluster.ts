@@ -1,18 +1,18 @@
 /**
  * `cluster init`: writes one directory per member, one for the backup job, and one for the administrator. The members'
  * directories are the only list of members. A directory appears complete or not at all, and is never written again.
+ * Any of them can be written from `admin` alone.
  */
 import { randomUUID } from 'node:crypto';
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import { generateX25519Identity, identityToRecipient } from 'age-encryption';
 import { OperationError } from '../../base/operation-error.ts';
-import { formatIoError } from '../../base/text/io-error.ts';
 import { writeFileAtomically } from '../../host/disk/atomic-write.ts';
 import { renamePath } from '../../host/platform/file-system.ts';
-import { parseConfigYaml } from '../../server/config/config-yaml.ts';
 import { CertificateError } from '../certificates/common.ts';
 import { caFileNames, createCa, issueCertificate } from '../certificates/issue.ts';
+import { readContextName, readMembers, toOperationError } from './cluster-directory.ts';
 import * as files from './cluster-files.ts';
 import {
   adminDir,
@@ -24,6 +24,9 @@ import {
   usageError,
   userNames,
 } from './member-spec.ts';
+import { parseEnvironmentFile, readScrapeTarget } from './settings-text.ts';
+import { decodeTextWithBom } from '../../base/text/file-text.ts';
+import { splitHostPort } from '../../base/host-port.ts';
 
 export interface InitOptions {
   readonly dir: string;
@@ -35,7 +38,11 @@ export interface InitOptions {
 }
 
 export interface InitResult {
+  /** Whether the members bootstrap a cluster, since no other member has a directory. */
   readonly isNewCluster: boolean;
+  /** Whether `admin` was there before. */
+  readonly hadAdmin: boolean;
+  readonly warnings: readonly string[];
   /** The members whose directories were written. */
   readonly added: readonly MemberSpec[];
   readonly context: string;
@@ -54,14 +61,14 @@ export async function initCluster(options: InitOptions): Promise<InitResult> {
     return plan;
   } catch (error) {
     if (error instanceof CertificateError) throw new OperationError('failed', error.message, { reason: error.reason });
-    throw (error as NodeJS.ErrnoException).syscall === undefined
-      ? error
-      : new OperationError('io', formatIoError(error));
+    throw toOperationError(error);
   }
 }
 
 interface InitPlan extends InitResult {
-  readonly settings: files.MemberSettings;
+  /** The settings of each added member, by name. */
+  readonly settings: ReadonlyMap<string, files.MemberSettings>;
+  readonly token: string;
   /** The directories to create, in this order. */
   readonly names: readonly string[];
 }
@@ -70,28 +77,61 @@ function planInit(options: InitOptions): InitPlan {
   const { dir } = options;
   const wanted = options.members.map(parseMemberSpec);
   checkDistinct(wanted);
-  const backup = parseBackupJob(options);
+  const requested = parseBackupJob(options);
   const found = readMembers(dir);
   const existing = found.map(({ spec }) => spec);
   const added = wanted.filter((m) => !existing.some((e) => JSON.stringify(e) === JSON.stringify(m)));
   checkDistinct(
     [...existing, ...added],
-    `; to replace a member of a running cluster, first delete its directory in ${dir}. If the cluster has never run, start again with another --dir`,
+    `; to replace a member, first delete its directory in ${dir}. For new machines after all were lost, delete all members' directories`,
   );
-  const model = found[0]?.settings;
+  const [model] = found;
   const isNewCluster = model === undefined;
-  if (!isNewCluster) checkBackupUnchanged(options, backup);
-  else if (added.some((m) => m.host === backup.host && [m.clientPort, m.peerPort, m.metricsPort].includes(backup.port)))
+  const [hadAdmin, hadJob] = [existsSync(join(dir, adminDir, caDirs.client)), existsSync(join(dir, backupDir))];
+  const backup = hadAdmin ? readBackupJob(options, requested) : requested;
+  const isPortTaken = (m: MemberSpec): boolean =>
+    m.host === backup.host && [m.clientPort, m.peerPort, m.metricsPort].includes(backup.port);
+  if (isNewCluster && added.some(isPortTaken))
     throw usageError('invalidPort', `a member uses the backup job's port ${backup.port}: pass --backup-host HOST:PORT`);
-  const names = [...added.map(({ name }) => name), ...(isNewCluster ? [backupDir, adminDir] : [])];
+  const names = added.map(({ name }) => name);
+  if (isNewCluster) names.push(...(hadAdmin ? (hadJob ? [] : [backupDir]) : [backupDir, adminDir]));
   const taken = names.map((name) => join(dir, name)).find((path) => existsSync(path));
   if (taken !== undefined)
-    throw usageError('fileExists', `${taken} already exists: bring back the members' files, or choose another --dir`);
-  const settings = isNewCluster
-    ? files.buildBootstrapSettings(added, randomUUID())
-    : files.buildJoinSettings(model, { existing, added });
-  const context = /[a-z\d].{0,63}/i.exec(basename(resolve(dir)).replace(/[^\w.-]/g, '-'))?.[0] ?? 'cluster';
-  return { isNewCluster, added, context, backup, settings, names };
+    throw usageError(
+      'fileExists',
+      `${taken} already exists: bring back the cluster's other files, or choose another --dir`,
+    );
+  const token = randomUUID();
+  const warnings = listInstallProblems(
+    [...existing, ...added],
+    added,
+    names.includes(backupDir) ? backup.location : '',
+  );
+  const settings = new Map<string, files.MemberSettings>();
+  for (const member of added) {
+    const adapted = isNewCluster
+      ? { settings: files.buildBootstrapSettings(added, token), warnings: [] }
+      : files.adaptSettings(files.buildJoinSettings(model.settings, { existing, added }), {
+          model: model.spec,
+          member,
+        });
+    settings.set(member.name, adapted.settings);
+    warnings.push(...adapted.warnings);
+  }
+  const context =
+    readContextName(dir) ?? /[a-z\d].{0,63}/i.exec(basename(resolve(dir)).replace(/[^\w.-]/g, '-'))?.[0] ?? 'cluster';
+  return { isNewCluster, hadAdmin, warnings, added, context, backup, settings, token, names };
+}
+
+/** What install.sh will refuse. The files are still of use to somebody who starts the programs in another way. */
+function listInstallProblems(all: readonly MemberSpec[], added: readonly MemberSpec[], location: string): string[] {
+  const shared = added.filter((m) => all.some((other) => other !== m && other.host === m.host));
+  const problems = [...new Set(shared.map(({ host }) => host))].map(
+    (host) => `several members have the host ${host}, but install.sh installs only one on a machine`,
+  );
+  if (/^\/(tmp|var\/tmp|home|root)(\/|$)/.test(location))
+    problems.push(`systemd hides ${location} from the backup job, so its install.sh will refuse this --backup-to`);
+  return problems;
 }
 
 function parseBackupJob({
@@ -108,47 +148,36 @@ function parseBackupJob({
   return { location: backupTo, host, port: ports[0] ?? 2382 };
 }
 
-function checkBackupUnchanged({ dir, backupTo, backupHost }: InitOptions, job: files.BackupJobSpec): void {
-  const path = join(dir, backupDir, 'backup.env');
-  const lines = [backupTo && files.formatBackupLocation(job), backupHost && files.formatBackupMetrics(job)];
-  if (lines.some((line) => line !== undefined && !readFileSync(path, 'utf8').includes(line)))
+/** The backup job of an existing cluster. @throws OperationError if the flags contradict its settings */
+function readBackupJob({ dir, backupTo, backupHost }: InitOptions, job: files.BackupJobSpec): files.BackupJobSpec {
+  const [jobFile, scrapeFile] = [join(dir, backupDir, 'backup.env'), join(dir, adminDir, 'prometheus.yml')];
+  const saved = existsSync(jobFile)
+    ? parseEnvironmentFile(decodeTextWithBom(readFileSync(jobFile))).variables
+    : undefined;
+  const location = saved?.get('BACKUP_LOCATION') ?? job.location;
+  const isMoved =
+    backupHost && saved !== undefined && saved.get('BACKUP_METRICS') !== files.formatBackupMetricsUrl(job);
+  if (isMoved || (backupTo && location !== backupTo))
     throw usageError(
       'backupJobDiffers',
       `the backup job already has other settings: change them in ${join(dir, backupDir)}`,
     );
-}
-
-function readMembers(dir: string): { spec: MemberSpec; settings: files.MemberSettings }[] {
-  const paths = (existsSync(dir) ? readdirSync(dir).sort() : []).map((name) => join(dir, name, files.configFileName));
-  return paths
-    .filter((path) => existsSync(path))
-    .map((path) => {
-      try {
-        const settings = parseConfigYaml(readFileSync(path, 'utf8')) as files.MemberSettings;
-        const url = (key: string): URL => new URL(String(settings[key]).replace(/,.*/, ''));
-        const ports = `${url('initial-advertise-peer-urls').port}:${url('listen-metrics-urls').port}`;
-        return {
-          spec: parseMemberSpec(`${String(settings['name'])}=${url('advertise-client-urls').host}:${ports}`),
-          settings,
-        };
-      } catch (error) {
-        throw usageError(
-          'invalidMemberFile',
-          `cannot read a member's name and URLs from ${path}: ${(error as Error).message}`,
-        );
-      }
-    });
+  // Only the scrape job names the machine.
+  const target = existsSync(scrapeFile) && readScrapeTarget(decodeTextWithBom(readFileSync(scrapeFile)), 'etcd-backup');
+  return { ...job, ...(backupHost === undefined ? splitHostPort(String(target)) : {}), location };
 }
 
 async function writeDirectories({ dir, nowMs }: InitOptions, plan: InitPlan): Promise<void> {
   mkdirSync(dir, { recursive: true, mode: 0o700 });
   const staging = mkdtempSync(join(dir, '.init-'));
   try {
-    if (plan.isNewCluster) await writeAdministration(staging, plan, nowMs);
+    const admin = join(plan.names.includes(adminDir) ? staging : dir, adminDir);
+    if (plan.names.includes(adminDir)) await writeAdmin(admin, plan, nowMs);
+    if (plan.names.includes(backupDir)) await writeBackupJob(join(staging, backupDir), admin, plan, nowMs);
     for (const member of plan.added) {
-      writeFiles(join(staging, member.name), files.renderMemberFiles(member, plan.settings));
+      writeFiles(join(staging, member.name), files.renderMemberFiles(member, plan.settings.get(member.name) ?? {}));
       for (const ca of Object.values(caDirs))
-        await issueWithCa(join(plan.isNewCluster ? staging : dir, adminDir, ca), {
+        await issueWithCa(join(admin, ca), {
           outDir: join(staging, member.name, ca),
           name: 'member',
           // A common name is also a user name, and a member must not get the permissions of a user of its name.
@@ -164,27 +193,32 @@ async function writeDirectories({ dir, nowMs }: InitOptions, plan: InitPlan): Pr
   }
 }
 
-/** Writes the directories of the administrator and the backup job. */
-async function writeAdministration(
-  dir: string,
-  { added, backup, context, settings }: InitPlan,
-  nowMs: number,
-): Promise<void> {
-  const identity = await generateX25519Identity();
-  writeFiles(join(dir, adminDir), {
+async function writeAdmin(dir: string, { added, backup, context }: InitPlan, nowMs: number): Promise<void> {
+  writeFiles(dir, {
     ...files.renderAdminFiles(backup, added, context),
-    'identity.txt': `${identity}\n`,
+    'identity.txt': `${await generateX25519Identity()}\n`,
   });
-  writeFiles(join(dir, backupDir), {
-    ...files.renderBackupFiles(backup, added, String(settings['initial-cluster-token'])),
-    'recipients.txt': `${await identityToRecipient(identity)}\n`,
-  });
+  // A name of its own lets a client trust this CA beside one of 0.3.0, whose certificates lack key identifiers.
+  const suffix = randomUUID().slice(0, 8);
   for (const [side, ca] of Object.entries(caDirs))
-    await createCa(join(dir, adminDir, ca), { name: `tsetcd ${side} CA ${randomUUID().slice(0, 8)}`, days: caDays, nowMs, force: false });
-  for (const name of userNames) {
-    const outDir = join(dir, name === 'backup' ? backupDir : adminDir, caDirs.client);
-    await issueWithCa(join(dir, adminDir, caDirs.client), { outDir, name, commonName: name, hosts: [], nowMs });
-  }
+    await createCa(join(dir, ca), { name: `tsetcd ${side} CA ${suffix}`, days: caDays, nowMs, force: false });
+  const pki = join(dir, caDirs.client);
+  for (const name of userNames.filter((user) => user !== 'backup'))
+    await issueWithCa(pki, { outDir: pki, name, commonName: name, hosts: [], nowMs });
+}
+
+async function writeBackupJob(dir: string, admin: string, plan: InitPlan, nowMs: number): Promise<void> {
+  const path = join(admin, 'identity.txt');
+  const identity = /^\s*(AGE-SECRET-KEY-\S+)/m.exec(decodeTextWithBom(readFileSync(path)))?.[1] ?? '';
+  const recipient = await identityToRecipient(identity).catch(() => {
+    throw usageError('invalidIdentity', `${path} does not hold the backups' private key`);
+  });
+  writeFiles(dir, {
+    ...files.renderBackupFiles(plan.backup, plan.added, plan.hadAdmin ? undefined : plan.token),
+    'recipients.txt': `${recipient}\n`,
+  });
+  const outDir = join(dir, caDirs.client);
+  await issueWithCa(join(admin, caDirs.client), { outDir, name: 'backup', commonName: 'backup', hosts: [], nowMs });
 }
 
 /** Issues a certificate, and puts the CA's certificate beside it. One without hosts is for a user. */

@@ -124,7 +124,7 @@ export class Replacement {
       takeNote();
     }
     if (next === undefined && !(await this.#add())) return this.run();
-    if (!(await this.#waitUntilStarted(plan.oldClientUrls, health)))
+    if (!(await this.#waitUntilStarted(plan.oldClientUrls, health, next !== undefined)))
       return this.#printNextSteps(old !== undefined && !mustRemoveOldMemberFirst(was));
     const stays = old === undefined || mustRemoveOldMemberFirst(was) ? undefined : old;
     await this.#promote(stays);
@@ -200,8 +200,15 @@ export class Replacement {
     );
   }
 
-  /** Prints the command to start the new member, unless already done, and waits until it runs. */
-  async #waitUntilStarted(replaced: readonly string[], health: readonly MemberHealth[]): Promise<boolean> {
+  /**
+   * Prints the command to start the new member, unless already done, and waits until it runs.
+   * @param wasAdded  whether an earlier run has added the member, and so has printed that command
+   */
+  async #waitUntilStarted(
+    replaced: readonly string[],
+    health: readonly MemberHealth[],
+    wasAdded: boolean,
+  ): Promise<boolean> {
     const { members } = await this.#planner.fetchMembership();
     const next = this.#planner.findSuccessor(members);
     if (next === undefined)
@@ -215,12 +222,15 @@ export class Replacement {
     // Scripts read the commands, so they are omitted only where the exact TLS settings decide who can log in.
     const auth = how.certificate && how.user === '' && callCluster(this.#cluster, Auth.authStatus, {});
     const hasCertificateUsers = auth !== false && (await auth.catch(() => undefined))?.enabled !== false;
-    this.#options.print(
-      hasCertificateUsers
-        ? formatMemberStartSettings(planNewMember(name, urls, members, how, replaced), members)
-        : formatMemberStartCommands(name, urls, members, how, replaced, quotaBytes),
-    );
     const limitMs = this.#options.waitMs;
+    if (hasCertificateUsers && wasAdded && limitMs > 0)
+      this.#reporter.log(`${this.#name} is not ready yet; to see how to start it, run this command with --for 0s`);
+    else
+      this.#options.print(
+        hasCertificateUsers
+          ? formatMemberStartSettings(planNewMember(name, urls, members, how, replaced), members)
+          : formatMemberStartCommands(name, urls, members, how, replaced, quotaBytes),
+      );
     if (limitMs <= 0) return false;
     return this.#retryUntil(
       `${this.#name} to start`,

@@ -1,9 +1,10 @@
-// Runs the install script of `cluster init` in a private mount namespace, which needs root. No service is started.
+// Runs the install script of `cluster init` in a private mount namespace, which needs root. systemctl starts nothing:
+// cluster-life.sh has the real one.
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { initCluster } from '../../../src/ops/init/init-cluster.ts';
-import { run, scratch } from '../../support/member.ts';
+import { program, repoRoot, run, scratch } from '../../support/member.ts';
 
 const temp = scratch();
 let count = 0;
@@ -13,11 +14,14 @@ const machine = `
   cp -a /etc/passwd /etc/group /etc/pam.d /etc/security etc
   chmod 755 etc
   mount --bind etc /etc
+  touch node && mount --bind '${process.execPath}' node
   for dir in /var /usr/local/bin; do mount -t tmpfs -o mode=755 private $dir; done
   mkdir -m 1777 /var/tmp
-  printf '#!/bin/sh\\n' >/usr/local/bin/interpreter
+  # The user tsetcd may be unable to read the checkout.
+  printf '#!/bin/sh\\nshift; [ "$1" = version ] || exec /var/bin/node "%s" "$@"\\n' '${program}' >/usr/local/bin/interpreter
   printf '#!/usr/bin/env interpreter\\n' >/usr/local/bin/tsetcd
   mkdir /var/bin
+  ln -s "$PWD/node" /var/bin
   printf '#!/bin/sh\\necho "$@"\\n' >/var/bin/systemctl
   chmod 755 /usr/local/bin/* /var/bin/*
   PATH=/var/bin:/usr/sbin:/usr/bin:/sbin:/bin`;
@@ -36,6 +40,53 @@ describe.skipIf(spawnSync('unshare', ['--mount', '--net', 'true']).status !== 0)
   });
 
   it.each([
+    ['without quotes', `sed -i "s/'//g"`],
+    ['with double quotes and spaces', `sed -i "/^BACKUP_LOCATION/ { s/'/\\"/g; s/=/ = /; s/$/ /; }"`],
+    ['with Windows line ends', `sed -i 's/$/\\r/'`],
+  ])('creates the backup directory of a file %s', async (_, edit) => {
+    const commands = `${edit} backup-job/backup.env; sh backup-job/install.sh; test -d /var/ours`;
+    expect(await install(commands, '/var/ours')).toMatchObject({ code: 0 });
+  });
+
+  it.each([
+    ['comments, quotes and Windows line ends', `sed -i "s/\\"/'/g; s/$/ # edited\\r/"`],
+    ['an error', `sed -i '$a max-learners: many'`],
+  ])('recognizes its member in an installed file with %s', async (_, edit) => {
+    const commands = `sh a/install.sh; ${edit} /etc/tsetcd/etcd.conf.yml; sh a/install.sh --certificates; sh a/install.sh`;
+    expect(await install(commands)).toMatchObject({ code: 0 });
+  });
+
+  it('shows a misspelled setting', async () => {
+    expect(await install('echo log-levle: warn >>a/etcd.conf.yml; sh a/install.sh')).toMatchObject({
+      code: 0,
+      stderr: expect.stringContaining('log-levle'),
+    });
+  });
+
+  it('does not let an old copy bootstrap on a machine that has been a member', async () => {
+    const commands = `mkdir -p /var/lib/tsetcd/a.etcd/member/wal; touch /var/lib/tsetcd/a.etcd/member/wal/0.wal
+      sh a/install.sh; rm -r /var/lib/tsetcd; sh a/install.sh; tsetcd=/usr/local/bin/tsetcd
+      PATH=$PATH:/usr/local/bin $tsetcd server --config-file /etc/tsetcd/etcd.conf.yml --check-config`;
+    expect((await install(commands)).stdout).toContain('initial-cluster-state = existing');
+  });
+
+  it.each([
+    ['running', 'put key value', 1],
+    ['stopped', 'put key value', 1],
+    ['running', 'get key', 0],
+    ['stopped', 'get key', 0],
+  ])("over the Debian package's %s member, after `%s`, exits with %i", async (state, command, code) => {
+    const commands = `PATH=$PATH:/usr/local/bin; ip link set lo up
+      install -D '${repoRoot}/deploy/etcd.conf.yml' /etc/tsetcd/etcd.conf.yml
+      tsetcd server --config-file /etc/tsetcd/etcd.conf.yml 2>/dev/null & trap 'kill $! || true' EXIT
+      tsetcd ${command} --dial-timeout 30s --command-timeout 30s
+      [ ${state} = running ] || { kill $!; wait; }
+      sh a/install.sh`;
+    const { stderr, ...result } = await install(commands);
+    expect({ code: result.code, isRefused: stderr.includes('may hold data') }).toEqual({ code, isRefused: code === 1 });
+  });
+
+  it.each([
     ['an incomplete copy', 'rm a/etcd.conf.yml; sh a/install.sh --certificates', 'copy it again', undefined],
     [
       'a member that is configured by flags',
@@ -47,6 +98,18 @@ describe.skipIf(spawnSync('unshare', ['--mount', '--net', 'true']).status !== 0)
       'a program that only root can run',
       'chmod 700 /usr/local/bin/tsetcd; sh backup-job/install.sh',
       'cannot run',
+      undefined,
+    ],
+    [
+      'a backup.env in UTF-16',
+      "printf '\\377\\376#\\0' >backup-job/backup.env; sh backup-job/install.sh",
+      'as UTF-8',
+      undefined,
+    ],
+    [
+      'a relative backup location',
+      'sed -i s,/var/,, backup-job/backup.env; sh backup-job/install.sh',
+      'absolute path',
       undefined,
     ],
     ['backups that systemd would delete', 'sh backup-job/install.sh', 'systemd hides', '/var/tmp'],

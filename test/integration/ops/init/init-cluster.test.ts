@@ -1,9 +1,10 @@
 import { X509Certificate } from 'node:crypto';
-import { appendFileSync, existsSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { appendFileSync, existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { readDeployFiles } from '../../../../scripts/generate/deploy-files.mjs';
 import { renewCertificates } from '../../../../src/ops/certificates.ts';
+import { readEndpoints, recordMembers, updateScripts } from '../../../../src/ops/init/cluster-directory.ts';
 import embedded from '../../../../src/ops/init/deploy-files.json' with { type: 'json' };
 import { initCluster, type InitOptions } from '../../../../src/ops/init/init-cluster.ts';
 import { buildServerConfig } from '../../../../src/server/config/build-config.ts';
@@ -122,6 +123,93 @@ describe('cluster init', () => {
     await expect(init(three, { backupTo: '/other' })).rejects.toEqual(withReason('backupJobDiffers'));
     await expect(init('d=10.0.0.4')).rejects.toThrow('peer-pki/ca.key');
     expect(readAll()).toEqual(before);
+  });
+});
+
+describe('cluster init with edited or lost files', () => {
+  const edit = (file: string, change: (text: string) => string | Buffer): void =>
+    writeFileSync(join(dir, file), change(read(file)));
+
+  it("gives a new member its own address in every URL, and no other machine's listener", async () => {
+    await init(three);
+    appendFileSync(
+      join(dir, 'a/etcd.conf.yml'),
+      `console-listen-urls: https://10.0.0.1:2383,https://127.0.0.1:2383
+console-public-urls: https://10.0.0.1:2383,https://console.test
+listen-client-http-urls: https://192.168.0.1:2384
+host-whitelist: 10.0.0.1,db.test
+cors: https://10.0.0.11
+`,
+    );
+    const { warnings } = await init('d=db4.test');
+    expect(parseConfigYaml(read('d/etcd.conf.yml'))).toMatchObject({
+      'console-listen-urls': 'https://0.0.0.0:2383,https://127.0.0.1:2383',
+      'console-public-urls': 'https://db4.test:2383,https://console.test',
+    });
+    expect(read('d/etcd.conf.yml')).not.toContain('192.168.0.1');
+    expect(warnings).toEqual([
+      expect.stringContaining('listen-client-http-urls'),
+      expect.stringContaining('host-whitelist'),
+    ]);
+  });
+
+  it('reads and updates members in UTF-16, with Windows line ends, or without metrics', async () => {
+    await init(three);
+    edit('a/etcd.conf.yml', (text) => Buffer.from(`\ufeff${text}`, 'utf16le'));
+    edit('b/etcd.conf.yml', (text) => text.replaceAll('\n', ' # edited\r\n'));
+    edit('c/etcd.conf.yml', (text) => text.replace(/^listen-metrics-urls.*\n/m, ''));
+    await init('d=10.0.0.4');
+    expect(recordMembers(dir)).toEqual([]);
+    const endpoints = ['10.0.0.1', '10.0.0.2', 'db3.test', '10.0.0.4'].map((host) => `https://${host}:2379`);
+    for (const name of 'abcd') expect(configure(name).config.join).toMatchObject({ endpoints });
+    expect(read('b/etcd.conf.yml')).not.toMatch(/[^\r]\n/);
+    expect(read('backup-job/backup.env')).toContain(`ETCDCTL_ENDPOINTS='${endpoints.join(',')}'\n`);
+    expect(read('admin/prometheus.yml')).toContain('["10.0.0.1:2381", "10.0.0.2:2381", "10.0.0.4:2381"] # members');
+  });
+
+  it('keeps a single member from bootstrapping again, and lets it grow', async () => {
+    await init('a=10.0.0.1');
+    recordMembers(dir);
+    expect(configure('a').config.initialClusterState).toBe('existing');
+    await init('b=10.0.0.2');
+    recordMembers(dir);
+    for (const name of 'ab') expect(configure(name).config.join?.endpoints).toHaveLength(2);
+  });
+
+  it('writes all other directories from admin alone, with its CAs, backup key and backup host', async () => {
+    await init(three, { backupHost: 'backups.test' });
+    const before = readAll();
+    for (const name of ['a', 'b', 'c', 'backup-job']) rmSync(join(dir, name), { recursive: true });
+    expect(() => readEndpoints(dir)).toThrow(withReason('noMembers'));
+    expect(await init('a=10.0.1.1 b=10.0.1.2')).toMatchObject({ hadAdmin: true, backup: { host: 'backups.test' } });
+    const kept = Object.entries(before).filter(([file]) => /^admin|recipients|^[ab]\/.*ca.crt/.test(file));
+    expect(readAll()).toMatchObject(Object.fromEntries(kept));
+    const { publicKey } = new X509Certificate(read('admin/pki/ca.crt'));
+    for (const file of ['a/pki/member.crt', 'backup-job/pki/backup.crt'])
+      expect(new X509Certificate(read(file)).verify(publicKey)).toBe(true);
+  });
+
+  it('warns of what install.sh will refuse', async () => {
+    expect((await init('a=h b=h:3379', { backupTo: '/home/ops' })).warnings).toEqual([
+      expect.stringContaining('only one on a machine'),
+      expect.stringContaining('systemd hides /home/ops'),
+    ]);
+  });
+
+  it("updates earlier scripts, and keeps the context's name and a unit's own lines", async () => {
+    await init('a=10.0.0.1');
+    const unit = `${read('a/tsetcd.service')}# ours\n`;
+    edit('a/tsetcd.service', () => unit.replace('=0 2 20 21', '=2 20 21'));
+    edit('a/install.sh', () => 'earlier');
+    edit('admin/setup.sh', () => "context='renamed'\n");
+    expect(updateScripts(dir)).toHaveLength(3);
+    expect(readAll()).toMatchObject({
+      'a/tsetcd.service': unit,
+      'a/install.sh': embedded.installScript,
+      'a/install.sh.before': 'earlier',
+      'admin/setup.sh': embedded.setupScript.replace('@CONTEXT@', 'renamed'),
+    });
+    expect(updateScripts(dir)).toEqual([]);
   });
 });
 

@@ -1,0 +1,147 @@
+/** Reads and updates an existing directory of `cluster init`. Its scripts call this through `--script-task`. */
+import { existsSync, readdirSync, readFileSync, realpathSync, statSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { bracketHost, splitHostPort } from '../../base/host-port.ts';
+import { OperationError } from '../../base/operation-error.ts';
+import { decodeTextFile, detectUtf16Bom } from '../../base/text/file-text.ts';
+import { formatIoError } from '../../base/text/io-error.ts';
+import { writeFileAtomically } from '../../host/disk/atomic-write.ts';
+import { configFileName, type MemberSettings } from './cluster-files.ts';
+import deploy from './deploy-files.json' with { type: 'json' };
+import { adminDir, backupDir, formatClientUrl, type MemberSpec, parseMemberSpec, usageError } from './member-spec.ts';
+import * as text from './settings-text.ts';
+
+export interface MemberFile {
+  readonly path: string;
+  readonly spec: MemberSpec;
+  readonly settings: MemberSettings;
+}
+
+/** Turns the errors of files into errors for the user. */
+export function toOperationError(error: unknown): unknown {
+  if ((error as NodeJS.ErrnoException).syscall === undefined) return error;
+  return new OperationError('io', formatIoError(error));
+}
+
+export function readMembers(dir: string): MemberFile[] {
+  const paths = (existsSync(dir) ? readdirSync(dir).sort() : []).map((name) => join(dir, name, configFileName));
+  return paths.filter((path) => existsSync(path)).map(readMember);
+}
+
+function readMember(path: string): MemberFile {
+  try {
+    const settings = text.parseMemberSettings(decodeTextFile(readFileSync(path)));
+    const address = (key: string): { host: string; port: number } => {
+      const found = splitHostPort(/^\s*https?:\/\/([^,/\s]*)/.exec(String(settings[key]))?.[1] ?? '');
+      if (found === undefined) throw new Error(`${key} must be a URL with a port`);
+      return found;
+    };
+    const { host, port } = address('advertise-client-urls');
+    const ports = [port, address('initial-advertise-peer-urls').port];
+    if (settings['listen-metrics-urls']) ports.push(address('listen-metrics-urls').port);
+    if (settings['name'] === undefined) throw new Error('name is not set');
+    return {
+      path,
+      settings,
+      spec: parseMemberSpec(`${String(settings['name'])}=${bracketHost(host)}:${ports.join(':')}`),
+    };
+  } catch (error) {
+    throw usageError(
+      'invalidMemberFile',
+      `cannot read a member's name and URLs from ${path}: ${(error as Error).message}`,
+    );
+  }
+}
+
+/** The members' client URLs, separated by commas. @throws OperationError if there is no member */
+export function readEndpoints(dir: string): string {
+  const members = readMembers(dir);
+  if (members.length === 0)
+    throw usageError('noMembers', `no member's directory is in ${dir}: write them with cluster init NAME=HOST`);
+  return members.map(({ spec }) => formatClientUrl(spec)).join(',');
+}
+
+/**
+ * Records that the cluster exists: updates every list of members, so that no member's file can bootstrap another.
+ * @returns warnings
+ */
+export function recordMembers(dir: string): string[] {
+  const members = readMembers(dir);
+  const endpoints = readEndpoints(dir);
+  for (const { path } of members)
+    editFile(path, (old) =>
+      text.forbidBootstrap(members.length > 1 ? text.setSetting(old, 'join', endpoints, 'initial-cluster') : old),
+    );
+  const warnings: string[] = [];
+  const [jobFile, scrapeFile] = [join(dir, backupDir, 'backup.env'), join(dir, adminDir, 'prometheus.yml')];
+  if (existsSync(jobFile)) editFile(jobFile, (old) => text.setVariable(old, 'ETCDCTL_ENDPOINTS', endpoints));
+  const targets = members
+    .filter(({ settings }) => settings['listen-metrics-urls'])
+    .map(({ spec }) => `${bracketHost(spec.host)}:${spec.metricsPort}`);
+  if (existsSync(scrapeFile))
+    editFile(scrapeFile, (old) => {
+      const edited = text.setScrapeTargets(old, targets);
+      if (edited === undefined) warnings.push(`cannot find the members in ${scrapeFile}: set ${targets.join(', ')}`);
+      return edited ?? old;
+    });
+  return warnings;
+}
+
+export function forbidBootstrapIn(path: string): void {
+  editFile(path, text.forbidBootstrap);
+}
+
+/** @throws OperationError if systemd cannot read the file */
+export function readEnvironmentFile(path: string): text.EnvironmentFile {
+  const bytes = readFileSync(path);
+  if (detectUtf16Bom(bytes) !== undefined || /^\ufeff\w/.test(bytes.toString()))
+    throw usageError('invalidEncoding', `systemd cannot read ${path}: save it as UTF-8, without a byte order mark`);
+  return text.parseEnvironmentFile(bytes.toString());
+}
+
+/** The name of the context, which the administrator may have changed in setup.sh. */
+export function readContextName(dir: string): string | undefined {
+  const path = join(dir, adminDir, 'setup.sh');
+  return existsSync(path) ? /^context=['"]?([\w.-]+)/m.exec(readFileSync(path, 'utf8'))?.[1] : undefined;
+}
+
+/**
+ * Replaces the scripts of an earlier version, and corrects its units. Each former file is kept as NAME.before.
+ * @returns the paths of the changed files
+ */
+export function updateScripts(dir: string): string[] {
+  const context = readContextName(dir);
+  if (context === undefined) throw usageError('notClusterDirectory', `${dir} has no admin/setup.sh of cluster init`);
+  const edits: (readonly [string, (old: string) => string])[] = [
+    [join(dir, adminDir, 'setup.sh'), () => deploy.setupScript.replace('@CONTEXT@', context)],
+    ...readdirSync(dir).flatMap((name): typeof edits => [
+      [join(dir, name, 'install.sh'), () => deploy.installScript],
+      // A unit may have the administrator's changes.
+      [
+        join(dir, name, 'tsetcd.service'),
+        (old) => old.replace(/^(RestartPreventExitStatus=)(?=2 20 21)/m, (key) => `${key}0 `),
+      ],
+    ]),
+  ];
+  try {
+    return edits.filter(([path, edit]) => existsSync(path) && editFile(path, edit, '.before')).map(([path]) => path);
+  } catch (error) {
+    throw toOperationError(error);
+  }
+}
+
+/** Edits a text file, and keeps its mode and line ends. UTF-16 becomes UTF-8. Returns whether the text has changed. */
+function editFile(path: string, edit: (old: string) => string, copySuffix?: string): boolean {
+  const bytes = readFileSync(path);
+  const encoding = detectUtf16Bom(bytes);
+  // Latin-1 keeps the bytes of an environment file's comments, which systemd accepts in any encoding.
+  const isRaw = encoding === undefined && path.endsWith('.env');
+  const old = isRaw ? bytes.toString('latin1').replaceAll('\r\n', '\n') : decodeTextFile(bytes);
+  const edited = edit(old);
+  if (edited === old) return false;
+  const mode = statSync(path).mode & 0o777;
+  if (copySuffix !== undefined) writeFileSync(path + copySuffix, bytes, { mode });
+  const lines = bytes.includes('\r\n') && !path.endsWith('.sh') ? edited.replaceAll('\n', '\r\n') : edited;
+  writeFileAtomically(realpathSync(path), Buffer.from(lines, isRaw ? 'latin1' : 'utf8'), { mode });
+  return true;
+}

@@ -1,0 +1,90 @@
+/** Reads and edits the text of settings files, as their readers understand it. An edit keeps the rest of the text. */
+import { isMap, isNode, isScalar, isSeq, parseAllDocuments, parseDocument, visit } from 'yaml';
+import { parseConfigYaml } from '../../server/config/config-yaml.ts';
+import type { MemberSettings } from './cluster-files.ts';
+
+/** Parses a member's configuration. The server ignores the case of keys, and prefers the one in lower case. */
+export function parseMemberSettings(text: string): MemberSettings {
+  const entries = Object.entries(parseConfigYaml(text) ?? {});
+  const lowered = entries.map(([key, value]): [string, unknown] => [key.toLowerCase(), value]);
+  return Object.fromEntries([...lowered, ...entries.filter(([key]) => key === key.toLowerCase())]);
+}
+
+/** Sets a top-level key of a YAML or JSON text, in place of the key `replaced` if that is there. */
+export function setSetting(text: string, key: string, value: string, replaced = key): string {
+  const root = parseAllDocuments(text, { version: '1.1', uniqueKeys: false })[0]?.contents;
+  if (!isMap(root)) throw new Error('it has no settings');
+  const entry = `${root.flow ? JSON.stringify(key) : key}: ${JSON.stringify(value)}`;
+  const pairs = root.items.filter(
+    (p) => isScalar(p.key) && [key, replaced].includes(String(p.key.value).toLowerCase()),
+  );
+  if (pairs.length === 0) {
+    const [start] = root.items[0]?.key.range ?? root.range;
+    const indent = /[ ]*$/.exec(text.slice(0, start))?.[0] ?? '';
+    return `${text.slice(0, start)}${entry}${root.flow ? ',' : ''}\n${indent}${text.slice(start)}`;
+  }
+  return pairs.reduceRight((edited, pair) => {
+    const [start] = pair.key.range;
+    const end = start + text.slice(start, (pair.value ?? pair.key).range[1]).trimEnd().length;
+    return edited.slice(0, start) + entry + edited.slice(end);
+  }, text);
+}
+
+/** Changes a member's configuration so that an empty data directory never bootstraps a cluster. */
+export function forbidBootstrap(text: string): string {
+  const { join, 'initial-cluster-state': state } = parseMemberSettings(text);
+  const isForbidden = state === undefined ? Boolean(join) : state === 'existing';
+  return isForbidden ? text : setSetting(text, 'initial-cluster-state', 'existing');
+}
+
+/** Replaces the targets that are marked `# members`, or else those of the job `etcd`. Undefined if there are none. */
+export function setScrapeTargets(text: string, targets: readonly string[]): string | undefined {
+  const document = parseDocument(text);
+  if (document.errors.length > 0) return undefined;
+  let list = findScrapeTargets(document, 'etcd');
+  visit(document, { Seq: (_, node) => void (node.comment?.trim() === 'members' && (list = node)) });
+  if (!isSeq(list)) return undefined;
+  list.items = targets.map((target) => Object.assign(document.createNode(target), { type: 'QUOTE_DOUBLE' }));
+  return document.toString({ lineWidth: 0, flowCollectionPadding: false });
+}
+
+export function readScrapeTarget(text: string, job: string): unknown {
+  const list = findScrapeTargets(parseDocument(text), job);
+  return isNode(list) ? (list.toJSON() as unknown[])[0] : undefined;
+}
+
+function findScrapeTargets(document: ReturnType<typeof parseDocument>, job: string): unknown {
+  const jobs = document.get('scrape_configs');
+  const found = isSeq(jobs) ? jobs.items.find((item) => isMap(item) && item.get('job_name') === job) : undefined;
+  return isMap(found) ? found.getIn(['static_configs', 0, 'targets']) : undefined;
+}
+
+/** An assignment in an environment file: the name, the quoted parts of the value, and its unquoted rest. */
+const assignment =
+  /^[ \t]*([^\s#;=][^=\r\n]*?)[ \t]*=((?:[ \t]*(?:'[^']*'|"(?:\\[^]|[^"\\])*"))*)((?:\\[^]|[^\\\r\n])*)/gm;
+
+export interface EnvironmentFile {
+  readonly variables: ReadonlyMap<string, string>;
+  /** The lines that a shell would read differently. */
+  readonly warnings: readonly string[];
+}
+
+/** Parses a file as systemd's `EnvironmentFile=` does (systemd.exec(5)). */
+export function parseEnvironmentFile(text: string): EnvironmentFile {
+  const variables = new Map<string, string>();
+  const warnings: string[] = [];
+  for (const [, name = '', quoted = '', rest = ''] of text.matchAll(assignment)) {
+    if (/^export\s/.test(name)) warnings.push(`systemd ignores the line "${name}=…": remove "export"`);
+    if (/\s#/.test(rest)) warnings.push(`systemd takes the comment after ${name} as part of the value: remove it`);
+    const unquoted = quoted.replace(/[ \t]*(?:'([^']*)'|"((?:\\[^]|[^"\\])*)")/g, (_, single?: string, double = '') => {
+      return single ?? (double as string).replace(/\\(?:(["\\`$])|\n)/g, '$1');
+    });
+    variables.set(name, unquoted + rest.trim().replace(/\\(?:[\r\n]|([^]))/g, '$1'));
+  }
+  return { variables, warnings };
+}
+
+/** Replaces the assignments of a variable. The value must have no single quote. */
+export function setVariable(text: string, name: string, value: string): string {
+  return text.replace(assignment, (line, found: string) => (found === name ? `${name}='${value}'` : line));
+}
