@@ -1,32 +1,60 @@
-// Runs cluster-life.sh in its own namespaces, which needs root. The short form installs the cluster and grows it. With
-// TSETCD_FULL=1, the members begin with the last release, all runbooks follow, and a second cluster uses IPv6.
+// Runs cluster-life.sh on machines with real systemd and sshd, which needs root. TSETCD_FULL=1 adds two long stories.
 import { spawnSync } from 'node:child_process';
+import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { expect, it } from 'vitest';
+import { it } from 'vitest';
 import { buildRelease } from '../../../scripts/lib/release.mjs';
 import { program, repoRoot, run } from '../../support/member.ts';
 
 const namespaces = ['--mount', '--net', '--pid', '--mount-proc', '--kill-child'];
-const probe = 'ip link add lan type bridge && nft add table inet probe && which faketime jq curl systemd-analyze';
-const canRun = spawnSync('unshare', [...namespaces, 'sh', '-c', probe]).status === 0;
-const isFull = process.env['TSETCD_FULL'] === '1';
+const probe = `for tool in systemd-nspawn debootstrap ssh-keygen pgrep faketime jq curl; do
+    command -v $tool >/dev/null || { echo "$tool is not installed" >&2; exit 1; }
+  done; ip link add lan type bridge && nft add table inet probe`;
+/** The exit status with which the script reports that its first machine does not boot. */
+const cannotBoot = 77;
+/** Version 0.3.0, whose scripts let a cluster bootstrap twice. */
+const upgradedRelease = '881dc391';
 
-it.skipIf(!canRun)(
-  'the production cluster stays secure, writable and backed up through the runbooks',
-  async () => {
+/** A new cgroup below this process's own, in each hierarchy that systemd uses. */
+function nameCgroups(): string[] {
+  const lines = readFileSync('/proc/self/cgroup', 'utf8');
+  const mounts = existsSync('/sys/fs/cgroup/cgroup.procs') ? { '': '' } : { '': 'unified', 'name=systemd': 'systemd' };
+  return Object.entries(mounts)
+    .map(([name, dir]) => join('/sys/fs/cgroup', dir, new RegExp(`^\\d+:${name}:(.*)`, 'm').exec(lines)?.[1] ?? ''))
+    .filter((dir) => existsSync(dir))
+    .map((dir) => join(dir, `tsetcd-life-${process.pid}`));
+}
+
+const stories = [
+  ['survives a bad setting, power cuts, missing volumes, quorum loss and the loss of all machines', 'short'],
+  ['stays secure, writable and backed up through the other runbooks', 'operations'],
+  ['gets those protections by a rolling upgrade from 0.3.0', 'upgrade'],
+].slice(0, process.env['TSETCD_FULL'] === '1' ? undefined : 1);
+
+it.for(stories)('the production cluster %s', { timeout: 1_800_000 }, async ([, story = ''], { expect, skip }) => {
+  const probed = spawnSync('unshare', [...namespaces, 'sh', '-c', probe], { encoding: 'utf8' });
+  skip(probed.status !== 0, `cannot boot a machine: ${probed.error?.message ?? probed.stderr.trim()}`);
+  const base = await run('bash', [join(import.meta.dirname, 'base-host.sh')], { env: process.env, timeoutMs: 600_000 });
+  skip(base.code !== 0, `cannot install Debian: ${base.stderr.trim().split('\n').at(-1)}`);
+  const cgroups = nameCgroups();
+  const script = join(import.meta.dirname, 'cluster-life.sh');
+  try {
     const { code, stdout } = await run(
       'unshare',
-      [...namespaces, 'sh', '-c', 'exec bash "$0" 2>&1', join(import.meta.dirname, 'cluster-life.sh')],
+      [...namespaces, 'sh', '-c', 'exec bash "$@" 2>&1', 'sh', script, story],
       {
         env: {
           PATH: `${dirname(program)}:${process.env['PATH']}`,
-          OLD_RELEASE: isFull ? buildRelease() : repoRoot,
-          TSETCD_FULL: isFull ? '1' : '',
+          BASE_HOST: base.stdout.trim(),
+          CGROUPS: cgroups.join(' '),
+          OLD_RELEASE: story === 'upgrade' ? buildRelease(upgradedRelease) : repoRoot,
         },
-        timeoutMs: 1_400_000,
+        timeoutMs: 1_100_000,
       },
     );
+    skip(code === cannotBoot, `cannot boot a machine: ${stdout.split('\n')[0]}`);
     expect(code, stdout.slice(stdout.lastIndexOf('\n== '))).toBe(0);
-  },
-  1_500_000,
-);
+  } finally {
+    spawnSync('find', [...cgroups, '-depth', '-type', 'd', '-delete']);
+  }
+});
