@@ -50,7 +50,13 @@ export const clusterInitCommand = defineCommand({
       type: 'bool',
       usage: 'instead of adding members, update the scripts and units that an earlier version wrote to --dir',
     },
-    { name: 'script-task', type: 'string', value: 'TASK', hidden: true, usage: 'answer a question of the scripts' },
+    {
+      name: 'script-task',
+      type: 'string',
+      value: 'TASK',
+      hidden: true,
+      usage: 'internal: read or edit settings for install.sh and setup.sh',
+    },
   ],
   required: ['dir'],
   async run(inv) {
