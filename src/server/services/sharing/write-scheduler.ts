@@ -16,6 +16,8 @@ import { InFlightLimit } from './in-flight-limit.ts';
 const smallRequestBytesMax = 16 * 1024;
 /** The window of small writes: about 2,500 short puts, and at most 2.5 s on a link of 10 Mbit/s. */
 const smallWindowBytes = 3 * 1024 * 1024;
+/** How far a small write may exceed the shared window, with the writes that are ahead of it in its lane. */
+const pushedBytesMax = 768 * 1024;
 /** The part of the memory limit that large writes leave to small ones. */
 const smallReserveBytes = 4 * 1024 * 1024;
 /** About the memory that a write takes besides its request, in bytes. */
@@ -121,6 +123,19 @@ export class WriteScheduler {
       this.#turns.push(lane, lane, writeBytes(write));
     }
     this.#enqueue(lane, write);
+    if (this.#findWindow(write) === this.#small) this.#pushAhead(lane);
+  }
+
+  /**
+   * Kubernetes and proxies put many callers on one connection. A small write may not overtake, so it takes a few large
+   * ones along, unless other connections wait too.
+   */
+  #pushAhead(lane: Lane): void {
+    if (this.#lanes.size > 1 || this.#shared.bytes + lane.bytes > this.#limit.bytes + pushedBytesMax) return;
+    while (lane.waiting.length > 0) {
+      const write = this.#dequeue(lane);
+      this.#propose(write, this.#findWindow(write) ?? this.#shared);
+    }
   }
 
   /** @param isCommitted  false if the write was refused or has timed out, which says nothing about the commit rate */

@@ -152,6 +152,14 @@ describe.each([
   });
 });
 
+it('WriteScheduler does not delay the small writes of a mixed connection while it learns the rate', () => {
+  const model = new Model({ mbPerSecond: 40, roundTripMs: 500 });
+  model.clock.every(50, () => model.put('light', 90_000));
+  model.startLightClient(100);
+  model.run(5000);
+  expect(Math.max(...model.lightMs)).toBeLessThan(510);
+});
+
 it('WriteScheduler keeps one large write at a time ahead of a light client if members are close', () => {
   const model = new Model({ mbPerSecond: 40, roundTripMs: 2 });
   model.startBulkLoad({});
