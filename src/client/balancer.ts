@@ -3,12 +3,13 @@
  * once, so that no call waits for an unreachable member while another is available.
  */
 import { Code, errors, RpcError } from '../api/status.ts';
-import type { Channel } from '../wire/channel.ts';
+import type { CallOptions, Channel } from '../wire/channel.ts';
 import { channelClosedStatus, type ChannelOptions, type ChannelTarget } from '../wire/channel-options.ts';
 import { type ConnectionChange, connectionDiagnosticsChannel } from './diagnostics.ts';
 import { parseEndpoint, type ChannelFactory, type BalancerPolicy } from './options.ts';
 import { MemberProbe } from './hang-detection.ts';
 import { hedgeAttempts } from './hedge.ts';
+import { waitAtMost } from './timers.ts';
 
 /**
  * An endpoint that failed gets no calls for this long, unless all have failed. The time doubles
@@ -34,6 +35,10 @@ export interface BalancerEndpoint {
   /** The connection state last published on the diagnostics channel. */
   reported?: ConnectionChange['state'];
 }
+
+/** An internal call option: the endpoint to try first. */
+export const preferredEndpoint = Symbol('preferredEndpoint');
+export type RoutedCallOptions = CallOptions & { readonly [preferredEndpoint]?: BalancerEndpoint | undefined };
 
 export class EndpointBalancer {
   #slots: BalancerEndpoint[] = [];
@@ -117,6 +122,11 @@ export class EndpointBalancer {
     return from.length > 0 ? this.#byPolicy(from) : firstConnected(untried, deadline);
   }
 
+  /** Whether the endpoint is still in the list, connected, and not hung. */
+  isAvailable(slot: BalancerEndpoint): boolean {
+    return this.#slots.includes(slot) && slot.channel.ready && !slot.isHung;
+  }
+
   /** The endpoints that are not hung; all of them if none of those is connected. */
   get #usable(): readonly BalancerEndpoint[] {
     const serving = this.#slots.filter((s) => !s.isHung);
@@ -126,13 +136,16 @@ export class EndpointBalancer {
   /**
    * Whether this member does not serve although another one does; if so, it is avoided from now on. When all members
    * are slow or have no leader, moving calls would only add load.
+   * @param patienceMs  compares the member with the others after this time, if that is before its probe has failed
    */
-  async detectHang(slot: BalancerEndpoint, token: string | undefined): Promise<boolean> {
+  async detectHang(slot: BalancerEndpoint, token: string | undefined, patienceMs?: number): Promise<boolean> {
     if (this.#slots.length < 2) return false;
-    if (await slot.probe.serves(token)) {
-      if (slot.failures === 0) slot.restsUntil = 0;
-      return false;
-    }
+    let hasServed = false;
+    const probe = slot.probe.serves(token).then((serves) => {
+      if (serves && slot.failures === 0) slot.restsUntil = 0;
+      return (hasServed = serves);
+    });
+    if (await (patienceMs === undefined ? probe : waitAtMost(patienceMs, probe))) return false;
     // During an election no member serves. Until one does, the others are only preferred.
     suspect(slot);
     const others = this.#slots.filter((s) => s !== slot);
@@ -143,7 +156,7 @@ export class EndpointBalancer {
       this.succeeded(other);
       return other;
     });
-    if ((await hedgeAttempts(probes.length, 0, async (i) => probes[i])) === undefined) return false;
+    if ((await hedgeAttempts(probes.length, 0, async (i) => probes[i])) === undefined || hasServed) return false;
     // Members often fail together, as with their site, so prefer those that have just served.
     for (const other of unproven) suspect(other);
     this.hangs(slot);

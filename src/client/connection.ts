@@ -5,7 +5,7 @@ import type { MessageInit } from '../api/proto-io.ts';
 import { Code, errors, RpcError, type Status } from '../api/status.ts';
 import type { CallOptions, ClientStream } from '../wire/channel.ts';
 import { channelClosedStatus } from '../wire/channel-options.ts';
-import { EndpointBalancer, type BalancerEndpoint } from './balancer.ts';
+import { EndpointBalancer, preferredEndpoint, type BalancerEndpoint, type RoutedCallOptions } from './balancer.ts';
 import { areCallsTraced, callTracingChannel, type CallTrace } from './diagnostics.ts';
 import { EtcdError, unreachableError, unreachableDeadlineError, etcdErrorName } from './errors.ts';
 import { hedgeAttempts } from './hedge.ts';
@@ -44,9 +44,19 @@ const consecutiveTimeoutsMax = 3;
 const reloginIntervalMsMin = 30_000;
 /** The timeout of a login that is triggered by timed-out calls, in ms. */
 const reloginTimeoutMs = 1000;
-/** The interval at which a member is probed while a call waits for it, and while it serves watches, ms. */
+/** The interval at which a member is probed while a call waits for it, ms. */
 const callProbeMs = 1000;
-const streamProbeMs = 3000;
+/**
+ * A member that serves watches is probed after this time without a served call, ms. It is a little longer than the
+ * interval of the watches' own check, which then stands for the probe.
+ */
+const streamProbeMs = 3500;
+/** How long that probe waits before the member is compared with the others, ms. */
+const streamPatienceMs = 1000;
+/** How long a sent write waits for a frozen member, ms, unless the keepalive is set to wait longer. */
+const frozenWriteMs = 20_000;
+/** The part of that time that is left for detecting the member, ms. */
+const hangDetectionMs = 4000;
 /** How long one attempt waits for any member to have a leader, ms: as long as etcd waits before it times out. */
 const leaderWaitMs = 7000;
 /** Pause between rounds over members that have no leader, ms: one heartbeat interval. */
@@ -158,7 +168,7 @@ export class FailoverConnection implements CallLayer {
   async #call<Req, Res>(
     method: MethodDef<Req, Res>,
     request: MessageInit<Req>,
-    options: CallOptions,
+    options: RoutedCallOptions,
     trace: CallTrace | undefined,
   ): Promise<Res> {
     if (!hasValidUnicode(request))
@@ -180,7 +190,11 @@ export class FailoverConnection implements CallLayer {
       let slot: BalancerEndpoint | undefined;
       try {
         this.#balancer.probeHungMembers(this.#token);
-        const picked = this.#balancer.pick(retry?.tried, deadline);
+        const preferred = retry === undefined ? options[preferredEndpoint] : undefined;
+        const picked =
+          preferred !== undefined && this.#balancer.isAvailable(preferred)
+            ? preferred
+            : this.#balancer.pick(retry?.tried, deadline);
         slot = picked instanceof Promise ? await awaitWithDeadline(picked, deadline, options.signal) : picked;
         if (trace !== undefined) trace.endpoint = slot.endpoint.text;
         const metadata = await this.metadata(options, deadline);
@@ -290,7 +304,7 @@ export class FailoverConnection implements CallLayer {
   /**
    * Sends a call to a member. If the member hangs, it gets no further calls, and a read is also sent to
    * another member: the first response wins. A write keeps waiting, since only that member can report its outcome.
-   * It fails only if the member provably holds back its token, and so would never respond.
+   * It fails only if the member stays silent until `frozenWriteMs`, or provably holds back its token.
    * @param elsewhere  sends the call to another member; undefined for writes, which must not be applied twice
    */
   async #callEndpoint<Req, Res>(
@@ -310,20 +324,34 @@ export class FailoverConnection implements CallLayer {
     const combined = options.signal && combineAbortSignals(options.signal, over.signal);
     const { signal } = combined ?? over;
     let moved = false;
+    let isProbing = false;
     const sentMs = performance.now();
     const needsQuorum = needsLeader(method as MethodDef, request);
     return new Promise<Res>((resolve, reject) => {
-      const leave = (cause: 'member' | 'token'): void => {
-        if (elsewhere === undefined && cause === 'member') return;
+      let isWaiting = true;
+      const leave = async (cause: 'member' | 'token'): Promise<void> => {
+        if (elsewhere === undefined && cause === 'member') {
+          const { keepaliveMs = 0, keepaliveTimeoutMs = 0 } = this.#options;
+          const limitMs = Math.min(timerMsMax, Math.max(frozenWriteMs, keepaliveMs + keepaliveTimeoutMs));
+          isProbing = true;
+          const isFrozen = await slot.probe.staysSilent(limitMs - hangDetectionMs, signal);
+          if (!isWaiting) return;
+          if (!isFrozen) return void (stopMonitor = monitor());
+        }
         moved = true;
         if (elsewhere === undefined) reject(new RpcError(errors.timeout));
         else elsewhere(signal).then(resolve, reject);
       };
       // A write may be waiting for a frozen leader, which later calls should avoid too.
-      const end = this.#monitor(slot, callProbeMs, leave, elsewhere === undefined && needsQuorum ? 'all' : 'one');
+      const members = elsewhere === undefined && needsQuorum ? 'all' : 'one';
+      const monitor = (): (() => void) => this.#monitor(slot, callProbeMs, (cause) => void leave(cause), members);
+      let stopMonitor = monitor();
       slot.channel
         .unary(method, request, { ...options, signal })
-        .finally(end)
+        .finally(() => {
+          isWaiting = false;
+          stopMonitor();
+        })
         .then(
           (answer) => {
             this.#balancer.succeeded(slot);
@@ -335,15 +363,15 @@ export class FailoverConnection implements CallLayer {
           },
         );
     }).finally(() => {
-      // If the call was sent to two members, abort the attempt that is still pending. It would otherwise keep the
-      // process running.
-      if (moved) over.abort();
+      // Abort the attempt or the probe that is still pending. It would otherwise keep the process running.
+      if (moved || isProbing) over.abort();
       combined?.release();
     });
   }
 
   /** @internal */
-  readonly monitor: CallLayer['monitor'] = (slot, onStuck) => this.#monitor(slot, streamProbeMs, onStuck, 'one');
+  readonly monitor: CallLayer['monitor'] = (slot, onStuck) =>
+    this.#monitor(slot, streamProbeMs, onStuck, 'one', streamPatienceMs);
 
   /**
    * Probes a member at intervals, until it turns out not to serve this client or the returned function is called.
@@ -354,11 +382,12 @@ export class FailoverConnection implements CallLayer {
     everyMs: number,
     onStuck: (cause: 'member' | 'token') => void,
     members: 'one' | 'all',
+    patienceMs?: number,
   ): () => void {
     let unverifiedToken = this.#canLogin ? this.#token : undefined;
     let isStopped = false;
     const findCause = async (): Promise<'member' | 'token' | undefined> => {
-      if (await this.#balancer.detectHang(slot, this.#token)) return 'member';
+      if (await this.#balancer.detectHang(slot, this.#token, patienceMs)) return 'member';
       if (!unverifiedToken || isStopped) return undefined;
       const isHeld = await slot.probe.holdsToken(unverifiedToken, async () => {
         if ((this.#token ?? unverifiedToken) === unverifiedToken)

@@ -7,6 +7,7 @@ import { Code, errors, RpcError } from '../api/status.ts';
 import type { MessageInit } from '../api/proto-io.ts';
 import type { Channel } from '../wire/channel.ts';
 import { decideRecovery } from './retry.ts';
+import { combineAbortSignals } from './signals.ts';
 import { clientClock } from './timers.ts';
 
 /** How long a member has to serve a probe before it is compared with the others, ms. */
@@ -91,6 +92,22 @@ export class MemberProbe {
     const fresh = await renew();
     if (!fresh || (await this.#send(KV.txn, {}, { token: fresh })) !== 'served') return undefined;
     return (await this.#send(KV.txn, {}, { token })) === 'silent';
+  }
+
+  /**
+   * Whether the member leaves a call unanswered for this long that needs neither a leader nor a disk. Unlike a keepalive
+   * ping, the call passes through proxies.
+   */
+  async staysSilent(timeoutMs: number, signal: AbortSignal): Promise<boolean> {
+    const bytesBefore = this.#channel.bytesRead ?? 0;
+    let isExpired = false;
+    await withSteppedTimeout(timeoutMs, async (expired) => {
+      const both = combineAbortSignals(signal, expired);
+      await this.#channel.unary(Cluster.memberList, {}, { signal: both.signal }).catch(() => undefined);
+      both.release();
+      isExpired = expired.aborted;
+    });
+    return isExpired && (this.#channel.bytesRead ?? 0) - bytesBefore <= busyLinkBytes;
   }
 
   #send<Req, Res>(

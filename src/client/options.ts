@@ -124,8 +124,8 @@ export interface ClientOptions {
   /**
    * The interval of keepalive pings while calls are open, in ms. If a ping gets no response, the connection is closed
    * and watches resume on another endpoint. Values below 10 s are raised to 10 s, since servers close connections that
-   * ping too often. 0 disables pings; a write to a frozen member then waits until its deadline, so also set
-   * `requestTimeoutMs`. Default: 10 s with `connect`, otherwise none.
+   * ping too often. 0 disables pings; with only one endpoint, a call to a frozen member then waits until its deadline.
+   * Default: 10 s with `connect`, otherwise none.
    */
   readonly keepaliveMs?: number | undefined;
   /** How long to wait for the response to a ping; 0 means 20 s. Default: 10 s with `connect`, otherwise 6 s. */

@@ -10,7 +10,7 @@ import { Queue } from '../base/queue.ts';
 import { Code, errors, RpcError, type Status } from '../api/status.ts';
 import type { CallOptions, ClientStream } from '../wire/channel.ts';
 import { isRefusedStream } from '../wire/reset-status.ts';
-import type { BalancerEndpoint } from './balancer.ts';
+import { preferredEndpoint, type BalancerEndpoint } from './balancer.ts';
 import {
   EtcdError,
   isStaleToken,
@@ -55,6 +55,10 @@ const authRetriesMax = 10;
  * watch on quiet keys needs a recent progress notification to resume after a compaction.
  */
 const checkIntervalMs = 4000;
+/** The interval with several endpoints, ms. The check goes to the stream's member, and so replaces the member's probe. */
+const probingCheckIntervalMs = 3400;
+/** The shortest pause after a slow check, ms. */
+const checkPauseMsMin = 3000;
 /** Pause after a member has refused such a check, ms, since it logs each refusal. */
 const refusedCheckDelayMs = 60_000;
 
@@ -209,8 +213,9 @@ export class WatchClient {
     this.#nextCheck = clientClock.after(delayMs, () => {
       this.#nextCheck = undefined;
       const again = (ms: number): void => (signal.aborted ? undefined : this.#scheduleCheck(ms));
+      const beganMs = clientClock.mono();
       this.#check(signal).then(
-        () => again(checkIntervalMs),
+        () => again(Math.max(checkPauseMsMin, beganMs + this.#checkIntervalMs - clientClock.mono())),
         (error: unknown) => {
           // A failed check proves nothing. A token that the client could not replace stays invalid.
           const recovery = decideRecovery(error, 'stream');
@@ -218,6 +223,10 @@ export class WatchClient {
         },
       );
     });
+  }
+
+  get #checkIntervalMs(): number {
+    return this.#connection.endpoints.length > 1 ? probingCheckIntervalMs : checkIntervalMs;
   }
 
   async #check(signal: AbortSignal): Promise<void> {
@@ -228,7 +237,7 @@ export class WatchClient {
     const positions = new Map(
       watchers.map((w) => [w, { ...w.seen, revision: Math.min(w.seen.revision, w.nextRevision - 1) }]),
     );
-    const options = { metadata: this.#options.metadata, signal };
+    const options = { metadata: this.#options.metadata, signal, [preferredEndpoint]: this.#progress?.slot };
     const { revision, term, broken } = await findBrokenWatches(
       this.#connection,
       key?.length ? key : new Uint8Array(1),
@@ -384,7 +393,7 @@ export class WatchClient {
           wanted: 0,
         };
         this.#streamEnded = new AbortController();
-        this.#scheduleCheck(checkIntervalMs);
+        this.#scheduleCheck(this.#checkIntervalMs);
         this.#stopMonitor = this.#connection.monitor?.(slot, () => this.#reopen(slot));
         stream.onMessage = (m) => this.#onMessage(m);
         stream.onEnd = (status) => this.#onEnd(slot, status);

@@ -3,6 +3,7 @@ import { getEventListeners } from 'node:events';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { Auth, Cluster, KV, type MethodDef, Watch } from '../../../src/api/gen/methods.ts';
 import { Code, errors, RpcError, type Status } from '../../../src/api/status.ts';
+import { Client } from '../../../src/client/client.ts';
 import { FailoverConnection } from '../../../src/client/connection.ts';
 import { EtcdError } from '../../../src/client/errors.ts';
 import type { ClientOptions } from '../../../src/client/options.ts';
@@ -519,6 +520,69 @@ describe('FailoverConnection with a stalled or leaderless member', () => {
     expect(calls()).toEqual(['a Put', 'b Put', 'b Put']);
   });
 
+  describe('behind a proxy that answers pings', () => {
+    /** Member `a` responds only to the requests that `responds` accepts. */
+    function freeze(responds: (request) => boolean, options: Partial<ClientOptions> = {}): void {
+      const connect = ({ text }) => ({
+        ready: true,
+        close: () => undefined,
+        unary: (method: MethodDef, request: unknown, { signal }: CallOptions) => {
+          asked.push({ endpoint: text, method: method.name });
+          return text === 'b' || responds(request) ? Promise.resolve({}) : sleepOrCancel(1e6, signal);
+        },
+      });
+      make({ endpoints: ['a', 'b'], connect, ...options });
+    }
+
+    it.each([
+      [{ keepaliveMs: 0 }, 20_000],
+      [{ keepaliveMs: 10_000, keepaliveTimeoutMs: 10_000 }, 20_000],
+      [{ keepaliveMs: 50_000, keepaliveTimeoutMs: 10_000 }, 60_000],
+    ])('fails a write at a frozen member with %o within %i ms, and does not repeat it', async (options, limitMs) => {
+      freeze(() => false, options);
+      let error: unknown;
+      put().catch((thrown) => (error = thrown));
+      await vi.advanceTimersByTimeAsync(limitMs - 3000);
+      expect(error).toBeUndefined();
+      await vi.advanceTimersByTimeAsync(3000);
+      expect(error).toMatchObject({ reason: 'timeout', unsent: false });
+      expect(calls()).toEqual(['a Put']);
+      expect(vi.getTimerCount()).toBe(0);
+    });
+
+    it('keeps waiting for a member that is busy but alive, as during a defragmentation', async () => {
+      freeze((request) => Object.keys(request).length === 0);
+      const settled = vi.fn<() => void>();
+      put().then(settled, settled);
+      await vi.advanceTimersByTimeAsync(120_000);
+      expect(settled).not.toHaveBeenCalled();
+    });
+
+    it('leaves the frozen member of an idle watcher within 4.5 s, with at most 0.3 calls per second', async () => {
+      let isFrozen = false;
+      const streams: string[] = [];
+      const connect = ({ text }) => ({
+        ready: true,
+        close: () => undefined,
+        stream: () => (streams.push(text), { send: () => undefined, cancel: () => undefined }),
+        unary: (method: MethodDef, _: unknown, { signal }: CallOptions) => {
+          asked.push({ endpoint: text, method: method.name });
+          return isFrozen && text === streams[0]
+            ? sleepOrCancel(1e6, signal)
+            : Promise.resolve({ header: { revision: 1 } });
+        },
+      });
+      const client = new Client(make({ endpoints: ['a', 'b', 'c'], connect }));
+      client.watch('k', { startRevision: 2 });
+      await vi.advanceTimersByTimeAsync(102_001);
+      expect(methods()).toEqual(Array(30).fill(`${streams[0]} Range`));
+      isFrozen = true;
+      await vi.advanceTimersByTimeAsync(4550);
+      expect(new Set(streams).size).toBe(2);
+      client.close();
+    });
+  });
+
   it('keeps waiting for a slow write after the term has changed', async () => {
     answers = [{ header: { raftTerm: 2 } }, at(6000, { late: true }), { header: { raftTerm: 3 } }];
     await read();
@@ -534,7 +598,7 @@ describe('FailoverConnection with a stalled or leaderless member', () => {
     expect(methods()).not.toContain('a MemberList');
     asked = [];
     await vi.advanceTimersByTimeAsync(60_000);
-    expect(methods()).toEqual(Array(20).fill('a MemberList'));
+    expect(methods()).toEqual(Array(17).fill('a MemberList'));
     stop();
   });
 
