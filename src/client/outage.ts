@@ -5,11 +5,18 @@ import { clientClock } from './timers.ts';
 import { sleep } from '../base/sleep.ts';
 import { decideRecovery, mayWriteHaveApplied, retryBackoffMs } from './retry.ts';
 import { reportRetry } from './diagnostics.ts';
+import { hedgeAttempts } from './hedge.ts';
+import { combineAbortSignals } from './signals.ts';
 
 /** Pause between attempts during an outage, ms. */
 const retryMs = 500;
 /** How long to try to learn the outcome of a write, ms: long enough for a failover. */
 const readBackMs = 5000;
+/** How often a repeatable write is sent while it has no response. */
+const sendsMax = 3;
+/** The pause between these, ms. After the maximum, the client avoids a frozen member, and a new leader is elected. */
+const resendMsMin = 300;
+const resendMsMax = 3000;
 
 /** Whether a step of a recipe failed for a reason that may pass, such as an unreachable or overloaded cluster. */
 export const isClusterOutageError = (error: unknown): boolean => decideRecovery(error, 'task') === 'retry';
@@ -46,6 +53,24 @@ export async function retryDuringOutage<T>(
     }
     signal?.throwIfAborted();
   }
+}
+
+/**
+ * Sends a write that may be applied twice, or late, without harm. While it has no response, it is sent again, so that a
+ * frozen member does not delay it. The first response wins.
+ * @throws the error of the first attempt
+ */
+export async function sendRepeatable<T extends object>(
+  options: CallOptions,
+  write: (options: CallOptions) => Promise<T>,
+): Promise<T> {
+  const resendMs = Math.max(resendMsMin, Math.min(resendMsMax, (options.timeoutMs ?? Infinity) / sendsMax));
+  const response = await hedgeAttempts(sendsMax, resendMs, (attempt, answered) => {
+    const { signal, release } = combineAbortSignals(options.signal, answered);
+    const sent = write({ ...options, signal }).finally(release);
+    return attempt === 0 ? sent : sent.catch(() => undefined);
+  });
+  return response as T;
 }
 
 /**

@@ -74,6 +74,13 @@ export async function* readPages(
   }
 }
 
+/**
+ * Reads a key from a member, so that the header has the current revision. The filter selects every key, but keeps the
+ * leasing layer from using its cache.
+ */
+export const readCurrentKey = (client: PageSource, key: Uint8Array, options?: CallOptions): Promise<RangeResponse> =>
+  client.call(KV.range, { key, revision: 0, minModRevision: 1 }, options);
+
 function mayBeTooLarge(error: unknown): boolean {
   if (!(error instanceof RpcError) || error.unsent) return false;
   if (error.code === Code.ResourceExhausted) return etcdErrorName(error.status) === 'unknown';

@@ -5,6 +5,7 @@ import { sleep } from '../base/sleep.ts';
 import { timerMsMax } from '../base/timer-delay.ts';
 import type { CallOptions } from '../wire/channel.ts';
 import { EtcdError } from './errors.ts';
+import { combineAbortSignals } from './signals.ts';
 
 export const clientClock: Pick<Clock, 'mono' | 'after'> = {
   mono: () => performance.now(),
@@ -28,6 +29,18 @@ export async function waitAtMost<T>(ms: number, work: Promise<T>): Promise<T | u
   } finally {
     done.abort();
   }
+}
+
+/** Waits for a promise that several callers share, until this caller's timeout. @throws EtcdError */
+export function awaitWithTimeout<T>(shared: Promise<T>, { timeoutMs, signal }: CallOptions): Promise<T> {
+  const stop = new AbortController();
+  const both = combineAbortSignals(signal, stop.signal);
+  const time = sleepOrCancel(timeoutMs ?? timerMsMax, both.signal);
+  const late = time.then(
+    () => Promise.reject(new EtcdError(new RpcError(errors.contextDeadlineExceeded), '')),
+    (error: RpcError) => Promise.reject(new EtcdError(error, '', signal?.reason)),
+  );
+  return Promise.race([shared, late]).finally(() => stop.abort());
 }
 
 /**

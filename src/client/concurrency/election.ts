@@ -10,21 +10,13 @@ import { toBytes, type Bytes, toRequestKeyRange } from '../arguments.ts';
 import { checkClient, type Client } from '../client.ts';
 import { compare, op } from '../txn.ts';
 import { LeaseExpiredError } from '../errors.ts';
-import { LockKeyMonitor } from './lock-key-monitor.ts';
 import { callOptionSchema, validateOptions, waitOptionSchema } from '../known-options.ts';
 import { recoverLostResponse } from '../outage.ts';
 import { joinLockQueueReliably } from './late-writes.ts';
 import { interruptibleGenerator } from '../interruptible-generator.ts';
-import { releaseLocalLock, setLocalLockKey, releaseLocalLockAfterDelete, acquireLocalLock } from './local-lock.ts';
+import { QueuePlace, type Stay } from './queue-place.ts';
 import { checkSession, type Session, type WaitOptions } from './session.ts';
-import { combineAbortSignals } from '../signals.ts';
-import {
-  deleteWaiterKey,
-  lockWaiterKey,
-  isRetryableDeleteError,
-  waiterKeyDeleteTimeoutMs,
-  waitForTurn,
-} from './wait-queue.ts';
+import { lockWaiterKey, waitForTurn } from './wait-queue.ts';
 import { isSameKeyValue, RangeFollower } from '../range-follower.ts';
 
 /**
@@ -38,26 +30,27 @@ import { isSameKeyValue, RangeFollower } from '../range-follower.ts';
 export class Election {
   readonly #session: Session;
   readonly #prefix: Uint8Array;
-  #key: Uint8Array | undefined;
-  #revision = 0;
-  #held: LockKeyMonitor | undefined;
+  readonly #key: Uint8Array;
+  readonly #place: QueuePlace;
 
   constructor(session: Session, name: Bytes) {
     checkSession(session, 'an Election');
     this.#session = session;
     this.#prefix = Buffer.concat([toBytes(name, 'name'), utf8Bytes('/')]);
+    this.#key = lockWaiterKey(this.#prefix, session.lease);
+    this.#place = new QueuePlace(session, this.#key);
   }
 
   /** This candidate's key while it is elected or waiting, else undefined. */
   get key(): Uint8Array | undefined {
-    return this.#key;
+    return this.#place.stay?.revision === undefined ? undefined : this.#key;
   }
 
   /**
    * The create revision of this candidate's key: a fencing token that increases with each leader. 0 when not elected.
    */
   get revision(): number {
-    return this.#held?.revision ?? 0;
+    return this.#place.stay?.held?.revision ?? 0;
   }
 
   /**
@@ -65,110 +58,61 @@ export class Election {
    * signal reads as aborted, but no abort event is dispatched.
    */
   get lost(): AbortSignal {
-    return this.#held?.lost ?? AbortSignal.abort(new LeaseExpiredError('not elected'));
+    return this.#place.stay?.held?.lost ?? AbortSignal.abort(new LeaseExpiredError('not elected'));
   }
 
   /** Becomes a candidate, and resolves once elected. */
   async campaign(value: Bytes, options: WaitOptions = {}): Promise<void> {
     validateOptions(options, waitOptionSchema, 'campaign');
-    const key = lockWaiterKey(this.#prefix, this.#session.lease);
+    const [session, prefix, key] = [this.#session, this.#prefix, this.#key];
     const wanted = toBytes(value, 'value');
-    options.signal?.throwIfAborted();
-    const { signal, release } = combineAbortSignals(options.signal, this.#session.lost);
-    try {
-      signal.throwIfAborted();
-      await acquireLocalLock(this.#session, key, this, signal);
-      await this.#run(key, wanted, signal);
-    } finally {
-      if (this.#key === undefined) releaseLocalLock(this.#session, key, this);
-      release();
-    }
-  }
-
-  async #run(key: Uint8Array, wanted: Uint8Array, signal: AbortSignal): Promise<void> {
-    const client = this.#session.client;
-    const { response, revision } = await joinLockQueueReliably(this.#session, this.#prefix, key, wanted, {
-      signal,
-    }).catch(async (error: unknown) => {
-      if (this.#key === undefined)
-        await releaseLocalLockAfterDelete(this.#session, key, this, (call) =>
-          deleteWaiterKey(client, key, undefined, call),
-        );
-      signal.throwIfAborted();
-      throw error;
+    await this.#place.acquire('wait', options, async (stay, signal) => {
+      const expiredMessage = 'election: session is expired';
+      const update = async (own: KeyValue | undefined): Promise<void> => {
+        if (own !== undefined && !equalBytes(own.value, wanted) && !(await this.#write(stay, wanted, { signal })))
+          throw new LeaseExpiredError(expiredMessage);
+      };
+      if (stay.held !== undefined) return update(await session.client.getOne(key, { signal })).then(() => true);
+      const { response, revision } = await joinLockQueueReliably(session, prefix, key, wanted, { signal });
+      stay.revision = revision;
+      await update(response.responses[0]?.responseRange?.kvs[0]);
+      await waitForTurn(session.client, prefix, { key, revision, expiredMessage }, { signal });
+      return true;
     });
-    this.#key = key;
-    this.#revision = revision;
-    if (!response.succeeded) {
-      const own = response.responses[0]?.responseRange?.kvs[0];
-      if (own !== undefined && !equalBytes(own.value, wanted)) await this.proclaim(wanted);
-    }
-    try {
-      await waitForTurn(
-        client,
-        this.#prefix,
-        { key, revision, expiredMessage: 'election: session is expired' },
-        { signal },
-      );
-    } catch (error) {
-      // After a `resign`, a newer campaign may have begun.
-      if (this.#revision === revision)
-        await this.resign({ timeoutMs: waiterKeyDeleteTimeoutMs }).catch(() => this.#forget(key));
-      signal.throwIfAborted();
-      throw error;
-    }
-    if (this.#held?.revision !== revision) this.#held = new LockKeyMonitor(this.#session, key, revision);
-    setLocalLockKey(this.#session, key, this.#held);
   }
 
   /** Changes the leader's value without a new election. */
   async proclaim(value: Bytes, options: CallOptions = {}): Promise<void> {
     validateOptions(options, callOptionSchema, 'proclaim');
-    const key = this.#key;
-    if (key === undefined) throw new Error('election: not leader');
+    const { stay } = this.#place;
+    if (stay === undefined || !(await this.#write(stay, value, options))) throw new Error('election: not leader');
+  }
+
+  /** Changes the value of the stay's key. Returns false if that key is gone. */
+  async #write(stay: Stay, value: Bytes, options: CallOptions): Promise<boolean> {
+    const [key, { revision }] = [this.#key, stay];
+    if (revision === undefined) return false;
     const write = this.#session.client
       .txn()
-      .if(compare.createRevision(key, '=', this.#revision))
+      .if(compare.createRevision(key, '=', revision))
       .then(op.put(key, value, { lease: this.#session.lease }))
       .commit(options);
     const response = await recoverLostResponse(write, options, async (call) => {
       const kv = await this.#session.client.getOne(key, call);
-      return kv?.createRevision === this.#revision && equalBytes(kv.value, toBytes(value)) && { succeeded: true };
+      return kv?.createRevision === revision && equalBytes(kv.value, toBytes(value)) && { succeeded: true };
     });
-    if (!response.succeeded) {
-      this.#key = undefined;
-      throw new Error('election: not leader');
-    }
+    if (!response.succeeded && stay.revision === revision) stay.revision = undefined;
+    return response.succeeded;
   }
 
   /**
    * Resigns as leader, or withdraws as a candidate. If no member responds, the call rejects but keeps trying in the
-   * background, so another candidate can be elected as soon as a member responds again.
+   * background, so another candidate can be elected as soon as a member responds again. A repeated call resolves only
+   * after that.
    */
   async resign(options: CallOptions = {}): Promise<void> {
     validateOptions(options, callOptionSchema, 'resign');
-    const key = this.#key;
-    if (key === undefined) return;
-    const revision = this.#revision;
-    const remove = (call: CallOptions): Promise<unknown> => deleteWaiterKey(this.#session.client, key, revision, call);
-    // Detects whether `campaign` was called again during the deletion. The new campaign's state must not be cleared.
-    const isSame = (): boolean => this.#revision === revision;
-    try {
-      await (this.#held?.giveUp(() => remove(options)) ?? remove(options));
-    } catch (error) {
-      if (!isRetryableDeleteError(error) || !isSame()) throw error;
-      const left = releaseLocalLockAfterDelete(this.#session, key, this, remove);
-      this.#forget(key);
-      if (!(await left)) throw error;
-    }
-    if (isSame()) this.#forget(key);
-  }
-
-  #forget(key: Uint8Array): void {
-    this.#key = undefined;
-    this.#held?.end();
-    this.#held = undefined;
-    releaseLocalLock(this.#session, key, this);
+    await this.#place.release(options);
   }
 
   [Symbol.asyncDispose](): Promise<void> {

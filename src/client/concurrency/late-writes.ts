@@ -10,7 +10,7 @@ import type { Session, WaitOptions } from './session.ts';
 import { combineAbortSignals } from '../signals.ts';
 import { deleteAbandonedKey, joinLockQueue } from './wait-queue.ts';
 import { followKey } from '../range-follower.ts';
-import { recoverLostResponse, retryDuringOutage } from '../outage.ts';
+import { recoverLostResponse, retryDuringOutage, sendRepeatable } from '../outage.ts';
 
 /** How long to watch for a late write, ms. TCP retransmits unacknowledged data for about this long. */
 const lateMsMax = 15 * 60_000;
@@ -39,12 +39,16 @@ export function joinLockQueueReliably(
   value: Uint8Array,
   options: WaitOptions,
 ): ReturnType<typeof joinLockQueue> {
-  const join = (): ReturnType<typeof joinLockQueue> => joinLockQueue(session, prefix, key, value, options);
-  const joined = recoverLostResponse(
-    join(),
-    options,
-    async (call) => (await session.client.getOne(key, call)) && join(),
-  );
+  let sends = 0;
+  const join = (): ReturnType<typeof joinLockQueue> =>
+    sendRepeatable({ signal: options.signal }, (call) => {
+      if (++sends > 1) void deleteIfWrittenLate(session, key);
+      return joinLockQueue(session, prefix, key, value, call);
+    });
+  const joined = recoverLostResponse(join(), options, async (call) => {
+    sends = 0;
+    return (await session.client.getOne(key, call)) && join();
+  });
   return withLateWriteCleanup(session, key, joined);
 }
 

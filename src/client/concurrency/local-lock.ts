@@ -2,11 +2,9 @@
  * The key of a lock or an election contains its session's lease id, so two owners with the same session and name would
  * share one key. They therefore take an in-process lock before they contact the cluster.
  */
-import type { CallOptions } from '../../wire/channel.ts';
 import type { LockKeyMonitor } from './lock-key-monitor.ts';
 import type { Session, WaitOptions } from './session.ts';
 import { allowManyAbortListeners } from '../signals.ts';
-import { deleteAbandonedKey, awaitKeyDeletionBriefly } from './wait-queue.ts';
 
 interface LocalLock {
   readonly owner: object;
@@ -33,19 +31,11 @@ export function isLocalLockTaken(session: Session, key: Uint8Array, owner: objec
 }
 
 /**
- * Like `isLocalLockTaken`, but checks in the store whether the owner's key still exists: another program
- * may have deleted it.
+ * Checks in the store whether the holder with this session still has its key: another program may have deleted it.
  * @throws EtcdError
  */
-export async function verifyLocalLockTaken(
-  session: Session,
-  key: Uint8Array,
-  owner: object,
-  options: WaitOptions,
-): Promise<boolean> {
-  if (!isLocalLockTaken(session, key, owner)) return false;
+export async function checkLocalHolder(session: Session, key: Uint8Array, options: WaitOptions): Promise<void> {
   await sessionLocalLocks(session).get(localLockName(key))?.held?.check(options);
-  return isLocalLockTaken(session, key, owner);
 }
 
 /**
@@ -111,27 +101,6 @@ export function releaseLocalLock(session: Session, key: Uint8Array, owner: objec
   if (turn?.owner !== owner) return;
   all.delete(localLockName(key));
   for (const check of turn.waiting) check();
-}
-
-/**
- * Calls `remove` to delete the lock's key, then releases the in-process lock. The order matters because the next owner
- * uses the same key. Does nothing if that owner has already taken over.
- * @returns false if no member has responded yet; the deletion then continues in the background
- */
-export function releaseLocalLockAfterDelete(
-  session: Session,
-  key: Uint8Array,
-  owner: object,
-  remove: (options: CallOptions) => Promise<unknown>,
-): Promise<boolean> {
-  if (isLocalLockTaken(session, key, owner)) return Promise.resolve(true);
-  const all = sessionLocalLocks(session);
-  const waiting = all.get(localLockName(key))?.waiting ?? new Set();
-  const leaving = {};
-  all.set(localLockName(key), { owner: leaving, held: undefined, waiting });
-  return awaitKeyDeletionBriefly(
-    deleteAbandonedKey(session, remove).then(() => releaseLocalLock(session, key, leaving)),
-  );
 }
 
 /** Resolves when the local lock changes state or a signal fires. */

@@ -6,31 +6,17 @@
  * with the condition `Mutex.isOwner()`.
  */
 import { utf8Bytes } from '../../base/bytes.ts';
+import { quote } from '../../base/text/quote.ts';
 import type { CallOptions } from '../../wire/channel.ts';
 import { toBytes, type Bytes } from '../arguments.ts';
 import { compare } from '../txn.ts';
 import { LeaseExpiredError } from '../errors.ts';
-import { LockKeyMonitor } from './lock-key-monitor.ts';
+import type { LockKeyMonitor } from './lock-key-monitor.ts';
 import { callOptionSchema, validateOptions, waitOptionSchema } from '../known-options.ts';
 import { joinLockQueueReliably } from './late-writes.ts';
-import {
-  releaseLocalLock,
-  setLocalLockKey,
-  verifyLocalLockTaken,
-  isLocalLockTaken,
-  releaseLocalLockAfterDelete,
-  acquireLocalLock,
-} from './local-lock.ts';
+import { QueuePlace } from './queue-place.ts';
 import { checkSession, type Session, type WaitOptions } from './session.ts';
-import { combineAbortSignals } from '../signals.ts';
-import {
-  deleteWaiterKey,
-  lockWaiterKey,
-  findPrecedingWaiter,
-  isRetryableDeleteError,
-  waitForTurn,
-  type LockQueueOptions,
-} from './wait-queue.ts';
+import { lockWaiterKey, findPrecedingWaiter, waitForTurn } from './wait-queue.ts';
 
 /**
  * Matches a waiter's key after the lock's prefix. The keys of a lock named `jobs/nightly` also lie under the prefix of
@@ -55,12 +41,8 @@ export class Mutex {
   readonly key: Uint8Array;
   /** How many may hold the lock together. @internal */
   protected holders = 1;
-  #held: LockKeyMonitor | undefined;
-  /**
-   * Whether this object has given up its key, so that a key of that name belongs to another. A new object has not: its
-   * session may continue the lease of an earlier process.
-   */
-  #hasLeft = false;
+  /** Undefined until the first use, since a subclass may choose another key. */
+  #place: QueuePlace | undefined;
 
   constructor(session: Session, name: Bytes) {
     checkSession(session, 'a Mutex');
@@ -84,64 +66,18 @@ export class Mutex {
 
   /**
    * Waits until the lock is acquired.
-   * @throws LeaseExpiredError if the session is lost meanwhile, or the signal's reason if aborted. In both cases the
-   * caller leaves the wait queue.
+   * @throws LeaseExpiredError if the session is lost or `unlock` is called meanwhile, or the signal's reason if aborted.
+   * In each case the caller leaves the wait queue.
    */
   async lock(options: WaitOptions = {}): Promise<void> {
     validateOptions(options, waitOptionSchema, 'lock');
-    options.signal?.throwIfAborted();
-    const { signal, release } = combineAbortSignals(options.signal, this.#session.lost);
-    try {
-      signal.throwIfAborted();
-      await acquireLocalLock(this.#session, this.key, this, signal);
-    } catch (error) {
-      release();
-      throw error;
-    }
-    try {
-      const { revision, owner } = await this.#enqueue({ signal });
-      this.#forget(revision);
-      if (owner !== undefined && owner.createRevision !== revision) {
-        const own = { key: this.key, revision, expiredMessage: 'mutex: session is expired' };
-        await waitForTurn(this.#session.client, this.#prefix, own, this.#queueOptions(signal));
-      }
-      this.#own(revision);
-    } catch (error) {
-      // The key may or may not have been written. Delete it, or it would block all other waiters for as long as the
-      // session lives.
-      if (this.#held === undefined) await this.#leave();
-      signal.throwIfAborted();
-      throw error;
-    } finally {
-      release();
-    }
+    await this.#acquire('wait', options);
   }
 
   /** Acquires the lock if it is free and has no waiters. Returns whether it was acquired. */
   async tryLock(options: WaitOptions = {}): Promise<boolean> {
     validateOptions(options, waitOptionSchema, 'tryLock');
-    options.signal?.throwIfAborted();
-    if (await verifyLocalLockTaken(this.#session, this.key, this, options)) return false;
-    await acquireLocalLock(this.#session, this.key, this, options.signal ?? this.#session.lost);
-    try {
-      const { revision, owner } = await this.#enqueue(options);
-      this.#forget(revision);
-      const isFirst = owner === undefined || owner.createRevision === revision;
-      const queue = this.#queueOptions(options.signal);
-      if (
-        isFirst ||
-        (await findPrecedingWaiter(this.#session.client, this.#prefix, revision, queue)).blockers.length === 0
-      ) {
-        this.#own(revision);
-        return true;
-      }
-    } catch (error) {
-      if (this.#held === undefined) await this.#leave();
-      options.signal?.throwIfAborted();
-      throw error;
-    }
-    await this.#leave();
-    return false;
+    return this.#acquire('try', options);
   }
 
   /** Returns a transaction condition that is true only while this lock is held. */
@@ -151,64 +87,42 @@ export class Mutex {
   }
 
   /**
-   * Releases the lock. Does nothing if this Mutex does not hold it. If no member responds, this rejects, and the lock
-   * is released as soon as a member responds again.
+   * Releases the lock, or cancels the wait for it. Does nothing if this Mutex does neither. If no member responds, this
+   * rejects, and the lock is released as soon as a member responds again. A repeated call resolves only after that.
    */
   async unlock(options: CallOptions = {}): Promise<void> {
     validateOptions(options, callOptionSchema, 'unlock');
-    const held = this.#held;
-    if (isLocalLockTaken(this.#session, this.key, this) || (held === undefined && this.#hasLeft))
-      return this.#forget(0);
-    this.#hasLeft = true;
-    // No other object may write the key while its revision is being read.
-    if (held === undefined) await acquireLocalLock(this.#session, this.key, this, this.#session.lost);
-    const remove = (): Promise<unknown> => deleteWaiterKey(this.#session.client, this.key, held?.revision, options);
-    try {
-      await (held?.giveUp(remove) ?? remove());
-    } catch (error) {
-      const isRetryable = isRetryableDeleteError(error);
-      if (this.#held !== held || (held !== undefined && !isRetryable)) throw error;
-      held?.end();
-      this.#held = undefined;
-      if ((await this.#leave(held?.revision)) && isRetryable) return;
-      throw error;
+    if (this.#place === undefined) {
+      this.#place = new QueuePlace(this.#session, this.key);
+      if (!this.#place.adopt())
+        process.emitWarning(`unlock left the lock ${quote(this.#prefix)} alone: call it on the Mutex that locked it`, {
+          code: 'TSETCD_NOT_HOLDER',
+        });
     }
-    // A concurrent `unlock` may have finished first, and `lock` may have been called again.
-    if (this.#held !== held) return;
-    this.#held = undefined;
-    releaseLocalLock(this.#session, this.key, this);
-  }
-
-  #queueOptions(signal: AbortSignal | undefined): LockQueueOptions {
-    return { signal, waiterKeyPattern: waiterSuffixPattern, holders: this.holders };
-  }
-
-  #enqueue(options: WaitOptions): ReturnType<typeof joinLockQueueReliably> {
-    this.#hasLeft = false;
-    return joinLockQueueReliably(this.#session, this.#prefix, this.key, new Uint8Array(0), options);
-  }
-
-  /** Deletes the key, and passes the local lock to the next owner with this session. */
-  #leave(revision?: number): Promise<boolean> {
-    this.#hasLeft = true;
-    return releaseLocalLockAfterDelete(this.#session, this.key, this, (options) =>
-      deleteWaiterKey(this.#session.client, this.key, revision, options),
-    );
+    await this.#place.release(options);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.unlock();
   }
 
-  /**
-   * Forgets the held lock if its key has a create revision other than `revision`, which means that the lock was lost.
-   */
-  #forget(revision: number): void {
-    if (this.#held?.revision !== revision) this.#held = undefined;
+  get #held(): LockKeyMonitor | undefined {
+    return this.#place?.stay?.held;
   }
 
-  #own(revision: number): void {
-    if (this.#held?.revision !== revision) this.#held = new LockKeyMonitor(this.#session, this.key, revision);
-    setLocalLockKey(this.#session, this.key, this.#held);
+  #acquire(mode: 'wait' | 'try', options: WaitOptions): Promise<boolean> {
+    const [session, prefix, key] = [this.#session, this.#prefix, this.key];
+    this.#place ??= new QueuePlace(session, key);
+    return this.#place.acquire(mode, options, async (stay, signal) => {
+      if (stay.held !== undefined) return true;
+      const { revision, owner } = await joinLockQueueReliably(session, prefix, key, new Uint8Array(0), { signal });
+      stay.revision = revision;
+      if (owner === undefined || owner.createRevision === revision) return true;
+      const queue = { signal, waiterKeyPattern: waiterSuffixPattern, holders: this.holders };
+      if (mode === 'try')
+        return (await findPrecedingWaiter(session.client, prefix, revision, queue)).blockers.length === 0;
+      await waitForTurn(session.client, prefix, { key, revision, expiredMessage: 'mutex: session is expired' }, queue);
+      return true;
+    });
   }
 }

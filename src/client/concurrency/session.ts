@@ -4,7 +4,7 @@ import { checkClient, type Client } from '../client.ts';
 import { checkTtl } from '../arguments.ts';
 import { EtcdError, LeaseExpiredError } from '../errors.ts';
 import { callOptionSchema, validateOptions, type OptionSchema } from '../known-options.ts';
-import { recoverLostResponse } from '../outage.ts';
+import { recoverLostResponse, sendRepeatable } from '../outage.ts';
 import type { KeptLease } from '../lease.ts';
 
 /** Default TTL of a session, as in etcd's clients. */
@@ -41,6 +41,8 @@ export class Session {
   readonly #lost = new AbortController();
 
   #closed = false;
+  /** How many requests to revoke the lease were sent. */
+  #revocations = 0;
 
   private constructor(client: Client, lease: bigint, ttl: number) {
     if (typeof lease !== 'bigint') throw new TypeError('create a Session with await Session.create(client)');
@@ -58,15 +60,16 @@ export class Session {
     const ttlSeconds = options.ttlSeconds ?? sessionTtlSeconds;
     checkTtl(ttlSeconds);
     if (options.lease !== undefined) return new Session(client, options.lease, ttlSeconds);
-    const grant = async (call: CallOptions): Promise<Session> => {
-      const began = performance.now();
-      const granted = await client.grantLease(ttlSeconds, undefined, call);
-      // The TTL started running before the response arrived.
-      const left = granted.TTL - (performance.now() - began) / 1000;
-      return new Session(client, granted.ID, Math.max(1, left));
-    };
+    const grant = (rest: CallOptions): Promise<{ readonly lease: bigint; readonly leftSeconds: number }> =>
+      sendRepeatable(rest, async (call) => {
+        const began = performance.now();
+        const granted = await client.grantLease(ttlSeconds, undefined, call);
+        // The TTL started running before the response arrived.
+        return { lease: granted.ID, leftSeconds: granted.TTL - (performance.now() - began) / 1000 };
+      });
     // A lease whose id never arrived has no keys, and expires.
-    return recoverLostResponse(grant({ timeoutMs, signal, metadata }), options, grant);
+    const { lease, leftSeconds } = await recoverLostResponse(grant({ timeoutMs, signal, metadata }), options, grant);
+    return new Session(client, lease, Math.max(1, leftSeconds));
   }
 
   /**
@@ -100,12 +103,16 @@ export class Session {
     if (this.client.connection.closed) return;
     const isRevoked = async (call: CallOptions): Promise<boolean> =>
       (await this.client.leaseTimeToLive(this.lease, call)).TTL < 0;
-    try {
-      await recoverLostResponse(this.client.revokeLease(this.lease, options), options, isRevoked);
-    } catch (error) {
-      // The lease had already expired, which is the wanted result.
-      if (!over || !(error instanceof EtcdError) || error.reason !== 'leaseNotFound') throw error;
-    }
+    const revoke = async (call: CallOptions): Promise<object> => {
+      this.#revocations++;
+      await this.client.revokeLease(this.lease, call).catch((error: unknown) => {
+        // The lease had already expired, or another attempt has revoked it, which is the wanted result.
+        if (!(over || this.#revocations > 1) || !(error instanceof EtcdError) || error.reason !== 'leaseNotFound')
+          throw error;
+      });
+      return {};
+    };
+    await recoverLostResponse(sendRepeatable(options, revoke), options, isRevoked);
   }
 
   [Symbol.asyncDispose](): Promise<void> {

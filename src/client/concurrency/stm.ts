@@ -9,6 +9,7 @@ import { checkClient, type Client } from '../client.ts';
 import { compare, op } from '../txn.ts';
 import { callOptionSchema, validateOptions } from '../known-options.ts';
 import { EtcdError } from '../errors.ts';
+import { readCurrentKey } from '../pages.ts';
 import { responseRevision } from '../revision.ts';
 import { sleepOrCancel } from '../timers.ts';
 
@@ -21,7 +22,7 @@ export interface StmView {
   get(key: Bytes): Promise<string | undefined>;
   /** Returns the value as bytes, or undefined if the key does not exist. */
   getBytes(key: Bytes): Promise<Uint8Array | undefined>;
-  /** Writes a key, when the transaction commits. */
+  /** Writes a key, when the transaction commits. Like `Client.put`, and unlike `update`, it detaches the key's lease. */
   put(key: Bytes, value: Bytes): void;
   /** Deletes a key, when the transaction commits. */
   delete(key: Bytes): void;
@@ -60,13 +61,16 @@ export async function stm<T>(client: Client, fn: (view: StmView) => Promise<T>, 
       const name = nameOf(key);
       const written = writes.get(name);
       if (written !== undefined) return written.value;
-      if (!reads.has(name)) {
-        const response = await client.get(key, { ...options, revision }).catch((error: unknown) => {
-          compacted = error instanceof EtcdError && error.reason === 'compacted';
+      while (!reads.has(name)) {
+        const at = revision;
+        const read = at === 0 ? readCurrentKey(client, key, options) : client.get(key, { ...options, revision: at });
+        const response = await read.catch((error: unknown) => {
+          compacted ||= error instanceof EtcdError && error.reason === 'compacted';
           throw error;
         });
-        if (revision === 0) revision = responseRevision(response);
-        reads.set(name, { key, kv: response.kvs[0] });
+        revision ||= responseRevision(response);
+        // If several first reads overlap, the earliest response chooses the revision.
+        if (at !== 0 || responseRevision(response) === revision) reads.set(name, { key, kv: response.kvs[0] });
       }
       return reads.get(name)?.kv?.value;
     };

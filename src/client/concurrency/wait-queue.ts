@@ -18,7 +18,7 @@ import type { CallOptions } from '../../wire/channel.ts';
 import { compare, op } from '../txn.ts';
 import type { Client } from '../client.ts';
 import { LeaseExpiredError } from '../errors.ts';
-import { isClusterOutageError, pauseBeforeRetry } from '../outage.ts';
+import { isClusterOutageError, pauseBeforeRetry, sendRepeatable } from '../outage.ts';
 import { rethrowAsLeaseExpired, type Session, type WaitOptions } from './session.ts';
 import { responseRevision } from '../revision.ts';
 import { waitAtMost } from '../timers.ts';
@@ -82,21 +82,19 @@ export async function joinLockQueue(
 /**
  * Deletes a session's key from a queue, but never a later key of the same name: a hung member may apply the deletion
  * after the session has acquired the lock again.
- * @param created  the key's create revision; if unknown, it is read first
+ * @param revision  the key's create revision
  */
 export async function deleteWaiterKey(
   client: Client,
   key: Uint8Array,
-  created: number | undefined,
+  revision: number,
   options: CallOptions,
 ): Promise<void> {
-  const revision = created ?? (await client.getOne(key, { ...options, keysOnly: true }))?.createRevision;
-  if (revision === undefined) return;
-  await client
+  const txn = client
     .txn()
     .if(compare.createRevision(key, '=', revision))
-    .then(op.delete(key))
-    .commit(options);
+    .then(op.delete(key));
+  await sendRepeatable(options, (call) => txn.commit(call));
 }
 
 /** How long to wait for the deletion of an abandoned key, ms. After that, the deletion continues in the background. */

@@ -7,6 +7,8 @@
  * that wants to write `key` stores the value `REVOKE` there and waits until the owner deletes the leasing key. The
  * layout is that of etcd's leasing package, so both libraries can share a prefix. Ranges, reads at a revision,
  * transactions and other requests go to the members; their writes follow the same rule.
+ *
+ * Each leasing key of this client is either watched or being deleted. Otherwise it would block all writers.
  */
 import { timerMsMax } from '../../base/timer-delay.ts';
 import {
@@ -25,7 +27,7 @@ import {
 import { KV, type MethodDef } from '../../api/gen/methods.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
-import { errors, RpcError } from '../../api/status.ts';
+import { RpcError } from '../../api/status.ts';
 import { copyBytes, emptyBytes, isUnboundedRangeEnd, bytesToLatin1, utf8Bytes, utf8Text } from '../../base/bytes.ts';
 import type { CallOptions } from '../../wire/channel.ts';
 import { toBytes, type Bytes } from '../arguments.ts';
@@ -33,9 +35,10 @@ import { checkClient, Client } from '../client.ts';
 import { Session } from '../concurrency/session.ts';
 import { EtcdError } from '../errors.ts';
 import { type CallLayer, PassThroughLayer } from './layer.ts';
-import { combineAbortSignals } from '../signals.ts';
+import { retryDuringOutage, sendRepeatable } from '../outage.ts';
+import { mayWriteHaveApplied } from '../retry.ts';
 import { responseRevision } from '../revision.ts';
-import { sleepOrCancel, waitAtMost, withSharedTimeout } from '../timers.ts';
+import { awaitWithTimeout, waitAtMost, withSharedTimeout } from '../timers.ts';
 import { followKey } from '../range-follower.ts';
 import { interruptibleGenerator } from '../interruptible-generator.ts';
 import { reportRetry } from '../diagnostics.ts';
@@ -51,9 +54,14 @@ const reacquireCooldownMs = 2000;
  * TTL of the session that owns the keys: writers may have to wait this long for an owner that died.
  */
 const sessionTtlSeconds = 60;
+/** How long a read waits for the ownership of its key before it does without, ms. Only a plain read leaves a frozen member. */
+const acquireWaitMs = 3000;
+/** The shortest timeout of an acquisition, ms. It outlasts its caller, so that its outcome becomes known. */
+const acquireTimeoutMsMin = 10_000;
 const revokeMarker = 'REVOKE';
 
 interface OwnedKey {
+  readonly key: Uint8Array;
   /** The create revision of the leasing key. */
   readonly revision: number;
   /** Aborted when the key is no longer owned. */
@@ -104,12 +112,15 @@ export class LeasingLayer extends PassThroughLayer {
     request: MessageInit<Req>,
     options?: CallOptions,
   ): Promise<Res> {
-    const answer = await this.#dispatch(method.path, request, options);
-    if (answer === undefined) return this.below.call(method, request, options);
+    const answer =
+      (await this.#dispatch(method.path, request, options)) ?? (await this.below.call(method, request, options));
+    // A cached value is still current at this revision, and a later read must not appear to be older.
+    if (method.path === KV.range.path || method.path === KV.txn.path)
+      this.#recordHeader((answer as TxnResponse).header);
     return answer as Res;
   }
 
-  /** Releases all keys. */
+  /** Releases all keys. Call it before `close`, or writers wait up to 60 s for the session to expire. */
   async release(): Promise<void> {
     this.#released = true;
     this.#forgetAll();
@@ -182,13 +193,17 @@ export class LeasingLayer extends PassThroughLayer {
     r: MessageInit<RangeRequest>,
     options: CallOptions | undefined,
   ): Promise<RangeResponse | undefined> {
+    const left = withSharedTimeout(options);
+    const { metadata, timeoutMs, signal } = left();
     const taking = { id, spoiled: false };
     this.#acquiring.add(taking);
-    try {
-      return await this.#take(taking, key, r, withSharedTimeout(options));
-    } finally {
-      this.#acquiring.delete(taking);
-    }
+    const call = { metadata, timeoutMs: timeoutMs && Math.max(timeoutMs, acquireTimeoutMsMin) };
+    const taken = this.#take(taking, key, r, call).finally(() => this.#acquiring.delete(taking));
+    const acquired = awaitWithTimeout(taken, { timeoutMs, signal });
+    const response = await waitAtMost(acquireWaitMs, acquired);
+    if (response !== undefined) return response;
+    const read = this.below.call(KV.range, r, left());
+    return Promise.race([read, acquired.then((late) => late ?? read)]);
   }
 
   /** Reads a key and tries to take ownership of it in one transaction. If the key is already owned, finds its owner. */
@@ -196,9 +211,9 @@ export class LeasingLayer extends PassThroughLayer {
     taking: PendingAcquisition,
     key: Uint8Array,
     r: MessageInit<RangeRequest>,
-    left: () => CallOptions,
+    options: CallOptions,
   ): Promise<RangeResponse | undefined> {
-    const session = await awaitWithTimeout(this.#currentSession(), left());
+    const session = await this.#currentSession();
     const leasingKey = this.#leasingKey(key);
     const txn = await this.below
       .call(
@@ -212,11 +227,18 @@ export class LeasingLayer extends PassThroughLayer {
           success: [{ requestRange: { key } }, { requestPut: { key: leasingKey, lease: session.lease } }],
           failure: [{ requestRange: { key } }, { requestRange: { key: leasingKey } }],
         },
-        left(),
+        options,
       )
       .catch((error: unknown) => {
         // The session's lease has expired or was revoked. Until the session notices that, reads bypass the cache.
         if (error instanceof EtcdError && error.reason === 'leaseNotFound') return undefined;
+        // The leasing key may exist, or appear at any later time. Only the end of its lease rules that out.
+        if (mayWriteHaveApplied(error))
+          void retryDuringOutage(
+            'leasing',
+            () => session.close({ timeoutMs: acquireTimeoutMsMin }),
+            AbortSignal.timeout(sessionTtlSeconds * 1000),
+          ).catch(() => undefined);
         throw error;
       });
     if (txn === undefined) return undefined;
@@ -225,61 +247,61 @@ export class LeasingLayer extends PassThroughLayer {
     if (found === undefined) return undefined;
     const revision = responseRevision(txn);
     const holder = txn.responses[1]?.responseRange?.kvs[0];
-    const mine =
-      txn.succeeded ||
-      (holder !== undefined && holder.lease === session.lease && utf8Text(holder.value) !== revokeMarker);
-    const created = txn.succeeded ? revision : (holder?.createRevision ?? 0);
     const current = this.#owned.get(taking.id);
-    if (taking.spoiled) {
-      if (txn.succeeded && current === undefined) this.#releaseKey(key, revision + 1);
-    } else if (mine && !session.lost.aborted && !this.#released && (found.kvs[0]?.lease ?? 0n) === 0n) {
-      const kv = found.kvs[0] === undefined ? undefined : copyKeyValue(found.kvs[0]);
-      if (current === undefined) this.#own(taking.id, key, created, kv);
-      else {
-        current.kv = kv;
-        current.stale = false;
-      }
+    const kv = found.kvs[0] === undefined ? undefined : copyKeyValue(found.kvs[0]);
+    const isUsable = !taking.spoiled && !session.lost.aborted && !this.#released && (kv?.lease ?? 0n) === 0n;
+    if (txn.succeeded) {
+      if (current !== undefined) this.#lose(taking.id, current);
+      if (isUsable) this.#own(taking.id, key, revision, kv);
+      else this.#releaseKey(key, revision + 1);
+    } else if (isUsable && current !== undefined && holder?.createRevision === current.revision) {
+      current.kv = kv;
+      current.stale = utf8Text(holder.value) === revokeMarker;
     }
     const kvs = found.kvs.map((kv) => (r.keysOnly === true ? { ...kv, value: emptyBytes } : kv));
     return { ...found, header: txn.header, kvs: r.countOnly === true ? [] : kvs };
   }
 
   #own(id: string, key: Uint8Array, created: number, kv: KeyValue | undefined): void {
-    const owned: OwnedKey = { revision: created, ended: new AbortController(), kv, changing: 0, stale: false };
+    const owned: OwnedKey = { key, revision: created, ended: new AbortController(), kv, changing: 0, stale: false };
     this.#owned.set(id, owned);
-    // Once the leasing key is no longer followed, later changes would go unnoticed: forget the cached value.
-    const forget = (): void => this.#lose(id, owned);
-    this.#followOwnership(id, key, owned).then(forget, forget);
+    this.#followOwnership(id, owned).catch(() => this.#giveUp(id, owned));
   }
 
-  async #followOwnership(id: string, key: Uint8Array, owned: OwnedKey): Promise<void> {
+  async #followOwnership(id: string, owned: OwnedKey): Promise<void> {
     const options = { operation: 'leasing', revision: owned.revision, signal: owned.ended.signal };
-    for await (const marker of followKey(this.#client, { key: this.#leasingKey(key) }, options)) {
+    for await (const marker of followKey(this.#client, { key: this.#leasingKey(owned.key) }, options)) {
       // Even if the marker is unchanged, a restore may have undone a write of this client.
       owned.stale = true;
-      if (marker?.createRevision !== owned.revision) return;
-      if (utf8Text(marker.value) !== revokeMarker) continue;
-      this.#lose(id, owned);
-      this.#cooldowns.set(id, performance.now() + reacquireCooldownMs);
-      return this.#releaseKey(key, marker.modRevision);
+      if (marker?.createRevision !== owned.revision) break;
+      if (utf8Text(marker.value) === revokeMarker) return this.#giveUp(id, owned);
     }
+    // Once the leasing key is no longer followed, later changes would go unnoticed: forget the cached value.
+    this.#lose(id, owned);
+  }
+
+  /** Forgets a key's value and releases it. */
+  #giveUp(id: string, owned: OwnedKey): void {
+    if (this.#owned.get(id) !== owned) return;
+    this.#lose(id, owned);
+    this.#cooldowns.set(id, performance.now() + reacquireCooldownMs);
+    this.#releaseKey(owned.key, owned.revision + 1);
   }
 
   #releaseKey(key: Uint8Array, revision: number): void {
     const leasingKey = this.#leasingKey(key);
-    void this.below
-      .call(KV.txn, {
-        compare: [
-          { key: leasingKey, target: CompareTarget.CREATE, result: CompareResult.LESS, createRevision: revision },
-        ],
-        success: [{ requestDeleteRange: { key: leasingKey } }],
-      })
-      .catch((error: unknown) => {
-        // No member responded. A writer is waiting for the release, so retry.
-        if (this.#released || this.below.closed) return;
-        reportRetry('leasing', error);
-        setTimeout(() => this.#releaseKey(key, revision), 200).unref();
-      });
+    const request = {
+      compare: [
+        { key: leasingKey, target: CompareTarget.CREATE, result: CompareResult.LESS, createRevision: revision },
+      ],
+      success: [{ requestDeleteRange: { key: leasingKey } }],
+    };
+    sendRepeatable({}, (call) => this.below.call(KV.txn, request, call)).catch((error: unknown) => {
+      // No member responded. A writer is waiting for the release, so retry.
+      if (this.#released || this.below.closed) return;
+      reportRetry('leasing', error);
+      setTimeout(() => this.#releaseKey(key, revision), 200).unref();
+    });
   }
 
   #lose(id: string, owned: OwnedKey): void {
@@ -310,7 +332,6 @@ export class LeasingLayer extends PassThroughLayer {
       for (const [, owned] of touched) owned.changing++;
       for (const t of this.#acquiring) if (spans.some((s) => isKeyInSpan(t.id, s))) t.spoiled = true;
       let outcome: TxnResponse;
-      let certain = false;
       /**
        * The cached keys that only this write can have changed, since no other write to them was in progress. Their
        * cache entries can be updated from this write's result.
@@ -326,14 +347,16 @@ export class LeasingLayer extends PassThroughLayer {
           },
           left(),
         );
-        certain = true;
+      } catch (error) {
+        // The write may still be applied, but not once this client has acquired the key anew.
+        if (!(error instanceof RpcError) || mayWriteHaveApplied(error))
+          for (const [id, owned] of touched) this.#giveUp(id, owned);
+        throw error;
       } finally {
         for (const [id, owned] of touched) {
           if (owned.changing === 1 && !owned.stale) known.push([id, owned]);
           owned.changing--;
           owned.stale = true;
-          // Without a response, the write may or may not have been applied, so the cached values are unreliable.
-          if (!certain) this.#lose(id, owned);
         }
       }
       this.#recordHeader(outcome.header);
@@ -391,9 +414,9 @@ export class LeasingLayer extends PassThroughLayer {
         const owned = this.#owned.get(id);
         if (own && owned !== undefined) {
           if (!isRange) continue;
-          this.#lose(id, owned);
-          this.#cooldowns.set(id, performance.now() + reacquireCooldownMs);
+          this.#giveUp(id, owned);
         }
+        for (const taking of this.#acquiring) if (own && taking.id === id) taking.spoiled = true;
         const response = await this.below.call(
           KV.txn,
           {
@@ -433,8 +456,7 @@ export class LeasingLayer extends PassThroughLayer {
   ): void {
     if (lease !== 0n) {
       // The write attached a lease to the key, so it could expire without notice: stop caching it.
-      this.#lose(id, owned);
-      this.#releaseKey(key, revision + 1);
+      this.#giveUp(id, owned);
     } else if (kept.ignoreValue !== true && kept.ignoreLease !== true) {
       // Update the cache only if the put specifies both value and lease. After `ignoreValue` or `ignoreLease`, the key
       // must be read again.
@@ -492,20 +514,6 @@ export class LeasingLayer extends PassThroughLayer {
     );
     return this.#session;
   }
-}
-
-/**
- * Waits for a promise that several callers share, until this caller's timeout. @throws EtcdError
- */
-function awaitWithTimeout<T>(shared: Promise<T>, { timeoutMs, signal }: CallOptions): Promise<T> {
-  const stop = new AbortController();
-  const both = combineAbortSignals(signal, stop.signal);
-  const time = sleepOrCancel(timeoutMs ?? timerMsMax, both.signal);
-  const late = time.then(
-    () => Promise.reject(new EtcdError(new RpcError(errors.contextDeadlineExceeded), '')),
-    (error: RpcError) => Promise.reject(new EtcdError(error, '', signal?.reason)),
-  );
-  return Promise.race([shared, late]).finally(() => stop.abort());
 }
 
 interface KeySpan {

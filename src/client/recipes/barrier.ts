@@ -8,6 +8,7 @@ import type { Session, WaitOptions } from '../concurrency/session.ts';
 import { deleteWaiterKey } from '../concurrency/wait-queue.ts';
 import { confirmDeletion, createKeyIfAbsent, uniqueValue } from './keys.ts';
 import { mayWriteHaveApplied } from '../retry.ts';
+import { withSharedTimeout } from '../timers.ts';
 import { waitForState } from '../range-follower.ts';
 
 /**
@@ -20,8 +21,8 @@ import { waitForState } from '../range-follower.ts';
 export class Barrier {
   readonly #client: Client;
   readonly #key: Uint8Array;
-  /** The create revision of this object's latest hold, if that was bound to a session. */
-  #revision: number | undefined;
+  /** This object's hold with a session, until it is released. `successor` is the hold that `release` has spared. */
+  #hold: { readonly session: Session; readonly revision: number; successor?: number } | undefined;
 
   constructor(client: Client, name: Bytes) {
     checkClient(client, 'a Barrier');
@@ -40,31 +41,48 @@ export class Barrier {
       lease: options.session?.lease,
     }).catch((error: unknown) => {
       // `release` must be able to remove a hold whose revision never arrived.
-      if (mayWriteHaveApplied(error)) this.#revision = undefined;
+      if (mayWriteHaveApplied(error)) this.#hold = undefined;
       throw error;
     });
     if (revision === undefined) throw new ErrorWithReason('barrier: held already', { reason: 'barrierHeld' });
-    this.#revision = options.session === undefined ? undefined : revision;
+    this.#hold = options.session && { session: options.session, revision };
   }
 
   /**
-   * Releases the barrier, so that all waiting processes continue. Any process may release it. However, after a `hold`
-   * with a session, this object releases only that hold, since another process may have taken over.
+   * Releases the barrier, so that all waiting processes continue. Any process may release it. However, a holder whose
+   * session has ended leaves the hold of its successor in place.
    */
   async release(options: CallOptions = {}): Promise<void> {
     validateOptions(options, callOptionSchema, 'release');
-    const [client, key, own] = [this.#client, this.#key, this.#revision];
-    const write = own === undefined ? client.delete(key, options) : deleteWaiterKey(client, key, own, options);
-    await confirmDeletion(client, key, write, options);
+    const [client, key, hold] = [this.#client, this.#key, this.#hold];
+    if (hold === undefined) return confirmDeletion(client, key, client.delete(key, options), options);
+    const left = withSharedTimeout(options);
+    const current = (await client.getOne(key, left()))?.createRevision;
+    const { session, revision } = hold;
+    if (
+      current !== undefined &&
+      current !== revision &&
+      (session.lost.aborted || (await client.leaseTimeToLive(session.lease, left())).TTL < 0)
+    ) {
+      hold.successor ??= current;
+      if (hold.successor === current) return;
+    }
+    if (current !== undefined)
+      await confirmDeletion(client, key, deleteWaiterKey(client, key, current, left()), options);
+    if (this.#hold === hold) this.#hold = undefined;
   }
 
-  /** Resolves once the barrier is not held. @throws the signal's reason */
+  /** Resolves once the barrier is released, or at once if it is not held. @throws the signal's reason */
   async wait(options: WaitOptions = {}): Promise<void> {
     validateOptions(options, waitOptionSchema, 'wait');
     const [key, { signal }] = [this.#key, options];
+    let heldSince: number | undefined;
     return waitForState(this.#client, { operation: 'barrier', signal }, async () => {
       const { kvs, header } = await this.#client.get(key, { signal, keysOnly: true });
-      return kvs.length === 0 ? { result: undefined } : { header, rereadOn: [{ key, only: 'delete' }] };
+      const created = kvs[0]?.createRevision;
+      // A newer hold proves that the barrier was released in between.
+      const isReleased = created === undefined || created > (heldSince ??= created);
+      return isReleased ? { result: undefined } : { header, rereadOn: [{ key, only: 'delete' }] };
     });
   }
 }

@@ -4,11 +4,14 @@
  *
  *   job/waiters/17…    one of the processes, attached to its session's lease
  *   job/ready          written when all have entered, deleted by the last to leave
+ *
+ * The value of `ready` tells the rounds apart. It is the create revision of the last process that has entered, followed
+ * by ` leaving` once one of them has left. Other clients leave it empty, and all older keys then count as entered.
  */
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
-import { equalBytes, prefixEnd } from '../../base/bytes.ts';
+import { equalBytes, prefixEnd, utf8Text } from '../../base/bytes.ts';
 import { ErrorWithReason } from '../../base/error-with-reason.ts';
-import { op } from '../txn.ts';
+import { compare, op } from '../txn.ts';
 import type { Bytes } from '../arguments.ts';
 import { validateOptions, waitOptionSchema } from '../known-options.ts';
 import { checkSession, type Session, type WaitOptions } from '../concurrency/session.ts';
@@ -26,8 +29,28 @@ export class BarrierFullError extends Error {
   override readonly name = 'BarrierFullError';
 }
 
+interface BarrierState {
+  /** The keys of the processes, in order of arrival. */
+  readonly waiters: readonly KeyValue[];
+  /** The keys that count towards a start. The keys of a round that is leaving do not. */
+  readonly starters: readonly KeyValue[];
+  /** The keys created up to this revision have entered. */
+  readonly enteredUpTo: number;
+  readonly isLeaving: boolean;
+  /** The condition that the `ready` key is as it was read. */
+  readonly isCurrent: ReturnType<typeof compare.modRevision>;
+  readonly header: RangeState['header'];
+}
+
+/** A process that has entered, and the create revision of the last key of its round. */
+interface Entry {
+  readonly key: Uint8Array;
+  roundUpTo: number;
+}
+
 /**
- * A barrier that lets a fixed number of processes start together and finish together.
+ * A barrier that lets a fixed number of processes start together and finish together. It can be used again after
+ * `leave`.
  *
  *   const barrier = new DoubleBarrier(session, 'job', 3);
  *   await barrier.enter(); // waits until three have entered
@@ -38,7 +61,9 @@ export class DoubleBarrier {
   readonly #waiters: Uint8Array;
   readonly #ready: Uint8Array;
   readonly #count: number;
-  #key: Uint8Array | undefined;
+  #entry: Entry | undefined;
+  /** The signal of the call of `enter` that is in progress. */
+  #entering: AbortSignal | undefined;
 
   /** @param count  the number of processes that must enter before any continues */
   constructor(session: Session, name: Bytes, count: number) {
@@ -58,11 +83,13 @@ export class DoubleBarrier {
    */
   async enter(options: WaitOptions = {}): Promise<void> {
     validateOptions(options, waitOptionSchema, 'enter');
-    if (this.#key !== undefined) throw new ErrorWithReason('barrier: entered already', { reason: 'alreadyEntered' });
+    if (this.#entry !== undefined || this.#entering?.aborted === false)
+      throw new ErrorWithReason('barrier: entered already', { reason: 'alreadyEntered' });
     const { signal, release } = combineAbortSignals(options.signal, this.#session.lost);
+    this.#entering = signal;
     let key = keyWithPrefix(this.#waiters, uniqueTimestampName());
     try {
-      if ((await this.#readWaiters(signal)).waiters.length >= this.#count)
+      if ((await this.#read(signal)).starters.length >= this.#count)
         throw new BarrierFullError('barrier: too many participants');
       const { client, lease } = this.#session;
       let revision: number | undefined;
@@ -74,36 +101,41 @@ export class DoubleBarrier {
         )) === undefined
       )
         key = keyWithPrefix(this.#waiters, uniqueTimestampName());
-      await this.#untilReady(key, revision, signal);
-      this.#key = key;
+      this.#entry = { key, roundUpTo: await this.#untilReady(key, revision, signal) };
     } catch (error) {
       await leaveLockQueue(this.#session, key);
       signal.throwIfAborted();
       throw error;
     } finally {
+      if (this.#entering === signal) this.#entering = undefined;
       release();
     }
   }
 
-  #untilReady(key: Uint8Array, revision: number, signal: AbortSignal): Promise<void> {
-    return waitForState(this.#session.client, { operation: 'barrier', signal, retries: 'outages' }, async () => {
-      const { waiters, ready, header } = await this.#readWaiters(signal);
-      // Ignore a `ready` key that is older than our own key: it was left by an earlier use of the barrier.
-      if (ready !== undefined && ready.modRevision > revision) return { result: undefined };
-      const position = waiters.findIndex((kv) => equalBytes(kv.key, key));
-      if (position < 0) throw new LeaseExpiredError('barrier: session is expired');
-      if (position >= this.#count) throw new BarrierFullError('barrier: too many participants');
-      if (waiters.length >= this.#count) {
-        // Every process writes the `ready` key, since the last process to arrive may crash before writing it.
-        await this.#session.client.put(this.#ready, '', { signal });
-        return { result: undefined };
+  /** Returns the create revision of the last key of the round. */
+  #untilReady(key: Uint8Array, revision: number, signal: AbortSignal): Promise<number> {
+    const { client } = this.#session;
+    return waitForState<number>(client, { operation: 'barrier', signal, retries: 'outages' }, async () => {
+      for (;;) {
+        const { waiters, starters, enteredUpTo, isLeaving, isCurrent, header } = await this.#read(signal);
+        const position = starters.findIndex((kv) => equalBytes(kv.key, key));
+        if (position >= this.#count) throw new BarrierFullError('barrier: too many participants');
+        if (revision <= enteredUpTo) return { result: enteredUpTo };
+        if (position < 0) throw new LeaseExpiredError('barrier: session is expired');
+        const last = isLeaving ? undefined : waiters[this.#count - 1];
+        const rereadOn = [
+          { key: this.#waiters, rangeEnd: prefixEnd(this.#waiters) },
+          { key: this.#ready, only: 'put' },
+        ] as const;
+        if (last === undefined) return { header, rereadOn };
+        // Every process tries to write the `ready` key, since the last process to arrive may crash before writing it.
+        const { succeeded } = await client
+          .txn()
+          .if(isCurrent, compare.createRevision(key, '=', revision))
+          .then(op.put(this.#ready, String(last.createRevision)))
+          .commit({ signal });
+        if (succeeded) return { result: last.createRevision };
       }
-      const rereadOn = [
-        { key: this.#waiters, rangeEnd: prefixEnd(this.#waiters), only: 'put' },
-        { key: this.#ready, only: 'put' },
-        { key, only: 'delete' },
-      ] as const;
-      return { header, rereadOn };
     });
   }
 
@@ -114,40 +146,49 @@ export class DoubleBarrier {
    */
   async leave(options: WaitOptions = {}): Promise<void> {
     validateOptions(options, waitOptionSchema, 'leave');
-    const key = this.#key;
-    if (key === undefined) throw new ErrorWithReason('barrier: not entered', { reason: 'notEntered' });
+    const entry = this.#entry;
+    if (entry === undefined) throw new ErrorWithReason('barrier: not entered', { reason: 'notEntered' });
     const { signal, release } = combineAbortSignals(options.signal, this.#session.lost);
-    await this.#untilLeft(key, signal).finally(release);
-    this.#key = undefined;
+    await this.#untilLeft(entry, signal).finally(release);
+    if (this.#entry === entry) this.#entry = undefined;
   }
 
-  #untilLeft(key: Uint8Array, signal: AbortSignal): Promise<void> {
-    const { client } = this.#session;
-    return waitForState(this.#session.client, { operation: 'barrier', signal, retries: 'outages' }, async () => {
-      const { waiters, header } = await this.#readWaiters(signal);
-      const first = waiters[0];
-      const last = waiters.at(-1);
-      if (first === undefined || last === undefined) return { result: undefined };
-      const isFirst = equalBytes(first.key, key);
-      if (isFirst && waiters.length === 1) {
-        await client.txn().then(op.delete(this.#ready), op.delete(key)).commit({ signal });
-        return { result: undefined };
+  #untilLeft(entry: Entry, signal: AbortSignal): Promise<void> {
+    const [{ client }, { key }] = [this.#session, entry];
+    return waitForState(client, { operation: 'barrier', signal, retries: 'outages' }, async () => {
+      for (;;) {
+        const { waiters, enteredUpTo, isLeaving, isCurrent, header } = await this.#read(signal);
+        const [first] = waiters;
+        if (first === undefined || first.createRevision > entry.roundUpTo) return { result: undefined };
+        // A process that has replaced a dead one belongs to the round.
+        entry.roundUpTo = Math.max(entry.roundUpTo, enteredUpTo);
+        const last = waiters.findLast((kv) => kv.createRevision <= entry.roundUpTo) ?? first;
+        // The first process keeps its key until all others have left, and the others wait for that key to be deleted.
+        const isFirst = equalBytes(first.key, key);
+        const wait = { header, rereadOn: [{ key: isFirst ? last.key : first.key, only: 'delete' }] } as const;
+        if (isFirst ? last !== first : !waiters.some((kv) => equalBytes(kv.key, key))) return wait;
+        const mark = isLeaving ? [] : [op.put(this.#ready, `${entry.roundUpTo} leaving`)];
+        const { succeeded } = await client
+          .txn()
+          .if(isCurrent)
+          .then(op.delete(key), ...(isFirst ? [op.delete(this.#ready)] : mark))
+          .commit({ signal });
+        if (succeeded) return isFirst ? { result: undefined } : wait;
       }
-      // The first process keeps its key until all others have left, and the others wait for that key to be deleted.
-      if (!isFirst) await client.delete(key, { signal });
-      return { header, rereadOn: [{ key: isFirst ? last.key : first.key, only: 'delete' }] };
     });
   }
 
-  /** Reads the keys of the processes that have entered, in order of arrival, and the `ready` key. */
-  async #readWaiters(
-    signal: AbortSignal,
-  ): Promise<{ waiters: readonly KeyValue[]; ready: KeyValue | undefined; header: RangeState['header'] }> {
+  async #read(signal: AbortSignal): Promise<BarrierState> {
     const { responses, header } = await this.#session.client
       .txn()
       .then(op.get(this.#waiters, { prefix: true, sort: { by: 'CREATE', order: 'ASCEND' } }), op.get(this.#ready))
       .commit({ signal });
-    const [waiters = [], ready = []] = responses.map((r) => r.responseRange?.kvs ?? []);
-    return { waiters, ready: ready[0], header };
+    const [waiters = [], [ready] = []] = responses.map((r) => r.responseRange?.kvs ?? []);
+    const [upTo, phase] = ready === undefined ? [] : utf8Text(ready.value).split(' ');
+    const enteredUpTo = Math.min(Number(upTo) || Infinity, ready?.modRevision ?? 0);
+    const newcomers = waiters.filter((kv) => kv.createRevision > enteredUpTo);
+    const isLeaving = phase === 'leaving' && newcomers.length < waiters.length;
+    const isCurrent = compare.modRevision(this.#ready, '=', ready?.modRevision ?? 0);
+    return { waiters, starters: isLeaving ? newcomers : waiters, enteredUpTo, isLeaving, isCurrent, header };
   }
 }

@@ -18,6 +18,9 @@ import { recoverLostResponse } from '../outage.ts';
 import { responseRevision } from '../revision.ts';
 
 const priorityMax = 65_535;
+const priorityDigits = 5;
+
+const guardKey = (priorityPrefix: Uint8Array): Uint8Array => Buffer.concat([utf8Bytes('__'), priorityPrefix]);
 
 /**
  * A distributed queue that returns the item with the lowest priority number first, and items of equal priority in order
@@ -25,7 +28,8 @@ const priorityMax = 65_535;
  */
 export class PriorityQueue extends QueueConsumer {
   constructor(client: Client, name: Bytes) {
-    super(client, name, 'KEY');
+    // A writer that has found the key of a returning item free must not overwrite it.
+    super(client, name, 'KEY', (key) => [op.put(guardKey(key.subarray(0, this.prefix.length + priorityDigits)), '')]);
   }
 
   /**
@@ -37,18 +41,20 @@ export class PriorityQueue extends QueueConsumer {
     validateOptions(options, callOptionSchema, 'enqueue');
     if (!Number.isInteger(priority) || priority < 0 || priority > priorityMax)
       throw new TypeError(`a priority is a whole number from 0 to ${priorityMax}, not ${String(priority)}`);
-    const prefix = keyWithPrefix(this.prefix, String(priority).padStart(5, '0'));
-    const guard = Buffer.concat([utf8Bytes('__'), prefix]);
+    const prefix = keyWithPrefix(this.prefix, String(priority).padStart(priorityDigits, '0'));
+    const guard = guardKey(prefix);
     for (let attempt = 0; ; attempt++) {
-      const found = await this.client.get(prefix, {
-        ...options,
-        prefix: true,
-        keysOnly: true,
-        sort: { by: 'KEY', order: 'DESCEND' },
-        limit: 1,
-      });
-      const last = found.kvs[0];
-      const number = last === undefined ? 0 : Number(utf8Text(last.key.subarray(prefix.length + 1))) + 1;
+      const found = await this.client
+        .txn()
+        .then(
+          op.get(prefix, { prefix: true, keysOnly: true, sort: { by: 'KEY', order: 'DESCEND' }, limit: 1 }),
+          op.get(guard),
+        )
+        .commit(options);
+      const [last, written] = found.responses.map((r) => r.responseRange?.kvs[0]);
+      const next = last === undefined ? 0 : Number(utf8Text(last.key.subarray(prefix.length + 1))) + 1;
+      // An item that is taken keeps its number, and returns to its place. The guard's version counts all items so far.
+      const number = Math.max(next || 0, written?.version ?? 0);
       const key = keyWithPrefix(prefix, `/${String(number).padStart(16, '0')}`);
       const mark = uniqueValue();
       const write = this.client

@@ -6,9 +6,13 @@
  *   __jobs/taken/17…    an item that a reader is working on
  *   __jobs/taker/17…    has that reader's lease. If this key is gone and the item is still there,
  *                       the next call of `take` puts the item back
+ *
+ * Other clients reuse the name of an item that is taken. No move may overwrite an item, so it then chooses another name.
  */
+import type { Compare, RequestOp } from '../../api/gen/etcdserverpb.ts';
+import type { MessageInit } from '../../api/proto-io.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
-import { bytesToLatin1, utf8Bytes, utf8Text, prefixEnd } from '../../base/bytes.ts';
+import { bytesToLatin1, equalBytes, utf8Bytes, utf8Text, prefixEnd } from '../../base/bytes.ts';
 import type { ClientTxnResponse } from '../responses.ts';
 import { toBytes, type Bytes } from '../arguments.ts';
 import { checkClient, type Client } from '../client.ts';
@@ -22,11 +26,19 @@ import { Message } from './message.ts';
 import { responseRevision } from '../revision.ts';
 import { mayWriteHaveApplied } from '../retry.ts';
 import { type WatchedRange, waitForState } from '../range-follower.ts';
-import { isClusterOutageError, pauseBeforeRetry, recoverLostResponse, retryDuringOutage } from '../outage.ts';
+import {
+  isClusterOutageError,
+  pauseBeforeRetry,
+  recoverLostResponse,
+  retryDuringOutage,
+  sendRepeatable,
+} from '../outage.ts';
 
 /** An item returned by `Queue.take`. It goes back to the queue unless `done` is called. */
 export class TakenItem extends Message {
   readonly #end: (back: boolean) => Promise<void>;
+  /** The call of `done` or `putBack` that is in progress or has succeeded. */
+  #ending: { readonly back: boolean; readonly ended: Promise<void> } | undefined;
 
   /** @internal */
   constructor(value: Uint8Array, revision: number, end: (back: boolean) => Promise<void>) {
@@ -35,18 +47,33 @@ export class TakenItem extends Message {
   }
 
   /**
-   * Acknowledges the item, which removes it permanently.
-   * @throws LeaseExpiredError if the session was lost: another process may have taken the item by now
+   * Acknowledges the item, which removes it permanently. A repeated call has no further effect.
+   * @throws LeaseExpiredError if the session was lost or the item was put back: another process may have taken it by now
    */
   done(): Promise<void> {
-    return this.#end(false);
+    return this.#endOnce(false);
   }
 
-  /** Returns the item to the queue. */
+  /** Returns the item to the queue. @throws LeaseExpiredError if the session was lost or the item is done */
   putBack(): Promise<void> {
-    return this.#end(true);
+    return this.#endOnce(true);
+  }
+
+  async #endOnce(back: boolean): Promise<void> {
+    const forget = (error: unknown): never => {
+      this.#ending = undefined;
+      throw error;
+    };
+    const ending = (this.#ending ??= { back, ended: this.#end(back).catch(forget) });
+    await ending.ended;
+    if (ending.back !== back) throw new LeaseExpiredError(`the item is already ${back ? 'done' : 'back in the queue'}`);
   }
 }
+
+type RequeueOps = (key: Uint8Array) => MessageInit<RequestOp>[];
+
+/** The next name after one that is in use. It reads as the same number, and sorts before the next number. */
+const nextName = (name: Uint8Array): Uint8Array => keyWithPrefix(name, name.includes(0x2e) ? '0' : '.0');
 
 export abstract class QueueConsumer {
   /** The client that the queue uses. */
@@ -55,14 +82,17 @@ export abstract class QueueConsumer {
   readonly #taken: Uint8Array;
   readonly #taker: Uint8Array;
   readonly #sort: 'MOD' | 'KEY';
+  readonly #onRequeue: RequeueOps;
 
-  protected constructor(client: Client, name: Bytes, sort: 'MOD' | 'KEY') {
+  /** @param onRequeue  further operations for the transaction that returns an item to the queue */
+  protected constructor(client: Client, name: Bytes, sort: 'MOD' | 'KEY', onRequeue: RequeueOps = () => []) {
     checkClient(client, sort === 'MOD' ? 'a Queue' : 'a PriorityQueue');
     this.client = client;
     this.prefix = keyWithPrefix(name, '/');
     this.#taken = Buffer.concat([utf8Bytes('__'), toBytes(name), utf8Bytes('/taken/')]);
     this.#taker = Buffer.concat([utf8Bytes('__'), toBytes(name), utf8Bytes('/taker/')]);
     this.#sort = sort;
+    this.#onRequeue = onRequeue;
   }
 
   /**
@@ -73,7 +103,7 @@ export abstract class QueueConsumer {
   async dequeue(options: WaitOptions = {}): Promise<Message> {
     validateOptions(options, waitOptionSchema, 'dequeue');
     for (;;) {
-      const kv = await this.#first(options, false);
+      const { kv } = await this.#first(options, false);
       // Do not pass the abort signal: once the item is deleted, the caller must receive it.
       const remove = (): Promise<boolean> => deleteIfUnchanged(this.client, kv);
       // If a second attempt finds the item gone, nothing shows which consumer removed it.
@@ -96,35 +126,32 @@ export abstract class QueueConsumer {
     validateOptions(options, waitOptionSchema, 'take');
     for (;;) {
       const { signal, release } = combineAbortSignals(options.signal, session.lost);
-      const kv = await this.#first({ signal }, true).finally(release);
-      const name = kv.key.subarray(this.prefix.length);
+      const { kv, name } = await this.#first({ signal }, true).finally(release);
       const [taken, taker] = [Buffer.concat([this.#taken, name]), Buffer.concat([this.#taker, name])];
       // Store a unique value with the claim, so that a retry can recognise that its earlier attempt succeeded although
       // the response was lost. Otherwise this session would hold the item without ever processing it.
       const mark = uniqueValue();
+      const claim = this.client
+        .txn()
+        .if(
+          compare.modRevision(kv.key, '=', kv.modRevision),
+          compare.version(taken, '=', 0),
+          compare.version(taker, '=', 0),
+        )
+        .then(op.delete(kv.key), op.put(taken, kv.value), op.put(taker, mark, { lease: session.lease }))
+        .else(op.get(taker));
       const move = (): Promise<ClientTxnResponse> =>
-        this.client
-          .txn()
-          .if(compare.modRevision(kv.key, '=', kv.modRevision))
-          .then(op.delete(kv.key), op.put(taken, kv.value), op.put(taker, mark, { lease: session.lease }))
-          .else(op.get(taker))
-          .commit()
-          .catch(rethrowAsLeaseExpired);
+        sendRepeatable({}, (call) => claim.commit(call)).catch(rethrowAsLeaseExpired);
       const { succeeded, header, responses } = await retryDuringOutage('queue', move, session.lost);
       const found = succeeded ? undefined : responses[0]?.responseRange?.kvs[0];
       if (!succeeded && (found === undefined || utf8Text(found.value) !== mark)) continue;
       const mine = compare.createRevision(taker, '=', found?.createRevision ?? responseRevision({ header }));
       return new TakenItem(kv.value, kv.modRevision, async (back) => {
-        const ended = [op.delete(taken), op.delete(taker), ...(back ? [op.put(kv.key, kv.value)] : [])];
         const end = async (again: boolean): Promise<boolean> => {
-          const outcome = await this.client
-            .txn()
-            .if(mine)
-            .then(...ended)
-            .commit();
+          const { succeeded, isResent } = await this.#endClaim([mine], name, back ? kv : undefined);
           // On a retry, a failed condition also counts as success if the session is still alive: only an earlier
           // attempt, whose response was lost, can have deleted the `taker` key.
-          return outcome.succeeded || (again && !session.lost.aborted);
+          return succeeded || ((again || isResent) && !session.lost.aborted);
         };
         if (!(await retryDuringOutage('queue', end, session.lost)))
           throw new LeaseExpiredError('the item went back to the queue: its session was lost');
@@ -132,26 +159,61 @@ export abstract class QueueConsumer {
     }
   }
 
+  /** Deletes the keys of a taken item if the conditions hold. With `back`, also returns it to the queue. */
+  async #endClaim(
+    conditions: readonly MessageInit<Compare>[],
+    name: Uint8Array,
+    back: Pick<KeyValue, 'key' | 'value'> | undefined,
+  ): Promise<{ readonly succeeded: boolean; readonly isResent: boolean }> {
+    const deletions = [this.#taken, this.#taker].map((prefix) => op.delete(Buffer.concat([prefix, name])));
+    const txn = this.client
+      .txn()
+      .if(...conditions)
+      .then(...deletions);
+    if (back !== undefined)
+      txn
+        .if(compare.version(back.key, '=', 0))
+        .then(...this.#onRequeue(back.key), op.put(back.key, back.value))
+        .else(op.get(back.key, { countOnly: true }));
+    let sends = 0;
+    const { succeeded, responses } = await sendRepeatable({}, (call) => {
+      sends++;
+      return txn.commit(call);
+    });
+    if (back === undefined || succeeded || !responses[0]?.responseRange?.count)
+      return { succeeded, isResent: sends > 1 };
+    const key = Buffer.concat([this.prefix, nextName(back.key.subarray(this.prefix.length))]);
+    const next = await this.#endClaim(conditions, name, { key, value: back.value });
+    return { succeeded: next.succeeded, isResent: next.isResent || sends > 1 };
+  }
+
   /**
-   * Waits until the queue has an item.
+   * Waits until the queue has an item, and returns it with a name under which it can be taken.
    * @param withTaken  also requeues items whose consumer has died. `dequeue` does not set this, since it must work
    * without permission for the `__NAME/` keys
    */
-  async #first(options: WaitOptions, withTaken: boolean): Promise<KeyValue> {
+  async #first(
+    options: WaitOptions,
+    withTaken: boolean,
+  ): Promise<{ readonly kv: KeyValue; readonly name: Uint8Array }> {
     const aside = withTaken
       ? [this.#taken, this.#taker].map((key) => op.get(key, { prefix: true, keysOnly: true }))
       : [];
     const rereadOn: WatchedRange[] = [{ key: this.prefix, rangeEnd: prefixEnd(this.prefix), only: 'put' }];
     if (withTaken) rereadOn.push({ key: this.#taker, rangeEnd: prefixEnd(this.#taker), only: 'delete' });
-    return waitForState<KeyValue>(this.client, { operation: 'queue', signal: options.signal }, async () => {
+    return waitForState(this.client, { operation: 'queue', signal: options.signal }, async () => {
       for (;;) {
         const { responses, header } = await this.client
           .txn()
           .then(op.get(this.prefix, { prefix: true, sort: { by: this.#sort, order: 'ASCEND' }, limit: 1 }), ...aside)
           .commit(options);
         const [items = [], taken = [], takers = []] = responses.map((r) => r.responseRange?.kvs ?? []);
-        if (!(await this.#putBack(taken, takers)))
-          return items[0] === undefined ? { header, rereadOn } : { result: items[0] };
+        if (await this.#putBack(taken, takers)) continue;
+        const [kv] = items;
+        if (kv === undefined) return { header, rereadOn };
+        let name: Uint8Array = kv.key.subarray(this.prefix.length);
+        while (takers.some(({ key }) => equalBytes(key.subarray(this.#taker.length), name))) name = nextName(name);
+        return { result: { kv, name } };
       }
     });
   }
@@ -164,11 +226,11 @@ export abstract class QueueConsumer {
       const kv = await this.client.getOne(key);
       if (kv?.modRevision !== modRevision) continue;
       const name = key.subarray(this.#taken.length);
-      await this.client
-        .txn()
-        .if(compare.modRevision(key, '=', modRevision), compare.version(Buffer.concat([this.#taker, name]), '=', 0))
-        .then(op.delete(key), op.put(Buffer.concat([this.prefix, name]), kv.value))
-        .commit();
+      const isLeft = [
+        compare.modRevision(key, '=', modRevision),
+        compare.version(Buffer.concat([this.#taker, name]), '=', 0),
+      ];
+      await this.#endClaim(isLeft, name, { key: Buffer.concat([this.prefix, name]), value: kv.value });
     }
     return left.length > 0;
   }

@@ -10,11 +10,18 @@ import type { CallOptions } from '../../wire/channel.ts';
 import type { Bytes } from '../arguments.ts';
 import { compare } from '../txn.ts';
 import { checkSession, type Session, type WaitOptions } from '../concurrency/session.ts';
-import { isRetryableDeleteError, leaveLockQueue, waitForTurn } from '../concurrency/wait-queue.ts';
+import {
+  awaitKeyDeletionBriefly,
+  deleteAbandonedKey,
+  isRetryableDeleteError,
+  leaveLockQueue,
+  waitForTurn,
+} from '../concurrency/wait-queue.ts';
 import { callOptionSchema, validateOptions, waitOptionSchema } from '../known-options.ts';
 import { LeaseExpiredError } from '../errors.ts';
 import { LockKeyMonitor } from '../concurrency/lock-key-monitor.ts';
 import { withLateWriteCleanup } from '../concurrency/late-writes.ts';
+import { sendRepeatable } from '../outage.ts';
 import { combineAbortSignals } from '../signals.ts';
 import { createKeyIfAbsent, keyWithPrefix, uniqueTimestampName } from './keys.ts';
 
@@ -25,7 +32,10 @@ import { createKeyIfAbsent, keyWithPrefix, uniqueTimestampName } from './keys.ts
 export class RWMutex {
   readonly #session: Session;
   readonly #prefix: Uint8Array;
-  #held: LockKeyMonitor | undefined;
+  /** Oldest first. There are several only after calls of `readLock` that overlapped. */
+  #holds: LockKeyMonitor[] = [];
+  /** The holds whose keys are being deleted, or could not be deleted yet. */
+  readonly #leaving = new Set<LockKeyMonitor>();
 
   constructor(session: Session, name: Bytes) {
     checkSession(session, 'an RWMutex');
@@ -60,17 +70,35 @@ export class RWMutex {
   /** Releases the lock, as `Mutex.unlock` does. */
   async unlock(options: CallOptions = {}): Promise<void> {
     validateOptions(options, callOptionSchema, 'unlock');
-    const held = this.#held;
-    if (held === undefined) return;
+    const next = this.#holds.find((held) => !this.#leaving.has(held));
+    if (next !== undefined) this.#leaving.add(next);
+    await Promise.all([...this.#leaving].map((held) => this.#release(held, options)));
+  }
+
+  async #release(held: LockKeyMonitor, options: CallOptions): Promise<void> {
+    const remove = async (rest: CallOptions): Promise<void> => {
+      await sendRepeatable(rest, (call) => this.#session.client.delete(held.key, call));
+      this.#leaving.delete(held);
+    };
     try {
-      await held.giveUp(() => this.#session.client.delete(held.key, options));
+      await held.giveUp(() => remove(options));
     } catch (error) {
-      if (!isRetryableDeleteError(error)) throw error;
+      // A repeated call leaves the retries to the first one.
+      if (!this.#holds.includes(held)) throw error;
+      if (!isRetryableDeleteError(error)) {
+        this.#leaving.delete(held);
+        throw error;
+      }
       held.end();
-      if (this.#held === held) this.#held = undefined;
-      if (!(await leaveLockQueue(this.#session, held.key))) throw error;
+      this.#holds = this.#holds.filter((other) => other !== held);
+      await awaitKeyDeletionBriefly(deleteAbandonedKey(this.#session, remove));
+      if (this.#leaving.has(held)) throw error;
     }
-    if (this.#held === held) this.#held = undefined;
+    this.#holds = this.#holds.filter((other) => other !== held);
+  }
+
+  get #held(): LockKeyMonitor | undefined {
+    return this.#holds.at(-1);
   }
 
   /** Returns a transaction condition that is true only while this lock is held. */
@@ -98,7 +126,10 @@ export class RWMutex {
         key = keyWithPrefix(this.#prefix, kind + uniqueTimestampName());
       const own = { key, revision, expiredMessage: 'session is expired' };
       await waitForTurn(client, keyWithPrefix(this.#prefix, before), own, { signal });
-      this.#held = new LockKeyMonitor(this.#session, key, revision);
+      this.#holds = [
+        ...this.#holds.filter((held) => !held.isDeleted),
+        new LockKeyMonitor(this.#session, key, revision),
+      ];
     } catch (error) {
       await leaveLockQueue(this.#session, key);
       signal.throwIfAborted();

@@ -29,6 +29,7 @@ import { Message } from './message.ts';
 import { recoverLostResponse, retryDuringOutage } from '../outage.ts';
 import { responseRevision } from '../revision.ts';
 import { RangeFollower } from '../range-follower.ts';
+import { readCurrentKey } from '../pages.ts';
 
 /** Messages that `trim` deletes in one transaction; members accept 128 operations by default. */
 const trimBatch = 100;
@@ -88,8 +89,9 @@ export class Topic {
   }
 
   /**
-   * Yields each message in order, until the signal fires. Requesting the next message marks the previous one as
-   * processed. A message is redelivered only if the process crashed while handling it.
+   * Yields each stored message in order, until the signal fires. Requesting the next message marks the previous one as
+   * processed. So a message is delivered again after a crash, and also after a `break` or an error in the loop. To stop
+   * after a message, abort the signal instead.
    * @throws SupersededError
    */
   subscribe(subscriber: string, options: SubscribeOptions = {}): AsyncGenerator<Message, void, void> {
@@ -113,8 +115,17 @@ export class Topic {
           return { ...(await this.#kept(position.revision, signal)), watch };
         },
       });
-      for await (const step of follower)
-        yield* deliver('state' in step ? step.state.kvs : step.batch.events.map(({ kv }) => kv), position, signal);
+      for await (const step of follower) {
+        const isHistory = 'batch' in step;
+        // The history also has the messages that were deleted since, and one with a TTL may expire while it waits.
+        const isStored = async (kv: KeyValue | undefined): Promise<boolean> => {
+          if (kv === undefined || signal.aborted) return false;
+          if (!kv.lease && !(isHistory && kv.modRevision <= position.readAt)) return true;
+          const read = (): Promise<RangeResponse> => readCurrentKey(this.#client, kv.key);
+          return (await retryDuringOutage('subscribe', read, signal)).kvs.length > 0;
+        };
+        yield* deliver(isHistory ? step.batch.events.map(({ kv }) => kv) : step.state.kvs, isStored, position, signal);
+      }
     } catch (error) {
       if (!signal.aborted) throw error;
     }
@@ -141,13 +152,18 @@ export class Topic {
       { key: this.#messages, rangeEnd: prefixEnd(this.#messages), maxModRevision: Math.max(1, behind), keysOnly: true },
       options,
     );
+    let count = 0;
     for (let i = 0; i < found.kvs.length; i += trimBatch) {
       const deletions = found.kvs.slice(i, i + trimBatch).map((kv) => op.delete(kv.key));
       const txn = this.#client.txn().then(...deletions);
+      // Another call may have deleted some of them.
+      const write = txn
+        .commit(options)
+        .then(({ responses }) => responses.filter((r) => r.responseDeleteRange?.deleted));
       // Message keys are never reused, so deleting them twice is harmless.
-      await recoverLostResponse(txn.commit(options), options, (call) => txn.commit(call));
+      count += (await recoverLostResponse(write, options, (call) => txn.commit(call).then(() => deletions))).length;
     }
-    return found.kvs.length;
+    return count;
   }
 
   #kept(revision: number, signal: AbortSignal | undefined): Promise<RangeResponse> {
@@ -163,10 +179,11 @@ export class Topic {
   async #position(subscriber: string, from: 'now' | 'oldest', signal: AbortSignal): Promise<SubscriberPosition> {
     const key = toBytes(keyWithPrefix(this.#positions, subscriber));
     for (;;) {
-      const { kvs, header } = await this.#client.get(key, { signal });
+      const { kvs, header } = await readCurrentKey(this.#client, key, { signal });
       const start = from === 'oldest' ? 0 : responseRevision({ header });
       const revision = kvs[0] === undefined ? start : Number(utf8Text(kvs[0].value));
       const position = new SubscriberPosition(this.#client, key, revision, kvs[0]?.modRevision ?? 0, signal);
+      position.readAt = responseRevision({ header });
       if (await position.write(revision)) return position;
     }
   }
@@ -178,13 +195,17 @@ export class Topic {
  */
 async function* deliver(
   kvs: readonly KeyValue[],
+  isStored: (kv: KeyValue | undefined) => Promise<boolean>,
   position: SubscriberPosition,
   signal: AbortSignal,
 ): AsyncGenerator<Message, void, void> {
+  let isDue = await isStored(kvs[0]);
   for (const [i, kv] of kvs.entries()) {
     if (signal.aborted) return;
-    yield new Message(kv.value, kv.modRevision);
-    if (kvs[i + 1]?.modRevision !== kv.modRevision) await position.move(kv.modRevision);
+    if (isDue) yield new Message(kv.value, kv.modRevision);
+    const next = kvs[i + 1];
+    const moves: boolean = next === undefined || (isDue && next.modRevision !== kv.modRevision);
+    [isDue] = await Promise.all([isStored(next), moves && position.move(kv.modRevision)]);
   }
 }
 
@@ -194,6 +215,8 @@ async function* deliver(
  */
 class SubscriberPosition {
   revision: number;
+  /** The store's revision when the position was last read. */
+  readAt = 0;
   readonly #client: Client;
   readonly #key: Uint8Array;
   #written: number;
@@ -232,14 +255,15 @@ class SubscriberPosition {
   }
 
   /** Returns to the stored position, which is an earlier one after a restore. */
-  async reload(): Promise<ResponseHeader> {
+  async reload(): Promise<ResponseHeader | undefined> {
     const {
       kvs: [stored],
       header,
-    } = await this.#client.get(this.#key, { signal: this.#signal });
+    } = await readCurrentKey(this.#client, this.#key, { signal: this.#signal });
     if (stored === undefined || stored.modRevision > this.#written) throw new SupersededError(supersededMessage);
     this.#written = stored.modRevision;
     this.revision = Number(utf8Text(stored.value));
+    this.readAt = responseRevision({ header });
     return header;
   }
 }

@@ -1,7 +1,7 @@
 // Places in line that are given up while no member answers: their keys go as soon as one does, so that nobody waits for them.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { Client } from '../../../src/client/client.ts';
-import { Election, Mutex, observe, runPeriodically, RWMutex, Session } from '../../../src/client/index.ts';
+import { Election, Mutex, observe, Queue, runPeriodically, RWMutex, Session } from '../../../src/client/index.ts';
 import { PassThroughLayer } from '../../../src/client/layers/layer.ts';
 import { isWriteRequest } from '../../../src/client/retry.ts';
 import { errors, RpcError, type Status } from '../../../src/api/status.ts';
@@ -134,6 +134,24 @@ describe.each(kinds)('%s', (_kind, placeOf) => {
     expect(await keys()).toBe(1);
   });
 
+  it('rejects a repeated release until its key is gone', async () => {
+    const place = placeOf(session);
+    await place.enter();
+    line.away = true;
+    for (let i = 0; i < 2; i++) await expect(place.leave()).rejects.toThrow('no leader');
+    line.away = false;
+    await place.leave();
+    expect(await keys()).toBe(0);
+  });
+
+  it('repeats a release that a frozen member does not answer', async () => {
+    const place = placeOf(session);
+    await place.enter();
+    line.hangs = true;
+    await place.leave();
+    expect(await keys()).toBe(0);
+  });
+
   it('retries the release during a brief outage', async () => {
     const place = placeOf(session);
     await place.enter();
@@ -143,6 +161,39 @@ describe.each(kinds)('%s', (_kind, placeOf) => {
     expect(await keys()).toBe(0);
     await place.enter();
     await place.leave();
+  });
+});
+
+describe('a write that a frozen member does not answer', () => {
+  it('is repeated by Session.create and close', async () => {
+    const { client } = session;
+    line.hangs = true;
+    const created = await Session.create(client, { timeoutMs: 3000 });
+    line.hangs = true;
+    await created.close({ timeoutMs: 3000 });
+    expect(await client.leases()).not.toContain(created.lease);
+  });
+
+  it('is repeated by lock(), and its late copy leaves no key', async () => {
+    const { client } = session;
+    const mutex = new Mutex(await Session.create(client), 'm');
+    line.hangs = true;
+    await mutex.lock();
+    await mutex.unlock();
+    await line.late();
+    await expect.poll(() => client.list('m/')).toEqual([]);
+  });
+
+  it.each(['take', 'done', 'putBack'])('is repeated by %s, and its late copy has no effect', async (step) => {
+    const { client } = session;
+    const [queue, worker] = [new Queue(client, 'q'), await Session.create(client)];
+    await queue.enqueue('job');
+    line.hangs = step === 'take';
+    const item = await queue.take(worker);
+    line.hangs = step !== 'take';
+    await (step === 'putBack' ? item.putBack() : item.done());
+    await line.late();
+    expect((await client.list('')).map(({ value }) => String(value))).toEqual(step === 'putBack' ? ['job'] : []);
   });
 });
 

@@ -1,5 +1,5 @@
 // What a release may free, and what it costs.
-import { describe, expect, it, vi } from 'vitest';
+import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Barrier, type Client, Election, Mutex, RWMutex, Semaphore, Session } from '../../../../src/client/index.ts';
 import { memberForEach } from '../../../support/member-hooks.ts';
 import { until } from '../../../support/wait.mjs';
@@ -21,12 +21,8 @@ const queued = {
   RWMutex: (own = session) => new RWMutex(own, 'job'),
   Election: (own = session) => asLock(new Election(own, 'job'), 'campaign', 'resign', 'me'),
 };
-const all = {
-  ...queued,
-  Barrier: (own = session) => asLock(new Barrier(client, 'job'), 'hold', 'release', { session: own }),
-};
 
-describe.each(Object.entries(all))('the next holder keeps its %s', (_, create) => {
+describe.each(Object.entries(queued))('the next holder keeps its %s', (_, create) => {
   it.each(['session', 'lease'])(
     'after repeated and cancelled releases by an object with the same %s',
     async (shared) => {
@@ -110,4 +106,46 @@ it('a Barrier that has held without a session still releases the hold of another
   await second.hold();
   await first.release();
   expect(await countKeys()).toBe(0);
+});
+
+describe('a Barrier that has held with a session', () => {
+  let first: Barrier;
+  let second: Barrier;
+  beforeEach(async () => {
+    [first, second] = [new Barrier(client, 'job'), new Barrier(client, 'job')];
+    await first.hold({ session });
+  });
+
+  it.each(['first', 'second'])('releases the next hold after the %s object has released its own', async (releaser) => {
+    await (releaser === 'first' ? first : second).release();
+    await second.hold({ session: await Session.create(client) });
+    await first.release();
+    expect(await countKeys()).toBe(0);
+  });
+
+  it.each(['closed', 'revoked unnoticed'])("spares only its successor's hold if that session was %s", async (end) => {
+    await (end === 'closed' ? session.close() : client.revokeLease(session.lease));
+    await second.hold();
+    await first.release();
+    await first.release();
+    expect(await countKeys()).toBe(1);
+    await second.release();
+    await second.hold();
+    await first.release();
+    expect(await countKeys()).toBe(0);
+  });
+});
+
+it('unlock() of a new Mutex warns if another object of its session holds the lock', async () => {
+  await new Mutex(session, 'job').lock();
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
+  onTestFinished(() => warn.mockRestore());
+  await new Mutex(session, 'job').unlock();
+  expect(warn).toHaveBeenCalledExactlyOnceWith(expect.any(String), { code: 'TSETCD_NOT_HOLDER' });
+  expect(await countKeys()).toBe(1);
+});
+
+it('one of two simultaneous calls of tryLock() with one session returns false', async () => {
+  const results = await Promise.all([1, 2].map(() => new Mutex(session, 'job').tryLock()));
+  expect(results).toEqual([true, false]);
 });

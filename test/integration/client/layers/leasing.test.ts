@@ -4,7 +4,7 @@ import { type CallLayer, PassThroughLayer } from '../../../../src/client/layers/
 import { Client, compare, op, prefixEnd, withLeasing } from '../../../../src/client/index.ts';
 import type { LeaseKeepAliveResponse } from '../../../../src/api/gen/etcdserverpb.ts';
 import * as rpc from '../../../../src/api/gen/methods.ts';
-import { errors } from '../../../../src/api/status.ts';
+import { Code, errors, RpcError } from '../../../../src/api/status.ts';
 import type { ClientStream } from '../../../../src/wire/channel.ts';
 import { memberForAll } from '../../../support/member-hooks.ts';
 import { until } from '../../../support/wait.mjs';
@@ -502,4 +502,44 @@ it('withLeasing bypasses the cache after the process was paused beyond the lease
     clock.mockRestore();
   }
   await client.connection.release();
+});
+
+describe('withLeasing leaves a key writable for other clients', () => {
+  const lose = (): Promise<never> =>
+    Promise.reject(new RpcError({ code: Code.Unavailable, message: 'connection lost' }));
+  const accidents = {
+    async 'a refused write'() {
+      await own(k);
+      await expect(client.put(k, 'v', { lease: 1n })).rejects.toThrow('lease not found');
+    },
+    async 'a write whose response was lost'() {
+      await own(k);
+      spy.after = lose;
+      await expect(client.put(k, 'v')).rejects.toThrow('connection lost');
+    },
+    async 'an aborted first read'() {
+      await own(`${k}-other`);
+      const abort = new AbortController();
+      spy.after = async () => abort.abort();
+      await expect(client.get(k, { signal: abort.signal })).rejects.toThrow('context canceled');
+    },
+    async 'a first read whose response was lost'() {
+      await own(`${k}-other`);
+      spy.after = lose;
+      await expect(client.get(k)).rejects.toThrow('connection lost');
+    },
+    async 'a first read that a frozen member did not answer'() {
+      await own(`${k}-other`);
+      const held = gate();
+      spy.after = held.wait;
+      expect(await client.getText(k)).toBeUndefined();
+      held.open();
+    },
+  };
+
+  it.each(Object.keys(accidents))('after %s', async (accident) => {
+    await accidents[accident]();
+    await withLeasing(plain, prefix).put(k, 'theirs', { timeoutMs: 20_000 });
+    expect(await client.getText(k)).toBe('theirs');
+  });
 });

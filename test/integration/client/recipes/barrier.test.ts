@@ -1,5 +1,5 @@
 // Barriers and read-write locks: who waits for whom, and what becomes of it when somebody dies or gives up.
-import { describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it, vi } from 'vitest';
 import {
   Barrier,
   BarrierFullError,
@@ -206,4 +206,46 @@ it('RWMutex.unlock() aborts `lost`, resets the revision and allows locking again
   await lock.readLock();
   expect(lock.revision).toBeGreaterThan(revision);
   await session.close();
+});
+
+it('Barrier.wait() resolves if the barrier is held again right after its release', async () => {
+  const barrier = new Barrier(client, 'b');
+  await barrier.hold();
+  const watch = vi.spyOn(client, 'watchRange');
+  const waiting = barrier.wait();
+  await until('the waiter to watch', () => watch.mock.calls.length > 0);
+  await Promise.all([barrier.release(), client.put('b', 'held again')]);
+  await waiting;
+  expect(await count('b')).toBe(1);
+});
+
+describe('DoubleBarrier with a newcomer', () => {
+  let parts: DoubleBarrier[];
+  let own: Session[];
+  beforeEach(async () => {
+    own = await sessions(4);
+    parts = own.map((session) => new DoubleBarrier(session, 'd', 2));
+    const entering = parts[0].enter();
+    await until('the first', async () => (await count('d/waiters/')) === 1);
+    await Promise.all([entering, parts[1].enter()]);
+  });
+
+  it('makes it wait for the next round if a process has left', async () => {
+    const leaving = parts[1].leave();
+    await until('the second to leave', async () => (await count('d/waiters/')) === 1);
+    let hasEntered = false;
+    const next = parts[2].enter().then(() => (hasEntered = true));
+    await until('the newcomer', async () => (await count('d/waiters/')) === 2);
+    await Promise.all([leaving, parts[0].leave()]);
+    expect(hasEntered).toBe(false);
+    await Promise.all([next, parts[3].enter()]);
+  });
+
+  it('lets it replace a process that has died, and waits for it', async () => {
+    await own[1].close();
+    await parts[2].enter();
+    await expect(parts[0].leave({ signal: AbortSignal.timeout(50) })).rejects.toMatchObject({ name: 'TimeoutError' });
+    await Promise.all([parts[0].leave(), parts[2].leave()]);
+    expect(await count('d/')).toBe(0);
+  });
 });
