@@ -14,7 +14,7 @@ export async function withLock<T>(
   try {
     const mutex = new Mutex(session, name);
     await mutex.lock();
-    return await work(mutex.revision, session.lost);
+    return await work(mutex.revision, mutex.lost);
   } finally {
     // Also releases the lock, because its key is attached to the session's lease.
     await session.close();

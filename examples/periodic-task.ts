@@ -12,6 +12,6 @@ export async function reports(
     const text = await make(due);
     // If the session was lost, another process may have taken over the task.
     lost.throwIfAborted();
-    await client.put(`reports/${due.toISOString()}`, text);
+    await client.put(`report-texts/${due.toISOString()}`, text);
   });
 }

@@ -96,10 +96,10 @@ it('the durable subscriber example receives messages published while it was stop
 it('the periodic task example writes one report per period with two runners', async () => {
   const stop = new AbortController();
   const parts = [1, 2].map(() => reports(client, 30, async (due) => String(due.getTime()), stop.signal));
-  await until('three reports', async () => (await client.get('reports/', { prefix: true })).count >= 3);
+  await until('three reports', async () => (await client.get('report-texts/', { prefix: true })).count >= 3);
   stop.abort();
   await Promise.all(parts);
-  const { kvs } = await client.get('reports/', { prefix: true });
+  const { kvs } = await client.get('report-texts/', { prefix: true });
   expect(kvs.every((kv) => kv.version === 1)).toBe(true);
 });
 
