@@ -19,7 +19,7 @@ import { checkClient, type Client } from '../client.ts';
 import { compare, op } from '../txn.ts';
 import { validateOptions, waitOptionSchema } from '../known-options.ts';
 import { checkSession, rethrowAsLeaseExpired, type Session, type WaitOptions } from '../concurrency/session.ts';
-import { LeaseExpiredError } from '../errors.ts';
+import { EtcdError, LeaseExpiredError } from '../errors.ts';
 import { combineAbortSignals } from '../signals.ts';
 import { deleteIfUnchanged, keyWithPrefix, uniqueValue } from './keys.ts';
 import { Message } from './message.ts';
@@ -82,10 +82,10 @@ export abstract class QueueConsumer {
   readonly #taken: Uint8Array;
   readonly #taker: Uint8Array;
   readonly #sort: 'MOD' | 'KEY';
-  readonly #onRequeue: RequeueOps;
+  readonly #onRequeue: RequeueOps | null;
 
   /** @param onRequeue  further operations for the transaction that returns an item to the queue */
-  protected constructor(client: Client, name: Bytes, sort: 'MOD' | 'KEY', onRequeue: RequeueOps = () => []) {
+  protected constructor(client: Client, name: Bytes, sort: 'MOD' | 'KEY', onRequeue: RequeueOps | null = null) {
     checkClient(client, sort === 'MOD' ? 'a Queue' : 'a PriorityQueue');
     this.client = client;
     this.prefix = keyWithPrefix(name, '/');
@@ -164,6 +164,7 @@ export abstract class QueueConsumer {
     conditions: readonly MessageInit<Compare>[],
     name: Uint8Array,
     back: Pick<KeyValue, 'key' | 'value'> | undefined,
+    onRequeue = this.#onRequeue,
   ): Promise<{ readonly succeeded: boolean; readonly isResent: boolean }> {
     const deletions = [this.#taken, this.#taker].map((prefix) => op.delete(Buffer.concat([prefix, name])));
     const txn = this.client
@@ -173,17 +174,22 @@ export abstract class QueueConsumer {
     if (back !== undefined)
       txn
         .if(compare.version(back.key, '=', 0))
-        .then(...this.#onRequeue(back.key), op.put(back.key, back.value))
+        .then(...(onRequeue?.(back.key) ?? []), op.put(back.key, back.value))
         .else(op.get(back.key, { countOnly: true }));
     let sends = 0;
-    const { succeeded, responses } = await sendRepeatable({}, (call) => {
+    const response = await sendRepeatable({}, (call) => {
       sends++;
       return txn.commit(call);
+    }).catch((error: unknown) => {
+      if (onRequeue === null || !(error instanceof EtcdError) || error.reason !== 'permissionDenied') throw error;
     });
+    // A consumer needs no permission beyond the items and the keys of its claims.
+    if (response === undefined) return this.#endClaim(conditions, name, back, null);
+    const { succeeded, responses } = response;
     if (back === undefined || succeeded || !responses[0]?.responseRange?.count)
       return { succeeded, isResent: sends > 1 };
     const key = Buffer.concat([this.prefix, nextName(back.key.subarray(this.prefix.length))]);
-    const next = await this.#endClaim(conditions, name, { key, value: back.value });
+    const next = await this.#endClaim(conditions, name, { key, value: back.value }, onRequeue);
     return { succeeded: next.succeeded, isResent: next.isResent || sends > 1 };
   }
 
