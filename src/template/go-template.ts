@@ -6,7 +6,7 @@
 import { describePosition, ExpressionScanner } from './scanner.ts';
 import type { JsonTree } from '../decode/json-text.ts';
 import { argumentCounts, compareStrings, templateFunctions, type TemplateFunctions } from './template-functions.ts';
-import { formatTemplateValue, isTemplateTruthy, templateError, type TemplateValue } from './template-value.ts';
+import { formatTemplateValue, isTemplateTruthy, shorten, templateError, type TemplateValue } from './template-value.ts';
 import { checkArguments, missingFieldError } from './strict-checks.ts';
 import type { OutputTemplate } from './output-template.ts';
 import { OperationError } from '../base/operation-error.ts';
@@ -27,7 +27,7 @@ interface Action extends Pipeline {
   /** The variables to which the pipeline's value is assigned. `declares` is true if they are new (`:=`). */
   readonly variables: readonly string[];
   readonly declares: boolean;
-  /** Describes where the action is, for errors. */
+  /** Quotes the action and says where it is, for errors. */
   readonly locate: () => string;
   readonly body: readonly Node[];
   readonly otherwise: readonly Node[];
@@ -92,14 +92,17 @@ class Parser extends ExpressionScanner {
 
   #action(depth: number): Action {
     const { at } = this;
-    const locate = (): string => describePosition(this.text, at);
     const kind = (this.take(/\s*(if|with|range)\b/y) ?? 'print') as Action['kind'];
     const variables: string[] = [];
     const names = this.take(/\s*(\$\w+(?:\s*,\s*\$\w+)?\s*:?=)(?!=)/y);
     if (names !== undefined) variables.push(...(names.match(/\$\w+/g) ?? []));
     this.usesVariables ||= names !== undefined;
     if (variables.length > 1 && kind !== 'range') this.fail('only range sets two variables');
-    const head = { kind, locate, variables, declares: names?.includes(':') === true, ...this.#pipeline(depth) };
+    const pipeline = this.#pipeline(depth);
+    const source = this.text.slice(at, this.at);
+    const locate = (): string =>
+      `{{${shorten(source.trim().replace(/\s+/g, ' '))}}} at ${describePosition(this.text, at)}`;
+    const head = { kind, locate, variables, declares: names?.includes(':') === true, ...pipeline };
     if (this.#mayBeMissing({ of: head, fields: [] })) for (const name of variables) this.#optional.add(name);
     this.#close();
     if (kind === 'print') return { ...head, body: [], otherwise: [] };
@@ -147,10 +150,12 @@ class Parser extends ExpressionScanner {
     if (count < min || count > max)
       this.fail(`too ${count < min ? 'few' : 'many'} arguments for ${name} (a call inside another needs parentheses)`);
     const subject = args[0] ?? piped?.[0];
-    if (name === 'exists' && count === 1 && !this.#mayBeMissing(subject))
+    if (name === 'exists' && count === 1 && !this.#mayBeMissing(subject) && !subject?.fields.length)
       this.fail('exists takes an object and a field (to test for a key, use getv KEY "")');
     if (name === 'replace' && count === 3 && piped !== undefined && isHelmReplace(args))
       this.fail('replace takes TEXT OLD NEW, so the text cannot come from a pipe');
+    if (name === 'split' && piped !== undefined && /^[^\p{L}\p{N}]*$/u.test(findLiteralText(subject) ?? 'a'))
+      this.fail('split takes TEXT SEPARATOR, so the text cannot come from a pipe');
   }
 
   #mayBeMissing(operand: Operand | undefined): boolean {
@@ -163,8 +168,8 @@ class Parser extends ExpressionScanner {
   #number(text: string): number | bigint {
     if (text.includes('.')) return Number(text);
     const digits = text.replace('-', '');
-    if (/^0\d*[89]/.test(digits)) this.fail('an invalid octal number');
-    const value = BigInt(digits.replace(/^0(?=\d)/, '0o')) * (digits === text ? 1n : -1n);
+    // As in Go, a leading zero means octal. Go rejects 08 and 09, which can only be decimal.
+    const value = BigInt(digits.replace(/^0(?=[0-7]+$)/, '0o')) * (digits === text ? 1n : -1n);
     return Number.isSafeInteger(Number(value)) ? Number(value) : value;
   }
 
@@ -274,7 +279,7 @@ class Evaluation {
       return value;
     } catch (error) {
       throw error instanceof OperationError
-        ? templateError(`--template: ${error.message}, at ${action.locate()}`)
+        ? templateError(`--template: ${error.message}, in ${action.locate()}`)
         : error;
     }
   }
@@ -333,10 +338,16 @@ class Evaluation {
   }
 }
 
+const findLiteralText = (operand: Operand | undefined): string | undefined =>
+  operand !== undefined && 'literal' in operand.of ? formatTemplateValue(operand.of.literal) : undefined;
+
 /** Whether the two arguments before a piped value mean OLD NEW, and not a text and a placeholder in it. */
 function isHelmReplace(args: readonly Operand[]): boolean {
-  const [text, old] = args.map(({ of }) => ('literal' in of ? formatTemplateValue(of.literal) : undefined));
-  return text !== undefined && !(old !== undefined && /[^\s\-_./]/.test(old) && text.includes(old));
+  const [text, old] = args.map(findLiteralText);
+  if (text === undefined) return false;
+  // As in "https" "http".
+  const isShortenedWord = /^[a-z]+$/.test(text);
+  return isShortenedWord || !(old !== undefined && /[^\s\-_./]/.test(old) && text.includes(old));
 }
 
 function itemsOf(v: TemplateValue): readonly (readonly [JsonTree, JsonTree])[] {

@@ -4,7 +4,7 @@
  */
 import { asBuffer } from '../base/bytes.ts';
 import { argumentToBytes, quote } from '../base/text/quote.ts';
-import { formatTemplateValue, templateError, type TemplateValue } from './template-value.ts';
+import { describeValue, formatTemplateValue, templateError, type TemplateValue } from './template-value.ts';
 
 const widthMax = 1000;
 /** The limit of `toFixed`. */
@@ -23,12 +23,13 @@ export function sprintf(format: string, values: readonly TemplateValue[]): strin
   const result = format.replace(
     /%([-0+]*)(\d*)(?:\.(\d*))?(.?)/gsu,
     (all, flags: string, width: string, digits: string | undefined, verb: string) => {
-      if (verb === '%') return '%';
+      if (verb === '%' || all === '%') return '%';
       if (!/[dfqstvx]/.test(verb) || Number(width) > widthMax) throw templateError(`printf does not support ${all}`);
       if (next === values.length) throw templateError(`the value for ${all} of printf is missing`);
       const precision = digits === undefined ? undefined : Number(digits);
-      const text = formatValue(values[next++], { flags, width: Number(width), precision, verb });
-      if (text === undefined) throw templateError(`printf cannot format value ${next} with ${all}`);
+      const value = values[next++];
+      const text = formatValue(value, { flags, width: Number(width), precision, verb });
+      if (text === undefined) throw templateError(`printf cannot format ${describeValue(value)} with ${all}`);
       return text;
     },
   );
@@ -44,13 +45,16 @@ function formatValue(value: TemplateValue, directive: Directive): string | undef
   const cut = precision === undefined || typeof value === 'boolean' ? text : [...text].slice(0, precision).join('');
   switch (verb) {
     case 'd':
-      return isInteger ? formatInteger(text, directive) : isMissing ? pad(text, directive) : undefined;
+      if (isInteger) return formatInteger(text, directive);
+      // Stored numbers may be empty, or have a line end, a fraction or a unit. They are printed as they are.
+      return isMissing || /^\s*([-+]?\.?\d|$)/.test(text) ? padLoosely(value, directive) : undefined;
     case 'f':
-      return formatFloat(isMissing ? 0 : text.trim() === '' ? NaN : Number(text), directive);
+      if (text.trim() === '') return formatFloat(0, { ...directive, flags: flags.replaceAll('+', '') });
+      return formatFloat(isMissing ? 0 : Number(text), directive);
     case 'q':
       return flags.includes('+') && /[^\0-\x7f]/.test(cut) ? undefined : pad(quote(cut), directive);
     case 't':
-      return isMissing || text === 'true' || text === 'false' ? pad(text, directive) : undefined;
+      return isMissing || /^\s*(true|false|yes|no|on|off|[01]|)\s*$/i.test(text) ? pad(text, directive) : undefined;
     case 'x':
       if (typeof value === 'string')
         return pad(asBuffer(argumentToBytes(value)).toString('hex', 0, precision), directive);
@@ -61,6 +65,11 @@ function formatValue(value: TemplateValue, directive: Directive): string | undef
       return formatInteger(text, { ...directive, flags: flags.replaceAll('+', '') });
     }
   }
+}
+
+function padLoosely(value: TemplateValue, directive: Directive): string {
+  const sign = directive.flags.includes('+') && typeof value === 'number' && value > 0 ? '+' : '';
+  return pad(sign + formatTemplateValue(value), directive);
 }
 
 /** The precision of an integer is its minimum number of digits. */

@@ -16,7 +16,7 @@ export function checkArguments(name: string, args: readonly TemplateValue[]): vo
     throw templateError(
       `${name} cannot compare ${[...types].join(' with ')}; without --decode, all values are strings`,
     );
-  if (name !== 'eq' && name !== 'ne' && (present.length < args.length || types.has('boolean') || types.has('object')))
+  if (name !== 'eq' && name !== 'ne' && (types.has('boolean') || types.has('object')))
     throw templateError(`${name} compares only numbers and strings`);
 }
 

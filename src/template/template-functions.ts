@@ -4,7 +4,13 @@ import { stringifyDecodedJson, type JsonTree } from '../decode/json-text.ts';
 import { argumentToBytes, bytesToArgument } from '../base/text/quote.ts';
 import { compareJsonTrees, formatJsonTree } from './output-template.ts';
 import { sprintf } from './printf.ts';
-import { formatTemplateValue, isTemplateTruthy, templateError, type TemplateValue } from './template-value.ts';
+import {
+  describeValue,
+  formatTemplateValue,
+  isTemplateTruthy,
+  templateError,
+  type TemplateValue,
+} from './template-value.ts';
 
 function indexValue(v: TemplateValue, at: TemplateValue): TemplateValue {
   if (v instanceof Map) return (v as ReadonlyMap<string, JsonTree>).get(String(at));
@@ -18,15 +24,18 @@ function lengthOf(v: TemplateValue): number {
   if (typeof v === 'string') return argumentToBytes(v).length;
   if (v instanceof Map) return v.size;
   if (Array.isArray(v)) return v.length;
-  throw templateError('len takes a string, a list or an object');
+  throw templateError(`len takes a string, a list or an object, not ${describeValue(v)}`);
 }
 
 /** Go orders strings by their bytes, and JavaScript by UTF-16 code units. */
 export const compareStrings = (a: string, b: string): number => Buffer.compare(argumentToBytes(a), argumentToBytes(b));
 
-/** Also accepts the URL alphabet, whitespace and missing padding, which leave no doubt about the bytes. */
+/** Also accepts the URL alphabet, whitespace, surrounding quotes and missing padding, which leave no doubt about the bytes. */
 function decodeBase64(value: TemplateValue): string {
-  const digits = formatTemplateValue(value).replace(/\s/g, '').replace(/==?$/, '');
+  const digits = formatTemplateValue(value)
+    .replace(/\s/g, '')
+    .replace(/^(["'])(.*)\1$/, '$2')
+    .replace(/=+$/, '');
   if (/[^\w+/-]/.test(digits) || digits.length % 4 === 1)
     throw templateError('the argument of base64decode is not valid base64');
   return bytesToArgument(Buffer.from(digits, 'base64'));
@@ -93,7 +102,11 @@ export const templateFunctions: TemplateFunctions = {
       )
       .join(''),
   println: (args) => `${args.map(formatTemplateValue).join(' ')}\n`,
-  printf: ([format, ...values]) => sprintf(requireString('printf', format), values),
+  printf: ([format, ...values]) =>
+    sprintf(
+      values.length === 0 && typeof format === 'number' ? String(format) : requireString('printf', format),
+      values,
+    ),
   json: ([v]) => stringifyDecodedJson(v),
   base64decode: ([v]) => decodeBase64(v),
   exists: ([v, ...path]) => {

@@ -1,12 +1,13 @@
 /** The values with which Go templates compute. A string holds bytes that are not UTF-8 as in `bytesToArgument`. */
 import { OperationError } from '../base/operation-error.ts';
+import { quote } from '../base/text/quote.ts';
 import type { JsonTree } from '../decode/json-text.ts';
 import { formatJsonTree } from './output-template.ts';
 
 /** JSON, or `undefined` for a missing field. */
 export type TemplateValue = JsonTree | undefined;
 
-/** The error for a value that a function cannot use. Its text must not contain the value, which may be a secret. */
+/** The error for a value that a function cannot use. Its text quotes only values that were meant as numbers or lists, since others may be secrets. */
 export function templateError(text: string): OperationError {
   return new OperationError('failed', text);
 }
@@ -20,3 +21,18 @@ export function isTemplateTruthy(v: TemplateValue): boolean {
 export function formatTemplateValue(v: TemplateValue): string {
   return v === undefined || v === null ? '<no value>' : formatJsonTree(v);
 }
+
+const describedLengthMax = 60;
+
+export const shorten = (text: string): string =>
+  text.length > describedLengthMax ? `${text.slice(0, describedLengthMax)}...` : text;
+
+/** A value for an error message. */
+export const describeValue = (v: TemplateValue): string =>
+  v instanceof Map || Array.isArray(v)
+    ? v instanceof Map
+      ? 'an object'
+      : 'a list'
+    : typeof v === 'string'
+      ? quote(shorten(v))
+      : formatTemplateValue(v);

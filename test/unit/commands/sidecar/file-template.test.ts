@@ -31,6 +31,9 @@ it.each([
   ],
   ['{{getv "k" | replace "http://HOST/" "HOST"}}', 'http://a,b,c/'],
   ['{{$x := index . "none"}}{{exists $x}}', 'false'],
+  ['{{printf "%d|%d|%d|%d|%.1f|%t|100%" "8080\\n" "" "1.5" 2.5 "" "true\\n"}}', '8080\n||1.5|2.5|0.0|true\n|100%'],
+  ['{{gt (index . "none") 0}} {{exists .count}} {{09}} {{0644}}', 'false true 9 420'],
+  ['{{base64decode "\\"eA==\\"\\n"}} {{"," | split "a,b" | len}}', 'x 2'],
 ])('a file template renders %s', (text, expected) => expect(render(text)).toBe(expected));
 
 it.each([
@@ -62,8 +65,14 @@ it.each([
   'getv "k" | replace "," "-"',
   'getv "k" | replace "," ""',
   'getv "k" | replace "--" "-"',
+  'getv "k" | replace "https" "http"',
+  'getv "k" | split "-"',
   'getv "k" "a" "b"',
   'getv "none"',
 ])('a file template names the line of the mistake in {{%s}}', (action) =>
   expect(() => render(`\n{{if true}}\n{{${action}}}\n{{end}}`)).toThrow(/line 3$/),
 );
+
+it('a file template names the value that printf cannot format, and where it comes from', () => {
+  expect(() => render('{{printf "%d" (getv "k")}}')).toThrow('"a,b,c" with %d, in {{printf "%d" (getv "k")}} at');
+});
