@@ -5,7 +5,7 @@
  */
 import { Client } from './client/client.ts';
 import type { ClientOptions } from './client/options.ts';
-import { type ClusterAccess, loginClientOptions } from './console/access.ts';
+import { type ClusterAccess, consoleMetadata, loginClientOptions } from './console/access.ts';
 import { WebConsole } from './console/console.ts';
 import { parseHostHeader } from './console/http.ts';
 import { NetworkClusterAccess } from './console/network-access.ts';
@@ -71,7 +71,12 @@ export function createMemberClusterAccess(
   metrics: () => string,
   credentials: Credentials,
 ): ClusterAccess {
-  const own = new Client({ endpoints: config.advertiseClientUrls, connect: channel, ...credentials });
+  const own = new Client({
+    endpoints: config.advertiseClientUrls,
+    connect: channel,
+    metadata: consoleMetadata,
+    ...credentials,
+  });
   const isOwn = (urls: readonly string[]): boolean => urls.some((url) => config.advertiseClientUrls.includes(url));
   let others: NetworkClusterAccess | undefined;
   const options = (): ClientOptions => ({

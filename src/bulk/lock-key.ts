@@ -15,3 +15,27 @@ export function isLockKey({ key, lease }: Pick<KeyValue, 'key' | 'lease'>): bool
   const name = bytesToLatin1(key);
   return name.endsWith(`/${lease.toString(16)}`) || recipeKey.test(name);
 }
+
+/** The end of a `Semaphore`'s key: 16 random digits, and since version 0.3.1 its limit. */
+const permitKey = /\/permit-[0-9a-f]{16}([0-9a-f]*)\/[0-9a-f]+$/;
+const readWriteKey = /\/(read|write)\/\d{19}$/;
+
+/** The name of the lock, semaphore or election that a leased key queues for; undefined for other keys. */
+export function parseLockName({ key, lease }: Pick<KeyValue, 'key' | 'lease'>): Uint8Array | undefined {
+  const name = bytesToLatin1(key);
+  const suffix = `/${lease.toString(16)}`;
+  const end = name.endsWith(suffix) ? (permitKey.exec(name)?.index ?? -suffix.length) : readWriteKey.exec(name)?.index;
+  return end === undefined ? undefined : key.subarray(0, end);
+}
+
+/**
+ * How many keys at the front of a lock's queue hold it; undefined if a semaphore's limit is unknown.
+ * @param queue  oldest first
+ */
+export function countLockHolders(queue: readonly Uint8Array[]): number | undefined {
+  const names = queue.map((key) => bytesToLatin1(key));
+  const firstNonReader = names.findIndex((name) => readWriteKey.exec(name)?.[1] !== 'read');
+  if (firstNonReader !== 0) return firstNonReader < 0 ? names.length : firstNonReader;
+  const limits = names.map((name) => permitKey.exec(name)?.[1] ?? '1').filter((digits) => digits !== '');
+  return limits[0] === undefined ? undefined : Math.min(names.length, parseInt(limits[0], 16));
+}

@@ -49,3 +49,6 @@ export const effectiveUserName = ({ user, certified }: ClusterAccess): string =>
 
 /** Timeout of a call to the cluster, ms. Slow operations such as defragmentation have a longer one. */
 export const clusterCallTimeoutMs = 5_000;
+
+/** Names the console in the members' lists of their busiest clients. */
+export const consoleMetadata = { 'user-agent': 'tsetcd console' };

@@ -2,7 +2,7 @@
 import { Client } from '../client/client.ts';
 import { type ClientOptions, parseEndpoint } from '../client/options.ts';
 import { httpGetText } from '../wire/fetch-text.ts';
-import { type ClusterAccess, loginClientOptions, type LoginCredentials } from './access.ts';
+import { type ClusterAccess, consoleMetadata, loginClientOptions, type LoginCredentials } from './access.ts';
 import { userFromTokenOrCert } from './certified-user.ts';
 
 /**
@@ -21,7 +21,7 @@ export class NetworkClusterAccess implements ClusterAccess {
   constructor(options: ClientOptions) {
     this.#options = options;
     this.user = options.username ?? '';
-    this.client = new Client(options);
+    this.client = new Client({ ...options, metadata: consoleMetadata });
   }
 
   /**
@@ -40,7 +40,13 @@ export class NetworkClusterAccess implements ClusterAccess {
     let client = this.#members.get(name);
     if (client === undefined) {
       // Fail fast, since the page also waits for members that are down.
-      client = new Client({ ...this.#options, endpoints: clientUrls, failFast: true, reachTimeoutMs: reachMs });
+      client = new Client({
+        ...this.#options,
+        metadata: consoleMetadata,
+        endpoints: clientUrls,
+        failFast: true,
+        reachTimeoutMs: reachMs,
+      });
       this.#members.set(name, client);
     }
     return client;

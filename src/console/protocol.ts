@@ -239,9 +239,9 @@ export interface LeaseSummary {
 
 export interface LockSummary {
   readonly name: JsonBytes;
-  /**
-   * The keys queued for the lock or election. The first holds the lock or is the leader; the others wait in this order.
-   */
+  /** How many of the first keys hold the lock. Absent if a semaphore's keys do not record its limit, as before 0.3.1. */
+  readonly holding?: number | undefined;
+  /** The keys queued for the lock or election, oldest first. */
   readonly holders: readonly {
     readonly key: JsonBytes;
     readonly lease: string;

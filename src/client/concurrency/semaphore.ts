@@ -1,6 +1,6 @@
 /**
  * A lock with several holders: the oldest keys of its queue. A key is named `NAME/permit-RANDOM/LEASE`, so that one
- * session can hold several permits.
+ * session can hold several permits. RANDOM is 16 hexadecimal digits, followed by the limit, which the console shows.
  */
 import { randomBytes } from 'node:crypto';
 import { utf8Bytes } from '../../base/bytes.ts';
@@ -29,7 +29,7 @@ export class Semaphore extends Mutex {
       throw new TypeError(`the limit must be a whole number of holders, at least 1, not ${String(limit)}`);
     super(session, name);
     this.holders = limit;
-    const permit = utf8Bytes(`/permit-${randomBytes(8).toString('hex')}/`);
+    const permit = utf8Bytes(`/permit-${randomBytes(8).toString('hex')}${limit.toString(16)}/`);
     this.key = lockWaiterKey(Buffer.concat([toBytes(name, 'name'), permit]), session.lease);
   }
 }

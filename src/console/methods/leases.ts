@@ -2,7 +2,8 @@
 import type { LeaseTimeToLiveResponse } from '../../api/gen/etcdserverpb.ts';
 import { KV } from '../../api/gen/methods.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
-import { compareBytes, equalBytes, bytesToLatin1, utf8Text } from '../../base/bytes.ts';
+import { compareBytes, equalBytes, bytesToLatin1 } from '../../base/bytes.ts';
+import { countLockHolders, parseLockName } from '../../bulk/lock-key.ts';
 import { clusterCallTimeoutMs, type ClusterAccess } from '../access.ts';
 import { BadRequest, parseJsonBytes, idToHex, parseHexIdField, toJsonBytes } from '../bytes.ts';
 import type { ConsoleResponse, LeaseSummary, LockSummary, AdminOperation } from '../protocol.ts';
@@ -79,16 +80,6 @@ export async function handleListLeases({
   };
 }
 
-/**
- * The name of a lock or an election: its key without the final `/LEASE`. Undefined for other keys.
- */
-function parseLockName(key: Uint8Array, lease: bigint): Uint8Array | undefined {
-  const end = `/${idToHex(lease)}`;
-  return utf8Text(key.subarray(Math.max(0, key.length - end.length))) === end
-    ? key.subarray(0, key.length - end.length)
-    : undefined;
-}
-
 export async function handleListLocks({ access, signal }: ConsoleRequest<'locks'>): Promise<ConsoleResponse<'locks'>> {
   const all = await sortedLeases(access, signal);
   const checked = all.slice(0, lockLeasesMax);
@@ -96,7 +87,7 @@ export async function handleListLocks({ access, signal }: ConsoleRequest<'locks'
   await mapWithConcurrency(checked, atOnce, async (id) => {
     const { keys, TTL } = await fetchTimeToLive(access, id, signal);
     for (const key of keys) {
-      const name = parseLockName(key, id);
+      const name = parseLockName({ key, lease: id });
       if (name === undefined) continue;
       const [kv] = (await access.client.call(KV.range, { key }, { timeoutMs: clusterCallTimeoutMs, signal })).kvs;
       if (kv === undefined) continue;
@@ -108,14 +99,15 @@ export async function handleListLocks({ access, signal }: ConsoleRequest<'locks'
   });
   const lines = [...byName.values()].map(({ name, holders }): LockSummary => ({
     name: toJsonBytes(name),
-    holders: holders
-      .sort((a, b) => a.kv.createRevision - b.kv.createRevision)
-      .map(({ kv, ttl }) => ({
-        key: toJsonBytes(kv.key),
-        lease: idToHex(kv.lease),
-        ttl,
-        value: toJsonBytes(kv.value),
-      })),
+    holding: countLockHolders(
+      holders.sort((a, b) => a.kv.createRevision - b.kv.createRevision).map(({ kv }) => kv.key),
+    ),
+    holders: holders.map(({ kv, ttl }) => ({
+      key: toJsonBytes(kv.key),
+      lease: idToHex(kv.lease),
+      ttl,
+      value: toJsonBytes(kv.value),
+    })),
   }));
   return {
     locks: lines.sort((a, b) => (String(a.name) < String(b.name) ? -1 : 1)),

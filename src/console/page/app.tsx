@@ -151,7 +151,7 @@ function Views({ me, isOther, onPermissions, onLeave }: ViewsProps): JSX.Element
   });
   const [help, setHelp] = useState(false);
   const feed = useMemo(() => new ChangeFeedClient(me.roots), [JSON.stringify(me.roots)]);
-  const undo = useUndoBars(feed);
+  const undo = useUndoBars(feed, view);
   const log = useMemo(() => new RecentChangeLog(feed), [feed]);
   useEffect(() => {
     feed.onProblem = (now) => setProblem((before) => (sameProblem(before, now) ? before : now));

@@ -148,6 +148,7 @@ export const englishTexts = {
     stop: 'Stop',
     all: 'Select all matches',
     none: 'No matches.',
+    inValues: 'Search again, in values too',
     anyCase: 'Search again, ignoring case',
     back: 'Back to the tree',
     progress: (found: number, scanned: number, total: number) =>
@@ -303,6 +304,7 @@ export const englishTexts = {
     first: 'First leases',
     next: 'More leases',
     holder: 'Holder',
+    unknownLimit: (n: number) => `${formatThousands(n)} more, holding or waiting: the limit is not recorded`,
     waiting: (n: number) => `${formatThousands(n)} waiting`,
     revoke: 'Revoke',
     granted: 'Granted TTL',

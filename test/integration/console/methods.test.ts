@@ -1,6 +1,7 @@
 // What the console's methods answer, beside what the cluster holds.
 import fc from 'fast-check';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { RWMutex, Semaphore, Session } from '../../../src/client/index.ts';
 import { errors, RpcError } from '../../../src/api/status.ts';
 import { parseJsonBytes, toJsonBytes } from '../../../src/console/bytes.ts';
 import { BatchRunScheduler } from '../../../src/console/batch-runs.ts';
@@ -326,6 +327,34 @@ it('the console lists each lock with its holder and waiters in order', async () 
     ['my/lock', leases.toReversed().map((l) => l.toString(16))],
   ]);
   for (const lease of leases) await client.revokeLease(lease);
+});
+
+it('the console tells the holders of a semaphore and an RWMutex from their waiters', async () => {
+  const { client } = consoleClient.member;
+  const session = await Session.create(client);
+  const [permit, table] = [() => new Semaphore(session, 'reboot', 2), () => new RWMutex(session, 'table')];
+  for (const acquire of [
+    () => permit().lock(),
+    () => permit().lock(),
+    () => table().readLock(),
+    () => table().readLock(),
+  ])
+    await acquire();
+  const waiting = Promise.allSettled([permit().lock(), table().lock()]);
+  await client.put(`old/permit-${'0'.repeat(16)}/${session.lease.toString(16)}`, '', { lease: session.lease });
+  const list = async () =>
+    (await consoleClient.params('locks', {})).locks.map(({ name, holding, holders }) => ({
+      name,
+      holding,
+      keys: holders.length,
+    }));
+  await expect.poll(list).toEqual([
+    { name: 'old', holding: undefined, keys: 1 },
+    { name: 'reboot', holding: 2, keys: 3 },
+    { name: 'table', holding: 2, keys: 3 },
+  ]);
+  await session.close();
+  await waiting;
 });
 
 it('add-member returns the flags needed to start the new member', async () => {

@@ -62,6 +62,16 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s, 
     await expect.poll(() => page.getByTestId('value').textContent()).toBe('smtp.example.org:587');
   });
 
+  it('finds a key by its value, after a search of the names', async () => {
+    await begin();
+    await page.keyboard.press('/');
+    await page.keyboard.type('smtp.example');
+    await page.keyboard.press('Enter');
+    await press('Search again, in values too');
+    await press('config/mail/server');
+    await expect.poll(() => page.getByTestId('value').textContent()).toBe('smtp.example.org:587');
+  });
+
   it('edits a JSON value', async () => {
     await begin();
     await find('limits', 'config/shop/limits.json');

@@ -39,12 +39,13 @@ export interface UndoBars {
 
 /**
  * Shows a bar for each of the latest deletions and for each interrupted change. An older bar stays while its undo is
- * running, since removing it would stop the undo halfway.
+ * running, since removing it would stop the undo halfway. The result of an undo stays until the `view` changes.
  */
-export function useUndoBars(feed: ChangeFeedClient): UndoBars {
+export function useUndoBars(feed: ChangeFeedClient, view: string): UndoBars {
   const unfollowed = useUntrackedBatches(feed);
   const [offers, setOffers] = useState<readonly UndoOffer[]>([]);
   const [version, setVersion] = useState(0);
+  useEffect(() => setOffers((before) => before.filter(({ state }) => state !== 'over')), [view]);
   useInterruptedBatches(feed, (changes) =>
     setOffers((before) => {
       const kept = before.filter(

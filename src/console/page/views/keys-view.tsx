@@ -76,7 +76,7 @@ export function KeysView({ me, feed, chosen, prefix, onPrefix, onChoose, onDelet
   const view = (
     <div class={`keys ${chosen !== undefined ? 'with-key' : prefix !== undefined ? 'with-prefix' : ''}`}>
       <div class="side">
-        <SearchForm ranges={me.roots} onSearch={startSearch} />
+        <SearchForm ranges={me.roots} current={search?.query} onSearch={startSearch} />
         {search !== undefined ? (
           <MatchPattern.Provider value={pattern}>
             <SearchView

@@ -62,15 +62,15 @@ function Locks({ onChoose }: { onChoose: OnChoose }): JSX.Element {
   );
 }
 
-function LockCard({ lock: { name, holders }, onChoose }: { lock: Lock; onChoose: OnChoose }): JSX.Element {
-  const [holder] = holders;
+function LockCard({ lock: { name, holders, holding }, onChoose }: { lock: Lock; onChoose: OnChoose }): JSX.Element {
+  const others = holders.length - (holding ?? 1);
   return (
     <li>
       <h3 class="mono">
         <EscapedBytes value={name} />
       </h3>
-      {holder !== undefined && (
-        <p>
+      {holders.slice(0, holding ?? 1).map((holder) => (
+        <p key={jsonBytesMapKey(holder.key)}>
           {t.leases.holder}: <KeyLink name={holder.key} onChoose={onChoose} />{' '}
           {holder.value !== '' && (
             <span class="mono">
@@ -78,8 +78,8 @@ function LockCard({ lock: { name, holders }, onChoose }: { lock: Lock; onChoose:
             </span>
           )}
         </p>
-      )}
-      {holders.length > 1 && <p class="quiet">{t.leases.waiting(holders.length - 1)}</p>}
+      ))}
+      {others > 0 && <p class="quiet">{(holding === undefined ? t.leases.unknownLimit : t.leases.waiting)(others)}</p>}
     </li>
   );
 }

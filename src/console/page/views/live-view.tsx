@@ -131,7 +131,7 @@ function ChangeLine({ heard: { at, change }, onChoose }: { heard: ReceivedChange
       {change.type === 'put' && (
         <span class="preview mono">
           <ValuePreview name={change.key} value={change.preview} />{' '}
-          <span class="quiet">{formatByteSize(change.size)}</span>
+          <span class="quiet">({formatByteSize(change.size)})</span>
         </span>
       )}
     </li>

@@ -14,9 +14,12 @@ type SearchMatch = NonNullable<SearchProgressMessage['found']>[number];
 
 export function SearchForm({
   ranges,
+  current,
   onSearch,
 }: {
   ranges: readonly AccessRange[];
+  /** The search whose results are shown. */
+  current: SearchQuery | undefined;
   onSearch: (query: SearchQuery) => void;
 }): JSX.Element {
   const [query, setQuery] = useState<Omit<SearchQuery, 'ranges'>>({
@@ -26,6 +29,7 @@ export function SearchForm({
     ignoreCase: false,
   });
   const fill = (part: Partial<SearchQuery>): void => setQuery((before) => ({ ...before, ...part }));
+  useEffect(() => current && fill({ values: current.values, ignoreCase: current.ignoreCase }), [current]);
   const bar = useRef<HTMLDivElement>(null);
   useShortcuts((event) => {
     if (event.key !== '/') return;
@@ -167,14 +171,18 @@ export function SearchView({ query, chosen, onChoose, onSearch, onBack }: Search
         ))}
       </ul>
       {state.end === 'all' && found.length === 0 && (
-        <Notice
-          action={
-            query.ignoreCase
-              ? undefined
-              : { label: t.search.anyCase, run: () => onSearch({ ...query, ignoreCase: true }) }
-          }
-        >
-          {t.search.none}
+        <Notice>
+          {t.search.none}{' '}
+          {!query.values && (
+            <button type="button" onClick={() => onSearch({ ...query, values: true })}>
+              {t.search.inValues}
+            </button>
+          )}{' '}
+          {!query.ignoreCase && (
+            <button type="button" onClick={() => onSearch({ ...query, ignoreCase: true })}>
+              {t.search.anyCase}
+            </button>
+          )}
         </Notice>
       )}
       {state.end === 'full' && <Notice>{t.search.full}</Notice>}
