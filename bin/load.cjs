@@ -93,7 +93,7 @@ function openDist(dist) {
 }
 
 /**
- * Shows a server as the program that it is: `ps -C etcd`, `pidof etcd` and kube-bench would look for `node` otherwise. The command line keeps its
+ * Shows the process as the program that it is: `killall etcdctl`, `pidof etcd` and kube-bench would look for `node` otherwise. The command line keeps its
  * arguments; only the interpreter in front of them goes. A single executable has none.
  */
 function showName(program, args) {
@@ -144,7 +144,11 @@ function start(bundle) {
   if (program === 'etcd' || (program !== 'etcdctl' && program !== 'etcdutl' && serves)) {
     showName(program, args);
     bundle('member.cjs').serve(program, args).catch(fail);
-  } else linkChunks(bundle).runControl(program, args).catch(fail);
+  } else {
+    linkChunks(bundle).runControl(program, args).catch(fail);
+    // Only now, since `runControl` begins by reading the original bytes of the arguments.
+    if (program === 'etcdctl' || program === 'etcdutl') showName(program, args);
+  }
 }
 
 module.exports = { cacheFile, cacheOf, compile, compileText, linkChunks, openDist, run, start };

@@ -8,14 +8,17 @@ import { runCommandTree } from './cli/run.ts';
 import { type CommandSpec, withoutTsetcdOnly } from './cli/spec.ts';
 import { bareRootCommand, loadRootCommand } from './command-table.ts';
 import { versionBanner } from '../base/version.ts';
-import { stdin, writeStdout } from './process/output.ts';
+import { stdin, takeOverStandardStreams, writeStdout } from './process/output.ts';
+import { raiseInterruptAgain } from './process/signals.ts';
 import { readRawArguments, readRawEnv } from '../host/platform/raw-arguments.ts';
 import { formatVersionOutput } from './tools/version.ts';
 import type { TreeDefinition } from '../host/platform/process-table.ts';
 
 /** Runs one command line of `program` (the name it was invoked by) and exits with its exit code. */
 export async function runControl(program: string, args: readonly string[]): Promise<void> {
+  takeOverStandardStreams();
   const code = await runProgram(program, args);
+  raiseInterruptAgain(code);
   // Exit immediately, without waiting for open connections and timers.
   process.exit(code);
 }

@@ -1,7 +1,7 @@
 import { Auth } from '../../api/gen/methods.ts';
 import { confirmationFlags, confirmAction, confirmWithPreview } from '../cli/confirm.ts';
 import { badArgsError } from '../process/exit.ts';
-import type { ParsedFlags } from '../cli/flags.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
 import { stdin, writeStdout } from '../process/output.ts';
 import { responseWithMessage } from '../printers/response-kinds.ts';
 import { type CommandSpec, defineCommand } from '../cli/spec.ts';
@@ -11,9 +11,14 @@ import type { ActionPreview } from '../../ops/action-preview.ts';
  * Asks for the new password twice on the terminal, or reads one word of standard input.
  * @throws CommandError when the two differ
  */
-async function promptNewPassword(flags: ParsedFlags<{ interactive: 'bool' }>, user: string): Promise<string> {
+async function promptNewPassword(
+  { flags, scope }: CommandInvocation<{ interactive: 'bool' }>,
+  user: string,
+): Promise<string> {
   // Stop at the line end, since the terminal or pipe may stay open.
   if (!flags.bool('interactive')) return /^\s*(\S*)/.exec(stdin.next() ?? stdin.rest())?.[1] ?? '';
+  // In a `shell`, Ctrl-C then cancels only this command.
+  scope.signal.throwIfAborted();
   const { askPassword } = await import('../process/password.ts');
   const first = await askPassword(`Password of ${user}: `);
   if (first === '') throw badArgsError('empty password');
@@ -62,7 +67,7 @@ const add = defineCommand({
       const given = inv.flags.string('new-user-password');
       const cut = arg.indexOf(':');
       if (given !== '') password = given;
-      else if (cut < 0) password = await promptNewPassword(inv.flags, arg);
+      else if (cut < 0) password = await promptNewPassword(inv, arg);
       else {
         user = arg.slice(0, cut);
         // Everything after the first colon is the password.
@@ -159,7 +164,7 @@ const passwd = defineCommand({
   async run(inv) {
     const user = inv.onlyArg('user passwd command requires user name as its argument');
     if (!(await confirmAction(inv, `change the password of user ${user}`))) return;
-    const password = await promptNewPassword(inv.flags, user);
+    const password = await promptNewPassword(inv, user);
     const response = await inv.call(Auth.userChangePassword, { name: user, password });
     inv.print('authChange', responseWithMessage('Password updated', response, 'AuthUserChangePasswordResponse'));
   },

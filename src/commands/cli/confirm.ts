@@ -2,6 +2,7 @@
  * `--dry-run` and `--confirm` for destructive commands: show what would happen, and with `--confirm` prompt first. On a
  * protected cluster, these commands always prompt.
  */
+import { isatty } from 'node:tty';
 import { Cluster } from '../../api/gen/methods.ts';
 import { urlHostname, isLoopback } from '../../client/health/hosts.ts';
 import { isTimeoutOrUnavailable } from '../../bulk/txn-splitter.ts';
@@ -88,7 +89,7 @@ export async function requiredConfirmationPrompt(
     return protectedContextForFlags(flags, program.env) ?? (offline ? undefined : await findProtectedByMemberUrls(inv));
   };
   const cluster = weight === 'small' ? undefined : await named();
-  const somebody = process.stdin.isTTY === true && process.stderr.isTTY === true;
+  const somebody = isatty(0) && process.stderr.isTTY === true;
   if (cluster !== undefined && !somebody)
     throw new CommandError(
       ExitCode.Error,
@@ -132,6 +133,8 @@ export const confirmAction = (inv: CommandInvocation<ConfirmationFlags>, action:
 export async function promptYesNo(question: string): Promise<boolean> {
   writeStderr(`${question} [y/N] `);
   const stop = currentCancellation();
-  const answer = stop === undefined ? await stdin.nextLine() : (await readTerminalLines(stop).next()).value;
-  return /^y(es)?$/i.test(String(answer).trim());
+  const isYes = (answer = ''): boolean => /^y(es)?$/i.test(answer.trim());
+  if (stop === undefined) return isYes(await stdin.nextLine());
+  for await (const line of readTerminalLines(stop)) return isYes(Buffer.from(line).toString());
+  return false;
 }

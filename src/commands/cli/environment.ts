@@ -14,6 +14,7 @@ const nonFlagVariables = new Set(['ETCDCTL_WATCH_KEY', 'ETCDCTL_WATCH_RANGE_END'
 
 /**
  * Sets flags from the environment, and warns of unknown variables.
+ * @param isTsetcd  whether a conflict is reported as a sentence, instead of etcdctl's log line
  * @throws CommandError when a flag and its variable are both given, even with the same value
  */
 export function applyEnvironmentToFlags(
@@ -21,6 +22,7 @@ export function applyEnvironmentToFlags(
   inherited: readonly FlagSpec[],
   env: NodeJS.ProcessEnv,
   warn: (line: string) => void,
+  isTsetcd = false,
 ): void {
   const known = new Set<string>();
   for (const spec of inherited) {
@@ -29,6 +31,12 @@ export function applyEnvironmentToFlags(
     const value = env[name];
     if (value === undefined) continue;
     if (flags.given(spec.name)) {
+      if (isTsetcd)
+        throw new CommandError(
+          ExitCode.Error,
+          `conflicting environment variable: both ${name} and --${spec.name} are set. Unset the variable, or leave the flag out`,
+          { reason: 'flagAndVariable' },
+        );
       warn(
         formatToolLogLine(
           'fatal',

@@ -115,7 +115,7 @@ export class CommandInvocation<Flags = object> {
     const { env } = this.program;
     const shell = this.#shell;
     if (shell === undefined) {
-      applyEnvironmentToFlags(this.#flags, inherited, env, writeStderr);
+      applyEnvironmentToFlags(this.#flags, inherited, env, writeStderr, this.isTsetcd);
       if (this.#flags.has('context')) applyContextToFlags(this.#flags, this.program.globals, env);
     } else {
       // Read only the variables for the parent commands' flags. The shell has already read those for the global flags,
@@ -126,6 +126,7 @@ export class CommandInvocation<Flags = object> {
         group,
         Object.fromEntries(variables.map((name) => [name, env[name]])),
         writeStderr,
+        this.isTsetcd,
       );
       this.#inherit(shell.flags);
     }
@@ -188,6 +189,8 @@ export class CommandInvocation<Flags = object> {
         await this.printer();
         return (this.#client = this.scope.borrow(await shell.client()));
       }
+      // In a `shell`, Ctrl-C at a password prompt then cancels only this command.
+      this.scope.signal.throwIfAborted();
       const options = await clientOptionsFromFlags(this.#flags);
       // Check the output format before anything is sent.
       await this.printer();

@@ -1,3 +1,4 @@
+import { isatty } from 'node:tty';
 import { resolve } from 'node:path';
 import type { Member } from '../../api/gen/etcdserverpb.ts';
 import { Maintenance } from '../../api/gen/methods.ts';
@@ -104,7 +105,7 @@ export const rescueCommand = defineCommand({
     confirmAbandonedMembers(inv, doubts);
     if (flags.bool('dry-run')) return inv.printResult({ dryRun: true, ...result }, '');
     if (!flags.bool('yes')) {
-      if (process.stdin.isTTY !== true || process.stderr.isTTY !== true)
+      if (!isatty(0) || process.stderr.isTTY !== true)
         throw new CommandError(
           ExitCode.Error,
           'nothing was done: there is no terminal to ask for confirmation; pass --yes to confirm',

@@ -1,3 +1,4 @@
+import { isatty } from 'node:tty';
 import { readFileSync } from 'node:fs';
 import { endOfInputKeys } from '../../host/platform/terminal.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
@@ -69,7 +70,7 @@ export const ifRevisionFlag = {
   name: 'if-rev',
   type: 'int',
   value: 'REV',
-  usage: "only if this is the key's mod revision; otherwise exit with status 1",
+  usage: 'change the key only if this is its mod revision; otherwise exit with status 1',
   tsetcdOnly: true,
 } as const satisfies FlagSpec;
 
@@ -149,7 +150,7 @@ async function readMissingValue(inv: CommandInvocation<PutFlags>): Promise<Uint8
   if (inv.args.length !== 1 || inv.flags.given('file') || inv.flags.bool('ignore-value')) return new Uint8Array(0);
   const { shell } = inv.program;
   const stop = shell?.isInteractive === true ? inv.scope.signal : undefined;
-  if (inv.showsHints && process.stdin.isTTY === true)
+  if (inv.showsHints && isatty(0))
     writeStderr(
       `hint: no value was given (\`put KEY VALUE\`), so it is read from the terminal: ${endOfInputKeys} ends it, Ctrl-C cancels\n`,
     );
@@ -172,7 +173,7 @@ const putFlags = [
   {
     name: 'if-absent',
     type: 'bool',
-    usage: 'only if the key does not exist; otherwise exit with status 1',
+    usage: 'write the key only if it does not exist; otherwise exit with status 1',
     tsetcdOnly: true,
   },
   ifRevisionFlag,

@@ -1,3 +1,4 @@
+import { isatty } from 'node:tty';
 import type { TxnRequest } from '../../api/gen/etcdserverpb.ts';
 import { KV } from '../../api/gen/methods.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
@@ -15,7 +16,7 @@ import type { ActionPreview } from '../../ops/action-preview.ts';
 /** Reads the transaction from a person at a terminal, or else as etcdctl does. @throws CommandError */
 async function readRequest(inv: CommandInvocation<{ interactive: 'bool' }>): Promise<MessageInit<TxnRequest>> {
   const interactive = inv.flags.bool('interactive') || inv.program.shell?.isInteractive === true;
-  if (interactive && inv.isTsetcd && process.stdin.isTTY === true && process.stdout.isTTY === true)
+  if (interactive && inv.isTsetcd && isatty(0) && process.stdout.isTTY === true)
     return (await import('./txn-prompt.ts')).promptForTxn(inv);
   const prompt = (text: string): void => {
     if (interactive) writeStdout(`${text}\n`);

@@ -8,9 +8,15 @@ import { badArgsError, CommandError, ExitCode, exitCodeFor } from '../process/ex
 import { FlagError, HelpRequested } from '../cli/flag-errors.ts';
 import { ParsedFlags } from '../cli/flags.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import { writeStderr, writeStdout, readTerminalLines } from '../process/output.ts';
+import {
+  drainStdout,
+  readStdinLines,
+  readTerminalLines,
+  waitForStdoutCapacity,
+  writeStderr,
+  writeStdout,
+} from '../process/output.ts';
 import { defineCommand, type FlagsOf, type FlagSpec } from '../cli/spec.ts';
-import { splitByteLines } from '../../base/text/lines.ts';
 import { bytesToArgument, quoteIfUnprintable, quote, argumentToBytes } from '../../base/text/quote.ts';
 import { splitLineIntoWords, trimGoWhitespace } from '../cli/words.ts';
 import type { Printer } from '../printers/printer.ts';
@@ -23,6 +29,9 @@ import { waitAtMost } from '../../client/timers.ts';
 import { RealClock } from '../../host/real-clock.ts';
 import { firstCheckMsMin } from '../cli/wait-limit.ts';
 import { createStopSignal } from '../process/signals.ts';
+
+/** Output that waits for a busy reader. Beyond this, the watch falls behind, and a compaction can cancel it. */
+const backlogBytesMax = 256 * 1024 * 1024;
 
 /** Runs the command for one event; returns etcdctl's exit code when it fails. */
 async function execForEvent(
@@ -49,11 +58,14 @@ interface EventHandling {
   /** The command to run for each event. */
   readonly exec: readonly string[];
   readonly env: NodeJS.ProcessEnv;
+  /** Whether output may queue up. At the prompt of a `shell`, Ctrl-C must end it at once. */
+  readonly hasBacklog: boolean;
   /** With `--times`: fetches when an event was written and by which user. */
   readonly asker?: RevisionInfoFetcher | undefined;
 }
 
-async function handleBatch({ printer, exec, env, asker }: EventHandling, batch: WatchBatch): Promise<void> {
+async function handleBatch({ printer, exec, env, asker, hasBacklog }: EventHandling, batch: WatchBatch): Promise<void> {
+  if (hasBacklog) await waitForStdoutCapacity(backlogBytesMax);
   const response: WatchResponse = batch.raw;
   if (batch.events.length === 0) {
     writeStdout(`progress notify: ${batch.revision}\n`);
@@ -65,7 +77,9 @@ async function handleBatch({ printer, exec, env, asker }: EventHandling, batch: 
       writeStdout(`${line}\n`);
       printer.print('watch', { ...response, events: [event] });
     }
-  if (exec.length > 0) for (const event of batch.events) await execForEvent(event, batch.revision, exec, env);
+  if (exec.length === 0) return;
+  await drainStdout();
+  for (const event of batch.events) await execForEvent(event, batch.revision, exec, env);
 }
 
 /** Number of events whose times are fetched in one request, so that the output keeps up with the writes. */
@@ -121,7 +135,7 @@ function openWatcher(watches: WatchClient, flags: ParsedFlags<WatchFlags>, line:
 interface WatchLimit {
   /** Number of events; 0 for no limit. */
   readonly count: number;
-  /** Time in milliseconds; 0 for no limit. */
+  /** Time in milliseconds; 0 for no limit. A negative time has passed. */
   readonly forMs: number;
 }
 
@@ -146,15 +160,16 @@ async function followWatch(
 ): Promise<number> {
   let left = enough.count;
   let late = false;
+  const forMs = Math.max(0, enough.forMs);
   const timer =
-    enough.forMs <= 0
+    enough.forMs === 0
       ? undefined
-      : new RealClock().after(enough.forMs, () => {
+      : new RealClock().after(forMs, () => {
           const end = (): void => {
             late = true;
             watcher.cancel();
           };
-          waitAtMost(Math.max(0, firstCheckMsMin - enough.forMs), watcher.ready).then(end, () => undefined);
+          waitAtMost(Math.max(0, firstCheckMsMin - forMs), watcher.ready).then(end, () => undefined);
         });
   try {
     for await (const batch of watcher) {
@@ -165,6 +180,7 @@ async function followWatch(
       }
     }
   } catch (error) {
+    await drainStdout();
     if (error instanceof WatchCanceledError) {
       writeStderr(`watch was canceled (${error.message})\n`);
       const last = watcher.canceledBy;
@@ -178,12 +194,14 @@ async function followWatch(
   if (late && !watcher.confirmed)
     throw new CommandError(
       ExitCode.Error,
-      `no member accepted the watch within ${enough.forMs / 1000} s: check --endpoints, and that the cluster is running`,
+      `no member accepted the watch within ${forMs / 1000} s: check --endpoints, and that the cluster is running`,
       { reason: 'unreachable' },
     );
   if (late) return enough.count > 0 ? ExitCode.Error : 0;
   throw new CommandError(ExitCode.Interrupted, 'watch is canceled by the server');
 }
+
+const hasBacklog = (inv: CommandInvocation): boolean => inv.program.shell?.isInteractive !== true;
 
 function namesOf(env: NodeJS.ProcessEnv): { readonly key: string; readonly rangeEnd: string } {
   return { key: env['ETCDCTL_WATCH_KEY'] ?? '', rangeEnd: env['ETCDCTL_WATCH_RANGE_END'] ?? '' };
@@ -235,14 +253,13 @@ async function runInteractiveWatch(inv: CommandInvocation<WatchFlags>, env: Node
       writeStderr(`Invalid command ${text} (${error.message})\n`);
       return;
     }
-    followWatch(watcher, { printer, exec: line.exec, env }).catch((error: unknown) => {
+    followWatch(watcher, { printer, exec: line.exec, env, hasBacklog: hasBacklog(inv) }).catch((error: unknown) => {
       if (!(error instanceof OperationError && exitCodeFor(error) === ExitCode.Interrupted)) failed?.(error);
     });
   };
   const read = (async (): Promise<never> => {
     // The terminal itself handles editing, echo and Ctrl-C.
-    const lines =
-      inv.program.shell?.isInteractive === true ? readTerminalLines(inv.scope.signal) : splitByteLines(process.stdin);
+    const lines = inv.program.shell?.isInteractive === true ? readTerminalLines(inv.scope.signal) : readStdinLines();
     for await (const line of lines) await one(bytesToArgument(line).replace(/\r$/, ''));
     throw new CommandError(ExitCode.InvalidInput, 'error reading watch request line: EOF');
   })();
@@ -258,7 +275,7 @@ const watchFlags = [
   },
   { name: 'for', type: 'duration', value: 'TIME', usage: 'exit after this time, such as 30s', tsetcdOnly: true },
   { name: 'interactive', short: 'i', type: 'bool', usage: 'read `watch` and `progress` lines from standard input' },
-  { name: 'prefix', type: 'bool', usage: 'all keys with the given prefix' },
+  { name: 'prefix', type: 'bool', usage: 'select all keys with the given prefix' },
   { name: 'prev-kv', type: 'bool', usage: 'also print the previous key-value pair' },
   { name: 'progress-notify', type: 'bool', usage: 'request periodic progress notifications' },
   { name: 'rev', type: 'int', usage: 'start at this revision' },
@@ -311,7 +328,7 @@ export const watchCommand = defineCommand({
     const times = inv.flags.has('times') && inv.flags.bool('times');
     if (times && printer.format !== 'simple') throw badArgsError('--times is only for `--write-out=simple`');
     const asker = times ? new RevisionInfoFetcher(inv) : undefined;
-    const taker = { printer, exec: line.exec, env, asker };
+    const taker = { printer, exec: line.exec, env, asker, hasBacklog: hasBacklog(inv) };
     // A piped shell exits with status 130, instead of dying from the signal.
     if (inv.program.shell?.isInteractive === false) createStopSignal().addEventListener('abort', () => inv.close());
     return followWatch(openWatcher(watches, inv.flags, line), taker, parseWatchLimit(inv.flags)).finally(() =>

@@ -1,5 +1,4 @@
 /** `-w simple`: the default format, which scripts parse. */
-import { isatty } from 'node:tty';
 import { enumName } from '../../api/enum-name.ts';
 import {
   AlarmType,
@@ -12,7 +11,7 @@ import {
 import { Permission_Type as PermissionType, type Permission } from '../../api/gen/authpb.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { equalBytes, isUnboundedRangeEnd, prefixEnd } from '../../base/bytes.ts';
-import { BufferedStdout, writeStdout } from '../process/output.ts';
+import { BufferedStdout, escapesControlChars, writeStdout } from '../process/output.ts';
 import { humanBytes } from '../../base/text/human-bytes.ts';
 import { formatDuration } from '../../base/duration.ts';
 import { escapeBytesForTerminal, bytesToArgument, formatHexEscapes, argumentToBytes } from '../../base/text/quote.ts';
@@ -28,11 +27,9 @@ export function formatAlarm(a: AlarmMember): string {
 }
 
 export function simpleFormat(options: PrintOptions): OutputFormat {
-  // On a terminal, escape control characters in keys and values. Unlike the escaping of other output, this also applies
-  // when invoked as etcdctl.
-  const terminal = isatty(1);
+  const escapes = escapesControlChars(1);
   const shown = (b: Uint8Array): Uint8Array =>
-    options.hex ? Buffer.from(formatHexEscapes(b), 'latin1') : terminal ? escapeBytesForTerminal(b) : b;
+    options.hex ? Buffer.from(formatHexEscapes(b), 'latin1') : escapes ? escapeBytesForTerminal(b) : b;
   const pair = (out: BufferedStdout, kv: KeyValue, valueOnly: boolean): void => {
     if (!valueOnly) {
       out.bytes(shown(kv.key));

@@ -5,13 +5,22 @@
  * A key must not be able to control the terminal on which it is listed. So control characters
  * are escaped here, for all commands and formats, and only `writeControlSequences` can send any.
  */
-import { read, readSync, write } from 'node:fs';
+import { read, readSync } from 'node:fs';
 import { isatty } from 'node:tty';
 import { detectUtf16Bom } from '../../base/text/file-text.ts';
+import { splitByteLines } from '../../base/text/lines.ts';
 import { escapeBytesForTerminal, bytesToArgument } from '../../base/text/quote.ts';
 import { CommandError, ExitCode } from './exit.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
-import { isBrokenPipeError, needsConsoleApi, writeStandardStream } from '../../host/platform/terminal.ts';
+import { abortBlockedCalls, canAbortBlockedCalls, replaceStandardStream } from '../../host/platform/shared-streams.ts';
+import {
+  isBrokenPipeError,
+  needsConsoleApi,
+  openTerminalInput,
+  writeStandardStream,
+} from '../../host/platform/terminal.ts';
+import { JobLog } from './job-log.ts';
+import { WriteQueue } from './write-queue.ts';
 
 const pause = new Int32Array(new SharedArrayBuffer(4));
 /** Pause before a full pipe is tried again, ms. */
@@ -26,15 +35,25 @@ function outputFailed(error: unknown): CommandError {
 }
 
 let dropsLog = false;
+let ownsProcess = false;
+let jobLog: JobLog | undefined;
+
+/** Prepares the process's standard streams, so that no pipe that it shares becomes non-blocking. */
+export function takeOverStandardStreams(): void {
+  ownsProcess = true;
+  for (const fd of [1, 2] as const) replaceStandardStream(fd, (bytes) => writeAll(fd, bytes));
+}
 
 /** Drops what cannot be written to standard error, for a command whose job matters more than its log. */
 export function setLogDropping(on: boolean): void {
   dropsLog = on;
-  // Opening the stream makes a pipe non-blocking, including one that standard error shares.
-  if (on) void process.stdout;
 }
 
+/** Gives the reader of a full log a moment to take what is left. */
+export const flushLog = async (): Promise<void> => jobLog?.flush();
+
 function writeAll(fd: number, bytes: Uint8Array): void {
+  if (fd === 2 && dropsLog && ownsProcess) return (jobLog ??= new JobLog()).write(bytes);
   for (let at = 0; at < bytes.length;) {
     try {
       at += writeStandardStream(fd, bytes, at);
@@ -77,108 +96,56 @@ export function writeControlSequences(fd: 1 | 2, text: string): void {
 export function writeStdout(data: string | Uint8Array): void {
   const bytes = bytesFor(1, data);
   if (backgroundOutput === undefined || needsConsoleApi(1)) writeAll(1, bytes);
-  else backgroundOutput.write(bytes);
+  else backgroundOutput.queue.push(bytes);
 }
 
 /**
  * Queues standard output and writes it in the background. This keeps a slow consumer of the output from delaying a
- * range read, whose revision may be compacted at any time.
+ * range read or a watch, whose revision may be compacted at any time.
  */
 class BackgroundOutput {
   /** While fewer bytes than this are queued, the command never waits for the reader of its output. */
   static readonly bytesMin = 16 * 1024 * 1024;
-  /**
-   * With this many bytes queued, the command waits for the reader of its output without a time limit. The value is
-   * larger than any single response.
-   */
-  static readonly bytesMax = 2 ** 31;
-  /** How long the command waits for a slow reader while the queue is between `bytesMin` and `bytesMax`, ms. */
+  /** How long in all the command waits for a slow reader while the queue is above `bytesMin`, but below its limit, ms. */
   static readonly waitLimitMs = 1000;
-  #queue: Uint8Array[] = [];
-  #bytes = 0;
-  #writing = false;
-  #waited = 0;
-  #wake: (() => void)[] = [];
+  readonly queue = new WriteQueue(1, (error) => {
+    if (isBrokenPipeError(error)) process.exit(brokenPipeExit);
+    this.#failure = outputFailed(error);
+  });
+  #waitedMs = 0;
   #failure: Error | undefined;
 
-  write(bytes: Uint8Array): void {
-    if (bytes.length === 0) return;
-    this.#queue.push(bytes);
-    this.#bytes += bytes.length;
-    if (!this.#writing) this.#next();
-  }
-
-  #next(): void {
-    const [first] = this.#queue;
-    this.#writing = first !== undefined;
-    if (first === undefined) return this.#notify();
-    write(1, first, (error, n) => {
-      const code = (error as NodeJS.ErrnoException | null)?.code;
-      if (isBrokenPipeError(error)) process.exit(brokenPipeExit);
-      if (code === 'EAGAIN') {
-        setTimeout(() => this.#next(), fullPipeMs * 10);
-        return;
-      }
-      if (error !== null) {
-        this.#failure = outputFailed(error);
-        return this.#notify();
-      }
-      this.#bytes -= n;
-      if (n === first.length) this.#queue.shift();
-      else this.#queue[0] = first.subarray(n);
-      if (this.#bytes < BackgroundOutput.bytesMin) this.#notify();
-      this.#next();
-    });
-  }
-
-  #notify(): void {
-    for (const wake of this.#wake.splice(0)) wake();
-  }
-
-  /** Resolves when the queue has capacity again, or after the time limit. */
-  async room(): Promise<void> {
-    while (
-      this.#failure === undefined &&
-      this.#bytes >= BackgroundOutput.bytesMin &&
-      (this.#waited < BackgroundOutput.waitLimitMs || this.#bytes >= BackgroundOutput.bytesMax)
-    ) {
+  async waitForCapacity(bytesMax: number): Promise<void> {
+    if (this.queue.bytes >= BackgroundOutput.bytesMin && this.#waitedMs < BackgroundOutput.waitLimitMs) {
       const began = performance.now();
-      await new Promise<void>((resolve) => {
-        const timer = setTimeout(resolve, BackgroundOutput.waitLimitMs);
-        this.#wake.push(() => {
-          clearTimeout(timer);
-          resolve();
-        });
-      });
-      this.#waited += performance.now() - began;
+      await this.queue.waitUntilAtMost(BackgroundOutput.bytesMin - 1, BackgroundOutput.waitLimitMs - this.#waitedMs);
+      this.#waitedMs += performance.now() - began;
     }
-    if (this.#failure !== undefined) throw this.#failure;
+    await this.waitUntilAtMost(bytesMax);
   }
 
-  async drained(): Promise<void> {
-    while (this.#bytes > 0 && this.#failure === undefined)
-      await new Promise<void>((resolve) => this.#wake.push(resolve));
+  async waitUntilAtMost(bytes: number): Promise<void> {
+    await this.queue.waitUntilAtMost(bytes);
     if (this.#failure !== undefined) throw this.#failure;
   }
 }
 
 let backgroundOutput: BackgroundOutput | undefined;
 
-/** Makes later writes to standard output go through a background queue. Resolves when the caller may write more. */
-export function waitForStdoutCapacity(): Promise<void> {
-  // `process.exit` waits for a blocked write. Opening the stream makes a pipe non-blocking.
-  void process.stdout;
-  backgroundOutput ??= new BackgroundOutput();
-  return backgroundOutput.room();
+/**
+ * Makes later writes to standard output go through a background queue. Resolves when the caller may write more.
+ * @param bytesMax  with more bytes queued, it waits without a time limit. The default is larger than any single response.
+ */
+export function waitForStdoutCapacity(bytesMax = 2 ** 31): Promise<void> {
+  return (backgroundOutput ??= new BackgroundOutput()).waitForCapacity(bytesMax);
 }
 
 /** Resolves when everything is written. Later output is written directly again. */
 export async function drainStdout(): Promise<void> {
-  const before = backgroundOutput;
   try {
-    await before?.drained();
+    await backgroundOutput?.waitUntilAtMost(0);
   } finally {
-    backgroundOutput = undefined;
+    if (backgroundOutput?.queue.bytes === 0) backgroundOutput = undefined;
   }
 }
 
@@ -327,38 +294,56 @@ class StandardInput {
   }
 }
 
-/** Reads from the terminal until Ctrl-D or `stop`. Unlike after `stdin.all`, the next command can read more. */
+/**
+ * Yields what is typed at the terminal, a line at a time, until Ctrl-D or `stop`. Unlike after `stdin.all`, the next
+ * command can read more. A read of standard input itself could not be canceled, and would take that command's line.
+ */
+async function* readTerminal(stop: AbortSignal): AsyncGenerator<Buffer, void> {
+  if (stop.aborted) return;
+  const terminal = openTerminalInput();
+  const close = (): void => void terminal.destroy();
+  stop.addEventListener('abort', close);
+  try {
+    yield* terminal as AsyncIterable<Buffer>;
+  } catch (error) {
+    if (!stop.aborted) throw error;
+  } finally {
+    stop.removeEventListener('abort', close);
+  }
+}
+
 export async function readTerminalToEnd(stop: AbortSignal): Promise<Uint8Array> {
-  const chunk = Buffer.allocUnsafe(chunkBytes);
   const parts: Uint8Array[] = [];
-  for (let n = await readSomeAsync(chunk, stop); n > 0; n = await readSomeAsync(chunk, stop))
-    parts.push(Buffer.from(chunk.subarray(0, n)));
+  for await (const part of readTerminal(stop)) parts.push(part);
   return Buffer.concat(parts);
 }
 
-/** Yields the lines typed at the terminal, without their line ends, until Ctrl-D or `stop`. */
-export async function* readTerminalLines(stop: AbortSignal): AsyncGenerator<Buffer, void> {
-  const chunk = Buffer.allocUnsafe(chunkBytes);
-  for (let n = await readSomeAsync(chunk, stop); n > 0; n = await readSomeAsync(chunk, stop))
-    yield Buffer.from(chunk.subarray(0, chunk[n - 1] === 10 ? n - 1 : n));
+export const readTerminalLines = (stop: AbortSignal): AsyncGenerator<Uint8Array, void> =>
+  splitByteLines(readTerminal(stop));
+
+/** Yields the lines of standard input. The process can exit while it waits for one. */
+export function readStdinLines(): AsyncGenerator<Uint8Array, void> {
+  async function* readChunks(): AsyncGenerator<Uint8Array, void> {
+    const chunk = Buffer.allocUnsafe(chunkBytes);
+    for (let n = await readSomeAsync(chunk); n > 0; n = await readSomeAsync(chunk))
+      yield Buffer.from(chunk.subarray(0, n));
+  }
+  return splitByteLines(ownsProcess && canAbortBlockedCalls ? readChunks() : process.stdin);
 }
 
-function readSomeAsync(chunk: Buffer, stop?: AbortSignal): Promise<number> {
-  // A signal cannot kill PID 1, and `process.exit` waits for a blocked read. Opening the stream makes reads non-blocking.
-  if (process.pid === 1) void process.stdin;
-  return new Promise((resolve, reject) => {
+function readSomeAsync(chunk: Buffer): Promise<number> {
+  const abort = (): void => abortBlockedCalls(0);
+  process.on('exit', abort);
+  return new Promise<number>((resolve, reject) => {
     const attempt = (): void =>
-      stop?.aborted === true
-        ? resolve(0)
-        : read(0, chunk, 0, chunk.length, null, (error, n) => {
-            if (stop?.aborted === true) resolve(0);
-            else if (error === null) resolve(n);
-            else if (error.code === 'EAGAIN') setTimeout(attempt, fullPipeMs * 10);
-            else if (error.code === 'EOF') resolve(0);
-            else reject(error);
-          });
+      read(0, chunk, 0, chunk.length, null, (error, n) => {
+        if (error === null) resolve(n);
+        else if (error.code === 'EAGAIN') setTimeout(attempt, fullPipeMs * 10);
+        else if (error.code === 'EOF') resolve(0);
+        else reject(error);
+      });
     attempt();
-  });
+  }).finally(() => process.off('exit', abort));
 }
 
 export const stdin = new StandardInput();

@@ -9,6 +9,7 @@ let isTerminating = false;
 /** How many parts of the running command handle Ctrl-C themselves. */
 let interruptClaims = 0;
 let shellCancellation: AbortSignal | undefined;
+let wasChildInterrupted = false;
 
 /** Fires when Ctrl-C cancels the running command of an interactive `shell`. Undefined if it ends the process. */
 export const currentCancellation = (): AbortSignal | undefined => shellCancellation;
@@ -42,6 +43,7 @@ export function createStopSignal(busy: () => boolean = () => false): AbortSignal
 /** Removes a command's signal handlers, so that they do not affect the next command in `tsetcd shell`. */
 export function removeSignalHandlers(): void {
   interruptClaims = 0;
+  wasChildInterrupted = false;
   shellCancellation = undefined;
   // As PID 1, the first handler stands in for the default action: see `endOnSignalsAsInit` in bin/load.cjs.
   for (const name of ['SIGINT', 'SIGTERM'] as const)
@@ -60,6 +62,18 @@ export function cancelOnInterrupt(canceled: AbortSignal, cancel: () => void): vo
     removeSignalHandlers();
     raiseSignal('SIGINT');
   });
+}
+
+/** Records that Ctrl-C has killed the supervised command. */
+export function noteChildInterrupted(): void {
+  wasChildInterrupted = true;
+}
+
+/** Lets this process die from Ctrl-C as its command did, since a shell ends a loop or script only then. */
+export function raiseInterruptAgain(exitCode: number): void {
+  if (!wasChildInterrupted || exitCode !== 130) return;
+  removeSignalHandlers();
+  raiseSignal('SIGINT');
 }
 
 /** Leaves Ctrl-C to a child process on the same terminal, until the returned function is called. */

@@ -5,7 +5,7 @@ import { clientClock } from '../../client/timers.ts';
 import { programCommand, withActivatedSockets } from '../../host/platform/commands.ts';
 import { ProcessTree, userSignals } from '../../host/platform/process-tree.ts';
 import { startFailure } from './child.ts';
-import { createStopSignal, exitOnHangup, waitForAbort } from './signals.ts';
+import { createStopSignal, exitOnHangup, noteChildInterrupted, waitForAbort } from './signals.ts';
 import { InterruptWitness } from '../../host/platform/interrupt-witness.ts';
 import { writeStderr } from './output.ts';
 
@@ -67,6 +67,7 @@ export class SupervisedCommand {
       });
     this.status = Promise.all([exit, this.#enforceStop()]).then(() => {
       const { exitCode, signalCode } = this.#tree.child;
+      if (signalCode === 'SIGINT' && this.#witness !== undefined) noteChildInterrupted();
       return exitCode ?? 128 + process.getBuiltinModule('node:os').constants.signals[signalCode ?? 'SIGKILL'];
     });
     // The owner may have to clean up before it asks for the status.

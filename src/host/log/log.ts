@@ -4,10 +4,10 @@
  * terminal is written without waiting, with a limited backlog; a file is written by libuv's pool,
  * one write at a time.
  */
-import { closeSync, constants, fstatSync, mkdirSync, openSync, writeSync } from 'node:fs';
+import { closeSync, fstatSync, mkdirSync, openSync, writeSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { Log, LogFields, LogRotation } from '../../base/log.ts';
-import { isLinux } from '../platform/os.ts';
+import { reopenNonBlocking } from '../platform/shared-streams.ts';
 import { needsConsoleApi } from '../platform/terminal.ts';
 import { FileLogSink, type LogLossObserver, sleepBlocking } from './file-sink.ts';
 import { formatDroppedLinesNotice, formatLogTimestamp } from './log-loss.ts';
@@ -78,17 +78,8 @@ function openStream(fd: 1 | 2): LogSink {
   }
   if (stat.isFile()) return new FileLogSink(fd, { heldBytesMax: backlogBytesMax });
   if (stat.isSocket() || needsConsoleApi(fd)) return new SocketLogSink(fd === 1 ? process.stdout : process.stderr);
-  if (!isLinux) return new PipeLogSink(fd, false);
-  try {
-    // Open the pipe or terminal again: the new descriptor can be non-blocking without affecting
-    // other processes that share the old one.
-    return new PipeLogSink(
-      openSync(`/proc/self/fd/${fd}`, constants.O_WRONLY | constants.O_NONBLOCK | constants.O_NOCTTY),
-      true,
-    );
-  } catch {
-    return new PipeLogSink(fd, false);
-  }
+  const own = reopenNonBlocking(fd);
+  return new PipeLogSink(own ?? fd, own !== undefined);
 }
 
 class NullLogSink implements LogSink {

@@ -47,8 +47,9 @@ export function withActivatedSockets(
   env: NodeJS.ProcessEnv,
 ): { readonly words: readonly string[]; readonly descriptors: readonly number[] } {
   if (env['LISTEN_PID'] !== String(process.pid)) return { words, descriptors: [] };
+  // Since systemd 259, LISTEN_PIDFDID also identifies the process. Without it, LISTEN_PID decides.
   return {
-    words: ['/bin/sh', '-c', 'export LISTEN_PID=$$; exec "$@"', 'sh', ...words],
+    words: ['/bin/sh', '-c', 'export LISTEN_PID=$$; unset LISTEN_PIDFDID; exec "$@"', 'sh', ...words],
     descriptors: Array.from({ length: Number(env['LISTEN_FDS']) }, (_, i) => 3 + i),
   };
 }

@@ -51,6 +51,24 @@ describe('`tsetcd shell`', { timeout: 120_000 }, () => {
     expect((await shell(['--endpoints', told.endpoint], ['get typed --raw'])).stdout).toBe('two\n');
   });
 
+  it('runs the next line after Ctrl-C at a prompt, also once a child process has used the terminal', async () => {
+    const terminal = new Terminal([process.execPath, program, '--endpoints', told.endpoint, 'shell']);
+    onTestFinished(() => terminal.end());
+    for (const [line, interruptAt] of [
+      ['exec none/ -- true'],
+      ['put typed', 'Ctrl-C cancels'],
+      ['user add somebody', 'Password of somebody'],
+      ['get typed --user somebody', 'Password:'],
+      ['put next line'],
+    ]) {
+      await terminal.waitForOutput('tsetcd> ');
+      terminal.type(`${line}\r`);
+      await terminal.waitForOutput(interruptAt ?? '\n');
+      if (interruptAt !== undefined) terminal.type('\x03');
+    }
+    await terminal.waitForOutput('OK');
+  });
+
   it(
     'leaves no connection, watch or lease behind, even if commands are interrupted',
     { timeout: 600_000 },

@@ -118,6 +118,7 @@ describe('ETCDCTL_* environment variables', () => {
   it('cause a fatal error when the same flag is also given', async () => {
     const { code, stderr } = await line(['get', 'a', '--command-timeout=1s'], {
       env: { ETCDCTL_COMMAND_TIMEOUT: '1s' },
+      program: 'etcdctl',
     });
     expect(code).toBe(1);
     expect(JSON.parse(stderr)).toMatchObject({ level: 'fatal', 'environment-variable': 'ETCDCTL_COMMAND_TIMEOUT' });

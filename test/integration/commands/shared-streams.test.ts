@@ -1,0 +1,260 @@
+// One table over the commands that run for long: each leaves the pipes that it shares as it found them.
+import { execFileSync, spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { closeSync, constants, openSync, readFileSync, readSync, symlinkSync, writeSync } from 'node:fs';
+import { connect as dial, createServer } from 'node:net';
+import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { connect } from '../../../src/client/index.ts';
+import { command, freePorts, program, referenceProgram, startSingleMember } from '../../support/member.ts';
+import { Workspace } from '../../support/sidecar/workspace.ts';
+import { atFileEnd, atTestEnd } from '../../support/teardown.ts';
+import { Terminal } from '../../support/terminal.ts';
+import { until } from '../../support/wait.mjs';
+
+let member, client, work, relay;
+beforeAll(async () => {
+  member = await startSingleMember();
+  client = connect(member.endpoint);
+  atFileEnd(() => client.close());
+});
+beforeEach(async () => {
+  await client.delete('a', { prefix: true });
+  relay = await startRelay();
+  work = new Workspace(relay.endpoint);
+  work.write('template', '{{.count}}');
+  symlinkSync(program, work.path('etcdctl'));
+});
+
+/** Stands between a command and the member, so that the test sees and ends its connections. */
+async function startRelay() {
+  const sockets = new Set();
+  let requests = 0;
+  const server = createServer((socket) => {
+    const upstream = dial(Number(member.endpoint.split(':').at(-1)), '127.0.0.1');
+    sockets.add(socket);
+    socket.pipe(upstream).pipe(socket);
+    upstream.once('data', () => requests++);
+    for (const side of [socket, upstream])
+      side.on('error', () => {}).on('close', () => [socket, upstream].map((one) => one.destroy()));
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  atTestEnd(() => void server.close());
+  return {
+    endpoint: `127.0.0.1:${server.address().port}`,
+    connected: () => until('a connection', () => requests > 0),
+    reconnect() {
+      requests = 0;
+      for (const socket of sockets) socket.destroy();
+      return this.connected();
+    },
+  };
+}
+
+/** A named pipe whose blocking descriptor `shared` goes to the command and to other processes. */
+function openPipe(name, sharedEnd = constants.O_WRONLY) {
+  execFileSync('mkfifo', [work.path(name)]);
+  const own = openSync(work.path(name), constants.O_RDWR | constants.O_NONBLOCK);
+  const shared = openSync(work.path(name), sharedEnd);
+  const open = new Set([own, shared]);
+  const close = (fd) => open.delete(fd) && closeSync(fd);
+  atTestEnd(() => [own, shared].forEach(close));
+  const untilBlocked = (action) => {
+    try {
+      for (;;) action();
+    } catch (error) {
+      if (error.code !== 'EAGAIN') throw error;
+    }
+  };
+  const chunk = Buffer.alloc(4096);
+  let text = '';
+  return {
+    shared,
+    isBlocking() {
+      const [, flags] = /flags:\s+(\d+)/.exec(readFileSync(`/proc/self/fdinfo/${shared}`, 'utf8'));
+      return (parseInt(flags, 8) & constants.O_NONBLOCK) === 0;
+    },
+    read: () => (untilBlocked(() => (text += chunk.latin1Slice(0, readSync(own, chunk)))), text),
+    fill: () => untilBlocked(() => writeSync(own, 'x')),
+    closeReader: () => close(own),
+  };
+}
+
+function start(words, stdio) {
+  const env = { ...work.env, TMPDIR: work.dir };
+  const child = spawn(words[0], words.slice(1), { cwd: work.dir, env, stdio, detached: true });
+  atTestEnd(() => (child.exitCode ?? child.signalCode) === null && process.kill(-child.pid, 'SIGKILL'));
+  return Object.assign(child, { exit: once(child, 'exit') });
+}
+
+const names = { tsetcd: () => command, etcdctl: () => [...command.slice(0, -1), work.path('etcdctl')] };
+if (referenceProgram('etcdctl') !== undefined) names['the real etcdctl'] = () => [referenceProgram('etcdctl')];
+const etcdctlLines = [
+  'watch a',
+  'watch -i',
+  'lease keep-alive LEASE',
+  'lock a',
+  'lock a sleep 200',
+  'elect a b',
+  'elect -l a',
+  'make-mirror --prefix a --dest-prefix b ENDPOINT',
+];
+const supervisors = [
+  'lock a --on-lost warn -- sleep 200',
+  'register a h:1 --drain 0s',
+  'register a h:1 --drain 0s -- sleep 200',
+  'exec a/ --restart -- sleep 200',
+  'render a/ --template-file template --to file --watch',
+];
+const ownLines = [
+  ...supervisors,
+  'wait a',
+  'top --interval 500ms',
+  'make-mirror --sync --prefix a --dest-prefix c ENDPOINT',
+  'backup run --continuous --to backups',
+];
+/** These keep no connection to the member, so their output shows that they run. */
+const otherRows = [
+  ['env sh -c', 'ready', () => ['env', 'sh', '-c', 'echo ready; sleep 200']],
+  ['exec', 'ready', () => [...command, 'exec', 'a/', '--', 'sh', '-c', 'sleep 0.3; echo ready; sleep 200']],
+  ['ui', 'http://', () => [...command, 'ui']],
+  ['dev', '127.0.0.1', () => [...command, 'dev', '--port=0']],
+];
+
+async function expandLine(line) {
+  const lease = (await client.grantLease(3)).ID.toString(16);
+  return line.replace('LEASE', lease).replace('ENDPOINT', member.endpoint).split(' ');
+}
+
+/** Runs a command beside a writer that fills their pipe. `exercise` resolves when the command has done its work. */
+async function expectPipesUnchanged(words, exercise) {
+  const [input, output] = [openPipe('in', constants.O_RDONLY), openPipe('out')];
+  execFileSync('sh', ['-c', 'echo watch a >in'], { cwd: work.dir });
+  const job = start(words, [input.shared, output.shared, output.shared]);
+  await exercise(output);
+  expect({ input: input.isBlocking(), output: output.isBlocking() }).toEqual({ input: true, output: true });
+  const writer = start(['head', '-c', '300000', '/dev/zero'], ['ignore', output.shared, 'ignore']);
+  await until('the writer', () => output.read() !== undefined && writer.exitCode !== null);
+  expect({ writer: writer.exitCode, job: job.exitCode }).toEqual({ writer: 0, job: null });
+}
+
+describe.runIf(process.platform === 'linux')('a command that shares its pipes', () => {
+  const rows = [
+    ...Object.keys(names).flatMap((name) => etcdctlLines.map((line) => [name, line])),
+    ...ownLines.map((line) => ['tsetcd', line]),
+  ];
+  it.each(rows)('leaves them blocking through a reconnect: %s %s', async (name, line) => {
+    await expectPipesUnchanged([...names[name](), ...(await expandLine(line))], async () => {
+      await relay.connected();
+      // A lost response to the first write would end some commands.
+      if (/^(lock|elect a)/.test(line)) await until('the key', async () => (await client.list('a/')).length > 0);
+      if (!line.startsWith('make-mirror --prefix') && name !== 'the real etcdctl') await relay.reconnect();
+    });
+  });
+
+  it.each(otherRows)('leaves them blocking: %s', (_, sign, words) =>
+    expectPipesUnchanged(words(), (output) => until(sign, () => output.read().includes(sign))),
+  );
+
+  it.each(['server', 'gateway', 'grpc-proxy'])(
+    'leaves them blocking after a client has disconnected: %s',
+    async (name) => {
+      const [port, peer] = await freePorts(2);
+      const url = `http://127.0.0.1:${port}`;
+      const flags =
+        name === 'server'
+          ? [
+              `--listen-client-urls=${url}`,
+              `--advertise-client-urls=${url}`,
+              `--listen-peer-urls=http://127.0.0.1:${peer}`,
+            ]
+          : ['start', `--listen-addr=127.0.0.1:${port}`, `--endpoints=${member.endpoint}`];
+      await expectPipesUnchanged([...command, name, ...flags], async () => {
+        const get = () => spawnSync(command[0], [...command.slice(1), `--endpoints=${url}`, 'get', 'a']).status === 0;
+        for (const attempt of ['first', 'second']) await until(`the ${attempt} response`, get);
+      });
+    },
+  );
+});
+
+describe.runIf(process.platform === 'linux').each(supervisors)('%s', (line) => {
+  it.each(['a full pipe', 'a full socket', 'a pipe without a reader'])(
+    'keeps working and stops, with %s as its log',
+    async (log) => {
+      const pipe = openPipe('out');
+      if (log === 'a full pipe') pipe.fill();
+      if (log === 'a pipe without a reader') pipe.closeReader();
+      // Each of these commands logs something, at the start or when its key is deleted.
+      await client.put('a/path', '');
+      const words = [...command, ...line.replace('lock a', 'lock a/l').split(' ')];
+      const filled = ['sh', '-c', 'timeout 0.3 yes >&2; exec "$@"', 'sh', ...words];
+      const job =
+        log === 'a full socket'
+          ? start(filled, ['ignore', 'ignore', 'pipe'])
+          : start(words, ['ignore', 'ignore', pipe.shared]);
+      await relay.connected();
+      const isWriter = /^(lock|register)/.test(line);
+      await until('its key', async () => (await client.list('a/')).length > Number(isWriter));
+      await relay.reconnect();
+      if (isWriter) await client.delete('a/', { prefix: true });
+      await relay.reconnect();
+      expect(job.exitCode).toBeNull();
+      job.kill('SIGTERM');
+      expect(await job.exit).toEqual([expect.any(Number), null]);
+    },
+  );
+});
+
+describe.runIf(process.platform === 'linux').each(Object.keys(names))('%s', (name) => {
+  it('watch delivers every event to a reader that was busy during a compaction', async () => {
+    const output = openPipe('out');
+    const first = await client.put('a', 'first');
+    start([...names[name](), 'watch', 'a', `--rev=${first.header.revision}`], ['ignore', output.shared, 'ignore']);
+    await until('the first event', () => output.read().includes('first'));
+    for (let i = 0; i < 60; i++) await client.put('a', Buffer.alloc(200_000, 'x'));
+    await client.compact((await client.put('a', 'last')).header.revision);
+    await until('the last event', () => output.read().includes('last'));
+    expect(output.read().match(/^PUT$/gm)).toHaveLength(62);
+  });
+
+  it.skipIf(name === 'tsetcd')(
+    'has the process name etcdctl, and prints control characters on a terminal',
+    async () => {
+      const job = start([...names[name](), 'watch', 'a'], 'ignore');
+      await relay.connected();
+      expect(readFileSync(`/proc/${job.pid}/comm`, 'utf8')).toBe('etcdctl\n');
+      await client.put('a', '\x1b[1m');
+      const terminal = new Terminal([...names[name](), 'get', 'a'], { env: work.env });
+      await terminal.exit;
+      expect(terminal.text).toContain('\x1b[1m');
+    },
+  );
+});
+
+it.each(['env', 'exec a/ --', 'lock a --on-lost stop --'])('Ctrl-C ends a shell loop over %s', async (line) => {
+  const wrapper = line === 'env' ? ['env'] : [...command, ...line.split(' ')];
+  const loop = `for i in 1 2; do "$@" sh -c "echo round $i; exec sleep 5"; done; echo survived`;
+  const terminal = new Terminal(['bash', '-c', loop, 'bash', ...wrapper], { env: work.env });
+  atTestEnd(() => terminal.end());
+  await terminal.waitForOutput('round 1');
+  terminal.type('\x03');
+  await terminal.exit;
+  expect(terminal.text).not.toMatch(/round 2|survived/);
+});
+
+it('exec unsets LISTEN_PIDFDID, which names its own process', async () => {
+  const activate = 'export LISTEN_PID=$$ LISTEN_FDS=1 LISTEN_PIDFDID=7; exec "$@" 3>socket';
+  await work.start(
+    'sh',
+    '-c',
+    activate,
+    'sh',
+    ...command,
+    'exec',
+    'a/',
+    '--',
+    'sh',
+    '-c',
+    'echo ${LISTEN_PIDFDID-unset} >&3',
+  ).exit;
+  expect(work.read('socket')).toBe('unset\n');
+});
