@@ -37,7 +37,7 @@ const walDir = {
   name: 'wal-dir',
   type: 'string',
   value: 'DIR',
-  usage: 'its WAL directory, if it is outside the data directory',
+  usage: 'the existing WAL directory, if it is outside the data directory',
   complete: 'files',
 } as const satisfies FlagSpec;
 
@@ -150,7 +150,7 @@ function migrationCommand(name: 'migrate-from-etcd' | 'migrate-to-etcd', summary
         name: 'to-wal-dir',
         type: 'string',
         value: 'DIR',
-        usage: 'its WAL directory; by default inside the data directory',
+        usage: 'the new WAL directory; by default inside the new data directory',
         complete: 'files',
       },
       walDir,

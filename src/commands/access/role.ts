@@ -18,8 +18,8 @@ const types: Readonly<Record<string, PermissionType>> = {
 };
 
 const spanFlags = [
-  { name: 'from-key', type: 'bool', usage: 'all keys greater than or equal to the given key, in byte order' },
-  { name: 'prefix', type: 'bool', usage: 'all keys with the given prefix' },
+  { name: 'from-key', type: 'bool', usage: 'select all keys greater than or equal to the given key, in byte order' },
+  { name: 'prefix', type: 'bool', usage: 'select all keys with the given prefix' },
 ] as const satisfies readonly FlagSpec[];
 
 /** The key range of a permission. @throws CommandError */

@@ -60,11 +60,11 @@ export const backupSelectionFlags = [
     name: 'at',
     type: 'string',
     value: 'TIME',
-    usage: 'the state at this time, such as 2026-01-31T08:00Z, or this long ago, such as 36h',
+    usage: 'use the state at this time, such as 2026-01-31T08:00Z, or this long ago, such as 36h',
   },
-  { name: 'backup', type: 'string', value: 'NAME', usage: 'this one' },
+  { name: 'backup', type: 'string', value: 'NAME', usage: 'use the backup with this name, instead of the newest' },
   clusterIdFlag,
-  { name: 'revision', type: 'int', usage: 'the state at this revision' },
+  { name: 'revision', type: 'int', usage: 'use the state at this revision' },
 ] as const satisfies readonly FlagSpec[];
 export type BackupSelectionFlags = FlagsOf<typeof backupSelectionFlags>;
 

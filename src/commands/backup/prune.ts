@@ -17,7 +17,7 @@ export const pruneCommand = defineCommand({
     { command: 'backup prune --from=/mnt/backups --keep=7d,4w', about: 'do it' },
   ],
   flags: [
-    { name: 'cluster-id', type: 'string', value: 'ID', usage: 'only backups of this cluster' },
+    { name: 'cluster-id', type: 'string', value: 'ID', usage: 'prune only the backups of this cluster' },
     ...confirmationFlags,
     ...backupSourceFlags,
     { name: 'keep', type: 'strings', value: 'LIST', usage: 'retention policy, such as 24h,7d,4w' },

@@ -46,6 +46,22 @@ function parseValue(type: FlagType, text: string): Value {
   }
 }
 
+/** What tsetcd's own flags expect, for errors. etcd's flags keep Go's messages. */
+const expectations: Readonly<Partial<Record<FlagType, string>>> = {
+  bool: 'true or false',
+  int: 'an integer, such as 10',
+  uint: 'an integer of at least 0, such as 10',
+  duration: 'a duration with a unit, such as 30s, 5m, 12h or 7d',
+  seconds: 'a number of seconds, or a duration such as 30s, 5m, 12h or 7d',
+};
+
+/** Go's durations have no unit above hours. */
+const convertDays = (text: string): string =>
+  text.replace(
+    /^([+-]?)(\d+(?:\.\d+)?)d/,
+    (_, sign: string, days: string) => `${sign}${(24 * Number(days)).toFixed(9)}h`,
+  );
+
 /** Parses comma-separated values, with quotes as in CSV. */
 function parseList(text: string): string[] {
   if (!text.includes('"')) return text.split(',');
@@ -92,7 +108,13 @@ export class ParsedFlags<out Flags = GlobalFlags> {
   /** The context (a saved set of connection flags) that supplied some of the values, if any. */
   context: AppliedContext | undefined;
 
-  constructor(specs: Iterable<FlagSpec>) {
+  /** The empty and negative values of tsetcd's own flags on the command line, by flag. */
+  readonly suspectValues = new Map<string, string>();
+  readonly #isOwn: (spec: FlagSpec) => boolean;
+
+  /** @param isOwn  whether a flag is tsetcd's, and so need not behave like etcdctl's */
+  constructor(specs: Iterable<FlagSpec>, isOwn: (spec: FlagSpec) => boolean = () => false) {
+    this.#isOwn = isOwn;
     this.specs = new Map([...specs].map((spec) => [spec.name, spec]));
   }
 
@@ -106,6 +128,11 @@ export class ParsedFlags<out Flags = GlobalFlags> {
     const parser = new FlagParser(argv, this.specs, (spec, text) => {
       this.set(spec, text);
       this.argsBeforeFlag.set(spec, this.args.length);
+      const isNegative =
+        text.startsWith('-') && Number(this.#values.get(spec.name)) < 0 && !spec.type.startsWith('string');
+      if ((text === '' || isNegative) && this.#isOwn(spec)) this.suspectValues.set(spec.name, text);
+      // A later value replaces an earlier one, except in a list.
+      else if (spec.type !== 'strings') this.suspectValues.delete(spec.name);
     });
     try {
       const afterDash = parser.parse((arg) => this.args.push(arg));
@@ -121,13 +148,17 @@ export class ParsedFlags<out Flags = GlobalFlags> {
 
   /** Parses and sets a flag's value. @throws FlagError */
   set(spec: FlagSpec, text: string, source: SettingSource = 'flag'): void {
+    const isOwn = this.#isOwn(spec);
+    const takesDays = spec.type === 'seconds' || (isOwn && spec.type === 'duration');
     let value: Value;
     try {
-      value = spec.verbatim === true ? [text] : parseValue(spec.type, text);
+      value = spec.verbatim === true ? [text] : parseValue(spec.type, takesDays ? convertDays(text) : text);
     } catch (error) {
       if (!(error instanceof NumberParseError)) throw error;
       const name = spec.short === undefined ? `--${spec.name}` : `-${spec.short}, --${spec.name}`;
-      throw new FlagError(`invalid argument ${quote(text)} for ${quote(name)} flag: ${error.message}`);
+      const expected = isOwn ? expectations[spec.type] : undefined;
+      const cause = expected === undefined ? error.message : `expected ${expected}`;
+      throw new FlagError(`invalid argument ${quote(text)} for ${quote(name)} flag: ${cause}`);
     }
     // Repeating a list flag appends to the list.
     if (spec.type === 'strings' && this.#given.has(spec.name))

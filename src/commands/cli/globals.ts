@@ -149,6 +149,6 @@ export const consistencyFlag = {
   type: 'string',
   default: 'l',
   value: 'l|s',
-  usage: 'l: linearizable; s: serializable, served by one member and possibly stale',
+  usage: 'consistency of the read: l (linearizable), or s (serializable: served by one member, and possibly stale)',
   complete: ['l', 's'],
 } as const satisfies FlagSpec;

@@ -7,9 +7,9 @@ import { findCommand, flagsForCommand, UnknownCommand } from './find-command.ts'
 import { FlagError, HelpRequested } from './flag-errors.ts';
 import { ParsedFlags } from './flags.ts';
 import { CommandInvocation, type CliProgram, isEtcdToolName } from './invocation.ts';
-import { drainStdout, setControlEscaping, setLogDropping, writeStdout } from '../process/output.ts';
+import { drainStdout, flushLog, setControlEscaping, setLogDropping, writeStdout } from '../process/output.ts';
 import { rpcErrorToCommandError } from './rpc-failure.ts';
-import { formatCommandPath, type CommandPath, type CommandSpec } from './spec.ts';
+import { formatCommandPath, type CommandPath, type CommandSpec, type FlagSpec } from './spec.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import type { AnyFlags } from './command-tree.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
@@ -28,7 +28,7 @@ export async function runCommandTree(program: CliProgram, argv: readonly string[
     return ExitCode.Error;
   }
   const { path } = found;
-  const flags = new ParsedFlags(flagsForCommand(path, program.globals, name));
+  const flags = new ParsedFlags(flagsForCommand(path, program.globals, name), (spec) => isOwnFlag(path, spec));
   const mistake = parseCommandLine(path, flags, found.argv, name);
   const [word] = flags.args;
   // etcd's tools answer an unknown subcommand with help and status 0.
@@ -52,6 +52,12 @@ export async function runCommandTree(program: CliProgram, argv: readonly string[
   }
   const scope = new CommandScope(program.shell?.isInteractive === true);
   return invoke(new CommandInvocation(program, path, flags, scope), path.spec.run);
+}
+
+/** Whether etcd's tools lack a flag. */
+function isOwnFlag({ spec, parents }: CommandPath, flag: FlagSpec): boolean {
+  const isOwnCommand = [...parents, spec].some((command) => command.tsetcdOnly === true);
+  return flag.tsetcdOnly === true || (isOwnCommand && spec.flags?.includes(flag) === true);
 }
 
 /** Parses the words into `flags`. Returns what keeps the command from running, if anything. */
@@ -81,6 +87,10 @@ function toCommandError(thrown: unknown): Error {
 /** Runs a command, and turns its error into a message and an exit status. */
 async function invoke(inv: CommandInvocation, run: NonNullable<CommandSpec['run']>): Promise<number> {
   try {
+    if (inv.flags.suspectValues.size > 0) {
+      const { checkSuspectValues } = await import('./suspect-values.ts');
+      checkSuspectValues(formatCommandPath('', inv.path).trim(), inv.flags as ParsedFlags<AnyFlags>, inv.program.env);
+    }
     // After Ctrl-C, a command fails in whatever way its closed clients make it fail.
     const code = (await (async () => run(inv))().finally(() => inv.scope.throwIfInterrupted())) ?? ExitCode.Success;
     await drainStdout();
@@ -98,6 +108,7 @@ async function invoke(inv: CommandInvocation, run: NonNullable<CommandSpec['run'
     return exitCodeFor(error);
   } finally {
     await inv.scope.finish();
+    await flushLog();
     setLogDropping(false);
   }
 }

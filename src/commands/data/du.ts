@@ -106,7 +106,7 @@ export const duCommand = defineCommand({
     { command: 'du registry/ --depth=2 -w json', about: 'two levels deep, as JSON' },
   ],
   flags: [
-    { name: 'depth', type: 'int', default: '1', usage: 'levels below the prefix' },
+    { name: 'depth', type: 'int', default: '1', usage: 'number of levels to show below the prefix' },
     { name: 'history', type: 'bool', usage: 'read older versions even from an etcd with a long history' },
     { name: 'now', type: 'bool', usage: 'do not count older versions' },
   ],

@@ -162,7 +162,7 @@ export const exportCommand = defineCommand({
       type: 'string',
       default: 'jsonl',
       value: 'FORMAT',
-      usage: 'jsonl or yaml',
+      usage: 'format of the export: jsonl or yaml',
       complete: ['jsonl', 'yaml'],
     },
     {
@@ -173,7 +173,7 @@ export const exportCommand = defineCommand({
       usage: 'write to a file instead of standard output',
       complete: 'files',
     },
-    { name: 'rev', type: 'int', usage: 'the keys as they were at this revision' },
+    { name: 'rev', type: 'int', usage: 'export the keys as they were at this revision' },
   ],
   complete: ['keys'],
   async run(inv) {

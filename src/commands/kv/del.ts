@@ -88,10 +88,10 @@ async function deleteIfUnmodified(
 const isUnbounded = (bound: Uint8Array | undefined): boolean => bound?.length === 1 && bound[0] === 0;
 
 const delFlags = [
-  { name: 'from-key', type: 'bool', usage: 'all keys greater than or equal to the given key, in byte order' },
+  { name: 'from-key', type: 'bool', usage: 'select all keys greater than or equal to the given key, in byte order' },
   ifRevisionFlag,
   maxDeletesFlag,
-  { name: 'prefix', type: 'bool', usage: 'all keys with the given prefix' },
+  { name: 'prefix', type: 'bool', usage: 'select all keys with the given prefix' },
   { name: 'prev-kv', type: 'bool', usage: 'print the deleted key-value pairs' },
   { name: 'range', type: 'bool', usage: 'delete a range without the two-second delay' },
   ...confirmationFlags,

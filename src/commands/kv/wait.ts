@@ -25,14 +25,14 @@ export const waitCommand = defineCommand({
     { command: 'wait deploy/state --value=ready && ./next-step', about: 'until it has this value' },
   ],
   flags: [
-    { name: 'deleted', type: 'bool', usage: 'until there is no such key' },
+    { name: 'deleted', type: 'bool', usage: 'wait until the key does not exist' },
     {
       name: 'for',
       type: 'duration',
       value: 'TIME',
       usage: 'maximum time to wait, such as 60s; 0s checks once; by default there is no limit',
     },
-    { name: 'value', type: 'string', value: 'VALUE', usage: 'until it has this value' },
+    { name: 'value', type: 'string', value: 'VALUE', usage: 'wait until the key has this value' },
   ],
   complete: ['keys'],
   async run(inv) {

@@ -89,7 +89,9 @@ export async function makePrinter(format: string, given: PrintOptions, own: bool
   const table = await addValueDecoding(format, (await loadFormat(format, options, own))(options), options);
   // Scripts may depend on etcdctl's exact message, so add the hint only on a terminal.
   const hint =
-    own && format === 'table' && process.stderr.isTTY === true ? ': -w grid is a table that fits the terminal' : '';
+    own && format === 'table' && process.stderr.isTTY === true
+      ? ': -w grid is a table that fits the terminal, and --columns selects the fields of keys'
+      : '';
   const refused = (): CommandError =>
     new CommandError(ExitCode.BadFeature, `${format} not supported as output format${hint}`);
   return {

@@ -602,10 +602,15 @@ function startupFailure(log: HostLog, error: unknown, called: string, advice: Lo
   } else if (error instanceof TlsFilesError) fatal(error.summary, { error, ...reasonField(error) });
   else if (isListenError(error)) {
     const taken = called === 'etcd' ? undefined : addressInUseMessage(error);
-    fatal('discovery failed', {
-      error: formatListenError(error),
-      ...(taken === undefined ? {} : { reason: 'addressInUse', detail: taken }),
-    });
+    fatal(
+      called === 'etcd'
+        ? 'discovery failed'
+        : `failed to listen${taken === undefined ? '' : ': the address is in use'}`,
+      {
+        error: formatListenError(error),
+        ...(taken === undefined ? {} : { reason: 'addressInUse', detail: taken }),
+      },
+    );
     if (taken !== undefined && isatty(2)) process.stderr.write(`\n${taken}\n`);
   } else
     fatal('failed to start', {

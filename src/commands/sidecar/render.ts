@@ -55,7 +55,13 @@ export const renderCommand = defineCommand({
   ],
   complete: ['keys'],
   flags: [
-    { name: 'template-file', type: 'string', value: 'FILE', usage: 'the Go template', complete: 'files' },
+    {
+      name: 'template-file',
+      type: 'string',
+      value: 'FILE',
+      usage: 'file that contains the Go template',
+      complete: 'files',
+    },
     {
       name: 'to',
       type: 'string',
@@ -89,8 +95,10 @@ export const renderCommand = defineCommand({
     const timeoutMs = requirePositive('timeout', flags.duration('timeout'));
     const [templateFile, to] = [flags.string('template-file'), flags.string('to')];
     const decode = await valueDecoderFromFlags(flags);
-    const template = compileFileTemplate(readTemplate(templateFile), { prefix, decode, env });
+    const text = readTemplate(templateFile);
+    const template = compileFileTemplate(text, { prefix, decode, env });
     const reporter = createReporter(inv);
+    if (text === '') reporter.warn(`the template ${templateFile} is empty, so the result is empty too`);
     const render = (snapshot: RangeResponse): Buffer => {
       const neighbour = findNeighbour(prefix, snapshot);
       if (neighbour !== undefined)

@@ -87,14 +87,14 @@ function reportErrors(result: WriteLoadResult): boolean {
 
 const commonFlags = (prefix: string) =>
   [
-    { name: 'auto-compact', type: 'bool', usage: 'compact afterwards' },
-    { name: 'auto-defrag', type: 'bool', usage: 'defragment afterwards' },
+    { name: 'auto-compact', type: 'bool', usage: 'compact the store after the check' },
+    { name: 'auto-defrag', type: 'bool', usage: 'defragment the store after the check' },
     {
       name: 'load',
       type: 'string',
       default: 's',
       value: 'SIZE',
-      usage: 's, m, l or xl (or small, medium, large, xLarge)',
+      usage: 'size of the workload: s, m, l or xl (or small, medium, large, xLarge)',
       complete: ['s', 'm', 'l', 'xl'],
     },
     {

@@ -1,4 +1,5 @@
-import { majorMinorVersion, etcdServerVersion } from '../../base/version.ts';
+import { isatty } from 'node:tty';
+import { majorMinorVersion, etcdServerVersion, versionBanner } from '../../base/version.ts';
 import { writeStdout } from '../process/output.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 
@@ -14,7 +15,7 @@ export const versionCommand: CommandSpec = {
   summary: 'Print the program and API versions',
   about: [
     'Prints the etcd version that this program is compatible with, and the API version.',
-    'tsetcd --version adds the release of tsetcd itself.',
+    'On a terminal it adds the release of tsetcd itself, which tsetcd --version always prints.',
   ],
   examples: [
     { command: 'version', about: 'both versions' },
@@ -23,5 +24,6 @@ export const versionCommand: CommandSpec = {
   run(inv) {
     // For `tsetcd util`, print the program name `tsetcd`.
     writeStdout(formatVersionOutput(inv.programName.replace(/ util$/, '')));
+    if (inv.isTsetcd && isatty(1)) writeStdout(`Release: ${versionBanner}\n`);
   },
 };

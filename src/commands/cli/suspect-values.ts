@@ -1,0 +1,52 @@
+/**
+ * Notices the values that an unset variable or a wrong calculation gives to tsetcd's own flags. Scripts also pass them on
+ * purpose, so they get a warning, and are refused only where data would be lost or a check would falsely pass.
+ */
+import { badArgsError, CommandError } from '../process/exit.ts';
+import { writeStderr } from '../process/output.ts';
+import { findClusterOverride } from './apply-context.ts';
+import type { AnyFlags } from './command-tree.ts';
+import { readContexts } from './contexts.ts';
+import type { ParsedFlags } from './flags.ts';
+
+/** The flags for which an empty value has a meaning, as `COMMAND --FLAG`, or `--FLAG` for all commands. */
+const emptyIsValue = ['--namespace', 'apply --prune', 'import --to', 'top --prefix', 'wait --value'];
+const emptyIsRefused = [
+  'backup prune --cluster-id',
+  'backup prune --keep',
+  'backup restore --at',
+  'backup restore --backup',
+  'backup restore --cluster-id',
+  'cert check --ca',
+];
+/** A negative time limit has passed. */
+const negativeIsValue = ['--for', 'lock --timeout'];
+
+/** @param command  its words, without the program's name. @throws CommandError */
+export function checkSuspectValues(command: string, flags: ParsedFlags<AnyFlags>, env: NodeJS.ProcessEnv): void {
+  for (const [name, value] of flags.suspectValues) {
+    const isIn = (list: readonly string[]): boolean =>
+      list.includes(`--${name}`) || list.includes(`${command} --${name}`);
+    if (isIn(value === '' ? emptyIsValue : negativeIsValue)) continue;
+    const prunes = command === 'apply' && name === 'filename' && flags.given('prune');
+    if (value !== '') writeStderr(`Warning: --${name} is negative (${value}); check how it was calculated\n`);
+    else if (prunes || isIn(emptyIsRefused))
+      throw badArgsError(`--${name} is empty: give it a value, or leave the flag out`, 'emptyFlagValue');
+    else
+      writeStderr(
+        `Warning: --${name} is empty${name === 'context' ? describeContext(flags, env) : ''}; is a variable unset?\n`,
+      );
+  }
+}
+
+function describeContext(flags: ParsedFlags<AnyFlags>, env: NodeJS.ProcessEnv): string {
+  try {
+    const { current } = readContexts(env);
+    const applies = current !== undefined && findClusterOverride(flags as ParsedFlags) === undefined;
+    return applies ? `, which selects the current context ${current}` : '';
+  } catch (error) {
+    // The command reports a corrupt file, if it needs it.
+    if (error instanceof CommandError) return '';
+    throw error;
+  }
+}

@@ -1,0 +1,87 @@
+// Empty and negative values, as unset variables and wrong calculations produce them, and the errors of tsetcd's own flags.
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { beforeAll, expect, it } from 'vitest';
+import { CliFixture } from '../../../support/command-line.ts';
+import { scratch } from '../../../support/scratch.ts';
+
+let cli: CliFixture;
+const { dir } = scratch();
+const run = (line: string, options = {}) => cli.run(line.split(' '), { cwd: dir, ...options });
+beforeAll(async () => {
+  cli = await CliFixture.open();
+  await cli.put({ 'app/host': 'db', 'app/user': 'shop' });
+  writeFileSync(join(dir, 'base.yaml'), 'app/host: db\n');
+});
+
+it.each([
+  'apply -f base.yaml --filename= --prune app/',
+  'backup prune --from b --keep 7d --keep=',
+  'backup prune --from b --keep 7d --cluster-id=',
+  'backup restore --from b --backup=',
+  'backup restore --from b --at=',
+  'backup restore --from b --cluster-id=',
+  'cert check m.crt --ca=',
+])('refuses the empty value in `%s`', async (line) => {
+  expect(await run(line)).toMatchObject({ code: 128, stderr: expect.stringMatching(/^Error: --[a-z-]+ is empty/) });
+  expect(await cli.pairs('app/')).toEqual({ 'app/host': 'db', 'app/user': 'shop' });
+});
+
+it.each([
+  ['apply -f base.yaml', '--filename='],
+  ['export app/', '--output='],
+  ['find app/', '--value='],
+  ['get app/host', '--context='],
+  ['export app/', '--rev=-1'],
+  ['put other v', '--ttl=-5'],
+])('`%s` gives the same result with %s, and one warning', async (line, flag) => {
+  const { stdout } = await run(line);
+  const warning = new RegExp(`^Warning: ${flag.split('=')[0]} is (empty|negative).*\n$`);
+  expect(await run(`${line} ${flag}`)).toMatchObject({ code: 0, stdout, stderr: expect.stringMatching(warning) });
+});
+
+it.each([
+  'get app/host --namespace=',
+  'get app/host --order= --user=',
+  'find app/ --value= --value=db',
+  'put other v --ttl=0',
+  'watch quiet --for=-5s',
+])('`%s` succeeds without a warning', async (line) => expect(await run(line)).toMatchObject({ code: 0, stderr: '' }));
+
+it("accepts days in tsetcd's own durations, and not in etcdctl's", async () => {
+  await run('put long v --ttl=1d12h');
+  const { lease } = (await cli.member.client.getOne('long'))!;
+  expect((await cli.member.client.leaseTimeToLive(lease)).grantedTTL).toBe(36 * 3600);
+  expect(await run('wait long --for=0.5d')).toMatchObject({ code: 0 });
+  expect((await run('get long --command-timeout=1d')).stderr).toContain('time: unknown unit "d"');
+});
+
+it.each(['put k v --ttl=soon', 'wait k --for=5', 'du --depth=deep'])(
+  'the error of `%s` gives an example',
+  async (line) => {
+    expect(await run(line)).toMatchObject({ code: 1, stderr: expect.stringMatching(/flag: expected .* such as \d/) });
+  },
+);
+
+it('reports a flag beside its variable in a sentence, and as etcdctl in a log line', async () => {
+  const env = { ETCDCTL_HEX: 'true' };
+  expect(await run('get k --hex', { env })).toMatchObject({
+    code: 1,
+    stderr: expect.stringMatching(/^Error: .*both ETCDCTL_HEX and --hex/),
+  });
+  expect(await run('get k --hex', { env, program: 'etcdctl' })).toMatchObject({
+    code: 1,
+    stderr: expect.stringMatching(/^{"level":"fatal"/),
+  });
+});
+
+it('adds the release to `version` and a hint to `get -w table` only on a terminal', async () => {
+  for (const [line, addition] of [
+    ['version', 'Release: '],
+    ['get app/host -w table', '--columns'],
+  ] as const)
+    for (const terminal of [true, false]) {
+      const { stdout, stderr } = await run(line, { terminal });
+      expect((stdout + stderr).includes(addition)).toBe(terminal);
+    }
+});
