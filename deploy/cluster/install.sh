@@ -104,7 +104,7 @@ fail_start() {
     undo="${undo}sudo cp -p $file.before $file && "
   done
   if [ -n "$was_member" ] && [ -z "$had_data" ]; then
-    echo "$(data_dir "$new") has no data. If its volume is missing, mount it. To bootstrap a new cluster, move $installed away." >&2
+    echo "$(data_dir "$new") has no data. If its volume is missing, mount it. To install a new cluster here instead, move $installed away." >&2
   fi
   if [ -n "$undo" ]; then
     echo "To get the previous settings back: ${undo}sudo systemctl daemon-reload && sudo systemctl restart $unit" >&2

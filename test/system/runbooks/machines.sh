@@ -100,11 +100,13 @@ admin() {
     bash -ec "$variables"$'\n'"${functions:-}"$'\n'"$1" </dev/null
 }
 
-show_journals() {
+# Saves the journals after a failure, and stops the machines before their files are removed.
+shut_down() {
   local status=$? n
   [ $status = 0 ] || for n in "${!init[@]}"; do on "$n" journalctl -u 'tsetcd*' -o cat | cut -c -400 >"$work/$n.log" || true; done
+  cut_power "${!init[@]}" 2>/dev/null
   return $status
 }
-trap 'show_journals && :; finish' EXIT
+trap 'shut_down && :; finish' EXIT
 
 boot 100 || { echo "systemd-nspawn: $(tail -n 1 "$work/boot.log")"; exit 77; }
