@@ -21,6 +21,12 @@ export async function sleepOrCancel(ms: number, signal?: AbortSignal, clock = cl
   if (signal?.aborted === true) throw new RpcError(errors.contextCanceled);
 }
 
+/** Pauses between the attempts of a call. @throws EtcdError, as the call would, when the signal is aborted */
+export async function pauseCall(ms: number, signal: AbortSignal | undefined): Promise<void> {
+  await sleep(clientClock, ms, signal);
+  if (signal?.aborted === true) throw new EtcdError(new RpcError(errors.contextCanceled), '', signal.reason);
+}
+
 /** Settles like `work`, or resolves with undefined after `ms`. The work is not cancelled. */
 export async function waitAtMost<T>(ms: number, work: Promise<T>): Promise<T | undefined> {
   const done = new AbortController();

@@ -11,7 +11,7 @@ import { callOptionSchema, validateOptions } from '../known-options.ts';
 import { EtcdError } from '../errors.ts';
 import { readCurrentKey } from '../pages.ts';
 import { responseRevision } from '../revision.ts';
-import { sleepOrCancel } from '../timers.ts';
+import { pauseCall } from '../timers.ts';
 
 /** Reads and writes keys inside `stm`. Reads see the transaction's own writes. */
 export interface StmView {
@@ -45,7 +45,7 @@ export async function stm<T>(client: Client, fn: (view: StmView) => Promise<T>, 
   checkClient(client, 'stm');
   validateOptions(options, callOptionSchema, 'stm');
   for (let attempt = 0; attempt < stmAttemptsMax; attempt++) {
-    if (attempt > 0) await sleepOrCancel(Math.random() * Math.min(stmPauseMsMax, 2 ** attempt), options.signal);
+    if (attempt > 0) await pauseCall(Math.random() * Math.min(stmPauseMsMax, 2 ** attempt), options.signal);
     // Both maps are indexed by the key's bytes as latin1.
     const reads = new Map<string, { readonly key: Uint8Array; readonly kv: KeyValue | undefined }>();
     const writes = new Map<string, { readonly key: Uint8Array; readonly value: Uint8Array | undefined }>();

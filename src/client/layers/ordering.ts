@@ -9,7 +9,7 @@ import type { CallOptions } from '../../wire/channel.ts';
 import { checkClient, Client } from '../client.ts';
 import { PassThroughLayer } from './layer.ts';
 import { responseRevision } from '../revision.ts';
-import { sleepOrCancel } from '../timers.ts';
+import { pauseCall } from '../timers.ts';
 import { isWriteRequest } from '../retry.ts';
 import { continuityChecks } from '../watch-continuity.ts';
 
@@ -63,7 +63,7 @@ export class OrderingLayer extends PassThroughLayer {
       }
       const endpoints = Math.max(1, this.endpoints.length);
       if (tries >= triesPerEndpoint * endpoints) throw new OrderViolationError();
-      if (tries % endpoints === 0) await sleepOrCancel(pauseMs, options?.signal);
+      if (tries % endpoints === 0) await pauseCall(pauseMs, options?.signal);
     }
   }
 }

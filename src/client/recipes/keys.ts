@@ -8,7 +8,7 @@ import type { Client } from '../client.ts';
 import { rethrowAsLeaseExpired, type WaitOptions } from '../concurrency/session.ts';
 import { recoverLostResponse } from '../outage.ts';
 import { responseRevision } from '../revision.ts';
-import { sleepOrCancel } from '../timers.ts';
+import { pauseCall } from '../timers.ts';
 
 /** Maximum backoff after a conflict with another process, ms. */
 const pauseMsMax = 50;
@@ -69,5 +69,5 @@ export async function deleteIfUnchanged(client: Client, kv: KeyValue, options: C
 }
 
 export function backOffAfterConflict(attempt: number, options: WaitOptions = {}): Promise<void> {
-  return sleepOrCancel(Math.random() * Math.min(pauseMsMax, 2 ** attempt), options.signal);
+  return pauseCall(Math.random() * Math.min(pauseMsMax, 2 ** attempt), options.signal);
 }

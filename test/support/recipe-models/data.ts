@@ -29,7 +29,7 @@ export function counterModel(run: Run): Model {
   ): void {
     for (const counter of counters) most[counter]++;
     run.start(actor, label, false, async (signal) => {
-      await write(signal).catch((error) => (signal.aborted ? signal.throwIfAborted() : Promise.reject(error)));
+      await write(signal);
       for (const counter of counters) least[counter]++;
     });
   }
@@ -76,9 +76,7 @@ export function counterModel(run: Run): Model {
       read(actor, choice) {
         const seen = beginReads();
         run.start(actor, 'stm that reads', false, (signal) =>
-          actor.lib
-            .stm(actor.client, (view) => readAll(view, choice, seen), { signal })
-            .catch((error) => (signal.aborted ? signal.throwIfAborted() : Promise.reject(error))),
+          actor.lib.stm(actor.client, (view) => readAll(view, choice, seen), { signal }),
         );
       },
     },
