@@ -82,14 +82,16 @@ export async function joinLockQueue(
 /**
  * Deletes a session's key from a queue, but never a later key of the same name: a hung member may apply the deletion
  * after the session has acquired the lock again.
- * @param revision  the key's create revision
+ * @param created  the key's create revision; if unknown, it is read first
  */
 export async function deleteWaiterKey(
   client: Client,
   key: Uint8Array,
-  revision: number,
+  created: number | undefined,
   options: CallOptions,
 ): Promise<void> {
+  const revision = created ?? (await client.getOne(key, { ...options, keysOnly: true }))?.createRevision;
+  if (revision === undefined) return;
   const txn = client
     .txn()
     .if(compare.createRevision(key, '=', revision))
