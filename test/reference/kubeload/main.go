@@ -370,6 +370,10 @@ func load() (map[string]any, error) {
 			case <-ctx.Done():
 				return nil, fmt.Errorf("a watcher stays at %d, the store is at %d", w.at.Load(), final.Header.Revision)
 			case <-time.After(100 * time.Millisecond):
+				// A stream gets no bookmark while one of its watchers starts in the future, as after a late list.
+				if _, err := c.Put(ctx, "/registry/other", "x"); err != nil {
+					return nil, err
+				}
 				_ = w.c.RequestProgress(clientv3.WithRequireLeader(wctx))
 			}
 		}
