@@ -69,6 +69,13 @@ function formatCell(label, measured) {
   return [`${label} ${show(median(values))} [${show(Math.min(...values))}…${show(Math.max(...values))}]`];
 }
 
+/** The figures of the round with the median ratio, which divide to it. */
+function formatMedianRound(etcd, tsetcd) {
+  const measured = etcd.map((value, round) => [value, tsetcd[round]]).filter(([a, b]) => Number.isFinite(b / a));
+  const middle = measured.sort(([a, b], [c, d]) => b / a - d / c)[measured.length >> 1];
+  return measured.length < 3 ? [] : [`its round: ${middle.map(show).join(' to ')}`];
+}
+
 const [cpu] = cpus();
 const version = execFileSync(join(bin, 'etcd'), ['--version']).toString().split('\n')[0];
 console.log(
@@ -104,6 +111,7 @@ for (const [name, workload] of Object.entries(workloads)) {
     const cells = [
       ...kinds.flatMap((kind) => formatCell(kind, valuesOf(kind))),
       ...formatCell('ratio', ratiosTo('etcd')),
+      ...formatMedianRound(valuesOf('etcd'), valuesOf('tsetcd')),
       ...[...baselines.keys()].flatMap((kind) => formatCell(`to ${kind}`, ratiosTo(kind))),
     ];
     if (cells.length > 0) console.log(`  ${field.padEnd(18)} ${cells.join('   ')}`);

@@ -7,7 +7,7 @@
 //   clients  its library and command line against the candidate's server, and the reverse
 //   setups   the packed library in users' projects
 //   upgrade  a rolling upgrade and downgrade under load
-//   loads    ordinary loads, also against 0.2.0, as medians of N rounds (default: 3); needs root, iproute2 and strace
+//   loads    ordinary loads, also against 0.2.0, as medians of N rounds (default: 3); needs root, iproute2 and a C compiler
 // --only selects test files and loads by name.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,7 +1,8 @@
-// Three members in network namespaces, whose peer traffic passes through `Link`s and whose syncs strace can delay.
+// Three members in network namespaces, whose peer traffic passes through `Link`s and whose syncs can be delayed.
 // Use it only in a process started by `runIsolated`: it changes the network, and leaves its children to the namespace.
-import { execFile, execFileSync, spawn } from 'node:child_process';
+import { execFile, execFileSync } from 'node:child_process';
 import { once } from 'node:events';
+import { renameSync, writeFileSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
@@ -10,6 +11,7 @@ import { Link } from './link.mjs';
 
 const runMsMax = 300_000;
 const slowSync = '/run/slow-sync';
+const delayFile = (i) => `/run/sync-ms-${i}`;
 const hubAddress = '10.9.9.9';
 const addressOf = (i) => `10.9.0.${i + 1}`;
 const ip = (words) => execFileSync('ip', words.split(' '));
@@ -24,16 +26,16 @@ export async function runIsolated(script, args) {
 export class FaultyCluster {
   /** `links[from][to]` */
   links = [0, 1, 2].map(() => [new Link(), new Link(), new Link()]);
-  #tracers = [];
   #syncMs;
 
-  /** @param syncMs  a permanent delay for each member's syncs. Unlike `delaySyncs`, it slows no other system call. */
-  constructor(kind, dir, syncMs) {
+  /** @param syncMs  the time that each member's syncs take while there is no fault */
+  constructor(kind, dir, syncMs = [0, 0, 0]) {
     this.#syncMs = syncMs;
     if (process.pid !== 1) throw new Error('a FaultyCluster needs namespaces of its own: use runIsolated');
     // In memory, a sync takes only the time that is injected.
     for (const path of [dir, '/run']) execFileSync('mount', ['-t', 'tmpfs', 'none', path]);
-    if (syncMs) execFileSync('cc', ['-o', slowSync, fileURLToPath(new URL('slow-sync.c', import.meta.url))]);
+    syncMs.forEach((ms, i) => this.delaySyncs([i], ms));
+    execFileSync('cc', ['-o', slowSync, fileURLToPath(new URL('slow-sync.c', import.meta.url))]);
     this.members = [0, 1, 2].map((i) =>
       Object.assign(new Member(kind, `m${i}`, dir, 'http', []), {
         endpoint: `${addressOf(i)}:2379`,
@@ -74,7 +76,7 @@ export class FaultyCluster {
     const member = this.members[i];
     const command = member.command(this.members.map((m) => `${m.name}=${m.peer}`).join(), []);
     command[command.indexOf('--listen-peer-urls') + 1] = `http://${addressOf(i)}:2380`;
-    if (this.#syncMs) command.unshift(slowSync, String(this.#syncMs[i]));
+    command.unshift(slowSync, delayFile(i));
     return member.run(['ip', 'netns', 'exec', member.name, ...command]);
   }
 
@@ -86,22 +88,16 @@ export class FaultyCluster {
 
   /** Delays each sync of these members until `heal`. */
   delaySyncs(members, ms) {
-    for (const i of members)
-      this.#tracers.push(spawn('strace', [...delayFlags(ms), `--attach=${this.members[i].pid}`], { stdio: 'ignore' }));
+    for (const i of members) {
+      writeFileSync('/run/sync-ms', String(ms));
+      renameSync('/run/sync-ms', delayFile(i));
+    }
   }
 
   /** Ends sync delays, cuts and pauses. */
   heal() {
-    for (const tracer of this.#tracers.splice(0))
-      if (!tracer.kill('SIGKILL')) throw new Error('strace could not delay the syncs');
+    this.#syncMs.forEach((ms, i) => this.delaySyncs([i], ms));
     for (const link of this.links.flat()) link.heal();
     for (const { child } of this.members) child.kill('SIGCONT');
   }
 }
-
-const delayFlags = (ms) => [
-  '--follow-forks',
-  '--output=/dev/null',
-  '--trace=fsync,fdatasync',
-  `--inject=fsync,fdatasync:delay_enter=${ms}ms`,
-];
