@@ -20,6 +20,8 @@ import type { MirrorSide, SideError } from './side.ts';
 export interface Pairing extends Pick<MirrorFacts, 'copyOf' | 'isReversed'> {
   /** Whether a marker lease proves that the cluster that was copied continues its history. */
   readonly isMarked: boolean;
+  /** Whether the source's user may not read its records, which would show a fail-back. */
+  readonly isSourceRecordDenied?: boolean;
   /** The source's revision at which the two were last equal. */
   readonly equalRevision?: number;
   /** Whether a key speaks for the continuity, if neither a marker lease nor the source's history is left. */
@@ -71,6 +73,7 @@ export async function findPairing(
     isReversed,
     copyOf: isCopyOf(record, source, header) ? 'source' : 'other',
     isMarked: header.revision >= record.revision && (await hasMarker(record)),
+    isSourceRecordDenied: origin === undefined,
     equalRevision: record.revision,
     // The source still has the last write that was copied.
     isWitness: ({ original, isEqual }) =>

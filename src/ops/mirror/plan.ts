@@ -90,6 +90,8 @@ export async function planMirror(
         ? 'the source lacks the marker lease, and its history is compacted: it was restored, or it is intact and the record is outdated'
         : `the source lacks values that were copied up to its revision ${pairing.equalRevision}: it was wiped or restored`,
     );
+  if (refusal === 'mirrorSourceReset' && pairing.isSourceRecordDenied)
+    details.push('if you have failed back to the source, let its user read "tsetcd-mirror/", which has the proof');
   return { header, refusal, effect, details, readPairs };
 }
 

@@ -2,11 +2,12 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it, type TestContext, vi } from 'vitest';
 import { AlarmRequest_AlarmAction as AlarmAction, AlarmType } from '../../../../src/api/gen/etcdserverpb.ts';
-import { KV, Lease, Maintenance } from '../../../../src/api/gen/methods.ts';
+import { Auth, KV, Lease, Maintenance } from '../../../../src/api/gen/methods.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
-import { setPromoted } from '../../../../src/commands/tools/sync-mirror.ts';
+import { previewSync, setPromoted } from '../../../../src/commands/tools/sync-mirror.ts';
 import { processClock as clock } from '../../../../src/host/process-clock.ts';
+import { rangeOfPrefix } from '../../../../src/ops/mirror/compare.ts';
 import { MirrorStatus } from '../../../../src/ops/mirror/status.ts';
 import { SyncMirror, type SyncMirrorOptions } from '../../../../src/ops/mirror/sync-mirror.ts';
 import { startMemoryTarget } from '../../../support/recovery/memory-target.ts';
@@ -456,4 +457,41 @@ describe.concurrent('make-mirror --sync', { timeout: 120_000 }, () => {
       expect(await Promise.race([ended, converged()])).toBe(true);
     },
   );
+
+  it('names the permission that proves a fail-back to a rebuilt primary', async (context) => {
+    const { source, destination, mirror } = await setUp(context);
+    const wipe = await source.backUp();
+    for (const value of ['1', '2', '3', '4', '5', '6', '7', '8']) await fill(source, 'a/', 3, value);
+    const first = mirror();
+    await first.ready();
+    await setPromoted(destination.client, true, 30_000);
+    await first.ended;
+    await wipe();
+    const back = mirror({ source: destination, destination: source });
+    await back.ready();
+    await setPromoted(source.client, true, 30_000);
+    await back.ended;
+    await setPromoted(destination.client, false, 30_000);
+    await source.client.put('a/0', 'later');
+
+    for (const name of ['root', 'reader']) {
+      await source.client.call(Auth.userAdd, { name, password: 'secret' });
+      await source.client.call(Auth.roleAdd, { name });
+      await source.client.call(Auth.userGrantRole, { user: name, role: name });
+    }
+    await source.client.call(Auth.roleGrantPermission, { name: 'reader', perm: rangeOfPrefix(source.prefix) });
+    await source.client.call(Auth.authEnable, {});
+    const [root, client] = ['root', 'reader'].map((username) =>
+      source.cluster.connect({ username, password: 'secret' }),
+    );
+    context.onTestFinished(() => (root!.close(), client!.close()));
+    const limited = { source: { client: client!, prefix: source.prefix }, destination };
+    expect((await previewSync({ ...limited, deletesMax: Infinity, force: false }, 30_000)).items.at(-1)).toMatch(
+      /read "tsetcd-mirror\/"/,
+    );
+
+    await root!.call(Auth.roleGrantPermission, { name: 'reader', perm: rangeOfPrefix(utf8Bytes('tsetcd-mirror/')) });
+    await mirror(limited).ready();
+    expect(await destination.contents()).toBe('0=later,1=8,2=8');
+  });
 });
