@@ -523,7 +523,8 @@ export class Http2ServerConnection implements ConnectionLoad, FrameReceiver, Fra
 
   #throttle(): void {
     const streams = this.#streams.values();
-    if (shouldThrottle(this.#heldBytes(), true, this.limits)) return grantThrottledWindows(streams, this.limits);
+    if (shouldThrottle(this.#heldBytes(), true, this.limits))
+      return grantThrottledWindows(streams, this.limits, this.nowMs);
     this.#setThrottled(false);
     for (const stream of streams) if (stream.isReceiving) stream.grant(this.limits.streamWindowBytes);
   }

@@ -319,6 +319,7 @@ export class Http2Stream implements CallTransport, IncomingBody, ThrottledStream
   grant(bytes: number): void {
     const increment = bytes - this.grantedBytes;
     if (increment * 2 < bytes) return;
+    if (this.grantedBytes <= 0) this.bodyProgressMs = this.connection.nowMs;
     this.connection.windowUpdate(this.id, increment);
     this.recvWindow += increment;
     this.#uncredited -= increment;

@@ -8,13 +8,17 @@
  *     1/2   throttling begins; it ends at 1/4
  *     5/8   up to here, windows are granted in the order of the requests
  *     1/4   the small windows of all streams together, through which short requests pass
- *     1/8   the oldest request, which always proceeds, and data that was already on its way
+ *     1/8   the oldest request that is not idle, which always proceeds, and data that was already on its way
  */
 import type { WireLimits } from '../limits.ts';
+
+/** An upload that has a window, but makes no progress for this long, does not hold up later ones, ms. */
+const idleMsMax = 500;
 
 /** What the throttle needs from an `Http2Stream`. */
 export interface ThrottledStream {
   readonly heldBytes: number;
+  readonly bodyProgressMs: number;
   /** Whether more of the request is expected, and would be read. */
   readonly isReceiving: boolean;
   /** The bytes that the client may still send; may be negative. */
@@ -30,7 +34,7 @@ export const shouldThrottle = (heldBytes: number, isThrottled: boolean, { heldBy
   heldBytes > heldBytesMax / (isThrottled ? 4 : 2);
 
 /** Grants windows to the streams of a throttled connection, given oldest first. */
-export function grantThrottledWindows(streams: readonly ThrottledStream[], limits: WireLimits): void {
+export function grantThrottledWindows(streams: readonly ThrottledStream[], limits: WireLimits, nowMs: number): void {
   const smallBytes = throttledWindowBytes(limits);
   const uploads: ThrottledStream[] = [];
   let freeBytes = (limits.heldBytesMax * 5) / 8;
@@ -44,6 +48,7 @@ export function grantThrottledWindows(streams: readonly ThrottledStream[], limit
   for (const upload of uploads) {
     const before = Math.max(0, upload.grantedBytes);
     upload.grant(limits.streamWindowBytes);
-    if ((freeBytes -= upload.grantedBytes - before) < limits.streamWindowBytes) return;
+    freeBytes -= upload.grantedBytes - before;
+    if (freeBytes < limits.streamWindowBytes && nowMs - upload.bodyProgressMs < idleMsMax) return;
   }
 }

@@ -197,12 +197,20 @@ describe('HTTP/2 server connection', () => {
       expect(granted(socket.take())).toEqual([1]);
     });
 
-    it('times out only the request that has a window, and then grants one to the next', async () => {
+    it('grants a window to the next request once the older ones leave theirs unused', async () => {
+      for (const id of [5, 7]) {
+        clock.advance(1000);
+        await nextTurn();
+        expect(granted(socket.take())).toEqual([id]);
+      }
+      send(frame(DATA, 0, 7, Buffer.alloc(1000)));
+      expect(granted(socket.take())).toEqual([]);
+    });
+
+    it('times out only the request that has a window', async () => {
       clock.advance(defaultWireLimits.bodyMs + 1000);
       await nextTurn();
-      frames = socket.take();
-      const resets = frames.filter((f) => f.type === RST).map((f) => f.id);
-      expect({ resets, granted: granted(frames) }).toEqual({ resets: [3], granted: [5] });
+      expect(socket.take().flatMap((f) => (f.type === RST ? [f.id] : []))).toEqual([3]);
     });
 
     it('restores the windows when the requests are gone', () => {
