@@ -6,6 +6,9 @@
  * if nothing was written meanwhile; otherwise it waits for the next pass, which is short. Watchers whose revisions are
  * far apart do not share a pass, so that a watcher that reads the whole history does not delay one that is only a
  * second behind. The owners of the watchers, which are connections, take turns at starting passes.
+ *
+ * While a short pass runs, other watchers wait for its end, and then share the next one. If each stream started its own
+ * pass, a busy member would read every revision once per stream, and its watchers would fall further and further behind.
  */
 import type { Clock } from '../../base/clock.ts';
 import type { RevisionRow, RowScan, Backend } from '../../store/backend.ts';
@@ -16,7 +19,7 @@ import { TimeSliceBudget, timeSliceMs } from './time-slices.ts';
 import type { WatchEvent } from './types.ts';
 import { watcherBucketRevisions, UnsyncedWatcherQueue } from './unsynced-watcher-queue.ts';
 import { WatchMatcher } from './watch-matcher.ts';
-import type { Watcher, WatchDelivery } from './watcher.ts';
+import type { Watcher, WatchDelivery, WatchStream } from './watcher.ts';
 import { RowRepairPendingError, rowRepairRetryMs, type ReportCorruptRow } from './errors.ts';
 import { watchEventBytes } from './pending-events.ts';
 
@@ -43,6 +46,10 @@ export const watchBatchBytesMax = 16 << 20;
  * at the next revision boundary.
  */
 export const catchUpPassBytesMax = 32 << 20;
+/** A pass over at most this many revisions is short. */
+const shortPassRevisionsMax = 2 * watcherBucketRevisions;
+/** Maximum number of event-loop turns for which a short pass delays the start of others. Its revisions may be large. */
+const shortPassTurnsMax = 16;
 /** The memory that an event takes in a further batch. */
 const pointerBytes = 8;
 
@@ -122,8 +129,9 @@ export class UnsyncedWatcherCatchUp {
     this.#scheduled = false;
     if (this.#closed) return;
     const until = this.#clock.mono() + timeSliceMs;
+    for (const pass of this.#passes) pass.exclusiveTurns--;
     do {
-      this.#beginPasses();
+      if (this.#passes.every((pass) => pass.exclusiveTurns <= 0)) this.#beginPasses();
       // Take the catch-up scans in round-robin order: run the first for one time slice, then move it to the end.
       const pass = this.#passes.shift();
       if (pass === undefined) break;
@@ -194,6 +202,8 @@ export class UnsyncedWatcherCatchUp {
 export class WatcherCatchUpPass {
   /** The owner whose turn started this pass. */
   readonly owner: unknown;
+  /** The number of event-loop turns for which no further pass starts while this one runs. */
+  exclusiveTurns: number;
   readonly #clock: Clock;
   readonly #hub: CatchUpHub;
   readonly #matcher = new WatchMatcher<Watcher>();
@@ -205,8 +215,8 @@ export class WatcherCatchUpPass {
   #bytes = 0;
   #main = 0;
   #rowsInSlice = 0;
-  /** The latest watcher whose batch was refused. */
-  #refused: Watcher | undefined;
+  /** The latest watcher of each stream whose batch was refused. */
+  readonly #refused = new Map<WatchStream, Watcher>();
 
   constructor(options: { clock: Clock; hub: CatchUpHub; store: WatchHistorySource; members: readonly Watcher[] }) {
     this.#clock = options.clock;
@@ -221,6 +231,7 @@ export class WatcherCatchUpPass {
       this.#matcher.add(w);
       from = Math.min(from, w.nextRev);
     }
+    this.exclusiveTurns = this.#end - from <= shortPassRevisionsMax ? shortPassTurnsMax : 0;
     this.#scan = options.store.backend.scan(Math.max(from, 0), this.#end, {
       onCorrupt: (error) => void options.store.reportCorruptRow(error, true),
       pauses: true,
@@ -345,13 +356,13 @@ export class WatcherCatchUpPass {
     if (w.pass !== this) return false;
     if (taken) return true;
     this.leave(w);
-    const isShared = this.#refused !== undefined && keepsEvents(this.#refused, w, batch);
+    const isShared = endsWith(this.#refused.get(w.stream)?.kept?.events ?? [], batch);
     this.#hub.keep(
       w,
       { watcher: w, events: batch, rev, compactRev: 0 },
       isShared ? batch.length * pointerBytes : bytes,
     );
-    this.#refused = w;
+    this.#refused.set(w.stream, w);
     return false;
   }
 
@@ -365,9 +376,8 @@ export class WatcherCatchUpPass {
   }
 }
 
-/** Whether the stream of `w` already buffers these events for `other`. */
-function keepsEvents(other: Watcher, w: Watcher, events: readonly WatchEvent[]): boolean {
-  const kept = other.stream === w.stream ? (other.kept?.events ?? []) : [];
+/** Whether `events` are the same objects as the last ones of `kept`. */
+function endsWith(kept: readonly WatchEvent[], events: readonly WatchEvent[]): boolean {
   const offset = kept.length - events.length;
   return offset >= 0 && events.every((event, i) => event === kept[offset + i]);
 }

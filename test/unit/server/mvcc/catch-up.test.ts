@@ -1,5 +1,6 @@
 // How much watchers of the past may gather before it is handed out.
 import { expect, test } from 'vitest';
+import type { WatchDelivery } from '../../../../src/server/mvcc/watcher.ts';
 import { Harness, keyRange, watchOptions } from './harness.ts';
 
 const mebibyte = 1 << 20;
@@ -33,4 +34,49 @@ test('a watcher does not wait for thousands of older watchers of another connect
   h.clock.drain();
   expect(served).toHaveLength(10_001);
   expect(served.indexOf('light')).toBeLessThan(1024);
+});
+
+/** Opens a stream of its own connection with watchers of the key `k`. */
+function watchFrom(h: Harness, startRev: number, deliver: (d: WatchDelivery) => boolean, watchers = 1) {
+  const stream = h.store.watchers.open(deliver);
+  stream.owner = stream;
+  for (let i = 0; i < watchers; i++) stream.watch(watchOptions(keyRange('k'), { startRev: startRev + i }), 0);
+  return stream;
+}
+
+test('connections that fall behind one after another share their scans', () => {
+  const h = new Harness();
+  for (let i = 0; i < 500; i++) h.put('k', 'v');
+  h.clock.msPerRead = 1;
+  let events = 0;
+  for (let i = 0; i < 8; i++) {
+    watchFrom(h, 1, (d) => ((events += d.events.length), true));
+    h.clock.turn();
+  }
+  h.clock.drain();
+  expect(events).toBe(8 * 500);
+  expect(h.backend.scanned).toBeLessThanOrEqual(3 * 500);
+});
+
+test.each([
+  { revisions: 1500, turnsMax: 20 },
+  { revisions: 3000, turnsMax: 4 },
+])('a scan of $revisions revisions delays another watcher by at most $turnsMax turns', ({ revisions, turnsMax }) => {
+  const h = new Harness();
+  for (let i = 0; i < revisions; i++) h.put('k', 'v');
+  h.clock.msPerRead = 1;
+  const served: string[] = [];
+  watchFrom(h, 1, (d) => (d.events.at(-1)!.modRev > revisions && served.push('old'), true));
+  h.clock.turn();
+  watchFrom(h, revisions, () => (served.push('recent'), true));
+  for (let i = 0; i < turnsMax; i++) h.clock.turn();
+  expect(served).toEqual(['recent']);
+});
+
+test('full streams that share a scan each count their shared events once', () => {
+  const h = new Harness({ watchBufferBytes: 200_000 });
+  for (let i = 0; i < 100; i++) h.put('k', 'v'.repeat(1000));
+  const streams = [1, 2].map(() => watchFrom(h, 1, () => false, 10));
+  h.clock.drain();
+  expect(streams.map(({ victims }) => victims.size)).toEqual([10, 10]);
 });
