@@ -196,7 +196,7 @@ async function startComponents(
     times,
     onHandlerError,
   });
-  const writeSweeps = writes.start(member);
+  const writeSweeps = writes.start(member, state.wal);
   undo.push(() => writeSweeps.cancel());
   bindMetrics(options, metrics, member, table, logins);
   registerQuotaMetrics(metrics.registry, quotas);

@@ -133,6 +133,8 @@ export class WAL {
   /** Whether this member was the only one in its cluster at the last `save`. */
   #alone = false;
   #submittedAtMs = 0;
+  /** The duration of the latest sync, ms. */
+  syncMs = 0;
   #state: HardState;
   #lastIndex: number;
   #failed = false;
@@ -603,6 +605,7 @@ export class WAL {
     }
     this.#end = this.#nextEnd;
     const batch = this.#writing;
+    if (batch.mustSync) this.syncMs = syncMs;
     const { observer } = this.#options;
     if (observer !== undefined) {
       observer.wrote(batch.writer.length, Math.max(0, this.#options.clock.mono() - this.#submittedAtMs - syncMs));

@@ -9,11 +9,15 @@
  *     150 ms round trip      170 ms   255 ms   50 MB/s     12 MB
  *     10 Mbit/s              800 ms   1.2 s    1.25 MB/s   one or two values
  *
- * Below the link's capacity, latency stays under the target, so the limit grows with every round trip.
+ * Below the link's capacity, latency stays under the target, so the limit grows with every round trip. On a slow
+ * disk, a write also waits for the sync in progress, however little that holds, so the allowance is at least two syncs.
  */
 
 /** The limit before anything is measured, and its lower bound: 0.4 s on a link of 10 Mbit/s. */
 export const inFlightBytesMin = 512 * 1024;
+/** The lower bound while writes mostly wait for a slow disk, where growing by round trips would take seconds. */
+const slowDiskBytesMin = 4 * 1024 * 1024;
+const slowSyncMsMin = 50;
 /** Leaves space in the 32 MiB that the stream to a peer can buffer. */
 export const inFlightBytesMax = 24 * 1024 * 1024;
 /** The upper bound of the allowance for queueing, ms. Several members may each add theirs to the same link. */
@@ -28,31 +32,39 @@ export interface CommitSample {
   readonly latencyMs: number;
   /** The bytes that were committed during that latency, including the write's own. */
   readonly committedBytes: number;
+  /** The duration of the latest sync of the WAL. */
+  readonly syncMs: number;
 }
 
 export class InFlightLimit {
   bytes = inFlightBytesMin;
   /** The latency of a large write that waits behind no other. */
   #aloneMs = Infinity;
+  /** The duration of a sync that a higher limit has not made longer. */
+  #syncMs = 0;
   /** The lowest latency of a small write beside large ones, in this period and in the previous one. */
   #smallMs = Infinity;
   #earlierSmallMs = Infinity;
   #periodMs = 0;
   #idleMs = 0;
 
-  recordLargeWrite({ bytes, latencyMs, committedBytes }: CommitSample): void {
+  recordLargeWrite({ bytes, latencyMs, committedBytes, syncMs }: CommitSample): void {
     const ms = Math.max(latencyMs, 1);
     this.#idleMs = 0;
     this.#aloneMs = committedBytes === bytes ? ms : Math.min(this.#aloneMs, ms);
+    const bytesMin = syncMs >= Math.max(slowSyncMsMin, ms / 3) ? slowDiskBytesMin : inFlightBytesMin;
+    this.#syncMs = this.bytes <= bytesMin ? syncMs : Math.min(this.#syncMs, syncMs);
     // Queueing may add half to the latency of any write, so small ones lower the allowance.
     const queueingMs = Math.min(this.#aloneMs, this.#smallMs, this.#earlierSmallMs) / 2;
-    const targetMs = this.#aloneMs + Math.min(queueingMs, queueingMsMax);
+    const allowanceMs = Math.max(Math.min(queueingMs, queueingMsMax), 2 * this.#syncMs);
+    const targetMs = Math.max(this.#aloneMs, this.#syncMs) + allowanceMs;
     // Any space admits a whole write, so round down: by a little while there is no delay, and otherwise by a write.
     const wanted = (committedBytes * targetMs) / ms - (ms > targetMs ? bytes : bytes / 4);
     if (wanted > this.bytes) this.bytes = Math.min(wanted, inFlightBytesMax);
     // A low rate without delay only shows low demand. One slow sync must not undo the limit, so it shrinks gradually.
     else if (ms > targetMs || committedBytes >= this.bytes)
-      this.bytes = Math.max(inFlightBytesMin, this.bytes - (this.bytes - wanted) * Math.min(1, bytes / this.bytes));
+      this.bytes -= (this.bytes - wanted) * Math.min(1, bytes / this.bytes);
+    this.bytes = Math.max(this.bytes, bytesMin);
   }
 
   recordSmallWrite(latencyMs: number): void {

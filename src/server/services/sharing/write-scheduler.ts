@@ -80,6 +80,7 @@ export class WriteScheduler {
   readonly #lanes = new Map<unknown, Lane>();
   readonly #turns = new FairQueue<Lane>({ favoursCheap: true });
   #member: ScheduledMember | undefined;
+  #wal: { readonly syncMs: number } | undefined;
   #small = new Window(false);
   #shared = new Window(true);
   /** The size of all writes without a result, whether they wait here, for a leader or for a quorum. */
@@ -97,7 +98,8 @@ export class WriteScheduler {
   }
 
   /** Checks for lost and overdue writes at intervals, until the timer is cancelled. */
-  start(member: ScheduledMember): Timer {
+  start(member: ScheduledMember, wal?: { readonly syncMs: number }): Timer {
+    this.#wal = wal;
     this.#member = member;
     let { lastIndex, leader } = member;
     return this.#clock.every(sweepMs, () => {
@@ -160,7 +162,7 @@ export class WriteScheduler {
     this.#latencyMs = latencyMs;
     this.#committedBytes += bytes;
     const committedBytes = this.#committedBytes - write.start.committedBytes;
-    this.#limit.recordLargeWrite({ bytes, latencyMs, committedBytes });
+    this.#limit.recordLargeWrite({ bytes, latencyMs, committedBytes, syncMs: this.#wal?.syncMs ?? 0 });
   }
 
   /**

@@ -9,6 +9,8 @@ const slowLink = { mbPerSecond: 1.25, roundTripMs: 2 };
 class Model {
   readonly clock = new FakeClock();
   link: { mbPerSecond: number; roundTripMs: number };
+  /** A write is stored by the first sync that begins after its arrival. The disk is never idle. */
+  readonly wal = { syncMs: 0 };
   readonly lightMs: number[] = [];
   committedBytes = 0;
   inFlightBytesMax = 0;
@@ -20,7 +22,7 @@ class Model {
 
   constructor(link: Model['link']) {
     this.link = link;
-    for (const writes of this.#schedulers) writes.start({ lastIndex: 0, appliedIndex: 0, leader: 1n });
+    for (const writes of this.#schedulers) writes.start({ lastIndex: 0, appliedIndex: 0, leader: 1n }, this.wal);
   }
 
   put(address: string, bytes: number, done = (_ms: number): void => {}, member = 0): void {
@@ -38,7 +40,9 @@ class Model {
       propose: () => {
         this.inFlightBytesMax = Math.max(this.inFlightBytesMax, (this.#inFlightBytes += bytes));
         this.#linkFreeMs = Math.max(this.#linkFreeMs, this.clock.mono()) + bytes / (1000 * this.link.mbPerSecond);
-        this.clock.after(this.#linkFreeMs + this.link.roundTripMs - this.clock.mono(), commit);
+        const { syncMs } = this.wal;
+        const storedMs = syncMs === 0 ? this.#linkFreeMs : (Math.ceil(this.#linkFreeMs / syncMs) + 1) * syncMs;
+        this.clock.after(storedMs + this.link.roundTripMs - this.clock.mono(), commit);
       },
     };
     writes.submit(write);
@@ -183,4 +187,32 @@ it.each([
   model.startLightClient(500);
   expect(model.run(20_000)).toBeGreaterThan(0.8 * link.mbPerSecond);
   expect(Math.max(...model.lightMs)).toBeLessThan(2500);
+});
+
+it.each([100, 500])('WriteScheduler keeps up the rate of large writes once a sync takes %i ms', (syncMs) => {
+  const model = new Model({ mbPerSecond: 100, roundTripMs: 2 });
+  model.startBulkLoad({ callers: 40, bytes: 100_000 });
+  model.startLightClient(50);
+  model.run(1000);
+  model.wal.syncMs = syncMs;
+  model.run(20 * syncMs);
+  // Without a limit, each caller would complete a write in two syncs.
+  expect(model.run(40 * syncMs)).toBeGreaterThan((0.8 * 40 * 100) / (2 * syncMs));
+});
+
+it('WriteScheduler keeps the queue short on a slow link if the disk is slow too', () => {
+  const model = new Model(slowLink);
+  model.wal.syncMs = 100;
+  model.startBulkLoad({ bytes: 500_000 });
+  model.startLightClient(500);
+  expect(model.run(30_000)).toBeGreaterThan(1.1);
+  expect(Math.max(...model.lightMs)).toBeLessThan(1500);
+});
+
+it('WriteScheduler commits a burst of 12 MB within 5 s if a sync takes 500 ms', () => {
+  const model = new Model({ mbPerSecond: 100, roundTripMs: 2 });
+  model.wal.syncMs = 500;
+  for (let i = 0; i < 40; i++) model.put(`bulk ${i}`, 300_000);
+  model.run(5000);
+  expect(model.committedBytes).toBe(12e6);
 });
