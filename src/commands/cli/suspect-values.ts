@@ -10,7 +10,7 @@ import { readContexts } from './contexts.ts';
 import type { ParsedFlags } from './flags.ts';
 
 /** The flags for which an empty value has a meaning, as `COMMAND --FLAG`, or `--FLAG` for all commands. */
-const emptyIsValue = ['--namespace', 'apply --prune', 'import --to', 'top --prefix', 'wait --value'];
+const emptyIsValue = ['--namespace', 'apply --prune', 'import --to', 'register --as', 'top --prefix', 'wait --value'];
 const emptyIsRefused = [
   'backup prune --cluster-id',
   'backup prune --keep',

@@ -1,3 +1,5 @@
+import { fstatSync } from 'node:fs';
+import { isatty } from 'node:tty';
 import type { Event } from '../../api/gen/mvccpb.ts';
 import type { WatchResponse } from '../../api/gen/etcdserverpb.ts';
 import { EtcdError, WatchCanceledError } from '../../client/errors.ts';
@@ -201,7 +203,12 @@ async function followWatch(
   throw new CommandError(ExitCode.Interrupted, 'watch is canceled by the server');
 }
 
-const hasBacklog = (inv: CommandInvocation): boolean => inv.program.shell?.isInteractive !== true;
+function hasBacklog(inv: CommandInvocation): boolean {
+  // A file has no reader to wait for, and a full disk must end the watch at once.
+  const output = fstatSync(1);
+  const isFile = output.isFile() || (output.isCharacterDevice() && !isatty(1));
+  return !isFile && inv.program.shell?.isInteractive !== true;
+}
 
 function namesOf(env: NodeJS.ProcessEnv): { readonly key: string; readonly rangeEnd: string } {
   return { key: env['ETCDCTL_WATCH_KEY'] ?? '', rangeEnd: env['ETCDCTL_WATCH_RANGE_END'] ?? '' };

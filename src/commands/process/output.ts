@@ -6,7 +6,7 @@
  * are escaped here, for all commands and formats, and only `writeControlSequences` can send any.
  */
 import { read, readSync } from 'node:fs';
-import { isatty } from 'node:tty';
+import { isatty, type ReadStream } from 'node:tty';
 import { detectUtf16Bom } from '../../base/text/file-text.ts';
 import { splitByteLines } from '../../base/text/lines.ts';
 import { escapeBytesForTerminal, bytesToArgument } from '../../base/text/quote.ts';
@@ -300,7 +300,13 @@ class StandardInput {
  */
 async function* readTerminal(stop: AbortSignal): AsyncGenerator<Buffer, void> {
   if (stop.aborted) return;
-  const terminal = openTerminalInput();
+  let terminal: ReadStream;
+  try {
+    terminal = openTerminalInput();
+  } catch {
+    // Under `su -c`, there is no controlling terminal to open.
+    return yield* readStdinChunks(stop);
+  }
   const close = (): void => void terminal.destroy();
   stop.addEventListener('abort', close);
   try {
@@ -323,25 +329,29 @@ export const readTerminalLines = (stop: AbortSignal): AsyncGenerator<Uint8Array,
 
 /** Yields the lines of standard input. The process can exit while it waits for one. */
 export function readStdinLines(): AsyncGenerator<Uint8Array, void> {
-  async function* readChunks(): AsyncGenerator<Uint8Array, void> {
-    const chunk = Buffer.allocUnsafe(chunkBytes);
-    for (let n = await readSomeAsync(chunk); n > 0; n = await readSomeAsync(chunk))
-      yield Buffer.from(chunk.subarray(0, n));
-  }
-  return splitByteLines(ownsProcess && canAbortBlockedCalls ? readChunks() : process.stdin);
+  return splitByteLines(ownsProcess && canAbortBlockedCalls ? readStdinChunks() : process.stdin);
 }
 
-function readSomeAsync(chunk: Buffer): Promise<number> {
+async function* readStdinChunks(stop?: AbortSignal): AsyncGenerator<Buffer, void> {
+  const chunk = Buffer.allocUnsafe(chunkBytes);
+  for (let n = await readSomeAsync(chunk, stop); n > 0; n = await readSomeAsync(chunk, stop))
+    yield Buffer.from(chunk.subarray(0, n));
+}
+
+function readSomeAsync(chunk: Buffer, stop?: AbortSignal): Promise<number> {
   const abort = (): void => abortBlockedCalls(0);
   process.on('exit', abort);
   return new Promise<number>((resolve, reject) => {
     const attempt = (): void =>
-      read(0, chunk, 0, chunk.length, null, (error, n) => {
-        if (error === null) resolve(n);
-        else if (error.code === 'EAGAIN') setTimeout(attempt, fullPipeMs * 10);
-        else if (error.code === 'EOF') resolve(0);
-        else reject(error);
-      });
+      stop?.aborted === true
+        ? resolve(0)
+        : read(0, chunk, 0, chunk.length, null, (error, n) => {
+            if (stop?.aborted === true) resolve(0);
+            else if (error === null) resolve(n);
+            else if (error.code === 'EAGAIN') setTimeout(attempt, fullPipeMs * 10);
+            else if (error.code === 'EOF') resolve(0);
+            else reject(error);
+          });
     attempt();
   }).finally(() => process.off('exit', abort));
 }

@@ -7,6 +7,7 @@ import type { Reporter } from '../../sidecar/reporter.ts';
 import { planVariables } from '../../sidecar/variables.ts';
 import { defineCommand } from '../cli/spec.ts';
 import { badArgsError } from '../process/exit.ts';
+import { flushLog } from '../process/output.ts';
 import { runSupervised, supervise, type Supervisor } from '../process/supervisor.ts';
 import { prefixFlags, PrefixSource } from './prefix-source.ts';
 import {
@@ -62,8 +63,8 @@ async function runWithRestarts(job: Job, client: Client, supervisor: Supervisor)
       reporter.info('the variables have changed; restarting the command');
       running.exited.removeEventListener('abort', end);
       await supervisor.stop();
-      if (signal.aborted) return 'done';
-    }
+    } else await flushLog();
+    if (signal.aborted) return 'done';
     running = { env, exited: supervisor.start(words, env).exited };
     running.exited.addEventListener('abort', end);
     return 'done';
@@ -121,6 +122,8 @@ export const execCommand = defineCommand({
       );
     const env = buildEnvironment(job, await job.source.readOnce());
     inv.close();
+    // Warnings come before the command's output, even if the log is written in the background.
+    await flushLog();
     return runSupervised(words, env, options);
   },
 });

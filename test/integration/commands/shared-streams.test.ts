@@ -3,6 +3,7 @@ import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, constants, openSync, readFileSync, readSync, symlinkSync, writeSync } from 'node:fs';
 import { connect as dial, createServer } from 'node:net';
+import { text as readText } from 'node:stream/consumers';
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { connect } from '../../../src/client/index.ts';
 import { command, freePorts, program, referenceProgram, startSingleMember } from '../../support/member.ts';
@@ -257,4 +258,42 @@ it('exec unsets LISTEN_PIDFDID, which names its own process', async () => {
     'echo ${LISTEN_PIDFDID-unset} >&3',
   ).exit;
   expect(work.read('socket')).toBe('unset\n');
+});
+
+it('exec writes its warnings to a socket before the output of its command', async () => {
+  for (const name of ['path', 'home', 'ld_preload']) await client.put(`a/${name}`, '');
+  const job = start(['sh', '-c', 'exec "$@" 2>&1', 'sh', ...command, 'exec', 'a/', '--', 'echo', 'started'], 'pipe');
+  expect(await readText(job.stdout)).toMatch(/^(tsetcd exec: warning: .*\n){2,}started\n$/);
+});
+
+it.runIf(process.platform === 'linux')('watch fails at the first event that does not fit on the disk', async () => {
+  const { header } = await client.put('a', 'x');
+  const words = [...command, 'watch', 'a', `--rev=${header.revision}`];
+  const job = start(['sh', '-c', 'exec "$@" >/dev/full', 'sh', ...words], 'ignore');
+  await until('the exit', () => job.exitCode !== null);
+  expect(job.exitCode).toBe(1);
+});
+
+it.runIf(process.platform === 'linux')(
+  'shell reads a value without a controlling terminal, as under su -c',
+  async () => {
+    const terminal = new Terminal(['setsid', '--wait', ...command, 'shell'], { env: work.env });
+    atTestEnd(() => terminal.end());
+    await terminal.waitForOutput('> ');
+    terminal.type('put a\r');
+    await terminal.waitForOutput('Ctrl-C cancels');
+    terminal.type('typed\n\x04');
+    await terminal.waitForOutput('OK');
+    await terminal.waitForOutput('> ');
+    terminal.type('get a\r');
+    await terminal.waitForOutput('typed');
+    terminal.type('exit\r');
+    expect(await terminal.exit).toBe(0);
+  },
+);
+
+it("register accepts --as '' without a warning", async () => {
+  const job = start([...command, 'register', 'a', 'h:1', '--as=', '--put=a/1=h', '--drain=0s', '--', 'true'], 'pipe');
+  expect(await readText(job.stderr)).not.toContain('--as');
+  expect(await job.exit).toEqual([0, null]);
 });
