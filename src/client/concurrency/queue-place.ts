@@ -64,7 +64,9 @@ export class QueuePlace {
    */
   async acquire(mode: Mode, options: WaitOptions, takeTurn: TakeTurn): Promise<boolean> {
     const [session, key] = [this.#session, this.#key];
-    const { signal, release } = combineAbortSignals(options.signal, session.lost);
+    // The lease of an orphaned session lives until its TTL runs out, and a call that does not wait can still use it.
+    const lost = mode === 'try' && session.isOrphaned ? undefined : session.lost;
+    const { signal, release } = combineAbortSignals(options.signal, lost);
     try {
       signal.throwIfAborted();
       if (this.#stay?.held?.isDeleted === false && this.#releases.size === 0) await this.#stay.held.check({ signal });

@@ -40,6 +40,8 @@ export class Session {
   readonly #kept: KeptLease;
   readonly #lost = new AbortController();
 
+  /** Whether the renewals were stopped on purpose. @internal */
+  isOrphaned = false;
   #closed = false;
   /** How many requests to revoke the lease were sent. */
   #revocations = 0;
@@ -88,6 +90,7 @@ export class Session {
 
   /** Stops renewing the lease without revoking it, so that it expires after its TTL. */
   orphan(): void {
+    this.isOrphaned = true;
     this.#kept.stop();
     this.#lost.abort(new LeaseExpiredError('session lease is no longer renewed'));
   }

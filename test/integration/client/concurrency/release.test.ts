@@ -149,3 +149,9 @@ it('one of two simultaneous calls of tryLock() with one session returns false', 
   const results = await Promise.all([1, 2].map(() => new Mutex(session, 'job').tryLock()));
   expect(results).toEqual([true, false]);
 });
+
+it('takes a free lock with tryLock while the lease of an orphaned session lives', async () => {
+  session.orphan();
+  expect(await new Mutex(session, 'job').tryLock()).toBe(true);
+  expect(await new Mutex(await Session.create(client), 'job').tryLock()).toBe(false);
+});
