@@ -149,9 +149,10 @@ export abstract class QueueConsumer {
       return new TakenItem(kv.value, kv.modRevision, async (back) => {
         const end = async (again: boolean): Promise<boolean> => {
           const { succeeded, isResent } = await this.#endClaim([mine], name, back ? kv : undefined);
-          // On a retry, a failed condition also counts as success if the session is still alive: only an earlier
-          // attempt, whose response was lost, can have deleted the `taker` key.
-          return succeeded || ((again || isResent) && !session.lost.aborted);
+          if (succeeded || !(again || isResent) || session.lost.aborted) return succeeded;
+          // On a retry, a failed condition also counts as success if the lease is still alive: only another attempt can
+          // have deleted the `taker` key. The session does not notice a revoked lease until its next renewal.
+          return (await this.client.leaseTimeToLive(session.lease)).TTL >= 0;
         };
         if (!(await retryDuringOutage('queue', end, session.lost)))
           throw new LeaseExpiredError('the item went back to the queue: its session was lost');

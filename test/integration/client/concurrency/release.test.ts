@@ -1,6 +1,15 @@
 // What a release may free, and what it costs.
 import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { Barrier, type Client, Election, Mutex, RWMutex, Semaphore, Session } from '../../../../src/client/index.ts';
+import {
+  Barrier,
+  type Client,
+  Election,
+  Mutex,
+  Queue,
+  RWMutex,
+  Semaphore,
+  Session,
+} from '../../../../src/client/index.ts';
 import { memberForEach } from '../../../support/member-hooks.ts';
 import { until } from '../../../support/wait.mjs';
 
@@ -154,4 +163,19 @@ it('takes a free lock with tryLock while the lease of an orphaned session lives'
   session.orphan();
   expect(await new Mutex(session, 'job').tryLock()).toBe(true);
   expect(await new Mutex(await Session.create(client), 'job').tryLock()).toBe(false);
+});
+
+it.each([
+  ['resolves', 'lives', undefined],
+  ['rejects', 'was revoked', 'LeaseExpiredError'],
+])('%s a done that is sent twice if the lease %s', async (_, lease, errorName) => {
+  const queue = new Queue(client, 'job');
+  await queue.enqueue('item');
+  const item = await queue.take(session);
+  if (lease !== 'lives') await client.revokeLease(session.lease);
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+  const done = item.done();
+  vi.advanceTimersByTime(3000);
+  vi.useRealTimers();
+  expect(await done.catch((error: Error) => error.name)).toBe(errorName);
 });
