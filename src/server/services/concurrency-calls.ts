@@ -53,8 +53,8 @@ export class LockElectionContext {
   readonly #channel: InProcessChannel;
   /** Each callback aborts one call, and resolves when its caller has been sent a response. */
   readonly #abortCallbacks = new HandleList<() => Promise<void>>();
-  /** The number of this member's calls that wait with each key. The last one to leave deletes it. */
-  readonly #waitingCalls = new Map<string, number>();
+  /** This member's calls that wait with each key, and their latest write of it. The last one to leave deletes it. */
+  readonly #waitingCalls = new Map<string, { count: number; written?: WaitQueueEntry }>();
 
   constructor(context: ServiceContext, onHandlerError: ((error: unknown) => void) | undefined) {
     const { table, member, audit } = context;
@@ -155,7 +155,11 @@ export class LockElectionContext {
     const key = lockWaiterKey(prefix, lease);
     const hadLeader = this.context.member.leader !== 0n;
     const place = { prefix, key, lease };
-    const isShared = (): boolean => this.#countCalls(key, 0) > 1;
+    const keyText = bytesToLatin1(key);
+    const calls = this.#waitingCalls.get(keyText) ?? { count: 0 };
+    const isShared = (): boolean => calls.count > 1;
+    /** Returns whether this was the last call. */
+    const uncount = (): boolean => --calls.count === 0 && this.#waitingCalls.delete(keyText);
     let mayHaveKey = false;
     let entered: WaitQueueEntry | undefined;
     const joinAndWait = async (): Promise<T> => {
@@ -165,16 +169,19 @@ export class LockElectionContext {
         throw error;
       });
       mayHaveKey = true;
+      if ((entered.writtenAt ?? 0) > (calls.written?.writtenAt ?? 0)) calls.written = entered;
       return wait(entered);
     };
-    this.#countCalls(key, 1);
+    calls.count++;
+    this.#waitingCalls.set(keyText, calls);
     try {
       const result = await this.#retryDuringOutage(joinAndWait, () => mayHaveKey && !signal.aborted);
       signal.throwIfAborted();
-      this.#countCalls(key, -1);
+      uncount();
       return result;
     } catch (error) {
-      if (this.#countCalls(key, -1) > 0 || !mayHaveKey) throw error;
+      if (!uncount() || !mayHaveKey) throw error;
+      entered = calls.written ?? entered;
       const leave = async (): Promise<void> => {
         // If the lease was created for this call, no retry of the call can be using the key.
         if (wanted.lease === 0n) return deleteWaiterKey(client, key, entered?.revision, {});
@@ -191,14 +198,6 @@ export class LockElectionContext {
       );
       throw error;
     }
-  }
-
-  #countCalls(key: Uint8Array, more: number): number {
-    const text = bytesToLatin1(key);
-    const count = (this.#waitingCalls.get(text) ?? 0) + more;
-    if (count > 0) this.#waitingCalls.set(text, count);
-    else this.#waitingCalls.delete(text);
-    return count;
   }
 
   async #retryDuringOutage<T>(attempt: () => Promise<T>, mayRetry = (): boolean => true): Promise<T> {

@@ -220,3 +220,18 @@ it('a keepalive stream renews a lease again if its confirmation waited behind an
     { ID: 2n, TTL: services.member.lessor.remaining(2n) },
   ]);
 });
+
+it('deletes the key of two cancelled campaigns if the later one changed its value and left first', async () => {
+  await services.channel.unary(Election.campaign, { name, lease: 1n });
+  const callers = [new AbortController(), new AbortController()];
+  for (const [i, { signal }] of callers.entries()) {
+    const request = { name, lease: 2n, value: Uint8Array.of(i) };
+    void rejectionStatus(services.channel.unary(Election.campaign, request, { signal }));
+    await until(() => services.member.kv.watchers.watcherCount === i + 1);
+  }
+  for (const i of [1, 0]) {
+    callers[i]!.abort();
+    await until(() => services.member.listeners === 2 * i);
+  }
+  expect(services.member.backend.leaseKeys(2n)).toEqual([]);
+});
