@@ -17,6 +17,7 @@
 export const inFlightBytesMin = 512 * 1024;
 /** The lower bound while writes mostly wait for a slow disk, where growing by round trips would take seconds. */
 const slowDiskBytesMin = 4 * 1024 * 1024;
+/** Shorter syncs are ignored, since large writes can cause them on a fast disk, ms. */
 const slowSyncMsMin = 50;
 /** Leaves space in the 32 MiB that the stream to a peer can buffer. */
 export const inFlightBytesMax = 24 * 1024 * 1024;
@@ -52,8 +53,9 @@ export class InFlightLimit {
     const ms = Math.max(latencyMs, 1);
     this.#idleMs = 0;
     this.#aloneMs = committedBytes === bytes ? ms : Math.min(this.#aloneMs, ms);
-    const bytesMin = syncMs >= Math.max(slowSyncMsMin, ms / 3) ? slowDiskBytesMin : inFlightBytesMin;
-    this.#syncMs = this.bytes <= bytesMin ? syncMs : Math.min(this.#syncMs, syncMs);
+    const slowSyncMs = syncMs >= slowSyncMsMin ? syncMs : 0;
+    const bytesMin = slowSyncMs >= ms / 3 ? slowDiskBytesMin : inFlightBytesMin;
+    this.#syncMs = this.bytes <= bytesMin ? slowSyncMs : Math.min(this.#syncMs, slowSyncMs);
     // Queueing may add half to the latency of any write, so small ones lower the allowance.
     const queueingMs = Math.min(this.#aloneMs, this.#smallMs, this.#earlierSmallMs) / 2;
     const allowanceMs = Math.max(Math.min(queueingMs, queueingMsMax), 2 * this.#syncMs);
