@@ -36,10 +36,14 @@ has_data() (
   case $dir in /*) ;; '') dir=$(data_dir "$1")/member/wal ;; *) dir=/var/lib/tsetcd/$dir ;; esac
   [ -n "$1" ] && ls "$dir"/*.wal >/dev/null 2>&1
 )
+# endpoint DESCRIPTION URLS COMMAND: prints what these members report, or the error.
+endpoint() {
+  "$program" endpoint "$3" --endpoints "$2" --command-timeout 2s --cacert="$(setting "$1" trusted-ca-file)" \
+    --cert="$(setting "$1" cert-file)" --key="$(setting "$1" key-file)" 2>&1 || true
+}
 # is_serving DESCRIPTION URLS: whether one of these members is healthy. Its report is left in $health.
 is_serving() {
-  health=$("$program" endpoint health --endpoints "$2" --command-timeout 2s --cacert="$(setting "$1" trusted-ca-file)" \
-    --cert="$(setting "$1" cert-file)" --key="$(setting "$1" key-file)" 2>&1) || true
+  health=$(endpoint "$1" "$2" health)
   case $health in *' is healthy'*) ;; *) return 1 ;; esac
 }
 # The Debian package starts an example member that listens only on this machine. It may be replaced if it has no keys.
@@ -66,6 +70,17 @@ is_same_owner() {
   fi
 }
 
+# Whether the unit or one of its drop-ins lets the job write to this directory, or to a parent of it.
+is_writable_in_unit() (
+  paths=$(cat $unit /etc/systemd/system/$unit.d/*.conf 2>/dev/null | grep '^ *ReadWritePaths *=')
+  dir=${1%/}
+  case $paths in *"$dir"*) return 0 ;; esac
+  while dir=${dir%/*} && [ -n "$dir" ]; do
+    case $(printf '%s\n' "$paths" | tr '="\r\n' '    ') in *[\ +-]"$dir "* | *[\ +-]"$dir/ "*) return 0 ;; esac
+  done
+  return 1
+)
+
 check_backup_location() {
   location=$(variable $settings BACKUP_LOCATION) || exit 1
   location=${location#*=}
@@ -77,7 +92,7 @@ check_backup_location() {
   case $(readlink -m "$location")/ in
     /tmp/* | /var/tmp/* | /home/* | /root/*) fail "systemd hides $location from the job: choose another in $settings and $unit" ;;
   esac
-  grep '^ *ReadWritePaths *=' $unit | grep -qF "${location%/}" ||
+  is_writable_in_unit "$location" ||
     fail "BACKUP_LOCATION is $location: set ReadWritePaths and RequiresMountsFor in $unit to that directory"
   [ -d "$location" ] || install -d -o tsetcd -g tsetcd -m 700 "$location"
   runuser -u tsetcd -- test -w "$location" || fail "allow the user tsetcd to write to $location"
@@ -95,9 +110,14 @@ replace() {
   mv "$1.next" "$1"
 }
 
+read_log() {
+  journalctl --sync 2>/dev/null || true
+  journalctl -u $unit --since "@$started" --no-pager -o cat 2>/dev/null
+}
+
 # Shows why the service is not working, and how to undo this installation.
 fail_start() {
-  journalctl -u $unit --since "@$started" --no-pager -o cat 2>/dev/null | grep -v '"level":"info"' | tail -n 12 >&2
+  read_log | grep -v '"level":"info"' | tail -n 12 >&2
   undo=''
   for file in $changed; do
     cp -p "$file" "$file.failed"
@@ -147,10 +167,17 @@ start_member() {
     sleep 0.2
   done
   waiting=''
-  wait $! || fail_start 'failed to start'
+  if ! wait $!; then
+    if [ -n "$had_data" ] || ! read_log | grep -q rootRoleRequired; then fail_start 'failed to start'; fi
+    echo 'Warning: the cluster does not list this member. It joins once you have run member add or cluster replace.' >&2
+    state='waiting to be added'
+    return
+  fi
   [ -n "$is_running" ] && [ -n "$had_data" ] || return 0
   deadline=$(($(date +%s) + 15))
   until is_serving "$new" "$urls"; do
+    # A learner rejects the health check. It is ready, so the leader has reached it.
+    case $health in *'not supported for learner'*) state='running as a learner' && return ;; esac
     [ "$(date +%s)" -lt $deadline ] || fail_start "is running, but its clients cannot use it: $health"
     sleep 1
   done
@@ -219,6 +246,9 @@ if [ $unit = tsetcd.service ]; then
     is_running=yes
   elif [ -n "$others" ] && is_serving "$new" "$others"; then
     is_running=yes
+  elif [ -n "$was_active" ]; then
+    # Without a quorum, the member may be unable to get ready until the other machines are installed.
+    case $(endpoint "$old" "$(setting "$old" advertise-client-urls)" status) in *'etcdserver: no leader'*) was_active='' ;; esac
   fi
   case $(setting "$new" initial-cluster) in '' | *,*) ;; *) is_alone=yes ;; esac
   put $settings $installed.next

@@ -127,6 +127,9 @@ rescue() {
   stop load
   retry 'a to have all writes' as_app put app/last write --endpoints "https://$HOST_A:2379"
   power_off "$@"
+  has_no_leader() { [[ $(tsetcd endpoint status --endpoints "https://$HOST_A:2379" --context prod) == *'no leader'* ]]; }
+  retry 'a to lose its leader' has_no_leader
+  install_member a || fail 'install.sh waits for a quorum that was already lost'
   for text in 'systemctl stop' --dry-run --yes 'systemctl start'; do remote a "$text"; done
   retry 'the rescued member' tsetcd put rescued yes --endpoints "https://$HOST_A:2379" --context prod
   has_stopped() { has_logged "$1" 'permanently removed' && service_has "$1" SubState failed && service_has "$1" ExecMainStatus 0; }
@@ -146,7 +149,12 @@ grow() {
   power_on d e
   protect "${members[@]}" d e
   typed 'cluster init' >"$work/printed"
-  run_printed "$work/printed"
+  # d is installed too early, and then again. Beside a single voter, it is still a learner then.
+  install_member d >"$work/install.log" 2>&1 || fail "$(cat "$work/install.log")"
+  has_text "$work/install.log" 'waiting to be added'
+  run_printed <(grep 'member add d' "$work/printed")
+  retry 'd to join' service_has d ActiveState active
+  run_printed <(grep -v 'member add d' "$work/printed")
   install_backup_job
   members+=(d e)
   check

@@ -56,6 +56,17 @@ describe.skipIf(spawnSync('unshare', ['--mount', '--net', 'true']).status !== 0)
     expect(await install(commands)).toMatchObject({ code: 0 });
   });
 
+  it.each([
+    ['a parent directory', 'sed -i "s,^ReadWritePaths=.*,ReadWritePaths=-/var/," backup-job/*.service'],
+    [
+      'a drop-in',
+      'echo ReadWritePaths=/var/new | install -D /dev/stdin /etc/systemd/system/tsetcd-backup.service.d/override.conf',
+    ],
+  ])('accepts a backup directory that is writable through %s', async (_, edit) => {
+    const commands = `sed -i s,/var/old,/var/new, backup-job/backup.env; ${edit}; sh backup-job/install.sh`;
+    expect(await install(commands, '/var/old')).toMatchObject({ code: 0 });
+  });
+
   it('shows a misspelled setting', async () => {
     expect(await install('echo log-levle: warn >>a/etcd.conf.yml; sh a/install.sh')).toMatchObject({
       code: 0,
