@@ -159,7 +159,8 @@ start_member() {
     if [ -z "$is_running$was_active$is_alone" ]; then
       if [ -n "$bootstraps" ]; then has_data "$new" && return; else [ "$now" -lt $((started + 6)) ] || return 0; fi
     fi
-    if [ "$now" -ge $deadline ]; then
+    # Giving up would disable a first installation, so only the unit's own timeout limits that.
+    if [ -z "$bootstraps" ] && [ "$now" -ge $deadline ]; then
       # A new member may need long to download the data.
       [ -z "$had_data" ] && has_data "$new" && return
       fail_start "is not ready after $((now - started)) seconds"

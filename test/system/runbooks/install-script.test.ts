@@ -67,6 +67,15 @@ describe.skipIf(spawnSync('unshare', ['--mount', '--net', 'true']).status !== 0)
     expect(await install(commands, '/var/old')).toMatchObject({ code: 0 });
   });
 
+  it('waits for a first start that takes minutes', async () => {
+    // Each look at the clock advances it by a minute.
+    const commands = `wal=/var/lib/tsetcd/a.etcd/member/wal
+      echo 'printf %60s >>/var/clock; wc -c </var/clock' >/var/bin/date
+      echo "[ \\$1 != restart ] || { sleep 2; install -D /dev/null $wal/0.wal; }" >/var/bin/systemctl
+      chmod 755 /var/bin/date; sh a/install.sh; grep existing /etc/tsetcd/etcd.conf.yml`;
+    expect(await install(commands)).toMatchObject({ code: 0 });
+  });
+
   it('shows a misspelled setting', async () => {
     expect(await install('echo log-levle: warn >>a/etcd.conf.yml; sh a/install.sh')).toMatchObject({
       code: 0,
