@@ -245,7 +245,7 @@ describe('adding or replacing a member', () => {
     expect(formatMemberStartCommands('m2', ['http://10.0.0.2:2380'], [shy])).toContain('--join http://10.0.0.1:2379 ');
     expect(
       formatMemberStartCommands('m2', ['http://127.0.0.1:2'], [{ ...shy, peerURLs: ['http://127.0.0.1:1'] }]),
-    ).toContain('--join http://localhost:2379,');
+    ).toContain("--join 'http://localhost:2379,http://[::1]:2379'");
   });
 
   it('drops no security setting for a member of a cluster with certificate users', () => {
