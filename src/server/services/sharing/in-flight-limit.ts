@@ -23,6 +23,8 @@ const slowSyncMsMin = 50;
 export const inFlightBytesMax = 24 * 1024 * 1024;
 /** The upper bound of the allowance for queueing, ms. Several members may each add theirs to the same link. */
 const queueingMsMax = 500;
+/** The lower bound of that allowance while there are no small writes, ms. On a fast network, it lets raft form batches. */
+const bulkQueueingMsMin = 60;
 /** The latency of a small write is remembered for one or two periods of this length, ms. */
 const smallLatencyPeriodMs = 3000;
 /** After this time without a sample, the link may have changed, and the limit starts again from its lower bound, ms. */
@@ -57,7 +59,8 @@ export class InFlightLimit {
     const bytesMin = slowSyncMs >= ms / 3 ? slowDiskBytesMin : inFlightBytesMin;
     this.#syncMs = this.bytes <= bytesMin ? slowSyncMs : Math.min(this.#syncMs, slowSyncMs);
     // Queueing may add half to the latency of any write, so small ones lower the allowance.
-    const queueingMs = Math.min(this.#aloneMs, this.#smallMs, this.#earlierSmallMs) / 2;
+    const smallMs = Math.min(this.#smallMs, this.#earlierSmallMs);
+    const queueingMs = Math.max(Math.min(this.#aloneMs, smallMs) / 2, smallMs === Infinity ? bulkQueueingMsMin : 0);
     const allowanceMs = Math.max(Math.min(queueingMs, queueingMsMax), 2 * this.#syncMs);
     const targetMs = Math.max(this.#aloneMs, this.#syncMs) + allowanceMs;
     // Any space admits a whole write, so round down: by a little while there is no delay, and otherwise by a write.

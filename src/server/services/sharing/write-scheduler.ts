@@ -105,7 +105,8 @@ export class WriteScheduler {
     return this.#clock.every(sweepMs, () => {
       const isSlow = member.leader !== 0n && member.appliedIndex < lastIndex;
       if (member.leader !== leader) this.#latencyMs = 0;
-      ({ lastIndex, leader } = member);
+      lastIndex = member.lastIndex;
+      leader = member.leader;
       this.#sweep(isSlow);
     });
   }
@@ -157,7 +158,8 @@ export class WriteScheduler {
     (isShared ? this.#shared : this.#small).silentMs = 0;
     if (write.start === undefined) return;
     const latencyMs = this.#clock.mono() - write.start.ms;
-    if (!isShared) return this.#limit.recordSmallWrite(latencyMs);
+    if (isSmall(write)) this.#limit.recordSmallWrite(latencyMs);
+    if (!isShared) return;
     const bytes = writeBytes(write);
     this.#latencyMs = latencyMs;
     this.#committedBytes += bytes;

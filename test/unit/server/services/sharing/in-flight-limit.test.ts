@@ -1,0 +1,21 @@
+import { expect, it } from 'vitest';
+import { inFlightBytesMin, InFlightLimit } from '../../../../../src/server/services/sharing/in-flight-limit.ts';
+
+/** Values of 100 kB, with the window always full, at 30 MB/s on a network without delay. */
+function saturate(limit: InFlightLimit): number {
+  for (let i = 0; i < 500; i++) {
+    const committedBytes = i === 0 ? 100_000 : limit.bytes;
+    limit.recordLargeWrite({ bytes: 100_000, latencyMs: committedBytes / 30_000, committedBytes, syncMs: 1 });
+  }
+  return limit.bytes;
+}
+
+it('lets a bulk load on a fast network form batches', () => {
+  expect(saturate(new InFlightLimit())).toBeGreaterThan(3 * inFlightBytesMin);
+});
+
+it('keeps the lowest limit on a fast network while there are small writes', () => {
+  const limit = new InFlightLimit();
+  limit.recordSmallWrite(2);
+  expect(saturate(limit)).toBe(inFlightBytesMin);
+});
