@@ -64,18 +64,30 @@ export const canAbortBlockedCalls = isLinux;
  */
 export function abortBlockedCalls(fd: number): void {
   try {
-    // /proc may belong to an outer PID namespace. The last of a thread's ids is the one in this namespace.
-    const threads = readdirSync('/proc/self/task').map((id) =>
-      Number(/^NSpid:.*\t(\d+)$/m.exec(readFileSync(`/proc/self/task/${id}/status`, 'latin1'))?.[1] ?? id),
-    );
+    const threads = readdirSync('/proc/self/task');
     closeSync(fd);
     process.on('SIGURG', () => {});
-    // Linux delivers a signal to the thread that it is addressed to. Equal signals merge while one is pending.
-    for (const thread of threads) {
-      process.kill(thread, 'SIGURG');
-      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2);
-    }
+    for (const thread of threads) interruptThread(thread);
   } catch {
     // Without /proc, the process exits when the call returns.
+  }
+}
+
+/** How long a thread may take to receive a signal on a busy machine, ms. */
+const signalWaitMsMax = 1000;
+const urgentSignalBit = 1n << 22n;
+
+/** Linux wakes the thread that a signal is addressed to, unless an equal signal is still pending. So this waits for it. */
+function interruptThread(thread: string): void {
+  const readStatus = (): string => readFileSync(`/proc/self/task/${thread}/status`, 'latin1');
+  const isPending = (): boolean =>
+    (BigInt(`0x${/^ShdPnd:\s+(\w+)/m.exec(readStatus())?.[1] ?? 0}`) & urgentSignalBit) > 0n;
+  const pause = new Int32Array(new SharedArrayBuffer(4));
+  try {
+    // /proc may belong to an outer PID namespace. The last of a thread's ids is the one in this namespace.
+    process.kill(Number(/^NSpid:.*\t(\d+)$/m.exec(readStatus())?.[1] ?? thread), 'SIGURG');
+    for (let ms = 0; ms < signalWaitMsMax && isPending(); ms++) Atomics.wait(pause, 0, 0, 1);
+  } catch {
+    // The thread has ended.
   }
 }
