@@ -56,7 +56,9 @@ export async function runCommandTree(program: CliProgram, argv: readonly string[
 
 /** Whether etcd's tools lack a flag. */
 function isOwnFlag({ spec, parents }: CommandPath, flag: FlagSpec): boolean {
-  const isOwnCommand = [...parents, spec].some((command) => command.tsetcdOnly === true);
+  // The proxies are not etcdctl's commands, but they are etcd's.
+  const isProxy = parents.some(({ name }) => name === 'gateway' || name === 'grpc-proxy');
+  const isOwnCommand = !isProxy && [...parents, spec].some((command) => command.tsetcdOnly === true);
   return flag.tsetcdOnly === true || (isOwnCommand && spec.flags?.includes(flag) === true);
 }
 
