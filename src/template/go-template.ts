@@ -346,7 +346,7 @@ function isHelmReplace(args: readonly Operand[]): boolean {
   const [text, old] = args.map(findLiteralText);
   if (text === undefined) return false;
   // As in "https" "http".
-  const isShortenedWord = /^[a-z]+$/.test(text);
+  const isShortenedWord = /^[a-z]+$/.test(text) && old === text.slice(0, -1);
   return isShortenedWord || !(old !== undefined && /[^\s\-_./]/.test(old) && text.includes(old));
 }
 

@@ -30,6 +30,7 @@ it.each([
     'a-b-c false 007 7 7.0',
   ],
   ['{{getv "k" | replace "http://HOST/" "HOST"}}', 'http://a,b,c/'],
+  ['{{getv "k" | replace "hostname" "name"}}', 'hosta,b,c'],
   ['{{$x := index . "none"}}{{exists $x}}', 'false'],
   ['{{printf "%d|%d|%d|%d|%.1f|%t|100%" "8080\\n" "" "1.5" 2.5 "" "true\\n"}}', '8080\n||1.5|2.5|0.0|true\n|100%'],
   ['{{gt (index . "none") 0}} {{exists .count}} {{09}} {{0644}}', 'false true 9 420'],
