@@ -205,7 +205,7 @@ describe('server --join', () => {
 
   it(
     'fails while a member is down, or if the joining member has lost its data',
-    { tags: ['short'] },
+    { tags: ['short'], timeout: 120_000 },
     async () => {
       const { c, client } = await cluster('tsetcd', 'tsetcd', 'tsetcd');
       await c.member(2).stop('SIGKILL');
@@ -216,7 +216,6 @@ describe('server --join', () => {
       const forgetful = await joiner(c.member(0).endpoint, { name: 'm2', clientPort, peerPort });
       expect(await refusal(forgetful)).toEqual(withReason('memberDataMissing'));
     },
-    120_000,
   );
 });
 
