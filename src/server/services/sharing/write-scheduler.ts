@@ -23,11 +23,9 @@ const smallReserveBytes = 4 * 1024 * 1024;
 /** About the memory that a write takes besides its request, in bytes. */
 const overheadBytes = 1024;
 const sweepMs = 500;
-/** A write that has waited this long, during which nothing was committed, times out as it would in raft, ms. */
-const outageWaitMsMax = 7000;
 
 export interface ScheduledWrite {
-  readonly call: Pick<UnaryCall, 'onCancel' | 'peer' | 'requestBytes'>;
+  readonly call: Pick<UnaryCall, 'fail' | 'onCancel' | 'peer' | 'requestBytes'>;
   /** Set by the scheduler: the window in which the write was proposed. */
   window?: Window | undefined;
   /** Set by the scheduler if it measures the write: the time and the committed bytes at its proposal. */
@@ -41,6 +39,8 @@ interface ScheduledMember {
   readonly lastIndex: number;
   readonly appliedIndex: number;
   readonly leader: bigint;
+  /** A write that is this old, while nothing was committed, times out as it would in raft. */
+  readonly requestTimeoutMs: number;
   readonly stall?: { readonly state: string };
 }
 
@@ -79,6 +79,8 @@ export class WriteScheduler {
   /** Each lane is also in `#turns`, once. It may be empty, if its writes were cancelled. */
   readonly #lanes = new Map<unknown, Lane>();
   readonly #turns = new FairQueue<Lane>({ favoursCheap: true });
+  /** The writes in flight that waited in a lane, with their arrival time. Raft's timeout does not count that wait. */
+  readonly #delayed = new Map<ScheduledWrite, number>();
   #member: ScheduledMember | undefined;
   #wal: { readonly syncMs: number } | undefined;
   #small = new Window(false);
@@ -107,6 +109,7 @@ export class WriteScheduler {
       if (member.leader !== leader) this.#latencyMs = 0;
       lastIndex = member.lastIndex;
       leader = member.leader;
+      if ((this.#outageMs += sweepMs) >= member.requestTimeoutMs) this.#failOverdue(member.requestTimeoutMs);
       this.#sweep(isSlow);
     });
   }
@@ -135,10 +138,7 @@ export class WriteScheduler {
    */
   #pushAhead(lane: Lane): void {
     if (this.#lanes.size > 1 || this.#shared.bytes + lane.bytes > this.#limit.bytes + pushedBytesMax) return;
-    while (lane.waiting.length > 0) {
-      const write = this.#dequeue(lane);
-      this.#propose(write, this.#findWindow(write) ?? this.#shared);
-    }
+    while (lane.waiting.length > 0) this.#proposeFirst(lane);
   }
 
   /** @param isCommitted  false if the write was refused or has timed out, which says nothing about the commit rate */
@@ -147,6 +147,7 @@ export class WriteScheduler {
     const wasSmallWindowFull = this.#small.bytes >= smallWindowBytes;
     this.#pendingBytes -= writeBytes(write);
     window.bytes -= writeBytes(write);
+    if (this.#delayed.size > 0) this.#delayed.delete(write);
     if (isCommitted) this.#recordCommit(write, window);
     // The writes in the shared window are queued behind these, not lost.
     if (wasSmallWindowFull) this.#shared.silentMs = 0;
@@ -182,12 +183,13 @@ export class WriteScheduler {
       this.#limit.restart();
     }
     this.#limit.tick(sweepMs);
-    if ((this.#outageMs += sweepMs) >= outageWaitMsMax) this.#refuseOverdue();
     this.#proposeWaiting();
   }
 
-  #refuseOverdue(): void {
-    const dueMs = this.#clock.mono() - outageWaitMsMax;
+  #failOverdue(timeoutMs: number): void {
+    const dueMs = this.#clock.mono() - timeoutMs;
+    for (const [write, sinceMs] of this.#delayed)
+      if (sinceMs <= dueMs && this.#delayed.delete(write)) write.call.fail(errors.timeout);
     for (const lane of this.#lanes.values())
       while ((lane.waiting.head?.sinceMs ?? Infinity) <= dueMs) this.#dequeue(lane).refuse(errors.timeout);
   }
@@ -244,13 +246,19 @@ export class WriteScheduler {
     while (this.#turns.length > 0 && (this.#small.bytes < smallWindowBytes || this.#hasSharedSpace)) {
       const lane = this.#turns.take(this.#isReady);
       if (lane === undefined) break;
-      const first = lane.waiting.head?.write;
-      if (first !== undefined) this.#propose(this.#dequeue(lane), this.#findWindow(first) as Window);
+      if (lane.waiting.length > 0) this.#proposeFirst(lane);
       const next = lane.waiting.head?.write;
       if (next === undefined) this.#lanes.delete(lane.connection);
       else this.#turns.push(lane, lane, writeBytes(next));
     }
     this.#isProposing = false;
+  }
+
+  #proposeFirst(lane: Lane): void {
+    const { sinceMs } = lane.waiting.head as QueueSlot;
+    const write = this.#dequeue(lane);
+    this.#delayed.set(write, sinceMs);
+    this.#propose(write, this.#findWindow(write) ?? this.#shared);
   }
 
   #propose(write: ScheduledWrite, window: Window): void {

@@ -22,7 +22,8 @@ class Model {
 
   constructor(link: Model['link']) {
     this.link = link;
-    for (const writes of this.#schedulers) writes.start({ lastIndex: 0, appliedIndex: 0, leader: 1n }, this.wal);
+    for (const writes of this.#schedulers)
+      writes.start({ lastIndex: 0, appliedIndex: 0, leader: 1n, requestTimeoutMs: 7000 }, this.wal);
   }
 
   put(address: string, bytes: number, done = (_ms: number): void => {}, member = 0): void {

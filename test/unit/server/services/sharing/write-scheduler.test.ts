@@ -6,15 +6,17 @@ import { type ScheduledWrite, WriteScheduler } from '../../../../../src/server/s
 import { FakeClock } from '../../../../support/fake-clock.ts';
 
 const large = { requestBytes: new Uint8Array(1 << 20) };
-const member = { lastIndex: 0, appliedIndex: 0, leader: 1n, stall: { state: 'none' } };
+const member = { lastIndex: 0, appliedIndex: 0, leader: 1n, requestTimeoutMs: 7000, stall: { state: 'none' } };
 let clock: FakeClock;
 let writes: WriteScheduler;
 let proposed: ScheduledWrite[];
 let refused: string[];
+let failed: ScheduledWrite[];
 beforeEach(() => {
   clock = new FakeClock();
-  [writes, proposed, refused] = [new WriteScheduler(clock, 64 << 20), [], []];
+  [writes, proposed, refused, failed] = [new WriteScheduler(clock, 64 << 20), [], [], []];
   member.lastIndex = 0;
+  member.requestTimeoutMs = 7000;
   member.stall.state = 'none';
   writes.start(member);
 });
@@ -23,7 +25,13 @@ function submit(address: string, count: number, call = {}): ScheduledWrite[] {
   return Array.from({ length: count }, () => {
     const peer = { address, commonName: undefined, viaGateway: false };
     const write: ScheduledWrite = {
-      call: { onCancel: undefined, peer, requestBytes: new Uint8Array(10), ...call },
+      call: {
+        fail: () => void failed.push(write),
+        onCancel: undefined,
+        peer,
+        requestBytes: new Uint8Array(10),
+        ...call,
+      },
       propose: () => void proposed.push(write),
       refuse: () => void refused.push(address),
     };
@@ -86,6 +94,37 @@ it('WriteScheduler times out waiting writes if nothing is committed for seven se
   expect(refused).toHaveLength(0);
   clock.advance(600);
   expect({ proposed: proposed.length, refused: refused.length }).toEqual({ proposed: 1, refused: 9 });
+});
+
+it('WriteScheduler counts the wait in a lane towards the timeout of a write that it proposed during an outage', () => {
+  submit('a', 10, large);
+  clock.advance(6900);
+  expect(proposed.length).toBeGreaterThan(1);
+  expect(failed).toHaveLength(0);
+  clock.advance(600);
+  expect(failed.map((write) => proposed.indexOf(write))).toEqual([...proposed.keys()].slice(1));
+  expect(refused).toHaveLength(10 - proposed.length);
+});
+
+it('WriteScheduler does not time out a delayed write while others are committed', () => {
+  submit('a', 2, large);
+  clock.advance(1000);
+  expect(proposed).toHaveLength(2);
+  for (let i = 0; i < 10; i++) {
+    writes.finish(submit('b', 1)[0]!);
+    clock.advance(1000);
+  }
+  expect(failed).toHaveLength(0);
+});
+
+it('WriteScheduler lets writes wait longer with a longer election timeout', () => {
+  member.requestTimeoutMs = 15_000;
+  submit('a', 10, large);
+  member.lastIndex = 1;
+  clock.advance(14_900);
+  expect(refused).toHaveLength(0);
+  clock.advance(600);
+  expect(refused).toHaveLength(9);
 });
 
 it('WriteScheduler does not measure the commit rate by refused writes', () => {
