@@ -1,45 +1,28 @@
-/** Everything that the backup commands use. Loaded only when one of them runs. */
+/**
+ * What `backup run`, `list`, `prune` and `relist` load when they run. Help and completion load the file of every
+ * command, so those files do not import this code at the top.
+ */
 import type { Disk } from '../base/disk.ts';
 import { DirectoryStorage } from './storage/directory-storage.ts';
 import type { BackupStorage, StorageTransferProgress } from './storage/storage.ts';
 
-export { AgeEncryption, isAgeText, isNativeAgeRecipient } from './crypto/age-file.ts';
 export {
   type Manifest,
   normalizeBackupName,
-  readManifestByName,
   readBackupCatalog,
   removeBackup,
-  wasBackupRemoved,
   findBackupsWithoutManifest,
 } from './catalog.ts';
-export { verifyBackupChains, describeOrphanedChains, findStalledChains } from './continuous/verify-chains.ts';
+export { describeOrphanedChains } from './continuous/verify-chains.ts';
 export { planChainRetention } from './retention/chain-retention.ts';
-export { findChainsMissingManifest, readChainStates } from './continuous/chain.ts';
+export { findChainsMissingManifest } from './continuous/chain.ts';
 export { findRecoveryWindows, formatRecoveryWindow } from './restore/recovery-windows.ts';
-export {
-  verifyBackupContent,
-  verifyAgainstManifest,
-  mergeBackupContent,
-  FullBackupCache,
-  openBackup,
-  ManifestMismatchError,
-  FullBackupCorruptError,
-  attachFullBackup,
-} from './differential/backup-file.ts';
+export { verifyBackupContent } from './differential/backup-file.ts';
 export { isFullBackupNeeded, filterRemovableBackups } from './differential/full-backup.ts';
 export { rebuildManifest } from './rebuild-manifest.ts';
-export {
-  type RetentionRule,
-  expiredBackups,
-  parseRetentionRules,
-  expiredButUncoveredBackups,
-} from './retention/retention.ts';
+export { expiredBackups, parseRetentionRules, expiredButUncoveredBackups } from './retention/retention.ts';
 export { DecryptionKeyRing } from './crypto/key-ring.ts';
-export { clockSkewWarningMs, hashBackupFile, makeBackup, BaseMismatch } from './take-backup.ts';
-export { withDisplayPath, overlayFileOnDisk } from './file-overlay.ts';
-export { BackupSecretKey } from './crypto/encrypted-file.ts';
-export { Fingerprinter } from './lineage/fingerprint.ts';
+export { clockSkewWarningMs, makeBackup, BaseMismatch } from './take-backup.ts';
 
 export interface BackupStorageOptions {
   readonly disk: Disk;

@@ -1,6 +1,6 @@
 /** Opens what `--at`, `--revision` and `--backup` select: gathers the catalog, asks the planner, and reads the changes. */
 import { BackupError } from '../backup-error.ts';
-import type { Manifest } from '../catalog.ts';
+import { type Manifest, readBackupCatalog, readManifestByName } from '../catalog.ts';
 import { compactRevisionForRestore } from '../continuous/compactions.ts';
 import { readChainState } from '../continuous/chain.ts';
 import type { BackupChainState } from '../continuous/chain-state.ts';
@@ -15,6 +15,8 @@ import type { BackupStorage, StorageFileInfo } from '../storage/storage.ts';
 import { adviseOnRestorePlan, findFallbackBase, warnOfSkippedNewerBackups } from './restore-advice.ts';
 import { planRestore, RestoreGraph, type RestorePlan, type RestoreTarget } from './restore-planner.ts';
 import type { StorageContext } from '../storage-context.ts';
+import { clockSkewWarningMs } from '../take-backup.ts';
+import { describeOrphanedChains } from '../continuous/verify-chains.ts';
 
 /** A base backup, and the changes from that backup up to the restore target. */
 export interface RestorePoint {
@@ -41,18 +43,16 @@ export interface RestoreSelection {
  */
 export async function openRestorePoint(
   { target, backupName: name, keys }: RestoreSelection,
-  { backups, storage, tool, reporter, quiet }: StorageContext,
+  { storage, tool, reporter, quiet }: StorageContext,
   prepare?: (longest: RestorePlan) => Promise<void>,
 ): Promise<RestorePoint> {
-  const named = name === '' ? undefined : await backups.readManifestByName(storage, name);
+  const named = name === '' ? undefined : await readManifestByName(storage, name);
   // A backup without a chain needs no other files, so skip the listing, which may be large.
   const files = named !== undefined && named.line === undefined ? [] : await storage.list();
-  const catalogue =
-    named === undefined ? await backups.readBackupCatalog(storage, files) : { entries: [named], problems: [] };
+  const catalogue = named === undefined ? await readBackupCatalog(storage, files) : { entries: [named], problems: [] };
   for (const problem of catalogue.problems) reporter.log(`left out: ${problem}`);
-  if (named === undefined)
-    for (const text of backups.describeOrphanedChains(files, catalogue.entries)) reporter.log(text);
-  const graph = new RestoreGraph(catalogue.entries, files, tool.clock.wall() + backups.clockSkewWarningMs);
+  if (named === undefined) for (const text of describeOrphanedChains(files, catalogue.entries)) reporter.log(text);
+  const graph = new RestoreGraph(catalogue.entries, files, tool.clock.wall() + clockSkewWarningMs);
   let [plan, ...others] = named === undefined ? planRestore(graph, target, storage.name) : [graph.pathFrom(named)];
   const replayTarget = { atMs: target.atMs, revision: target.revision ?? (named && backupRevision(named)) };
   const scratch = new SegmentScratchFile(tool.disk);

@@ -13,6 +13,7 @@ import { withVerifiedRestorePoint } from './verified-restore-point.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import type { StorageContext } from '../storage-context.ts';
 import type { RestoreSelection } from './restore-point.ts';
+import { overlayFileOnDisk } from '../file-overlay.ts';
 
 export interface TestRestoreOptions {
   /** The quota of the member; 0 for that of the cluster that was backed up. */
@@ -47,7 +48,7 @@ export async function runTestRestore(
   all: StorageContext,
   options: TestRestoreOptions,
 ): Promise<TestRestoreResult> {
-  const { backups, offline, tool } = all;
+  const { offline, tool } = all;
   const beganMs = tool.clock.mono();
   let dir: string | undefined;
   let restored = { backup: '', revision: 0, dataDir: '', quotaBytes: 0 };
@@ -65,7 +66,7 @@ export async function runTestRestore(
         tool.progress?.(p);
       };
       const { dataDir, revision } = await offline.restoreSnapshot(
-        { ...tool, progress, disk: backups.overlayFileOnDisk(tool.disk, file) },
+        { ...tool, progress, disk: overlayFileOnDisk(tool.disk, file) },
         {
           path: file.path,
           skipHashCheck: true,

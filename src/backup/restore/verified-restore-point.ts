@@ -1,13 +1,24 @@
 /** Opens a restore point and checks its backup, before anything is made from it. */
 import type { StoreContent } from '../../store/bbolt/bolt-store.ts';
 import { pluralizeCount } from '../../base/text/plural.ts';
-import type { Manifest } from '../catalog.ts';
-import type { FullBackupCache, OpenedBackup } from '../differential/backup-file.ts';
-import type { RestorePlan } from './restore-planner.ts';
-import type { RestorePoint, RestoreSelection } from './restore-point.ts';
+import { type Manifest, readBackupCatalog } from '../catalog.ts';
+import {
+  type FullBackupCache,
+  type OpenedBackup,
+  FullBackupCorruptError,
+  ManifestMismatchError,
+  openBackup,
+  verifyAgainstManifest,
+  verifyBackupContent,
+} from '../differential/backup-file.ts';
+import { type RestorePlan, RestoreGraph } from './restore-planner.ts';
+import { type RestorePoint, type RestoreSelection, openRestorePoint } from './restore-point.ts';
 import type { StorageContext } from '../storage-context.ts';
 import { BackupError } from '../backup-error.ts';
 import { OfflineToolError } from '../../server/offline/errors.ts';
+import { openSnapshotAsStore } from './store-snapshot.ts';
+import { ReplayedStore, unknownLeaseTtlSeconds } from './replayed-store.ts';
+import { findFallbackBase } from './restore-advice.ts';
 
 /** The selected moment, with its backup decrypted and checked. */
 export interface VerifiedRestorePoint extends RestorePoint {
@@ -29,16 +40,11 @@ export async function withVerifiedRestorePoint(
   work: (selected: VerifiedRestorePoint) => Promise<void>,
   prepare?: (longest: RestorePlan) => Promise<void>,
 ): Promise<void> {
-  const [{ openRestorePoint }, { openSnapshotAsStore }, { ReplayedStore, unknownLeaseTtlSeconds }] = await Promise.all([
-    import('./restore-point.ts'),
-    import('./store-snapshot.ts'),
-    import('./replayed-store.ts'),
-  ]);
   const point = await openRestorePoint(selection, all, prepare);
   const { entry, changes } = point;
   let file: OpenedBackup | undefined;
   try {
-    file = await all.backups.openBackup(all.storage, entry, selection.keys);
+    file = await openBackup(all.storage, entry, selection.keys);
     await verifyBeforeRestore(all, file, entry, changes.revision);
     const isBackup = changes.revision === Math.max(1, entry.revision);
     const past = isBackup ? undefined : new ReplayedStore(openSnapshotAsStore(file), changes);
@@ -63,30 +69,24 @@ export async function withVerifiedRestorePoint(
  * @throws BackupError
  */
 export async function verifyBeforeRestore(
-  { backups, offline, tool, storage }: StorageContext,
+  { offline, tool, storage }: StorageContext,
   file: OpenedBackup,
   manifest: Manifest,
   revision = Math.max(1, manifest.revision),
   last?: FullBackupCache,
 ): Promise<void> {
   try {
-    await (last === undefined
-      ? backups.verifyBackupContent({ offline, tool }, file)
-      : last.check({ offline, tool }, file));
-    await backups.verifyAgainstManifest(file, manifest);
+    await (last === undefined ? verifyBackupContent({ offline, tool }, file) : last.check({ offline, tool }, file));
+    await verifyAgainstManifest(file, manifest);
   } catch (error) {
-    const isFullBackupCorrupt = error instanceof backups.FullBackupCorruptError;
-    const isOther = error instanceof backups.ManifestMismatchError;
+    const isFullBackupCorrupt = error instanceof FullBackupCorruptError;
+    const isOther = error instanceof ManifestMismatchError;
     if (!(error instanceof OfflineToolError || isFullBackupCorrupt || isOther)) throw error;
-    const [{ findFallbackBase }, { RestoreGraph }] = await Promise.all([
-      import('./restore-advice.ts'),
-      import('./restore-planner.ts'),
-    ]);
     const corrupt = isFullBackupCorrupt ? (manifest.since ?? manifest.name) : manifest.name;
     const isUsable = (e: Manifest): boolean =>
       e.clusterId === manifest.clusterId && e.name !== corrupt && e.since !== corrupt;
     const files = await storage.list();
-    const { entries } = await backups.readBackupCatalog(storage, files);
+    const { entries } = await readBackupCatalog(storage, files);
     const other = findFallbackBase(new RestoreGraph(entries, files), manifest, revision, isUsable);
     // Sorted from newest to oldest.
     const sound = entries.filter(isUsable);

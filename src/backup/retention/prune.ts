@@ -3,8 +3,11 @@ import { pluralizeCount } from '../../base/text/plural.ts';
 import type { Manifest } from '../catalog.ts';
 import type { RetentionRule } from './retention.ts';
 import type { BackupStorage } from '../storage/storage.ts';
-import type { BackupToolsModule } from '../storage-context.ts';
+import type * as backupsModule from '../backups.ts';
 import { describeStorageError } from '../backup-error.ts';
+
+/** Passed in, so that the backup simulation can replace a function with a faulty one. */
+type BackupsModule = typeof backupsModule;
 
 /** How many small files are removed at the same time. */
 const removalConcurrency = 16;
@@ -28,7 +31,7 @@ interface ExpiredFiles {
 }
 
 export async function findExpiredFiles(
-  backups: BackupToolsModule,
+  backups: BackupsModule,
   storage: BackupStorage,
   rules: readonly RetentionRule[],
   { clusterId, made, report }: PruneOptions,
@@ -68,7 +71,7 @@ interface RemovalResult {
 }
 
 export async function removeExpiredFiles(
-  backups: BackupToolsModule,
+  backups: BackupsModule,
   storage: BackupStorage,
   expired: ExpiredFiles,
   { report, stop }: Pick<PruneOptions, 'report' | 'stop'>,
@@ -106,7 +109,7 @@ export async function removeExpiredFiles(
  * @returns the number of removed backups plus the number of expired change segments
  */
 export async function pruneBackups(
-  backups: BackupToolsModule,
+  backups: BackupsModule,
   storage: BackupStorage,
   rules: readonly RetentionRule[],
   options: PruneOptions,
@@ -119,7 +122,7 @@ export async function pruneBackups(
 
 /** Whether the backup that was just made still exists, or one with at least the same revision. */
 export async function backupStillExists(
-  backups: BackupToolsModule,
+  backups: BackupsModule,
   storage: BackupStorage,
   made: Manifest,
 ): Promise<boolean> {

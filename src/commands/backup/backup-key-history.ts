@@ -9,8 +9,9 @@ import type { RevisionTimeAndUser } from '../../client/revision-metadata.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStderr } from '../process/output.ts';
 import { BackupError } from '../../backup/backup-error.ts';
-import type { Manifest } from '../../backup/catalog.ts';
-import { loadDecryptionKeyRing, type DecryptFlags } from './key-flags.ts';
+import { type Manifest, readBackupCatalog, readManifestByName } from '../../backup/catalog.ts';
+import type { DecryptFlags } from './key-flags.ts';
+import { loadDecryptionKeyRing } from './load-keys.ts';
 import { FullBackupCache, openBackup } from '../../backup/differential/backup-file.ts';
 import type { DecryptionKeyRing } from '../../backup/crypto/key-ring.ts';
 import { type BackupContext, withStorage, type StorageFlags } from './open-storage.ts';
@@ -26,6 +27,7 @@ import type { ChangedRow } from '../../backup/continuous/segment-records.ts';
 import { SegmentScratchFile } from '../../backup/restore/scratch-file.ts';
 import { warnOfMissingChainEnd } from '../../backup/restore/restore-warnings.ts';
 import { verifyBeforeRestore } from '../../backup/restore/verified-restore-point.ts';
+import { clockSkewWarningMs } from '../../backup/take-backup.ts';
 
 export interface BackupKeyHistory {
   /** The key's changes, from oldest to newest. */
@@ -40,16 +42,16 @@ export function readKeyHistoryFromBackups(
   key: Uint8Array,
 ): Promise<BackupKeyHistory> {
   return withStorage(inv, 'from', async (all) => {
-    const { backups, storage, quiet } = all;
+    const { storage, quiet } = all;
     const files = await storage.list();
-    const catalogue = await backups.readBackupCatalog(storage, files);
-    const graph = new RestoreGraph(catalogue.entries, files, Date.now() + backups.clockSkewWarningMs);
+    const catalogue = await readBackupCatalog(storage, files);
+    const graph = new RestoreGraph(catalogue.entries, files, Date.now() + clockSkewWarningMs);
     const name = inv.flags.string('backup');
     const newest =
       name === ''
         ? planRestore(graph, { clusterId: inv.flags.string('cluster-id') }, storage.name)[0].base
-        : await backups.readManifestByName(storage, name);
-    const keys = await loadDecryptionKeyRing(inv, backups);
+        : await readManifestByName(storage, name);
+    const keys = await loadDecryptionKeyRing(inv);
     const reader = new KeyHistoryReader(all, keys, key);
     const isOwn = (e: Manifest): boolean => backupHistoryId(e) === backupHistoryId(newest);
     // Also use all backups that share a continuous backup chain with the selected ones. A chain's first base backup may

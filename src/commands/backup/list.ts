@@ -25,7 +25,8 @@ export const backupListCommand = defineCommand({
     if (inv.args.length > 0)
       throw badArgsError('backup list takes no arguments: specify the backup location with --from');
     const format = await parseBackupOutputFormat(inv);
-    return withStorage(inv, 'from', async ({ backups, storage }) => {
+    return withStorage(inv, 'from', async ({ storage }) => {
+      const backups = await import('../../backup/backups.ts');
       const files = await storage.list();
       const { entries, problems } = await backups.readBackupCatalog(storage, files);
       const spans = await backups.findRecoveryWindows(storage, files, entries);

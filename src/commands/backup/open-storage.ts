@@ -129,7 +129,10 @@ export async function withStorage<T>(
   work: (opened: BackupContext) => Promise<T>,
   { make = false, stop }: { readonly make?: boolean; readonly stop?: AbortSignal } = {},
 ): Promise<T> {
-  const [backups, offline] = await Promise.all([import('../../backup/backups.ts'), import('../util/offline.ts')]);
+  const [{ openBackupStorage }, offline] = await Promise.all([
+    import('../../backup/backups.ts'),
+    import('../util/offline.ts'),
+  ]);
   const name = inv.flags.string(flag);
   if (name === '') throw badArgsError(`--${flag} is empty: specify a directory or s3://BUCKET/PREFIX`);
   const meter = new ProgressMeter(inv);
@@ -139,7 +142,7 @@ export async function withStorage<T>(
       (p) => meter.update(p.what, p.bytes, p.totalBytes),
       dataDirFromFlags(inv),
     );
-    const storage = await backups.openBackupStorage(name, {
+    const storage = await openBackupStorage(name, {
       disk: tool.disk,
       make,
       s3Endpoint: inv.flags.string('s3-endpoint'),
@@ -148,7 +151,6 @@ export async function withStorage<T>(
       progress: (what, bytes, totalBytes) => meter.update(what, bytes, totalBytes),
     });
     return await work({
-      backups,
       offline,
       tool: { ...tool, log: tool.storageLog },
       storage,

@@ -24,7 +24,8 @@ export const pruneCommand = defineCommand({
   ],
   required: ['from', 'keep'],
   run: (inv) =>
-    withStorage(inv, 'from', async ({ backups, storage }) => {
+    withStorage(inv, 'from', async ({ storage }) => {
+      const backups = await import('../../backup/backups.ts');
       if (inv.args.length > 0) throw badArgsError('backup prune takes no arguments');
       const rules = backups.parseRetentionRules(inv.flags.strings('keep'));
       if (rules.length === 0) throw badArgsError('--keep is empty: give a retention policy such as 24h,7d,4w');

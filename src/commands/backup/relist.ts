@@ -2,7 +2,7 @@ import { defineCommand } from '../cli/spec.ts';
 import { ExitCode } from '../process/exit.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
 import { sortFlagsByName } from '../util/snapshot.ts';
-import { decryptFlags, loadDecryptionKeyRing } from './key-flags.ts';
+import { decryptFlags } from './key-flags.ts';
 import { backupSourceFlags, withStorage } from './open-storage.ts';
 import { describeStorageError, BackupError } from '../../backup/backup-error.ts';
 
@@ -30,8 +30,10 @@ export const backupRelistCommand = defineCommand({
   ]),
   required: ['from'],
   run: (inv) =>
-    withStorage(inv, 'from', async ({ backups, offline, tool, storage, quiet }) => {
-      const keys = await loadDecryptionKeyRing(inv, backups);
+    withStorage(inv, 'from', async ({ offline, tool, storage, quiet }) => {
+      const backups = await import('../../backup/backups.ts');
+      const { loadDecryptionKeyRing } = await import('./load-keys.ts');
+      const keys = await loadDecryptionKeyRing(inv);
       const lone = await backups.findBackupsWithoutManifest(storage, await storage.list());
       const named = inv.args.map(backups.normalizeBackupName);
       for (const name of named)

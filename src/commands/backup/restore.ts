@@ -18,8 +18,7 @@ import {
 } from './new-cluster.ts';
 import { backupSourceFlags, backupSelectionFlags, withStorage } from './open-storage.ts';
 import type { RestorePlan } from '../../backup/restore/restore-planner.ts';
-import { type VerifiedRestorePoint, withVerifiedRestorePoint } from '../../backup/restore/verified-restore-point.ts';
-import { parseRestoreSelection } from './restore-selection.ts';
+import type { VerifiedRestorePoint } from '../../backup/restore/verified-restore-point.ts';
 
 const copyBytes = 1024 * 1024;
 
@@ -85,7 +84,7 @@ export const backupRestoreCommand = defineCommand({
     withStorage(inv, 'from', async (all) => {
       if (inv.args.length > 0)
         throw badArgsError('backup restore takes no arguments: select a backup with --backup', 'unexpectedArguments');
-      const { offline, tool, backups } = all;
+      const { offline, tool } = all;
       const { flags } = inv;
       const isJson = (await inv.printer()).format === 'json';
       const prepare = async ({ base, revision }: RestorePlan): Promise<void> => {
@@ -105,7 +104,8 @@ export const backupRestoreCommand = defineCommand({
         const { entry, file, revision, isBackup, seenRevision } = selected;
         const { content, compacted } = await compact(inv, selected);
         const member = parseRestoredMember(flags, { name: entry.name, ...(isBackup ? {} : { revision }) });
-        const disk = backups.overlayFileOnDisk(tool.disk, file);
+        const { overlayFileOnDisk } = await import('../../backup/file-overlay.ts');
+        const disk = overlayFileOnDisk(tool.disk, file);
         const made = await offline.restoreSnapshot(
           { ...tool, disk },
           { path: file.path, skipHashCheck: true, checksFirstStart: true, content: () => content, ...member },
@@ -130,7 +130,8 @@ export const backupRestoreCommand = defineCommand({
         ];
         for (const line of advice) writeStderr(`${line}\n`);
       };
-      await withVerifiedRestorePoint(await parseRestoreSelection(inv, all), all, write, prepare);
+      const { withSelectedRestorePoint } = await import('./restore-selection.ts');
+      await withSelectedRestorePoint(inv, all, write, prepare);
       return 0;
     }),
 });
@@ -161,7 +162,8 @@ export const backupFetchCommand = defineCommand({
       // Fail now if the target directory does not exist, not after downloading gigabytes.
       const part = new AtomicFileWriter(target);
       try {
-        await withVerifiedRestorePoint(await parseRestoreSelection(inv, all), all, async (selected) => {
+        const { withSelectedRestorePoint } = await import('./restore-selection.ts');
+        await withSelectedRestorePoint(inv, all, async (selected) => {
           const { entry, file, revision, isBackup, seenRevision } = selected;
           const [{ content, compacted }, { writeStoreAsSnapshot }] = await Promise.all([
             compact(inv, selected),

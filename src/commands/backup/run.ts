@@ -10,9 +10,9 @@ import { fetchClusterIdHex, fetchSnapshotFromBestMember } from '../../backup/sna
 import type { Manifest } from '../../backup/catalog.ts';
 import type { BackupEncryption } from '../../backup/crypto/encryption.ts';
 import type { BackupJobStatus } from '../../backup/job-status.ts';
-import { encryptFlags, loadBackupEncryption } from './key-flags.ts';
+import { encryptFlags } from './key-flags.ts';
 import type { ChainBaseOptions, BackupResult } from '../../backup/take-backup.ts';
-import { toBackupCommandError, type BackupContext, backupDestinationFlags, withStorage } from './open-storage.ts';
+import { toBackupCommandError, backupDestinationFlags, withStorage } from './open-storage.ts';
 import {
   describeDifferentialBackups,
   formatManifests,
@@ -20,6 +20,7 @@ import {
   parseBackupOutputFormat,
 } from './print.ts';
 import { OperationError } from '../../base/operation-error.ts';
+import type { RetentionRule } from '../../backup/retention/retention.ts';
 import { backupStillExists, pruneBackups } from '../../backup/retention/prune.ts';
 import { clusterAccess } from '../cluster/engine-access.ts';
 import { isOutOfSpaceError } from '../../backup/storage/storage.ts';
@@ -40,14 +41,12 @@ const baseEveryMs = 24 * 3_600_000;
 /** The longest delay that Node's timers support, ms. */
 const everyMaxMs = 2 ** 31 - 1;
 
-type RetentionRules = ReturnType<BackupContext['backups']['parseRetentionRules']>;
-
 /** The backup was made, but old ones could not be removed. */
 class PruneFailedError extends CommandError {}
 
 interface RunOptions {
   readonly key: BackupEncryption | undefined;
-  readonly rules: RetentionRules;
+  readonly rules: readonly RetentionRule[];
   readonly stop: AbortSignal;
   /** A differential backup is made if there is a full backup younger than this, ms. */
   readonly fullEveryMs: number;
@@ -72,7 +71,8 @@ async function backUpOnce(
   await withStorage(
     inv,
     'to',
-    async ({ backups, offline, tool, storage, reporter, quiet }) => {
+    async ({ offline, tool, storage, reporter, quiet }) => {
+      const backups = await import('../../backup/backups.ts');
       const attempt = async (everyMs = fullEveryMs): Promise<BackupResult> => {
         let left: bigint[] = [];
         const making = backups.makeBackup({
@@ -347,14 +347,15 @@ export const backupRunCommand = defineCommand({
     if (flags.given('listen-metrics-urls') && !isService)
       throw badArgsError('--listen-metrics-urls requires --every or --continuous');
     const backups = await import('../../backup/backups.ts');
-    let rules: RetentionRules;
+    const { loadBackupEncryption } = await import('./load-keys.ts');
+    let rules: readonly RetentionRule[];
     try {
       rules = backups.parseRetentionRules(flags.strings('keep'));
     } catch (error) {
       throw toBackupCommandError(error);
     }
     inv.readEnvironment();
-    const key = await loadBackupEncryption(inv, backups);
+    const key = await loadBackupEncryption(inv);
     const stop = createStopSignal();
     const options = { key, rules, stop, fullEveryMs: flags.duration('whole-every'), make: true };
     if (isService) return runAsService(inv, options);

@@ -11,8 +11,6 @@ import { argumentToBytes } from '../../base/text/quote.ts';
 import { sortFlagsByName } from '../util/snapshot.ts';
 import { decryptFlags } from './key-flags.ts';
 import { backupSourceFlags, backupSelectionFlags, withStorage } from './open-storage.ts';
-import { withVerifiedRestorePoint } from '../../backup/restore/verified-restore-point.ts';
-import { parseRestoreSelection } from './restore-selection.ts';
 
 const noHeader = { clusterId: 0n, memberId: 0n, raftTerm: 0 };
 
@@ -54,7 +52,8 @@ export const backupShowCommand = defineCommand({
       if (inv.args.length > 1) throw badArgsError('backup show takes at most one prefix');
       const { format, options } = await inv.printer();
       const prefix = argumentToBytes(inv.args[0] ?? '');
-      await withVerifiedRestorePoint(await parseRestoreSelection(inv, all), all, async ({ content, revision }) => {
+      const { withSelectedRestorePoint } = await import('./restore-selection.ts');
+      await withSelectedRestorePoint(inv, all, async ({ content, revision }) => {
         const { namespace } = inv;
         const pairs = readKeyValues(content, Buffer.concat([namespace, prefix]))
           .map((kv) => ({ ...kv, key: kv.key.subarray(namespace.length) }))

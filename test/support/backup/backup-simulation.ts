@@ -4,7 +4,12 @@
  * same history. The real recorder writes the changes and reloads its credentials, and each restore is started as a real
  * member and written to.
  */
-import { manifestFileName, parseBackupFileName, type Manifest } from '../../../src/backup/catalog.ts';
+import {
+  manifestFileName,
+  parseBackupFileName,
+  type Manifest,
+  readManifestByName,
+} from '../../../src/backup/catalog.ts';
 import * as backups from '../../../src/backup/backups.ts';
 import type { DecryptedBackup } from '../../../src/backup/differential/backup-file.ts';
 import { DifferentialBackup, encodeDifferentialHeader } from '../../../src/backup/differential/differential-backup.ts';
@@ -446,7 +451,6 @@ export class BackupSimulation {
   /** Selects and reads as `backup restore` does. */
   #open(storage: MemoryStorage, target: RestoreTarget, backupName = ''): Promise<RestorePoint> {
     const context = {
-      backups,
       storage,
       tool: { disk: new RealDisk(), clock: { wall: () => this.#nowMs } },
       reporter: { log: (line: string) => this.log.push(`  restore: ${line}`) },
@@ -646,7 +650,7 @@ export class BackupSimulation {
         throw new BackupLostError(`${storage.name} cannot be listed: ${describeStorageError(error)}`);
       },
     );
-    for (const { name } of entries) await backups.readManifestByName(storage, name);
+    for (const { name } of entries) await readManifestByName(storage, name);
     const intact = [...storage.files].filter(
       ([name, { bytes }]) =>
         name.endsWith('.json') &&

@@ -32,7 +32,6 @@ import { planRestore, RestoreGraph } from '../../../../src/backup/restore/restor
 import { BackupSecretKey } from '../../../../src/backup/crypto/encrypted-file.ts';
 import { createOfflineToolContext } from '../../../../src/commands/util/offline.ts';
 import type { StoreContent } from '../../../../src/store/bbolt/bolt-store.ts';
-import * as backups from '../../../../src/backup/backups.ts';
 import { openRestorePoint } from '../../../../src/backup/restore/restore-point.ts';
 import type { StorageContext } from '../../../../src/backup/storage-context.ts';
 import { random } from '../../../support/random.ts';
@@ -495,7 +494,7 @@ it('restore ignores a backup from a slow clock that contains changes after the t
   }
   for (const i of [1, 2, 3]) await piece(10 + i, 60 + i);
   const log = vi.fn();
-  const context = { backups, storage, tool: createOfflineToolContext(0), reporter: { log }, quiet: vi.fn() };
+  const context = { storage, tool: createOfflineToolContext(0), reporter: { log }, quiet: vi.fn() };
   const target = { atMs: start + 61.5 * minute, clusterId: '' };
   const point = await openRestorePoint({ target, backupName: '', keys }, context as unknown as StorageContext);
   point.close();
