@@ -7,6 +7,7 @@ import { isIP } from 'node:net';
 import { DEFAULT_CIPHERS } from 'node:tls';
 import { type Log, type LogFields, silentLog } from '../../base/log.ts';
 import { Client } from '../../client/client.ts';
+import { isLoopback } from '../../client/health/hosts.ts';
 import type { ClientOptions } from '../../client/options.ts';
 import { WebConsole } from '../../console/console.ts';
 import { NetworkClusterAccess } from '../../console/network-access.ts';
@@ -51,17 +52,14 @@ export interface ConsoleServerHandle {
   close(): Promise<void>;
 }
 
-function isLoopback(host: string): boolean {
-  return host === 'localhost' || host === '::1' || (isIP(host) === 4 && host.startsWith('127.'));
-}
-
 /**
  * Starts the console's server.
  * @throws CommandError if the address or the certificate cannot be used
  */
 export async function serveConsole(options: ServeConsoleOptions): Promise<ConsoleServerHandle> {
   const { address, cert, key } = options;
-  const local = isLoopback(address.host);
+  // An empty host listens on all interfaces, and a name such as 127.example may resolve to any address.
+  const local = isLoopback(address.host) && (address.host === 'localhost' || isIP(address.host) !== 0);
   const { publicUrl } = options;
   // Offer a link that opens the console without a login only if all visitors are local. Behind a proxy (`publicUrl`),
   // they may be on other machines even though the console listens on loopback.
