@@ -16,6 +16,8 @@ const serveTimeoutMs = 1500;
 const servedValidMs = 250;
 /** If more bytes than this arrive during a probe, its response is probably queued behind a large message. */
 const busyLinkBytes = 4096;
+/** The size of an empty gRPC message. */
+const emptyMessageBytes = 5;
 /** How long the member has to respond to a liveness probe, ms. */
 const probeTimeoutMs = 3000;
 /** The step in which the timeout of a probe is counted, ms. */
@@ -61,6 +63,8 @@ export class MemberProbe {
   servedMs = -Infinity;
   readonly #channel: Channel;
   readonly #pending = new Map<string, Promise<ProbeResult>>();
+  /** The bytes that `staysSilent` has sent. With thousands of waiting writes, they would look like an upload. */
+  #probeBytes = 0;
 
   constructor(channel: Channel) {
     this.#channel = channel;
@@ -96,10 +100,13 @@ export class MemberProbe {
 
   /**
    * Whether the member leaves a call unanswered for this long that needs neither a leader nor a disk. Unlike a keepalive
-   * ping, the call passes through proxies.
+   * ping, the call passes through proxies. It proves nothing while large messages hold it up, in either direction.
    */
   async staysSilent(timeoutMs: number, signal: AbortSignal): Promise<boolean> {
-    const bytesBefore = this.#channel.bytesRead ?? 0;
+    const traffic = (): number =>
+      (this.#channel.bytesRead ?? 0) + (this.#channel.bytesSent ?? this.#probeBytes) - this.#probeBytes;
+    const bytesBefore = traffic();
+    this.#probeBytes += emptyMessageBytes;
     let isExpired = false;
     await withSteppedTimeout(timeoutMs, async (expired) => {
       const both = combineAbortSignals(signal, expired);
@@ -107,7 +114,7 @@ export class MemberProbe {
       both.release();
       isExpired = expired.aborted;
     });
-    return isExpired && (this.#channel.bytesRead ?? 0) - bytesBefore <= busyLinkBytes;
+    return isExpired && traffic() - bytesBefore <= busyLinkBytes;
   }
 
   #send<Req, Res>(

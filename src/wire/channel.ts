@@ -26,6 +26,8 @@ export interface Channel {
    * other calls and to pings may just be queued behind a large response.
    */
   readonly bytesRead?: number | undefined;
+  /** Bytes of messages sent on the current connection. Only a channel that sends messages one after another has this. */
+  readonly bytesSent?: number | undefined;
   /**
    * Connects, unless the channel is already connected.
    * @throws RpcError  Unavailable, with `unsent` set, if no connection is made within `connectTimeoutMs`

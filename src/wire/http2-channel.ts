@@ -94,6 +94,10 @@ class Http2Channel implements Channel {
     return this.#session?.bytesRead;
   }
 
+  get bytesSent(): number | undefined {
+    return this.#session?.bytesSent;
+  }
+
   async connect(): Promise<void> {
     if (this.#session !== undefined) return;
     this.#wanted = true;

@@ -115,6 +115,8 @@ export class Http2ClientConnection {
   destroyed = false;
   /** Bytes received. */
   bytesRead = 0;
+  /** Bytes sent in DATA frames. */
+  bytesSent = 0;
 
   constructor(socket: Duplex, options: Http2ClientOptions) {
     this.#socket = socket;
@@ -224,6 +226,7 @@ export class Http2ClientConnection {
       this.#sendWindow -= length;
       sent += length;
     } while (sent < bytes.length);
+    this.bytesSent += sent;
     this.#flushSoon();
     return sent;
   }

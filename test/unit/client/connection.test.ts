@@ -6,6 +6,7 @@ import { Code, errors, RpcError, type Status } from '../../../src/api/status.ts'
 import { Client } from '../../../src/client/client.ts';
 import { FailoverConnection } from '../../../src/client/connection.ts';
 import { EtcdError } from '../../../src/client/errors.ts';
+import { MemberProbe } from '../../../src/client/hang-detection.ts';
 import type { ClientOptions } from '../../../src/client/options.ts';
 import type { CallOptions, Channel } from '../../../src/wire/channel.ts';
 import { channelClosedStatus, type ChannelOptions } from '../../../src/wire/channel-options.ts';
@@ -522,9 +523,12 @@ describe('FailoverConnection with a stalled or leaderless member', () => {
 
   describe('behind a proxy that answers pings', () => {
     /** Member `a` responds only to the requests that `responds` accepts. */
-    function freeze(responds: (request) => boolean, options: Partial<ClientOptions> = {}): void {
+    function freeze(responds: (request) => boolean, options: Partial<ClientOptions> = {}, sent = () => 0): void {
       const connect = ({ text }) => ({
         ready: true,
+        get bytesSent() {
+          return sent();
+        },
         close: () => undefined,
         unary: (method: MethodDef, request: unknown, { signal }: CallOptions) => {
           asked.push({ endpoint: text, method: method.name });
@@ -556,6 +560,29 @@ describe('FailoverConnection with a stalled or leaderless member', () => {
       put().then(settled, settled);
       await vi.advanceTimersByTimeAsync(120_000);
       expect(settled).not.toHaveBeenCalled();
+    });
+
+    it('keeps waiting while a slow upload holds up the probe, but not after it has stopped', async () => {
+      const beganMs = performance.now();
+      const sent = (): number => 10 * Math.min(performance.now() - beganMs, 60_000);
+      freeze(() => false, {}, sent);
+      let error: unknown;
+      put().catch((thrown) => (error = thrown));
+      await vi.advanceTimersByTimeAsync(60_000);
+      expect(error).toBeUndefined();
+      await vi.advanceTimersByTimeAsync(40_000);
+      expect(error).toMatchObject({ reason: 'timeout' });
+    });
+
+    it('does not take the probes of many waiting writes for an upload', async () => {
+      const channel = {
+        bytesSent: 0,
+        unary: (_method, _request, { signal }: CallOptions) => ((channel.bytesSent += 5), sleepOrCancel(1e6, signal)),
+      };
+      const probe = new MemberProbe(channel as never);
+      const probes = Array.from({ length: 1000 }, () => probe.staysSilent(250, new AbortController().signal));
+      vi.advanceTimersByTime(250);
+      expect(await Promise.all(probes)).not.toContain(false);
     });
 
     it('leaves the frozen member of an idle watcher within 4.5 s, with at most 0.3 calls per second', async () => {
