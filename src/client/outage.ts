@@ -17,6 +17,8 @@ const sendsMax = 3;
 /** The pause between these, ms. After the maximum, the client avoids a frozen member, and a new leader is elected. */
 const resendMsMin = 300;
 const resendMsMax = 3000;
+/** The speed of a slow link. A large write gets the time to cross it, since its copies would compete for the link. */
+const slowLinkBytesPerMs = 32;
 
 /** Whether a step of a recipe failed for a reason that may pass, such as an unreachable or overloaded cluster. */
 export const isClusterOutageError = (error: unknown): boolean => decideRecovery(error, 'task') === 'retry';
@@ -58,13 +60,16 @@ export async function retryDuringOutage<T>(
 /**
  * Sends a write that may be applied twice, or late, without harm. While it has no response, it is sent again, so that a
  * frozen member does not delay it. The first response wins.
+ * @param bytes  the size of the write's value, if it may be large
  * @throws the error of the first attempt
  */
 export async function sendRepeatable<T extends object>(
   options: CallOptions,
   write: (options: CallOptions) => Promise<T>,
+  bytes = 0,
 ): Promise<T> {
-  const resendMs = Math.max(resendMsMin, Math.min(resendMsMax, (options.timeoutMs ?? Infinity) / sendsMax));
+  const uploadMs = Math.max(resendMsMin, bytes / slowLinkBytesPerMs);
+  const resendMs = Math.max(uploadMs, Math.min(resendMsMax, (options.timeoutMs ?? Infinity) / sendsMax));
   const response = await hedgeAttempts(sendsMax, resendMs, (attempt, answered) => {
     const { signal, release } = combineAbortSignals(options.signal, answered);
     const sent = write({ ...options, signal }).finally(release);

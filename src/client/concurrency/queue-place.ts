@@ -167,8 +167,11 @@ export class QueuePlace {
     const [session, key] = [this.#session, this.#key];
     const mayDelete = (): boolean => stay.state !== 'gone' && !isLocalLockTaken(session, key, stay);
     if (mayDelete()) {
+      // Read the revision only if it is unknown: on a slow link the read times out, whereas a deletion still arrives.
       const revision =
-        stay.held?.revision ?? (await session.client.getOne(key, { ...options, keysOnly: true }))?.createRevision;
+        stay.held?.revision ??
+        stay.revision ??
+        (await session.client.getOne(key, { ...options, keysOnly: true }))?.createRevision;
       if (revision !== undefined && mayDelete()) await deleteWaiterKey(session.client, key, revision, options);
     }
     stay.state = 'gone';

@@ -17,6 +17,7 @@ import type { ClientTxnResponse } from '../responses.ts';
 import { toBytes, type Bytes } from '../arguments.ts';
 import { checkClient, type Client } from '../client.ts';
 import { compare, op } from '../txn.ts';
+import type { CallOptions } from '../../wire/channel.ts';
 import { validateOptions, waitOptionSchema } from '../known-options.ts';
 import { checkSession, rethrowAsLeaseExpired, type Session, type WaitOptions } from '../concurrency/session.ts';
 import { EtcdError, LeaseExpiredError } from '../errors.ts';
@@ -141,7 +142,7 @@ export abstract class QueueConsumer {
         .then(op.delete(kv.key), op.put(taken, kv.value), op.put(taker, mark, { lease: session.lease }))
         .else(op.get(taker));
       const move = (): Promise<ClientTxnResponse> =>
-        sendRepeatable({}, (call) => claim.commit(call)).catch(rethrowAsLeaseExpired);
+        sendRepeatable({}, (call) => claim.commit(call), kv.value.length).catch(rethrowAsLeaseExpired);
       const { succeeded, header, responses } = await retryDuringOutage('queue', move, session.lost);
       const found = succeeded ? undefined : responses[0]?.responseRange?.kvs[0];
       if (!succeeded && (found === undefined || utf8Text(found.value) !== mark)) continue;
@@ -178,10 +179,11 @@ export abstract class QueueConsumer {
         .then(...(onRequeue?.(back.key) ?? []), op.put(back.key, back.value))
         .else(op.get(back.key, { countOnly: true }));
     let sends = 0;
-    const response = await sendRepeatable({}, (call) => {
+    const send = (call: CallOptions): Promise<ClientTxnResponse> => {
       sends++;
       return txn.commit(call);
-    }).catch((error: unknown) => {
+    };
+    const response = await sendRepeatable({}, send, back?.value.length).catch((error: unknown) => {
       if (onRequeue === null || !(error instanceof EtcdError) || error.reason !== 'permissionDenied') throw error;
     });
     // A consumer needs no permission beyond the items and the keys of its claims.

@@ -1,9 +1,11 @@
 // What a release may free, and what it costs.
 import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { errors, RpcError } from '../../../../src/api/status.ts';
 import {
   Barrier,
   type Client,
   Election,
+  EtcdError,
   Mutex,
   Queue,
   RWMutex,
@@ -178,4 +180,38 @@ it.each([
   vi.advanceTimersByTime(3000);
   vi.useRealTimers();
   expect(await done.catch((error: Error) => error.name)).toBe(errorName);
+});
+
+it.each([
+  [10, 2],
+  [1_000_000, 1],
+])('sends the putBack of %i bytes %i times if its response takes 3 s', async (bytes, sends) => {
+  const queue = new Queue(client, 'job');
+  await queue.enqueue(new Uint8Array(bytes));
+  const item = await queue.take(session);
+  const call = vi.spyOn(client.connection, 'call');
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+  const back = item.putBack();
+  vi.advanceTimersByTime(3000);
+  vi.useRealTimers();
+  expect(call).toHaveBeenCalledTimes(sends);
+  await back;
+});
+
+it.each(['Mutex', 'Election'])('a cancelled wait for a %s deletes its key if every response is late', async (kind) => {
+  await client.put('job/1', '');
+  const watch = vi.spyOn(client, 'watchRange');
+  const cancel = new AbortController();
+  const waiting = queued[kind]().lock({ signal: cancel.signal });
+  await until('the waiter to watch', () => watch.mock.calls.length > 0);
+  const send = client.connection.call.bind(client.connection);
+  const call = vi.spyOn(client.connection, 'call').mockImplementation(async (method, request, options) => {
+    const response = await send(method, request, options);
+    if (options?.timeoutMs === undefined) return response;
+    throw new EtcdError(new RpcError(errors.contextDeadlineExceeded), '');
+  });
+  onTestFinished(() => call.mockRestore());
+  cancel.abort();
+  await expect(waiting).rejects.toBe(cancel.signal.reason);
+  expect(await countKeys()).toBe(1);
 });
