@@ -1,5 +1,5 @@
 /** Reads and updates an existing directory of `cluster init`. Its scripts call this through `--script-task`. */
-import { existsSync, readdirSync, readFileSync, realpathSync, statSync, writeFileSync } from 'node:fs';
+import { chownSync, existsSync, readdirSync, readFileSync, realpathSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { bracketHost, splitHostPort } from '../../base/host-port.ts';
 import { OperationError } from '../../base/operation-error.ts';
@@ -8,7 +8,7 @@ import { formatIoError } from '../../base/text/io-error.ts';
 import { writeFileAtomically } from '../../host/disk/atomic-write.ts';
 import { configFileName, type MemberSettings } from './cluster-files.ts';
 import deploy from './deploy-files.json' with { type: 'json' };
-import { adminDir, backupDir, formatClientUrl, type MemberSpec, parseMemberSpec, usageError } from './member-spec.ts';
+import { adminDir, backupDir, type MemberSpec, parseMemberSpec, usageError } from './member-spec.ts';
 import * as text from './settings-text.ts';
 
 export interface MemberFile {
@@ -24,41 +24,57 @@ export function toOperationError(error: unknown): unknown {
 }
 
 export function readMembers(dir: string): MemberFile[] {
-  const paths = (existsSync(dir) ? readdirSync(dir).sort() : []).map((name) => join(dir, name, configFileName));
-  return paths.filter((path) => existsSync(path)).map(readMember);
+  return mapMemberFiles(dir, (settings, path) => {
+    const { host, port } = readAddress(settings, 'advertise-client-urls');
+    const ports = [port, readAddress(settings, 'initial-advertise-peer-urls').port];
+    if (settings['listen-metrics-urls']) ports.push(readAddress(settings, 'listen-metrics-urls').port);
+    if (settings['name'] === undefined) throw new Error('name is not set');
+    const spec = parseMemberSpec(`${String(settings['name'])}=${bracketHost(host)}:${ports.join(':')}`);
+    return { path, settings, spec };
+  });
 }
 
-function readMember(path: string): MemberFile {
-  try {
-    const settings = text.parseMemberSettings(decodeTextFile(readFileSync(path)));
-    const address = (key: string): { host: string; port: number } => {
-      const found = splitHostPort(/^\s*https?:\/\/([^,/\s]*)/.exec(String(settings[key]))?.[1] ?? '');
-      if (found === undefined) throw new Error(`${key} must be a URL with a port`);
-      return found;
-    };
-    const { host, port } = address('advertise-client-urls');
-    const ports = [port, address('initial-advertise-peer-urls').port];
-    if (settings['listen-metrics-urls']) ports.push(address('listen-metrics-urls').port);
-    if (settings['name'] === undefined) throw new Error('name is not set');
-    return {
-      path,
-      settings,
-      spec: parseMemberSpec(`${String(settings['name'])}=${bracketHost(host)}:${ports.join(':')}`),
-    };
-  } catch (error) {
-    throw usageError(
-      'invalidMemberFile',
-      `cannot read a member's name and URLs from ${path}: ${(error as Error).message}`,
-    );
-  }
+/** Reads each member's settings. A hidden directory is not a member's. */
+function mapMemberFiles<T>(dir: string, read: (settings: MemberSettings, path: string) => T): T[] {
+  const names = (existsSync(dir) ? readdirSync(dir).sort() : []).filter((name) => !name.startsWith('.'));
+  const paths = names.map((name) => join(dir, name, configFileName)).filter((path) => existsSync(path));
+  return paths.map((path) => {
+    try {
+      return read(text.parseMemberSettings(decodeTextFile(readFileSync(path))), path);
+    } catch (error) {
+      throw usageError(
+        'invalidMemberFile',
+        `cannot read a member's name and URLs from ${path}: ${(error as Error).message}`,
+      );
+    }
+  });
+}
+
+const findAddress = (urls: unknown): ReturnType<typeof splitHostPort> =>
+  splitHostPort(/(?:^|,)\s*https?:\/\/([^,/\s]*)/.exec(String(urls))?.[1] ?? '');
+
+function readAddress(settings: MemberSettings, key: string): { host: string; port: number } {
+  const found = findAddress(settings[key]);
+  if (found === undefined) throw new Error(`${key} must be a URL with a port`);
+  return found;
+}
+
+/** Reads only what setup.sh needs, since an administrator may have set URLs that `cluster init` would not write. */
+function readMemberUrls(dir: string): { path: string; urls: string; targets: string[] }[] {
+  return mapMemberFiles(dir, (settings, path) => {
+    const { host } = readAddress(settings, 'advertise-client-urls');
+    const metrics = findAddress(settings['listen-metrics-urls']);
+    const urls = String(settings['advertise-client-urls']).replace(/\s/g, '');
+    return { path, urls, targets: metrics === undefined ? [] : [`${bracketHost(host)}:${metrics.port}`] };
+  });
 }
 
 /** The members' client URLs, separated by commas. @throws OperationError if there is no member */
 export function readEndpoints(dir: string): string {
-  const members = readMembers(dir);
+  const members = readMemberUrls(dir);
   if (members.length === 0)
     throw usageError('noMembers', `no member's directory is in ${dir}: write them with cluster init NAME=HOST`);
-  return members.map(({ spec }) => formatClientUrl(spec)).join(',');
+  return members.map(({ urls }) => urls).join(',');
 }
 
 /**
@@ -66,7 +82,7 @@ export function readEndpoints(dir: string): string {
  * @returns warnings
  */
 export function recordMembers(dir: string): string[] {
-  const members = readMembers(dir);
+  const members = readMemberUrls(dir);
   const endpoints = readEndpoints(dir);
   for (const { path } of members)
     editFile(path, (old) =>
@@ -75,9 +91,7 @@ export function recordMembers(dir: string): string[] {
   const warnings: string[] = [];
   const [jobFile, scrapeFile] = [join(dir, backupDir, 'backup.env'), join(dir, adminDir, 'prometheus.yml')];
   if (existsSync(jobFile)) editFile(jobFile, (old) => text.setVariable(old, 'ETCDCTL_ENDPOINTS', endpoints));
-  const targets = members
-    .filter(({ settings }) => settings['listen-metrics-urls'])
-    .map(({ spec }) => `${bracketHost(spec.host)}:${spec.metricsPort}`);
+  const targets = members.flatMap((member) => member.targets);
   if (existsSync(scrapeFile))
     editFile(scrapeFile, (old) => {
       const edited = text.setScrapeTargets(old, targets);
@@ -130,7 +144,7 @@ export function updateScripts(dir: string): string[] {
   }
 }
 
-/** Edits a text file, and keeps its mode and line ends. UTF-16 becomes UTF-8. Returns whether the text has changed. */
+/** Edits a text file, and keeps its owner, mode and line ends. UTF-16 becomes UTF-8. Returns whether the text has changed. */
 function editFile(path: string, edit: (old: string) => string, copySuffix?: string): boolean {
   const bytes = readFileSync(path);
   const encoding = detectUtf16Bom(bytes);
@@ -139,9 +153,12 @@ function editFile(path: string, edit: (old: string) => string, copySuffix?: stri
   const old = isRaw ? bytes.toString('latin1').replaceAll('\r\n', '\n') : decodeTextFile(bytes);
   const edited = edit(old);
   if (edited === old) return false;
-  const mode = statSync(path).mode & 0o777;
+  const { uid, gid, mode: bits } = statSync(path);
+  const mode = bits & 0o777;
   if (copySuffix !== undefined) writeFileSync(path + copySuffix, bytes, { mode });
   const lines = bytes.includes('\r\n') && !path.endsWith('.sh') ? edited.replaceAll('\n', '\r\n') : edited;
   writeFileAtomically(realpathSync(path), Buffer.from(lines, isRaw ? 'latin1' : 'utf8'), { mode });
+  // With sudo, the new file would otherwise belong to root.
+  if (process.getuid?.() === 0 && statSync(path).uid !== uid) chownSync(path, uid, gid);
   return true;
 }

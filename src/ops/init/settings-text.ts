@@ -1,5 +1,5 @@
 /** Reads and edits the text of settings files, as their readers understand it. An edit keeps the rest of the text. */
-import { isMap, isNode, isScalar, isSeq, parseAllDocuments, parseDocument, visit } from 'yaml';
+import { isMap, isScalar, isSeq, parseAllDocuments, parseDocument, visit, type YAMLSeq } from 'yaml';
 import { parseConfigYaml } from '../../server/config/config-yaml.ts';
 import type { MemberSettings } from './cluster-files.ts';
 
@@ -37,26 +37,31 @@ export function forbidBootstrap(text: string): string {
   return isForbidden ? text : setSetting(text, 'initial-cluster-state', 'existing');
 }
 
-/** Replaces the targets that are marked `# members`, or else those of the job `etcd`. Undefined if there are none. */
+/**
+ * Replaces each list of targets that is marked `# members`, or else the only list of the job `etcd`.
+ * @returns undefined if there is no such list
+ */
 export function setScrapeTargets(text: string, targets: readonly string[]): string | undefined {
   const document = parseDocument(text);
   if (document.errors.length > 0) return undefined;
-  let list = findScrapeTargets(document, 'etcd');
-  visit(document, { Seq: (_, node) => void (node.comment?.trim() === 'members' && (list = node)) });
-  if (!isSeq(list)) return undefined;
-  list.items = targets.map((target) => Object.assign(document.createNode(target), { type: 'QUOTE_DOUBLE' }));
+  const marked: YAMLSeq[] = [];
+  visit(document, { Seq: (_, node) => void (node.comment?.trim() === 'members' && marked.push(node)) });
+  const lists = marked.length > 0 ? marked : findScrapeTargets(document, 'etcd');
+  if (marked.length === 0 && lists.length !== 1) return undefined;
+  for (const list of lists)
+    list.items = targets.map((target) => Object.assign(document.createNode(target), { type: 'QUOTE_DOUBLE' }));
   return document.toString({ lineWidth: 0, flowCollectionPadding: false });
 }
 
 export function readScrapeTarget(text: string, job: string): unknown {
-  const list = findScrapeTargets(parseDocument(text), job);
-  return isNode(list) ? (list.toJSON() as unknown[])[0] : undefined;
+  return findScrapeTargets(parseDocument(text), job)[0]?.toJSON()[0];
 }
 
-function findScrapeTargets(document: ReturnType<typeof parseDocument>, job: string): unknown {
+function findScrapeTargets(document: ReturnType<typeof parseDocument>, job: string): YAMLSeq[] {
   const jobs = document.get('scrape_configs');
   const found = isSeq(jobs) ? jobs.items.find((item) => isMap(item) && item.get('job_name') === job) : undefined;
-  return isMap(found) ? found.getIn(['static_configs', 0, 'targets']) : undefined;
+  const groups = isMap(found) ? found.get('static_configs') : undefined;
+  return isSeq(groups) ? groups.items.map((group) => isMap(group) && group.get('targets')).filter(isSeq) : [];
 }
 
 /** An assignment in an environment file: the name, the quoted parts of the value, and its unquoted rest. */

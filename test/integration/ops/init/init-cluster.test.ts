@@ -1,5 +1,15 @@
 import { X509Certificate } from 'node:crypto';
-import { appendFileSync, existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  appendFileSync,
+  chownSync,
+  existsSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { readDeployFiles } from '../../../../scripts/generate/deploy-files.mjs';
@@ -165,6 +175,25 @@ cors: https://10.0.0.11
     expect(read('b/etcd.conf.yml')).not.toMatch(/[^\r]\n/);
     expect(read('backup-job/backup.env')).toContain(`ETCDCTL_ENDPOINTS='${endpoints.join(',')}'\n`);
     expect(read('admin/prometheus.yml')).toContain('["10.0.0.1:2381", "10.0.0.2:2381", "10.0.0.4:2381"] # members');
+  });
+
+  it('records URLs that cluster init would not write, and ignores a hidden directory', async () => {
+    await init(three);
+    const urls = 'https://a.test:443,https://10.0.0.1:2379';
+    edit('a/etcd.conf.yml', (text) => text.replace(/^(advertise-client-urls:).*/m, `$1 ${urls}`));
+    edit('b/etcd.conf.yml', (text) => text.replace(/^(listen-metrics-urls:).*/m, '$1 unix://metrics:0'));
+    renameSync(join(dir, 'c'), join(dir, '.c'));
+    expect(recordMembers(dir)).toEqual([]);
+    expect(readEndpoints(dir)).toBe(`${urls},https://10.0.0.2:2379`);
+    expect(read('admin/prometheus.yml')).toContain('["a.test:2381"] # members');
+  });
+
+  it.runIf(process.getuid?.() === 0)('keeps the owner of a file that root updates', async () => {
+    await init(three);
+    const path = join(dir, 'a/etcd.conf.yml');
+    chownSync(path, 1234, 1235);
+    recordMembers(dir);
+    expect(statSync(path)).toMatchObject({ uid: 1234, gid: 1235 });
   });
 
   it('keeps a single member from bootstrapping again, and lets it grow', async () => {

@@ -60,3 +60,13 @@ it.each([
   expect(edited).toContain(expected);
   expect(edited).not.toContain('old');
 });
+
+it('replaces every marked list of targets', () => {
+  const text = 'a: [old:1] # members\nb: [old:1] # members\n';
+  expect(setScrapeTargets(text, ['new:1'])).toBe(text.replaceAll('old:1', '"new:1"'));
+});
+
+it('leaves targets alone that the administrator has split into groups', () => {
+  const text = 'scrape_configs:\n- job_name: etcd\n  static_configs:\n  - targets: [a:1]\n  - targets: [b:1]\n';
+  expect(setScrapeTargets(text, ['a:1', 'b:1'])).toBeUndefined();
+});
