@@ -151,7 +151,8 @@ start_member() {
   urls=$(setting "$new" advertise-client-urls)
   # A large store takes longer to open.
   megabytes=$(du -sm "$(data_dir "$new")" 2>/dev/null | cut -f 1)
-  deadline=$((started + 40 + ${megabytes:-0} / 25))
+  limit=$((40 + ${megabytes:-0} / 25))
+  deadline=$((started + limit))
   systemctl restart $unit 2>/dev/null &
   waiting=$!
   while kill -0 $waiting 2>/dev/null; do
@@ -159,6 +160,8 @@ start_member() {
     if [ -z "$is_running$was_active$is_alone" ]; then
       if [ -n "$bootstraps" ]; then has_data "$new" && return; else [ "$now" -lt $((started + 6)) ] || return 0; fi
     fi
+    # The unit's own timeouts limit the stop, and any commands that run before the member.
+    case $(systemctl show -p SubState $unit) in *=stop* | *=final* | *=start-pre) deadline=$((now + limit)) ;; esac
     # Giving up would disable a first installation, so only the unit's own timeout limits that.
     if [ -z "$bootstraps" ] && [ "$now" -ge $deadline ]; then
       # A new member may need long to download the data.
@@ -272,7 +275,9 @@ started=$(date +%s)
 if [ $unit = tsetcd.service ]; then
   start_member
 else
-  systemctl restart $unit || fail_start 'failed to start'
+  # The job starts after this machine's member, which may be waiting for machines that are not installed yet.
+  if [ "$(systemctl is-active tsetcd.service)" = activating ]; then set -- --no-block; fi
+  systemctl restart "$@" $unit || fail_start 'failed to start'
   # The job exits at once if a setting is invalid.
   sleep 3
   [ "$(systemctl is-active $unit)" != failed ] || fail_start 'failed to start'

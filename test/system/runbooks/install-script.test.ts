@@ -76,6 +76,27 @@ describe.skipIf(spawnSync('unshare', ['--mount', '--net', 'true']).status !== 0)
     expect(await install(commands)).toMatchObject({ code: 0 });
   });
 
+  it.each([
+    ['stop-sigterm', 0],
+    ['start-pre', 0],
+    ['start', 1],
+  ])('after a restart that stays in the state %s for minutes, exits with %i', async (state, code) => {
+    const commands = `install -D /dev/null /var/lib/tsetcd/a.etcd/member/wal/0.wal
+      echo 'printf %60s >>/var/clock; wc -c </var/clock' >/var/bin/date
+      echo 'case $1 in restart) sleep 1 ;; show) echo SubState=${state} ;; esac' >/var/bin/systemctl
+      chmod 755 /var/bin/date; sh a/install.sh`;
+    expect(await install(commands)).toMatchObject({ code });
+  });
+
+  it.each([
+    ['activating', 'restart --no-block tsetcd-backup.service'],
+    ['active', 'restart tsetcd-backup.service'],
+  ])('beside a member that is %s, starts the backup job with `%s`', async (state, command) => {
+    const commands = `echo 'case $1 in is-active) echo ${state} ;; *) echo "$@" ;; esac' >/var/bin/systemctl
+      sh backup-job/install.sh`;
+    expect(await install(commands)).toMatchObject({ code: 0, stdout: expect.stringContaining(command) });
+  });
+
   it('shows a misspelled setting', async () => {
     expect(await install('echo log-levle: warn >>a/etcd.conf.yml; sh a/install.sh')).toMatchObject({
       code: 0,
