@@ -2,6 +2,7 @@
 import { existsSync, readFileSync, readdirSync } from 'node:fs';
 import { dirname, join, posix, sep } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { listTestFiles } from '../scripts/test/test-files.mjs';
 
 const top = join(import.meta.dirname, '..');
 const src = join(top, 'src');
@@ -382,6 +383,14 @@ describe('tidy', () => {
 
   it('no module exports a variable, since the chunks of the command line copy their imports', () => {
     expect(files.filter((f) => /^export (let|var) /m.test(text.get(f)!))).toEqual([]);
+  });
+
+  it('a test file with long forms has the tag `long`, without which nothing runs them', () => {
+    // `scripts/test/containers.mjs --long` runs those of the images.
+    const untagged = listTestFiles('test')
+      .filter((file) => file.text.includes('TSETCD_FULL') && !file.tags.includes('long'))
+      .filter(({ path }) => !/^test\/(tidy|system\/(containers|kubernetes)\/)/.test(path));
+    expect(untagged.map(({ path }) => path)).toEqual([]);
   });
 
   it('a comment begins with its subject', () => {

@@ -6,21 +6,20 @@ import { top } from '../lib/project.mjs';
 import { finishSteps, runStep } from './steps.mjs';
 import { listTestFiles } from './test-files.mjs';
 
-/** A test file that is slow or mentions TSETCD_FULL belongs to the first part that matches its path. */
+/** A test file with the tag `slow` or `long` belongs to the first part that its path starts with. */
 const fileParts = {
-  drill: /\/drill\.test/,
-  chaos: /^test\/system\/robustness\/chaos\//,
-  faults: /^test\/system\/robustness\//,
-  cli: /^test\/system\/cli\//,
-  etcd: /^test\/system\/etcd\//,
-  system: /^test\/system\//,
-  integration: /^test\//,
+  drill: 'test/system/robustness/drill.test',
+  chaos: 'test/system/robustness/chaos/',
+  faults: 'test/system/robustness/',
+  cli: 'test/system/cli/',
+  etcd: 'test/system/etcd/',
+  system: 'test/system/',
+  integration: 'test/',
 };
 const longFiles = listTestFiles('test')
-  .filter(({ text, isSlow }) => isSlow || text.includes('TSETCD_FULL'))
-  .map(({ path }) => path)
-  .filter((path) => !/^test\/system\/(containers|kubernetes)\//.test(path));
-const findPart = (file) => Object.keys(fileParts).find((name) => fileParts[name].test(file));
+  .filter(({ tags }) => tags.includes('slow') || tags.includes('long'))
+  .map(({ path }) => path);
+const findPart = (file) => Object.keys(fileParts).find((name) => file.startsWith(fileParts[name]));
 // One file at a time, since some long forms check latency and memory.
 const listCommands = (part) =>
   longFiles.filter((file) => findPart(file) === part).map((file) => `TSETCD_FULL=1 npm test --silent ${file}`);

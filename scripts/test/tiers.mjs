@@ -21,11 +21,11 @@ const tiers = {
   '--integration': { paths: integration, maxWorkers: 3 },
   '--system': { paths: ['test/system/'], maxWorkers: 4 },
   '--system-short': {
-    paths: findSystemFiles(({ isSlow, text }) => !isSlow || text.includes("tags: ['short']")),
+    paths: findSystemFiles(({ tags }) => !tags.includes('slow') || tags.includes('short')),
     maxWorkers: 4,
     tagsFilter: ['!slow || short'],
   },
-  '--system-slow': { paths: findSystemFiles(({ isSlow }) => isSlow), maxWorkers: 3 },
+  '--system-slow': { paths: findSystemFiles(({ tags }) => tags.includes('slow')), maxWorkers: 3 },
 };
 const slowestShown = 10;
 /** If more files than this fail, the failures are not flaky, and the files are not rerun. */

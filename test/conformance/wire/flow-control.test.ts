@@ -1,4 +1,5 @@
 // Random flow-control windows: no response loses a byte or exceeds a window, and no loop runs forever.
+// @module-tag long
 import { describe, expect, it } from 'vitest';
 import { KV } from '../../../src/api/gen/methods.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';

@@ -1,4 +1,5 @@
 // Random and mutated frame sequences and header blocks.
+// @module-tag long
 import { createServer, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
 import { Duplex } from 'node:stream';
 import { describe, expect, it } from 'vitest';

@@ -1,4 +1,5 @@
 // Backups at random against a model of what must be restorable. TSETCD_FULL=1 takes 10 to 20 CPU minutes; TSETCD_SEED repeats one world.
+// @module-tag long
 import { expect, it } from 'vitest';
 import { manifestFileName, parseBackupFileName, readBackupCatalog } from '../../../src/backup/catalog.ts';
 import { planChainRetention } from '../../../src/backup/retention/chain-retention.ts';

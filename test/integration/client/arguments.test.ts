@@ -1,4 +1,5 @@
 // What plain JavaScript gives by mistake is refused by name, and a call ends when nobody can be reached.
+// @module-tag builtin-transport
 import { afterEach, expect, it } from 'vitest';
 import * as library from '../../../src/client/index.ts';
 import { freePorts } from '../../support/member.ts';

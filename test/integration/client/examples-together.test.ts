@@ -1,4 +1,5 @@
 // All examples run at the same time on one cluster, two copies of each with a client of its own.
+// @module-tag builtin-transport
 import { once } from 'node:events';
 import { readdirSync } from 'node:fs';
 import { createServer } from 'node:http';

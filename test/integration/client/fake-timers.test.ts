@@ -1,4 +1,5 @@
 // The built library in a test that fakes timers: connections and embedded members go on, during that time and after it.
+// @module-tag builtin-transport
 import { join } from 'node:path';
 import { afterEach, expect, it, vi } from 'vitest';
 import type * as client from '../../../src/client/index.ts';

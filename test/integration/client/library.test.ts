@@ -1,4 +1,5 @@
 // What programs are promised: nothing is missed, nobody shares a lock, and mistakes are told by name.
+// @module-tag builtin-transport
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import {
   Client,

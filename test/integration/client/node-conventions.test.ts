@@ -1,4 +1,5 @@
 // What a Node program expects of a library: errors with their reason, signals that end calls, loops that can be left, values by choice.
+// @module-tag builtin-transport
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import {
   connect,

@@ -1,5 +1,7 @@
 // Every function that the library exports is used and given up at a random moment, again and again, over connections that break: streams, sockets,
 // timers and memory are back where they were. `TSETCD_FULL=1` for the long form, TSETCD_SEED repeats a run.
+// @module-tag builtin-transport
+// @module-tag long
 import { connect as dial, createServer, type AddressInfo, type Socket } from 'node:net';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';

@@ -1,5 +1,6 @@
 // Durability of one member as a process: every acknowledged put survives SIGKILL at random moments; revisions never go back.
 // Short here; the full 50 rounds: TSETCD_FULL=1 npm test server/kill.test.ts
+// @module-tag long
 import { beforeAll, describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { Code, connect, EtcdError } from '../../../src/client/index.ts';

@@ -1,6 +1,8 @@
 // `backup run --continuous`: random transactions before members of ours and of etcd, while the backup is killed and the member too. Any moment is restored with
 // the hash that the cluster had. TSETCD_FULL=1 takes more transactions, TSETCD_SEED other ones.
 // @module-tag slow
+// @module-tag first
+// @module-tag long
 import { type ChildProcess, spawn } from 'node:child_process';
 import { cpSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

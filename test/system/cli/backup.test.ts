@@ -1,4 +1,6 @@
 // @module-tag slow
+// @module-tag first
+// @module-tag long
 import { spawn } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer, type Socket } from 'node:net';

@@ -1,5 +1,7 @@
 // Recorded command lines of etcd's own tools, against our program as client, offline tool and server.
 // @module-tag slow
+// @module-tag first
+// @module-tag long
 import { afterAll, describe, expect, it } from 'vitest';
 import { loadAreas, runsInProcess } from '../../conformance/cli/corpus.ts';
 import { ourPrograms, Replayer } from './replay.ts';

@@ -1,3 +1,4 @@
+// @module-tag long
 /**
  * `doctor` on real clusters: each that is well has nothing, each staged trouble is found with nothing else, and what its remedy says is pasted into the
  * same shell. Short in CI; `TSETCD_FULL=1` takes every cluster and trouble, with both programs.

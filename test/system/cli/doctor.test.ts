@@ -1,5 +1,6 @@
 // `doctor` before troubles that are staged with real members, or with members that say what a test wants them to.
 // @module-tag slow
+// @module-tag first
 import { createServer as createHttpServer } from 'node:http';
 import { createServer, type AddressInfo, type Server } from 'node:net';
 import { dirname } from 'node:path';

@@ -1,4 +1,5 @@
 // Commands that bring many keys to what they should be, killed at any moment: nothing is lost on the way, and run again they end where they should.
+// @module-tag long
 import { spawn } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,6 +1,7 @@
 // Bytes are bytes: random keys and values come out as they went in, by arguments and script variables (a few: each costs three processes), by files,
 // standard input and output, lines of txn and shell, every format of `get`, and the library. Seeded; TSETCD_FULL=1 for a long run.
 // @module-tag slow
+// @module-tag long
 import { spawnSync } from 'node:child_process';
 import { isUtf8 } from 'node:buffer';
 import { readFileSync, writeFileSync } from 'node:fs';

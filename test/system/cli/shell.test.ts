@@ -1,4 +1,5 @@
 // A shell's lines talk to the cluster that the shell was told, whatever command they are, with the flags that it was given.
+// @module-tag long
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { httpGet, startSingleMember, program, run, scratch, type RunResult } from '../../support/member.ts';
 import { Terminal } from '../../support/terminal.ts';

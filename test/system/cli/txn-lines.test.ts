@@ -1,5 +1,6 @@
 // Random lines of a transaction mean to us what they mean to etcdctl: the very request that it sends, or its refusal. The data was recorded from
 // etcdctl 3.7.1. `TSETCD_FULL=1 TSETCD_SEED=7` asks the real one again, with other lines; `TXN_RECORD=1` keeps what it said.
+// @module-tag long
 import { spawn } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,5 +1,6 @@
 // The page shows what is there, whatever others do meanwhile: changes that come late, in floods, or while nobody could hear them.
 // @module-tag slow
+// @module-tag first
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Browser } from 'playwright-core';

@@ -1,6 +1,7 @@
 // The table of a prefix, values with their secrets masked, the header, and the tables of leases and users.
 // TSETCD_FULL=1 fills the large table with 100,000 keys.
 // @module-tag slow
+// @module-tag long
 import { mkdirSync, writeFileSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Page } from 'playwright-core';

@@ -1,4 +1,5 @@
 // A short differential run: the same random calls to a real etcd and to tsetcd, also while its members are killed. Longer: TSETCD_FULL=1 TSETCD_SEED=5.
+// @module-tag long
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { referenceProgram, run, repoRoot } from '../../support/member.ts';

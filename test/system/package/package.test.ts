@@ -1,4 +1,5 @@
 // The package as its users have it: packed, put into an empty project, compiled against, run. And the clone: one command, twice.
+// @module-tag first
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import {
   cpSync,

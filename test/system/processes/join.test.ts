@@ -1,5 +1,6 @@
 // `tsetcd server --join`: a member that a running cluster takes in one step, wherever it is ended on the way; and clusters that must not be made worse.
 // @module-tag slow
+// @module-tag first
 import { spawn } from 'node:child_process';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,3 +1,4 @@
+// @module-tag long
 /**
  * `get --at` in real clusters: members are paused, killed, cut off and reached late, while others write.
  * Each answer to the question which revision there was at a time must be right. The full form:

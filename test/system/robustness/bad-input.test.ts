@@ -1,5 +1,6 @@
 // Whatever a client sends, it gets etcd's error, and the member lives on. Where a real etcd is installed both get the same and must say the same.
 // Longer: TSETCD_FULL=1 npm test test/system/robustness/bad-input
+// @module-tag long
 import { connect as connectHttp2, constants, type ClientHttp2Session } from 'node:http2';
 import { connect as connectTcp, type Socket } from 'node:net';
 import { mkdirSync } from 'node:fs';

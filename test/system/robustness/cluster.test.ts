@@ -1,4 +1,5 @@
 // Three members as processes: write anywhere, kill anyone, fall behind, come and go. Short here; longer: TSETCD_FULL=1 npx vitest run test/system/robustness/cluster.test.ts
+// @module-tag long
 import { connect as dial } from 'node:net';
 import { request as httpRequest } from 'node:http';
 import { beforeAll, describe, expect, it } from 'vitest';

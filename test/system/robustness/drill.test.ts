@@ -1,5 +1,6 @@
 // Random failures and operator mistakes: see drill/drill.ts.
 // @module-tag slow
+// @module-tag long
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';

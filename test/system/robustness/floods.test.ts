@@ -1,6 +1,7 @@
 // Floods of raw HTTP/2 frames, class by class: the member stays up, keeps its memory, serves others, and is itself again at once.
 // Longer, on a machine that is quiet otherwise: TSETCD_FULL=1 [TSETCD_FLOODS=ping,settings] npx vitest run test/system/robustness/floods.test.ts
 // @module-tag slow
+// @module-tag long
 import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

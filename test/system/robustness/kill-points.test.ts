@@ -2,6 +2,7 @@
 // syncs): after the restart acknowledged writes, revisions and hashes are right. The same member goes through all of it.
 // Longer: TSETCD_FULL=1 npm test test/system/robustness/kill-points
 // @module-tag slow
+// @module-tag long
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { request } from 'node:http';
 import { SeededRandom } from '../../support/seeded-random.ts';

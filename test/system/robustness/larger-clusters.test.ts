@@ -1,5 +1,6 @@
 // Five and seven members, two peer URLs each: any minority may be away. And members that do not belong: one of another cluster in a member's place.
 // @module-tag slow
+// @module-tag long
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { connect, rpc, type Client } from '../../../src/client/index.ts';

@@ -2,6 +2,7 @@
 // somebody guesses beside them.
 // Longer, on a machine that is quiet otherwise: TSETCD_FULL=1 npx vitest run test/system/robustness/login-storm.test.ts
 // @module-tag slow
+// @module-tag long
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Auth, KV } from '../../../src/api/gen/methods.ts';
 import { Code, RpcError } from '../../../src/api/status.ts';

@@ -1,5 +1,6 @@
 // The gRPC proxy under load: it is killed and comes back, members are killed behind it, and no watcher misses an event or sees one twice.
 //
+// @module-tag long
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { connect, type Client, utf8Text } from '../../../src/client/index.ts';
 import { ProcessCluster } from '../../support/cluster.ts';

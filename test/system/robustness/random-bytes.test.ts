@@ -1,6 +1,7 @@
 // Bytes by chance, from a seed, wherever bytes come in: no crash, no hang, no growth.
 // Longer: TSETCD_FULL=1 TSETCD_SEED=1 npx vitest run test/system/robustness/random-bytes.test.ts
 // @module-tag slow
+// @module-tag long
 import { createHmac, randomBytes } from 'node:crypto';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { Agent, request } from 'node:http';

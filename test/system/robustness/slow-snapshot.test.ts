@@ -1,6 +1,7 @@
 // A client that reads a snapshot at 1 MB/s while others write and compact: what the member holds for it is bounded, on disk and in memory.
 // A minute: TSETCD_FULL=1 npm test test/system/robustness/slow-snapshot
 // @module-tag slow
+// @module-tag long
 import { createHash } from 'node:crypto';
 import { closeSync, openSync, writeSync } from 'node:fs';
 import { connect as connectHttp2, type IncomingHttpHeaders } from 'node:http2';

@@ -1,6 +1,7 @@
 // Mixed load with compaction and watches: private memory, size on disk and open handles level off.
 // Ten minutes: TSETCD_FULL=1 npm test test/system/robustness/soak
 // @module-tag slow
+// @module-tag long
 import { readdirSync } from 'node:fs';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../support/seeded-random.ts';

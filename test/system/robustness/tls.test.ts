@@ -1,4 +1,5 @@
 // A member behind TLS: who gets in, as whom, and certificates that change under load. Longer: TSETCD_FULL=1 npx vitest run test/system/robustness/tls.test.ts
+// @module-tag long
 import { copyFileSync, mkdirSync, readFileSync } from 'node:fs';
 import { request } from 'node:https';
 import { connect as connectTls, type TLSSocket } from 'node:tls';

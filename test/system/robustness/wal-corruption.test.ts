@@ -2,6 +2,7 @@
 // whole, or is refused by name; never other content.
 // Every byte and 400 bits: TSETCD_FULL=1 npm test test/system/robustness/wal-corruption
 // @module-tag slow
+// @module-tag long
 import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';

@@ -1,4 +1,6 @@
 // Runs cluster-life.sh on machines with real systemd and sshd, which needs root. TSETCD_FULL=1 adds two long stories.
+// @module-tag first
+// @module-tag long
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';

@@ -1,5 +1,6 @@
 // Every runbook's script on real processes: it types the lines of its page, and fails when one of them was left out. `TSETCD_RUNBOOKS=etcd` runs them with a real etcd, etcdctl and etcdutl instead.
 // @module-tag slow
+// @module-tag first
 import { mkdirSync, readdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { describe, expect, it } from 'vitest';

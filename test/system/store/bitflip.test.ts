@@ -1,5 +1,6 @@
 // Rule F-9: every bit of a small data directory flipped. Each run ends refused, rebuilt, or with the same content; never with other content.
 // @module-tag slow
+// @module-tag long
 import { describe, expect, it } from 'vitest';
 import { type Log, silentLog } from '../../../src/base/log.ts';
 import { MemoryDisk } from '../../../src/base/memory-disk.ts';

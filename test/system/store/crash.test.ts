@@ -1,6 +1,7 @@
 // A crash at every operation of the disk in a script of 200 changes with commits, checkpoints, kills, rewrites and defragmentation. What was not
 // synced is kept, lost or torn; what comes back must be the state at a commit no older than the last one that was reported durable.
 // @module-tag slow
+// @module-tag long
 import { describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import type { Op } from '../../unit/store/revlog/harness.ts';

@@ -1,3 +1,4 @@
+// @module-tag windows-disk
 import { expect, it } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { replaceFile } from '../../../src/base/replace-file.ts';

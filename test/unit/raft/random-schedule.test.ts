@@ -1,4 +1,5 @@
 // Raft's safety properties under seeded random schedules. A failure names its seed.
+// @module-tag long
 import { expect, test } from 'vitest';
 import { RandomCluster, type Options } from './random-cluster.ts';
 

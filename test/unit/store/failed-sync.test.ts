@@ -1,3 +1,4 @@
+// @module-tag windows-disk
 import { expect, test } from 'vitest';
 import { DiskError } from '../../../src/base/disk.ts';
 import { silentLog, type Log } from '../../../src/base/log.ts';

@@ -1,3 +1,4 @@
+// @module-tag windows-disk
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import {

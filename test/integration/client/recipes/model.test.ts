@@ -1,5 +1,7 @@
 // Random, overlapping calls of every recipe, compared with its model. TSETCD_FULL=1 plays 2,000 sequences per recipe,
 // also against etcd; TSETCD_SEQUENCES sets another number. With TSETCD_PROGRAM, the library is that of the program's checkout.
+// @module-tag builtin-transport
+// @module-tag long
 import { copyFileSync, readFileSync, realpathSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';

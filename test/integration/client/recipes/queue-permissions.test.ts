@@ -1,3 +1,4 @@
+// @module-tag builtin-transport
 import { expect, it, onTestFinished } from 'vitest';
 import { connect, prefixEnd, PriorityQueue, rpc, Session } from '../../../../src/client/index.ts';
 import { startMember } from '../../../../src/server/embed.ts';

@@ -1,4 +1,5 @@
 // Waits outlive a member that is started anew, and a compaction that took the revisions they watched from.
+// @module-tag builtin-transport
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,4 +1,5 @@
 // Bulk commands beside random concurrent writes.
+// @module-tag long
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, it, vi } from 'vitest';

@@ -1,5 +1,6 @@
 // One table over the commands that supervise a process, and what `lock` and `render` add to it.
 // With TSETCD_FULL=1, the tools that they are modelled on run the same scripts.
+// @module-tag long
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { Terminal } from '../../../support/terminal.ts';

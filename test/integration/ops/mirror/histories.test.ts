@@ -2,6 +2,7 @@
 // No value that a primary acknowledged may be discarded without --force, and no ordinary event may cause a refusal.
 // Where the two look alike, `refusal.test.ts` has the choice: the source is never empty here, for example. The mirror
 // has a second to replace its marker lease before the source is lost.
+// @module-tag long
 import { setImmediate } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { setPromoted } from '../../../../src/commands/tools/sync-mirror.ts';

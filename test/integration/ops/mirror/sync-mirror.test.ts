@@ -1,4 +1,5 @@
 // `make-mirror --sync` between two clusters in memory.
+// @module-tag long
 import { readFileSync } from 'node:fs';
 import { describe, expect, it, type TestContext, vi } from 'vitest';
 import { AlarmRequest_AlarmAction as AlarmAction, AlarmType } from '../../../../src/api/gen/etcdserverpb.ts';

@@ -1,4 +1,5 @@
 // The machine goes down at every write, sync, rename and truncation of a stop and of a start: what was acknowledged is there, and the directory starts.
+// @module-tag windows-disk
 import { describe, expect, it } from 'vitest';
 import { SimMember } from '../../../unit/server/bootstrap/sim-member.ts';
 

@@ -1,5 +1,6 @@
 // A follower with its real loop, log and snapshot files goes down at every disk operation of a life with segment cuts, own snapshots, received ones and
 // purges that keep next to nothing; what it acknowledged must be there when it comes back, and the start must find a way to it.
+// @module-tag windows-disk
 import { expect, test } from 'vitest';
 import type { Clock } from '../../../../src/base/clock.ts';
 import { DiskError, type DiskOp } from '../../../../src/base/disk.ts';

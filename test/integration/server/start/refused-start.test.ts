@@ -1,4 +1,5 @@
 // Builds data directories by random steps. A refused start must change no file, and must succeed once its cause is gone.
+// @module-tag long
 import { createHash } from 'node:crypto';
 import { expect, it } from 'vitest';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';

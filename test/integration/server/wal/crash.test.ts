@@ -1,4 +1,5 @@
 // The machine goes down at every disk operation of a script, with unsynced changes kept, lost, torn or reordered, and comes up again.
+// @module-tag windows-disk
 import { describe, expect, test } from 'vitest';
 import type { Entry, HardState } from '../../../../src/raft/types.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';

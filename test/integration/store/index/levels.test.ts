@@ -1,5 +1,6 @@
 // An index with many small runs against sorted lists: versions that come and go in any order, cursors that are held meanwhile, merges in every state,
 // checkpoints, and processes that end.
+// @module-tag long
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';

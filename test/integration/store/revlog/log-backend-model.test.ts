@@ -1,5 +1,6 @@
 // Random scripts against a model, with clean and unclean stops, compactions, defragmentation, memory given up, views held across all of it, and an index that
 // is lost or damaged while the store is closed or open.
+// @module-tag long
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';

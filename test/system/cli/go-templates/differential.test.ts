@@ -1,4 +1,5 @@
 // The generator makes mistakes on purpose, but avoids the differences that docs/guides/output.md lists.
+// @module-tag long
 import { execFileSync, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';

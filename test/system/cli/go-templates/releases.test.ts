@@ -1,5 +1,6 @@
 // Random templates over values as people store them, on 0.2.0, 0.3.0 and this checkout. It builds both releases, so it
 // needs TSETCD_FULL=1.
+// @module-tag long
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { buildRelease } from '../../../../scripts/lib/release.mjs';

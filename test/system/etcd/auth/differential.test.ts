@@ -1,5 +1,6 @@
 // The same requests to a real etcd and to tsetcd while users, roles and permissions change under them: same answers, errors, revisions.
 // Longer: TSETCD_FULL=1 TSETCD_SEED=1 npx vitest run test/system/etcd/auth/differential.test.ts
+// @module-tag long
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { connectGrpcJs } from '../../../../src/wire/grpc-js-channel.ts';

@@ -1,5 +1,6 @@
 // JWTs of every kind of strangeness, to a real etcd and to tsetcd: the same are taken, the others refused with the same words.
 // More methods: TSETCD_FULL=1 npx vitest run test/system/etcd/auth/jwt.test.ts
+// @module-tag long
 import { createHmac, generateKeyPairSync, sign, type KeyObject } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';

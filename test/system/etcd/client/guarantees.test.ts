@@ -1,5 +1,7 @@
 // The client library against real etcd releases, directly and through our gRPC proxy, with progress requests, compactions and
 // killed members.
+// @module-tag builtin-transport
+// @module-tag long
 import { expect, it } from 'vitest';
 import { connect } from '../../../../src/client/index.ts';
 import { referenceProgram } from '../../../support/member.ts';

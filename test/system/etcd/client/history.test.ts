@@ -1,4 +1,5 @@
 // The commands that read history, against real etcd releases.
+// @module-tag builtin-transport
 import { expect, it } from 'vitest';
 import { type Client, connect } from '../../../../src/client/index.ts';
 import { etcdHistoryRevisionsMax, readKeyHistory } from '../../../../src/bulk/key-history.ts';

@@ -1,6 +1,8 @@
 // The recovery table (`test/support/recovery`) against processes. TSETCD_SEED selects one column for each target;
 // TSETCD_FULL=1 runs them all.
 // @module-tag slow
+// @module-tag builtin-transport
+// @module-tag long
 import { describe, expect, it } from 'vitest';
 import { referenceProgram } from '../../../support/member.ts';
 import { startProcessTarget } from '../../../support/recovery/process-target.ts';

@@ -1,4 +1,6 @@
 // Views against processes, over the network. Longer: TSETCD_FULL=1 TSETCD_SEED=2 npm test etcd/client/view
+// @module-tag builtin-transport
+// @module-tag long
 import { it, onTestFinished } from 'vitest';
 import { connect } from '../../../../src/client/index.ts';
 import { type ServerKind, ProcessCluster } from '../../../support/cluster.ts';

@@ -1,5 +1,6 @@
 // Snapshots and data directories between tsetcd and a real etcd, both ways: many keys, leases, users, compacted history.
 // @module-tag slow
+// @module-tag long
 import { copyFileSync, existsSync, readFileSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';

@@ -2,6 +2,7 @@
 // move from one to the other. Here each fault that takes the leader away once, and some others. The whole experiment, ten minutes of each cluster:
 // TSETCD_FULL=1 TSETCD_CHAOS_KINDS=etcd+tsetcd+tsetcd,etcd+etcd+tsetcd npm test test/system/robustness/chaos/chaos.test.ts
 // One fault again and again: TSETCD_CHAOS_FAULTS='deafen leader*20,kill leader*20'
+// @module-tag long
 import { describe, expect, it } from 'vitest';
 import type { ServerKind } from '../../../support/cluster.ts';
 import { referenceProgram } from '../../../support/member.ts';

@@ -2,6 +2,7 @@
 // three. The same cluster goes through one place after the other. Here a sample; every place: TSETCD_FULL=1 npm test chaos/failpoint-sweep
 // `beforeCheckpointInLeaseRenew` is not among them: its path opens five minutes after a lease was granted.
 // @module-tag slow
+// @module-tag long
 import { request } from 'node:http';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../support/seeded-random.ts';

@@ -1,4 +1,5 @@
 // Requests that touch many keys pause: nobody sees them half done, and they end as if they had run in one go.
+// @module-tag windows-disk
 import { describe, expect, it } from 'vitest';
 import { InternalRaftRequest, TxnRequest, TxnResponse } from '../../../../src/api/gen/etcdserverpb.ts';
 import { emptyBytes, bytesToLatin1 } from '../../../../src/base/bytes.ts';

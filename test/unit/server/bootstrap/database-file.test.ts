@@ -1,4 +1,5 @@
 // What an orderly stop leaves for etcd, and what a start makes of it: also when somebody wrote into it, and after a crash at any step.
+// @module-tag windows-disk
 import { describe, expect, it } from 'vitest';
 import { type Disk, DiskError } from '../../../../src/base/disk.ts';
 import { silentLog } from '../../../../src/base/log.ts';

@@ -1,4 +1,5 @@
 // The store is replaced by a received database: a crash at any disk operation leaves the old state or the new one.
+// @module-tag windows-disk
 import { describe, expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';

@@ -1,3 +1,4 @@
+// @module-tag windows-disk
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { setFailpoints } from '../../../../src/base/failpoint.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';

@@ -1,4 +1,5 @@
 // A start on a file that an etcd or one of its tools left: it becomes the store, or the one beside it goes on, or nothing is touched.
+// @module-tag windows-disk
 import { beforeEach, describe, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import type { Log } from '../../../../src/base/log.ts';

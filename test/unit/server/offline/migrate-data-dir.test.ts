@@ -1,4 +1,5 @@
 // A member's directory on its way between etcd and tsetcd: its place in raft's log, who votes there, which database counts, what is copied, and that it lasts.
+// @module-tag windows-disk
 import { describe, expect, it } from 'vitest';
 import { Metadata } from '../../../../src/api/gen/etcdserverpb.ts';
 import { ConfChangeCodec } from '../../../../src/api/gen/raftpb.ts';

@@ -1,4 +1,5 @@
 // Snapshot files become data directories: content, membership, the raft log, refusals, and crashes in the middle.
+// @module-tag windows-disk
 import { describe, expect, it } from 'vitest';
 import { AlarmMember, AlarmType, Metadata } from '../../../../src/api/gen/etcdserverpb.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';

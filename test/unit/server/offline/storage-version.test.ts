@@ -1,4 +1,5 @@
 // Versions of a store that no directory of ours has: none, no term, another major one.
+// @module-tag windows-disk
 import { expect, it } from 'vitest';
 import { utf8Text } from '../../../../src/base/bytes.ts';
 import type { MemoryDisk } from '../../../../src/base/memory-disk.ts';

@@ -1,4 +1,5 @@
 // The one that goes on alone: nothing in its directory is changed before it was copied, and nobody else changes it meanwhile.
+// @module-tag windows-disk
 import { beforeEach, describe, expect, it } from 'vitest';
 import { ConfChangeCodec } from '../../../../src/api/gen/raftpb.ts';
 import type { DiskFile, FileOpenOptions } from '../../../../src/base/disk.ts';

@@ -1,4 +1,5 @@
 // A bbolt file that is written anew: the old one stays until the new one is whole and durable.
+// @module-tag windows-disk
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';

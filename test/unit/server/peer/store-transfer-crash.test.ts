@@ -1,4 +1,5 @@
 // A member goes down at any disk operation while it receives a store: there is the whole store afterwards, or none.
+// @module-tag windows-disk
 import { expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';

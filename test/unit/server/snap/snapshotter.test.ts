@@ -1,3 +1,4 @@
+// @module-tag windows-disk
 import { describe, expect, test } from 'vitest';
 import { DiskError } from '../../../../src/base/disk.ts';
 import type { Snapshot } from '../../../../src/raft/types.ts';

@@ -1,5 +1,6 @@
 // A process is killed at every disk operation of a script and leaves the system up; the next one reads what was never synced and builds on it; then
 // the power goes. Nothing that the second process read or saved may be missing.
+// @module-tag windows-disk
 import { expect, it } from 'vitest';
 import { SimCrash } from '../../../simulation/sim-disk.ts';
 import { WAL } from '../../../../src/server/wal/wal.ts';

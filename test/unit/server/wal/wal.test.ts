@@ -1,3 +1,4 @@
+// @module-tag windows-disk
 import { describe, expect, test } from 'vitest';
 import { DiskError } from '../../../../src/base/disk.ts';
 import { setFailpoints } from '../../../../src/base/failpoint.ts';

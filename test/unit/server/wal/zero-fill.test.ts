@@ -1,4 +1,5 @@
 // Small writes to a sparse segment take zeros along, and the log reads as without them.
+// @module-tag windows-disk
 import { expect, it } from 'vitest';
 import { WAL } from '../../../../src/server/wal/wal.ts';
 import {

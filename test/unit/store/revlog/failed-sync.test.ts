@@ -1,5 +1,6 @@
 // The system takes pages that it could not write for clean: a start on the running machine reads them, and no disk has them. What was durable by the
 // store's word is there after a power failure all the same.
+// @module-tag windows-disk
 import { expect, it } from 'vitest';
 import type { DiskError } from '../../../../src/base/disk.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';

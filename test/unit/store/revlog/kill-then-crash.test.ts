@@ -1,5 +1,6 @@
 // The process is killed at every operation of the disk, started again, and later the machine loses its power. What the second process read as its
 // state may have been in the system's memory alone: it must have made that durable, because it tells the write-ahead log how far it may be cut.
+// @module-tag windows-disk
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { SimCrash, SimDisk } from '../../../simulation/sim-disk.ts';
