@@ -22,7 +22,7 @@ export const settings: Readonly<Record<string, PageSettings>> = {
       'npm pack': [packages, "'pack'"],
       'npm start': [packages, "['start'"],
       'npm run cluster': ['test/system/processes/deploy.test.ts', "'cluster'"],
-      'npm test': ['.ci/run', 'npm test'],
+      'npm test': ['scripts/test/ci.mjs', 'npm test'],
     },
   },
   'docs/reference/backup-reference.md': {

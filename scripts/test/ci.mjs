@@ -1,0 +1,35 @@
+// The steps of `.ci/run`: `npm run check` (lint, types, `npm test`, integration tests), then the packages, the images,
+// the tests closest to the runtime under the shipped Node, the shorter system tests, and three robustness scenarios.
+// The argument is the duration of the set-up in seconds.
+import { exec } from 'node:child_process';
+import { version as shippedNode } from '../package/node-version.mjs';
+import { finishSteps, runStep } from './steps.mjs';
+
+const setupSeconds = Number(process.argv[2] ?? 0);
+const containers = 'node scripts/test/containers.mjs';
+const runtimeTests = 'test/smoke/ test/unit/base/ test/unit/host/ test/unit/wire/ commands/shared-streams';
+
+async function testPackages() {
+  const install = await runStep('node scripts/test/install.mjs', { buffered: true });
+  return [install, await runStep('node scripts/test/executable.mjs', { buffered: true })];
+}
+
+// The reference programs are all installed, so a test that misses one fails instead of being skipped.
+process.env.TSETCD_REQUIRE_REFERENCE = '1';
+// The images are built with the CPU time that the tests leave. If that fails, their own step builds again and reports why.
+const areImagesBuilt = new Promise((resolve) =>
+  exec(`nice -n 19 ${containers} --no-tests </dev/null >/dev/null 2>&1`, (error) => resolve(error === null)),
+);
+const results = [await runStep('npm run --silent check')];
+// These steps mostly wait for npm, so they run beside the next ones.
+const packaging = testPackages();
+results.push(await runStep((await areImagesBuilt) ? `${containers} --no-build` : containers));
+results.push(await runStep(`npx --yes -p node@${shippedNode} npm test ${runtimeTests}`));
+// `npm pack` rebuilds dist/, in which some system tests keep files.
+results.push(...(await packaging));
+results.push(await runStep('npm test --silent -- --system-short'));
+// Alone, since the suite requires a minimum request rate: crashes before a WAL write and in a compaction, and a kill.
+results.push(await runStep("node scripts/test/etcd-tests.mjs --suite robustness --run '^Issue(14370|15220|19179)$'"));
+
+console.log(`== all steps: ${Math.round(setupSeconds + process.uptime())} s`);
+finishSteps(results);
