@@ -14,6 +14,7 @@ import { callOptionSchema, validateOptions, waitOptionSchema } from '../known-op
 import { recoverLostResponse } from '../outage.ts';
 import { joinLockQueueReliably } from './late-writes.ts';
 import { interruptibleGenerator } from '../interruptible-generator.ts';
+import { awaitWithTimeout } from '../timers.ts';
 import { QueuePlace, type Stay } from './queue-place.ts';
 import { checkSession, type Session, type WaitOptions } from './session.ts';
 import { lockWaiterKey, waitForTurn } from './wait-queue.ts';
@@ -66,7 +67,12 @@ export class Election {
     validateOptions(options, waitOptionSchema, 'campaign');
     const [session, prefix, key] = [this.#session, this.#prefix, this.#key];
     const wanted = toBytes(value, 'value');
+    // A waiting candidate changes its value at once, so that it is not elected with the old one. After a failure, the
+    // call's turn writes it again.
+    const waiting = this.#place.stay?.held === undefined ? this.#place.stay : undefined;
+    const isWritten = this.#write(waiting, wanted, { signal: options.signal }).catch(() => false);
     await this.#place.acquire('wait', options, async (stay, signal) => {
+      if (stay === waiting && stay.held !== undefined && (await awaitWithTimeout(isWritten, { signal }))) return true;
       const expiredMessage = 'election: session is expired';
       const update = async (own: KeyValue | undefined): Promise<void> => {
         if (own !== undefined && !equalBytes(own.value, wanted) && !(await this.#write(stay, wanted, { signal })))
@@ -84,14 +90,13 @@ export class Election {
   /** Changes the leader's value without a new election. */
   async proclaim(value: Bytes, options: CallOptions = {}): Promise<void> {
     validateOptions(options, callOptionSchema, 'proclaim');
-    const { stay } = this.#place;
-    if (stay === undefined || !(await this.#write(stay, value, options))) throw new Error('election: not leader');
+    if (!(await this.#write(this.#place.stay, value, options))) throw new Error('election: not leader');
   }
 
   /** Changes the value of the stay's key. Returns false if that key is gone. */
-  async #write(stay: Stay, value: Bytes, options: CallOptions): Promise<boolean> {
+  async #write(stay: Stay | undefined, value: Bytes, options: CallOptions): Promise<boolean> {
+    if (stay?.revision === undefined) return false;
     const [key, { revision }] = [this.#key, stay];
-    if (revision === undefined) return false;
     const write = this.#session.client
       .txn()
       .if(compare.createRevision(key, '=', revision))

@@ -119,3 +119,17 @@ it('observe() does not yield a leader that resigned before it started', async ()
   expect(String((await next).value?.value)).toBe('new');
   await seen.return();
 });
+
+it('a waiting candidate that campaigns again is elected with its latest value', async () => {
+  await a.campaign('one');
+  const campaigns = [b.campaign('two')];
+  await until('it to wait', () => b.key !== undefined);
+  for (const value of ['three', 'four']) {
+    campaigns.push(b.campaign(value));
+    await until(`its value to be ${value}`, async () => (await client.getText(b.key!)) === value);
+  }
+  const { modRevision } = (await client.getOne(b.key!))!;
+  await a.resign();
+  await Promise.all(campaigns);
+  expect(await a.leader()).toMatchObject({ modRevision });
+});
