@@ -110,9 +110,11 @@ replace() {
   mv "$1.next" "$1"
 }
 
+# Prints the service's log since the restart, from the journal and from its log file.
 read_log() {
   journalctl --sync 2>/dev/null || true
-  journalctl -u $unit --since "@$started" --no-pager -o cat 2>/dev/null
+  journalctl -u $unit --since "@$started" --no-pager -o cat 2>/dev/null || true
+  [ ! -f "$log_file" ] || runuser -u tsetcd -- tail -c "+$((log_bytes + 1))" "$log_file"
 }
 
 # Shows why the service is not working, and how to undo this installation.
@@ -160,8 +162,8 @@ start_member() {
     if [ -z "$is_running$was_active$is_alone" ]; then
       if [ -n "$bootstraps" ]; then has_data "$new" && return; else [ "$now" -lt $((started + 6)) ] || return 0; fi
     fi
-    # The unit's own timeouts limit the stop, and any commands that run before the member.
-    case $(systemctl show -p SubState $unit) in *=stop* | *=final* | *=start-pre) deadline=$((now + limit)) ;; esac
+    # systemd's timeouts limit the stop, and any units and commands that run before the member.
+    case $(systemctl show -p SubState $unit) in *=stop* | *=final* | *=dead | *=start-pre) deadline=$((now + limit)) ;; esac
     # Giving up would disable a first installation, so only the unit's own timeout limits that.
     if [ -z "$bootstraps" ] && [ "$now" -ge $deadline ]; then
       # A new member may need long to download the data.
@@ -271,6 +273,9 @@ replace /etc/systemd/system/$unit
 systemctl daemon-reload
 systemctl enable $unit
 systemctl reset-failed $unit 2>/dev/null || true
+log_file=$(setting "$new" log-outputs | tr , '\n' | grep -Evx -m 1 'default|stderr|stdout|systemd/journal|/dev/.*') || true
+case $log_file in '' | /*) ;; *) log_file=/var/lib/tsetcd/$log_file ;; esac
+log_bytes=$(stat -Lc %s "$log_file" 2>/dev/null) || log_bytes=0
 started=$(date +%s)
 if [ $unit = tsetcd.service ]; then
   start_member

@@ -78,6 +78,7 @@ describe.skipIf(spawnSync('unshare', ['--mount', '--net', 'true']).status !== 0)
 
   it.each([
     ['stop-sigterm', 0],
+    ['dead', 0],
     ['start-pre', 0],
     ['start', 1],
   ])('after a restart that stays in the state %s for minutes, exits with %i', async (state, code) => {
@@ -95,6 +96,16 @@ describe.skipIf(spawnSync('unshare', ['--mount', '--net', 'true']).status !== 0)
     const commands = `echo 'case $1 in is-active) echo ${state} ;; *) echo "$@" ;; esac' >/var/bin/systemctl
       sh backup-job/install.sh`;
     expect(await install(commands)).toMatchObject({ code: 0, stdout: expect.stringContaining(command) });
+  });
+
+  it.each([
+    ['rootRoleRequired', 0, 'does not list this member'],
+    ['no space left', 1, 'no space left'],
+  ])('reads the cause `%s` from a log file, and exits with %i', async (cause, code, message) => {
+    const commands = `echo 'log-outputs: [stderr, member.log]' >>a/etcd.conf.yml
+      mkdir -p /var/lib/tsetcd; echo earlier rootRoleRequired >/var/lib/tsetcd/member.log
+      echo '[ $1 != restart ] || ! echo ${cause} >>/var/lib/tsetcd/member.log' >/var/bin/systemctl; sh a/install.sh`;
+    expect(await install(commands)).toMatchObject({ code, stderr: expect.stringContaining(message) });
   });
 
   it('shows a misspelled setting', async () => {
