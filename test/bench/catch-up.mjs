@@ -103,7 +103,7 @@ const listens = ({ endpoint }) =>
 async function untilCaughtUp(member, leader) {
   const end = performance.now() + catchUpMsMax;
   const look = async () => {
-    if (!member.runs || performance.now() > end) throw new Error(`${member.name} did not catch up`);
+    if (!member.alive || performance.now() > end) throw new Error(`${member.name} did not catch up`);
     await sleep(lookMs);
   };
   // A client that was refused would wait before it tries again.

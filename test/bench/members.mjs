@@ -1,11 +1,10 @@
 // The members that a benchmark drives: one or three processes of etcd or of tsetcd, with or without TLS, and what they cost.
-import { execFileSync, spawn } from 'node:child_process';
-import { mkdtempSync, openSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
-import http from 'node:http';
-import https from 'node:https';
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { freePorts } from '../support/free-ports.mjs';
+import { httpGet, memberFlags, ServerProcess } from '../support/server-process.mjs';
 import { sleep } from '../support/wait.mjs';
 
 export const top = join(dirname(fileURLToPath(import.meta.url)), '../..');
@@ -17,22 +16,12 @@ export const node = process.env.TSETCD_NODE ?? process.execPath;
 // With this variable, Node 20 reads all authorities at each start. That takes 80 ms, twice as long as the start itself.
 delete process.env.NODE_EXTRA_CA_CERTS;
 const ticksPerSecond = 100;
-const startMaxMs = 120_000;
+/** Polls often, since the time to start is measured. */
+const startLimits = { timeoutMs: 120_000, pollMsMax: 2 };
 /** Pause between two looks at a member that joins. */
 const lookMs = 50;
 
 const freePort = async () => (await freePorts(1))[0];
-
-const healthy = (url) =>
-  new Promise((resolve) => {
-    const { get } = url.startsWith('https') ? https : http;
-    const r = get(`${url}/health`, { agent: false, timeout: 1000, rejectUnauthorized: false }, (res) => {
-      res.resume();
-      resolve(res.statusCode === 200);
-    });
-    r.on('error', () => resolve(false));
-    r.on('timeout', () => r.destroy());
-  });
 
 /** User and system CPU seconds of a process so far, all threads. */
 export function cpuSeconds(pid) {
@@ -41,13 +30,14 @@ export function cpuSeconds(pid) {
 }
 
 /** One process. */
-export class Member {
+export class Member extends ServerProcess {
   constructor(kind, name, dir, scheme, nodeFlags, program) {
+    super();
     Object.assign(this, {
       kind,
       name,
       dir: join(dir, name),
-      log: join(dir, `${name}.log`),
+      logFile: join(dir, `${name}.log`),
       scheme,
       nodeFlags,
       program,
@@ -64,18 +54,15 @@ export class Member {
   }
   command(cluster, extra) {
     const flags = [
-      ...[
-        '--name',
-        this.name,
-        '--data-dir',
-        this.dir,
-        '--listen-client-urls',
-        this.url,
-        '--advertise-client-urls',
-        this.url,
-      ],
-      ...['--listen-peer-urls', this.listenPeer ?? this.peer, '--initial-advertise-peer-urls', this.peer],
-      ...['--initial-cluster', cluster, ...(this.flags ?? [])],
+      ...memberFlags({
+        name: this.name,
+        dataDir: this.dir,
+        clientUrl: this.url,
+        listenPeerUrl: this.listenPeer ?? this.peer,
+        peerUrl: this.peer,
+        initialCluster: cluster,
+      }),
+      ...(this.flags ?? []),
       ...['--log-level', 'warn', '--quota-backend-bytes', '68719476736', ...extra],
     ];
     const ours =
@@ -94,43 +81,11 @@ export class Member {
   status() {
     return this.ask('maintenance/status');
   }
-  isHealthy() {
-    return healthy(this.url);
-  }
-  spawn([program, ...words]) {
-    const log = openSync(this.log, 'a');
-    this.child = spawn(program, words, { stdio: ['ignore', log, log] });
-    this.exited = new Promise((r) => this.child.once('exit', r));
-    return this;
+  async isHealthy() {
+    return (await httpGet(`${this.url}/health`, 1000).catch(() => undefined))?.status === 200;
   }
   run(command) {
-    this.spawn(command);
-    return this.untilHealthy();
-  }
-  async untilHealthy() {
-    const begun = performance.now();
-    while (!(await this.isHealthy())) {
-      if (!this.runs)
-        throw new Error(
-          `${this.kind} ended (${this.child.exitCode ?? this.child.signalCode}): ${readFileSync(this.log, 'utf8').slice(-2000)}`,
-        );
-      if (performance.now() - begun > startMaxMs)
-        throw new Error(
-          `${this.kind} ${this.name} did not become healthy: ${readFileSync(this.log, 'utf8').slice(-2000)}`,
-        );
-      await sleep(2);
-    }
-  }
-  get pid() {
-    return this.child.pid;
-  }
-  get runs() {
-    return this.child !== undefined && this.child.exitCode === null && this.child.signalCode === null;
-  }
-  async stop(signal) {
-    if (!this.runs) return;
-    this.child.kill(signal);
-    await this.exited;
+    return this.spawnCommand(command).ready(startLimits);
   }
 }
 
@@ -168,7 +123,7 @@ export class Cluster {
         ]
       : [];
     const begun = performance.now();
-    this.spawnOne = (m) => m.spawn(m.command(cluster, extra));
+    this.spawnOne = (m) => m.spawnCommand(m.command(cluster, extra));
     this.startOne = (m) => m.start(cluster, extra);
     await Promise.all(this.members.map(this.startOne));
     return performance.now() - begun;
@@ -180,7 +135,7 @@ export class Cluster {
     await learner.takePorts();
     const { member } = await first.ask('cluster/member/add', { peerURLs: [learner.peer], isLearner: true });
     const all = [...this.members, learner].map((m) => `${m.name}=${m.peer}`).join(',');
-    this.learner = learner.spawn(learner.command(all, ['--initial-cluster-state=existing']));
+    this.learner = learner.spawnCommand(learner.command(all, ['--initial-cluster-state=existing']));
     return { learner, id: member.ID };
   }
   /** An empty learner joins, until it has applied all that there was at the beginning. @returns a function that removes it */
@@ -193,7 +148,7 @@ export class Cluster {
       try {
         there = Number((await learner.status()).raftAppliedIndex);
       } catch (error) {
-        if (!learner.runs) throw error;
+        if (!learner.alive) throw error;
       }
     }
     return async () => {

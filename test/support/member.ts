@@ -3,13 +3,12 @@
  * scratch folders.
  */
 import { spawn, type ChildProcess } from 'node:child_process';
-import { closeSync, existsSync, openSync, readdirSync, readFileSync } from 'node:fs';
-import { get } from 'node:http';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { atFileEnd } from './teardown.ts';
 import { freePorts } from './free-ports.mjs';
 import { scratch } from './scratch.ts';
-import { until } from './wait.mjs';
+import { httpGet, memberFlags, ServerProcess, spawnServer } from './server-process.mjs';
 
 export const repoRoot = join(import.meta.dirname, '../..');
 /**
@@ -30,39 +29,11 @@ export function referenceProgram(name: string): string | undefined {
   return existsSync(path) ? path : undefined;
 }
 
-export { freePorts, scratch };
-
-export function httpGet(url: string, timeoutMs = 2000): Promise<{ status: number; body: string }> {
-  return new Promise((resolve, reject) => {
-    const request = get(url, { timeout: timeoutMs, agent: false }, (response) => {
-      let body = '';
-      response.setEncoding('utf8').on('data', (d: string) => (body += d));
-      response.on('end', () => resolve({ status: response.statusCode ?? 0, body }));
-      response.on('error', reject);
-    });
-    request.on('timeout', () => request.destroy(new Error('timeout')));
-    request.on('error', reject);
-  });
-}
+export { freePorts, httpGet, scratch, spawnServer };
 
 export interface Exit {
   readonly code: number | null;
   readonly signal: NodeJS.Signals | null;
-}
-
-/** Starts a server with exactly these words, and appends its output to a file. Most tests use `MemberProcess`, which adds the flags. */
-export function spawnServer(
-  [file = '', ...args]: readonly string[],
-  { logFile, ...options }: { readonly logFile: string; readonly env?: NodeJS.ProcessEnv; readonly cwd?: string },
-): { readonly child: ChildProcess; readonly exit: Promise<Exit> } {
-  const log = openSync(logFile, 'a');
-  const child = spawn(file, args, { ...options, stdio: ['ignore', log, log] });
-  closeSync(log);
-  const exit = new Promise<Exit>((resolve) => {
-    child.once('exit', (code, signal) => resolve({ code, signal }));
-    child.once('error', () => resolve({ code: null, signal: null }));
-  });
-  return { child, exit };
 }
 
 export interface MemberOptions {
@@ -86,12 +57,11 @@ export interface MemberOptions {
 }
 
 /** A member in its own process. */
-export class MemberProcess {
+export class MemberProcess extends ServerProcess {
   readonly options: MemberOptions;
-  child: ChildProcess | undefined;
-  exit: Promise<Exit> | undefined;
 
   constructor(options: MemberOptions) {
+    super();
     this.options = options;
   }
 
@@ -103,47 +73,26 @@ export class MemberProcess {
     return `http://${this.endpoint}`;
   }
 
-  get log(): string {
-    return readFileSync(this.logFile, 'utf8');
-  }
-
   get logFile(): string {
     return this.options.logFile ?? `${this.options.dataDir}.log`;
-  }
-
-  get pid(): number {
-    return this.child?.pid ?? 0;
   }
 
   /** Starts the process without waiting for it. `env` applies only to this start. */
   spawn(env: Readonly<Record<string, string>> = {}): void {
     const o = this.options;
     const name = o.name ?? 'default';
-    const peer = `http://127.0.0.1:${o.peerPort}`;
-    const advertised = `http://127.0.0.1:${o.advertisedPeerPort ?? o.peerPort}`;
-    const flags = [
-      ...[
-        '--name',
-        name,
-        '--data-dir',
-        o.dataDir,
-        '--listen-client-urls',
-        this.url,
-        '--advertise-client-urls',
-        this.url,
-      ],
-      ...['--listen-peer-urls', peer, '--initial-advertise-peer-urls', advertised],
-      ...(o.initialCluster === '' ? [] : ['--initial-cluster', o.initialCluster ?? `${name}=${advertised}`]),
-      ...(o.args ?? []),
-    ];
+    const peerUrl = `http://127.0.0.1:${o.advertisedPeerPort ?? o.peerPort}`;
+    const flags = memberFlags({
+      name,
+      dataDir: o.dataDir,
+      clientUrl: this.url,
+      listenPeerUrl: `http://127.0.0.1:${o.peerPort}`,
+      peerUrl,
+      initialCluster: o.initialCluster ?? `${name}=${peerUrl}`,
+    });
     const ours = o.link === undefined ? [...command, 'server'] : [...command.slice(0, -1), o.link];
     const words = o.command ?? (o.kind === 'etcd' ? [join(referenceBin, 'etcd')] : ours);
-    const { child, exit } = spawnServer([...words, ...flags], {
-      logFile: this.logFile,
-      env: { ...process.env, ...o.env, ...env },
-    });
-    this.child = child;
-    this.exit = exit;
+    this.spawnCommand([...words, ...flags, ...(o.args ?? [])], { ...process.env, ...o.env, ...env });
   }
 
   /** Starts the process, and waits until it serves clients. */
@@ -153,48 +102,18 @@ export class MemberProcess {
     return this;
   }
 
-  async ready(): Promise<void> {
-    let ended = false;
-    void this.exit?.then(() => (ended = true));
-    try {
-      await until(
-        `${this.url} to serve`,
-        async () => {
-          if (ended) throw new Error(`the member ended at start:\n${this.log.slice(-4000)}`);
-          const r = await httpGet(`${this.url}/health?exclude=NOSPACE&exclude=CORRUPT`).catch(() => undefined);
-          return r?.status === 200;
-        },
-        60_000,
-      );
-    } catch (error) {
-      if (ended || !(error instanceof Error)) throw error;
-      throw new Error(`${error.message}; process ${this.pid}: ${stateOf(this.pid)}\n${this.log.slice(-4000)}`, {
-        cause: error,
-      });
-    }
+  async isHealthy(): Promise<boolean> {
+    const response = await httpGet(`${this.url}/health?exclude=NOSPACE&exclude=CORRUPT`).catch(() => undefined);
+    return response?.status === 200;
   }
 
-  async stop(signal: NodeJS.Signals = 'SIGTERM'): Promise<Exit> {
-    const exit = this.exit;
-    if (exit === undefined) return { code: null, signal: null };
-    this.child?.kill(signal);
-    const how = await exit;
+  /** Afterwards `child` is undefined, which tells a stopped member from one that crashed. */
+  override async stop(signal: NodeJS.Signals = 'SIGTERM'): Promise<Exit> {
+    if (this.exit === undefined) return { code: null, signal: null };
+    const how = await super.stop(signal);
     this.child = undefined;
     this.exit = undefined;
     return how;
-  }
-}
-
-/** The system's information about a process that does not behave as expected. */
-function stateOf(pid: number): string {
-  try {
-    const lines = readFileSync(`/proc/${pid}/status`, 'utf8').split('\n');
-    const threads = readdirSync(`/proc/${pid}/task`).map((t) =>
-      readFileSync(`/proc/${pid}/task/${t}/stat`, 'utf8').split(' ').slice(1, 3).join(' '),
-    );
-    return [...lines.filter((l) => /^(State|Threads|VmRSS)/.test(l)), threads.join(', ')].join('; ');
-  } catch {
-    return 'gone';
   }
 }
 

@@ -3,14 +3,14 @@
 /** Taken at load time, so that `until` also works under fake timers. */
 const realSetTimeout = setTimeout;
 const realNowNs = process.hrtime.bigint;
-const pollMsMax = 10;
 
 export const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 
 export const nextTurn = () => new Promise((resolve) => setImmediate(resolve));
 
 export async function until(...args) {
-  const [what, probe, timeoutMs = 30_000] = typeof args[0] === 'string' ? args : [String(args[0]), ...args];
+  const [what, probe, timeoutMs = 30_000, pollMsMax = 10] =
+    typeof args[0] === 'string' ? args : [String(args[0]), ...args];
   const deadlineNs = realNowNs() + BigInt(Math.ceil(timeoutMs)) * 1_000_000n;
   for (let pollMs = 1; ; pollMs = Math.min(2 * pollMs, pollMsMax)) {
     const value = await probe();

@@ -40,6 +40,7 @@ export class FaultyCluster {
       Object.assign(new Member(kind, `m${i}`, dir, 'http', []), {
         endpoint: `${addressOf(i)}:2379`,
         url: `http://${addressOf(i)}:2379`,
+        listenPeer: `http://${addressOf(i)}:2380`,
         peer: `http://${hubAddress}:${2380 + i}`,
       }),
     );
@@ -75,7 +76,6 @@ export class FaultyCluster {
   startMember(i) {
     const member = this.members[i];
     const command = member.command(this.members.map((m) => `${m.name}=${m.peer}`).join(), []);
-    command[command.indexOf('--listen-peer-urls') + 1] = `http://${addressOf(i)}:2380`;
     command.unshift(slowSync, delayFile(i));
     return member.run(['ip', 'netns', 'exec', member.name, ...command]);
   }

@@ -1,6 +1,4 @@
 /** Clusters of the etcd releases that `scripts/reference.mjs` installs. */
-import { spawn } from 'node:child_process';
-import { closeSync, openSync } from 'node:fs';
 import { join } from 'node:path';
 import { atFileEnd } from '../../../support/teardown.ts';
 import { freePorts, MemberProcess, referenceBin, scratch } from '../../../support/member.ts';
@@ -8,24 +6,7 @@ import { freePorts, MemberProcess, referenceBin, scratch } from '../../../suppor
 /** Names of the programs; `etcd` is the reference. */
 export const releases = ['etcd-3.4', 'etcd-3.5', 'etcd-3.6', 'etcd'] as const;
 
-class ReleaseMember extends MemberProcess {
-  program = '';
-
-  override spawn(): void {
-    const { name = '', dataDir, peerPort, initialCluster = '' } = this.options;
-    const peerUrl = `http://127.0.0.1:${peerPort}`;
-    const flags = [
-      ...['--name', name, '--data-dir', dataDir, '--listen-client-urls', this.url, '--advertise-client-urls', this.url],
-      ...['--listen-peer-urls', peerUrl, '--initial-advertise-peer-urls', peerUrl, '--initial-cluster', initialCluster],
-      ...['--heartbeat-interval=30', '--election-timeout=300', '--pre-vote'],
-    ];
-    const log = openSync(this.logFile, 'a');
-    const child = spawn(this.program, flags, { stdio: ['ignore', log, log] });
-    closeSync(log);
-    this.child = child;
-    this.exit = new Promise((resolve) => child.once('exit', (code, signal) => resolve({ code, signal })));
-  }
-}
+const args = ['--heartbeat-interval=30', '--election-timeout=300', '--pre-vote'];
 
 export interface ReleaseCluster {
   readonly members: readonly MemberProcess[];
@@ -42,17 +23,16 @@ export async function startRelease(release: string, size: number): Promise<Relea
     peerPort: ports[2 * i + 1] ?? 0,
   }));
   const initialCluster = own.map(({ name, peerPort }) => `${name}=http://127.0.0.1:${peerPort}`).join(',');
+  const command = [join(referenceBin, release)];
   const members = own.map(
-    (options) => new ReleaseMember({ ...options, initialCluster, dataDir: join(temp.dir, options.name) }),
+    (options) =>
+      new MemberProcess({ ...options, command, args, initialCluster, dataDir: join(temp.dir, options.name) }),
   );
   const remove = atFileEnd(async () => {
     await Promise.all(members.map((member) => member.stop('SIGKILL')));
     temp.remove();
   });
-  for (const member of members) {
-    member.program = join(referenceBin, release);
-    member.spawn();
-  }
+  for (const member of members) member.spawn();
   for (const member of members) await member.ready();
   return { members, endpoints: members.map(({ endpoint }) => endpoint), remove };
 }

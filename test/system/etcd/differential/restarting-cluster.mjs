@@ -1,7 +1,7 @@
 // The tsetcd side of a run with restarts: one member, or three that act as one target. Faults are injected between
 // calls, so that no call's outcome is ambiguous.
 import { freePorts } from '../../../support/free-ports.mjs';
-import { ServerProcess } from './servers.mjs';
+import { DifferentialServer } from './servers.mjs';
 import { Target } from './target.mjs';
 
 /** Reads that may lag behind on a member which is not the leader. */
@@ -38,7 +38,7 @@ export class RestartingCluster {
               '--election-timeout=500',
             ];
       side.#members.push(
-        new ServerProcess('tsetcd', { name: `m${i}`, ports: ports.slice(2 * i, 2 * i + 2), program, flags }),
+        new DifferentialServer('tsetcd', { name: `m${i}`, ports: ports.slice(2 * i, 2 * i + 2), program, flags }),
       );
     }
     for (const m of side.#members) m.launch(side.#cluster);

@@ -14,7 +14,7 @@ const commonFlags = [
 ];
 
 /** A member with its own directory, and with the flags that make both kinds answer alike. It may be started several times. */
-export class ServerProcess extends MemberProcess {
+export class DifferentialServer extends MemberProcess {
   #scratch;
 
   /** @param ports  for clients and for peers. @param program  ours, if it is another one than the built one */
@@ -35,10 +35,6 @@ export class ServerProcess extends MemberProcess {
     this.name = name;
     this.address = this.endpoint;
     this.peerUrl = `http://127.0.0.1:${peerPort}`;
-  }
-
-  get alive() {
-    return this.child !== undefined && this.child.exitCode === null && this.child.signalCode === null;
   }
 
   logTail() {
@@ -66,7 +62,7 @@ export class ServerProcess extends MemberProcess {
 
 /** Resolves once the server is healthy. `kind`: `etcd` or `tsetcd`. */
 export async function startServer(kind, flags = [], program = undefined) {
-  const server = new ServerProcess(kind, { ports: await freePorts(2), flags, program });
+  const server = new DifferentialServer(kind, { ports: await freePorts(2), flags, program });
   try {
     return await server.start();
   } catch (error) {
