@@ -95,8 +95,8 @@ export class Election {
 
   /** Changes the value of the stay's key. Returns false if that key is gone. */
   async #write(stay: Stay | undefined, value: Bytes, options: CallOptions): Promise<boolean> {
-    if (stay?.revision === undefined) return false;
-    const [key, { revision }] = [this.#key, stay];
+    const [key, revision] = [this.#key, stay?.revision];
+    if (stay === undefined || revision === undefined) return false;
     const write = this.#session.client
       .txn()
       .if(compare.createRevision(key, '=', revision))
