@@ -7,6 +7,7 @@ import {
   mkdtempSync,
   readdirSync,
   readFileSync,
+  realpathSync,
   rmSync,
   symlinkSync,
   writeFileSync,
@@ -23,7 +24,7 @@ const clientTests =
   /^test\/system\/(cli\/(key-commands|extensions|import|output)|etcd\/client\/(view|history)|robustness\/(failover|recipes|stalled-disk))\.test/;
 const setupTests = /^test\/system\/package\/setups\.test/;
 /** What the candidate contributes. Tests that run commands or the library in their own process load `src`. */
-const product = ['src', 'bin', 'dist', 'proto', 'man', 'deploy', 'scripts', 'package.json'];
+const product = ['src', 'bin', 'dist', 'proto', 'man', 'docs/commands', 'deploy', 'scripts', 'package.json'];
 
 export function runPreviousTests({ previous, candidate, only }) {
   return compareRuns('tests', findTests(previous, publicTests, only), {
@@ -100,7 +101,7 @@ function runVitest(label, cwd, files, env = {}) {
   const failures = new Map();
   const fail = (name, error) => failures.set(name, { name, error, detail: error.split('\n')[0] });
   for (const file of testResults.filter((result) => result.status === 'failed')) {
-    const path = relative(cwd, file.name);
+    const path = relative(realpathSync(cwd), file.name);
     const tests = file.assertionResults.filter((test) => test.status === 'failed');
     for (const test of tests) fail(`${path} > ${test.fullName}`, test.failureMessages.join('\n'));
     if (tests.length === 0) fail(`${path} > outside its tests`, file.message);
