@@ -29,6 +29,7 @@ export class MarkerLeases {
   readonly #readRecorded: MarkerReader;
   /** A marker that may have been granted, but is not known to be recorded. It proves nothing: see `grantNext`. */
   #pending: Marker | undefined;
+  #predecessorGeneration = 0;
 
   /** @param readRecorded  reads the marker that the destination's record names now; only needed to grant markers */
   constructor(side: MirrorSide, readRecorded: MarkerReader = async () => undefined) {
@@ -59,10 +60,11 @@ export class MarkerLeases {
       await this.dropPending(call);
       if (current && (await this.#readGeneration(ownId(current), call)) === current.generation) {
         const id = otherId(current);
-        const generation = current.generation + 1;
-        this.#pending = { id: id.toString(16), generation };
-        // An interrupted renewal may have left a lease with this id.
-        if ((await this.#readGeneration(id, call)) >= 0) await revokeLease(this.#side, id, call);
+        // An interrupted renewal may have left a lease with this id. A backup may have it, so its generation is skipped.
+        const leftOver = await this.#readGeneration(id, call);
+        const generation = Math.max(current.generation, leftOver) + 1;
+        [this.#pending, this.#predecessorGeneration] = [{ id: id.toString(16), generation }, current.generation];
+        if (leftOver >= 0) await revokeLease(this.#side, id, call);
         await grantLease(this.#side, { ID: id, TTL: ttlSeconds + generation }, call);
       } else {
         const id = await grantLease(this.#side, { TTL: ttlSeconds }, call);
@@ -87,7 +89,7 @@ export class MarkerLeases {
     if (pending === undefined) return;
     // In this order, since a second mirror may record the same generation, and then revokes the predecessor.
     const isValid =
-      (await this.#readGeneration(otherId(pending), call)) === pending.generation - 1 ||
+      (await this.#readGeneration(otherId(pending), call)) === this.#predecessorGeneration ||
       (await this.#readRecorded(call))?.id === pending.id;
     if (!isValid) await revokeLease(this.#side, ownId(pending), { timeoutMs });
     this.#pending = undefined;

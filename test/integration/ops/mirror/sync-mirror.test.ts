@@ -9,6 +9,7 @@ import { SeededRandom } from '../../../support/seeded-random.ts';
 import { previewSync, setPromoted } from '../../../../src/commands/tools/sync-mirror.ts';
 import { processClock as clock } from '../../../../src/host/process-clock.ts';
 import { rangeOfPrefix } from '../../../../src/ops/mirror/compare.ts';
+import { MarkerLeases } from '../../../../src/ops/mirror/marker.ts';
 import { MirrorStatus } from '../../../../src/ops/mirror/status.ts';
 import { SyncMirror, type SyncMirrorOptions } from '../../../../src/ops/mirror/sync-mirror.ts';
 import { startMemoryTarget } from '../../../support/recovery/memory-target.ts';
@@ -420,6 +421,24 @@ describe.concurrent('make-mirror --sync', { timeout: 120_000 }, () => {
     await restore(1000);
     expect(await running.ended).toBe('mirrorSourceReset');
     expect(await destination.client.getText('b/order')).toBe('v');
+  });
+
+  it('notices a source that was restored from a backup with the lease of an interrupted renewal', async (context) => {
+    const { source, destination, mirror } = await setUp(context);
+    await fill(source, 'a/', 10);
+    const first = mirror();
+    await first.ready();
+    await first.kill();
+    const { markerLease } = JSON.parse((await destination.client.getText('tsetcd-mirror/copy/b/'))!);
+    await new MarkerLeases(source).grantNext(markerLease, context.signal);
+    const restore = await source.backUp();
+    await source.client.put('a/order', 'v');
+    const second = mirror();
+    await second.ready();
+    await second.kill();
+    await restore(1000);
+    const { counts } = await previewSync({ source, destination, deletesMax: Infinity, force: false }, 30_000);
+    expect(counts).toMatchObject({ refusal: 'mirrorSourceReset' });
   });
 
   it('grants its marker leases under two ids, so that etcd retains no more', async (context) => {
