@@ -350,6 +350,7 @@ class ProposalCall implements ProposalCallback, ScheduledWrite {
   readonly call: EncodedUnaryCall;
   window: ScheduledWrite['window'] = undefined;
   start: ScheduledWrite['start'] = undefined;
+  isOverdue = false;
   readonly #context: ServiceContext;
   readonly #info: AuthInfo | undefined;
   readonly #request: RaftRequest | number;
@@ -371,7 +372,7 @@ class ProposalCall implements ProposalCallback, ScheduledWrite {
   }
 
   get cancelled(): boolean {
-    return this.call.cancelled;
+    return this.call.cancelled || this.isOverdue;
   }
 
   propose(): void {

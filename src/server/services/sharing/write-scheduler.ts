@@ -30,6 +30,8 @@ export interface ScheduledWrite {
   window?: Window | undefined;
   /** Set by the scheduler if it measures the write: the time and the committed bytes at its proposal. */
   start?: { readonly ms: number; readonly committedBytes: number } | undefined;
+  /** Set by the scheduler: the call has timed out, so a proposal that still waits for a leader must be dropped. */
+  isOverdue?: boolean;
   /** Proposes the write. It must call `WriteScheduler.finish` when it has a result. */
   propose(): void;
   refuse(status: Status): void;
@@ -188,8 +190,12 @@ export class WriteScheduler {
 
   #failOverdue(timeoutMs: number): void {
     const dueMs = this.#clock.mono() - timeoutMs;
-    for (const [write, sinceMs] of this.#delayed)
-      if (sinceMs <= dueMs && this.#delayed.delete(write)) write.call.fail(errors.timeout);
+    for (const [write, sinceMs] of this.#delayed) {
+      if (sinceMs > dueMs) continue;
+      this.#delayed.delete(write);
+      write.isOverdue = true;
+      write.call.fail(errors.timeout);
+    }
     for (const lane of this.#lanes.values())
       while ((lane.waiting.head?.sinceMs ?? Infinity) <= dueMs) this.#dequeue(lane).refuse(errors.timeout);
   }

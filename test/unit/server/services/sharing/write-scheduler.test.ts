@@ -103,6 +103,7 @@ it('WriteScheduler counts the wait in a lane towards the timeout of a write that
   expect(failed).toHaveLength(0);
   clock.advance(600);
   expect(failed.map((write) => proposed.indexOf(write))).toEqual([...proposed.keys()].slice(1));
+  expect(proposed.filter((write) => write.isOverdue)).toEqual(failed);
   expect(refused).toHaveLength(10 - proposed.length);
 });
 
