@@ -187,10 +187,13 @@ export class LockElectionContext {
         if (wanted.lease === 0n) return deleteWaiterKey(client, key, entered?.revision, {});
         if (entered !== undefined) return leaveQueue(client, entered);
         const revision = (await client.getOne(key))?.createRevision;
-        if (revision !== undefined) await leaveQueue(client, { prefix, key, revision, writtenAt: revision });
+        if (revision === undefined || this.#waitingCalls.has(keyText)) return;
+        await leaveQueue(client, { prefix, key, revision, writtenAt: revision });
       };
-      // If the outcome of the write is unknown, a key that is found after an outage may be a later call's.
-      const leaves = this.#retryDuringOutage(leave, () => entered !== undefined || wanted.lease === 0n);
+      // If the outcome of the write is unknown, a key that is found after a stall may be that of a call elsewhere.
+      const mayRetry = (): boolean =>
+        entered !== undefined || wanted.lease === 0n || this.context.member.stall.state === 'none';
+      const leaves = this.#retryDuringOutage(leave, mayRetry);
       await leaves.catch((failure: unknown) =>
         this.context.member.log.warn('failed to delete the key of an abandoned lock or campaign request', {
           error: toUnknownStatus(failure).message,

@@ -192,6 +192,26 @@ describe.each<MethodDef>([Lock.lock, Election.campaign])('$name', (method) => {
     await expect(repeated).resolves.toHaveProperty('header');
   });
 
+  it('deletes the key of a caller that left without a quorum, if its write is committed afterwards', async () => {
+    const { member } = services;
+    const propose = member.proposeEncoded.bind(member);
+    let timeOut: (() => void) | undefined;
+    vi.spyOn(member, 'proposeEncoded').mockImplementationOnce((field, request, auth, done) =>
+      propose(field, request, auth, { complete: () => (timeOut = () => done.complete(errors.timeout, undefined)) }),
+    );
+    const leave = new AbortController();
+    const first = rejectionStatus(acquire(2n, leave.signal));
+    await until(() => timeOut);
+    const read = vi.spyOn(member, 'linearizableRead').mockImplementation((done) => done(errors.timeout));
+    leave.abort();
+    await first;
+    timeOut!();
+    await until(() => read.mock.calls.length > 0);
+    recover();
+    await advanceUntil(() => member.listeners === 0);
+    expect(member.backend.leaseKeys(2n)).toEqual([]);
+  });
+
   it('deletes the key of two waiting calls only when both are cancelled', async () => {
     const callers = [new AbortController(), new AbortController()];
     for (const [i, { signal }] of callers.entries()) {
