@@ -38,7 +38,13 @@ import { HpackDecoder, type HpackEntry } from './hpack-decoder.ts';
 import { areValidTrailers, readGrpcTimeoutMs } from './request-head.ts';
 import { Http2Stream } from './stream.ts';
 import { RecentStreamIds } from './recent-stream-ids.ts';
-import { grantThrottledWindows, shouldThrottle, throttledWindowBytes } from './upload-throttle.ts';
+import {
+  grantThrottledWindows,
+  shouldBeginThrottling,
+  shouldEndThrottling,
+  throttledProgressMin,
+  throttledWindowBytes,
+} from './upload-throttle.ts';
 import type { OutputBufferPool } from './writer-pool.ts';
 import { type FrameReceiver, FrameReader } from './frame-reader.ts';
 import { type FrameWriterOwner, FrameWriter } from './frame-writer.ts';
@@ -131,6 +137,10 @@ export class Http2ServerConnection implements ConnectionLoad, FrameReceiver, Fra
   #recvWindow: number;
   #uncredited = 0;
   isThrottled = false;
+  #mayThrottle = true;
+  /** When throttling began or uploads last advanced by `throttledProgressMin`, and their bytes since then. */
+  #uploadProgressMs = 0;
+  #uploadedBytes = 0;
   #reading = false;
   #readStopped = false;
   readonly #recentResets = new RecentStreamIds();
@@ -504,9 +514,18 @@ export class Http2ServerConnection implements ConnectionLoad, FrameReceiver, Fra
     if (held <= 0) return;
     // The first frame may be a whole HTTP body, such as a short value for `/kv`.
     if (before > 0 && !endStream && end - start < fragmentBytesMin) this.#countUselessFrame();
+    if (!this.isThrottled || (this.#uploadedBytes += held) >= throttledProgressMin.bytes) {
+      this.#uploadProgressMs = this.nowMs;
+      this.#uploadedBytes = 0;
+    }
     const heldBytes = this.#heldBytes();
     if (heldBytes > this.limits.heldBytesMax) this.#streamError(stream, Http2ErrorCode.enhanceYourCalm);
-    else if (!this.isThrottled && shouldThrottle(heldBytes, false, this.limits)) this.#setThrottled(true);
+    else if (
+      !this.isThrottled &&
+      this.#mayThrottle &&
+      shouldBeginThrottling(heldBytes, this.#streams.size, this.limits)
+    )
+      this.#setThrottled(true);
   }
 
   get initialWindowBytes(): number {
@@ -523,7 +542,8 @@ export class Http2ServerConnection implements ConnectionLoad, FrameReceiver, Fra
 
   #throttle(): void {
     const streams = this.#streams.values();
-    if (shouldThrottle(this.#heldBytes(), true, this.limits))
+    this.#mayThrottle = this.nowMs - this.#uploadProgressMs <= throttledProgressMin.ms;
+    if (this.#mayThrottle && !shouldEndThrottling(this.#heldBytes(), this.limits))
       return grantThrottledWindows(streams, this.limits, this.nowMs);
     this.#setThrottled(false);
     for (const stream of streams) if (stream.isReceiving) stream.grant(this.limits.streamWindowBytes);

@@ -3,9 +3,9 @@
  *
  * Every new stream starts with a window, so withholding WINDOW_UPDATE is not enough, and withholding the connection's
  * window would leave all requests incomplete. Instead, SETTINGS shrinks the windows of all streams (RFC 9113 §6.9.2),
- * and the oldest requests get theirs back. Shares of `heldBytesMax`:
+ * and the oldest requests get theirs back. It begins as late as possible: behind a proxy, the oldest request may be a
+ * slow client's, or wait behind one that has no window. While it lasts, the shares of `heldBytesMax` are:
  *
- *     1/2   throttling begins; it ends at 1/4
  *     5/8   up to here, windows are granted in the order of the requests
  *     1/4   the small windows of all streams together, through which short requests pass
  *     1/8   the oldest request that is not idle, which always proceeds, and data that was already on its way
@@ -14,6 +14,11 @@ import type { WireLimits } from '../limits.ts';
 
 /** An upload that has a window, but makes no progress for this long, does not hold up later ones, ms. */
 const idleMsMax = 500;
+/**
+ * A connection whose uploads advance by less than this is never throttled again. HAProxy stops reading all streams of a
+ * client while one of them has no window, so resetting some requests is the only way to let the others finish.
+ */
+export const throttledProgressMin = { bytes: 256 * 1024, ms: 2000 };
 
 /** What the throttle needs from an `Http2Stream`. */
 export interface ThrottledStream {
@@ -30,8 +35,15 @@ export interface ThrottledStream {
 export const throttledWindowBytes = ({ heldBytesMax, concurrentStreamsMax, streamWindowBytes }: WireLimits): number =>
   Math.min(streamWindowBytes, Math.ceil(heldBytesMax / 4 / concurrentStreamsMax));
 
-export const shouldThrottle = (heldBytes: number, isThrottled: boolean, { heldBytesMax }: WireLimits): boolean =>
-  heldBytes > heldBytesMax / (isThrottled ? 4 : 2);
+/** Leaves space for the oldest request (which is larger as JSON), for data on its way, and for the small windows. */
+export function shouldBeginThrottling(heldBytes: number, streamCount: number, limits: WireLimits): boolean {
+  const { heldBytesMax, recvMessageBytesMax, connectionWindowBytes } = limits;
+  const reserveBytes = 2 * recvMessageBytesMax + connectionWindowBytes + streamCount * throttledWindowBytes(limits);
+  return heldBytes > Math.max(heldBytesMax / 2, heldBytesMax - reserveBytes);
+}
+
+export const shouldEndThrottling = (heldBytes: number, { heldBytesMax }: WireLimits): boolean =>
+  heldBytes <= heldBytesMax / 4;
 
 /** Grants windows to the streams of a throttled connection, given oldest first. */
 export function grantThrottledWindows(streams: readonly ThrottledStream[], limits: WireLimits, nowMs: number): void {

@@ -213,10 +213,30 @@ describe('HTTP/2 server connection', () => {
       expect(socket.take().flatMap((f) => (f.type === RST ? [f.id] : []))).toEqual([3]);
     });
 
+    it('stops throttling for good if the uploads hardly advance', async () => {
+      clock.advance(2000);
+      send(frame(DATA, 0, 3, Buffer.alloc(16_000)));
+      clock.advance(1000);
+      await nextTurn();
+      expect(initialWindow(socket.take())).toBe(defaultWireLimits.streamWindowBytes);
+      send(frame(DATA, 0, 9, Buffer.alloc(16_000)));
+      expect(initialWindow(socket.take())).toBeUndefined();
+    });
+
     it('restores the windows when the requests are gone', () => {
       send(...[3, 5, 7].map((id) => frame(RST, 0, id, u32(8))));
       expect(initialWindow(socket.take())).toBe(defaultWireLimits.streamWindowBytes);
     });
+  });
+
+  it('leaves the windows alone until incomplete requests are close to heldBytesMax', () => {
+    open({ heldBytesMax: 1_000_000, recvMessageBytesMax: 20_000, connectionWindowBytes: 65_535 });
+    const part = message(Buffer.alloc(20_000)).subarray(0, 10_000);
+    const isThrottledAfter = (id: number): boolean => {
+      send(headers(id, END_HEADERS, grpcFields(KV.put.path)), frame(DATA, 0, id, part));
+      return socket.take().some((f) => f.type === SETTINGS);
+    };
+    expect(Array.from({ length: 95 }, (_, i) => isThrottledAfter(2 * i + 1)).indexOf(true)).toBe(89);
   });
 
   it('S-063: reassembles messages from tiny DATA frames in bounded memory', () => {
