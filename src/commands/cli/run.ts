@@ -91,7 +91,8 @@ async function invoke(inv: CommandInvocation, run: NonNullable<CommandSpec['run'
   try {
     if (inv.flags.suspectValues.size > 0) {
       const { checkSuspectValues } = await import('./suspect-values.ts');
-      checkSuspectValues(formatCommandPath('', inv.path).trim(), inv.flags as ParsedFlags<AnyFlags>, inv.program.env);
+      const command = formatCommandPath('', inv.path).trim();
+      await checkSuspectValues(command, inv.flags as ParsedFlags<AnyFlags>, inv.program.env);
     }
     // After Ctrl-C, a command fails in whatever way its closed clients make it fail.
     const code = (await (async () => run(inv))().finally(() => inv.scope.throwIfInterrupted())) ?? ExitCode.Success;

@@ -3,7 +3,7 @@
  * purpose, so they get a warning, and are refused only where data would be lost or a check would falsely pass.
  */
 import { badArgsError, CommandError } from '../process/exit.ts';
-import { writeStderr } from '../process/output.ts';
+import { flushLog, setLogDropping, writeStderr } from '../process/output.ts';
 import { findClusterOverride } from './apply-context.ts';
 import type { AnyFlags } from './command-tree.ts';
 import { readContexts } from './contexts.ts';
@@ -23,20 +23,29 @@ const emptyIsRefused = [
 const negativeIsValue = ['--for', 'lock --timeout'];
 
 /** @param command  its words, without the program's name. @throws CommandError */
-export function checkSuspectValues(command: string, flags: ParsedFlags<AnyFlags>, env: NodeJS.ProcessEnv): void {
+export async function checkSuspectValues(
+  command: string,
+  flags: ParsedFlags<AnyFlags>,
+  env: NodeJS.ProcessEnv,
+): Promise<void> {
   for (const [name, value] of flags.suspectValues) {
     const isIn = (list: readonly string[]): boolean =>
       list.includes(`--${name}`) || list.includes(`${command} --${name}`);
     if (isIn(value === '' ? emptyIsValue : negativeIsValue)) continue;
     const prunes = command === 'apply' && name === 'filename' && flags.given('prune');
-    if (value !== '') writeStderr(`Warning: --${name} is negative (${value}); check how it was calculated\n`);
+    if (value !== '') await warn(`--${name} is negative (${value}); check how it was calculated`);
     else if (prunes || isIn(emptyIsRefused))
       throw badArgsError(`--${name} is empty: give it a value, or leave the flag out`, 'emptyFlagValue');
-    else
-      writeStderr(
-        `Warning: --${name} is empty${name === 'context' ? describeContext(flags, env) : ''}; is a variable unset?\n`,
-      );
+    else await warn(`--${name} is empty${name === 'context' ? describeContext(flags, env) : ''}; is a variable unset?`);
   }
+}
+
+/** A full or closed log must not keep the command from running. */
+async function warn(text: string): Promise<void> {
+  setLogDropping(true);
+  writeStderr(`Warning: ${text}\n`);
+  await flushLog();
+  setLogDropping(false);
 }
 
 function describeContext(flags: ParsedFlags<AnyFlags>, env: NodeJS.ProcessEnv): string {

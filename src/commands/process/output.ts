@@ -329,7 +329,9 @@ export const readTerminalLines = (stop: AbortSignal): AsyncGenerator<Uint8Array,
 
 /** Yields the lines of standard input. The process can exit while it waits for one. */
 export function readStdinLines(): AsyncGenerator<Uint8Array, void> {
-  return splitByteLines(ownsProcess && canAbortBlockedCalls ? readStdinChunks() : process.stdin);
+  // A waiting read holds a thread of libuv's pool, and the output needs another.
+  const hasSpareThread = Number(process.env['UV_THREADPOOL_SIZE'] ?? 4) > 1;
+  return splitByteLines(ownsProcess && canAbortBlockedCalls && hasSpareThread ? readStdinChunks() : process.stdin);
 }
 
 async function* readStdinChunks(stop?: AbortSignal): AsyncGenerator<Buffer, void> {

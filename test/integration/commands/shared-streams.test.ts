@@ -297,3 +297,24 @@ it("register accepts --as '' without a warning", async () => {
   expect(await readText(job.stderr)).not.toContain('--as');
   expect(await job.exit).toEqual([0, null]);
 });
+
+it.runIf(process.platform === 'linux').each(['a full disk', 'a pipe without a reader'])(
+  'the warning about an empty value does not fail a command whose log is %s',
+  async (log) => {
+    const redirect = log === 'a full disk' ? '2>/dev/full' : '3<>log 2>log 3<&-';
+    const script = `mkfifo log; exec "$@" ${redirect}`;
+    const job = start(['sh', '-c', script, 'sh', ...command, 'put', 'a', 'x', '--context='], 'pipe');
+    expect(await readText(job.stdout)).toBe('OK\n');
+    expect(await job.exit).toEqual([0, null]);
+  },
+);
+
+it('watch -i prints events if the thread pool has one thread', async () => {
+  const { header } = await client.put('a', 'x');
+  const job = start(['env', 'UV_THREADPOOL_SIZE=1', ...command, 'watch', '-i'], 'pipe');
+  let output = '';
+  job.stdout.on('data', (bytes) => (output += bytes));
+  job.stdin.write(`watch a --rev=${header.revision}\n`);
+  await until('the event', () => output.endsWith('x\n'));
+  expect(output).toBe('PUT\na\nx\n');
+});
