@@ -153,7 +153,8 @@ export const setups: Readonly<Record<string, Setup>> = {
     isQuick: true,
   },
   webpack: {
-    packages: 'webpack@5 webpack-cli',
+    // The minifier of 5.114.5 drops an assignment from TypeScript's output for `a?.b()`, which grpc-js contains.
+    packages: "'webpack@>=5 <5.114.5 || ^5.114.6' webpack-cli",
     files: main,
     script: 'webpack --mode=production --target=node --entry=./main.mjs --output-path=out; node out/main.js',
   },
