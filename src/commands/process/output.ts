@@ -35,6 +35,7 @@ function outputFailed(error: unknown): CommandError {
 }
 
 let dropsLog = false;
+let logFlushMs = 0;
 let ownsProcess = false;
 let jobLog: JobLog | undefined;
 
@@ -44,13 +45,17 @@ export function takeOverStandardStreams(): void {
   for (const fd of [1, 2] as const) replaceStandardStream(fd, (bytes) => writeAll(fd, bytes));
 }
 
-/** Drops what cannot be written to standard error, for a command whose job matters more than its log. */
-export function setLogDropping(on: boolean): void {
+/**
+ * Drops what cannot be written to standard error, for a command whose job matters more than its log.
+ * @param flushMs  how long `flushLog` waits for the reader
+ */
+export function setLogDropping(on: boolean, flushMs = 500): void {
   dropsLog = on;
+  logFlushMs = flushMs;
 }
 
-/** Gives the reader of a full log a moment to take what is left. */
-export const flushLog = async (): Promise<void> => jobLog?.flush();
+/** Gives the reader of a full log time to take what is left. */
+export const flushLog = async (): Promise<void> => jobLog?.flush(logFlushMs);
 
 function writeAll(fd: number, bytes: Uint8Array): void {
   if (fd === 2 && dropsLog && ownsProcess) return (jobLog ??= new JobLog()).write(bytes);

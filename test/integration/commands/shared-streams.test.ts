@@ -318,3 +318,12 @@ it('watch -i prints events if the thread pool has one thread', async () => {
   await until('the event', () => output.endsWith('x\n'));
   expect(output).toBe('PUT\na\nx\n');
 });
+
+it.runIf(process.platform === 'linux')('render without --watch gives its error to a busy reader', async () => {
+  // The reader begins two seconds after the error, longer than a supervisor would wait.
+  const render = `"$@" render a/ --template-file=tpl --to=out --check='touch checked; false'`;
+  const reader = 'until [ -e checked ]; do sleep 0.1; done; sleep 2; tail -c +65537';
+  const script = `echo x >tpl; { head -c 65536 /dev/zero; ${render}; } 2>&1 | { ${reader}; }`;
+  await client.put('a/1', 'x');
+  expect(await readText(start(['sh', '-c', script, 'sh', ...command], 'pipe').stdout)).toContain('Error');
+});
