@@ -12,7 +12,7 @@ import type { Marker } from './record.ts';
 import { ContinuityLost, grantLease, type MirrorSide, readLeaseTtl, revokeLease } from './side.ts';
 
 /** The TTL of generation 0. Longer than any outage after which a mirror should continue unattended. */
-export const ttlSeconds = 90 * 24 * 3600;
+const ttlSeconds = 90 * 24 * 3600;
 /** A mirror also works without a marker, so it does not wait long for one. */
 const timeoutMs = 5000;
 /** The marker is replaced at most this often, ms: after changes, and without any, which keeps the record's time current. */

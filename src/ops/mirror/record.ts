@@ -39,8 +39,6 @@ export interface MirrorRecord {
   readonly markerLease?: Marker | undefined;
   /** Version 0.3.0 writes this id of generation 0 instead, and leaves an outdated `markerLease` in place. */
   readonly marker?: string | undefined;
-  /** Equal to `marker` if a stopping mirror has left that for version 0.3.0. `markerLease` is then still current. */
-  readonly stopMarker?: string | undefined;
   /** The copy has every write that the source had at this time, by the mirror's clock. */
   readonly timeMs?: number | undefined;
   /** Whether a comparison has written only a part of the differences. */
@@ -52,7 +50,7 @@ export function parseRecord({ key, value }: KeyValue): MirrorRecord {
   try {
     const record = JSON.parse(utf8Text(value)) as MirrorRecord;
     const { id = '0', generation = 0 } = findMarker(record) ?? {};
-    const hasValidIds = [record.lease, id, record.stopMarker ?? '0'].every((hex) => /^[\da-f]+$/.test(hex));
+    const hasValidIds = [record.lease, id].every((hex) => /^[\da-f]+$/.test(hex));
     if (record.format === 1 && hasValidIds && Number.isSafeInteger(generation)) return record;
   } catch {
     // Reported below.
@@ -62,8 +60,8 @@ export function parseRecord({ key, value }: KeyValue): MirrorRecord {
   });
 }
 
-export const findMarker = ({ marker, markerLease, stopMarker }: MirrorRecord): Marker | undefined =>
-  marker === undefined || marker === stopMarker ? markerLease : { id: marker, generation: 0 };
+export const findMarker = ({ marker, markerLease }: MirrorRecord): Marker | undefined =>
+  marker === undefined ? markerLease : { id: marker, generation: 0 };
 
 export const identify = (
   { prefix }: MirrorSide,

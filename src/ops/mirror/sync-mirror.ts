@@ -26,9 +26,8 @@ import {
   readMirrorKeys,
 } from './record.ts';
 import { refusalError } from './refusal.ts';
-import { ContinuityLost, grantLease, isOneCluster, readLeaseTtl, revokeLease, SideError } from './side.ts';
+import { ContinuityLost, grantLease, isOneCluster, readLeaseTtl, SideError } from './side.ts';
 import { type MirrorStatus, waitingForOtherMirror } from './status.ts';
-import { leaveStopMarker } from './stop-marker.ts';
 
 /** Interval at which both clusters are checked, ms. */
 const pollMs = 1000;
@@ -39,8 +38,6 @@ const reachMs = 10_000;
 /** Pause before the next round, ms: after an outage, and after an error that an operator has to fix. */
 const outagePauseMs = 500;
 const errorPauseMs = 5000;
-/** How long a stop may wait for the clusters, ms. */
-const stopMs = 1000;
 /** A second mirror takes over when the first has been gone for this long. */
 const leaseTtlSeconds = 5;
 
@@ -84,11 +81,6 @@ export class SyncMirror {
     void this.#monitor(ended.signal);
     try {
       while (!stop.aborted) await this.#tryRound(stop);
-      if (this.#writer === undefined || this.#options.status.problem !== undefined) return;
-      const timer = this.#options.clock.after(stopMs, () => ended.abort());
-      // Without this marker, version 0.3.0 relies on the source's history.
-      await leaveStopMarker(this.#options, this.#writer.record.lease, { signal: ended.signal }).catch(() => {});
-      timer.cancel();
     } finally {
       ended.abort();
     }
@@ -159,7 +151,6 @@ export class SyncMirror {
         lease,
         sequence: 0,
         marker: undefined,
-        stopMarker: undefined,
         markerLease,
       },
       stored: stored?.value,
@@ -169,8 +160,6 @@ export class SyncMirror {
     await writer.write(records.filter((other) => other !== stored).map(({ key }) => [{ key, value: undefined }]));
     this.#writer = writer;
     await this.#markers.retirePredecessor(markerLease);
-    if (previous?.stopMarker !== undefined && previous.stopMarker !== markerLease?.id)
-      await revokeLease(source, BigInt(`0x${previous.stopMarker}`), call);
     const changed = await writeDifferences(plan.readPairs(), writer, this.#describeCopy(header.revision));
     log(`in sync at revision ${header.revision}; keys changed: ${changed}`);
     if (this.#isForced)

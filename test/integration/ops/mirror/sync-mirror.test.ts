@@ -384,18 +384,13 @@ describe.concurrent('make-mirror --sync', { timeout: 120_000 }, () => {
     expect(await Promise.race([mirror().ended, converged()])).toBe(true);
   });
 
-  it('leaves a marker lease for version 0.3.0 when it stops, and revokes that at its next start', async (context) => {
-    const { source, destination, mirror } = await setUp(context);
-    const markers = [];
-    for (const value of '12') {
-      const running = mirror();
-      await running.ready();
-      await renewMarker(destination, () => source.client.put('a/key', value));
-      await running.kill();
-      markers.push(JSON.parse((await destination.client.getText('tsetcd-mirror/copy/b/'))!).marker);
-    }
-    const ttls = markers.map((id) => source.client.call(Lease.leaseTimeToLive, { ID: BigInt(`0x${id}`) }));
-    expect(await Promise.all(ttls)).toMatchObject([{ grantedTTL: 0 }, { grantedTTL: 90 * 24 * 3600 }]);
+  it('leaves its record alone when it stops, since a successor may be comparing', async (context) => {
+    const { destination, mirror } = await setUp(context);
+    const running = mirror();
+    await running.ready();
+    const record = await destination.client.getText('tsetcd-mirror/copy/b/');
+    await running.kill();
+    expect(await destination.client.getText('tsetcd-mirror/copy/b/')).toBe(record);
   });
 
   it('refuses a wiped source that has most of its keys again', async (context) => {
@@ -478,21 +473,19 @@ describe.concurrent('make-mirror --sync', { timeout: 120_000 }, () => {
     expect(lines.filter((line) => line.startsWith('in sync'))).toHaveLength(2);
   });
 
-  it.for([
-    'mirror-record-1.json',
-    'mirror-record-1-marker.json',
-    'mirror-record-1-generation.json',
-    'mirror-record-1-stopped.json',
-  ])('continues from the record %s', async (file, context) => {
-    const { source, destination, mirror, converged } = await setUp(context);
-    await destination.client.put(
-      'tsetcd-mirror/copy/b/',
-      readFileSync(new URL(`../../../data/${file}`, import.meta.url)),
-    );
-    await source.client.put('a/key', 'v');
-    const { ended } = mirror();
-    expect(await Promise.race([ended, converged()])).toBe(true);
-  });
+  it.for(['mirror-record-1.json', 'mirror-record-1-marker.json', 'mirror-record-1-generation.json'])(
+    'continues from the record %s',
+    async (file, context) => {
+      const { source, destination, mirror, converged } = await setUp(context);
+      await destination.client.put(
+        'tsetcd-mirror/copy/b/',
+        readFileSync(new URL(`../../../data/${file}`, import.meta.url)),
+      );
+      await source.client.put('a/key', 'v');
+      const { ended } = mirror();
+      expect(await Promise.race([ended, converged()])).toBe(true);
+    },
+  );
 
   it('names the permission that proves a fail-back to a rebuilt primary', async (context) => {
     const { source, destination, mirror } = await setUp(context);
