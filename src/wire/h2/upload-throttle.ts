@@ -16,9 +16,10 @@ import type { WireLimits } from '../limits.ts';
 const idleMsMax = 500;
 /**
  * A connection whose uploads advance by less than this is never throttled again. HAProxy stops reading all streams of a
- * client while one of them has no window, so resetting some requests is the only way to let the others finish.
+ * client while one of them has no window, so resetting some requests is the only way to let the others finish. It is
+ * more than one request, so that a single slow upload cannot hold up the others for longer.
  */
-export const throttledProgressMin = { bytes: 256 * 1024, ms: 2000 };
+export const throttledProgressMin = { bytes: 2 * 1024 * 1024, ms: 2000 };
 
 /** What the throttle needs from an `Http2Stream`. */
 export interface ThrottledStream {

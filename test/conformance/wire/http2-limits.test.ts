@@ -229,6 +229,25 @@ describe('HTTP/2 server connection', () => {
     });
   });
 
+  it('stops throttling if one slow upload holds up the others', () => {
+    open({ heldBytesMax: 2_000_000 });
+    const part = message(Buffer.alloc(1_900_000)).subarray(0, 16_000);
+    const upload = (id: number, frames: number): void => {
+      for (let i = 0; i < frames; i++) send(frame(DATA, 0, id, part));
+    };
+    const windows = () => socket.take().flatMap((f) => (f.type === SETTINGS ? [f.payload.readUInt32BE(2)] : []));
+    for (const id of [1, 3, 5]) {
+      send(headers(id, END_HEADERS, grpcFields(KV.put.path)));
+      upload(id, 21);
+    }
+    expect(windows()).toHaveLength(1);
+    for (let second = 0; second < 3; second++) {
+      clock.advance(1000);
+      upload(1, 10);
+    }
+    expect(windows()).toEqual([defaultWireLimits.streamWindowBytes]);
+  });
+
   it('leaves the windows alone until incomplete requests are close to heldBytesMax', () => {
     open({ heldBytesMax: 1_000_000, recvMessageBytesMax: 20_000, connectionWindowBytes: 65_535 });
     const part = message(Buffer.alloc(20_000)).subarray(0, 10_000);
