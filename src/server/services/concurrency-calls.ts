@@ -53,8 +53,11 @@ export class LockElectionContext {
   readonly #channel: InProcessChannel;
   /** Each callback aborts one call, and resolves when its caller has been sent a response. */
   readonly #abortCallbacks = new HandleList<() => Promise<void>>();
-  /** This member's calls that wait with each key, and their latest write of it. The last one to leave deletes it. */
-  readonly #waitingCalls = new Map<string, { count: number; written?: WaitQueueEntry }>();
+  /**
+   * This member's calls that wait with each key, their latest write of it, and whether a write has an unknown outcome.
+   * The last one to leave deletes the key.
+   */
+  readonly #waitingCalls = new Map<string, { count: number; written?: WaitQueueEntry; hasTimedOut?: boolean }>();
 
   constructor(context: ServiceContext, onHandlerError: ((error: unknown) => void) | undefined) {
     const { table, member, audit } = context;
@@ -166,6 +169,7 @@ export class LockElectionContext {
       signal.throwIfAborted();
       entered ??= await enterQueue(client, place, { value: wanted.value, signal, isShared }).catch((error: unknown) => {
         mayHaveKey ||= errorName(error).startsWith('timeout') && (hadLeader || this.context.member.leader !== 0n);
+        calls.hasTimedOut ||= mayHaveKey;
         throw error;
       });
       mayHaveKey = true;
@@ -180,19 +184,21 @@ export class LockElectionContext {
       uncount();
       return result;
     } catch (error) {
-      if (!uncount() || !mayHaveKey) throw error;
-      entered = calls.written ?? entered;
+      const { written, hasTimedOut } = calls;
+      if (!uncount() || (written === undefined && !hasTimedOut)) throw error;
       const leave = async (): Promise<void> => {
         // If the lease was created for this call, no retry of the call can be using the key.
-        if (wanted.lease === 0n) return deleteWaiterKey(client, key, entered?.revision, {});
-        if (entered !== undefined) return leaveQueue(client, entered);
+        if (wanted.lease === 0n) return deleteWaiterKey(client, key, written?.revision, {});
+        if (written !== undefined) return leaveQueue(client, written);
         const revision = (await client.getOne(key))?.createRevision;
-        if (revision === undefined || this.#waitingCalls.has(keyText)) return;
-        await leaveQueue(client, { prefix, key, revision, writtenAt: revision });
+        if (revision === undefined) return;
+        const laterCalls = this.#waitingCalls.get(keyText);
+        if (laterCalls !== undefined) laterCalls.hasTimedOut = true;
+        else await leaveQueue(client, { prefix, key, revision, writtenAt: revision });
       };
       // If the outcome of the write is unknown, a key that is found after a stall may be that of a call elsewhere.
       const mayRetry = (): boolean =>
-        entered !== undefined || wanted.lease === 0n || this.context.member.stall.state === 'none';
+        written !== undefined || wanted.lease === 0n || this.context.member.stall.state === 'none';
       const leaves = this.#retryDuringOutage(leave, mayRetry);
       await leaves.catch((failure: unknown) =>
         this.context.member.log.warn('failed to delete the key of an abandoned lock or campaign request', {

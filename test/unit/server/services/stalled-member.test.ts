@@ -212,6 +212,33 @@ describe.each<MethodDef>([Lock.lock, Election.campaign])('$name', (method) => {
     expect(member.backend.leaseKeys(2n)).toEqual([]);
   });
 
+  it.each(['fails', 'is cancelled'])('deletes the key of a timed-out write if the next call %s', async (outcome) => {
+    const { member } = services;
+    const propose = member.proposeEncoded.bind(member);
+    const held: (() => void)[] = [];
+    vi.spyOn(member, 'proposeEncoded')
+      .mockImplementationOnce((field, request, auth, done) =>
+        propose(field, request, auth, { complete: () => held.push(() => done.complete(errors.timeout, undefined)) }),
+      )
+      .mockImplementationOnce((field, request, auth, done) => {
+        held.push(() =>
+          outcome === 'fails' ? done.complete(errors.noLeader, undefined) : propose(field, request, auth, done),
+        );
+      });
+    for (const count of [1, 2]) {
+      const leave = new AbortController();
+      const call = rejectionStatus(acquire(2n, leave.signal));
+      await until(() => held.length === count);
+      leave.abort();
+      await call;
+    }
+    held[0]!();
+    await advanceUntil(() => member.listeners === 1);
+    held[1]!();
+    await advanceUntil(() => member.listeners === 0);
+    expect(member.backend.leaseKeys(2n)).toEqual([]);
+  });
+
   it('deletes the key of two waiting calls only when both are cancelled', async () => {
     const callers = [new AbortController(), new AbortController()];
     for (const [i, { signal }] of callers.entries()) {
