@@ -196,10 +196,7 @@ export class LockElectionContext {
         if (laterCalls !== undefined) laterCalls.hasTimedOut = true;
         else await leaveQueue(client, { prefix, key, revision, writtenAt: revision });
       };
-      // If the outcome of the write is unknown, a key that is found after a stall may be that of a call elsewhere.
-      const mayRetry = (): boolean =>
-        written !== undefined || wanted.lease === 0n || this.context.member.stall.state === 'none';
-      const leaves = this.#retryDuringOutage(leave, mayRetry);
+      const leaves = this.#retryDuringOutage(leave);
       await leaves.catch((failure: unknown) =>
         this.context.member.log.warn('failed to delete the key of an abandoned lock or campaign request', {
           error: toUnknownStatus(failure).message,

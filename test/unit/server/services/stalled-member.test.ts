@@ -192,7 +192,7 @@ describe.each<MethodDef>([Lock.lock, Election.campaign])('$name', (method) => {
     await expect(repeated).resolves.toHaveProperty('header');
   });
 
-  it('deletes the key of a caller that left without a quorum, if its write is committed afterwards', async () => {
+  it.each(['lost quorum', 'stall'])('deletes the key of a write that timed out during a %s', async (outage) => {
     const { member } = services;
     const propose = member.proposeEncoded.bind(member);
     let timeOut: (() => void) | undefined;
@@ -202,7 +202,10 @@ describe.each<MethodDef>([Lock.lock, Election.campaign])('$name', (method) => {
     const leave = new AbortController();
     const first = rejectionStatus(acquire(2n, leave.signal));
     await until(() => timeOut);
-    const read = vi.spyOn(member, 'linearizableRead').mockImplementation((done) => done(errors.timeout));
+    const read =
+      outage === 'stall'
+        ? stall()
+        : vi.spyOn(member, 'linearizableRead').mockImplementation((done) => done(errors.timeout));
     leave.abort();
     await first;
     timeOut!();
