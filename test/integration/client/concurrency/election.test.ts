@@ -133,3 +133,15 @@ it('a waiting candidate that campaigns again is elected with its latest value', 
   await Promise.all(campaigns);
   expect(await a.leader()).toMatchObject({ modRevision });
 });
+
+it.each(['campaign', 'proclaim'] as const)('an earlier campaign does not undo a later %s', async (method) => {
+  await a.campaign('one');
+  const calls = [b.campaign('two'), b.campaign('three')];
+  await until('it to wait', () => b.key !== undefined);
+  await until('its value to be three', async () => (await client.getText(b.key!)) === 'three');
+  calls.push(b[method]('four'));
+  await until('its value to be four', async () => (await client.getText(b.key!)) === 'four');
+  await a.resign();
+  await Promise.all(calls);
+  expect(await client.getText(b.key!)).toBe('four');
+});
