@@ -40,11 +40,11 @@ export function joinLockQueueReliably(
   options: WaitOptions,
 ): ReturnType<typeof joinLockQueue> {
   let sends = 0;
-  const join = (): ReturnType<typeof joinLockQueue> =>
-    sendRepeatable({ signal: options.signal }, (call) => {
-      if (++sends > 1) void deleteIfWrittenLate(session, key);
-      return joinLockQueue(session, prefix, key, value, call);
-    });
+  const send = (call: WaitOptions): ReturnType<typeof joinLockQueue> => {
+    if (++sends > 1) void deleteIfWrittenLate(session, key);
+    return joinLockQueue(session, prefix, key, value, call);
+  };
+  const join = (): ReturnType<typeof joinLockQueue> => sendRepeatable({ signal: options.signal }, send, value.length);
   const joined = recoverLostResponse(join(), options, async (call) => {
     sends = 0;
     return (await session.client.getOne(key, call)) && join();

@@ -215,3 +215,19 @@ it.each(['Mutex', 'Election'])('a cancelled wait for a %s deletes its key if eve
   await expect(waiting).rejects.toBe(cancel.signal.reason);
   expect(await countKeys()).toBe(1);
 });
+
+it.each([
+  [10, 2],
+  [1_000_000, 1],
+])('sends a campaign of %i bytes %i times if its response takes 3 s', async (bytes, sends) => {
+  const txn = vi.spyOn(client, 'txn');
+  onTestFinished(() => txn.mockRestore());
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+  const elected = new Election(session, 'job').campaign(new Uint8Array(bytes));
+  // Only promise callbacks run here, so no response can arrive.
+  for (let i = 0; i < 100; i++) await Promise.resolve();
+  vi.advanceTimersByTime(3000);
+  vi.useRealTimers();
+  expect(txn).toHaveBeenCalledTimes(sends);
+  await elected;
+});
