@@ -1,5 +1,5 @@
 /** Reads and updates an existing directory of `cluster init`. Its scripts call this through `--script-task`. */
-import { chownSync, existsSync, readdirSync, readFileSync, realpathSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, realpathSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { bracketHost, splitHostPort } from '../../base/host-port.ts';
 import { OperationError } from '../../base/operation-error.ts';
@@ -101,8 +101,9 @@ export function recordMembers(dir: string): string[] {
   return warnings;
 }
 
+/** Replaces an installed file atomically, since its member may be starting. */
 export function forbidBootstrapIn(path: string): void {
-  editFile(path, text.forbidBootstrap);
+  editFile(path, text.forbidBootstrap, { write: writeFileAtomically });
 }
 
 /** @throws OperationError if systemd cannot read the file */
@@ -138,14 +139,27 @@ export function updateScripts(dir: string): string[] {
     ]),
   ];
   try {
-    return edits.filter(([path, edit]) => existsSync(path) && editFile(path, edit, '.before')).map(([path]) => path);
+    return edits
+      .filter(([path, edit]) => existsSync(path) && editFile(path, edit, { copySuffix: '.before' }))
+      .map(([path]) => path);
   } catch (error) {
     throw toOperationError(error);
   }
 }
 
-/** Edits a text file, and keeps its owner, mode and line ends. UTF-16 becomes UTF-8. Returns whether the text has changed. */
-function editFile(path: string, edit: (old: string) => string, copySuffix?: string): boolean {
+/**
+ * Edits a text file, and keeps its mode and line ends. UTF-16 becomes UTF-8. By default it writes in place, which also
+ * keeps the file's owner, its group and any bind mount of it.
+ * @returns whether the text has changed
+ */
+function editFile(
+  path: string,
+  edit: (old: string) => string,
+  {
+    copySuffix,
+    write = writeFileSync,
+  }: { copySuffix?: string; write?: (path: string, bytes: Buffer, options: { mode: number }) => void } = {},
+): boolean {
   const bytes = readFileSync(path);
   const encoding = detectUtf16Bom(bytes);
   // Latin-1 keeps the bytes of an environment file's comments, which systemd accepts in any encoding.
@@ -153,12 +167,9 @@ function editFile(path: string, edit: (old: string) => string, copySuffix?: stri
   const old = isRaw ? bytes.toString('latin1').replaceAll('\r\n', '\n') : decodeTextFile(bytes);
   const edited = edit(old);
   if (edited === old) return false;
-  const { uid, gid, mode: bits } = statSync(path);
-  const mode = bits & 0o777;
+  const mode = statSync(path).mode & 0o777;
   if (copySuffix !== undefined) writeFileSync(path + copySuffix, bytes, { mode });
   const lines = bytes.includes('\r\n') && !path.endsWith('.sh') ? edited.replaceAll('\n', '\r\n') : edited;
-  writeFileAtomically(realpathSync(path), Buffer.from(lines, isRaw ? 'latin1' : 'utf8'), { mode });
-  // With sudo, the new file would otherwise belong to root.
-  if (process.getuid?.() === 0 && statSync(path).uid !== uid) chownSync(path, uid, gid);
+  write(realpathSync(path), Buffer.from(lines, isRaw ? 'latin1' : 'utf8'), { mode });
   return true;
 }

@@ -42,6 +42,10 @@ export function forbidBootstrap(text: string): string {
  * @returns undefined if there is no such list
  */
 export function setScrapeTargets(text: string, targets: readonly string[]): string | undefined {
+  // Editing only the marked lines also works in a template, which is not YAML.
+  const markedLine = /^([^#\n]*targets: )\[.*\](?= # members)/gm;
+  const quoted = targets.map((target) => `"${target}"`).join(', ');
+  if (markedLine.test(text)) return text.replace(markedLine, (_, key: string) => `${key}[${quoted}]`);
   const document = parseDocument(text);
   if (document.errors.length > 0) return undefined;
   const marked: YAMLSeq[] = [];

@@ -3,6 +3,7 @@ import {
   appendFileSync,
   chownSync,
   existsSync,
+  linkSync,
   readdirSync,
   readFileSync,
   renameSync,
@@ -194,6 +195,14 @@ cors: https://10.0.0.11
     chownSync(path, 1234, 1235);
     recordMembers(dir);
     expect(statSync(path)).toMatchObject({ uid: 1234, gid: 1235 });
+  });
+
+  it('updates a file in place, so that its group and a bind mount of it remain', async () => {
+    await init(three);
+    rmSync(join(dir, 'c'), { recursive: true });
+    linkSync(join(dir, 'admin/prometheus.yml'), join(dir, 'linked.yml'));
+    recordMembers(dir);
+    expect(read('linked.yml')).toContain('["10.0.0.1:2381", "10.0.0.2:2381"] # members');
   });
 
   it('keeps a single member from bootstrapping again, and lets it grow', async () => {

@@ -61,8 +61,11 @@ it.each([
   expect(edited).not.toContain('old');
 });
 
-it('replaces every marked list of targets', () => {
-  const text = 'a: [old:1] # members\nb: [old:1] # members\n';
+it.each([
+  '- targets: [old:1] # members\n- targets: [old:1] # members\n',
+  '- targets: [old:1] # members, updated by setup.sh\n',
+  '{% if etcd %}\n    - targets: [old:1] # members\n{% endif %}\n',
+])('replaces every marked list of targets in %j, and nothing else', (text) => {
   expect(setScrapeTargets(text, ['new:1'])).toBe(text.replaceAll('old:1', '"new:1"'));
 });
 
