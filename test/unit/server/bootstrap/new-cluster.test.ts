@@ -13,6 +13,7 @@ import {
 } from '../../../../src/server/bootstrap/new-cluster.ts';
 import { PeerUrlComparer } from '../../../../src/server/bootstrap/url-comparer.ts';
 import type { ServerConfig } from '../../../../src/server/config/config.ts';
+import { Markers } from '../../../../src/server/fencing/markers.ts';
 import { computeClusterId, computeMemberId } from '../../../../src/server/membership/ids.ts';
 import { decodeMember, type ClusterMember } from '../../../../src/server/membership/member-json.ts';
 import type { RemoteClusterSource } from '../../../../src/server/membership/remote-cluster.ts';
@@ -67,8 +68,10 @@ describe('a member joining an existing cluster', () => {
   });
   const members = [memberOf('a', 0xan), memberOf('b', 0xbn), memberOf('c', 0xcn)];
 
-  async function join(remote: Partial<RemoteClusterSource> | undefined): Promise<BootstrapResult> {
-    const disk = new MemoryDisk(clock);
+  async function join(
+    remote: Partial<RemoteClusterSource> | undefined,
+    disk = new MemoryDisk(clock),
+  ): Promise<BootstrapResult> {
     const paths = resolveDataDirPaths({ dataDir: 'data', walDir: '' });
     disk.mkdir(paths.snapDir, 0o700);
     const backend = openAt(disk, paths.backendDir);
@@ -101,6 +104,15 @@ describe('a member joining an existing cluster', () => {
       backend.abandon();
     }
   }
+
+  it('does not inherit the removal of the member whose log and store were deleted', async () => {
+    const disk = new MemoryDisk(clock);
+    disk.mkdir('data/member', 0o700);
+    const markers = new Markers(disk, 'data/member', silentLog);
+    markers.write('removed', new Set([0n]));
+    await join({}, disk);
+    expect(markers.has('removed')).toBe(false);
+  });
 
   it('fails unless a peer returns a matching member list', async () => {
     const unknown =
