@@ -78,7 +78,7 @@ describe.skipIf(spawnSync('unshare', ['--mount', '--net', 'true']).status !== 0)
 
   it.each([
     ['stop-sigterm', 0],
-    ['dead', 0],
+    ['dead', 1],
     ['start-pre', 0],
     ['start', 1],
   ])('after a restart that stays in the state %s for minutes, exits with %i', async (state, code) => {
