@@ -6,6 +6,8 @@ import { WriteQueue } from './write-queue.ts';
 
 /** Messages are dropped while this many bytes wait for the reader. */
 const backlogBytesMax = 1024 * 1024;
+/** How long a command that has finished waits for the reader of its log, ms. */
+const flushMs = 500;
 
 export class JobLog {
   /** A descriptor on which a write never waits for a reader, if there is one. */
@@ -24,7 +26,7 @@ export class JobLog {
     if (this.#queue.bytes < backlogBytesMax) this.#queue.push(bytes.subarray(written));
   }
 
-  flush(timeoutMs: number): Promise<void> {
-    return this.#queue.waitUntilAtMost(0, timeoutMs);
+  flush(): Promise<void> {
+    return this.#queue.waitUntilAtMost(0, flushMs);
   }
 }

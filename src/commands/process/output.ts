@@ -35,7 +35,6 @@ function outputFailed(error: unknown): CommandError {
 }
 
 let dropsLog = false;
-let logFlushMs = 0;
 let ownsProcess = false;
 let jobLog: JobLog | undefined;
 
@@ -45,17 +44,13 @@ export function takeOverStandardStreams(): void {
   for (const fd of [1, 2] as const) replaceStandardStream(fd, (bytes) => writeAll(fd, bytes));
 }
 
-/**
- * Drops what cannot be written to standard error, for a command whose job matters more than its log.
- * @param flushMs  how long `flushLog` waits for the reader
- */
-export function setLogDropping(on: boolean, flushMs = 500): void {
+/** Drops what cannot be written to standard error, for a command whose job matters more than its log. */
+export function setLogDropping(on: boolean): void {
   dropsLog = on;
-  logFlushMs = flushMs;
 }
 
-/** Gives the reader of a full log time to take what is left. */
-export const flushLog = async (): Promise<void> => jobLog?.flush(logFlushMs);
+/** Gives the reader of a full log a moment to take what is left. */
+export const flushLog = async (): Promise<void> => jobLog?.flush();
 
 function writeAll(fd: number, bytes: Uint8Array): void {
   if (fd === 2 && dropsLog && ownsProcess) return (jobLog ??= new JobLog()).write(bytes);

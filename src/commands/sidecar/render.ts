@@ -97,8 +97,7 @@ export const renderCommand = defineCommand({
     const decode = await valueDecoderFromFlags(flags);
     const text = readTemplate(templateFile);
     const template = compileFileTemplate(text, { prefix, decode, env });
-    // Nothing needs to restart a single run, so it waits until its errors are read.
-    const reporter = createReporter(inv, flags.bool('watch') ? undefined : Infinity);
+    const reporter = createReporter(inv);
     if (text === '') reporter.warn(`the template ${templateFile} is empty, so the result is empty too`);
     const render = (snapshot: RangeResponse): Buffer => {
       const neighbour = findNeighbour(prefix, snapshot);

@@ -20,8 +20,8 @@ export const killAfterFlag = {
   usage: 'how long the command may take to stop before it is killed',
 } as const satisfies FlagSpec;
 
-export function createReporter({ path }: CommandInvocation, logFlushMs?: number): Reporter {
-  setLogDropping(true, logFlushMs);
+export function createReporter({ path }: CommandInvocation): Reporter {
+  setLogDropping(true);
   return new Reporter((line) => writeStderr(`tsetcd ${path.spec.name}: ${escapeTextForTerminal(line)}\n`), clientClock);
 }
 

@@ -319,11 +319,12 @@ it('watch -i prints events if the thread pool has one thread', async () => {
   expect(output).toBe('PUT\na\nx\n');
 });
 
-it.runIf(process.platform === 'linux')('render without --watch gives its error to a busy reader', async () => {
-  // The reader begins two seconds after the error, longer than a supervisor would wait.
-  const render = `"$@" render a/ --template-file=tpl --to=out --check='touch checked; false'`;
-  const reader = 'until [ -e checked ]; do sleep 0.1; done; sleep 2; tail -c +65537';
-  const script = `echo x >tpl; { head -c 65536 /dev/zero; ${render}; } 2>&1 | { ${reader}; }`;
-  await client.put('a/1', 'x');
-  expect(await readText(start(['sh', '-c', script, 'sh', ...command], 'pipe').stdout)).toContain('Error');
+it.runIf(process.platform === 'linux')('render exits after an error although its log is full', async () => {
+  const log = openPipe('log');
+  log.fill();
+  work.write('template', '{{getv "missing"}}');
+  const words = ['render', 'a/', '--template-file=template', '--to=file'];
+  const job = start([...command, ...words], ['ignore', log.shared, log.shared]);
+  await until('the exit', () => job.exitCode !== null);
+  expect(job.exitCode).toBe(1);
 });
