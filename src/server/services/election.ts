@@ -16,10 +16,10 @@ import type { StreamCallScope } from './stream-scope.ts';
 
 export function registerElectionService(calls: LockElectionContext): void {
   calls.unary(Election.campaign, (client, request, disconnected) =>
-    calls.enqueueAndWait(client, request, disconnected, async (entry) => {
-      const { prefix, key, revision, lease, owner, response } = entry;
+    calls.enqueueAndWait(client, request, disconnected, async ({ prefix, key, revision, lease, owner, response }) => {
       const leader = { name: request.name, key, rev: revision, lease };
-      const former = entry.writtenAt === undefined ? response.responses[0]?.responseRange?.kvs[0] : undefined;
+      // A waiting key was written by `enqueueAndWait`. Another write would keep it from being deleted.
+      const former = owner?.createRevision === revision ? response.responses[0]?.responseRange?.kvs[0] : undefined;
       if (former !== undefined && !equalBytes(former.value, request.value))
         await proclaim(client, leader, request.value);
       await waitForEarlierWaiters(client, prefix, revision, disconnected);

@@ -285,3 +285,30 @@ it('deletes the key of two cancelled campaigns if the later one changed its valu
   }
   expect(services.member.backend.leaseKeys(2n)).toEqual([]);
 });
+
+it('deletes the key of a cancelled campaign if a repeat with another value is cancelled before it finds the key', async () => {
+  const { member, channel } = services;
+  await channel.unary(Election.campaign, { name, lease: 1n });
+  const callers = [new AbortController(), new AbortController()];
+  const campaign = (i: number) =>
+    rejectionStatus(
+      channel.unary(Election.campaign, { name, lease: 2n, value: Uint8Array.of(i) }, { signal: callers[i]!.signal }),
+    );
+  void campaign(0);
+  await until(isWaiting);
+  const read = stall();
+  callers[0]!.abort();
+  await until(() => read.mock.calls.length > 0);
+  recover();
+  const propose = member.proposeEncoded.bind(member);
+  let resume: (() => void) | undefined;
+  vi.spyOn(member, 'proposeEncoded').mockImplementationOnce((...args) => void (resume = () => propose(...args)));
+  const repeated = campaign(1);
+  await until(() => resume);
+  callers[1]!.abort();
+  await repeated;
+  resume!();
+  await until(() => member.listeners === 1);
+  await advanceUntil(() => member.listeners === 0);
+  expect(member.backend.leaseKeys(2n)).toEqual([]);
+});
