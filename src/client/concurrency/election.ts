@@ -33,8 +33,6 @@ export class Election {
   readonly #prefix: Uint8Array;
   readonly #key: Uint8Array;
   readonly #place: QueuePlace;
-  /** The value of the latest call. Overlapping campaigns take turns, and each writes this instead of its own. */
-  #value: Uint8Array = new Uint8Array();
 
   constructor(session: Session, name: Bytes) {
     checkSession(session, 'an Election');
@@ -69,8 +67,6 @@ export class Election {
     validateOptions(options, waitOptionSchema, 'campaign');
     const [session, prefix, key] = [this.#session, this.#prefix, this.#key];
     const wanted = toBytes(value, 'value');
-    options.signal?.throwIfAborted();
-    this.#value = wanted;
     // A waiting candidate changes its value at once, so that it is not elected with the old one. After a failure, the
     // call's turn writes it again.
     const waiting = this.#place.stay?.held === undefined ? this.#place.stay : undefined;
@@ -78,15 +74,14 @@ export class Election {
     await this.#place.acquire('wait', options, async (stay, signal) => {
       if (stay === waiting && stay.held !== undefined && (await awaitWithTimeout(isWritten, { signal }))) return true;
       const expiredMessage = 'election: session is expired';
-      const update = async (stored: Uint8Array | undefined): Promise<void> => {
-        if (stored === undefined || equalBytes(stored, this.#value)) return;
-        if (!(await this.#write(stay, this.#value, { signal }))) throw new LeaseExpiredError(expiredMessage);
+      const update = async (own: KeyValue | undefined): Promise<void> => {
+        if (own !== undefined && !equalBytes(own.value, wanted) && !(await this.#write(stay, wanted, { signal })))
+          throw new LeaseExpiredError(expiredMessage);
       };
-      if (stay.held !== undefined)
-        return update((await session.client.getOne(key, { signal }))?.value).then(() => true);
+      if (stay.held !== undefined) return update(await session.client.getOne(key, { signal })).then(() => true);
       const { response, revision } = await joinLockQueueReliably(session, prefix, key, wanted, { signal });
       stay.revision = revision;
-      await update(response.responses[0]?.responseRange?.kvs[0]?.value ?? wanted);
+      await update(response.responses[0]?.responseRange?.kvs[0]);
       await waitForTurn(session.client, prefix, { key, revision, expiredMessage }, { signal });
       return true;
     });
@@ -102,7 +97,6 @@ export class Election {
   async #write(stay: Stay | undefined, value: Bytes, options: CallOptions): Promise<boolean> {
     const [key, revision] = [this.#key, stay?.revision];
     if (stay === undefined || revision === undefined) return false;
-    this.#value = toBytes(value, 'value');
     const write = this.#session.client
       .txn()
       .if(compare.createRevision(key, '=', revision))

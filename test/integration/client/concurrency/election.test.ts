@@ -134,14 +134,16 @@ it('a waiting candidate that campaigns again is elected with its latest value', 
   expect(await a.leader()).toMatchObject({ modRevision });
 });
 
-it.each(['campaign', 'proclaim'] as const)('an earlier campaign does not undo a later %s', async (method) => {
+it('a campaign does not store the value of a cancelled proclaim', async () => {
   await a.campaign('one');
-  const calls = [b.campaign('two'), b.campaign('three')];
-  await until('it to wait', () => b.key !== undefined);
-  await until('its value to be three', async () => (await client.getText(b.key!)) === 'three');
-  calls.push(b[method]('four'));
-  await until('its value to be four', async () => (await client.getText(b.key!)) === 'four');
-  await a.resign();
-  await Promise.all(calls);
-  expect(await client.getText(b.key!)).toBe('four');
+  const campaign = a.campaign('two');
+  await expect(a.proclaim('three', { signal: AbortSignal.abort() })).rejects.toThrow('context canceled');
+  await campaign;
+  expect(await client.getText(a.key!)).toBe('two');
+});
+
+it('a campaign succeeds although the value of an overlapping one is too large', async () => {
+  const results = await Promise.allSettled([a.campaign('one'), a.campaign(new Uint8Array(1_700_000))]);
+  expect(results.map(({ status }) => status)).toEqual(['fulfilled', 'rejected']);
+  expect(await client.getText(a.key!)).toBe('one');
 });
