@@ -43,7 +43,7 @@ export function forbidBootstrap(text: string): string {
  */
 export function setScrapeTargets(text: string, targets: readonly string[]): string | undefined {
   // Editing only the marked lines also works in a template, which is not YAML.
-  const markedLine = /^([^#\n]*targets: )\[.*\](?= # members)/gm;
+  const markedLine = /^([^#\n]*targets: +)\[.*\](?= +# members)/gm;
   const quoted = targets.map((target) => `"${target}"`).join(', ');
   if (markedLine.test(text)) return text.replace(markedLine, (_, key: string) => `${key}[${quoted}]`);
   const document = parseDocument(text);

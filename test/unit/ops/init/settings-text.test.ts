@@ -64,6 +64,7 @@ it.each([
 it.each([
   '- targets: [old:1] # members\n- targets: [old:1] # members\n',
   '- targets: [old:1] # members, updated by setup.sh\n',
+  '- targets: [old:1] # members\n- targets:  [old:1]  # members\n',
   '{% if etcd %}\n    - targets: [old:1] # members\n{% endif %}\n',
 ])('replaces every marked list of targets in %j, and nothing else', (text) => {
   expect(setScrapeTargets(text, ['new:1'])).toBe(text.replaceAll('old:1', '"new:1"'));
