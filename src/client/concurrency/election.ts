@@ -33,6 +33,9 @@ export class Election {
   readonly #prefix: Uint8Array;
   readonly #key: Uint8Array;
   readonly #place: QueuePlace;
+  /** Calls with a value are numbered, so that one that had to wait for its turn does not undo a later one. */
+  #calls = 0;
+  #lastWrittenCall = 0;
 
   constructor(session: Session, name: Bytes) {
     checkSession(session, 'an Election');
@@ -70,12 +73,14 @@ export class Election {
     // A waiting candidate changes its value at once, so that it is not elected with the old one. After a failure, the
     // call's turn writes it again.
     const waiting = this.#place.stay?.held === undefined ? this.#place.stay : undefined;
-    const isWritten = this.#write(waiting, wanted, { signal: options.signal }).catch(() => false);
+    const call = ++this.#calls;
+    const written = this.#write(waiting, call, wanted, { signal: options.signal }).catch(() => false);
     await this.#place.acquire('wait', options, async (stay, signal) => {
-      if (stay === waiting && stay.held !== undefined && (await awaitWithTimeout(isWritten, { signal }))) return true;
+      if (stay.held !== undefined) await awaitWithTimeout(written, { signal });
+      if (stay.held !== undefined && this.#lastWrittenCall >= call) return true;
       const expiredMessage = 'election: session is expired';
       const update = async (own: KeyValue | undefined): Promise<void> => {
-        if (own !== undefined && !equalBytes(own.value, wanted) && !(await this.#write(stay, wanted, { signal })))
+        if (own !== undefined && !equalBytes(own.value, wanted) && !(await this.#write(stay, call, wanted, { signal })))
           throw new LeaseExpiredError(expiredMessage);
       };
       if (stay.held !== undefined) return update(await session.client.getOne(key, { signal })).then(() => true);
@@ -90,11 +95,11 @@ export class Election {
   /** Changes the leader's value without a new election. */
   async proclaim(value: Bytes, options: CallOptions = {}): Promise<void> {
     validateOptions(options, callOptionSchema, 'proclaim');
-    if (!(await this.#write(this.#place.stay, value, options))) throw new Error('election: not leader');
+    if (!(await this.#write(this.#place.stay, ++this.#calls, value, options))) throw new Error('election: not leader');
   }
 
   /** Changes the value of the stay's key. Returns false if that key is gone. */
-  async #write(stay: Stay | undefined, value: Bytes, options: CallOptions): Promise<boolean> {
+  async #write(stay: Stay | undefined, call: number, value: Bytes, options: CallOptions): Promise<boolean> {
     const [key, revision] = [this.#key, stay?.revision];
     if (stay === undefined || revision === undefined) return false;
     const write = this.#session.client
@@ -102,11 +107,12 @@ export class Election {
       .if(compare.createRevision(key, '=', revision))
       .then(op.put(key, value, { lease: this.#session.lease }))
       .commit(options);
-    const response = await recoverLostResponse(write, options, async (call) => {
-      const kv = await this.#session.client.getOne(key, call);
+    const response = await recoverLostResponse(write, options, async (readOptions) => {
+      const kv = await this.#session.client.getOne(key, readOptions);
       return kv?.createRevision === revision && equalBytes(kv.value, toBytes(value)) && { succeeded: true };
     });
-    if (!response.succeeded && stay.revision === revision) stay.revision = undefined;
+    if (response.succeeded) this.#lastWrittenCall = Math.max(this.#lastWrittenCall, call);
+    else if (stay.revision === revision) stay.revision = undefined;
     return response.succeeded;
   }
 

@@ -147,3 +147,14 @@ it('a campaign succeeds although the value of an overlapping one is too large', 
   expect(results.map(({ status }) => status)).toEqual(['fulfilled', 'rejected']);
   expect(await client.getText(a.key!)).toBe('one');
 });
+
+it.each(['campaign', 'proclaim'] as const)('an earlier campaign does not undo a later %s', async (method) => {
+  await a.campaign('one');
+  const calls = [b.campaign('two'), b.campaign('three')];
+  await until('it to wait', () => b.key !== undefined);
+  calls.push(b[method]('four'));
+  await until('its value to be four', async () => (await client.getText(b.key!)) === 'four');
+  await a.resign();
+  await Promise.all(calls);
+  expect(await client.getText(b.key!)).toBe('four');
+});
