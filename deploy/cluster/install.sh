@@ -184,6 +184,11 @@ start_member() {
   until is_serving "$new" "$urls"; do
     # A learner rejects the health check. It is ready, so the leader has reached it.
     case $health in *'not supported for learner'*) state='running as a learner' && return ;; esac
+    if [ "$health" = "$unreachable" ]; then
+      echo "Warning: as before, this machine cannot reach $urls. Run tsetcd endpoint health from a client." >&2
+      state=running
+      return
+    fi
     [ "$(date +%s)" -lt $deadline ] || fail_start "is running, but its clients cannot use it: $health"
     sleep 1
   done
@@ -207,7 +212,7 @@ fi
 for file in $unit $settings; do [ -s "$file" ] || fail 'this directory is incomplete: copy it again'; done
 installed=/etc/tsetcd/$settings
 old='' new='' waiting='' changed='' state=starting
-is_installed='' was_member='' had_data='' bootstraps='' was_active='' is_running='' is_alone=''
+is_installed='' was_member='' had_data='' bootstraps='' was_active='' is_running='' is_alone='' health='' unreachable=never
 
 if [ $unit = tsetcd.service ]; then
   new=$(describe $settings) || [ $# != 0 ] || fail "$settings is not valid; nothing was changed"
@@ -250,8 +255,11 @@ if [ $unit = tsetcd.service ]; then
   others=$(setting "$new" join)
   if [ -n "$was_active" ] && is_serving "$old" "$(setting "$old" advertise-client-urls)"; then
     is_running=yes
-  elif [ -n "$others" ] && is_serving "$new" "$others"; then
+  elif before=$health && [ -n "$others" ] && is_serving "$new" "$others"; then
     is_running=yes
+    # Behind NAT, or with its name at 127.0.1.1, a machine may be unable to reach its own member. That excuses neither a
+    # bad certificate nor a failed installation.
+    case $before in '' | *certificate* | *TLS*) ;; *) [ -f $installed.failed ] || [ -f /etc/systemd/system/$unit.failed ] || unreachable=$before ;; esac
   elif [ -n "$was_active" ]; then
     # Without a quorum, the member may be unable to get ready until the other machines are installed.
     case $(endpoint "$old" "$(setting "$old" advertise-client-urls)" status) in *'etcdserver: no leader'*) was_active='' ;; esac
