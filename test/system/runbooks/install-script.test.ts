@@ -108,6 +108,20 @@ describe.skipIf(spawnSync('unshare', ['--mount', '--net', 'true']).status !== 0)
     expect(await install(commands)).toMatchObject({ code, stderr: expect.stringContaining(message) });
   });
 
+  it.each([
+    ['nothing is listening', '', 0],
+    ['nothing is listening', 'touch /etc/tsetcd/etcd.conf.yml.failed', 1],
+    ['certificate has expired', '', 1],
+  ])('if its member reported `%s` before too, after `%s`, exits with %i', async (report, edit, code) => {
+    const commands = `sed -i 's,^initial-cluster:.*,join: https://other:2379,' a/etcd.conf.yml; sh a/install.sh
+      install -D /dev/null /var/lib/tsetcd/a.etcd/member/wal/0.wal; ${edit}
+      sed -i '1a case $* in *health*//other*) echo other is healthy; exit ;; *health*) echo ${report}; exit ;; esac' \\
+        /usr/local/bin/interpreter
+      echo 'printf %10s >>/var/clock; wc -c </var/clock' >/var/bin/date
+      chmod 755 /var/bin/date; sh a/install.sh`;
+    expect(await install(commands)).toMatchObject({ code, stderr: expect.stringMatching(/as before|cannot use it/) });
+  });
+
   it('shows a misspelled setting', async () => {
     expect(await install('echo log-levle: warn >>a/etcd.conf.yml; sh a/install.sh')).toMatchObject({
       code: 0,
