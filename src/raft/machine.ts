@@ -175,6 +175,8 @@ export interface RaftMachine {
   applyConfChange(change: ConfChange | ConfChangeV2): ConfState;
   readIndex(context: Uint8Array): StepResult;
   transferLeader(to: MemberId): void;
+  /** Whether this leader is handing over its leadership, during which it drops proposals. */
+  readonly isTransferring: boolean;
   forgetLeader(): void;
   reportUnreachable(id: MemberId): void;
   /** Call this while a long message from a member is arriving, since its heartbeat responses are queued behind that. */

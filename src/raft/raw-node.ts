@@ -238,6 +238,10 @@ export class RawNode implements RaftMachine {
     return this.#raft.lead;
   }
 
+  get isTransferring(): boolean {
+    return this.#raft.leadTransferee !== noMemberId;
+  }
+
   get state(): StateType {
     return this.#raft.state;
   }

@@ -399,6 +399,9 @@ export class Member implements MemberFacade, ReadyLoopHooks {
   get isLeader(): boolean {
     return this.leadership.isLeader;
   }
+  get isTransferringLeadership(): boolean {
+    return this.#raft.isTransferring;
+  }
   get isLearner(): boolean {
     return this.cluster.member(this.memberId)?.isLearner ?? false;
   }

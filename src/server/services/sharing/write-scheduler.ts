@@ -43,6 +43,7 @@ interface ScheduledMember {
   readonly leader: bigint;
   /** A write that is this old, while nothing was committed, times out as it would in raft. */
   readonly requestTimeoutMs: number;
+  readonly isTransferringLeadership?: boolean;
   readonly stall?: { readonly state: string };
 }
 
@@ -248,6 +249,8 @@ export class WriteScheduler {
   #proposeWaiting(): void {
     // A proposal may fail synchronously, which must not re-enter the loop.
     if (this.#isProposing) return;
+    // Raft would drop these writes, which arrived before the transfer.
+    if (this.#member?.isTransferringLeadership === true) return;
     this.#isProposing = true;
     while (this.#turns.length > 0 && (this.#small.bytes < smallWindowBytes || this.#hasSharedSpace)) {
       const lane = this.#turns.take(this.#isReady);

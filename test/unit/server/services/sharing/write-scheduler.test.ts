@@ -6,7 +6,14 @@ import { type ScheduledWrite, WriteScheduler } from '../../../../../src/server/s
 import { FakeClock } from '../../../../support/fake-clock.ts';
 
 const large = { requestBytes: new Uint8Array(1 << 20) };
-const member = { lastIndex: 0, appliedIndex: 0, leader: 1n, requestTimeoutMs: 7000, stall: { state: 'none' } };
+const member = {
+  lastIndex: 0,
+  appliedIndex: 0,
+  leader: 1n,
+  requestTimeoutMs: 7000,
+  isTransferringLeadership: false,
+  stall: { state: 'none' },
+};
 let clock: FakeClock;
 let writes: WriteScheduler;
 let proposed: ScheduledWrite[];
@@ -116,6 +123,16 @@ it('WriteScheduler does not time out a delayed write while others are committed'
     clock.advance(1000);
   }
   expect(failed).toHaveLength(0);
+});
+
+it('WriteScheduler holds waiting writes back during a leadership transfer', () => {
+  submit('a', 3, large);
+  member.isTransferringLeadership = true;
+  finishAll();
+  expect(proposed).toHaveLength(1);
+  member.isTransferringLeadership = false;
+  clock.advance(500);
+  expect(proposed.length).toBeGreaterThan(1);
 });
 
 it('WriteScheduler lets writes wait longer with a longer election timeout', () => {
