@@ -163,7 +163,9 @@ start_member() {
       if [ -n "$bootstraps" ]; then has_data "$new" && return; else [ "$now" -lt $((started + 6)) ] || return 0; fi
     fi
     # systemd's timeouts limit the stop, and any commands that run before the member.
-    case $(systemctl show -p SubState $unit) in *=stop* | *=final* | *=start-pre) deadline=$((now + limit)) ;; esac
+    if [ "$now" -ge $((started + 10)) ]; then
+      case $(systemctl show -p SubState $unit) in *=stop* | *=final* | *=start-pre) deadline=$((now + limit)) ;; esac
+    fi
     # Giving up would disable a first installation, so only the unit's own timeout limits that.
     if [ -z "$bootstraps" ] && [ "$now" -ge $deadline ]; then
       # A new member may need long to download the data.
