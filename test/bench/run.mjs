@@ -71,7 +71,9 @@ function formatCell(label, measured) {
 
 /** The figures of the round with the median ratio, which divide to it. */
 function formatMedianRound(etcd, tsetcd) {
-  const measured = etcd.map((value, round) => [value, tsetcd[round]]).filter(([a, b]) => Number.isFinite(b / a));
+  const measured = etcd
+    .map((value, round) => [value, tsetcd[round]])
+    .filter(([a, b]) => [a, b / a].every(Number.isFinite));
   const middle = measured.sort(([a, b], [c, d]) => b / a - d / c)[measured.length >> 1];
   return measured.length < 3 ? [] : [`its round: ${middle.map(show).join(' to ')}`];
 }
