@@ -16,8 +16,11 @@ import { InFlightLimit } from './in-flight-limit.ts';
 const smallRequestBytesMax = 16 * 1024;
 /** The window of small writes: about 2,500 short puts, and at most 2.5 s on a link of 10 Mbit/s. */
 const smallWindowBytes = 3 * 1024 * 1024;
-/** How far a small write may exceed the shared window, with the writes that are ahead of it in its lane. */
-const pushedBytesMax = 768 * 1024;
+/**
+ * How far a small write may exceed the shared window, with the writes that are ahead of it in its lane. Within these
+ * bounds, it is what the last sweep interval committed: on a busy machine, jitter keeps the window itself too small.
+ */
+const pushedBytes = { min: 768 * 1024, max: 4 * 1024 * 1024 };
 /** The part of the memory limit that large writes leave to small ones. */
 const smallReserveBytes = 4 * 1024 * 1024;
 /** About the memory that a write takes besides its request, in bytes. */
@@ -95,6 +98,7 @@ export class WriteScheduler {
   /** The latest latency in the shared window, and the time since any write was committed, ms. */
   #latencyMs = 0;
   #outageMs = 0;
+  #pushedBytesMax = pushedBytes.min;
   #isProposing = false;
 
   constructor(clock: Clock, pendingBytesMax: number) {
@@ -107,11 +111,17 @@ export class WriteScheduler {
     this.#wal = wal;
     this.#member = member;
     let { lastIndex, leader } = member;
+    let committedBytes = 0;
     return this.#clock.every(sweepMs, () => {
       const isSlow = member.leader !== 0n && member.appliedIndex < lastIndex;
       if (member.leader !== leader) this.#latencyMs = 0;
       lastIndex = member.lastIndex;
       leader = member.leader;
+      this.#pushedBytesMax = Math.max(
+        pushedBytes.min,
+        Math.min(this.#committedBytes - committedBytes, pushedBytes.max),
+      );
+      committedBytes = this.#committedBytes;
       if ((this.#outageMs += sweepMs) >= member.requestTimeoutMs) this.#failOverdue(member.requestTimeoutMs);
       this.#sweep(isSlow);
     });
@@ -140,7 +150,7 @@ export class WriteScheduler {
    * ones along, unless other connections wait too.
    */
   #pushAhead(lane: Lane): void {
-    if (this.#lanes.size > 1 || this.#shared.bytes + lane.bytes > this.#limit.bytes + pushedBytesMax) return;
+    if (this.#lanes.size > 1 || this.#shared.bytes + lane.bytes > this.#limit.bytes + this.#pushedBytesMax) return;
     while (lane.waiting.length > 0) this.#proposeFirst(lane);
   }
 

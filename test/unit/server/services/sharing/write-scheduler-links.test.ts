@@ -165,6 +165,16 @@ it('WriteScheduler does not delay the small writes of a mixed connection while i
   expect(Math.max(...model.lightMs)).toBeLessThan(510);
 });
 
+it('WriteScheduler keeps up with a mixed connection after its latency has doubled for another reason', () => {
+  const model = new Model({ mbPerSecond: 40, roundTripMs: 120 });
+  model.clock.every(16, () => model.put('light', 90_000));
+  model.startLightClient(50);
+  model.run(1000);
+  model.link = { mbPerSecond: 40, roundTripMs: 300 };
+  model.run(9000);
+  expect(Math.max(...model.lightMs)).toBeLessThan(600);
+});
+
 it('WriteScheduler keeps one large write at a time ahead of a light client if members are close', () => {
   const model = new Model({ mbPerSecond: 40, roundTripMs: 2 });
   model.startBulkLoad({});
