@@ -200,6 +200,15 @@ it.each([
   expect(Math.max(...model.lightMs)).toBeLessThan(2500);
 });
 
+it.each([20_000, 100_000])('WriteScheduler follows a link that becomes longer under values of %i bytes', (bytes) => {
+  const model = new Model({ mbPerSecond: 10, roundTripMs: 20 });
+  model.startBulkLoad({ bytes, callers: 300 });
+  model.run(3000);
+  model.link = { mbPerSecond: 10, roundTripMs: 200 };
+  model.run(10_000);
+  expect(model.run(10_000)).toBeGreaterThan(8);
+});
+
 it.each([100, 500])('WriteScheduler keeps up the rate of large writes once a sync takes %i ms', (syncMs) => {
   const model = new Model({ mbPerSecond: 100, roundTripMs: 2 });
   model.startBulkLoad({ callers: 40, bytes: 100_000 });
