@@ -11,15 +11,10 @@
  *
  * Below the link's capacity, latency stays under the target, so the limit grows with every round trip. On a slow
  * disk, a write also waits for the sync in progress, however little that holds, so the allowance is at least two syncs.
- *
- * If latency stays above the target at the lowest limit, the link is either full or has become longer, as after a leader
- * change. To find out which, one write per period is sent alone.
  */
 
 /** The limit before anything is measured, and its lower bound: 0.4 s on a link of 10 Mbit/s. */
 export const inFlightBytesMin = 512 * 1024;
-/** A limit that admits one write at a time. */
-const aloneBytes = 1;
 /** The lower bound while writes mostly wait for a slow disk, where growing by round trips would take seconds. */
 const slowDiskBytesMin = 4 * 1024 * 1024;
 /** Shorter syncs are ignored, since large writes can cause them on a fast disk, ms. */
@@ -53,15 +48,12 @@ export class InFlightLimit {
   /** The lowest latency of a small write beside large ones, in this period and in the previous one. */
   #smallMs = Infinity;
   #earlierSmallMs = Infinity;
-  /** Whether all writes of this period exceeded the target at the lowest limit; undefined without any. */
-  #isStuck: boolean | undefined;
   #periodMs = 0;
   #idleMs = 0;
 
   recordLargeWrite({ bytes, latencyMs, committedBytes, syncMs }: CommitSample): void {
     const ms = Math.max(latencyMs, 1);
     this.#idleMs = 0;
-    if (this.bytes === aloneBytes && committedBytes !== bytes) return;
     this.#aloneMs = committedBytes === bytes ? ms : Math.min(this.#aloneMs, ms);
     const slowSyncMs = syncMs >= slowSyncMsMin ? syncMs : 0;
     const bytesMin = slowSyncMs >= ms / 3 ? slowDiskBytesMin : inFlightBytesMin;
@@ -78,7 +70,6 @@ export class InFlightLimit {
     else if (ms > targetMs || committedBytes >= this.bytes)
       this.bytes -= (this.bytes - wanted) * Math.min(1, bytes / this.bytes);
     this.bytes = Math.max(this.bytes, bytesMin);
-    this.#isStuck = this.#isStuck !== false && ms > targetMs && this.bytes === inFlightBytesMin;
   }
 
   recordSmallWrite(latencyMs: number): void {
@@ -90,8 +81,6 @@ export class InFlightLimit {
     if ((this.#idleMs += elapsedMs) >= idleMsMax) this.restart();
     if ((this.#periodMs += elapsedMs) < smallLatencyPeriodMs) return;
     this.#periodMs = 0;
-    this.bytes = this.#isStuck === true ? aloneBytes : Math.max(this.bytes, inFlightBytesMin);
-    this.#isStuck = undefined;
     this.#earlierSmallMs = this.#smallMs;
     this.#smallMs = Infinity;
   }

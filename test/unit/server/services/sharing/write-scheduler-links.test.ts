@@ -200,13 +200,12 @@ it.each([
   expect(Math.max(...model.lightMs)).toBeLessThan(2500);
 });
 
-it.each([20_000, 100_000])('WriteScheduler follows a link that becomes longer under values of %i bytes', (bytes) => {
-  const model = new Model({ mbPerSecond: 10, roundTripMs: 20 });
-  model.startBulkLoad({ bytes, callers: 300 });
-  model.run(3000);
-  model.link = { mbPerSecond: 10, roundTripMs: 200 };
-  model.run(10_000);
-  expect(model.run(10_000)).toBeGreaterThan(8);
+it('WriteScheduler keeps the queue from growing while three members fill a link', () => {
+  const model = new Model({ mbPerSecond: 5, roundTripMs: 60 });
+  model.startBulkLoad({ callers: 39, bytes: 500_000, members: 3 });
+  model.startLightClient(200);
+  model.run(60_000);
+  expect(Math.max(...model.lightMs)).toBeLessThan(1000);
 });
 
 it.each([100, 500])('WriteScheduler keeps up the rate of large writes once a sync takes %i ms', (syncMs) => {
