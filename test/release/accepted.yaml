@@ -46,3 +46,8 @@
   release: '881dc391'
   name: 'tests: test/integration/commands/cluster/commands.test.ts > adding or replacing a member prints shell-quoted commands that start the new member'
   error: "to contain '--join http://localhost:2379,'"
+- reason: The Lock calls wait out the stall of 8 s and are granted. In 0.2.0, all of them failed.
+  part: loads
+  release: '15ac1c8d'
+  name: disk-stall lockP99Ms
+  ceiling: 12000
