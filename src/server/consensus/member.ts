@@ -393,6 +393,9 @@ export class Member implements MemberFacade, ReadyLoopHooks {
   get appliedIndex(): number {
     return this.loop.applied;
   }
+  get appliedBytes(): number {
+    return this.loop.appliedBytes;
+  }
   get leader(): MemberId {
     return this.leadership.lead;
   }

@@ -193,6 +193,11 @@ export class ReadyLoop {
     return this.#applied.index;
   }
 
+  /** The total size of the entries that were applied since the start. */
+  get appliedBytes(): number {
+    return this.#applied.bytes;
+  }
+
   /** Bytes of entries that are committed, but not applied yet. */
   get unappliedBytes(): number {
     return this.#backlog.bytes(this.#raft.commit);

@@ -11,6 +11,9 @@
  *
  * Below the link's capacity, latency stays under the target, so the limit grows with every round trip. On a slow
  * disk, a write also waits for the sync in progress, however little that holds, so the allowance is at least two syncs.
+ *
+ * If several members fill one link, the one with the lowest target would starve. So they also allow for a third of the
+ * time that their clients wait in total. All see the same latency in raft, so their clients wait about equally long.
  */
 
 /** The limit before anything is measured, and its lower bound: 0.4 s on a link of 10 Mbit/s. */
@@ -25,6 +28,10 @@ export const inFlightBytesMax = 24 * 1024 * 1024;
 const queueingMsMax = 500;
 /** The lower bound of that allowance while there are no small writes, ms. On a fast network, it lets raft form batches. */
 const bulkQueueingMsMin = 60;
+/** The upper bound of the target that follows from the clients' total wait, ms. Beyond three times this, calls time out. */
+const contendedMsMax = 2000;
+/** At the lowest limit, a latency up to this is taken for the round trip, which may have grown, ms. */
+const roundTripMsMax = 500;
 /** The latency of a small write is remembered for one or two periods of this length, ms. */
 const smallLatencyPeriodMs = 3000;
 /** After this time without a sample, the link may have changed, and the limit starts again from its lower bound, ms. */
@@ -33,8 +40,12 @@ const idleMsMax = 30_000;
 export interface CommitSample {
   readonly bytes: number;
   readonly latencyMs: number;
-  /** The bytes that were committed during that latency, including the write's own. */
+  /** The time before the proposal. */
+  readonly waitMs: number;
+  /** The bytes of this member's large writes that were committed during that latency, including the write's own. */
   readonly committedBytes: number;
+  /** The same for all entries, from any member. */
+  readonly appliedBytes: number;
   /** The duration of the latest sync of the WAL. */
   readonly syncMs: number;
 }
@@ -51,10 +62,13 @@ export class InFlightLimit {
   #periodMs = 0;
   #idleMs = 0;
 
-  recordLargeWrite({ bytes, latencyMs, committedBytes, syncMs }: CommitSample): void {
+  recordLargeWrite({ bytes, latencyMs, waitMs, committedBytes, appliedBytes, syncMs }: CommitSample): void {
     const ms = Math.max(latencyMs, 1);
     this.#idleMs = 0;
-    this.#aloneMs = committedBytes === bytes ? ms : Math.min(this.#aloneMs, ms);
+    const isContended = appliedBytes > 1.25 * committedBytes;
+    this.#aloneMs = committedBytes === bytes && !isContended ? ms : Math.min(this.#aloneMs, ms);
+    if (committedBytes - bytes < inFlightBytesMin)
+      this.#aloneMs = Math.max(this.#aloneMs, Math.min(ms, roundTripMsMax));
     const slowSyncMs = syncMs >= slowSyncMsMin ? syncMs : 0;
     const bytesMin = slowSyncMs >= ms / 3 ? slowDiskBytesMin : inFlightBytesMin;
     this.#syncMs = this.bytes <= bytesMin ? slowSyncMs : Math.min(this.#syncMs, slowSyncMs);
@@ -62,7 +76,8 @@ export class InFlightLimit {
     const smallMs = Math.min(this.#smallMs, this.#earlierSmallMs);
     const queueingMs = Math.max(Math.min(this.#aloneMs, smallMs) / 2, smallMs === Infinity ? bulkQueueingMsMin : 0);
     const allowanceMs = Math.max(Math.min(queueingMs, queueingMsMax), 2 * this.#syncMs);
-    const targetMs = Math.max(this.#aloneMs, this.#syncMs) + allowanceMs;
+    const contendedMs = isContended ? Math.min((waitMs + ms) / 3, contendedMsMax) : 0;
+    const targetMs = Math.max(Math.max(this.#aloneMs, this.#syncMs) + allowanceMs, contendedMs);
     // Any space admits a whole write, so round down: by a little while there is no delay, and otherwise by a write.
     const wanted = (committedBytes * targetMs) / ms - (ms > targetMs ? bytes : bytes / 4);
     if (wanted > this.bytes) this.bytes = Math.min(wanted, inFlightBytesMax);

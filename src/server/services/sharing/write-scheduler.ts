@@ -31,8 +31,8 @@ export interface ScheduledWrite {
   readonly call: Pick<UnaryCall, 'fail' | 'onCancel' | 'peer' | 'requestBytes'>;
   /** Set by the scheduler: the window in which the write was proposed. */
   window?: Window | undefined;
-  /** Set by the scheduler if it measures the write: the time and the committed bytes at its proposal. */
-  start?: { readonly ms: number; readonly committedBytes: number } | undefined;
+  /** Set by the scheduler if it measures the write: the time and the byte counts at its proposal. */
+  start?: { readonly ms: number; readonly committedBytes: number; readonly appliedBytes: number } | undefined;
   /** Set by the scheduler: the call has timed out, so a proposal that still waits for a leader must be dropped. */
   isOverdue?: boolean;
   /** Proposes the write. It must call `WriteScheduler.finish` when it has a result. */
@@ -43,6 +43,7 @@ export interface ScheduledWrite {
 interface ScheduledMember {
   readonly lastIndex: number;
   readonly appliedIndex: number;
+  readonly appliedBytes?: number;
   readonly leader: bigint;
   /** A write that is this old, while nothing was committed, times out as it would in raft. */
   readonly requestTimeoutMs: number;
@@ -160,8 +161,8 @@ export class WriteScheduler {
     const wasSmallWindowFull = this.#small.bytes >= smallWindowBytes;
     this.#pendingBytes -= writeBytes(write);
     window.bytes -= writeBytes(write);
-    if (this.#delayed.size > 0) this.#delayed.delete(write);
     if (isCommitted) this.#recordCommit(write, window);
+    if (this.#delayed.size > 0) this.#delayed.delete(write);
     // The writes in the shared window are queued behind these, not lost.
     if (wasSmallWindowFull) this.#shared.silentMs = 0;
     if (window.isShared || wasSmallWindowFull) this.#proposeWaiting();
@@ -178,7 +179,14 @@ export class WriteScheduler {
     this.#latencyMs = latencyMs;
     this.#committedBytes += bytes;
     const committedBytes = this.#committedBytes - write.start.committedBytes;
-    this.#limit.recordLargeWrite({ bytes, latencyMs, committedBytes, syncMs: this.#wal?.syncMs ?? 0 });
+    this.#limit.recordLargeWrite({
+      bytes,
+      latencyMs,
+      waitMs: write.start.ms - (this.#delayed.get(write) ?? write.start.ms),
+      committedBytes,
+      appliedBytes: (this.#member?.appliedBytes ?? 0) - write.start.appliedBytes,
+      syncMs: this.#wal?.syncMs ?? 0,
+    });
   }
 
   /**
@@ -286,7 +294,10 @@ export class WriteScheduler {
     this.#pendingBytes += writeBytes(write);
     write.window = window;
     // Without large writes, small ones need no clock.
-    if (this.#shared.bytes > 0) write.start = { ms: this.#clock.mono(), committedBytes: this.#committedBytes };
+    if (this.#shared.bytes > 0) {
+      const appliedBytes = this.#member?.appliedBytes ?? 0;
+      write.start = { ms: this.#clock.mono(), committedBytes: this.#committedBytes, appliedBytes };
+    }
     write.propose();
   }
 }

@@ -5,7 +5,8 @@ import { inFlightBytesMin, InFlightLimit } from '../../../../../src/server/servi
 function saturate(limit: InFlightLimit): number {
   for (let i = 0; i < 500; i++) {
     const committedBytes = i === 0 ? 100_000 : limit.bytes;
-    limit.recordLargeWrite({ bytes: 100_000, latencyMs: committedBytes / 30_000, committedBytes, syncMs: 1 });
+    const sample = { bytes: 100_000, latencyMs: committedBytes / 30_000, waitMs: 0, syncMs: 1 };
+    limit.recordLargeWrite({ ...sample, committedBytes, appliedBytes: committedBytes });
   }
   return limit.bytes;
 }
@@ -14,8 +15,8 @@ it('lets a bulk load on a fast network form batches', () => {
   expect(saturate(new InFlightLimit())).toBeGreaterThan(3 * inFlightBytesMin);
 });
 
-it('keeps the lowest limit on a fast network while there are small writes', () => {
+it('stays near the lowest limit on a fast network while there are small writes', () => {
   const limit = new InFlightLimit();
   limit.recordSmallWrite(2);
-  expect(saturate(limit)).toBe(inFlightBytesMin);
+  expect(saturate(limit)).toBeLessThan(1.25 * inFlightBytesMin);
 });

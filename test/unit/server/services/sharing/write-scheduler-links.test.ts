@@ -12,18 +12,19 @@ class Model {
   /** A write is stored by the first sync that begins after its arrival. The disk is never idle. */
   readonly wal = { syncMs: 0 };
   readonly lightMs: number[] = [];
+  readonly bulkMs: number[] = [];
   committedBytes = 0;
   inFlightBytesMax = 0;
   refused = 0;
   #inFlightBytes = 0;
   #linkFreeMs = 0;
+  readonly #member = { lastIndex: 0, appliedIndex: 0, appliedBytes: 0, leader: 1n, requestTimeoutMs: 7000 };
   /** Three members. Like followers, they see no entry in their logs until it is committed. */
   readonly #schedulers = [0, 1, 2].map(() => new WriteScheduler(this.clock, 256 << 20));
 
   constructor(link: Model['link']) {
     this.link = link;
-    for (const writes of this.#schedulers)
-      writes.start({ lastIndex: 0, appliedIndex: 0, leader: 1n, requestTimeoutMs: 7000 }, this.wal);
+    for (const writes of this.#schedulers) writes.start(this.#member, this.wal);
   }
 
   put(address: string, bytes: number, done = (_ms: number): void => {}, member = 0): void {
@@ -31,7 +32,7 @@ class Model {
     const peer = { address, commonName: undefined, viaGateway: false };
     const commit = (): void => {
       this.#inFlightBytes -= bytes;
-      this.committedBytes += bytes;
+      this.#member.appliedBytes = this.committedBytes += bytes;
       writes.finish(write);
       done(this.clock.mono() - startMs);
     };
@@ -54,10 +55,11 @@ class Model {
   }
 
   /** Callers that put one value after another, until the returned function is called. */
-  startBulkLoad({ callers = 50, connections = 50, bytes = 1e6, members = 1 }): () => void {
+  startBulkLoad({ callers = 50, connections = 50, bytes = 1e6, members = 1, firstMember = 0 }): () => void {
     let isRunning = true;
-    const next = (i: number): void => {
-      if (isRunning) this.put(`bulk ${i % connections}`, bytes, () => next(i), i % members);
+    const next = (i: number, ms?: number): void => {
+      if (ms !== undefined) this.bulkMs.push(ms);
+      if (isRunning) this.put(`bulk ${i % connections}`, bytes, (ms) => next(i, ms), firstMember + (i % members));
     };
     for (let i = 0; i < callers; i++) next(i);
     return () => (isRunning = false);
@@ -76,7 +78,7 @@ describe('WriteScheduler on a link of 10 Mbit/s', () => {
     { connections: 40, bytes: 500_000, lightMsMax: 1300 },
     { connections: 1, bytes: 500_000, lightMsMax: 1300 },
     { connections: 13, bytes: 1.5e6, lightMsMax: 3700 },
-    { connections: 40, bytes: 100_000, lightMsMax: 700 },
+    { connections: 40, bytes: 100_000, lightMsMax: 800 },
     { connections: 1000, bytes: 20_000, lightMsMax: 700 },
     { connections: 1000, bytes: 16_000, lightMsMax: 3600 },
     { connections: 1, bytes: 4000, lightMsMax: 3600 },
@@ -205,7 +207,34 @@ it('WriteScheduler keeps the queue from growing while three members fill a link'
   model.startBulkLoad({ callers: 39, bytes: 500_000, members: 3 });
   model.startLightClient(200);
   model.run(60_000);
-  expect(Math.max(...model.lightMs)).toBeLessThan(1000);
+  // Without a limit, it would be 3.9 s.
+  expect(Math.max(...model.lightMs)).toBeLessThan(1700);
+});
+
+it.each([
+  { bytes: 100_000, callers: [33, 33, 33] },
+  { bytes: 300_000, callers: [25, 5, 5] },
+  { bytes: 300_000, callers: [5, 5, 25] },
+])('WriteScheduler lets $callers callers at three members wait about equally long', ({ bytes, callers }) => {
+  const model = new Model({ mbPerSecond: 3, roundTripMs: 60 });
+  for (const [firstMember, count] of callers.entries()) {
+    model.startBulkLoad({ callers: count, bytes, firstMember });
+    model.run(2000);
+  }
+  model.run(10_000);
+  model.bulkMs.length = 0;
+  model.run(30_000);
+  const averageMs = model.bulkMs.reduce((sum, ms) => sum + ms) / model.bulkMs.length;
+  expect(Math.max(...model.bulkMs) / averageMs).toBeLessThan(1.6);
+});
+
+it.each([20_000, 100_000])('WriteScheduler keeps up with values of %i bytes if the round trip grows', (bytes) => {
+  const model = new Model({ mbPerSecond: 40, roundTripMs: 20 });
+  model.startBulkLoad({ callers: 4e6 / bytes, bytes });
+  model.run(3000);
+  model.link = { mbPerSecond: 40, roundTripMs: 200 };
+  // Without a limit, 4 MB would be committed per round trip.
+  expect(model.run(20_000)).toBeGreaterThan(0.8 * 20);
 });
 
 it.each([100, 500])('WriteScheduler keeps up the rate of large writes once a sync takes %i ms', (syncMs) => {
