@@ -1,6 +1,7 @@
 /** Finds out from the records of both clusters which one has copied the other, and up to which revision. */
 import type { ResponseHeader } from '../../api/gen/etcdserverpb.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
+import { equalBytes, hasPrefix } from '../../base/bytes.ts';
 import { findEtcdErrorName } from '../../bulk/txn-splitter.ts';
 import type { CallOptions } from '../../wire/channel.ts';
 import type { KeyPair } from './compare.ts';
@@ -13,6 +14,7 @@ import {
   overlap,
   parseRecord,
   readMirrorKeys,
+  recordKey,
 } from './record.ts';
 import type { MirrorFacts } from './refusal.ts';
 import type { MirrorSide, SideError } from './side.ts';
@@ -28,6 +30,13 @@ export interface Pairing extends Pick<MirrorFacts, 'copyOf' | 'isReversed'> {
   readonly isWitness?: (pair: KeyPair) => boolean;
   /** Whether the destination wrote a differing key as a primary, and the source never received that write. */
   readonly isUnmirrored?: (pair: KeyPair) => boolean;
+  /** In a fail-back of several copies at once: whether the key is in one whose own marker lease proves the continuity. */
+  readonly isCovered?: (pair: KeyPair) => boolean;
+}
+
+/** A prefix of the destination that was copied to the source before that was promoted. */
+interface Failover extends Required<Pick<Pairing, 'isMarked' | 'isWitness' | 'isUnmirrored'>> {
+  readonly prefix: Uint8Array;
 }
 
 export interface PairingOptions {
@@ -39,41 +48,61 @@ export interface PairingOptions {
 
 /** @throws SideError; OperationError for an invalid record */
 export async function findPairing(
-  { source, destination, hasMarker }: PairingOptions,
+  options: PairingOptions,
   header: ResponseHeader,
   target: MirrorKeys,
   call: CallOptions,
 ): Promise<Pairing> {
+  const { source, destination } = options;
   const { stored } = target;
   // The source's user needs no permission outside of the prefix.
   const origin = await readMirrorKeys(source, call).catch((error: SideError) => {
     if (findEtcdErrorName(error.cause) !== 'permissionDenied') throw error;
   });
-  const back = origin?.records.find((kv) => overlapsCopy(parseRecord(kv), destination, target.header));
-  const isExact = back !== undefined && isCopyOf(parseRecord(back), destination, target.header);
-  const isReversed = isExact && origin?.isPromoted === false;
+  const backs = origin?.records.filter((kv) => overlapsCopy(parseRecord(kv), destination, target.header)) ?? [];
+  const isReversed = !origin?.isPromoted && backs.some((kv) => isCopyOf(parseRecord(kv), destination, target.header));
   if (target.records.some((kv) => kv !== stored)) return { isReversed, copyOf: 'other', isMarked: false };
+  if (stored === undefined && backs.length === 0) return { isReversed, copyOf: 'nothing', isMarked: false };
 
-  if (back !== undefined) {
-    const failBack = { isReversed, copyOf: 'destination', equalRevision: back.modRevision } as const;
-    const known =
-      isExact && back === origin?.stored ? await followFailover(back, destination, target, call) : undefined;
-    if (known !== undefined || stored === undefined) return { ...failBack, isMarked: false, ...known };
+  const equalRevision = Math.max(...backs.map(({ modRevision }) => modRevision));
+  const failBack: Pairing = { isReversed, copyOf: 'destination', isMarked: false, equalRevision };
+  const parts: Failover[] = [];
+  for (const back of origin?.isPromoted ? backs : []) {
+    const failover = await followFailover(back, options, target, call);
+    if (failover && hasPrefix(destination.prefix, failover.prefix)) return { ...failBack, ...failover };
+    if (failover?.isMarked) parts.push(failover);
   }
-  if (stored === undefined) return { isReversed, copyOf: 'nothing', isMarked: false };
+  const rest = stored
+    ? { isReversed, ...(await followRecord(stored, options, header, target, origin === undefined)) }
+    : failBack;
+  if (parts.length === 0) return rest;
+  const findPart = ({ key }: KeyPair): Failover | undefined => parts.find(({ prefix }) => hasPrefix(key, prefix));
+  return {
+    ...rest,
+    isCovered: (pair) => findPart(pair) !== undefined,
+    isUnmirrored: (pair) => (findPart(pair) ?? rest).isUnmirrored?.(pair) === true,
+  };
+}
 
+/** What the destination's own record shows. */
+async function followRecord(
+  stored: KeyValue,
+  { source, hasMarker }: PairingOptions,
+  header: ResponseHeader,
+  target: MirrorKeys,
+  isSourceRecordDenied: boolean,
+): Promise<Omit<Pairing, 'isReversed'>> {
   const record = parseRecord(stored);
   // Without the source's records, a promotion that was failed back looks like one that was not.
-  const wasPrimary = origin !== undefined && target.demotedAt > stored.modRevision;
+  const wasPrimary = !isSourceRecordDenied && target.demotedAt > stored.modRevision;
   const isUnmirrored = ({ original, copy }: KeyPair): boolean =>
     copy === undefined
       ? (original?.modRevision ?? 0) <= record.revision
       : copy.modRevision > findLastMirrorWrite(stored) && copy.modRevision < target.demotedAt;
   return {
-    isReversed,
     copyOf: isCopyOf(record, source, header) ? 'source' : 'other',
     isMarked: header.revision >= record.revision && (await hasMarker(record)),
-    isSourceRecordDenied: origin === undefined,
+    isSourceRecordDenied,
     equalRevision: record.revision,
     // The source still has the last write that was copied.
     isWitness: ({ original, isEqual }) =>
@@ -85,16 +114,23 @@ export async function findPairing(
 /** @returns undefined unless the destination is as it was copied to the source, apart from its clients' later writes */
 async function followFailover(
   back: KeyValue,
-  destination: MirrorSide,
+  { source, destination }: PairingOptions,
   { header, stored }: MirrorKeys,
   call: CallOptions,
-): Promise<Pick<Pairing, 'isMarked' | 'isWitness' | 'isUnmirrored'> | undefined> {
+): Promise<Failover | undefined> {
   const record = parseRecord(back);
+  const [prefix, ownKey] = [Buffer.from(record.prefix, 'hex'), recordKey(source.prefix)];
+  // Each key must return to its former name, so the prefixes must be wider or narrower by the same bytes on both sides.
+  const keepsNames =
+    equalBytes(back.key.subarray(ownKey.length), prefix.subarray(destination.prefix.length)) &&
+    equalBytes(ownKey.subarray(back.key.length), destination.prefix.subarray(prefix.length));
+  if (!keepsNames) return undefined;
   if (record.revision < (stored?.modRevision ?? 1) || record.revision > header.revision) return undefined;
   const marker = findMarker(record);
   const isMarked = await new MarkerLeases(destination).has(marker, call);
   if (marker !== undefined && !isMarked) return undefined;
   return {
+    prefix,
     isMarked,
     // Version 0.2.0 has no marker. The writes after a restore of the destination still show in their revisions.
     isWitness: () => true,

@@ -47,7 +47,7 @@ export async function planMirror(
     pairKeys(readSide(source, { ...header, revision }, destination.prefix, call), copies);
 
   // Counting reads both sides once more, so it stops at the source's first key if no other can lead to a refusal.
-  const { copyOf, isReversed, isMarked, isUnmirrored } = pairing;
+  const { copyOf, isReversed, isMarked, isUnmirrored, isCovered } = pairing;
   const isProven = isForced || (isMarked && copyOf === 'source' && isUnmirrored === undefined);
   const isSafe =
     (isProven && deletesMax === Infinity) ||
@@ -64,7 +64,7 @@ export async function planMirror(
       if (copyOf === 'nothing') return !losesMost((await countEffect(readPairs(revision), pairing)).effect);
       // What was written at a standby after the mirror's last write never was at the source.
       const newest = copyOf === 'source' ? (target.stored?.modRevision ?? 0) : Infinity;
-      for await (const { copy, isEqual } of readPairs(revision, selectLostCopies(readPairs())))
+      for await (const { copy, isEqual } of readPairs(revision, selectLostCopies(readPairs(), pairing)))
         if (copy !== undefined && copy.modRevision <= newest && !isEqual) return false;
       return true;
     } catch (error) {
@@ -72,8 +72,8 @@ export async function planMirror(
       return undefined;
     }
   }
-  const needsHistory = !isMarked && !isForced && (copyOf === 'nothing' ? losesMost(effect) : changed + deleted > 0);
-  const history = needsHistory ? await findInHistory() : isMarked;
+  const needsHistory = !isMarked && !isForced && (copyOf === 'nothing' ? losesMost(effect) : count.uncovered > 0);
+  const history = needsHistory ? await findInHistory() : isMarked || isCovered !== undefined;
   const facts = { copyOf, isReversed, isPromoted: target.isPromoted, isForced, deletesMax };
   const refusal = decideRefusal(effect, { ...facts, isContinued: history ?? count.hasWitness });
 
@@ -84,6 +84,8 @@ export async function planMirror(
     ...count.examples,
     ...(unmirrored > 0 ? [`writes that never reached the source: ${unmirrored}`, ...count.unmirroredKeys] : []),
   ];
+  if (isCovered !== undefined && history !== true)
+    details.push(`keys that no record at the source covers: ${count.uncovered}`, ...count.uncoveredKeys);
   if (refusal === 'mirrorSourceReset')
     details.push(
       history === undefined
@@ -98,14 +100,20 @@ export async function planMirror(
 const describeSide = ({ client, prefix }: MirrorSide, { revision }: ResponseHeader, keys: number): string =>
   `${client.endpoints.join()}, prefix ${quote(prefix)}, revision ${revision}, keys: ${keys}`;
 
-async function* selectLostCopies(pairs: AsyncIterable<KeyPair>): AsyncGenerator<KeyValue, undefined> {
-  for await (const { copy, isEqual } of pairs) if (copy !== undefined && !isEqual) yield copy;
+async function* selectLostCopies(
+  pairs: AsyncIterable<KeyPair>,
+  { isCovered }: Pairing,
+): AsyncGenerator<KeyValue, undefined> {
+  for await (const pair of pairs) if (pair.copy !== undefined && !pair.isEqual && !isCovered?.(pair)) yield pair.copy;
 }
 
 interface Count {
   readonly effect: Effect;
   readonly examples: string[];
   readonly unmirroredKeys: string[];
+  /** The keys to delete or overwrite, except those for which `Pairing.isCovered` has a proof. */
+  uncovered: number;
+  readonly uncoveredKeys: string[];
   /** The highest mod revision at the destination. */
   newestRevision: number;
   hasWitness: boolean;
@@ -113,7 +121,15 @@ interface Count {
 
 async function countEffect(pairs: AsyncIterable<KeyPair>, pairing: Pairing, stopsEarly = false): Promise<Count> {
   const effect = { created: 0, changed: 0, deleted: 0, unchanged: 0, advanced: 0, reverted: 0, unmirrored: 0 };
-  const count: Count = { effect, examples: [], unmirroredKeys: [], newestRevision: 0, hasWitness: false };
+  const count: Count = {
+    effect,
+    examples: [],
+    unmirroredKeys: [],
+    uncovered: 0,
+    uncoveredKeys: [],
+    newestRevision: 0,
+    hasWitness: false,
+  };
   for await (const pair of pairs) {
     const { original, copy, isEqual } = pair;
     count.newestRevision = Math.max(count.newestRevision, copy?.modRevision ?? 0);
@@ -123,6 +139,8 @@ async function countEffect(pairs: AsyncIterable<KeyPair>, pairing: Pairing, stop
       if (original?.createRevision === copy.createRevision && original.version !== copy.version)
         effect[original.version > copy.version ? 'advanced' : 'reverted']++;
       if (count.examples.length < examplesMax) count.examples.push(describeChange(pair));
+      if (!pairing.isCovered?.(pair) && ++count.uncovered <= unmirroredKeysMax)
+        count.uncoveredKeys.push(describeChange(pair));
     }
     if (!isEqual && pairing.isUnmirrored?.(pair) && ++effect.unmirrored <= unmirroredKeysMax)
       count.unmirroredKeys.push(describeChange(pair));

@@ -1,0 +1,147 @@
+// A fail-back whose prefixes are wider or narrower than those of the usual mirrors, between two model clusters.
+import { setImmediate } from 'node:timers/promises';
+import { describe, expect, it } from 'vitest';
+import { previewSync, setPromoted } from '../../../../src/commands/tools/sync-mirror.ts';
+import { MirrorStatus } from '../../../../src/ops/mirror/status.ts';
+import { SyncMirror } from '../../../../src/ops/mirror/sync-mirror.ts';
+import { emptyState, ModelCluster, type Write } from './model-cluster.ts';
+
+const [wide, narrow] = [['app/'], ['app/a/', 'app/b/']];
+const names = ['app/a/1', 'app/a/2', 'app/b/1', 'app/b/2'];
+const clock = { after: () => ({ cancel() {} }), mono: () => 0, wall: () => 0 };
+const side = ({ client }: ModelCluster, prefix: string) => ({ client, prefix: Buffer.from(prefix) });
+const update = (cluster: ModelCluster, value: string) => cluster.write(names.map((name) => [name, value]));
+
+/** Runs a mirror for each prefix until it is in sync, and returns the refusals. */
+async function mirror(from: ModelCluster, to: ModelCluster, prefixes: string[], rename = (prefix: string) => prefix) {
+  const refusals: string[] = [];
+  for (const prefix of prefixes) {
+    const stop = new AbortController();
+    const sides = { source: side(from, prefix), destination: side(to, rename(prefix)) };
+    const options = { ...sides, txnOpsMax: 128, deletesMax: Infinity, force: false, clock, log() {} };
+    new SyncMirror({ ...options, status: new MirrorStatus(clock) })
+      .run(stop.signal)
+      .catch((error) => refusals.push(error.reason));
+    await setImmediate();
+    stop.abort();
+  }
+  return refusals;
+}
+
+async function switchOver(from: ModelCluster, to: ModelCluster, value: string) {
+  await setPromoted(to.client, true, 0);
+  await setPromoted(from.client, false, 0);
+  update(to, value);
+  for (const cluster of [from, to]) cluster.compact();
+}
+
+async function setUp(prefixes: string[]) {
+  const [primary, standby] = [new ModelCluster(1n), new ModelCluster(2n)];
+  update(primary, 'first');
+  expect(await mirror(primary, standby, prefixes)).toEqual([]);
+  return { primary, standby };
+}
+
+describe.for([
+  { name: 'a wider prefix', usual: narrow, back: wide },
+  { name: 'narrower prefixes', usual: wide, back: narrow },
+])('a fail-back with $name', ({ usual, back }) => {
+  it.for(['intact', 'rebuilt'])('runs there and back twice, with a primary that is %s', async (state) => {
+    const { primary, standby } = await setUp(usual);
+    for (const round of '12') {
+      await switchOver(primary, standby, `standby ${round}`);
+      standby.write([
+        [`app/b/new${round}`, 'v'],
+        ['app/b/2', undefined],
+      ]);
+      if (state === 'rebuilt') primary.restore(emptyState);
+      expect(await mirror(standby, primary, back)).toEqual([]);
+      expect(primary.contents()).toEqual(standby.contents());
+      await switchOver(standby, primary, `primary ${round}`);
+      expect(await mirror(primary, standby, usual)).toEqual([]);
+      expect(standby.contents()).toEqual(primary.contents());
+    }
+  });
+
+  it.for<Write>([
+    ['app/b/1', 'late'],
+    ['app/b/new', 'late'],
+    ['app/b/1', undefined],
+  ])('refuses to undo the unmirrored write %s = %s', async ([name, value]) => {
+    const { primary, standby } = await setUp(usual);
+    primary.write([[name, value]]);
+    await setPromoted(standby.client, true, 0);
+    standby.compact();
+    expect(await mirror(standby, primary, back)).toEqual(['mirrorUnmirroredWrites']);
+    expect(primary.contents().get(name)).toBe(value);
+  });
+
+  it('keeps a write of the standby that was not failed back', async () => {
+    const { primary, standby } = await setUp(usual);
+    await switchOver(primary, standby, 'standby');
+    await mirror(standby, primary, back);
+    standby.write([['app/b/1', 'late']]);
+    await switchOver(standby, primary, 'primary');
+    expect(await mirror(primary, standby, usual)).toEqual(['mirrorUnmirroredWrites']);
+    expect(standby.contents().get('app/b/1')).toBe('late');
+  });
+
+  it('refuses a primary that was wiped and written to', async () => {
+    const { primary, standby } = await setUp(usual);
+    await switchOver(primary, standby, 'standby');
+    primary.restore(emptyState);
+    update(primary, 'redeployed');
+    expect(await mirror(standby, primary, back)).toEqual(back.map(() => 'mirrorUnmirroredWrites'));
+  });
+
+  it('refuses a standby that was not promoted', async () => {
+    const { primary, standby } = await setUp(usual);
+    update(standby, 'stray');
+    standby.compact();
+    expect(await mirror(standby, primary, back)).toEqual(back.map(() => 'mirrorUnmirroredWrites'));
+  });
+});
+
+it('judges each prefix by the revision of its own record', async () => {
+  const { primary, standby } = await setUp(narrow);
+  primary.write([
+    ['app/a/1', 'late'],
+    ['app/b/1', 'late'],
+  ]);
+  await mirror(primary, standby, ['app/b/']);
+  await switchOver(primary, standby, 'standby');
+  const sides = { source: side(standby, 'app/'), destination: side(primary, 'app/') };
+  const { items } = await previewSync({ ...sides, deletesMax: Infinity, force: false }, 0);
+  expect(items.slice(-2)).toEqual(['writes that never reached the source: 1', '~ app/a/1']);
+});
+
+it('refuses to delete a key that no usual mirror has copied, and names it', async () => {
+  const { primary, standby } = await setUp(narrow);
+  primary.write([['app/c/1', 'only here']]);
+  await mirror(primary, standby, narrow);
+  await switchOver(primary, standby, 'standby');
+  const sides = { source: side(standby, 'app/'), destination: side(primary, 'app/') };
+  const { items, counts } = await previewSync({ ...sides, deletesMax: Infinity, force: false }, 0);
+  expect(counts).toMatchObject({ refusal: 'mirrorUnmirroredWrites' });
+  expect(items.slice(-2)).toEqual(['keys that no record at the source covers: 1', '- app/c/1']);
+});
+
+it('keeps the writes under a prefix that was not failed back', async () => {
+  const { primary, standby } = await setUp(wide);
+  await switchOver(primary, standby, 'standby');
+  await mirror(standby, primary, ['app/a/']);
+  await switchOver(standby, primary, 'primary');
+  expect(await mirror(primary, standby, wide)).toEqual(['mirrorUnmirroredWrites']);
+});
+
+it('accepts another prefix only if each key returns to its former name', async () => {
+  const [primary, standby] = [new ModelCluster(1n), new ModelCluster(2n)];
+  update(primary, 'first');
+  await mirror(primary, standby, wide, () => 'copy/');
+  await setPromoted(standby.client, true, 0);
+  standby.write([['copy/a/1', 'standby']]);
+  standby.compact();
+  expect(await mirror(standby, primary, ['copy/a/'], () => 'app/b/')).toEqual(['mirrorUnmirroredWrites']);
+  expect(await mirror(standby, primary, ['copy/a/'], () => 'app/a/')).toEqual([]);
+  expect(primary.contents().get('app/a/1')).toBe('standby');
+});
