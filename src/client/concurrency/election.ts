@@ -65,7 +65,10 @@ export class Election {
     return this.#place.stay?.held?.lost ?? AbortSignal.abort(new LeaseExpiredError('not elected'));
   }
 
-  /** Becomes a candidate, and resolves once elected. */
+  /**
+   * Becomes a candidate, and resolves once elected. To end the wait at once, abort the signal.
+   * @throws the same errors as `Mutex.lock`, with `resign` in place of `unlock`
+   */
   async campaign(value: Bytes, options: WaitOptions = {}): Promise<void> {
     validateOptions(options, waitOptionSchema, 'campaign');
     const [session, prefix, key] = [this.#session, this.#prefix, this.#key];
@@ -75,7 +78,7 @@ export class Election {
     const waiting = this.#place.stay?.held === undefined ? this.#place.stay : undefined;
     const call = ++this.#calls;
     const written = this.#write(waiting, call, wanted, { signal: options.signal }).catch(() => false);
-    await this.#place.acquire('wait', options, async (stay, signal) => {
+    await this.#place.acquire('wait', options, async (stay, signal, waitSignal) => {
       if (stay.held !== undefined) await awaitWithTimeout(written, { signal });
       if (stay.held !== undefined && this.#lastWrittenCall >= call) return true;
       const expiredMessage = 'election: session is expired';
@@ -87,7 +90,7 @@ export class Election {
       const { response, revision } = await joinLockQueueReliably(session, prefix, key, wanted, { signal });
       stay.revision = revision;
       await update(response.responses[0]?.responseRange?.kvs[0]);
-      await waitForTurn(session.client, prefix, { key, revision, expiredMessage }, { signal });
+      await waitForTurn(session.client, prefix, { key, revision, expiredMessage }, { signal: waitSignal });
       return true;
     });
   }
@@ -119,11 +122,14 @@ export class Election {
   /**
    * Resigns as leader, or withdraws as a candidate. If no member responds, the call rejects but keeps trying in the
    * background, so another candidate can be elected as soon as a member responds again. A repeated call resolves only
-   * after that.
+   * after that. A `campaign` that has no `key` yet is not withdrawn.
    */
   async resign(options: CallOptions = {}): Promise<void> {
     validateOptions(options, callOptionSchema, 'resign');
-    await this.#place.release(options);
+    const { stay } = this.#place;
+    // A campaign without a key counts as the later call. To fail it would end a program that does not await it.
+    const isJoining = stay?.state === 'queued' && stay.revision === undefined && stay.held === undefined;
+    if (!isJoining) await this.#place.release(options);
   }
 
   [Symbol.asyncDispose](): Promise<void> {

@@ -66,8 +66,9 @@ export class Mutex {
 
   /**
    * Waits until the lock is acquired.
-   * @throws LeaseExpiredError if the session is lost or `unlock` is called meanwhile, or the signal's reason if aborted.
-   * In each case the caller leaves the wait queue.
+   * @throws LeaseExpiredError if the session is lost meanwhile, or the signal's reason if aborted. In both cases the
+   * caller leaves the wait queue. After an `unlock` meanwhile, it throws LeaseExpiredError when its turn would have come,
+   * at the latest.
    */
   async lock(options: WaitOptions = {}): Promise<void> {
     validateOptions(options, waitOptionSchema, 'lock');
@@ -87,7 +88,7 @@ export class Mutex {
   }
 
   /**
-   * Releases the lock, or cancels the wait for it. Does nothing if this Mutex does neither. If no member responds, this
+   * Releases the lock, or leaves its wait queue. Does nothing if this Mutex does neither. If no member responds, this
    * rejects, and the lock is released as soon as a member responds again. A repeated call resolves only after that.
    */
   async unlock(options: CallOptions = {}): Promise<void> {
@@ -113,12 +114,12 @@ export class Mutex {
   #acquire(mode: 'wait' | 'try', options: WaitOptions): Promise<boolean> {
     const [session, prefix, key] = [this.#session, this.#prefix, this.key];
     this.#place ??= new QueuePlace(session, key);
-    return this.#place.acquire(mode, options, async (stay, signal) => {
+    return this.#place.acquire(mode, options, async (stay, signal, waitSignal) => {
       if (stay.held !== undefined) return true;
       const { revision, owner } = await joinLockQueueReliably(session, prefix, key, new Uint8Array(0), { signal });
       stay.revision = revision;
       if (owner === undefined || owner.createRevision === revision) return true;
-      const queue = { signal, waiterKeyPattern: waiterSuffixPattern, holders: this.holders };
+      const queue = { signal: waitSignal, waiterKeyPattern: waiterSuffixPattern, holders: this.holders };
       if (mode === 'try')
         return (await findPrecedingWaiter(session.client, prefix, revision, queue)).blockers.length === 0;
       await waitForTurn(session.client, prefix, { key, revision, expiredMessage: 'mutex: session is expired' }, queue);

@@ -30,14 +30,19 @@ export class Stay {
   calls = 0;
   /** The one of them that has its turn at the key. `ended` never rejects. */
   active: { readonly mode: Mode; readonly ended: Promise<unknown> } | undefined;
-  /** Ends these calls. */
+  /** Keeps these calls from writing the key or holding the lock. */
   readonly withdrawn = new AbortController();
 }
 
 type Mode = 'wait' | 'try';
 
-/** Unless the lock is held, joins the queue and sets `stay.revision`. Returns whether the stay may hold the lock. */
-export type TakeTurn = (stay: Stay, signal: AbortSignal) => Promise<boolean>;
+/**
+ * Unless the lock is held, joins the queue and sets `stay.revision`. Returns whether the stay may hold the lock.
+ * @param signal  also fires at a release
+ * @param waitSignal  does not, and is for the wait after joining. Programs release at shutdown without handling the
+ * rejection of a waiting call, so that call fails only when the queue moves.
+ */
+export type TakeTurn = (stay: Stay, signal: AbortSignal, waitSignal: AbortSignal) => Promise<boolean>;
 
 export class QueuePlace {
   readonly #session: Session;
@@ -81,13 +86,14 @@ export class QueuePlace {
         await acquireLocalLock(session, key, stay, wait.signal);
         while (stay.active !== undefined) {
           if (mode === 'try' && stay.active.mode === 'wait' && stay.held === undefined) return false;
-          await awaitWithTimeout(stay.active.ended, wait);
+          await awaitWithTimeout(stay.active.ended, { signal });
         }
         wait.signal.throwIfAborted();
-        const taken = this.#take(stay, takeTurn, wait.signal).finally(() => (stay.active = undefined));
+        const taken = this.#take(stay, takeTurn, wait.signal, signal).finally(() => (stay.active = undefined));
         stay.active = { mode, ended: taken.catch(() => undefined) };
         return await taken;
       } catch (error) {
+        if (mode === 'try' && stay.withdrawn.signal.aborted && !signal.aborted) return false;
         wait.signal.throwIfAborted();
         throw error;
       } finally {
@@ -103,9 +109,9 @@ export class QueuePlace {
     }
   }
 
-  async #take(stay: Stay, takeTurn: TakeTurn, signal: AbortSignal): Promise<boolean> {
+  async #take(stay: Stay, takeTurn: TakeTurn, signal: AbortSignal, waitSignal: AbortSignal): Promise<boolean> {
     stay.state = 'queued';
-    if (!(await takeTurn(stay, signal))) return false;
+    if (!(await takeTurn(stay, signal, waitSignal))) return false;
     stay.withdrawn.signal.throwIfAborted();
     stay.held ??= new LockKeyMonitor(this.#session, this.#key, stay.revision ?? 0);
     setLocalLockKey(this.#session, this.#key, stay.held);
