@@ -78,6 +78,54 @@ it.each(Object.entries(queued))(
   },
 );
 
+it.each(['Mutex', 'Semaphore', 'Election'])(
+  'the release of a waiting %s deletes its key, and fails its calls only when their turn would have come',
+  async (kind) => {
+    const [holder, waiter] = [queued[kind](await Session.create(client)), queued[kind]()];
+    await holder.lock();
+    const watch = vi.spyOn(client, 'watchRange');
+    const settled = vi.fn<() => void>();
+    const calls = [waiter.lock(), waiter.lock()].map((call) => call.catch((error) => error.name).finally(settled));
+    await until('the waiter to watch', () => watch.mock.calls.length > 0);
+    await waiter.unlock();
+    expect(await countKeys()).toBe(1);
+    expect(settled).not.toHaveBeenCalled();
+    const again = waiter.lock();
+    await until('the new key', async () => (await countKeys()) === 2);
+    await holder.unlock();
+    expect(await Promise.all(calls)).toEqual(['LeaseExpiredError', 'LeaseExpiredError']);
+    await again;
+    expect(await countKeys()).toBe(1);
+  },
+);
+
+describe('a release while the key is being written', () => {
+  /** Only promise callbacks run meanwhile, so no response can arrive. */
+  async function letRequestStart(): Promise<void> {
+    for (let i = 0; i < 100; i++) await Promise.resolve();
+  }
+
+  it('lets a campaign continue', async () => {
+    const election = new Election(session, 'job');
+    const elected = election.campaign('me');
+    await letRequestStart();
+    await Promise.all([election.resign(), elected]);
+    expect((await election.leader())?.createRevision).toBe(election.revision);
+  });
+
+  it.each([
+    ['lock', 'LeaseExpiredError'],
+    ['tryLock', false],
+  ])('does not let %s succeed without a key', async (method, expected) => {
+    const mutex = new Mutex(session, 'job');
+    const result = mutex[method]().catch((error: Error) => error.name);
+    await letRequestStart();
+    await mutex.unlock();
+    expect(await result).toBe(expected);
+    await until('the deletion', async () => (await countKeys()) === 0);
+  });
+});
+
 it('a new Mutex releases the lock that an earlier process left on its lease', async () => {
   await new Mutex(session, 'job').lock();
   await new Mutex(await Session.create(client, { lease: session.lease }), 'job').unlock();
@@ -195,6 +243,22 @@ it.each([
   vi.advanceTimersByTime(3000);
   vi.useRealTimers();
   expect(call).toHaveBeenCalledTimes(sends);
+  await back;
+});
+
+it('sends no item again while the items that are sent together may still be crossing a slow link', async () => {
+  const queue = new Queue(client, 'job');
+  const items = [];
+  for (let i = 0; i < 4; i++) {
+    await queue.enqueue(new Uint8Array(16_000));
+    items.push(await queue.take(session));
+  }
+  const call = vi.spyOn(client.connection, 'call');
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+  const back = Promise.all(items.map((item) => item.putBack()));
+  const sends = [7999, 1].map((ms) => (vi.advanceTimersByTime(ms), call.mock.calls.length));
+  vi.useRealTimers();
+  expect(sends).toEqual([4, 8]);
   await back;
 });
 
