@@ -1,9 +1,13 @@
 /** Turns the errors of calls into a command's final error. */
-import { RpcError } from '../../api/status.ts';
+import { Code, RpcError } from '../../api/status.ts';
 import { LeaseExpiredError, WatchCanceledError } from '../../client/errors.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import { formatRpcError } from '../../client/rpc-error-text.ts';
+
+/** Whether a command has failed because no member responded. */
+export const isOutage = ({ cause }: Error): boolean =>
+  cause instanceof RpcError && (cause.code === Code.Unavailable || cause.code === Code.DeadlineExceeded);
 
 /** Converts the error of a long-running command: a failed call, an interruption, or the loss of its lease or watch. */
 export function waitErrorToCommandError(error: unknown, stop: AbortSignal | undefined): Error {

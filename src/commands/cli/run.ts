@@ -7,8 +7,15 @@ import { findCommand, flagsForCommand, UnknownCommand } from './find-command.ts'
 import { FlagError, HelpRequested } from './flag-errors.ts';
 import { ParsedFlags } from './flags.ts';
 import { CommandInvocation, type CliProgram, isEtcdToolName } from './invocation.ts';
-import { drainStdout, flushLog, setControlEscaping, setLogDropping, writeStdout } from '../process/output.ts';
-import { rpcErrorToCommandError } from './rpc-failure.ts';
+import {
+  drainStdout,
+  flushFinalError,
+  flushLog,
+  setControlEscaping,
+  setLogDropping,
+  writeStdout,
+} from '../process/output.ts';
+import { isOutage, rpcErrorToCommandError } from './rpc-failure.ts';
 import { formatCommandPath, type CommandPath, type CommandSpec, type FlagSpec } from './spec.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import type { AnyFlags } from './command-tree.ts';
@@ -88,6 +95,7 @@ function toCommandError(thrown: unknown): Error {
 
 /** Runs a command, and turns its error into a message and an exit status. */
 async function invoke(inv: CommandInvocation, run: NonNullable<CommandSpec['run']>): Promise<number> {
+  let flush = flushLog;
   try {
     if (inv.flags.suspectValues.size > 0) {
       const { checkSuspectValues } = await import('./suspect-values.ts');
@@ -107,11 +115,13 @@ async function invoke(inv: CommandInvocation, run: NonNullable<CommandSpec['run'
     if (error.message !== '' || error.cause !== undefined) {
       const { reportCommandError } = await import('./report-error.ts');
       reportCommandError(error, inv);
+      // A restart may cure an outage, so a stalled log must not delay that exit.
+      if (!isOutage(error)) flush = flushFinalError;
     }
     return exitCodeFor(error);
   } finally {
     await inv.scope.finish();
-    await flushLog();
+    await flush();
     setLogDropping(false);
   }
 }

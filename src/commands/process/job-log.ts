@@ -26,7 +26,9 @@ export class JobLog {
     if (this.#queue.bytes < backlogBytesMax) this.#queue.push(bytes.subarray(written));
   }
 
-  flush(): Promise<void> {
-    return this.#queue.waitUntilAtMost(0, flushMs);
+  /** Returns whether everything is written. */
+  async flush(timeoutMs = flushMs): Promise<boolean> {
+    await this.#queue.waitUntilAtMost(0, timeoutMs);
+    return this.#queue.bytes === 0;
   }
 }

@@ -20,6 +20,7 @@ import {
   writeStandardStream,
 } from '../../host/platform/terminal.ts';
 import { JobLog } from './job-log.ts';
+import { createStopSignal, waitForAbort, wasTerminated } from './signals.ts';
 import { WriteQueue } from './write-queue.ts';
 
 const pause = new Int32Array(new SharedArrayBuffer(4));
@@ -35,6 +36,7 @@ function outputFailed(error: unknown): CommandError {
 }
 
 let dropsLog = false;
+let keepsError = false;
 let ownsProcess = false;
 let jobLog: JobLog | undefined;
 
@@ -47,10 +49,22 @@ export function takeOverStandardStreams(): void {
 /** Drops what cannot be written to standard error, for a command whose job matters more than its log. */
 export function setLogDropping(on: boolean): void {
   dropsLog = on;
+  keepsError = false;
+}
+
+/** Exempts the error that ends the command from `setLogDropping`. */
+export function keepFinalError(): void {
+  keepsError = true;
 }
 
 /** Gives the reader of a full log a moment to take what is left. */
-export const flushLog = async (): Promise<void> => jobLog?.flush();
+export const flushLog = async (): Promise<void> => void (await jobLog?.flush());
+
+/** Like `flushLog`, but after `keepFinalError` it waits until the reader has taken everything, or a signal arrives. */
+export async function flushFinalError(): Promise<void> {
+  if (jobLog === undefined || (await jobLog.flush()) || !keepsError || wasTerminated()) return;
+  await Promise.race([jobLog.flush(Infinity), waitForAbort(createStopSignal())]);
+}
 
 function writeAll(fd: number, bytes: Uint8Array): void {
   if (fd === 2 && dropsLog && ownsProcess) return (jobLog ??= new JobLog()).write(bytes);

@@ -7,11 +7,12 @@ import type { Reporter } from '../../sidecar/reporter.ts';
 import { planVariables } from '../../sidecar/variables.ts';
 import { defineCommand } from '../cli/spec.ts';
 import { badArgsError } from '../process/exit.ts';
-import { flushLog } from '../process/output.ts';
+import { flushLog, keepFinalError } from '../process/output.ts';
 import { runSupervised, supervise, type Supervisor } from '../process/supervisor.ts';
 import { prefixFlags, PrefixSource } from './prefix-source.ts';
 import {
   createReporter,
+  keepErrorOnOwnStream,
   killAfterFlag,
   requireNonNegative,
   runUnattended,
@@ -65,6 +66,7 @@ async function runWithRestarts(job: Job, client: Client, supervisor: Supervisor)
       await supervisor.stop();
     } else await flushLog();
     if (signal.aborted) return 'done';
+    keepFinalError();
     running = { env, exited: supervisor.start(words, env).exited };
     running.exited.addEventListener('abort', end);
     return 'done';
@@ -112,6 +114,7 @@ export const execCommand = defineCommand({
       splayMs: requireNonNegative('splay', flags.duration('splay')),
       reporter: createReporter(inv),
     };
+    keepErrorOnOwnStream();
     if (own[0] === '') job.reporter.warn('the prefix is empty, so every key is passed to the command');
     const killMode = parseKillMode(flags.string('kill-mode'));
     const killAfterMs = requireNonNegative('kill-after', flags.duration('kill-after'));
@@ -124,6 +127,7 @@ export const execCommand = defineCommand({
     inv.close();
     // Warnings come before the command's output, even if the log is written in the background.
     await flushLog();
+    keepFinalError();
     return runSupervised(words, env, options);
   },
 });

@@ -11,9 +11,9 @@ import { badArgsError } from '../process/exit.ts';
 import { createStopSignal } from '../process/signals.ts';
 import { compileFileTemplate } from './file-template.ts';
 import { prefixFlags, PrefixSource } from './prefix-source.ts';
-import { createReporter, requirePositive, runUnattended, sidecarGroup } from './unattended.ts';
+import { createReporter, keepErrorOnOwnStream, requirePositive, runUnattended, sidecarGroup } from './unattended.ts';
 import { argumentToBytes, bytesToArgument, isValidUtf8, quote } from '../../base/text/quote.ts';
-import { writeStdout } from '../process/output.ts';
+import { keepFinalError, writeStdout } from '../process/output.ts';
 
 /** Follows symbolic links. @throws CommandError for anything but a regular or missing file */
 function resolveTarget(name: string): string {
@@ -98,6 +98,7 @@ export const renderCommand = defineCommand({
     const text = readTemplate(templateFile);
     const template = compileFileTemplate(text, { prefix, decode, env });
     const reporter = createReporter(inv);
+    keepErrorOnOwnStream();
     if (text === '') reporter.warn(`the template ${templateFile} is empty, so the result is empty too`);
     const render = (snapshot: RangeResponse): Buffer => {
       const neighbour = findNeighbour(prefix, snapshot);
@@ -120,8 +121,13 @@ export const renderCommand = defineCommand({
       throw badArgsError('--to would overwrite the template');
 
     const createUpdater = (stop: AbortSignal): ((snapshot: RangeResponse) => Promise<boolean>) => {
-      const createHook = (line: string, signal: AbortSignal): ((path: string) => Promise<void>) | undefined =>
-        line === '' ? undefined : (path) => runHook(line, { env: { ...env, TSETCD_FILE: path }, timeoutMs, signal });
+      const createHook = (line: string, signal: AbortSignal): ((path: string) => Promise<void>) | undefined => {
+        if (line === '') return undefined;
+        return (path) => {
+          keepFinalError();
+          return runHook(line, { env: { ...env, TSETCD_FILE: path }, timeoutMs, signal });
+        };
+      };
       const check = createHook(flags.string('check'), stop);
       // A shutdown waits for the reload, since half of `stop; start` would leave the program stopped.
       const reload = createHook(flags.string('reload'), new AbortController().signal);

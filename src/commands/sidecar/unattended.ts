@@ -1,5 +1,6 @@
 /** What `register`, `render` and `exec` share as long-running processes. */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import { fstatSync } from 'node:fs';
 import { escapeTextForTerminal } from '../../base/text/quote.ts';
 import type { Client } from '../../client/client.ts';
 import type { BackgroundRetry } from '../../client/diagnostics.ts';
@@ -9,7 +10,7 @@ import type { CommandInvocation } from '../cli/invocation.ts';
 import type { FlagSpec } from '../cli/spec.ts';
 import { connectDespiteOutage } from '../cli/wait-limit.ts';
 import { badArgsError } from '../process/exit.ts';
-import { setLogDropping, writeStderr } from '../process/output.ts';
+import { keepFinalError, setLogDropping, writeStderr } from '../process/output.ts';
 
 export const sidecarGroup = 'Service commands';
 
@@ -23,6 +24,15 @@ export const killAfterFlag = {
 export function createReporter({ path }: CommandInvocation): Reporter {
   setLogDropping(true);
   return new Reporter((line) => writeStderr(`tsetcd ${path.spec.name}: ${escapeTextForTerminal(line)}\n`), clientClock);
+}
+
+/**
+ * Lets the final error wait for a busy reader, unless standard error is also the pipe of standard output. That is usual
+ * under a service manager, which must see a failed start even if its log has stalled.
+ */
+export function keepErrorOnOwnStream(): void {
+  const [output, log] = [fstatSync(1), fstatSync(2)];
+  if (log.isCharacterDevice() || log.dev !== output.dev || log.ino !== output.ino) keepFinalError();
 }
 
 /** Connects even if the cluster is down, and logs the client's retries while `work` runs. */

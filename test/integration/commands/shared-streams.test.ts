@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { closeSync, constants, openSync, readFileSync, readSync, symlinkSync, writeSync } from 'node:fs';
 import { connect as dial, createServer } from 'node:net';
 import { text as readText } from 'node:stream/consumers';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { connect } from '../../../src/client/index.ts';
 import { command, freePorts, program, referenceProgram, startSingleMember } from '../../support/member.ts';
@@ -317,6 +318,46 @@ it('watch -i prints events if the thread pool has one thread', async () => {
   job.stdin.write(`watch a --rev=${header.revision}\n`);
   await until('the event', () => output.endsWith('x\n'));
   expect(output).toBe('PUT\na\nx\n');
+});
+
+describe.runIf(process.platform === 'linux')('the error of a command whose log is full', () => {
+  async function startFailing(line, sharesOutput) {
+    const log = openPipe('log');
+    log.fill();
+    work.write('bad', '{{getv "missing"}}');
+    for (const key of ['a/ok/x', 'a/b-c', 'a/b_c']) await client.put(key, '');
+    const job = start([...command, ...line.split(' ')], ['ignore', sharesOutput ? log.shared : 'ignore', log.shared]);
+    await relay.connected();
+    // Longer than the wait for other messages.
+    expect(await Promise.race([job.exit, sleep(1500, 'waiting')])).toBe('waiting');
+    return { log, job };
+  }
+
+  it.each([
+    ['render a/ --template-file=bad --to=file', false, 1],
+    ['render a/ --template-file=template --to=file --check=false', true, 1],
+    ['exec a/ -- true', false, 3],
+    ['exec a/ok/ -- ./missing', true, 1],
+    ['exec a/ok/ --restart -- ./missing', true, 1],
+  ])('reaches a busy reader: %s', async (line, sharesOutput, status) => {
+    const { log, job } = await startFailing(line, sharesOutput);
+    await until('the error', () => log.read().includes('Error: '));
+    expect(await job.exit).toEqual([status, null]);
+  });
+
+  it('is dropped at SIGTERM', async () => {
+    const { job } = await startFailing('render a/ --template-file=bad --to=file', false);
+    job.kill('SIGTERM');
+    expect(await job.exit).toEqual([1, null]);
+  });
+
+  it('is dropped if no member responds', async () => {
+    const log = openPipe('log');
+    log.fill();
+    work = new Workspace(`127.0.0.1:${(await freePorts(1))[0]}`);
+    const words = ['exec', 'a/', '--dial-timeout=200ms', '--command-timeout=200ms', '--', 'true'];
+    expect(await start([...command, ...words], ['ignore', 'ignore', log.shared]).exit).toEqual([1, null]);
+  });
 });
 
 it.runIf(process.platform === 'linux')('render exits after an error although its log is full', async () => {
