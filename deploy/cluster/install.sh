@@ -36,10 +36,10 @@ has_data() (
   case $dir in /*) ;; '') dir=$(data_dir "$1")/member/wal ;; *) dir=/var/lib/tsetcd/$dir ;; esac
   [ -n "$1" ] && ls "$dir"/*.wal >/dev/null 2>&1
 )
-# endpoint DESCRIPTION URLS COMMAND: prints what these members report, or the error.
+# endpoint DESCRIPTION URLS COMMAND [FLAG]: prints what these members report, or the error.
 endpoint() {
   "$program" endpoint "$3" --endpoints "$2" --command-timeout 2s --cacert="$(setting "$1" trusted-ca-file)" \
-    --cert="$(setting "$1" cert-file)" --key="$(setting "$1" key-file)" 2>&1 || true
+    --cert="$(setting "$1" cert-file)" --key="$(setting "$1" key-file)" ${4:+"$4"} 2>&1 || true
 }
 # is_serving DESCRIPTION URLS: whether one of these members is healthy. Its report is left in $health.
 is_serving() {
@@ -147,6 +147,27 @@ finish() {
   fi
 }
 
+# Whether the member answers where it listens, and only this machine may be unable to follow $urls there: its name
+# resolves to 127.0.1.1 here, or it is behind NAT. $health is the error at $urls.
+is_only_unreachable_here() (
+  case $health in *certificate* | *TLS* | *etcdserver:*) return 1 ;; esac
+  listening=$(setting "$new" listen-client-urls | tr , '\n' | grep -Ev '//(127\.|localhost:|\[::1\])')
+  url=${urls%%,*}
+  host=$(printf '%s\n' "${url%:*}" | sed 's,.*//,,' | tr -d '[]')
+  for address in $(getent ahosts "$host" | cut -d ' ' -f 1); do
+    case $address in
+      127.* | ::1) listening=$(printf '%s\n' "$listening" | grep ":${url##*:}$") ;;
+      # Clients dial the same address of this machine, and get the same error.
+      *) case $(ip -o address 2>/dev/null) in *" $address/"*) return 1 ;; esac ;;
+    esac
+  done
+  for url in $listening; do
+    # The certificate need not name this address.
+    case $(endpoint "$new" "$url" health --insecure-skip-tls-verify) in *' is healthy'* | *'for learner'*) return 0 ;; esac
+  done
+  return 1
+)
+
 # Restarts the member. On a running cluster, waits until it is healthy. Otherwise it cannot be ready before a majority
 # runs, so this waits only for an early failure.
 start_member() {
@@ -186,8 +207,8 @@ start_member() {
   until is_serving "$new" "$urls"; do
     # A learner rejects the health check. It is ready, so the leader has reached it.
     case $health in *'not supported for learner'*) state='running as a learner' && return ;; esac
-    if [ "$health" = "$unreachable" ]; then
-      echo "Warning: as before, this machine cannot reach $urls. Run tsetcd endpoint health from a client." >&2
+    if [ "$health" = "$unreachable" ] || is_only_unreachable_here; then
+      echo "Warning: this machine cannot reach $urls. Run tsetcd endpoint health from a client before you continue." >&2
       state=running
       return
     fi

@@ -119,7 +119,33 @@ describe.skipIf(spawnSync('unshare', ['--mount', '--net', 'true']).status !== 0)
         /usr/local/bin/interpreter
       echo 'printf %10s >>/var/clock; wc -c </var/clock' >/var/bin/date
       chmod 755 /var/bin/date; sh a/install.sh`;
-    expect(await install(commands)).toMatchObject({ code, stderr: expect.stringMatching(/as before|cannot use it/) });
+    expect(await install(commands)).toMatchObject({
+      code,
+      stderr: expect.stringMatching(/cannot reach|cannot use it/),
+    });
+  });
+
+  it.each([
+    ['db.test:2379', '10.0.0.1:2379', 'refused', 0],
+    ['192.0.2.1:12379', '0.0.0.0:2379', 'timed out', 0],
+    ['192.0.2.1:2379', '10.0.0.1:2479', 'timed out', 1],
+    ['192.0.2.1:2379', '127.0.0.1:2379', 'timed out', 1],
+    ['192.0.2.1:2379', '10.0.0.1:2379', 'certificate is not valid', 1],
+    ['db.test:2479', '10.0.0.1:2379', 'refused', 1],
+    ['10.0.0.1:2479', '10.0.0.1:2379', 'refused', 1],
+  ])('after a change to advertise %s and listen on %s, with `%s`, exits with %i', async (url, listen, report, code) => {
+    // The machine is 10.0.0.1, and its member is healthy only on port 2379 of its addresses.
+    const commands = `ip address add 10.0.0.1/24 dev lo; echo 127.0.1.1 db.test >/etc/hosts; sh a/install.sh
+      install -D /dev/null /var/lib/tsetcd/a.etcd/member/wal/0.wal
+      sed -i '/^advertise-client/s,//[^"]*,//${url},; /^listen-client/s,//[^"]*,//${listen},' a/etcd.conf.yml
+      sed -i '1a case $* in *health*.0.0.[01]:2379*) echo it is healthy; exit ;; *health*) echo ${report}; exit ;; esac' \\
+        /usr/local/bin/interpreter
+      echo 'printf %10s >>/var/clock; wc -c </var/clock' >/var/bin/date
+      chmod 755 /var/bin/date; sh a/install.sh`;
+    expect(await install(commands)).toMatchObject({
+      code,
+      stderr: expect.stringContaining(code === 0 ? 'cannot reach' : 'cannot use it'),
+    });
   });
 
   it('shows a misspelled setting', async () => {
