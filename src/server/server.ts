@@ -174,7 +174,7 @@ async function startComponents(
         if (fatalError.removed) return;
         fatalError.removed = true;
         // A removal in the member's own log is found again at the next start. A peer's notice is not.
-        if (forcedBy !== undefined) markers.tryWrite('removed', new Set([forcedBy]));
+        if (forcedBy !== undefined) new Markers(disk, paths.walDir, log).tryWrite('removed', new Set([forcedBy]));
         fatalError.report(logRemoval(log, forcedBy));
       },
     },

@@ -8,7 +8,7 @@ import { joinExistingCluster, findBootstrappedPeers, refuseAlreadyBootstrapped }
 import { bootstrapFromDataDir } from './restart.ts';
 import { Metadata } from '../../api/gen/etcdserverpb.ts';
 import type { Disk } from '../../base/disk.ts';
-import { Markers } from '../fencing/markers.ts';
+import { forgetRemoval } from '../fencing/removal.ts';
 import { Snapshotter } from '../snap/snapshotter.ts';
 import { clearLostEntriesMarker } from '../wal/lost-entries.ts';
 import { WAL, type WalOptions } from '../wal/wal.ts';
@@ -63,7 +63,7 @@ async function freshStart(
   const mismatch = findWalMismatch(position, undefined, paths.walDir);
   if (mismatch !== undefined) throw mismatch;
   // The marker remains if only the log and the store of a removed member were deleted.
-  new Markers(options.disk, paths.memberDir, options.log).remove('removed');
+  forgetRemoval(options.disk, paths, options.log);
   if (config.initialClusterState === 'existing') return joinExistingCluster(options, walOptions, snapshotter);
   const first = await computeNewClusterState(options);
   await refuseAlreadyBootstrapped(options, first);

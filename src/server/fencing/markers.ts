@@ -1,6 +1,6 @@
 /**
- * Reads and writes the fencing marker files in a member's directory. Each has a title line, then one line per member
- * ID.
+ * Reads and writes the fencing marker files in a member's directory, or in its WAL's. Each has a title line, then one
+ * line per member ID.
  */
 import { utf8Bytes } from '../../base/bytes.ts';
 import type { Disk } from '../../base/disk.ts';
@@ -34,9 +34,9 @@ export class Markers {
   readonly #log: Pick<Log, 'warn'>;
   readonly #warned = new Set<MarkerName>();
 
-  constructor(disk: Disk, memberDir: string, log: Pick<Log, 'warn'>) {
+  constructor(disk: Disk, dir: string, log: Pick<Log, 'warn'>) {
     this.#disk = disk;
-    this.#dir = memberDir;
+    this.#dir = dir;
     this.#log = log;
   }
 

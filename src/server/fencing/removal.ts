@@ -1,10 +1,28 @@
-/** How a member reports that it was removed from the cluster. */
+/** How a member reports and remembers that it was removed from the cluster. */
+import type { Disk } from '../../base/disk.ts';
 import type { Log } from '../../base/log.ts';
 import { type MemberId, noMemberId } from '../../raft/types.ts';
+import { Markers } from './markers.ts';
+
+interface MemberPaths {
+  readonly walDir: string;
+  readonly memberDir: string;
+}
 
 /** The member was removed from the cluster. As in etcd, its process exits with status 0. */
 export class MemberRemovedError extends Error {
   readonly code = 'member-removed';
+}
+
+/**
+ * The directories that may have the marker `removed`. It is written beside the log that it describes, so that a restored
+ * log does not inherit it. Development builds of 0.3.1 wrote it to the member's directory.
+ */
+export const listRemovalMarkerDirs = ({ walDir, memberDir }: MemberPaths): string[] => [walDir, memberDir];
+
+/** @throws DiskError */
+export function forgetRemoval(disk: Disk, paths: MemberPaths, log: Pick<Log, 'warn'>): void {
+  for (const dir of listRemovalMarkerDirs(paths)) new Markers(disk, dir, log).remove('removed');
 }
 
 /**

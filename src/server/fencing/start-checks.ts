@@ -16,7 +16,7 @@ import type { MemberIdentity, RemoteClusterSource, RemoteClusterView } from '../
 import { byId, decide, peerGraceMs, type Verdict } from './decide.ts';
 import type { Evidence, Members } from './evidence.ts';
 import { Markers } from './markers.ts';
-import { logRemoval } from './removal.ts';
+import { forgetRemoval, listRemovalMarkerDirs, logRemoval } from './removal.ts';
 
 /** How long an ordinary start waits for a peer's response, ms. It is short, since the peers' machines may be down. */
 const quickProbeMs = 1000;
@@ -27,7 +27,7 @@ export interface StartCheckOptions {
   readonly backend: Pick<Backend, 'get' | 'entries'>;
   readonly disk: Disk;
   readonly log: Log;
-  readonly paths: { readonly dataDir: string; readonly memberDir: string };
+  readonly paths: { readonly dataDir: string; readonly memberDir: string; readonly walDir: string };
 }
 
 /** Why a start is refused. For `reason`, see `ErrorWithReason`. */
@@ -176,10 +176,10 @@ export async function checkRemovedStart(
   { config, remote, backend, disk, paths, log }: StartCheckOptions,
   { memberId, clusterId, left }: ForcedMember,
 ): Promise<void> {
-  const markers = new Markers(disk, paths.memberDir, log);
-  if (!markers.has('removed')) return;
+  const dir = listRemovalMarkerDirs(paths).find((one) => new Markers(disk, one, log).has('removed'));
+  if (dir === undefined) return;
   if (!config.skipFencing && !config.forceNewCluster && left.length === 0) {
-    const [forcedBy = noMemberId] = markers.read('removed').keys();
+    const [forcedBy = noMemberId] = new Markers(disk, dir, log).read('removed').keys();
     const members = readStoredMembers(backend);
     const fetchList = async (urls: readonly string[]): Promise<Members | undefined> => {
       const found = await remote?.members(urls, peerGraceMs, true);
@@ -191,13 +191,13 @@ export async function checkRemovedStart(
     const lists = await Promise.all([...peers, fetchList(members.find(byId(forcedBy))?.peerUrls ?? [])]);
     if (decide('removedStart', { memberId, lists }).action === 'stop') {
       log.warn(
-        `a peer has reported earlier that this member was removed. To resume the former cluster instead, stop all members of the cluster that removed this one, and delete ${paths.memberDir}/removed`,
+        `a peer has reported earlier that this member was removed. To resume the former cluster instead, stop all members of the cluster that removed this one, and delete ${dir}/removed`,
         { event: 'removedEarlier' },
       );
       throw logRemoval(log, forcedBy);
     }
   }
-  markers.remove('removed');
+  forgetRemoval(disk, paths, log);
 }
 
 /**

@@ -354,7 +354,8 @@ function copyRaft(disk: Disk, from: DataDirPaths, to: DataDirPaths, snapshotInde
  */
 function copyStateFiles(disk: Disk, from: DataDirPaths, to: DataDirPaths): void {
   for (const name of markerFileNames) copyTreeDurably(disk, `${from.memberDir}/${name}`, `${to.memberDir}/${name}`);
-  copyTreeDurably(disk, `${from.walDir}/${lostEntriesFileName}`, `${to.walDir}/${lostEntriesFileName}`);
+  for (const name of [lostEntriesFileName, 'removed'])
+    copyTreeDurably(disk, `${from.walDir}/${name}`, `${to.walDir}/${name}`);
   disk.syncDir(to.walDir);
 }
 

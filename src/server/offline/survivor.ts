@@ -13,6 +13,7 @@ import { DiskError } from '../../base/disk.ts';
 import { ConfChangeType, type Entry, EntryType, type MemberId } from '../../raft/types.ts';
 import { type DataDirPaths, stripTrailingSlashes } from '../bootstrap/data-dir.ts';
 import { Markers } from '../fencing/markers.ts';
+import { forgetRemoval } from '../fencing/removal.ts';
 import { outdatedDataCopyMessage } from '../fencing/start-checks.ts';
 import { findRejoinableMembers, recordForcedRemovals } from '../fencing/raft-log.ts';
 import { planForceNewCluster } from '../bootstrap/force-new-cluster.ts';
@@ -276,7 +277,7 @@ export function forceSingleMemberCluster(tool: OfflineToolContext, options: Forc
         markers.write('sole-by-choice', new Set());
         clearLostEntriesMarker(disk, paths.walDir);
         markers.remove('others-ran');
-        markers.remove('removed');
+        forgetRemoval(disk, paths, log);
       } catch (error) {
         if (!(error instanceof DiskError)) throw error;
         throw new OfflineToolError(

@@ -167,6 +167,8 @@ it('members that were told of their removal stay out after a restart, unless the
   for (const m of [a, b]) m.spawn();
   await Promise.all([a.exit, b.exit]);
   await c.stop();
+  // Earlier builds wrote the marker there.
+  renameSync(`${b.options.dataDir}/member/wal/removed`, `${b.options.dataDir}/member/removed`);
   for (const m of [a, b]) m.spawn();
   for (const m of [a, b]) expect(await m.exit).toEqual({ code: 0, signal: null });
   expect(a.log).toContain('"event":"removedEarlier"');
@@ -179,6 +181,32 @@ it('members that were told of their removal stay out after a restart, unless the
   });
   for (const m of [a, b]) m.spawn();
   for (const m of [a, b, c]) await m.ready();
+}, 300_000);
+
+it('a removed member starts once its wal and snap directories are replaced by restored ones', async () => {
+  const [a, b, c] = await apart();
+  await Promise.all([a, b, c].map((m) => m.stop('SIGKILL')));
+  const [file = '', ...words] = command;
+  await run(file, [...words, 'cluster', 'rescue', c.options.dataDir, '--yes', '--end-other-members']);
+  c.spawn();
+  await c.ready();
+  cluster.net?.heal();
+  a.spawn();
+  await a.exit;
+  const { dataDir, name, peerPort } = a.options;
+  const endpoint = `http://127.0.0.1:${c.options.clientPort}`;
+  await run(file, [...words, 'snapshot', 'save', `${dataDir}.db`, '--endpoints', endpoint]);
+  await c.stop();
+
+  const url = `http://127.0.0.1:${peerPort}`;
+  const flags = [`--name=${name}`, `--initial-cluster=${name}=${url}`, `--initial-advertise-peer-urls=${url}`];
+  await run(file, [...words, 'snapshot', 'restore', `${dataDir}.db`, `--data-dir=${dataDir}.restored`, ...flags]);
+  for (const dir of ['wal', 'snap']) {
+    rmSync(`${dataDir}/member/${dir}`, { recursive: true });
+    renameSync(`${dataDir}.restored/member/${dir}`, `${dataDir}/member/${dir}`);
+  }
+  a.spawn();
+  await a.ready();
 }, 300_000);
 
 it('an unused rescued member refuses to start once its peers are back, but rejoins from its copy', async () => {
