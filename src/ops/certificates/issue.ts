@@ -95,10 +95,10 @@ export async function issueCertificate(
   const files = { certFile: join(outDir, `${name}.crt`), keyFile: join(outDir, `${name}.key`) };
   refuseExisting([files.certFile, files.keyFile], options.force);
   const kind = ca.key.asymmetricKeyType === 'rsa' ? 'rsa' : 'ec';
+  // The draft signs itself, since this library cannot use every kind of CA key.
   const made = await generate([{ name: 'commonName', value: commonName }], {
     ...keyOptions(kind),
     ...span,
-    ca: { cert: ca.certificate.toString(), key: ca.keyPem },
     extensions: [
       { name: 'basicConstraints', cA: false, critical: true },
       {
@@ -219,6 +219,14 @@ async function signCertificate(
   const hash = used === 'SHA-384' || used === 'SHA-512' ? used : 'SHA-256';
   const signingAlgorithm = { ...issuer.publicKey.algorithm, hash };
   const pkcs8 = key.export({ type: 'pkcs8', format: 'der' });
+  const signingKey = await webcrypto.subtle
+    .importKey('pkcs8', pkcs8, signingAlgorithm, false, ['sign'])
+    .catch((error: Error) => {
+      throw new CertificateError(
+        `the CA in ${dir} cannot sign: its ${key.asymmetricKeyType} key is not supported (${error.message})`,
+        'use a CA with an RSA, Ed25519, P-256, P-384 or P-521 key',
+      );
+    });
   const issued = await x509.X509CertificateGenerator.create({
     serialNumber: `01${randomBytes(15).toString('hex')}`,
     subject: draft.subjectName,
@@ -228,7 +236,7 @@ async function signCertificate(
     extensions,
     publicKey: draft.publicKey,
     signingAlgorithm,
-    signingKey: await webcrypto.subtle.importKey('pkcs8', pkcs8, signingAlgorithm, false, ['sign']),
+    signingKey,
   });
   if (!new X509Certificate(issued.toString('pem')).checkIssued(ca))
     throw new CertificateError(`the CA in ${dir} cannot sign: its certificate does not allow that`);
@@ -299,7 +307,6 @@ function writePemFile(path: string, text: string, mode: number, owner?: Stats): 
 interface SigningCa {
   readonly dir: string;
   readonly certPem: string;
-  readonly keyPem: string;
   readonly certificate: X509Certificate;
   readonly key: KeyObject;
 }
@@ -311,7 +318,7 @@ function readCa(dir: string): SigningCa {
   const certPem = readText(certFile);
   const keyPem = readText(join(dir, caFileNames.key));
   try {
-    return { dir, certPem, keyPem, certificate: new X509Certificate(certPem), key: createPrivateKey(keyPem) };
+    return { dir, certPem, certificate: new X509Certificate(certPem), key: createPrivateKey(keyPem) };
   } catch (error) {
     throw new CertificateError(`the CA in ${dir} cannot be read: ${(error as Error).message}`);
   }

@@ -53,6 +53,25 @@ it('a renewal during a switch names the new CA', async () => {
   expect(isAccepted('new/ca.crt', 'old/m.crt')).toBe(true);
 });
 
+function createOpensslCa(dir: string, key: string): void {
+  mkdirSync(join(cwd, dir));
+  const files = `-keyout ${dir}/ca.key -out ${dir}/ca.crt`;
+  openssl(`req -x509 -newkey ${key} -nodes ${files} -subj /CN=own -addext keyUsage=critical,keyCertSign`);
+}
+
+it('a CA with an Ed25519 key issues and renews certificates', async () => {
+  createOpensslCa('ed25519', 'ed25519');
+  await issue('ed25519');
+  expect(isAccepted('ed25519/ca.crt', 'ed25519/m.crt')).toBe(true);
+  await renew('ed25519');
+  expect(isAccepted('ed25519/ca.crt', 'ed25519/m.crt')).toBe(true);
+});
+
+it('a CA with an unsupported key is refused with advice', async () => {
+  createOpensslCa('koblitz', 'ec -pkeyopt ec_paramgen_curve:secp256k1');
+  await expect(issue('koblitz')).rejects.toThrow('key is not supported');
+});
+
 it("a renewal changes only the validity and serial number of OpenSSL's certificate", async () => {
   mkdirSync(join(cwd, 'own'));
   const request = 'req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-384 -sha384 -nodes';
