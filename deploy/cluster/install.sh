@@ -147,6 +147,23 @@ finish() {
   fi
 }
 
+# Whether the service still waits for another unit, which may never finish starting.
+is_queued() {
+  [ "$(date +%s)" -ge $((started + 3)) ] && systemctl list-jobs --no-legend $unit | grep -q ' start  *waiting'
+}
+
+# Lets systemd do what `finish` cannot, since the member's first start is yet to come.
+forbid_bootstrap_later() {
+  mkdir -p "${first_start%/*}"
+  cat >$first_start <<EOF
+# Written by install.sh, whose next run removes it. Only this member's first start may bootstrap a cluster.
+[Service]
+ExecStartPost=-+$program cluster init --dir=$target --script-task forbid-bootstrap $installed
+ExecStartPost=-+/bin/chown tsetcd:tsetcd $installed
+EOF
+  systemctl daemon-reload
+}
+
 # Whether the member answers where it listens, and only this machine may be unable to follow $urls there: its name
 # resolves to 127.0.1.1 here, or it is behind NAT. $health is the error at $urls.
 is_only_unreachable_here() (
@@ -182,6 +199,11 @@ start_member() {
     now=$(date +%s)
     if [ -z "$is_running$was_active$is_alone" ]; then
       if [ -n "$bootstraps" ]; then has_data "$new" && return; else [ "$now" -lt $((started + 6)) ] || return 0; fi
+    fi
+    if [ -z "$had_data$was_member" ] && is_queued && { [ -z "$bootstraps" ] || is_current; }; then
+      [ -z "$bootstraps" ] || forbid_bootstrap_later
+      state=$queued
+      return
     fi
     # systemd's timeouts limit the stop, and any commands that run before the member.
     if [ "$now" -ge $((started + 10)) ]; then
@@ -233,8 +255,8 @@ else
   unit=tsetcd-backup.service settings=backup.env target=/etc/tsetcd/backup
 fi
 for file in $unit $settings; do [ -s "$file" ] || fail 'this directory is incomplete: copy it again'; done
-installed=/etc/tsetcd/$settings
-old='' new='' waiting='' changed='' state=starting
+installed=/etc/tsetcd/$settings first_start=/etc/systemd/system/$unit.d/first-start.conf
+old='' new='' waiting='' changed='' state=starting queued='waiting for another unit to start: see systemctl list-jobs'
 is_installed='' was_member='' had_data='' bootstraps='' was_active='' is_running='' is_alone='' health='' unreachable=never
 
 if [ $unit = tsetcd.service ]; then
@@ -301,6 +323,7 @@ trap 'exit 1' HUP INT TERM
 replace $installed
 sed "s|^ExecStart=[^ ]*|ExecStart=$program|" $unit >/etc/systemd/system/$unit.next
 replace /etc/systemd/system/$unit
+rm -f $first_start
 systemctl daemon-reload
 systemctl enable $unit
 systemctl reset-failed $unit 2>/dev/null || true
@@ -313,7 +336,13 @@ if [ $unit = tsetcd.service ]; then
 else
   # The job starts after this machine's member, which may be waiting for machines that are not installed yet.
   if [ "$(systemctl is-active tsetcd.service)" = activating ]; then set -- --no-block; fi
-  systemctl restart "$@" $unit || fail_start 'failed to start'
+  systemctl restart "$@" $unit &
+  waiting=$!
+  while kill -0 $waiting 2>/dev/null; do
+    if is_queued; then state=$queued && break; fi
+    sleep 0.2
+  done
+  [ "$state" = "$queued" ] || { waiting='' && wait $!; } || fail_start 'failed to start'
   # The job exits at once if a setting is invalid.
   sleep 3
   [ "$(systemctl is-active $unit)" != failed ] || fail_start 'failed to start'

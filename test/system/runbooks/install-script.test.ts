@@ -76,6 +76,22 @@ describe.skipIf(spawnSync('unshare', ['--mount', '--net', 'true']).status !== 0)
     expect(await install(commands)).toMatchObject({ code: 0 });
   });
 
+  const queued = `echo 'case $1 in restart) exec sleep 20 ;; list-jobs) echo 7 $3 start waiting ;; esac' >/var/bin/systemctl`;
+
+  it.each(['a', 'backup-job'])('does not let the first installation of %s wait for another unit', async (dir) => {
+    expect(await install(`${queued}; sh ${dir}/install.sh`)).toMatchObject({
+      code: 0,
+      stdout: expect.stringContaining('waiting for another unit'),
+    });
+  });
+
+  it('lets systemd forbid a second bootstrap if the first start is queued', async () => {
+    const commands = `${queued}; sh a/install.sh; ! grep existing /etc/tsetcd/etcd.conf.yml || exit 9
+      sed -n 's/^ExecStartPost=-+//p' /etc/systemd/system/tsetcd.service.d/*.conf | PATH=$PATH:/usr/local/bin sh -e
+      runuser -u tsetcd -- grep existing /etc/tsetcd/etcd.conf.yml`;
+    expect(await install(commands)).toMatchObject({ code: 0 });
+  });
+
   it.each([
     ['stop-sigterm', 0],
     ['dead', 1],
