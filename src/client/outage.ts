@@ -17,10 +17,12 @@ const sendsMax = 3;
 /** The pause between these, ms. After the maximum, the client avoids a frozen member, and a new leader is elected. */
 const resendMsMin = 300;
 const resendMsMax = 3000;
-/** The speed of a slow link. Large writes get the time to cross it, since their copies would compete for the link. */
-const slowLinkBytesPerMs = 8;
-/** The size of the values of all repeatable writes that wait for a response. They may share one link. */
-let pendingBytes = 0;
+/**
+ * The total size of the values that may be sent again at a time. On a slow link, copies of more would delay the originals,
+ * so other writes wait for their only response.
+ */
+const resendableBytesMax = 8 * 1024;
+let resendableBytes = 0;
 
 /** Whether a step of a recipe failed for a reason that may pass, such as an unreachable or overloaded cluster. */
 export const isClusterOutageError = (error: unknown): boolean => decideRecovery(error, 'task') === 'retry';
@@ -70,17 +72,14 @@ export async function sendRepeatable<T extends object>(
   write: (options: CallOptions) => Promise<T>,
   bytes = 0,
 ): Promise<T> {
-  const pauseMs = Math.max(resendMsMin, Math.min(resendMsMax, (options.timeoutMs ?? Infinity) / sendsMax));
-  let sharedBytes = (pendingBytes += bytes);
-  const resendMs = (): number => {
-    sharedBytes = Math.max(sharedBytes, pendingBytes);
-    return bytes === 0 ? pauseMs : Math.max(pauseMs, sharedBytes / slowLinkBytesPerMs);
-  };
+  if (resendableBytes + bytes > resendableBytesMax) return write(options);
+  resendableBytes += bytes;
+  const resendMs = Math.max(resendMsMin, Math.min(resendMsMax, (options.timeoutMs ?? Infinity) / sendsMax));
   const response = await hedgeAttempts(sendsMax, resendMs, (attempt, answered) => {
     const { signal, release } = combineAbortSignals(options.signal, answered);
     const sent = write({ ...options, signal }).finally(release);
     return attempt === 0 ? sent : sent.catch(() => undefined);
-  }).finally(() => (pendingBytes -= bytes));
+  }).finally(() => (resendableBytes -= bytes));
   return response as T;
 }
 

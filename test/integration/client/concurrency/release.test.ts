@@ -246,19 +246,19 @@ it.each([
   await back;
 });
 
-it('sends no item again while the items that are sent together may still be crossing a slow link', async () => {
+it('sends only 8 KiB of items again, since more copies would compete for a slow link', async () => {
   const queue = new Queue(client, 'job');
   const items = [];
   for (let i = 0; i < 4; i++) {
-    await queue.enqueue(new Uint8Array(16_000));
+    await queue.enqueue(new Uint8Array(4000));
     items.push(await queue.take(session));
   }
   const call = vi.spyOn(client.connection, 'call');
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
   const back = Promise.all(items.map((item) => item.putBack()));
-  const sends = [7999, 1].map((ms) => (vi.advanceTimersByTime(ms), call.mock.calls.length));
+  const sends = [2999, 1].map((ms) => (vi.advanceTimersByTime(ms), call.mock.calls.length));
   vi.useRealTimers();
-  expect(sends).toEqual([4, 8]);
+  expect(sends).toEqual([4, 6]);
   await back;
 });
 
