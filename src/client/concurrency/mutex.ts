@@ -43,6 +43,7 @@ export class Mutex {
   protected holders = 1;
   /** Undefined until the first use, since a subclass may choose another key. */
   #place: QueuePlace | undefined;
+  #unlockCount = 0;
 
   constructor(session: Session, name: Bytes) {
     checkSession(session, 'a Mutex');
@@ -100,6 +101,7 @@ export class Mutex {
           code: 'TSETCD_NOT_HOLDER',
         });
     }
+    this.#unlockCount++;
     await this.#place.release(options);
   }
 
@@ -114,8 +116,14 @@ export class Mutex {
   #acquire(mode: 'wait' | 'try', options: WaitOptions): Promise<boolean> {
     const [session, prefix, key] = [this.#session, this.#prefix, this.key];
     this.#place ??= new QueuePlace(session, key);
+    // A call that waits for an earlier `unlock` has no stay yet, which a later `unlock` could end.
+    const unlockCount = this.#place.isReleasing ? this.#unlockCount : Infinity;
     return this.#place.acquire(mode, options, async (stay, signal, waitSignal) => {
       if (stay.held !== undefined) return true;
+      if (this.#unlockCount > unlockCount) {
+        if (mode === 'try') return false;
+        throw new LeaseExpiredError('the wait was cancelled by unlock');
+      }
       const { revision, owner } = await joinLockQueueReliably(session, prefix, key, new Uint8Array(0), { signal });
       stay.revision = revision;
       if (owner === undefined || owner.createRevision === revision) return true;

@@ -63,6 +63,10 @@ export class QueuePlace {
     return this.#stay;
   }
 
+  get isReleasing(): boolean {
+    return this.#releases.size > 0;
+  }
+
   /**
    * @param mode  with `try`, returns false if another object with this session has the key
    * @returns whether the lock is held. Otherwise the key is deleted, unless another call of this object needs it.

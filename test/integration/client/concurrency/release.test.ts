@@ -99,6 +99,19 @@ it.each(['Mutex', 'Semaphore', 'Election'])(
   },
 );
 
+it.each([
+  ['lock', 'LeaseExpiredError'],
+  ['tryLock', false],
+])('an unlock also cancels a %s that waits for an earlier unlock', async (method, expected) => {
+  const mutex = new Mutex(session, 'job');
+  await mutex.lock();
+  const calls = [mutex.unlock(), mutex[method]().catch((error: Error) => error.name), mutex.unlock()];
+  expect((await Promise.all(calls))[1]).toBe(expected);
+  expect(await countKeys()).toBe(0);
+  const [, isLocked] = await Promise.all([mutex.unlock(), mutex.tryLock()]);
+  expect(isLocked).toBe(true);
+});
+
 describe('a release while the key is being written', () => {
   /** Only promise callbacks run meanwhile, so no response can arrive. */
   async function letRequestStart(): Promise<void> {
