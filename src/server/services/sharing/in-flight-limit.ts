@@ -12,7 +12,7 @@
  * Below the link's capacity, latency stays under the target, so the limit grows with every round trip. On a slow
  * disk, a write also waits for the sync in progress, however little that holds, so the allowance is at least two syncs.
  *
- * If several members fill one link, the one with the lowest target would starve. So they also allow for a third of the
+ * If several members fill one link, the one with the lowest target would starve. So they also allow for half of the
  * time that their clients wait in total. All see the same latency in raft, so their clients wait about equally long.
  */
 
@@ -28,9 +28,9 @@ export const inFlightBytesMax = 24 * 1024 * 1024;
 const queueingMsMax = 500;
 /** The lower bound of that allowance while there are no small writes, ms. On a fast network, it lets raft form batches. */
 const bulkQueueingMsMin = 60;
-/** The upper bound of the target that follows from the clients' total wait, ms. Beyond three times this, calls time out. */
-const contendedMsMax = 2000;
-/** At the lowest limit, a latency up to this is taken for the round trip, which may have grown, ms. */
+/** The upper bound of the target that follows from the clients' total wait, ms. At twice this, calls time out. */
+const contendedMsMax = 2500;
+/** At the lowest limit, a latency up to this per round trip is taken for the distance, which may have grown, ms. */
 const roundTripMsMax = 500;
 /** The latency of a small write is remembered for one or two periods of this length, ms. */
 const smallLatencyPeriodMs = 3000;
@@ -48,6 +48,8 @@ export interface CommitSample {
   readonly appliedBytes: number;
   /** The duration of the latest sync of the WAL. */
   readonly syncMs: number;
+  /** A follower's write takes two round trips. */
+  readonly isForwarded: boolean;
 }
 
 export class InFlightLimit {
@@ -62,13 +64,14 @@ export class InFlightLimit {
   #periodMs = 0;
   #idleMs = 0;
 
-  recordLargeWrite({ bytes, latencyMs, waitMs, committedBytes, appliedBytes, syncMs }: CommitSample): void {
+  recordLargeWrite(sample: CommitSample): void {
+    const { bytes, latencyMs, waitMs, committedBytes, appliedBytes, syncMs, isForwarded } = sample;
     const ms = Math.max(latencyMs, 1);
     this.#idleMs = 0;
     const isContended = appliedBytes > 1.25 * committedBytes;
     this.#aloneMs = committedBytes === bytes && !isContended ? ms : Math.min(this.#aloneMs, ms);
-    if (committedBytes - bytes < inFlightBytesMin)
-      this.#aloneMs = Math.max(this.#aloneMs, Math.min(ms, roundTripMsMax));
+    const distanceMs = Math.min(ms, (isForwarded && !isContended ? 2 : 1) * roundTripMsMax);
+    if (committedBytes - bytes < inFlightBytesMin) this.#aloneMs = Math.max(this.#aloneMs, distanceMs);
     const slowSyncMs = syncMs >= slowSyncMsMin ? syncMs : 0;
     const bytesMin = slowSyncMs >= ms / 3 ? slowDiskBytesMin : inFlightBytesMin;
     this.#syncMs = this.bytes <= bytesMin ? slowSyncMs : Math.min(this.#syncMs, slowSyncMs);
@@ -76,7 +79,7 @@ export class InFlightLimit {
     const smallMs = Math.min(this.#smallMs, this.#earlierSmallMs);
     const queueingMs = Math.max(Math.min(this.#aloneMs, smallMs) / 2, smallMs === Infinity ? bulkQueueingMsMin : 0);
     const allowanceMs = Math.max(Math.min(queueingMs, queueingMsMax), 2 * this.#syncMs);
-    const contendedMs = isContended ? Math.min((waitMs + ms) / 3, contendedMsMax) : 0;
+    const contendedMs = isContended ? Math.min((waitMs + ms) / 2, contendedMsMax) : 0;
     const targetMs = Math.max(Math.max(this.#aloneMs, this.#syncMs) + allowanceMs, contendedMs);
     // Any space admits a whole write, so round down: by a little while there is no delay, and otherwise by a write.
     const wanted = (committedBytes * targetMs) / ms - (ms > targetMs ? bytes : bytes / 4);

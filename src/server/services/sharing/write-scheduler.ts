@@ -47,6 +47,7 @@ interface ScheduledMember {
   readonly leader: bigint;
   /** A write that is this old, while nothing was committed, times out as it would in raft. */
   readonly requestTimeoutMs: number;
+  readonly isLeader?: boolean;
   readonly isTransferringLeadership?: boolean;
   readonly stall?: { readonly state: string };
 }
@@ -186,6 +187,7 @@ export class WriteScheduler {
       committedBytes,
       appliedBytes: (this.#member?.appliedBytes ?? 0) - write.start.appliedBytes,
       syncMs: this.#wal?.syncMs ?? 0,
+      isForwarded: this.#member?.isLeader === false,
     });
   }
 

@@ -18,13 +18,20 @@ class Model {
   refused = 0;
   #inFlightBytes = 0;
   #linkFreeMs = 0;
-  readonly #member = { lastIndex: 0, appliedIndex: 0, appliedBytes: 0, leader: 1n, requestTimeoutMs: 7000 };
+  readonly member = {
+    isLeader: true,
+    lastIndex: 0,
+    appliedIndex: 0,
+    appliedBytes: 0,
+    leader: 1n,
+    requestTimeoutMs: 7000,
+  };
   /** Three members. Like followers, they see no entry in their logs until it is committed. */
   readonly #schedulers = [0, 1, 2].map(() => new WriteScheduler(this.clock, 256 << 20));
 
   constructor(link: Model['link']) {
     this.link = link;
-    for (const writes of this.#schedulers) writes.start(this.#member, this.wal);
+    for (const writes of this.#schedulers) writes.start(this.member, this.wal);
   }
 
   put(address: string, bytes: number, done = (_ms: number): void => {}, member = 0): void {
@@ -32,7 +39,7 @@ class Model {
     const peer = { address, commonName: undefined, viaGateway: false };
     const commit = (): void => {
       this.#inFlightBytes -= bytes;
-      this.#member.appliedBytes = this.committedBytes += bytes;
+      this.member.appliedBytes = this.committedBytes += bytes;
       writes.finish(write);
       done(this.clock.mono() - startMs);
     };
@@ -208,7 +215,7 @@ it('WriteScheduler keeps the queue from growing while three members fill a link'
   model.startLightClient(200);
   model.run(60_000);
   // Without a limit, it would be 3.9 s.
-  expect(Math.max(...model.lightMs)).toBeLessThan(1700);
+  expect(Math.max(...model.lightMs)).toBeLessThan(2300);
 });
 
 it.each([
@@ -228,13 +235,19 @@ it.each([
   expect(Math.max(...model.bulkMs) / averageMs).toBeLessThan(1.6);
 });
 
-it.each([20_000, 100_000])('WriteScheduler keeps up with values of %i bytes if the round trip grows', (bytes) => {
+it.each([
+  { bytes: 20_000, isLeader: true, roundTripMs: 200 },
+  { bytes: 100_000, isLeader: true, roundTripMs: 200 },
+  { bytes: 50_000, isLeader: false, roundTripMs: 800 },
+])('WriteScheduler keeps up with values of $bytes bytes if the latency grows to $roundTripMs ms', (load) => {
+  const { bytes, isLeader, roundTripMs } = load;
   const model = new Model({ mbPerSecond: 40, roundTripMs: 20 });
+  model.member.isLeader = isLeader;
   model.startBulkLoad({ callers: 4e6 / bytes, bytes });
   model.run(3000);
-  model.link = { mbPerSecond: 40, roundTripMs: 200 };
+  model.link = { mbPerSecond: 40, roundTripMs };
   // Without a limit, 4 MB would be committed per round trip.
-  expect(model.run(20_000)).toBeGreaterThan(0.8 * 20);
+  expect(model.run(100 * roundTripMs)).toBeGreaterThan((0.8 * 4000) / roundTripMs);
 });
 
 it.each([100, 500])('WriteScheduler keeps up the rate of large writes once a sync takes %i ms', (syncMs) => {
