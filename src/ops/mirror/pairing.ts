@@ -69,8 +69,9 @@ export async function findPairing(
   const parts: Failover[] = [];
   for (const back of origin?.isPromoted ? backs : []) {
     const failover = await followFailover(back, options, target, call);
-    if (failover && hasPrefix(destination.prefix, failover.prefix)) return { ...failBack, ...failover };
-    if (failover?.isMarked) parts.push(failover);
+    if (!failover?.isMarked && !(failover && equalBytes(destination.prefix, failover.prefix))) continue;
+    if (hasPrefix(destination.prefix, failover.prefix)) return { ...failBack, ...failover };
+    parts.push(failover);
   }
   const rest = stored
     ? { isReversed, ...(await followRecord(stored, options, header, target, origin === undefined)) }
@@ -80,7 +81,8 @@ export async function findPairing(
   return {
     ...rest,
     isCovered: (pair) => findPart(pair) !== undefined,
-    isUnmirrored: (pair) => (findPart(pair) ?? rest).isUnmirrored?.(pair) === true,
+    // Outside the parts, no mirror has copied deletions, such as that of the last key of an earlier fail-back.
+    isUnmirrored: (pair) => (findPart(pair) ?? (pair.copy && rest))?.isUnmirrored?.(pair) === true,
   };
 }
 

@@ -2,8 +2,10 @@
 import { setImmediate } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { previewSync, setPromoted } from '../../../../src/commands/tools/sync-mirror.ts';
+import { parseRecord, readMirrorKeys } from '../../../../src/ops/mirror/record.ts';
 import { MirrorStatus } from '../../../../src/ops/mirror/status.ts';
 import { SyncMirror } from '../../../../src/ops/mirror/sync-mirror.ts';
+import record020 from '../../../data/mirror-record-1.json' with { type: 'json' };
 import { emptyState, ModelCluster, type Write } from './model-cluster.ts';
 
 const [wide, narrow] = [['app/'], ['app/a/', 'app/b/']];
@@ -144,4 +146,29 @@ it('accepts another prefix only if each key returns to its former name', async (
   expect(await mirror(standby, primary, ['copy/a/'], () => 'app/b/')).toEqual(['mirrorUnmirroredWrites']);
   expect(await mirror(standby, primary, ['copy/a/'], () => 'app/a/')).toEqual([]);
   expect(primary.contents().get('app/a/1')).toBe('standby');
+});
+
+it('repeats a wider fail-back although the primary has deleted a key outside the usual prefixes', async () => {
+  const { primary, standby } = await setUp(narrow);
+  for (const round of '12') {
+    await switchOver(primary, standby, `standby ${round}`);
+    standby.write([[`app/last-${round}`, 'done']]);
+    expect(await mirror(standby, primary, wide)).toEqual([]);
+    await switchOver(standby, primary, `primary ${round}`);
+    primary.write([[`app/last-${round}`, undefined]]);
+    expect(await mirror(primary, standby, narrow)).toEqual([]);
+  }
+});
+
+it('does not trust a record without a marker lease for a narrower fail-back', async () => {
+  const { primary, standby } = await setUp(wide);
+  const key = 'tsetcd-mirror/copy/app/';
+  const { records } = await readMirrorKeys(side(standby, 'app/'), {});
+  const { cluster, prefix, revision } = parseRecord(records[0]!);
+  standby.write([[key, JSON.stringify({ ...record020, cluster, prefix, revision })]]);
+  await switchOver(primary, standby, 'standby');
+  primary.restore(emptyState);
+  primary.write([['app/a/order', 'new']]);
+  for (let i = 0; i < revision; i++) primary.write([['other', 'v']]);
+  expect(await mirror(standby, primary, ['app/a/'])).toEqual(['mirrorUnmirroredWrites']);
 });
