@@ -185,6 +185,14 @@ is_only_unreachable_here() (
   return 1
 )
 
+# The health check presents the member's own certificate, and trusts its clients' CA. Whether that is all that fails,
+# after a change to a certificate that is only for servers, or from another CA.
+is_only_unverifiable() {
+  case $health in *'requires a client certificate'* | *'not signed by a known CA'*) ;; *) return 1 ;; esac
+  [ "$(setting "$old" cert-file)" != "$(setting "$new" cert-file)" ] &&
+    endpoint "$old" "$urls" health --insecure-skip-tls-verify | grep -q ' is healthy'
+}
+
 # Restarts the member. On a running cluster, waits until it is healthy. Otherwise it cannot be ready before a majority
 # runs, so this waits only for an early failure.
 start_member() {
@@ -229,8 +237,8 @@ start_member() {
   until is_serving "$new" "$urls"; do
     # A learner rejects the health check. It is ready, so the leader has reached it.
     case $health in *'not supported for learner'*) state='running as a learner' && return ;; esac
-    if [ "$health" = "$unreachable" ] || is_only_unreachable_here; then
-      echo "Warning: this machine cannot reach $urls. Run tsetcd endpoint health from a client before you continue." >&2
+    if [ "$health" = "$unreachable" ] || is_only_unreachable_here || is_only_unverifiable; then
+      echo "Warning: this machine cannot reach or verify $urls. Run tsetcd endpoint health from a client before you continue." >&2
       state=running
       return
     fi
