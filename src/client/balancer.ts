@@ -38,7 +38,12 @@ export interface BalancerEndpoint {
 
 /** An internal call option: the endpoint to try first. */
 export const preferredEndpoint = Symbol('preferredEndpoint');
-export type RoutedCallOptions = CallOptions & { readonly [preferredEndpoint]?: BalancerEndpoint | undefined };
+/** An internal call option: called if a write has to keep waiting at a member that hangs. */
+export const onHang = Symbol('onHang');
+export type RoutedCallOptions = CallOptions & {
+  readonly [preferredEndpoint]?: BalancerEndpoint | undefined;
+  readonly [onHang]?: (() => void) | undefined;
+};
 
 export class EndpointBalancer {
   #slots: BalancerEndpoint[] = [];

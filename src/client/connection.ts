@@ -5,7 +5,13 @@ import type { MessageInit } from '../api/proto-io.ts';
 import { Code, errors, RpcError, type Status } from '../api/status.ts';
 import type { CallOptions, ClientStream } from '../wire/channel.ts';
 import { channelClosedStatus } from '../wire/channel-options.ts';
-import { EndpointBalancer, preferredEndpoint, type BalancerEndpoint, type RoutedCallOptions } from './balancer.ts';
+import {
+  EndpointBalancer,
+  onHang,
+  preferredEndpoint,
+  type BalancerEndpoint,
+  type RoutedCallOptions,
+} from './balancer.ts';
 import { areCallsTraced, callTracingChannel, type CallTrace } from './diagnostics.ts';
 import { EtcdError, unreachableError, unreachableDeadlineError, etcdErrorName } from './errors.ts';
 import { hedgeAttempts } from './hedge.ts';
@@ -212,7 +218,14 @@ export class FailoverConnection implements CallLayer {
               trace,
             );
           const sent = { metadata, signal: options.signal, timeoutMs: left === Infinity ? undefined : left };
-          response = await this.#callEndpoint(slot, method, request, sent, write ? undefined : elsewhere);
+          response = await this.#callEndpoint(
+            slot,
+            method,
+            request,
+            sent,
+            write ? undefined : elsewhere,
+            options[onHang],
+          );
         } finally {
           slot.pending--;
         }
@@ -313,6 +326,7 @@ export class FailoverConnection implements CallLayer {
     request: MessageInit<Req>,
     options: CallOptions,
     elsewhere: ((signal: AbortSignal) => Promise<Res>) | undefined,
+    onWriteHang: (() => void) | undefined,
   ): Promise<Res> {
     if (this.#balancer.size < 2 && !(this.#canLogin && this.#token)) {
       const answer = await slot.channel.unary(method, request, options);
@@ -333,6 +347,7 @@ export class FailoverConnection implements CallLayer {
         if (elsewhere === undefined && cause === 'member') {
           const { keepaliveMs = 0, keepaliveTimeoutMs = 0 } = this.#options;
           const limitMs = Math.min(timerMsMax, Math.max(frozenWriteMs, keepaliveMs + keepaliveTimeoutMs));
+          onWriteHang?.();
           isProbing = true;
           const isFrozen = await slot.probe.staysSilent(limitMs - hangDetectionMs, signal);
           if (!isWaiting) return;

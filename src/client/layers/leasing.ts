@@ -31,6 +31,7 @@ import { RpcError } from '../../api/status.ts';
 import { copyBytes, emptyBytes, isUnboundedRangeEnd, bytesToLatin1, utf8Bytes, utf8Text } from '../../base/bytes.ts';
 import type { CallOptions } from '../../wire/channel.ts';
 import { toBytes, type Bytes } from '../arguments.ts';
+import { onHang } from '../balancer.ts';
 import { checkClient, Client } from '../client.ts';
 import { Session } from '../concurrency/session.ts';
 import { EtcdError } from '../errors.ts';
@@ -54,8 +55,6 @@ const reacquireCooldownMs = 2000;
  * TTL of the session that owns the keys: writers may have to wait this long for an owner that died.
  */
 const sessionTtlSeconds = 60;
-/** How long a read waits for the ownership of its key before it does without, ms. Only a plain read leaves a frozen member. */
-const acquireWaitMs = 3000;
 /** The shortest timeout of an acquisition, ms. It outlasts its caller, so that its outcome becomes known. */
 const acquireTimeoutMsMin = 10_000;
 const revokeMarker = 'REVOKE';
@@ -197,11 +196,14 @@ export class LeasingLayer extends PassThroughLayer {
     const { metadata, timeoutMs, signal } = left();
     const taking = { id, spoiled: false };
     this.#acquiring.add(taking);
-    const call = { metadata, timeoutMs: timeoutMs && Math.max(timeoutMs, acquireTimeoutMsMin) };
+    let reportHang = (): void => undefined;
+    const hung = new Promise<void>((resolve) => (reportHang = resolve));
+    const call = { metadata, timeoutMs: timeoutMs && Math.max(timeoutMs, acquireTimeoutMsMin), [onHang]: reportHang };
     const taken = this.#take(taking, key, r, call).finally(() => this.#acquiring.delete(taking));
     const acquired = awaitWithTimeout(taken, { timeoutMs, signal });
-    const response = await waitAtMost(acquireWaitMs, acquired);
+    const response = await Promise.race([acquired, hung]);
     if (response !== undefined) return response;
+    // Only a plain read leaves a frozen member.
     const read = this.below.call(KV.range, r, left());
     return Promise.race([read, acquired.then((late) => late ?? read)]);
   }
@@ -232,13 +234,7 @@ export class LeasingLayer extends PassThroughLayer {
       .catch((error: unknown) => {
         // The session's lease has expired or was revoked. Until the session notices that, reads bypass the cache.
         if (error instanceof EtcdError && error.reason === 'leaseNotFound') return undefined;
-        // The leasing key may exist, or appear at any later time. Only the end of its lease rules that out.
-        if (mayWriteHaveApplied(error))
-          void retryDuringOutage(
-            'leasing',
-            () => session.close({ timeoutMs: acquireTimeoutMsMin }),
-            AbortSignal.timeout(sessionTtlSeconds * 1000),
-          ).catch(() => undefined);
+        if (mayWriteHaveApplied(error)) this.#endSession(session, leasingKey).catch(() => undefined);
         throw error;
       });
     if (txn === undefined) return undefined;
@@ -260,6 +256,17 @@ export class LeasingLayer extends PassThroughLayer {
     }
     const kvs = found.kvs.map((kv) => (r.keysOnly === true ? { ...kv, value: emptyBytes } : kv));
     return { ...found, header: txn.header, kvs: r.countOnly === true ? [] : kvs };
+  }
+
+  /**
+   * The leasing key may exist, or appear at any later time. Only the end of its lease rules that out. That empties the
+   * cache, so it waits until the cluster can serve reads again.
+   */
+  async #endSession(session: Session, leasingKey: Uint8Array): Promise<void> {
+    const call = { timeoutMs: acquireTimeoutMsMin };
+    const read = (): Promise<unknown> => this.#client.get(leasingKey, { ...call, countOnly: true });
+    await retryDuringOutage('leasing', read, session.lost).catch(() => undefined);
+    await retryDuringOutage('leasing', () => session.close(call), AbortSignal.timeout(sessionTtlSeconds * 1000));
   }
 
   #own(id: string, key: Uint8Array, created: number, kv: KeyValue | undefined): void {

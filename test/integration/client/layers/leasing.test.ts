@@ -1,5 +1,6 @@
 // Keys whose reads are answered here: always what the members would say, for as long as nobody else writes them.
 import { beforeEach, describe, expect, it, vi } from 'vitest';
+import { onHang, type RoutedCallOptions } from '../../../../src/client/balancer.ts';
 import { type CallLayer, PassThroughLayer } from '../../../../src/client/layers/layer.ts';
 import { Client, compare, op, prefixEnd, withLeasing } from '../../../../src/client/index.ts';
 import type { LeaseKeepAliveResponse } from '../../../../src/api/gen/etcdserverpb.ts';
@@ -22,14 +23,14 @@ class Spy extends PassThroughLayer {
     return opened;
   };
   before: (() => Promise<unknown>) | undefined;
-  after: (() => Promise<unknown>) | undefined;
+  after: ((options?: RoutedCallOptions) => Promise<unknown>) | undefined;
   override call: CallLayer['call'] = async (method, request, options) => {
     const [before, after] = [this.before, this.after];
     [this.before, this.after] = [undefined, undefined];
     this.calls.push(method.name);
     await before?.();
     const answer = await this.below.call(method, request, options);
-    await after?.();
+    await after?.(options);
     return answer;
   };
 }
@@ -193,6 +194,35 @@ describe('withLeasing with requests in flight', () => {
     spy.after = () => Promise.reject(new Error('connection lost'));
     await expect(client.put(k, '3')).rejects.toThrow('connection lost');
     expect([client.connection.ownedKeys, await client.getText(k)]).toEqual([0, '3']);
+  });
+
+  it('does not repeat a first read that is merely slow', async () => {
+    await own(`${k}other`);
+    const held = gate();
+    spy.after = held.wait;
+    spy.calls.length = 0;
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+    const first = client.getText(k);
+    await held.reached;
+    await vi.advanceTimersByTimeAsync(3000);
+    vi.useRealTimers();
+    held.open();
+    await first;
+    expect(spy.calls).toEqual(['Txn']);
+  });
+
+  it('keeps serving cached keys after a first read has failed in an outage', async () => {
+    await own(k);
+    const outage = gate();
+    spy.after = async () => {
+      spy.before = outage.wait;
+      throw new RpcError({ code: Code.Unavailable, message: 'connection lost' });
+    };
+    await expect(client.get(`${k}other`)).rejects.toThrow('connection lost');
+    await outage.reached;
+    expect(client.connection.ownedKeys).toBe(1);
+    outage.open();
+    await until('the end of the session', () => client.connection.ownedKeys === 0);
   });
 
   it("does not cache a read that the client's own write overtook", async () => {
@@ -531,7 +561,7 @@ describe('withLeasing leaves a key writable for other clients', () => {
     async 'a first read that a frozen member did not answer'() {
       await own(`${k}-other`);
       const held = gate();
-      spy.after = held.wait;
+      spy.after = (options) => (options![onHang]!(), held.wait());
       expect(await client.getText(k)).toBeUndefined();
       held.open();
     },
