@@ -115,8 +115,8 @@ async function invoke(inv: CommandInvocation, run: NonNullable<CommandSpec['run'
     if (error.message !== '' || error.cause !== undefined) {
       const { reportCommandError } = await import('./report-error.ts');
       reportCommandError(error, inv);
-      // A restart may cure an outage, so a stalled log must not delay that exit.
-      if (!isOutage(error)) flush = flushFinalError;
+      // A restart may cure an outage or a lost lock, so a stalled log must not delay that exit.
+      if (!isOutage(error) && exitCodeFor(error) !== ExitCode.LockLost) flush = flushFinalError;
     }
     return exitCodeFor(error);
   } finally {

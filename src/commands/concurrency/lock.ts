@@ -5,7 +5,7 @@ import { Session } from '../../client/concurrency/session.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { runChildCommand } from '../process/child.ts';
-import { setLogDropping, writeStderr } from '../process/output.ts';
+import { keepFinalError, setLogDropping, writeStderr } from '../process/output.ts';
 import { waitErrorToCommandError } from '../cli/rpc-failure.ts';
 import { exitOnHangup, createStopSignal } from '../process/signals.ts';
 import { runSupervised } from '../process/supervisor.ts';
@@ -170,6 +170,7 @@ async function runHoldingLock(
   // Existing scripts may rely on a command that outlives SIGTERM or leaves a daemon behind, so supervision is opt-in.
   if (!flags.given('on-lost') && !flags.given('kill-after') && !flags.given('kill-mode')) {
     const endReports = inv.isTsetcd ? reportWhenLost(mutex, name) : undefined;
+    keepFinalError();
     const failure = await runChildCommand(words, env, stdin);
     onEnded();
     endReports?.();

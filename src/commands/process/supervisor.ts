@@ -7,7 +7,7 @@ import { ProcessTree, userSignals } from '../../host/platform/process-tree.ts';
 import { startFailure } from './child.ts';
 import { createStopSignal, exitOnHangup, noteChildInterrupted, waitForAbort } from './signals.ts';
 import { InterruptWitness } from '../../host/platform/interrupt-witness.ts';
-import { writeStderr } from './output.ts';
+import { keepFinalError, writeStderr } from './output.ts';
 
 /** Interval of checks whether stopped processes have exited, ms. */
 const exitPollMs = 25;
@@ -46,6 +46,7 @@ export class SupervisedCommand {
   constructor(words: readonly string[], env: NodeJS.ProcessEnv, { killAfterMs, killMode, stdin }: SupervisorOptions) {
     this.#killAfterMs = killAfterMs;
     this.#isMixed = killMode === 'mixed';
+    keepFinalError();
     const activated = withActivatedSockets(words, env);
     try {
       this.#tree = new ProcessTree(

@@ -7,7 +7,7 @@ import type { Reporter } from '../../sidecar/reporter.ts';
 import { planVariables } from '../../sidecar/variables.ts';
 import { defineCommand } from '../cli/spec.ts';
 import { badArgsError } from '../process/exit.ts';
-import { flushLog, keepFinalError } from '../process/output.ts';
+import { flushLog } from '../process/output.ts';
 import { runSupervised, supervise, type Supervisor } from '../process/supervisor.ts';
 import { prefixFlags, PrefixSource } from './prefix-source.ts';
 import {
@@ -66,7 +66,6 @@ async function runWithRestarts(job: Job, client: Client, supervisor: Supervisor)
       await supervisor.stop();
     } else await flushLog();
     if (signal.aborted) return 'done';
-    keepFinalError();
     running = { env, exited: supervisor.start(words, env).exited };
     running.exited.addEventListener('abort', end);
     return 'done';
@@ -127,7 +126,6 @@ export const execCommand = defineCommand({
     inv.close();
     // Warnings come before the command's output, even if the log is written in the background.
     await flushLog();
-    keepFinalError();
     return runSupervised(words, env, options);
   },
 });

@@ -339,6 +339,7 @@ describe.runIf(process.platform === 'linux')('the error of a command whose log i
     ['exec a/ -- true', false, 3],
     ['exec a/ok/ -- ./missing', true, 1],
     ['exec a/ok/ --restart -- ./missing', true, 1],
+    ['lock job -- false', true, 1],
   ])('reaches a busy reader: %s', async (line, sharesOutput, status) => {
     const { log, job } = await startFailing(line, sharesOutput);
     await until('the error', () => log.read().includes('Error: '));
