@@ -185,12 +185,14 @@ is_only_unreachable_here() (
   return 1
 )
 
-# The health check presents the member's own certificate, and trusts its clients' CA. Whether that is all that fails,
-# after a change to a certificate that is only for servers, or from another CA.
+# The health check presents the member's own certificate, and trusts its clients' CA. Whether that fails after a change
+# of these settings, which says nothing about other clients.
 is_only_unverifiable() {
   case $health in *'requires a client certificate'* | *'not signed by a known CA'*) ;; *) return 1 ;; esac
-  [ "$(setting "$old" cert-file)" != "$(setting "$new" cert-file)" ] &&
-    endpoint "$old" "$urls" health --insecure-skip-tls-verify | grep -q ' is healthy'
+  for key in cert-file trusted-ca-file client-cert-allowed-cn client-cert-allowed-hostname client-crl-file; do
+    [ "$(setting "$old" $key)" = "$(setting "$new" $key)" ] || return 0
+  done
+  return 1
 }
 
 # Restarts the member. On a running cluster, waits until it is healthy. Otherwise it cannot be ready before a majority

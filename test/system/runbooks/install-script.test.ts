@@ -165,13 +165,14 @@ describe.skipIf(spawnSync('unshare', ['--mount', '--net', 'true']).status !== 0)
   });
 
   it.each([
-    ['requires a client certificate', 0],
-    ['is not signed by a known CA', 0],
-    ['certificate has expired', 1],
-  ])('after a change of cert-file, with `%s`, exits with %i', async (report, code) => {
+    ['member.crt', 'requires a client certificate', 0],
+    ['member.crt', 'is not signed by a known CA', 0],
+    ['member.crt', 'certificate has expired', 1],
+    ['ca.crt', 'requires a client certificate', 0],
+  ])('after a change from %s to another file, with `%s`, exits with %i', async (file, report, code) => {
     const commands = `sh a/install.sh; install -D /dev/null /var/lib/tsetcd/a.etcd/member/wal/0.wal
-      sed -i 's,pki/member.crt,pki/server.crt,' a/etcd.conf.yml
-      sed -i '1a case $* in *health*server.crt*) echo ${report}; exit ;; *health*) echo it is healthy; exit ;; esac' \\
+      sed -i 's,pki/${file},pki/other.crt,' a/etcd.conf.yml
+      sed -i '1a case $* in *health*other.crt*) echo ${report}; exit ;; *health*) echo it is healthy; exit ;; esac' \\
         /usr/local/bin/interpreter
       echo 'printf %10s >>/var/clock; wc -c </var/clock' >/var/bin/date
       chmod 755 /var/bin/date; sh a/install.sh`;
