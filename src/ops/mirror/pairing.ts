@@ -67,14 +67,17 @@ export async function findPairing(
   const equalRevision = Math.max(...backs.map(({ modRevision }) => modRevision));
   const failBack: Pairing = { isReversed, copyOf: 'destination', isMarked: false, equalRevision };
   const parts: Failover[] = [];
+  let own = stored;
   for (const back of origin?.isPromoted ? backs : []) {
     const failover = await followFailover(back, options, target, call);
+    // A record of 0.2.0 proves nothing for another prefix, but shows that the destination's own record is outdated.
+    if (failover?.isMarked === false) own = undefined;
     if (!failover?.isMarked && !(failover && equalBytes(destination.prefix, failover.prefix))) continue;
     if (hasPrefix(destination.prefix, failover.prefix)) return { ...failBack, ...failover };
     parts.push(failover);
   }
-  const rest = stored
-    ? { isReversed, ...(await followRecord(stored, options, header, target, origin === undefined)) }
+  const rest = own
+    ? { isReversed, ...(await followRecord(own, options, header, target, origin === undefined)) }
     : failBack;
   if (parts.length === 0) return rest;
   const findPart = ({ key }: KeyPair): Failover | undefined => parts.find(({ prefix }) => hasPrefix(key, prefix));

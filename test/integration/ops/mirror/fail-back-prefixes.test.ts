@@ -160,12 +160,30 @@ it('repeats a wider fail-back although the primary has deleted a key outside the
   }
 });
 
-it('does not trust a record without a marker lease for a narrower fail-back', async () => {
-  const { primary, standby } = await setUp(wide);
-  const key = 'tsetcd-mirror/copy/app/';
+/** Rewrites the standby's record as 0.2.0 stored it, and returns its revision. */
+async function removeMarker(standby: ModelCluster): Promise<number> {
   const { records } = await readMirrorKeys(side(standby, 'app/'), {});
   const { cluster, prefix, revision } = parseRecord(records[0]!);
-  standby.write([[key, JSON.stringify({ ...record020, cluster, prefix, revision })]]);
+  standby.write([['tsetcd-mirror/copy/app/', JSON.stringify({ ...record020, cluster, prefix, revision })]]);
+  return revision;
+}
+
+it('repeats a narrower fail-back with a record that has no marker lease', async () => {
+  const { primary, standby } = await setUp(wide);
+  for (const round of '12') {
+    await removeMarker(standby);
+    await setPromoted(standby.client, true, 0);
+    await setPromoted(primary.client, false, 0);
+    update(standby, `standby ${round}`);
+    expect(await mirror(standby, primary, narrow)).toEqual([]);
+    await switchOver(standby, primary, `primary ${round}`);
+    expect(await mirror(primary, standby, wide)).toEqual([]);
+  }
+});
+
+it('does not trust a record without a marker lease for a narrower fail-back', async () => {
+  const { primary, standby } = await setUp(wide);
+  const revision = await removeMarker(standby);
   await switchOver(primary, standby, 'standby');
   primary.restore(emptyState);
   primary.write([['app/a/order', 'new']]);
