@@ -50,6 +50,8 @@ export const catchUpPassBytesMax = 32 << 20;
 const shortPassRevisionsMax = 2 * watcherBucketRevisions;
 /** Maximum number of event-loop turns for which a short pass delays the start of others. Its revisions may be large. */
 const shortPassTurnsMax = 16;
+/** A watcher that is hardly behind waits for at most this many revisions of another owner's, which may be large. */
+const foreignRevisionsMax = 16;
 /** The memory that an event takes in a further batch. */
 const pointerBytes = 8;
 
@@ -179,9 +181,11 @@ export class UnsyncedWatcherCatchUp {
     const members: Watcher[] = [];
     const others = this.#waiting.values();
     /** The oldest revision at which a scan may start without delaying this watcher much. */
-    const reachOf = (w: Watcher): number => w.nextRev - Math.max(watcherBucketRevisions, currentRev - w.nextRev);
+    const reachOf = (w: Watcher, min: number): number => w.nextRev - Math.max(min, currentRev - w.nextRev);
     const fits = (w: Watcher, head = members[0] ?? w): boolean =>
-      w.nextRev >= reachOf(head) && (w.stream.owner === head.stream.owner || head.nextRev >= reachOf(w));
+      w.stream.owner === head.stream.owner
+        ? w.nextRev >= reachOf(head, watcherBucketRevisions)
+        : w.nextRev >= reachOf(head, foreignRevisionsMax) && head.nextRev >= reachOf(w, foreignRevisionsMax);
     let queue: UnsyncedWatcherQueue | undefined = first;
     for (let checked = 0; queue !== undefined && checked < catchUpWatchersPerPassMax; checked++) {
       const w = queue.peek(end);
@@ -356,7 +360,9 @@ export class WatcherCatchUpPass {
     if (w.pass !== this) return false;
     if (taken) return true;
     this.leave(w);
-    const isShared = endsWith(this.#refused.get(w.stream)?.kept?.events ?? [], batch);
+    // History counts in full, or many copies of it would be sent before the stream's live events.
+    const isLive = (batch[0] as WatchEvent).modRev > w.createdRev;
+    const isShared = isLive && endsWith(this.#refused.get(w.stream)?.kept?.events ?? [], batch);
     this.#hub.keep(
       w,
       { watcher: w, events: batch, rev, compactRev: 0 },

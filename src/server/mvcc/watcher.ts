@@ -32,6 +32,8 @@ export class Watcher implements WatchedKeyRange {
   readonly keyText: string;
   readonly endText: string;
   readonly startRev: number;
+  /** The store's revision when the watcher was created. */
+  readonly createdRev: number;
   readonly filterPut: boolean;
   readonly filterDelete: boolean;
   readonly prevKv: boolean;
@@ -63,6 +65,7 @@ export class Watcher implements WatchedKeyRange {
     this.keyText = bytesToLatin1(watch.key);
     this.endText = watch.end === undefined ? '' : bytesToLatin1(watch.end);
     this.startRev = watch.startRev;
+    this.createdRev = options.stream.hub.rev;
     this.filterPut = watch.filterPut;
     this.filterDelete = watch.filterDelete;
     this.prevKv = watch.prevKv;

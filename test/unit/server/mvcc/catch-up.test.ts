@@ -73,10 +73,36 @@ test.each([
   expect(served).toEqual(['recent']);
 });
 
-test('full streams that share a scan each count their shared events once', () => {
+test('a watcher that is one revision behind does not share the scan of another connection', () => {
+  const h = new Harness();
+  for (let i = 0; i < 500; i++) h.put('k', 'v');
+  h.clock.msPerRead = 1;
+  const served: string[] = [];
+  watchFrom(h, 1, () => (served.push('old'), true));
+  watchFrom(h, 500, () => (served.push('recent'), true));
+  h.clock.drain();
+  expect(served).toEqual(['recent', 'old']);
+});
+
+test('a full stream counts shared history for each of its watchers', () => {
   const h = new Harness({ watchBufferBytes: 200_000 });
   for (let i = 0; i < 100; i++) h.put('k', 'v'.repeat(1000));
-  const streams = [1, 2].map(() => watchFrom(h, 1, () => false, 10));
+  const stream = watchFrom(h, 1, () => false, 10);
+  h.clock.drain();
+  expect(stream.victims.size).toBe(1);
+});
+
+test('full streams that share a scan each count their shared events once', () => {
+  const h = new Harness({ watchBufferBytes: 200_000 });
+  let credit = 0;
+  const streams = [1, 2].map(() => watchFrom(h, 2, () => credit-- > 0, 10));
+  for (let i = 0; i < 100; i++) {
+    h.put('k', 'v'.repeat(1000));
+    h.clock.drain();
+  }
+  // Each stream takes its buffered events, and is full again when the scan ends.
+  credit = streams.reduce((sum, { victims }) => sum + victims.size, 0);
+  for (const stream of streams) stream.resume();
   h.clock.drain();
   expect(streams.map(({ victims }) => victims.size)).toEqual([10, 10]);
 });
