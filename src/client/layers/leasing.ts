@@ -92,6 +92,8 @@ export class LeasingLayer extends PassThroughLayer {
   #session: Promise<Session> | undefined;
   /** The session that owns the keys, once it exists. */
   #owner: Session | undefined;
+  /** The session that `#endSession` has begun to end. */
+  #ending: Session | undefined;
   #header: ResponseHeader | undefined;
   #released = false;
 
@@ -263,10 +265,14 @@ export class LeasingLayer extends PassThroughLayer {
    * cache, so it waits until the cluster can serve reads again.
    */
   async #endSession(session: Session, leasingKey: Uint8Array): Promise<void> {
+    if (this.#ending === session) return;
+    this.#ending = session;
     const call = { timeoutMs: acquireTimeoutMsMin };
-    const read = (): Promise<unknown> => this.#client.get(leasingKey, { ...call, countOnly: true });
-    await retryDuringOutage('leasing', read, session.lost).catch(() => undefined);
-    await retryDuringOutage('leasing', () => session.close(call), AbortSignal.timeout(sessionTtlSeconds * 1000));
+    // `release` closes the session itself, and must not keep the process running.
+    const retry = (attempt: () => Promise<unknown>, signal: AbortSignal): Promise<unknown> =>
+      retryDuringOutage('leasing', async () => this.#released || attempt(), signal);
+    await retry(() => this.#client.get(leasingKey, { ...call, countOnly: true }), session.lost).catch(() => undefined);
+    await retry(() => session.close(call), AbortSignal.timeout(sessionTtlSeconds * 1000));
   }
 
   #own(id: string, key: Uint8Array, created: number, kv: KeyValue | undefined): void {

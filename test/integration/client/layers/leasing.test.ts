@@ -225,6 +225,18 @@ describe('withLeasing with requests in flight', () => {
     await until('the end of the session', () => client.connection.ownedKeys === 0);
   });
 
+  it('ends its session once, however many first reads have failed', async () => {
+    await own(k);
+    const below = spy.call;
+    const lost = new RpcError({ code: Code.Unavailable, message: 'connection lost' });
+    spy.call = (method, ...rest) => (method.name === 'Txn' ? Promise.reject(lost) : below(method, ...rest));
+    spy.calls.length = 0;
+    await Promise.allSettled([1, 2, 3].map((i) => client.get(`${k}${i}`)));
+    spy.call = below;
+    await until('the end of the session', () => spy.calls.includes('LeaseRevoke'));
+    expect(spy.calls.filter((name) => name === 'Range')).toHaveLength(1);
+  });
+
   it("does not cache a read that the client's own write overtook", async () => {
     await plain.put(k, '1');
     const held = gate();
