@@ -116,7 +116,7 @@ async function invoke(inv: CommandInvocation, run: NonNullable<CommandSpec['run'
       const { reportCommandError } = await import('./report-error.ts');
       reportCommandError(error, inv);
       // A restart may cure an outage or a lost lock, so a stalled log must not delay that exit.
-      if (!isOutage(error) && exitCodeFor(error) !== ExitCode.LockLost) flush = flushFinalError;
+      if (!isOutage(error) && error.reason !== 'lockLost') flush = flushFinalError;
     }
     return exitCodeFor(error);
   } finally {
