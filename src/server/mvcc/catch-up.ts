@@ -133,7 +133,7 @@ export class UnsyncedWatcherCatchUp {
     const until = this.#clock.mono() + timeSliceMs;
     for (const pass of this.#passes) pass.exclusiveTurns--;
     do {
-      if (this.#passes.every((pass) => pass.exclusiveTurns <= 0)) this.#beginPasses();
+      this.#beginPasses();
       // Take the catch-up scans in round-robin order: run the first for one time slice, then move it to the end.
       const pass = this.#passes.shift();
       if (pass === undefined) break;
@@ -158,8 +158,12 @@ export class UnsyncedWatcherCatchUp {
   }
 
   #beginPasses(): void {
+    // A scan of a few revisions costs too little to be worth waiting for a shared one.
+    const isExclusive = this.#passes.some((pass) => pass.exclusiveTurns > 0);
+    const fromRevMin = isExclusive ? this.#store.currentRev - foreignRevisionsMax : -Infinity;
     for (const [owner, queue] of this.#waiting) {
       if (this.#passes.length >= 2 * catchUpPassesMax) return;
+      if ((queue.peek('newest')?.nextRev ?? 0) < fromRevMin) continue;
       const running = this.#passes.filter((pass) => pass.owner === owner).length;
       if (running > 0 && this.#passes.length >= catchUpPassesMax) continue;
       const members = this.#takeNextGroup(queue, running === catchUpPassesMax - 1 ? 'oldest' : 'newest');

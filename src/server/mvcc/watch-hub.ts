@@ -28,6 +28,11 @@ export const victimRetryMs = 10;
  * ms.
  */
 const watchersPerStep = 64;
+/**
+ * Small deliveries to synced watchers pass a full stream, so that a quiet watcher does not wait behind the backlog of busy
+ * ones. They get a share of what the backlog gets, and a stalled reader holds at most `totalBytesMax` of them.
+ */
+const overtaking = { bytesMax: 4096, totalBytesMax: 32 * 1024, share: 1 / 16 };
 /** Number of watchers that can be sorted without yielding, which takes about 3 ms. */
 const sortedWatchersMax = 50_000;
 
@@ -153,11 +158,22 @@ export class WatchHub {
   send(w: Watcher, events: readonly WatchEvent[], rev: number): void {
     // An earlier delivery may have made the receiver cancel this watcher.
     if (w.state !== 'synced') return;
-    if (this.deliver(w, events, rev)) {
+    if (this.deliver(w, events, rev) || this.#overtake(w, events, rev)) {
       w.nextRev = rev + 1;
       return;
     }
     this.#refused(w, events, rev);
+  }
+
+  #overtake(w: Watcher, events: readonly WatchEvent[], rev: number): boolean {
+    const { stream } = w;
+    if (!stream.blocked || stream.forceDelivery === undefined) return false;
+    const bytes = watchDeliveryBytes(events);
+    if (bytes > overtaking.bytesMax || stream.overtakenBytes + bytes > overtaking.totalBytesMax) return false;
+    stream.forceDelivery({ watcher: w, events, rev, compactRev: 0 });
+    stream.overtakenBytes += bytes;
+    this.#stats.events += events.length;
+    return true;
   }
 
   #refused(w: Watcher, events: readonly WatchEvent[], rev: number): void {
@@ -334,6 +350,8 @@ export class WatchHub {
       if (kept === undefined) continue;
       if (budget.isSpent) return this.#postpone(stream);
       if (!stream.deliver(kept)) return;
+      if (stream.overtakenBytes > 0)
+        stream.overtakenBytes = Math.max(0, stream.overtakenBytes - overtaking.share * watchDeliveryBytes(kept.events));
       budget.spend(kept.events.length);
       this.#stats.events += kept.events.length;
       // The receiver may have cancelled this watcher during the delivery.

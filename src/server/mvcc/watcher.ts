@@ -98,6 +98,8 @@ export interface WatchDelivery {
 export class WatchStream {
   readonly hub: WatchStreamHub;
   deliver: (d: WatchDelivery) => boolean;
+  /** Takes a small delivery although the receiver is full. */
+  forceDelivery: ((d: WatchDelivery) => void) | undefined;
   /** Identifies the client. Owners take turns at catching up. Set it before the first watcher is created. */
   owner: unknown;
   /** Receives the number of rows that were read from the history for this stream. */
@@ -112,6 +114,8 @@ export class WatchStream {
   readonly victims = new Set<Watcher>();
   readonly parked = new Set<Watcher>();
   keptBytes = 0;
+  /** The bytes of small deliveries that have overtaken buffered ones, less the share that those have earned since. */
+  overtakenBytes = 0;
   /**
    * Ids of watchers that ended because of a compaction. As in etcd, they stay in use until the
    * client cancels them, and until then the stream as a whole does not count as synced.

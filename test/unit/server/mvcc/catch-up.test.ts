@@ -59,7 +59,7 @@ test('connections that fall behind one after another share their scans', () => {
 });
 
 test.each([
-  { revisions: 1500, turnsMax: 20 },
+  { revisions: 1500, turnsMax: 4 },
   { revisions: 3000, turnsMax: 4 },
 ])('a scan of $revisions revisions delays another watcher by at most $turnsMax turns', ({ revisions, turnsMax }) => {
   const h = new Harness();

@@ -1,6 +1,7 @@
 // Watchers that share a stream of limited capacity, which pauses once. Time is counted in revisions.
 import { expect, test } from 'vitest';
 import { watchDeliveryBytes } from '../../../../src/server/mvcc/pending-events.ts';
+import type { WatchDelivery } from '../../../../src/server/mvcc/watcher.ts';
 import { Harness, keyRange, watchOptions } from './harness.ts';
 
 const valueBytes = 400;
@@ -13,12 +14,13 @@ function simulate({ watchers, keys, bufferEvents }: { watchers: number; keys: nu
   const buffered = new Set<unknown>();
   const seen = Array.from({ length: watchers }, () => 1);
   let creditBytes = 0;
-  const stream = h.store.watchers.open(({ watcher, events }) => {
-    if (creditBytes <= 0) return false;
+  const receive = ({ watcher, events }: WatchDelivery): boolean => {
     creditBytes -= watchDeliveryBytes(events);
     seen[watcher.id] = events.at(-1)!.modRev;
     return true;
-  });
+  };
+  const stream = h.store.watchers.open((delivery) => creditBytes > 0 && receive(delivery));
+  stream.forceDelivery = receive;
   for (let i = 0; i < watchers; i++) stream.watch(watchOptions(keyRange(`k${i % keys}`)), 0);
   let [behindMax, bufferedEventsMax] = [0, 0];
   for (let n = 0; n < 4 * pauseRevisions; n++) {
@@ -49,4 +51,27 @@ test.each([
   // In a fair round, the last watcher is e^(1 / 1.2) = 2.3 pauses behind.
   expect(behindMax).toBeLessThan(2.4 * pauseRevisions);
   expect(bufferedEventsMax).toBeLessThan(1.1 * Math.max(load.bufferEvents, behindMax));
+});
+
+/** A stream that is full, and has a busy and a quiet watcher. Returns the number of the quiet one's events. */
+function writeToFullStream(count: number): number {
+  const h = new Harness();
+  let received = 0;
+  const stream = h.store.watchers.open(() => false);
+  stream.forceDelivery = ({ events }) => void (received += events.length);
+  for (const key of ['busy', 'quiet']) stream.watch(watchOptions(keyRange(key)), 0);
+  h.put('busy', 'v'.repeat(10_000));
+  for (let i = 0; i < count; i++) {
+    h.put('quiet', 'v'.repeat(1000));
+    h.clock.drain();
+  }
+  return received;
+}
+
+test('a quiet watcher does not wait for the backlog of a busy one', () => {
+  expect(writeToFullStream(10)).toBe(10);
+});
+
+test('a stalled reader is sent at most 32 KiB beyond its buffer', () => {
+  expect(writeToFullStream(100)).toBeLessThan(33);
 });
