@@ -70,13 +70,9 @@ export async function findPairing(
   let own = stored;
   for (const back of origin?.isPromoted ? backs : []) {
     const failover = await followFailover(back, options, target, call);
-    if (failover === undefined) continue;
-    if (!failover.isMarked) {
-      // A record of 0.2.0 may be from before a restore of the destination, unless that was demoted since its own record.
-      if (stored !== undefined && target.demotedAt <= stored.modRevision) continue;
-      own = undefined;
-      if (!equalBytes(destination.prefix, failover.prefix)) continue;
-    }
+    // A record of 0.2.0 proves nothing for another prefix, but shows that the destination's own record is outdated.
+    if (failover?.isMarked === false) own = undefined;
+    if (!failover?.isMarked && !(failover && equalBytes(destination.prefix, failover.prefix))) continue;
     if (hasPrefix(destination.prefix, failover.prefix)) return { ...failBack, ...failover };
     parts.push(failover);
   }

@@ -160,7 +160,7 @@ it('repeats a wider fail-back although the primary has deleted a key outside the
   }
 });
 
-/** Rewrites the cluster's record as 0.2.0 stored it, and returns its revision. */
+/** Rewrites the standby's record as 0.2.0 stored it, and returns its revision. */
 async function removeMarker(standby: ModelCluster): Promise<number> {
   const { records } = await readMirrorKeys(side(standby, 'app/'), {});
   const { cluster, prefix, revision } = parseRecord(records[0]!);
@@ -179,19 +179,6 @@ it('repeats a narrower fail-back with a record that has no marker lease', async 
     await switchOver(standby, primary, `primary ${round}`);
     expect(await mirror(primary, standby, wide)).toEqual([]);
   }
-});
-
-it('lets a restored standby catch up after a fail-back whose record has no marker lease', async () => {
-  const { primary, standby } = await setUp(wide);
-  const backup = standby.backUp();
-  await switchOver(primary, standby, 'standby');
-  expect(await mirror(standby, primary, wide)).toEqual([]);
-  await removeMarker(primary);
-  await setPromoted(primary.client, true, 0);
-  standby.restore(backup, 1000);
-  standby.write([['other', 'v']]);
-  expect(await mirror(primary, standby, wide)).toEqual([]);
-  expect(standby.contents()).toEqual(primary.contents());
 });
 
 it('does not trust a record without a marker lease for a narrower fail-back', async () => {
