@@ -312,9 +312,14 @@ if [ $unit = tsetcd.service ]; then
     is_running=yes
   elif before=$health && [ -n "$others" ] && is_serving "$new" "$others"; then
     is_running=yes
-    # Behind NAT, or with its name at 127.0.1.1, a machine may be unable to reach its own member. That excuses neither a
-    # bad certificate nor a failed installation.
-    case $before in '' | *certificate* | *TLS*) ;; *) [ -f $installed.failed ] || [ -f /etc/systemd/system/$unit.failed ] || unreachable=$before ;; esac
+    # Behind NAT, or with its name at 127.0.1.1, a machine may be unable to reach its own member, or the member may
+    # accept only its clients' certificates. That excuses neither a bad certificate nor a failed installation.
+    case $before in
+      *'requires a client certificate'*) unreachable=$before ;;
+      '' | *certificate* | *TLS*) ;;
+      *) unreachable=$before ;;
+    esac
+    if [ -f $installed.failed ] || [ -f /etc/systemd/system/$unit.failed ]; then unreachable=never; fi
   elif [ -n "$was_active" ]; then
     # Without a quorum, the member may be unable to get ready until the other machines are installed.
     case $(endpoint "$old" "$(setting "$old" advertise-client-urls)" status) in *'etcdserver: no leader'*) was_active='' ;; esac
