@@ -171,7 +171,10 @@ export class UnsyncedWatcherCatchUp {
       if (queue.size > 0 && this.#waiting.delete(owner)) this.#waiting.set(owner, queue);
       // None of the watchers just taken from the queue needs a scan. Check the rest in the next event-loop turn.
       if (members.length === 0) return;
-      this.#passes.push(new WatcherCatchUpPass({ clock: this.#clock, hub: this.#hub, store: this.#store, members }));
+      const pass = new WatcherCatchUpPass({ clock: this.#clock, hub: this.#hub, store: this.#store, members });
+      // A series of such scans must not prolong the others' wait.
+      if (isExclusive) pass.exclusiveTurns = 0;
+      this.#passes.push(pass);
     }
   }
 

@@ -32,7 +32,7 @@ const watchersPerStep = 64;
  * Small deliveries to synced watchers pass a full stream, so that a quiet watcher does not wait behind the backlog of busy
  * ones. They get a share of what the backlog gets, and a stalled reader holds at most `totalBytesMax` of them.
  */
-const overtaking = { bytesMax: 4096, totalBytesMax: 32 * 1024, share: 1 / 16 };
+const overtaking = { bytesMax: 64 * 1024, totalBytesMax: 256 * 1024, share: 1 / 16 };
 /** Number of watchers that can be sorted without yielding, which takes about 3 ms. */
 const sortedWatchersMax = 50_000;
 

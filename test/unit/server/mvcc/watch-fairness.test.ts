@@ -62,7 +62,7 @@ function writeToFullStream(count: number): number {
   for (const key of ['busy', 'quiet']) stream.watch(watchOptions(keyRange(key)), 0);
   h.put('busy', 'v'.repeat(10_000));
   for (let i = 0; i < count; i++) {
-    h.put('quiet', 'v'.repeat(1000));
+    h.put('quiet', 'v'.repeat(8000));
     h.clock.drain();
   }
   return received;
@@ -72,6 +72,6 @@ test('a quiet watcher does not wait for the backlog of a busy one', () => {
   expect(writeToFullStream(10)).toBe(10);
 });
 
-test('a stalled reader is sent at most 32 KiB beyond its buffer', () => {
+test('a stalled reader is sent at most 256 KiB beyond its buffer', () => {
   expect(writeToFullStream(100)).toBeLessThan(33);
 });
