@@ -354,7 +354,7 @@ describe.runIf(process.platform === 'linux')('the error of a command whose log i
     expect(await job.exit).toEqual([1, null]);
   });
 
-  it('is dropped if no member responds', async () => {
+  it('does not delay the exit of exec if no member responds', async () => {
     const log = openPipe('log');
     log.fill();
     work = new Workspace(`127.0.0.1:${(await freePorts(1))[0]}`);

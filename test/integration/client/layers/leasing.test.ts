@@ -225,7 +225,7 @@ describe('withLeasing with requests in flight', () => {
     await until('the end of the session', () => client.connection.ownedKeys === 0);
   });
 
-  it('ends its session once, however many first reads have failed', async () => {
+  it('starts only one session cleanup when several uncached reads fail', async () => {
     await own(k);
     const below = spy.call;
     const lost = new RpcError({ code: Code.Unavailable, message: 'connection lost' });
