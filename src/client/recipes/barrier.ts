@@ -11,6 +11,16 @@ import { mayWriteHaveApplied } from '../retry.ts';
 import { withSharedTimeout } from '../timers.ts';
 import { waitForState } from '../range-follower.ts';
 
+/** A hold that is bound to a session. */
+interface Hold {
+  readonly session: Session;
+  readonly revision: number;
+  /** Whether its deletion has been sent, so that a retried or overlapping `release` means this hold too. */
+  isReleasing?: boolean;
+  /** The later hold that `release` has spared. */
+  successor?: number;
+}
+
 /**
  * A barrier that blocks processes until it is released.
  *
@@ -21,8 +31,8 @@ import { waitForState } from '../range-follower.ts';
 export class Barrier {
   readonly #client: Client;
   readonly #key: Uint8Array;
-  /** This object's hold with a session, until it is released. `successor` is the hold that `release` has spared. */
-  #hold: { readonly session: Session; readonly revision: number; successor?: number } | undefined;
+  /** This object's hold with a session, until it is released. */
+  #hold: Hold | undefined;
 
   constructor(client: Client, name: Bytes) {
     checkClient(client, 'a Barrier');
@@ -49,16 +59,18 @@ export class Barrier {
   }
 
   /**
-   * Releases the barrier, so that all waiting processes continue. Any process may release it. However, a holder whose
-   * session has ended leaves the hold of its successor in place.
+   * Releases the barrier, so that all waiting processes continue. Any process may release it. However, a holder with a
+   * session leaves the hold of its successor in place if that session has ended, or if it retries its own release.
    */
   async release(options: CallOptions = {}): Promise<void> {
     validateOptions(options, callOptionSchema, 'release');
     const [client, key, hold] = [this.#client, this.#key, this.#hold];
     if (hold === undefined) return confirmDeletion(client, key, client.delete(key, options), options);
     const left = withSharedTimeout(options);
-    const current = (await client.getOne(key, left()))?.createRevision;
     const { session, revision } = hold;
+    const stored = await client.getOne(key, left());
+    const current = hold.isReleasing ? revision : stored?.createRevision;
+    hold.isReleasing = current === revision;
     if (
       current !== undefined &&
       current !== revision &&

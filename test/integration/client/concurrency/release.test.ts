@@ -195,6 +195,36 @@ describe('a Barrier that has held with a session', () => {
     expect(await countKeys()).toBe(0);
   });
 
+  it('spares the next hold when it retries a release whose response was lost', async () => {
+    const [send, abort] = [client.connection.call.bind(client.connection), new AbortController()];
+    const call = vi.spyOn(client.connection, 'call').mockImplementation(async (method, request, options) => {
+      const response = await send(method, request, options);
+      if (!('compare' in request)) return response;
+      abort.abort();
+      throw abort.signal.reason;
+    });
+    await expect(first.release({ signal: abort.signal })).rejects.toMatchObject({ name: 'AbortError' });
+    call.mockRestore();
+    await second.hold({ session: await Session.create(client) });
+    await first.release();
+    expect(await countKeys()).toBe(1);
+    await first.release();
+    expect(await countKeys()).toBe(0);
+  });
+
+  it('spares the next hold when two of its releases overlap', async () => {
+    const read = client.getOne.bind(client);
+    const early = first.release();
+    const late = vi.spyOn(client, 'getOne').mockImplementationOnce(async (key, options) => {
+      await early;
+      await second.hold();
+      return read(key, options);
+    });
+    onTestFinished(() => late.mockRestore());
+    await first.release();
+    expect(await countKeys()).toBe(1);
+  });
+
   it.each(['closed', 'revoked unnoticed'])("spares only its successor's hold if that session was %s", async (end) => {
     await (end === 'closed' ? session.close() : client.revokeLease(session.lease));
     await second.hold();
