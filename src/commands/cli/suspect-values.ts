@@ -16,7 +16,6 @@ const emptyIsRefused = [
   'backup prune --keep',
   'backup restore --at',
   'backup restore --backup',
-  'backup restore --cluster-id',
   'cert check --ca',
 ];
 /** A negative time limit has passed. */

@@ -20,7 +20,6 @@ it.each([
   'backup prune --from b --keep 7d --cluster-id=',
   'backup restore --from b --backup=',
   'backup restore --from b --at=',
-  'backup restore --from b --cluster-id=',
   'cert check m.crt --ca=',
 ])('refuses the empty value in `%s`', async (line) => {
   expect(await run(line)).toMatchObject({ code: 128, stderr: expect.stringMatching(/^Error: --[a-z-]+ is empty/) });
