@@ -185,14 +185,10 @@ is_only_unreachable_here() (
   return 1
 )
 
-# The health check presents the member's own certificate, and trusts its clients' CA. Whether that fails after a change
-# of these settings, which says nothing about other clients.
+# The health check presents the member's own certificate, and trusts its clients' CA. A failure of either says nothing
+# about other clients.
 is_only_unverifiable() {
   case $health in *'requires a client certificate'* | *'not signed by a known CA'*) ;; *) return 1 ;; esac
-  for key in cert-file trusted-ca-file client-cert-allowed-cn client-cert-allowed-hostname client-crl-file; do
-    [ "$(setting "$old" $key)" = "$(setting "$new" $key)" ] || return 0
-  done
-  return 1
 }
 
 # Restarts the member. On a running cluster, waits until it is healthy. Otherwise it cannot be ready before a majority
@@ -312,14 +308,9 @@ if [ $unit = tsetcd.service ]; then
     is_running=yes
   elif before=$health && [ -n "$others" ] && is_serving "$new" "$others"; then
     is_running=yes
-    # Behind NAT, or with its name at 127.0.1.1, a machine may be unable to reach its own member, or the member may
-    # accept only its clients' certificates. That excuses neither a bad certificate nor a failed installation.
-    case $before in
-      *'requires a client certificate'*) unreachable=$before ;;
-      '' | *certificate* | *TLS*) ;;
-      *) unreachable=$before ;;
-    esac
-    if [ -f $installed.failed ] || [ -f /etc/systemd/system/$unit.failed ]; then unreachable=never; fi
+    # Behind NAT, or with its name at 127.0.1.1, a machine may be unable to reach its own member. That excuses neither a
+    # bad certificate nor a failed installation.
+    case $before in '' | *certificate* | *TLS*) ;; *) [ -f $installed.failed ] || [ -f /etc/systemd/system/$unit.failed ] || unreachable=$before ;; esac
   elif [ -n "$was_active" ]; then
     # Without a quorum, the member may be unable to get ready until the other machines are installed.
     case $(endpoint "$old" "$(setting "$old" advertise-client-urls)" status) in *'etcdserver: no leader'*) was_active='' ;; esac

@@ -129,6 +129,8 @@ describe.skipIf(spawnSync('unshare', ['--mount', '--net', 'true']).status !== 0)
     ['nothing is listening', 'touch /etc/tsetcd/etcd.conf.yml.failed', 1],
     ['certificate has expired', '', 1],
     ['requires a client certificate', '', 0],
+    ['requires a client certificate', 'touch /etc/tsetcd/etcd.conf.yml.failed', 0],
+    ['certificate is not signed by a known CA', '', 0],
   ])('if its member reported `%s` before too, after `%s`, exits with %i', async (report, edit, code) => {
     const commands = `sed -i 's,^initial-cluster:.*,join: https://other:2379,' a/etcd.conf.yml; sh a/install.sh
       install -D /dev/null /var/lib/tsetcd/a.etcd/member/wal/0.wal; ${edit}
