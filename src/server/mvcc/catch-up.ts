@@ -233,8 +233,9 @@ export class WatcherCatchUpPass {
     this.#clock = options.clock;
     this.#hub = options.hub;
     this.owner = options.members[0]?.stream.owner;
-    // If a stream cannot take all batches, those of the watchers that are furthest behind come first.
-    this.#members = new Set(options.members.toSorted((a, b) => a.nextRev - b.nextRev));
+    // If a uniform stream cannot take all batches, those of the watchers that are furthest behind come first.
+    const rankOf = (w: Watcher): number => (w.stream.isUniform ? w.nextRev : 0);
+    this.#members = new Set(options.members.toSorted((a, b) => rankOf(a) - rankOf(b)));
     this.#end = options.store.currentRev + 1;
     let from = this.#end;
     for (const w of this.#members) {
@@ -368,8 +369,8 @@ export class WatcherCatchUpPass {
     if (taken) return true;
     this.leave(w);
     // History counts in full, or many copies of it would be sent before the stream's live events.
-    const isLive = (batch[0] as WatchEvent).modRev > w.createdRev;
-    const isShared = isLive && endsWith(this.#refused.get(w.stream)?.kept?.events ?? [], batch);
+    const mayShare = w.stream.isUniform && (batch[0] as WatchEvent).modRev > w.createdRev;
+    const isShared = mayShare && endsWith(this.#refused.get(w.stream)?.kept?.events ?? [], batch);
     this.#hub.keep(
       w,
       { watcher: w, events: batch, rev, compactRev: 0 },

@@ -28,11 +28,6 @@ export const victimRetryMs = 10;
  * ms.
  */
 const watchersPerStep = 64;
-/**
- * Small deliveries to synced watchers pass a full stream, so that a quiet watcher does not wait behind the backlog of busy
- * ones. They get a share of what the backlog gets, and a stalled reader holds at most `totalBytesMax` of them.
- */
-const overtaking = { bytesMax: 64 * 1024, totalBytesMax: 256 * 1024, share: 1 / 16 };
 /** Number of watchers that can be sorted without yielding, which takes about 3 ms. */
 const sortedWatchersMax = 50_000;
 
@@ -158,22 +153,11 @@ export class WatchHub {
   send(w: Watcher, events: readonly WatchEvent[], rev: number): void {
     // An earlier delivery may have made the receiver cancel this watcher.
     if (w.state !== 'synced') return;
-    if (this.deliver(w, events, rev) || this.#overtake(w, events, rev)) {
+    if (this.deliver(w, events, rev)) {
       w.nextRev = rev + 1;
       return;
     }
     this.#refused(w, events, rev);
-  }
-
-  #overtake(w: Watcher, events: readonly WatchEvent[], rev: number): boolean {
-    const { stream } = w;
-    if (!stream.blocked || stream.forceDelivery === undefined) return false;
-    const bytes = watchDeliveryBytes(events);
-    if (bytes > overtaking.bytesMax || stream.overtakenBytes + bytes > overtaking.totalBytesMax) return false;
-    stream.forceDelivery({ watcher: w, events, rev, compactRev: 0 });
-    stream.overtakenBytes += bytes;
-    this.#stats.events += events.length;
-    return true;
   }
 
   #refused(w: Watcher, events: readonly WatchEvent[], rev: number): void {
@@ -288,8 +272,7 @@ export class WatchHub {
   /**
    * Buffers events that the receiver refused, for a retry. The caller has already removed the watcher from the synced
    * or unsynced group, and advanced its next revision past these events. If the stream's buffer is full, the events are
-   * dropped, and the watcher reads them from the log again. Its next batch is larger still, so it would starve if
-   * catching up did not serve the watchers that are furthest behind first.
+   * dropped, and the watcher reads them from the log again.
    *
    * @param bytes  the memory that buffering the events takes
    */
@@ -350,8 +333,6 @@ export class WatchHub {
       if (kept === undefined) continue;
       if (budget.isSpent) return this.#postpone(stream);
       if (!stream.deliver(kept)) return;
-      if (stream.overtakenBytes > 0)
-        stream.overtakenBytes = Math.max(0, stream.overtakenBytes - overtaking.share * watchDeliveryBytes(kept.events));
       budget.spend(kept.events.length);
       this.#stats.events += kept.events.length;
       // The receiver may have cancelled this watcher during the delivery.
@@ -393,7 +374,8 @@ export class WatchHub {
     let entered = 0;
     // Passes take the watchers that entered last, so those that are furthest behind enter last.
     const { parked } = stream;
-    for (const w of parked.size > sortedWatchersMax ? parked : [...parked].sort((a, b) => b.nextRev - a.nextRev)) {
+    const isSorted = stream.isUniform && parked.size <= sortedWatchersMax;
+    for (const w of isSorted ? [...parked].sort((a, b) => b.nextRev - a.nextRev) : parked) {
       if (stream.blocked) return;
       if (parked.delete(w)) this.enter(w);
       if (++entered % watchersPerStep === 0) yield;

@@ -98,8 +98,6 @@ export interface WatchDelivery {
 export class WatchStream {
   readonly hub: WatchStreamHub;
   deliver: (d: WatchDelivery) => boolean;
-  /** Takes a small delivery although the receiver is full. */
-  forceDelivery: ((d: WatchDelivery) => void) | undefined;
   /** Identifies the client. Owners take turns at catching up. Set it before the first watcher is created. */
   owner: unknown;
   /** Receives the number of rows that were read from the history for this stream. */
@@ -114,8 +112,11 @@ export class WatchStream {
   readonly victims = new Set<Watcher>();
   readonly parked = new Set<Watcher>();
   keptBytes = 0;
-  /** The bytes of small deliveries that have overtaken buffered ones, less the share that those have earned since. */
-  overtakenBytes = 0;
+  /**
+   * Whether all watchers since the stream was last empty want the same events. Only then are those that are furthest
+   * behind served first, and shared events counted once: on other streams, both would delay the quiet watchers.
+   */
+  isUniform = true;
   /**
    * Ids of watchers that ended because of a compaction. As in etcd, they stay in use until the
    * client cancels them, and until then the stream as a whole does not count as synced.
@@ -174,6 +175,8 @@ export class WatchStream {
     const future = options.startRev === 0 || options.startRev > rev;
     const nextRev = future ? Math.max(rev + 1, options.startRev) : options.startRev;
     const watcher = new Watcher({ id: chosen, stream: this, watch: options, nextRev });
+    const [other] = this.watchers.values();
+    this.isUniform = other === undefined || (this.isUniform && wantsSameEvents(watcher, other));
     this.watchers.set(chosen, watcher);
     this.hub.enter(watcher);
     return watcher;
@@ -217,3 +220,10 @@ export class WatchStream {
     this.hub.closed(this);
   }
 }
+
+const wantsSameEvents = (a: Watcher, b: Watcher): boolean =>
+  a.single === b.single &&
+  a.keyText === b.keyText &&
+  a.endText === b.endText &&
+  a.filterPut === b.filterPut &&
+  a.filterDelete === b.filterDelete;

@@ -107,7 +107,6 @@ class WatchSession {
     this.#scope = scope;
     this.#shared = shared;
     this.#stream = context.member.kv.watchers.open((d) => this.#deliver(d));
-    this.#stream.forceDelivery = (d) => this.#deliver(d, true);
     const { call } = scope;
     this.#stream.owner = connectionKey(call.peer);
     this.#stream.onScanned = (rows) => context.clients.countScanned(call, rows);
@@ -259,9 +258,9 @@ class WatchSession {
     });
   }
 
-  #deliver(d: WatchDelivery, isForced = false): boolean {
+  #deliver(d: WatchDelivery): boolean {
     if (this.#scope.over) return true;
-    if (this.#full && !isForced) return false;
+    if (this.#full) return false;
     if (this.#batcher?.take(d) !== true) this.#writeTimed(d);
     return true;
   }

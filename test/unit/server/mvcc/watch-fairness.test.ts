@@ -7,8 +7,7 @@ import { Harness, keyRange, watchOptions } from './harness.ts';
 const valueBytes = 400;
 const pauseRevisions = 100;
 
-/** @param keys  the watchers are spread over this many keys, and each revision writes all of them */
-function simulate({ watchers, keys, bufferEvents }: { watchers: number; keys: number; bufferEvents: number }) {
+function simulate({ watchers, bufferEvents }: { watchers: number; bufferEvents: number }) {
   const eventBytes = valueBytes + 90;
   const h = new Harness({ watchBufferBytes: bufferEvents * eventBytes });
   const buffered = new Set<unknown>();
@@ -20,16 +19,13 @@ function simulate({ watchers, keys, bufferEvents }: { watchers: number; keys: nu
     return true;
   };
   const stream = h.store.watchers.open((delivery) => creditBytes > 0 && receive(delivery));
-  stream.forceDelivery = receive;
-  for (let i = 0; i < watchers; i++) stream.watch(watchOptions(keyRange(`k${i % keys}`)), 0);
+  for (let i = 0; i < watchers; i++) stream.watch(watchOptions(keyRange('k')), 0);
   let [behindMax, bufferedEventsMax] = [0, 0];
   for (let n = 0; n < 4 * pauseRevisions; n++) {
     if (n >= pauseRevisions) creditBytes = Math.min(creditBytes, 0) + 1.2 * watchers * eventBytes;
     stream.resume();
     h.clock.drain();
-    h.txn((txn) => {
-      for (let i = 0; i < keys; i++) txn.put(Buffer.from(`k${i}`), Buffer.alloc(valueBytes), 0n);
-    });
+    h.put('k', 'v'.repeat(valueBytes));
     h.clock.drain();
     behindMax = Math.max(behindMax, h.store.currentRev - Math.min(...seen));
     buffered.clear();
@@ -40,38 +36,34 @@ function simulate({ watchers, keys, bufferEvents }: { watchers: number; keys: nu
 }
 
 test.each([
-  { watchers: 20, keys: 1, bufferEvents: 400 },
-  { watchers: 20, keys: 20, bufferEvents: 400 },
-  { watchers: 20, keys: 1, bufferEvents: 50 },
-  { watchers: 100, keys: 1, bufferEvents: 400 },
-  { watchers: 1000, keys: 1, bufferEvents: 8000 },
-  { watchers: 3000, keys: 1, bufferEvents: 16_000 },
-])('none of $watchers watchers of $keys keys starves with a buffer of $bufferEvents events', (load) => {
+  { watchers: 20, bufferEvents: 400 },
+  { watchers: 20, bufferEvents: 50 },
+  { watchers: 100, bufferEvents: 400 },
+  { watchers: 1000, bufferEvents: 8000 },
+  { watchers: 3000, bufferEvents: 16_000 },
+])('none of $watchers watchers of one key starves with a buffer of $bufferEvents events', (load) => {
   const { behindMax, bufferedEventsMax } = simulate(load);
   // In a fair round, the last watcher is e^(1 / 1.2) = 2.3 pauses behind.
   expect(behindMax).toBeLessThan(2.4 * pauseRevisions);
   expect(bufferedEventsMax).toBeLessThan(1.1 * Math.max(load.bufferEvents, behindMax));
 });
 
-/** A stream that is full, and has a busy and a quiet watcher. Returns the number of the quiet one's events. */
-function writeToFullStream(count: number): number {
-  const h = new Harness();
-  let received = 0;
-  const stream = h.store.watchers.open(() => false);
-  stream.forceDelivery = ({ events }) => void (received += events.length);
-  for (const key of ['busy', 'quiet']) stream.watch(watchOptions(keyRange(key)), 0);
-  h.put('busy', 'v'.repeat(10_000));
-  for (let i = 0; i < count; i++) {
-    h.put('quiet', 'v'.repeat(8000));
+test.each([
+  { other: 'the same key', options: watchOptions(keyRange('busy')), buffered: 11 },
+  { other: 'another key', options: watchOptions(keyRange('quiet')), buffered: 1 },
+  { other: 'only deletions', options: watchOptions(keyRange('busy'), { filterPut: true }), buffered: 1 },
+])('beside a watcher of $other, a full stream buffers $buffered copies of a batch', ({ options, buffered }) => {
+  const h = new Harness({ watchBufferBytes: 200_000 });
+  let credit = 0;
+  const stream = h.store.watchers.open(() => credit-- > 0);
+  stream.watch(options, 0);
+  for (let i = 0; i < 10; i++) stream.watch(watchOptions(keyRange('busy')), 0);
+  for (let i = 0; i < 100; i++) {
+    h.put('busy', 'v'.repeat(1000));
     h.clock.drain();
   }
-  return received;
-}
-
-test('a quiet watcher does not wait for the backlog of a busy one', () => {
-  expect(writeToFullStream(10)).toBe(10);
-});
-
-test('a stalled reader is sent at most 256 KiB beyond its buffer', () => {
-  expect(writeToFullStream(100)).toBeLessThan(33);
+  credit = stream.victims.size;
+  stream.resume();
+  h.clock.drain();
+  expect(stream.victims.size).toBe(buffered);
 });
