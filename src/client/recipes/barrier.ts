@@ -9,14 +9,16 @@ import { deleteWaiterKey } from '../concurrency/wait-queue.ts';
 import { confirmDeletion, createKeyIfAbsent, uniqueValue } from './keys.ts';
 import { mayWriteHaveApplied } from '../retry.ts';
 import { withSharedTimeout } from '../timers.ts';
+import { sendRepeatable } from '../outage.ts';
+import { compare, op } from '../txn.ts';
 import { waitForState } from '../range-follower.ts';
 
 /** A hold that is bound to a session. */
 interface Hold {
   readonly session: Session;
   readonly revision: number;
-  /** Whether its deletion has been sent, so that a retried or overlapping `release` means this hold too. */
-  isReleasing?: boolean;
+  /** The number of requests that may have deleted it. A retried or overlapping `release` means this hold too. */
+  deletions: number;
   /** The later hold that `release` has spared. */
   successor?: number;
 }
@@ -55,7 +57,7 @@ export class Barrier {
       throw error;
     });
     if (revision === undefined) throw new ErrorWithReason('barrier: held already', { reason: 'barrierHeld' });
-    this.#hold = options.session && { session: options.session, revision };
+    this.#hold = options.session && { session: options.session, revision, deletions: 0 };
   }
 
   /**
@@ -67,21 +69,36 @@ export class Barrier {
     const [client, key, hold] = [this.#client, this.#key, this.#hold];
     if (hold === undefined) return confirmDeletion(client, key, client.delete(key, options), options);
     const left = withSharedTimeout(options);
-    const { session, revision } = hold;
-    const stored = await client.getOne(key, left());
-    const current = hold.isReleasing ? revision : stored?.createRevision;
-    hold.isReleasing = current === revision;
-    if (
-      current !== undefined &&
-      current !== revision &&
-      (session.lost.aborted || (await client.leaseTimeToLive(session.lease, left())).TTL < 0)
-    ) {
-      hold.successor ??= current;
-      if (hold.successor === current) return;
+    const other = await this.#deleteOwnHold(hold, left());
+    // A hold that was already gone may have ended with its session, so a successor must still be recognized.
+    if (other === 0) return;
+    if (other !== undefined) {
+      const { session } = hold;
+      if (session.lost.aborted || (await client.leaseTimeToLive(session.lease, left())).TTL < 0) {
+        hold.successor ??= other;
+        if (hold.successor === other) return;
+      }
+      await confirmDeletion(client, key, deleteWaiterKey(client, key, other, left()), options);
     }
-    if (current !== undefined)
-      await confirmDeletion(client, key, deleteWaiterKey(client, key, current, left()), options);
     if (this.#hold === hold) this.#hold = undefined;
+  }
+
+  /**
+   * @returns undefined if this or an earlier attempt may have deleted the hold. Otherwise the create revision of the
+   * current hold, or 0 if there is none.
+   */
+  async #deleteOwnHold(hold: Hold, options: CallOptions): Promise<number | undefined> {
+    const [client, key] = [this.#client, this.#key];
+    const txn = client
+      .txn()
+      .if(compare.createRevision(key, '=', hold.revision))
+      .then(op.delete(key))
+      .else(op.get(key));
+    const write = sendRepeatable(options, (call) => (hold.deletions++, txn.commit(call)));
+    await confirmDeletion(client, key, write, options);
+    const response = await write.catch(() => undefined);
+    if (response?.succeeded !== false || --hold.deletions > 0) return undefined;
+    return response.responses[0]?.responseRange?.kvs[0]?.createRevision ?? 0;
   }
 
   /** Resolves once the barrier is released, or at once if it is not held. @throws the signal's reason */

@@ -213,16 +213,30 @@ describe('a Barrier that has held with a session', () => {
   });
 
   it('spares the next hold when two of its releases overlap', async () => {
-    const read = client.getOne.bind(client);
+    const send = client.connection.call.bind(client.connection);
     const early = first.release();
-    const late = vi.spyOn(client, 'getOne').mockImplementationOnce(async (key, options) => {
+    vi.spyOn(client.connection, 'call').mockImplementationOnce(async (method, request, options) => {
       await early;
       await second.hold();
-      return read(key, options);
+      return send(method, request, options);
     });
-    onTestFinished(() => late.mockRestore());
     await first.release();
     expect(await countKeys()).toBe(1);
+  });
+
+  it('spares the next hold if it found the barrier open after its session had ended', async () => {
+    await session.close();
+    await first.release();
+    await second.hold();
+    await first.release();
+    expect(await countKeys()).toBe(1);
+  });
+
+  it('releases its own hold with one request', async () => {
+    const call = vi.spyOn(client.connection, 'call');
+    await first.release();
+    expect(call).toHaveBeenCalledOnce();
+    expect(await countKeys()).toBe(0);
   });
 
   it.each(['closed', 'revoked unnoticed'])("spares only its successor's hold if that session was %s", async (end) => {
