@@ -91,7 +91,8 @@ export class Topic {
   /**
    * Yields each stored message in order, until the signal fires. Requesting the next message marks the previous one as
    * processed. So a message is delivered again after a crash, and also after a `break` or an error in the loop. To stop
-   * after a message, abort the signal instead.
+   * after a message, abort the signal instead. A message that is published while the subscriber runs is delivered even if
+   * it expires before its turn.
    * @throws SupersededError
    */
   subscribe(subscriber: string, options: SubscribeOptions = {}): AsyncGenerator<Message, void, void> {
@@ -117,10 +118,10 @@ export class Topic {
       });
       for await (const step of follower) {
         const isHistory = 'batch' in step;
-        // The history also has the messages that were deleted since, and one with a TTL may expire while it waits.
+        // The history also has the messages that were deleted before the subscriber started or resumed.
         const isStored = async (kv: KeyValue | undefined): Promise<boolean> => {
           if (kv === undefined || signal.aborted) return false;
-          if (!kv.lease && !(isHistory && kv.modRevision <= position.readAt)) return true;
+          if (!isHistory || kv.modRevision > position.readAt) return true;
           const read = (): Promise<RangeResponse> => readCurrentKey(this.#client, kv.key);
           return (await retryDuringOutage('subscribe', read, signal)).kvs.length > 0;
         };

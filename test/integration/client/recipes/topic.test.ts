@@ -1,5 +1,5 @@
 // Topics and periodic tasks: positions that outlive their subscribers, compactions in between, runners that take over.
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { runPeriodically, SupersededError, Topic, type Client } from '../../../../src/client/index.ts';
 import { memberForEach } from '../../../support/member-hooks.ts';
 import { sleep, until } from '../../../support/wait.mjs';
@@ -68,6 +68,19 @@ describe('Topic', () => {
     expect((await slow.next()).value?.revision).toBe(2);
     expect([await topic.trim(), (await client.get('t/messages/', { prefix: true })).count]).toEqual([0, 1]);
     await slow.return();
+  });
+
+  it('does not read a new message again before it delivers it', async () => {
+    const topic = new Topic(client, 't');
+    const messages = topic.subscribe('s');
+    const first = messages.next();
+    await until('the subscriber', async () => (await client.get('t/', { prefix: true })).count > 0);
+    const call = vi.spyOn(client.connection, 'call');
+    await topic.publish('1', { ttl: 60 });
+    expect((await first).value?.text).toBe('1');
+    const reads = call.mock.calls.filter(([, request]) => 'minModRevision' in request && request.minModRevision === 1);
+    expect(reads).toEqual([]);
+    await messages.return();
   });
 
   it('fails a subscriber with SupersededError when another subscribes under its name', async () => {
