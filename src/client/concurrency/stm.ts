@@ -10,8 +10,13 @@ import { compare, op } from '../txn.ts';
 import { callOptionSchema, validateOptions } from '../known-options.ts';
 import { EtcdError } from '../errors.ts';
 import { readCurrentKey } from '../pages.ts';
-import { responseRevision } from '../revision.ts';
+import { cachedHeaders, responseRevision } from '../revision.ts';
 import { pauseCall } from '../timers.ts';
+
+interface Read {
+  readonly key: Uint8Array;
+  readonly kv: KeyValue | undefined;
+}
 
 /** Reads and writes keys inside `stm`. Reads see the transaction's own writes. */
 export interface StmView {
@@ -47,14 +52,17 @@ export async function stm<T>(client: Client, fn: (view: StmView) => Promise<T>, 
   for (let attempt = 0; attempt < stmAttemptsMax; attempt++) {
     if (attempt > 0) await pauseCall(Math.random() * Math.min(stmPauseMsMax, 2 ** attempt), options.signal);
     // Both maps are indexed by the key's bytes as latin1.
-    const reads = new Map<string, { readonly key: Uint8Array; readonly kv: KeyValue | undefined }>();
+    const reads = new Map<string, Read>();
     const writes = new Map<string, { readonly key: Uint8Array; readonly value: Uint8Array | undefined }>();
     // The original bytes of values that are not valid UTF-8, indexed by the string that `get` returned for them. An
     // entry is undefined if several values decode to the same string.
     const garbled = new Map<string, Uint8Array | undefined>();
     let revision = 0;
-    // Set if this attempt's read revision was compacted; the transaction is then retried at a newer revision.
-    let compacted = false;
+    // Set if this attempt cannot read at its revision; the transaction is then retried at a newer revision.
+    let isOutdated = false;
+    let isFirstRead = true;
+    // The first read, if a leasing cache answered it. That cache does not know the current revision.
+    let cached: Read | undefined;
     const nameOf = (key: Uint8Array): string => asBuffer(key).toString('latin1');
     const getBytes = async (wanted: Bytes): Promise<Uint8Array | undefined> => {
       const key = toBytes(wanted);
@@ -63,12 +71,27 @@ export async function stm<T>(client: Client, fn: (view: StmView) => Promise<T>, 
       if (written !== undefined) return written.value;
       while (!reads.has(name)) {
         const at = revision;
-        const read = at === 0 ? readCurrentKey(client, key, options) : client.get(key, { ...options, revision: at });
+        const read =
+          at === 0 && !isFirstRead
+            ? readCurrentKey(client, key, options)
+            : client.get(key, { ...options, revision: at });
+        isFirstRead = false;
         const response = await read.catch((error: unknown) => {
-          compacted ||= error instanceof EtcdError && error.reason === 'compacted';
+          isOutdated ||= error instanceof EtcdError && error.reason === 'compacted';
           throw error;
         });
+        if (response.header !== undefined && cachedHeaders.has(response.header)) {
+          if (revision === 0) reads.set(name, (cached = { key, kv: response.kvs[0] }));
+          continue;
+        }
         revision ||= responseRevision(response);
+        if (
+          cached !== undefined &&
+          (await client.getOne(cached.key, options))?.modRevision !== cached.kv?.modRevision
+        ) {
+          isOutdated = true;
+          throw new Error('stm: a key changed between two reads');
+        }
         // If several first reads overlap, the earliest response chooses the revision.
         if (at !== 0 || responseRevision(response) === revision) reads.set(name, { key, kv: response.kvs[0] });
       }
@@ -102,9 +125,11 @@ export async function stm<T>(client: Client, fn: (view: StmView) => Promise<T>, 
     try {
       result = await fn(view);
     } catch (error) {
-      if (compacted) continue;
+      if (isOutdated) continue;
       throw error;
     }
+    // `fn` has caught the error.
+    if (isOutdated && cached !== undefined) continue;
     if (writes.size === 0 && reads.size <= 1) return result;
     const response = await client
       .txn()

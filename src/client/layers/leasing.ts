@@ -38,7 +38,7 @@ import { EtcdError } from '../errors.ts';
 import { type CallLayer, PassThroughLayer } from './layer.ts';
 import { retryDuringOutage, sendRepeatable } from '../outage.ts';
 import { mayWriteHaveApplied } from '../retry.ts';
-import { responseRevision } from '../revision.ts';
+import { cachedHeaders, responseRevision } from '../revision.ts';
 import { awaitWithTimeout, waitAtMost, withSharedTimeout } from '../timers.ts';
 import { followKey } from '../range-follower.ts';
 import { interruptibleGenerator } from '../interruptible-generator.ts';
@@ -175,6 +175,7 @@ export class LeasingLayer extends PassThroughLayer {
   #responseFromCache(owned: OwnedKey, r: MessageInit<RangeRequest>): RangeResponse {
     const { kv } = owned;
     const header = this.#header === undefined ? undefined : { ...this.#header };
+    if (header !== undefined) cachedHeaders.add(header);
     const count = kv === undefined ? 0 : 1;
     if (kv === undefined || r.countOnly === true) return { header, kvs: [], more: false, count };
     return { header, kvs: [{ ...kv, value: r.keysOnly === true ? emptyBytes : kv.value }], more: false, count };
