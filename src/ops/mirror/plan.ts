@@ -56,12 +56,17 @@ export async function planMirror(
   const { effect } = count;
   const { created, changed, deleted, unchanged, unmirrored } = effect;
 
+  // Without a marker or a recorded demotion, what looks like many stray writes may be a former primary's.
+  const mayLosePrimary =
+    copyOf === 'source' && losesMost(effect) && count.newestRevision > (target.stored?.modRevision ?? 0);
+
   /** Whether the source once had the values that the destination would lose; undefined if that history is compacted. */
   async function findInHistory(): Promise<boolean | undefined> {
     const revision = pairing.equalRevision ?? count.newestRevision;
     if (revision === 0 || revision > header.revision) return false;
     try {
       if (copyOf === 'nothing') return !losesMost((await countEffect(readPairs(revision), pairing)).effect);
+      if (mayLosePrimary && losesMost((await countEffect(readPairs(revision), pairing)).effect)) return false;
       // What was written at a standby after the mirror's last write never was at the source.
       const newest = copyOf === 'source' ? (target.stored?.modRevision ?? 0) : Infinity;
       for await (const { copy, isEqual } of readPairs(revision, selectLostCopies(readPairs(), pairing)))
@@ -75,7 +80,7 @@ export async function planMirror(
   const needsHistory = !isMarked && !isForced && (copyOf === 'nothing' ? losesMost(effect) : count.uncovered > 0);
   const history = needsHistory ? await findInHistory() : isMarked || isCovered !== undefined;
   const facts = { copyOf, isReversed, isPromoted: target.isPromoted, isForced, deletesMax };
-  const refusal = decideRefusal(effect, { ...facts, isContinued: history ?? count.hasWitness });
+  const refusal = decideRefusal(effect, { ...facts, isContinued: history ?? (count.hasWitness && !mayLosePrimary) });
 
   const details = [
     `source: ${describeSide(source, header, created + changed + unchanged)}`,

@@ -190,3 +190,31 @@ it('does not trust a record without a marker lease for a narrower fail-back', as
   for (let i = 0; i < revision; i++) primary.write([['other', 'v']]);
   expect(await mirror(standby, primary, ['app/a/'])).toEqual(['mirrorUnmirroredWrites']);
 });
+
+it('undoes a stray write at a standby that was demoted after a fail-back', async () => {
+  const { primary, standby } = await setUp(wide);
+  await switchOver(primary, standby, 'standby');
+  await mirror(standby, primary, wide);
+  await switchOver(standby, primary, 'primary');
+  standby.write([['app/stray', 'v']]);
+  expect(await mirror(primary, standby, wide)).toEqual([]);
+  expect(standby.contents()).toEqual(primary.contents());
+});
+
+it('keeps what a client wrote to the original primary after its demotion', async () => {
+  const { primary, standby } = await setUp(wide);
+  await switchOver(primary, standby, 'standby');
+  primary.write([['app/order', 'v']]);
+  expect(await mirror(standby, primary, wide)).toEqual(['mirrorUnmirroredWrites']);
+});
+
+it.each([
+  { keys: 3, refusals: ['mirrorSourceReset'], value: 'standby' },
+  { keys: 1, refusals: [], value: 'first' },
+])('with a record of 0.2.0 and $keys of 4 keys written at the standby, keeps $value', async (row) => {
+  const { primary, standby } = await setUp(wide);
+  await removeMarker(standby);
+  standby.write(names.slice(0, row.keys).map((name) => [name, 'standby']));
+  expect(await mirror(primary, standby, wide)).toEqual(row.refusals);
+  expect(standby.contents().get(names[0]!)).toBe(row.value);
+});
