@@ -153,9 +153,7 @@ class Parser extends ExpressionScanner {
     if (name === 'exists' && count === 1 && !this.#mayBeMissing(subject) && !subject?.fields.length)
       this.fail('exists takes an object and a field (to test for a key, use getv KEY "")');
     if (name === 'replace' && count === 3 && piped !== undefined && isHelmReplace(args))
-      this.fail('replace takes TEXT OLD NEW, so the text cannot come from a pipe');
-    if (name === 'split' && piped !== undefined && /^[^\p{L}\p{N}]*$/u.test(findLiteralText(subject) ?? 'a'))
-      this.fail('split takes TEXT SEPARATOR, so the text cannot come from a pipe');
+      this.fail(pipedTextErrors.replace);
   }
 
   #mayBeMissing(operand: Operand | undefined): boolean {
@@ -311,6 +309,7 @@ class Evaluation {
     piped: readonly TemplateValue[],
     dot: TemplateValue,
   ): TemplateValue {
+    if (piped.length > 0) checkPipedCall(name, operands);
     const args: TemplateValue[] = [];
     for (const operand of operands) {
       const value = this.#operand(operand, dot);
@@ -344,10 +343,25 @@ const findLiteralText = (operand: Operand | undefined): string | undefined =>
 /** Whether the two arguments before a piped value mean OLD NEW, and not a text and a placeholder in it. */
 function isHelmReplace(args: readonly Operand[]): boolean {
   const [text, old] = args.map(findLiteralText);
-  if (text === undefined) return false;
-  // As in "https" "http".
-  const isShortenedWord = /^[a-z]+$/.test(text) && old === text.slice(0, -1);
-  return isShortenedWord || !(old !== undefined && /[^\s\-_./]/.test(old) && text.includes(old));
+  return text !== undefined && !(old !== undefined && /[^\s\-_./]/.test(old) && text.includes(old));
+}
+
+const pipedTextErrors = {
+  replace: 'replace takes TEXT OLD NEW, so the text cannot come from a pipe',
+  split: 'split takes TEXT SEPARATOR, so the text cannot come from a pipe',
+};
+
+/** Rejects further forms of Helm, but only when they are evaluated: a branch that is not taken may contain them. */
+function checkPipedCall(name: string, args: readonly Operand[]): void {
+  if (name !== 'split' && name !== 'replace') return;
+  const [text, old] = args.map(findLiteralText);
+  if (text === undefined) return;
+  // As in `split ","` and `replace "https" "http"`.
+  const isHelmForm =
+    name === 'split'
+      ? /^[^\p{L}\p{N}]*$/u.test(text)
+      : args.length === 2 && /^[a-z]+$/.test(text) && old === text.slice(0, -1);
+  if (isHelmForm) throw templateError(pipedTextErrors[name]);
 }
 
 function itemsOf(v: TemplateValue): readonly (readonly [JsonTree, JsonTree])[] {

@@ -30,6 +30,7 @@ it.each([
     'a-b-c false 007 7 7.0',
   ],
   ['{{getv "k" | replace "http://HOST/" "HOST"}}', 'http://a,b,c/'],
+  ['{{if false}}{{getv "k" | split ","}}{{getv "k" | replace "https" "http"}}{{end}}ok', 'ok'],
   ['{{getv "k" | replace "hostname" "name"}}', 'hosta,b,c'],
   ['{{$x := index . "none"}}{{exists $x}}', 'false'],
   ['{{printf "%d|%d|%d|%d|%.1f|%t|100%" "8080\\n" "" "1.5" 2.5 "" "true\\n"}}', '8080\n||1.5|2.5|0.0|true\n|100%'],
