@@ -34,6 +34,12 @@ export const pruneCommand = defineCommand({
       const printJson = (removed: number, failed: number, segments: number): void =>
         writeStdout(`${JSON.stringify({ removed, failed, segments, dryRun: inv.flags.bool('dry-run') })}\n`);
       const expired = await findExpiredFiles(backups, storage, rules, { clusterId, report: writeStderr });
+      const clusters = new Set(expired.known.map((e) => e.clusterId)).size;
+      if (clusterId === '' && inv.flags.given('cluster-id') && clusters > 1)
+        throw badArgsError(
+          `--cluster-id is empty, and ${storage.name} has backups of ${clusters} clusters: give it a value, or leave the flag out`,
+          'emptyFlagValue',
+        );
       if (isJson && inv.flags.bool('dry-run')) {
         printJson(expired.entries.length, 0, expired.segments.length);
         return 0;

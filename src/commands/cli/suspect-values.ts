@@ -11,13 +11,7 @@ import type { ParsedFlags } from './flags.ts';
 
 /** The flags for which an empty value has a meaning, as `COMMAND --FLAG`, or `--FLAG` for all commands. */
 const emptyIsValue = ['--namespace', 'apply --prune', 'import --to', 'register --as', 'top --prefix', 'wait --value'];
-const emptyIsRefused = [
-  'backup prune --cluster-id',
-  'backup prune --keep',
-  'backup restore --at',
-  'backup restore --backup',
-  'cert check --ca',
-];
+const emptyIsRefused = ['backup prune --keep', 'backup restore --at', 'backup restore --backup', 'cert check --ca'];
 /** A negative time limit has passed. */
 const negativeIsValue = ['--for', 'lock --timeout'];
 

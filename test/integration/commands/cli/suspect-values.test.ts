@@ -1,5 +1,5 @@
 // Empty and negative values, as unset variables and wrong calculations produce them, and the errors of tsetcd's own flags.
-import { writeFileSync } from 'node:fs';
+import { copyFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';
 import { CliFixture } from '../../../support/command-line.ts';
@@ -17,13 +17,25 @@ beforeAll(async () => {
 it.each([
   'apply -f base.yaml --filename= --prune app/',
   'backup prune --from b --keep 7d --keep=',
-  'backup prune --from b --keep 7d --cluster-id=',
   'backup restore --from b --backup=',
   'backup restore --from b --at=',
   'cert check m.crt --ca=',
 ])('refuses the empty value in `%s`', async (line) => {
   expect(await run(line)).toMatchObject({ code: 128, stderr: expect.stringMatching(/^Error: --[a-z-]+ is empty/) });
   expect(await cli.pairs('app/')).toEqual({ 'app/host': 'db', 'app/user': 'shop' });
+});
+
+it('`backup prune` refuses an empty --cluster-id only if the location has several clusters', async () => {
+  const prune = 'backup prune --from shared --keep 7d --cluster-id=';
+  const entry = JSON.parse((await run('backup run --to shared -w json')).stdout);
+  expect(await run(prune)).toMatchObject({ code: 0, stderr: expect.stringMatching(/^Warning: --cluster-id is empty/) });
+  const name = 'etcd-20260102T030405Z-0000000b';
+  copyFileSync(join(dir, 'shared', entry.name), join(dir, `shared/${name}.db`));
+  const other = { ...entry, format: 1, name: `${name}.db`, clusterId: 'b', sum: '' };
+  writeFileSync(join(dir, `shared/${name}.json`), JSON.stringify(other));
+  const files = readdirSync(join(dir, 'shared'));
+  expect(await run(prune)).toMatchObject({ code: 128, stderr: expect.stringContaining('backups of 2 clusters') });
+  expect(readdirSync(join(dir, 'shared'))).toEqual(files);
 });
 
 it.each([
