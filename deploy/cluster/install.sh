@@ -185,10 +185,13 @@ is_only_unreachable_here() (
   return 1
 )
 
-# The health check presents the member's own certificate, and trusts its clients' CA. A failure of either says nothing
-# about other clients.
+# The health check has only the member's own certificate, and trusts its clients' CA. So only an error that every client
+# would get shows that the member is unusable.
 is_only_unverifiable() {
-  case $health in *'requires a client certificate'* | *'not signed by a known CA'*) ;; *) return 1 ;; esac
+  case $health in
+    *'nothing is listening'* | *'no answer from'* | *'no route to'* | *'cannot be resolved'*) return 1 ;;
+    *'has expired'* | *'is for another name'* | *'etcdserver: no leader'* | *'etcdserver: request timed out'*) return 1 ;;
+  esac
 }
 
 # Restarts the member. On a running cluster, waits until it is healthy. Otherwise it cannot be ready before a majority

@@ -145,13 +145,13 @@ describe.skipIf(spawnSync('unshare', ['--mount', '--net', 'true']).status !== 0)
   });
 
   it.each([
-    ['db.test:2379', '10.0.0.1:2379', 'refused', 0],
-    ['192.0.2.1:12379', '0.0.0.0:2379', 'timed out', 0],
-    ['192.0.2.1:2379', '10.0.0.1:2479', 'timed out', 1],
-    ['192.0.2.1:2379', '127.0.0.1:2379', 'timed out', 1],
-    ['192.0.2.1:2379', '10.0.0.1:2379', 'certificate is not valid', 1],
-    ['db.test:2479', '10.0.0.1:2379', 'refused', 1],
-    ['10.0.0.1:2479', '10.0.0.1:2379', 'refused', 1],
+    ['db.test:2379', '10.0.0.1:2379', 'nothing is listening', 0],
+    ['192.0.2.1:12379', '0.0.0.0:2379', 'no answer from it', 0],
+    ['192.0.2.1:2379', '10.0.0.1:2479', 'no answer from it', 1],
+    ['192.0.2.1:2379', '127.0.0.1:2379', 'no answer from it', 1],
+    ['192.0.2.1:2379', '10.0.0.1:2379', 'certificate is for another name', 1],
+    ['db.test:2479', '10.0.0.1:2379', 'nothing is listening', 1],
+    ['10.0.0.1:2479', '10.0.0.1:2379', 'nothing is listening', 1],
   ])('after a change to advertise %s and listen on %s, with `%s`, exits with %i', async (url, listen, report, code) => {
     // The machine is 10.0.0.1, and its member is healthy only on port 2379 of its addresses.
     const commands = `ip address add 10.0.0.1/24 dev lo; echo 127.0.1.1 db.test >/etc/hosts; sh a/install.sh
@@ -172,6 +172,8 @@ describe.skipIf(spawnSync('unshare', ['--mount', '--net', 'true']).status !== 0)
     ['member.crt', 'is not signed by a known CA', 0],
     ['member.crt', 'certificate has expired', 1],
     ['ca.crt', 'requires a client certificate', 0],
+    ['ca.crt', 'etcdserver: user name is empty', 0],
+    ['ca.crt', 'does not speak TLS', 0],
   ])('after a change from %s to another file, with `%s`, exits with %i', async (file, report, code) => {
     const commands = `sh a/install.sh; install -D /dev/null /var/lib/tsetcd/a.etcd/member/wal/0.wal
       sed -i 's,pki/${file},pki/other.crt,' a/etcd.conf.yml
