@@ -58,11 +58,11 @@ export async function stm<T>(client: Client, fn: (view: StmView) => Promise<T>, 
     // entry is undefined if several values decode to the same string.
     const garbled = new Map<string, Uint8Array | undefined>();
     let revision = 0;
-    // Set if this attempt cannot read at its revision; the transaction is then retried at a newer revision.
+    // Set if this attempt's revision is compacted or in the past. An error of `fn` then leads to another attempt.
     let isOutdated = false;
-    let isFirstRead = true;
-    // The first read, if a leasing cache answered it. That cache does not know the current revision.
-    let cached: Read | undefined;
+    // The first reads, if a leasing cache answered them. That cache does not know the current revision.
+    const cached: Read[] = [];
+    let cachedRevision = 0;
     const nameOf = (key: Uint8Array): string => asBuffer(key).toString('latin1');
     const getBytes = async (wanted: Bytes): Promise<Uint8Array | undefined> => {
       const key = toBytes(wanted);
@@ -72,28 +72,27 @@ export async function stm<T>(client: Client, fn: (view: StmView) => Promise<T>, 
       while (!reads.has(name)) {
         const at = revision;
         const read =
-          at === 0 && !isFirstRead
+          at === 0 && reads.size > 0
             ? readCurrentKey(client, key, options)
             : client.get(key, { ...options, revision: at });
-        isFirstRead = false;
         const response = await read.catch((error: unknown) => {
           isOutdated ||= error instanceof EtcdError && error.reason === 'compacted';
           throw error;
         });
+        const result = { key, kv: response.kvs[0] };
         if (response.header !== undefined && cachedHeaders.has(response.header)) {
-          if (revision === 0) reads.set(name, (cached = { key, kv: response.kvs[0] }));
-          continue;
+          if (revision !== 0) continue;
+          reads.set(name, result);
+          cached.push(result);
+          cachedRevision ||= responseRevision(response);
+          break;
         }
         revision ||= responseRevision(response);
-        if (
-          cached !== undefined &&
-          (await client.getOne(cached.key, options))?.modRevision !== cached.kv?.modRevision
-        ) {
-          isOutdated = true;
-          throw new Error('stm: a key changed between two reads');
-        }
+        // The commit will fail then, but until then `fn` must see values that belong together.
+        if (at === 0 && cached.length > 0 && (await hasChanged(client, cached, options)))
+          [revision, isOutdated] = [cachedRevision, true];
         // If several first reads overlap, the earliest response chooses the revision.
-        if (at !== 0 || responseRevision(response) === revision) reads.set(name, { key, kv: response.kvs[0] });
+        if ((at || responseRevision(response)) === revision) reads.set(name, result);
       }
       return reads.get(name)?.kv?.value;
     };
@@ -128,8 +127,6 @@ export async function stm<T>(client: Client, fn: (view: StmView) => Promise<T>, 
       if (isOutdated) continue;
       throw error;
     }
-    // `fn` has caught the error.
-    if (isOutdated && cached !== undefined) continue;
     if (writes.size === 0 && reads.size <= 1) return result;
     const response = await client
       .txn()
@@ -141,4 +138,9 @@ export async function stm<T>(client: Client, fn: (view: StmView) => Promise<T>, 
     if (response.succeeded) return result;
   }
   throw new ErrorWithReason('stm: gave up after too much contention', { reason: 'tooMuchContention' });
+}
+
+async function hasChanged(client: Client, reads: readonly Read[], options: CallOptions): Promise<boolean> {
+  const current = await Promise.all(reads.map(({ key }) => client.getOne(key, options)));
+  return reads.some(({ kv }, i) => kv?.modRevision !== current[i]?.modRevision);
 }

@@ -27,6 +27,13 @@ describe.each([
     expect(call).not.toHaveBeenCalled();
   });
 
+  it('sends only the commit if overlapping reads are all cached', async () => {
+    await reader.get('balance');
+    const call = vi.spyOn(client.connection, 'call');
+    expect(await stm(reader, (view) => Promise.all([view.get('price'), view.get('balance')]))).toEqual(['1', '1']);
+    expect(call).toHaveBeenCalledOnce();
+  });
+
   it('reads the current value of a second key in one attempt', async () => {
     const read = vi.fn<Parameters<typeof stm>[1]>((view) => Promise.all([view.get('price'), view.get('balance')]));
     expect(await stm(reader, read)).toEqual(['1', '1']);
@@ -38,8 +45,12 @@ describe.each([
     await stm(reader, async (view) => {
       const price = await view.get('price');
       if (price === '1') for (const key of ['price', 'balance']) await writer.put(key, '2');
-      seen.push([price, await view.get('balance')]);
+      // The second read would be an unhandled rejection if both failed.
+      const [balance, other] = [view.get('balance'), view.get('other')];
+      seen.push([price, await balance]);
+      await other;
     });
-    expect(seen).toEqual([['2', '2']]);
+    expect(seen.at(-1)).toEqual(['2', '2']);
+    expect(seen).not.toContainEqual(['1', '2']);
   });
 });
