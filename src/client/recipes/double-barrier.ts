@@ -8,6 +8,8 @@
  * The value of `ready` tells the rounds apart. It is the create revision of the last process that has entered, followed
  * by ` leaving` once one of them has left. Other clients leave it empty, and all older keys then count as entered.
  */
+import type { RequestOp, TxnResponse } from '../../api/gen/etcdserverpb.ts';
+import type { MessageInit } from '../../api/proto-io.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { equalBytes, prefixEnd, utf8Text } from '../../base/bytes.ts';
 import { ErrorWithReason } from '../../base/error-with-reason.ts';
@@ -61,6 +63,8 @@ export class DoubleBarrier {
   readonly #waiters: Uint8Array;
   readonly #ready: Uint8Array;
   readonly #count: number;
+  /** The operations that read the barrier's state. A write that fails runs them too, which saves a round trip. */
+  readonly #reads: readonly MessageInit<RequestOp>[];
   #entry: Entry | undefined;
   /** The signal of the call of `enter` that is in progress. */
   #entering: AbortSignal | undefined;
@@ -74,6 +78,10 @@ export class DoubleBarrier {
     this.#waiters = keyWithPrefix(name, '/waiters/');
     this.#ready = keyWithPrefix(name, '/ready');
     this.#count = count;
+    this.#reads = [
+      op.get(this.#waiters, { prefix: true, sort: { by: 'CREATE', order: 'ASCEND' } }),
+      op.get(this.#ready),
+    ];
   }
 
   /**
@@ -116,8 +124,8 @@ export class DoubleBarrier {
   #untilReady(key: Uint8Array, revision: number, signal: AbortSignal): Promise<number> {
     const { client } = this.#session;
     return waitForState<number>(client, { operation: 'barrier', signal, retries: 'outages' }, async () => {
-      for (;;) {
-        const { waiters, starters, enteredUpTo, isLeaving, isCurrent, header } = await this.#read(signal);
+      for (let state = await this.#read(signal); ;) {
+        const { waiters, starters, enteredUpTo, isLeaving, isCurrent, header } = state;
         const position = starters.findIndex((kv) => equalBytes(kv.key, key));
         if (position >= this.#count) throw new BarrierFullError('barrier: too many participants');
         if (revision <= enteredUpTo) return { result: enteredUpTo };
@@ -129,12 +137,14 @@ export class DoubleBarrier {
         ] as const;
         if (last === undefined) return { header, rereadOn };
         // Every process tries to write the `ready` key, since the last process to arrive may crash before writing it.
-        const { succeeded } = await client
+        const response = await client
           .txn()
           .if(isCurrent, compare.createRevision(key, '=', revision))
           .then(op.put(this.#ready, String(last.createRevision)))
+          .else(...this.#reads)
           .commit({ signal });
-        if (succeeded) return { result: last.createRevision };
+        if (response.succeeded) return { result: last.createRevision };
+        state = this.#parse(response);
       }
     });
   }
@@ -156,8 +166,8 @@ export class DoubleBarrier {
   #untilLeft(entry: Entry, signal: AbortSignal): Promise<void> {
     const [{ client }, { key }] = [this.#session, entry];
     return waitForState(client, { operation: 'barrier', signal, retries: 'outages' }, async () => {
-      for (;;) {
-        const { waiters, enteredUpTo, isLeaving, isCurrent, header } = await this.#read(signal);
+      for (let state = await this.#read(signal); ;) {
+        const { waiters, enteredUpTo, isLeaving, isCurrent, header } = state;
         const [first] = waiters;
         if (first === undefined || first.createRevision > entry.roundUpTo) return { result: undefined };
         // A process that has replaced a dead one belongs to the round.
@@ -168,21 +178,29 @@ export class DoubleBarrier {
         const wait = { header, rereadOn: [{ key: isFirst ? last.key : first.key, only: 'delete' }] } as const;
         if (isFirst ? last !== first : !waiters.some((kv) => equalBytes(kv.key, key))) return wait;
         const mark = isLeaving ? [] : [op.put(this.#ready, `${entry.roundUpTo} leaving`)];
-        const { succeeded } = await client
+        const response = await client
           .txn()
           .if(isCurrent)
           .then(op.delete(key), ...(isFirst ? [op.delete(this.#ready)] : mark))
+          .else(...this.#reads)
           .commit({ signal });
-        if (succeeded) return isFirst ? { result: undefined } : wait;
+        if (response.succeeded) return isFirst ? { result: undefined } : wait;
+        state = this.#parse(response);
       }
     });
   }
 
   async #read(signal: AbortSignal): Promise<BarrierState> {
-    const { responses, header } = await this.#session.client
-      .txn()
-      .then(op.get(this.#waiters, { prefix: true, sort: { by: 'CREATE', order: 'ASCEND' } }), op.get(this.#ready))
-      .commit({ signal });
+    return this.#parse(
+      await this.#session.client
+        .txn()
+        .then(...this.#reads)
+        .commit({ signal }),
+    );
+  }
+
+  /** @param response  that of `#reads` */
+  #parse({ responses, header }: TxnResponse): BarrierState {
     const [waiters = [], [ready] = []] = responses.map((r) => r.responseRange?.kvs ?? []);
     const [upTo, phase] = ready === undefined ? [] : utf8Text(ready.value).split(' ');
     const enteredUpTo = Math.min(Number(upTo) || Infinity, ready?.modRevision ?? 0);
