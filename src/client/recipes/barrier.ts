@@ -84,8 +84,8 @@ export class Barrier {
   }
 
   /**
-   * @returns undefined if this or an earlier attempt may have deleted the hold. Otherwise the create revision of the
-   * current hold, or 0 if there is none.
+   * @returns undefined if this attempt deleted the hold, or an earlier one may have while its session lasts. Otherwise
+   * the create revision of the current hold, or 0 if there is none.
    */
   async #deleteOwnHold(hold: Hold, options: CallOptions): Promise<number | undefined> {
     const [client, key] = [this.#client, this.#key];
@@ -97,8 +97,9 @@ export class Barrier {
     const write = sendRepeatable(options, (call) => (hold.deletions++, txn.commit(call)));
     await confirmDeletion(client, key, write, options);
     const response = await write.catch(() => undefined);
-    if (response?.succeeded !== false || --hold.deletions > 0) return undefined;
-    return response.responses[0]?.responseRange?.kvs[0]?.createRevision ?? 0;
+    if (response?.succeeded) return undefined;
+    if ((response === undefined || --hold.deletions > 0) && !hold.session.lost.aborted) return undefined;
+    return response?.responses[0]?.responseRange?.kvs[0]?.createRevision ?? 0;
   }
 
   /** Resolves once the barrier is released, or at once if it is not held. @throws the signal's reason */

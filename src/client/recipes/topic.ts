@@ -91,8 +91,8 @@ export class Topic {
   /**
    * Yields each stored message in order, until the signal fires. Requesting the next message marks the previous one as
    * processed. So a message is delivered again after a crash, and also after a `break` or an error in the loop. To stop
-   * after a message, abort the signal instead. A message that is published while the subscriber runs is delivered even if
-   * it expires before its turn.
+   * after a message, abort the signal instead. A message that has reached the subscriber is delivered even if it
+   * expires before its turn.
    * @throws SupersededError
    */
   subscribe(subscriber: string, options: SubscribeOptions = {}): AsyncGenerator<Message, void, void> {

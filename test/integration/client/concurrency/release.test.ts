@@ -232,6 +232,15 @@ describe('a Barrier that has held with a session', () => {
     expect(await countKeys()).toBe(1);
   });
 
+  it('keeps sparing the next hold after a failed release, if its session has ended', async () => {
+    await expect(first.release({ signal: AbortSignal.abort() })).rejects.toThrow('canceled');
+    await session.close();
+    await second.hold();
+    await first.release();
+    await first.release();
+    expect(await countKeys()).toBe(1);
+  });
+
   it('releases its own hold with one request', async () => {
     const call = vi.spyOn(client.connection, 'call');
     await first.release();
