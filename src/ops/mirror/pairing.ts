@@ -120,7 +120,7 @@ async function followRecord(
 async function followFailover(
   back: KeyValue,
   { source, destination }: PairingOptions,
-  { header, stored, demotedAt }: MirrorKeys,
+  { header, stored }: MirrorKeys,
   call: CallOptions,
 ): Promise<Failover | undefined> {
   const record = parseRecord(back);
@@ -134,8 +134,6 @@ async function followFailover(
   const marker = findMarker(record);
   const isMarked = await new MarkerLeases(destination).has(marker, call);
   if (marker !== undefined && !isMarked) return undefined;
-  // A former standby that was demoted takes only stray writes. Clients may not have left a cluster that never was one.
-  const primaryUntil = stored !== undefined && demotedAt > record.revision ? demotedAt : Infinity;
   return {
     prefix,
     isMarked,
@@ -144,7 +142,7 @@ async function followFailover(
     isUnmirrored: ({ original, copy }) =>
       copy === undefined
         ? isMarked && (original?.modRevision ?? 0) <= findLastMirrorWrite(back)
-        : copy.modRevision > record.revision && copy.modRevision < primaryUntil,
+        : copy.modRevision > record.revision,
   };
 }
 

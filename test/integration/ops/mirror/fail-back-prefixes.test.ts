@@ -191,18 +191,14 @@ it('does not trust a record without a marker lease for a narrower fail-back', as
   expect(await mirror(standby, primary, ['app/a/'])).toEqual(['mirrorUnmirroredWrites']);
 });
 
-it('undoes a stray write at a standby that was demoted after a fail-back', async () => {
+it.each([1, 2])('keeps what a client wrote to the primary after its demotion for fail-back %i', async (round) => {
   const { primary, standby } = await setUp(wide);
-  await switchOver(primary, standby, 'standby');
-  await mirror(standby, primary, wide);
-  await switchOver(standby, primary, 'primary');
-  standby.write([['app/stray', 'v']]);
-  expect(await mirror(primary, standby, wide)).toEqual([]);
-  expect(standby.contents()).toEqual(primary.contents());
-});
-
-it('keeps what a client wrote to the original primary after its demotion', async () => {
-  const { primary, standby } = await setUp(wide);
+  if (round === 2) {
+    await switchOver(primary, standby, 'standby');
+    await mirror(standby, primary, wide);
+    await switchOver(standby, primary, 'primary');
+    await mirror(primary, standby, wide);
+  }
   await switchOver(primary, standby, 'standby');
   primary.write([['app/order', 'v']]);
   expect(await mirror(standby, primary, wide)).toEqual(['mirrorUnmirroredWrites']);
