@@ -180,17 +180,18 @@ is_only_unreachable_here() (
   done
   for url in $listening; do
     # The certificate need not name this address.
-    case $(endpoint "$new" "$url" health --insecure-skip-tls-verify) in *' is healthy'* | *'for learner'*) return 0 ;; esac
+    is_unusable "$(endpoint "$new" "$url" health --insecure-skip-tls-verify)" || return 0
   done
   return 1
 )
 
-# The health check has only the member's own certificate, and trusts its clients' CA. So only an error that every client
-# would get shows that the member is unusable.
-is_only_unverifiable() {
-  case $health in
-    *'nothing is listening'* | *'no answer from'* | *'no route to'* | *'cannot be resolved'*) return 1 ;;
-    *'has expired'* | *'is for another name'* | *'etcdserver: no leader'* | *'etcdserver: request timed out'*) return 1 ;;
+# is_unusable REPORT: whether the health check got an error that every client would get. Others say little, since it has
+# only the member's own certificate, and trusts its clients' CA.
+is_unusable() {
+  case $1 in
+    *'nothing is listening'* | *'no answer from'* | *'no route to'* | *'cannot be resolved'*) ;;
+    *'has expired'* | *'is for another name'* | *'etcdserver: no leader'* | *'etcdserver: request timed out'*) ;;
+    *) return 1 ;;
   esac
 }
 
@@ -238,7 +239,7 @@ start_member() {
   until is_serving "$new" "$urls"; do
     # A learner rejects the health check. It is ready, so the leader has reached it.
     case $health in *'not supported for learner'*) state='running as a learner' && return ;; esac
-    if [ "$health" = "$unreachable" ] || is_only_unreachable_here || is_only_unverifiable; then
+    if [ "$health" = "$unreachable" ] || is_only_unreachable_here || ! is_unusable "$health"; then
       echo "Warning: this machine cannot reach or verify $urls. Run tsetcd endpoint health from a client before you continue." >&2
       state=running
       return
@@ -316,7 +317,10 @@ if [ $unit = tsetcd.service ]; then
     case $before in '' | *certificate* | *TLS*) ;; *) [ -f $installed.failed ] || [ -f /etc/systemd/system/$unit.failed ] || unreachable=$before ;; esac
   elif [ -n "$was_active" ]; then
     # Without a quorum, the member may be unable to get ready until the other machines are installed.
-    case $(endpoint "$old" "$(setting "$old" advertise-client-urls)" status) in *'etcdserver: no leader'*) was_active='' ;; esac
+    # That may also be so if this script cannot read its status.
+    case $(endpoint "$old" "$(setting "$old" advertise-client-urls)" status) in
+      *'etcdserver: no leader'* | *'Failed to get'* | *Error:*) was_active='' ;;
+    esac
   fi
   case $(setting "$new" initial-cluster) in '' | *,*) ;; *) is_alone=yes ;; esac
   put $settings $installed.next

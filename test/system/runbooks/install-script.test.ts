@@ -187,6 +187,30 @@ describe.skipIf(spawnSync('unshare', ['--mount', '--net', 'true']).status !== 0)
     });
   });
 
+  it('only warns if its member is behind NAT and asks for a login', async () => {
+    const commands = `sh a/install.sh; install -D /dev/null /var/lib/tsetcd/a.etcd/member/wal/0.wal
+      sed -i '/^advertise-client/s,//[^"]*,//192.0.2.1:2379,; /^listen-client/s,//[^"]*,//0.0.0.0:2379,' a/etcd.conf.yml
+      sed -i '1a case $* in *health*//0.0*) echo user name is empty; exit ;; *health*//192*) echo no answer from it; exit ;; *health*) echo it is healthy; exit ;; esac' \\
+        /usr/local/bin/interpreter
+      echo 'printf %10s >>/var/clock; wc -c </var/clock' >/var/bin/date
+      chmod 755 /var/bin/date; sh a/install.sh`;
+    expect(await install(commands)).toMatchObject({ code: 0, stderr: expect.stringContaining('cannot reach') });
+  });
+
+  it.each([
+    ['etcdserver: no leader', 0],
+    ['Failed to get the status', 0],
+    ['a leader', 1],
+  ])('if its member had the status `%s`, and the restart waits, exits with %i', async (status, code) => {
+    const commands = `sed -i 's,^initial-cluster:.*,join: https://other:2379,' a/etcd.conf.yml; sh a/install.sh
+      install -D /dev/null /var/lib/tsetcd/a.etcd/member/wal/0.wal
+      sed -i '1a case $* in *endpoint?health*) exit ;; *endpoint?status*) echo ${status}; exit ;; esac' /usr/local/bin/interpreter
+      echo '[ $1 != restart ] || exec sleep 60 >/dev/null' >/var/bin/systemctl
+      echo 'printf %10s >>/var/clock; wc -c </var/clock' >/var/bin/date
+      chmod 755 /var/bin/date; sh a/install.sh`;
+    expect(await install(commands)).toMatchObject({ code });
+  });
+
   it('shows a misspelled setting', async () => {
     expect(await install('echo log-levle: warn >>a/etcd.conf.yml; sh a/install.sh')).toMatchObject({
       code: 0,
