@@ -19,7 +19,7 @@ import { validateOptions, waitOptionSchema } from '../known-options.ts';
 import { checkSession, type Session, type WaitOptions } from '../concurrency/session.ts';
 import { withLateWriteCleanup } from '../concurrency/late-writes.ts';
 import { leaveLockQueue } from '../concurrency/wait-queue.ts';
-import { LeaseExpiredError } from '../errors.ts';
+import { EtcdError, LeaseExpiredError } from '../errors.ts';
 import { combineAbortSignals } from '../signals.ts';
 import { createKeyIfAbsent, keyWithPrefix, uniqueTimestampName } from './keys.ts';
 import { type RangeState, waitForState } from '../range-follower.ts';
@@ -178,12 +178,18 @@ export class DoubleBarrier {
         const wait = { header, rereadOn: [{ key: isFirst ? last.key : first.key, only: 'delete' }] } as const;
         if (isFirst ? last !== first : !waiters.some((kv) => equalBytes(kv.key, key))) return wait;
         const mark = isLeaving ? [] : [op.put(this.#ready, `${entry.roundUpTo} leaving`)];
-        const response = await client
-          .txn()
-          .if(isCurrent)
-          .then(op.delete(key), ...(isFirst ? [op.delete(this.#ready)] : mark))
-          .else(...this.#reads)
-          .commit({ signal });
+        const send = (others: readonly MessageInit<RequestOp>[]): Promise<TxnResponse> =>
+          client
+            .txn()
+            .if(isCurrent)
+            .then(op.delete(key), ...others)
+            .else(...this.#reads)
+            .commit({ signal });
+        const response = await send(isFirst ? [op.delete(this.#ready)] : mark).catch((error: unknown) => {
+          // A full database still accepts deletions, and lets nobody enter.
+          if (error instanceof EtcdError && error.reason === 'noSpace') return send([]);
+          throw error;
+        });
         if (response.succeeded) return isFirst ? { result: undefined } : wait;
         state = this.#parse(response);
       }

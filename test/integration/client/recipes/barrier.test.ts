@@ -1,5 +1,7 @@
 // Barriers and read-write locks: who waits for whom, and what becomes of it when somebody dies or gives up.
 import { beforeEach, describe, expect, it, vi } from 'vitest';
+import { AlarmRequest_AlarmAction, AlarmType } from '../../../../src/api/gen/etcdserverpb.ts';
+import { Maintenance } from '../../../../src/api/gen/methods.ts';
 import {
   Barrier,
   BarrierFullError,
@@ -43,6 +45,17 @@ describe('Barrier', () => {
 });
 
 describe('DoubleBarrier', () => {
+  it('lets all processes leave while the database is full', async () => {
+    const barriers = (await sessions(3)).map((session) => new DoubleBarrier(session, 'full', 3));
+    await Promise.all(barriers.map((barrier) => barrier.enter()));
+    const { header } = await client.get('full');
+    const alarm = { action: AlarmRequest_AlarmAction.ACTIVATE, memberID: header!.memberId, alarm: AlarmType.NOSPACE };
+    await client.call(Maintenance.alarm, alarm);
+    await expect(client.put('other', '')).rejects.toThrow(withReason('noSpace'));
+    await Promise.all(barriers.map((barrier) => barrier.leave()));
+    expect(await count('full/')).toBe(0);
+  });
+
   it('makes all participants enter and leave together, in two successive rounds', async () => {
     const parts = (await sessions(3)).map((s) => new DoubleBarrier(s, 'd', 3));
     for (let round = 0; round < 2; round++) {
