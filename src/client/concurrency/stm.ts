@@ -63,6 +63,11 @@ export async function stm<T>(client: Client, fn: (view: StmView) => Promise<T>, 
     // The first reads, if a leasing cache answered them. That cache does not know the current revision.
     const cached: Read[] = [];
     let cachedRevision = 0;
+    let cacheCheck: Promise<void> | undefined;
+    const checkCached = async (): Promise<void> => {
+      // The commit will fail then, but until then `fn` must see values that belong together.
+      if (await hasChanged(client, cached, options)) [revision, isOutdated] = [cachedRevision, true];
+    };
     const nameOf = (key: Uint8Array): string => asBuffer(key).toString('latin1');
     const getBytes = async (wanted: Bytes): Promise<Uint8Array | undefined> => {
       const key = toBytes(wanted);
@@ -88,9 +93,7 @@ export async function stm<T>(client: Client, fn: (view: StmView) => Promise<T>, 
           break;
         }
         revision ||= responseRevision(response);
-        // The commit will fail then, but until then `fn` must see values that belong together.
-        if (at === 0 && cached.length > 0 && (await hasChanged(client, cached, options)))
-          [revision, isOutdated] = [cachedRevision, true];
+        if (cached.length > 0) await (cacheCheck ??= checkCached());
         // If several first reads overlap, the earliest response chooses the revision.
         if ((at || responseRevision(response)) === revision) reads.set(name, result);
       }

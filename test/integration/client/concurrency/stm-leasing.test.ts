@@ -40,6 +40,15 @@ describe.each([
     expect(read).toHaveBeenCalledOnce();
   });
 
+  it('checks a cached key once, so that overlapping reads agree on their revision', async () => {
+    const check = vi.spyOn(reader, 'getOne');
+    await stm(reader, async (view) => {
+      await view.get('price');
+      await Promise.all([view.get('balance'), view.get('other')]);
+    });
+    expect(check).toHaveBeenCalledOnce();
+  });
+
   it('never shows a cached value beside a later one', async () => {
     const seen: unknown[] = [];
     await stm(reader, async (view) => {
