@@ -62,7 +62,7 @@ export class Barrier {
 
   /**
    * Releases the barrier, so that all waiting processes continue. Any process may release it. However, a holder with a
-   * session leaves the hold of its successor in place if that session has ended, or if it retries its own release.
+   * session leaves the hold of its first successor in place if that session has ended, or if it retries its own release.
    */
   async release(options: CallOptions = {}): Promise<void> {
     validateOptions(options, callOptionSchema, 'release');
