@@ -319,10 +319,15 @@ if [ $unit = tsetcd.service ]; then
     # Without a quorum, the member may be unable to get ready until the other machines are installed.
     # That may also be so if this script cannot read its status.
     case $(endpoint "$old" "$(setting "$old" advertise-client-urls)" status) in
-      *'etcdserver: no leader'* | *'Failed to get'* | *Error:*) was_active='' ;;
+      *'etcdserver: no leader'*) was_active='' ;;
+      *'Failed to get'* | *Error:*)
+        was_active=''
+        echo 'Warning: this machine cannot check its member. Run tsetcd endpoint health from a client before you continue.' >&2
+        ;;
     esac
   fi
-  case $(setting "$new" initial-cluster) in '' | *,*) ;; *) is_alone=yes ;; esac
+  # A cluster may have grown since its first start.
+  [ -n "$had_data" ] || case $(setting "$new" initial-cluster) in '' | *,*) ;; *) is_alone=yes ;; esac
   put $settings $installed.next
   # A machine that has been a member never bootstraps again, even from an old copy of this directory.
   if [ -n "$had_data$was_member" ]; then forbid_bootstrap $installed.next; elif [ -z "$others" ]; then bootstraps=yes; fi

@@ -198,17 +198,18 @@ describe.skipIf(spawnSync('unshare', ['--mount', '--net', 'true']).status !== 0)
   });
 
   it.each([
-    ['etcdserver: no leader', 0],
-    ['Failed to get the status', 0],
-    ['a leader', 1],
-  ])('if its member had the status `%s`, and the restart waits, exits with %i', async (status, code) => {
-    const commands = `sed -i 's,^initial-cluster:.*,join: https://other:2379,' a/etcd.conf.yml; sh a/install.sh
+    ['etcdserver: no leader', 0, ''],
+    ['Failed to get the status', 0, 'cannot check its member'],
+    ['a leader', 1, 'is not ready'],
+  ])('if its member had the status `%s`, and the restart waits, exits with %i', async (status, code, message) => {
+    // The cluster began with this member alone, but may have grown.
+    const commands = `sh a/install.sh
       install -D /dev/null /var/lib/tsetcd/a.etcd/member/wal/0.wal
       sed -i '1a case $* in *endpoint?health*) exit ;; *endpoint?status*) echo ${status}; exit ;; esac' /usr/local/bin/interpreter
       echo '[ $1 != restart ] || exec sleep 60 >/dev/null' >/var/bin/systemctl
       echo 'printf %10s >>/var/clock; wc -c </var/clock' >/var/bin/date
       chmod 755 /var/bin/date; sh a/install.sh`;
-    expect(await install(commands)).toMatchObject({ code });
+    expect(await install(commands)).toMatchObject({ code, stderr: expect.stringContaining(message) });
   });
 
   it('shows a misspelled setting', async () => {
