@@ -98,7 +98,8 @@ describe.skipIf(spawnSync('unshare', ['--mount', '--net', 'true']).status !== 0)
     ['start-pre', 0],
     ['start', 1],
   ])('after a restart that stays in the state %s for minutes, exits with %i', async (state, code) => {
-    const commands = `install -D /dev/null /var/lib/tsetcd/a.etcd/member/wal/0.wal
+    const commands = `sh a/install.sh; install -D /dev/null /var/lib/tsetcd/a.etcd/member/wal/0.wal
+      sed -i '1a case $* in *endpoint?health*) echo it is healthy; exit ;; esac' /usr/local/bin/interpreter
       echo 'printf %60s >>/var/clock; wc -c </var/clock' >/var/bin/date
       echo 'case $1 in restart) sleep 1 ;; show) echo SubState=${state} ;; esac' >/var/bin/systemctl
       chmod 755 /var/bin/date; sh a/install.sh`;
