@@ -195,7 +195,7 @@ describe('a Barrier that has held with a session', () => {
     expect(await countKeys()).toBe(0);
   });
 
-  it('spares the next hold when it retries a release whose response was lost', async () => {
+  it('leaves the barrier of the next holder closed when it retries a release after a lost response', async () => {
     const [send, abort] = [client.connection.call.bind(client.connection), new AbortController()];
     const call = vi.spyOn(client.connection, 'call').mockImplementation(async (method, request, options) => {
       const response = await send(method, request, options);

@@ -21,13 +21,13 @@ describe.each([
     await writer.put('balance', '1');
   });
 
-  it('reads one cached key without a request', async () => {
+  it('answers a read-only transaction of one owned key from the cache', async () => {
     const call = vi.spyOn(client.connection, 'call');
     expect(await stm(reader, (view) => view.get('price'))).toBe('1');
     expect(call).not.toHaveBeenCalled();
   });
 
-  it('sends only the commit if overlapping reads are all cached', async () => {
+  it('answers parallel reads of owned keys from the cache, and sends only the commit', async () => {
     await reader.get('balance');
     const call = vi.spyOn(client.connection, 'call');
     expect(await stm(reader, (view) => Promise.all([view.get('price'), view.get('balance')]))).toEqual(['1', '1']);
