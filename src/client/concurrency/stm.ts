@@ -65,8 +65,13 @@ export async function stm<T>(client: Client, fn: (view: StmView) => Promise<T>, 
     let cachedRevision = 0;
     let cacheCheck: Promise<void> | undefined;
     const checkCached = async (): Promise<void> => {
+      const isChanged = await hasChanged(client, cached, options).catch((error: unknown) => {
+        // `fn` may retry its read.
+        cacheCheck = undefined;
+        throw error;
+      });
       // The commit will fail then, but until then `fn` must see values that belong together.
-      if (await hasChanged(client, cached, options)) [revision, isOutdated] = [cachedRevision, true];
+      if (isChanged) [revision, isOutdated] = [cachedRevision, true];
     };
     const nameOf = (key: Uint8Array): string => asBuffer(key).toString('latin1');
     const getBytes = async (wanted: Bytes): Promise<Uint8Array | undefined> => {

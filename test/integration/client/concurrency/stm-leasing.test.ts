@@ -49,6 +49,18 @@ describe.each([
     expect(check).toHaveBeenCalledOnce();
   });
 
+  it('checks a cached key again if the callback retries a read whose check failed', async () => {
+    const timeout = new Error('timed out');
+    const check = vi.spyOn(reader, 'getOne').mockRejectedValueOnce(timeout);
+    const balance = await stm(reader, async (view) => {
+      await view.get('price');
+      await expect(view.get('balance')).rejects.toBe(timeout);
+      return view.get('balance');
+    });
+    expect(balance).toBe('1');
+    expect(check).toHaveBeenCalledTimes(2);
+  });
+
   it('never shows a cached value beside a later one', async () => {
     const seen: unknown[] = [];
     await stm(reader, async (view) => {
