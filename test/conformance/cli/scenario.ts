@@ -493,8 +493,12 @@ export class ScenarioRun {
       )
       .map(([name, value]): [string, string] => [value, `{${name}}`])
       .sort((a, b) => b[0].length - a[0].length || a[1].length - b[1].length);
-    pairs.push(...own, [`:${this.#vars['freePort']}`, ':{freePort}']);
-    return pairs.reduce((out, [value, name]) => (value === '' ? out : out.split(value).join(name)), text);
+    const named = [...pairs, ...own].reduce(
+      (out, [value, name]) => (value === '' ? out : out.split(value).join(name)),
+      text,
+    );
+    // A number in JSON also follows a colon, and may begin with the port's digits.
+    return named.replace(new RegExp(`(?<!"):${this.#vars['freePort']}(?!\\d)`, 'g'), ':{freePort}');
   }
 
   async #step(step: Step): Promise<void> {
