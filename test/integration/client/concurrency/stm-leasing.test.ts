@@ -49,7 +49,7 @@ describe.each([
     expect(check).toHaveBeenCalledOnce();
   });
 
-  it('checks a cached key again if the callback retries a read whose check failed', async () => {
+  it('lets the callback retry a read that timed out while stm validated a cached key', async () => {
     const timeout = new Error('timed out');
     const check = vi.spyOn(reader, 'getOne').mockRejectedValueOnce(timeout);
     const balance = await stm(reader, async (view) => {
