@@ -4,8 +4,8 @@ import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path';
 import { top } from './project.mjs';
 
-/** The commit of version 0.3.0. */
-export const lastRelease = '881dc391';
+/** The commit of version 0.3.1. */
+export const lastRelease = '87ffd5db';
 export const releasesDir = join(top, '.cache/releases');
 
 const run = (cwd, program, ...args) => execFileSync(program, args, { cwd, stdio: ['ignore', 2, 2] });
