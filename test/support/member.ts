@@ -3,8 +3,8 @@
  * scratch folders.
  */
 import { spawn, type ChildProcess } from 'node:child_process';
-import { existsSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { existsSync, statSync } from 'node:fs';
+import { join, resolve } from 'node:path';
 import { atFileEnd } from './teardown.ts';
 import { freePorts } from './free-ports.mjs';
 import { scratch } from './scratch.ts';
@@ -14,10 +14,13 @@ export const repoRoot = join(import.meta.dirname, '../..');
 /**
  * The program under test. TSETCD_PROGRAM selects another one, such as that of an installed package.
  */
-export const program = process.env['TSETCD_PROGRAM'] ?? join(repoRoot, 'bin/tsetcd');
-/** The command that starts it. A single executable needs no Node. */
-export const command: readonly string[] =
-  readFileSync(program).subarray(1, 4).toString() === 'ELF' ? [program] : [process.execPath, program];
+export const program = resolve(repoRoot, process.env['TSETCD_PROGRAM'] ?? 'bin/tsetcd');
+/** Whether the program contains its runtime, and so takes no options for Node. */
+export const isExecutable = statSync(program).size > 2 ** 20;
+/** The command that starts the program. */
+export const command: readonly string[] = isExecutable ? [program] : [process.execPath, program];
+/** Runs its first argument, which is the program or a link to it, in the same process. */
+export const launcher = isExecutable ? '/usr/bin/env' : process.execPath;
 export const referenceBin = join(repoRoot, '.cache/reference/bin');
 
 /**

@@ -2,7 +2,7 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { closeSync, openSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { freePorts, program, referenceBin, scratch } from './member.ts';
+import { freePorts, launcher, program, referenceBin, scratch } from './member.ts';
 import { until } from './wait.mjs';
 
 export type ProxyKind = 'grpc-proxy' | 'gateway';
@@ -87,7 +87,6 @@ export async function startProxy(
   const address = `127.0.0.1:${port}`;
   const own = kind === 'grpc-proxy' ? [`--advertise-client-url=${address}`] : [];
   const flags = [kind, 'start', `--endpoints=${endpoints.join(',')}`, `--listen-addr=${address}`, ...own, ...args];
-  const command =
-    options.reference === true ? [join(referenceBin, 'etcd'), ...flags] : [process.execPath, program, ...flags];
+  const command = options.reference === true ? [join(referenceBin, 'etcd'), ...flags] : [launcher, program, ...flags];
   return new ProxyProcess(kind, command, port).start();
 }

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { parseDuration } from '../../../src/base/duration.ts';
 import { flagEnvVarName, featureGates, serverFlagTable } from '../../../src/server/config/flag-table.ts';
-import { run, program, repoRoot } from '../../support/member.ts';
+import { run, launcher, program, repoRoot } from '../../support/member.ts';
 import { surfaceTable } from './surface-table.ts';
 
 const rows = surfaceTable('etcd-flags');
@@ -55,7 +55,7 @@ describe.each(['gateway start', 'grpc-proxy start'])('flags of %s', (command) =>
   const own = rows.filter((r) => r['program'] === `etcd ${command}`);
   it(`--help lists all ${own.length} of etcd's flags`, async () => {
     expect(own.length).toBeGreaterThan(5);
-    const { stdout, stderr } = await run(process.execPath, [program, ...command.split(' '), '--help']);
+    const { stdout, stderr } = await run(launcher, [program, ...command.split(' '), '--help']);
     expect(own.map((r) => r['name'] ?? '').filter((name) => !`${stdout}${stderr}`.includes(name))).toEqual([]);
   });
 });

@@ -10,7 +10,16 @@ import { clientRootCommand } from '../../../src/commands/client-commands.ts';
 import { ExitCode } from '../../../src/commands/process/exit.ts';
 import { etcdutlRootCommand } from '../../../src/commands/util-commands.ts';
 import { runCli } from '../../support/command-line.ts';
-import { freePorts, startSingleMember, program, run, scratch, repoRoot, type RunResult } from '../../support/member.ts';
+import {
+  freePorts,
+  startSingleMember,
+  launcher,
+  program,
+  run,
+  scratch,
+  repoRoot,
+  type RunResult,
+} from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
 interface Command {
@@ -116,7 +125,7 @@ const environment = (endpoint: string): NodeJS.ProcessEnv => ({
   ETCDCTL_ENDPOINTS: endpoint,
 });
 const tsetcd = (line: string, endpoint = member.endpoint): Promise<RunResult> =>
-  run(process.execPath, [program, ...split(line)], { cwd: dir, env: environment(endpoint) });
+  run(launcher, [program, ...split(line)], { cwd: dir, env: environment(endpoint) });
 /** Runs a command line in this process, with an endpoint at which nothing listens. */
 const withoutCluster = (line: string, name = 'tsetcd'): Promise<RunResult> =>
   runCli(split(line), { program: name, cwd: dir, env: { ETCDCTL_ENDPOINTS: placeholders['FREE'] } });
@@ -286,7 +295,7 @@ describe.each([
       const endpoint = await openEndpoint(answers);
       const [file, ...args] = [
         ...(isInit ? asInit : []),
-        process.execPath,
+        launcher,
         program,
         ...split(line, { ENDPOINT: endpoint.address }),
       ];

@@ -9,7 +9,7 @@ import { afterAll, expect, it } from 'vitest';
 import { Auth } from '../../../src/api/gen/methods.ts';
 import { connect } from '../../../src/client/index.ts';
 import { runCli } from '../../support/command-line.ts';
-import { startSingleMember, program, scratch } from '../../support/member.ts';
+import { startSingleMember, launcher, program, scratch } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
 /** Forwards connections to a port. Once it is shut, it ends those of watches, keeps the others, and accepts no new ones. */
@@ -76,7 +76,7 @@ it(
       readonly told: () => string;
       readonly stop: () => void;
     } => {
-      const run = spawn(process.execPath, [program, 'backup', 'run', '--to=place', '--continuous'], {
+      const run = spawn(launcher, [program, 'backup', 'run', '--to=place', '--continuous'], {
         cwd: temp.dir,
         env,
       });
@@ -139,7 +139,7 @@ it(
     const member = await startSingleMember();
     const client = connect({ endpoints: [member.endpoint] });
     const env = { ...process.env, ETCDCTL_ENDPOINTS: member.endpoint, NO_COLOR: '1', TMPDIR: temp.dir };
-    const run = spawn(process.execPath, [program, 'backup', 'run', '--to=users', '--continuous'], {
+    const run = spawn(launcher, [program, 'backup', 'run', '--to=users', '--continuous'], {
       cwd: temp.dir,
       env,
     });

@@ -5,6 +5,7 @@ import { connect } from '../../../src/client/index.ts';
 import {
   type MemberProcess,
   startSingleMember,
+  launcher,
   program,
   type RunResult,
   referenceProgram,
@@ -26,7 +27,7 @@ beforeAll(async () => {
 });
 
 const backup = (env: Readonly<Record<string, string>>, ...words: string[]): Promise<RunResult> =>
-  run(process.execPath, [program, 'backup', ...words], {
+  run(launcher, [program, 'backup', ...words], {
     cwd: temp.dir,
     env: { ...env, ETCDCTL_ENDPOINTS: member.endpoint },
     timeoutMs: 60_000,

@@ -27,6 +27,7 @@ import {
   freePorts,
   MemberProcess,
   startSingleMember,
+  launcher,
   program,
   referenceProgram,
   run,
@@ -53,7 +54,7 @@ class Following {
   constructor(dir: string, to: string | NodeJS.ProcessEnv, ...flags: string[]) {
     const where = typeof to === 'string' ? { ETCDCTL_ENDPOINTS: to } : to;
     const env = { ...process.env, ...where, NO_COLOR: '1', TMPDIR: dir };
-    this.child = spawn(process.execPath, [program, 'backup', 'run', '--to=place', '--continuous', ...flags], {
+    this.child = spawn(launcher, [program, 'backup', 'run', '--to=place', '--continuous', ...flags], {
       cwd: dir,
       env,
     });
@@ -496,7 +497,7 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
 
   it('fails with revisionNotBackedUp for a revision that no backup contains', async () => {
     const show = ['backup', 'show', '--from=place', '--revision=999999', jsonErrors];
-    const result = await run(process.execPath, [program, ...show], { cwd: temp.dir });
+    const result = await run(launcher, [program, ...show], { cwd: temp.dir });
     expect(parseFailure(result)).toEqual(exitsWith(1, 'revisionNotBackedUp', 999999));
   });
 

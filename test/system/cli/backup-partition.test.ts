@@ -3,7 +3,7 @@
 import { spawn } from 'node:child_process';
 import { afterAll, expect, it } from 'vitest';
 import { ProcessCluster } from '../../support/cluster.ts';
-import { program, scratch } from '../../support/member.ts';
+import { launcher, program, scratch } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
 const temp = scratch();
@@ -31,7 +31,7 @@ it('continuous backup starts, runs and stops cleanly while a member is partition
   };
   for (const begun of [/^following every change/m, /^resuming the continuous backup/m]) {
     let told = '';
-    const run = spawn(process.execPath, [program, 'backup', 'run', '--to=place', '--continuous'], {
+    const run = spawn(launcher, [program, 'backup', 'run', '--to=place', '--continuous'], {
       cwd: temp.dir,
       env,
     });

@@ -11,6 +11,7 @@ import {
   freePorts,
   MemberProcess,
   startSingleMember,
+  launcher,
   program,
   type RunResult,
   referenceProgram,
@@ -35,7 +36,7 @@ describe.each(kinds)('`tsetcd backup` against %s', { timeout: 120_000 }, (kind) 
   const temp = scratch();
   const env = (): Record<string, string> => ({ ETCDCTL_ENDPOINTS: member.endpoint, NO_COLOR: '1', TMPDIR: temp.dir });
   const backup = (...words: string[]): Promise<RunResult> =>
-    run(process.execPath, [program, 'backup', ...words], { cwd: temp.dir, env: env(), timeoutMs: 60_000 });
+    run(launcher, [program, 'backup', ...words], { cwd: temp.dir, env: env(), timeoutMs: 60_000 });
   const filesIn = (dir: string): string[] => readdirSync(join(temp.dir, dir)).sort();
 
   beforeAll(async () => {
@@ -123,9 +124,7 @@ describe.each(kinds)('`tsetcd backup` against %s', { timeout: 120_000 }, (kind) 
     });
     expect(await restored('secret', '--from=sealed', '--encryption-key-command=cat backup.key')).toBe('do not tell');
     expect(await backup('fetch', 'out.db', '--from=sealed', byFile)).toMatchObject({ code: 0, stdout: '' });
-    expect((await run(process.execPath, [program, 'util', 'snapshot', 'status', join(temp.dir, 'out.db')])).code).toBe(
-      0,
-    );
+    expect((await run(launcher, [program, 'util', 'snapshot', 'status', join(temp.dir, 'out.db')])).code).toBe(0);
     writeFileSync(join(temp.dir, 'short.key'), 'password');
     expect(await backup('run', '--to=sealed', '--encryption-key-file=short.key')).toMatchObject({ code: 3 });
     expect(parseFailure(await backup('run', '--to=sealed', '--encryption-key-command=exit 3', jsonErrors))).toEqual(
@@ -159,7 +158,7 @@ describe.each(kinds)('`tsetcd backup` against %s', { timeout: 120_000 }, (kind) 
   });
 
   it('repeats with --every, prunes with --keep and exits with status 0 on SIGTERM', async () => {
-    const child = spawn(process.execPath, [program, 'backup', 'run', '--to=often', '--every=1s', '--keep=1w'], {
+    const child = spawn(launcher, [program, 'backup', 'run', '--to=often', '--every=1s', '--keep=1w'], {
       cwd: temp.dir,
       env: { ...process.env, ...env() },
     });
@@ -179,7 +178,7 @@ describe.each(kinds)('`tsetcd backup` against %s', { timeout: 120_000 }, (kind) 
     const [clientPort = 0, peerPort = 0] = await freePorts(2);
     const later = new MemberProcess({ kind, clientPort, peerPort, dataDir: join(temp.dir, 'later') });
     const words = ['run', '--to=retried', '--every=1s', '--command-timeout=2s', `--endpoints=${later.endpoint}`];
-    const child = spawn(process.execPath, [program, 'backup', ...words], {
+    const child = spawn(launcher, [program, 'backup', ...words], {
       cwd: temp.dir,
       env: { ...process.env, NO_COLOR: '1' },
     });
@@ -229,7 +228,7 @@ it('backup run succeeds if at least one endpoint is reachable', { timeout: 60_00
   const member = await startSingleMember();
   const [nobody = 0] = await freePorts(1);
   const backup = (endpoints: string): Promise<RunResult> =>
-    run(process.execPath, [program, 'backup', 'run', '--to', temp.dir], { env: { ETCDCTL_ENDPOINTS: endpoints } });
+    run(launcher, [program, 'backup', 'run', '--to', temp.dir], { env: { ETCDCTL_ENDPOINTS: endpoints } });
   try {
     expect(await backup(`127.0.0.1:${nobody},${member.endpoint}`)).toMatchObject({ code: 0 });
     expect((await backup(`127.0.0.1:${nobody}`)).code).toBe(1);
@@ -246,7 +245,7 @@ describe('`tsetcd backup` with S3', { timeout: 120_000 }, () => {
   let client: Client;
   let s3: S3Server | undefined;
   const backup = (words: readonly string[], env: Readonly<Record<string, string>> = {}): Promise<RunResult> =>
-    run(process.execPath, [program, 'backup', ...words], {
+    run(launcher, [program, 'backup', ...words], {
       cwd: temp.dir,
       env: { ...s3?.env, ETCDCTL_ENDPOINTS: member.endpoint, ...env },
       timeoutMs: 60_000,
@@ -299,7 +298,7 @@ describe('`tsetcd backup` with S3', { timeout: 120_000 }, () => {
       AWS_ENDPOINT_URL: endpoint,
       NO_COLOR: '1',
     };
-    const child = spawn(process.execPath, [program, 'backup', 'run', '--to=s3://bucket', jsonErrors], { env });
+    const child = spawn(launcher, [program, 'backup', 'run', '--to=s3://bucket', jsonErrors], { env });
     let told = '';
     child.stderr.on('data', (d: Buffer) => (told += d.toString()));
     const code = new Promise((resolve) => child.once('close', resolve));
@@ -356,7 +355,7 @@ it.each(places)(
     writeFileSync(key, 'k'.repeat(32));
     const env = { ...s3?.env, ETCDCTL_ENDPOINTS: member.endpoint, TMPDIR: temp.dir };
     const backup = (...words: string[]): Promise<RunResult> =>
-      run(process.execPath, [program, 'backup', ...words], { env, timeoutMs: 60_000 + kills * 2000 });
+      run(launcher, [program, 'backup', ...words], { env, timeoutMs: 60_000 + kills * 2000 });
     // What counts as dead so soon must show life often: a slow machine gets some time for it.
     const silence = '--silence=10s';
     try {
@@ -377,7 +376,7 @@ it.each(places)(
           ...(i % 2 === 0 ? [] : ['--encryption-key-file', key]),
         ];
         if (i % 4 > 1) words.push('--whole-every=1h');
-        const child = spawn(process.execPath, words, { env: { ...process.env, ...env }, stdio: 'ignore' });
+        const child = spawn(launcher, words, { env: { ...process.env, ...env }, stdio: 'ignore' });
         const ended = new Promise((resolve) => child.once('close', resolve));
         // Wherever it is then; a little later than a whole run takes, so that some come to their end.
         const timer = setTimeout(() => child.kill('SIGKILL'), Math.random() * wholeMs * 1.2);

@@ -3,7 +3,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { type ServerKind, ProcessCluster } from '../../support/cluster.ts';
-import { freePorts, program, referenceProgram, run, scratch } from '../../support/member.ts';
+import { freePorts, launcher, program, referenceProgram, run, scratch } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 import { exitsWith, parseFailure, jsonErrors } from '../../support/error-reason.ts';
 
@@ -25,7 +25,7 @@ describe.each(kinds)('`cluster replace` on a cluster of %s', { timeout: 180_000 
       const url = `http://127.0.0.1:${peer}`;
       const words = [program, 'cluster', 'replace', name, '--name=it is new', `--peer-urls=${url}`, endpoints];
 
-      const plan = await run(process.execPath, [...words, '--dry-run'], { env });
+      const plan = await run(launcher, [...words, '--dry-run'], { env });
       expect(plan).toMatchObject({ code: 0, stderr: '' });
       expect(plan.stdout).toMatch(
         new RegExp(
@@ -34,14 +34,14 @@ describe.each(kinds)('`cluster replace` on a cluster of %s', { timeout: 180_000 
       );
       expect(await c.client(c.members.find((m) => m !== old) ?? old).members()).toHaveLength(3);
 
-      const done = await run(process.execPath, words, {
+      const done = await run(launcher, words, {
         env,
         onLine(line, child) {
           if (!line.startsWith(kind === 'tsetcd' ? '  tsetcd server ' : '  etcd ')) return;
           child.stdin?.end();
           const own = line.trim().replace(/(-client-urls) http:\S+/g, `$1 http://127.0.0.1:${client}`);
           const typed = `exec ${own.replace(/^tsetcd /, '"$0" "$1" ').replace(/^etcd /, '"$2" ')} --data-dir "$3"`;
-          const files = [process.execPath, program, referenceProgram('etcd') ?? '', join(temp.dir, `${kind}-new`)];
+          const files = [launcher, program, referenceProgram('etcd') ?? '', join(temp.dir, `${kind}-new`)];
           server = spawn('bash', ['-c', typed, ...files], { stdio: 'ignore' });
         },
       });
@@ -53,10 +53,10 @@ describe.each(kinds)('`cluster replace` on a cluster of %s', { timeout: 180_000 
       expect(there.map((m) => m.name)).not.toContain(name);
 
       // Done is done: nothing is left that would let it go on, and a name that was never there is a mistake.
-      const again = await run(process.execPath, words, { env });
+      const again = await run(launcher, words, { env });
       expect(again).toMatchObject({ code: 0, stdout: `it is new has replaced ${name}\n` });
       const typo = await run(
-        process.execPath,
+        launcher,
         [...words.slice(0, 3), 'm7', '--name=x', `--peer-urls=${url.slice(0, -1)}`, endpoints, jsonErrors],
         {
           env,
@@ -89,7 +89,7 @@ describe.each(kinds)('`cluster replace` on a cluster of %s', { timeout: 180_000 
         '--for=60s',
         endpoints,
       ];
-      const replacing = run(process.execPath, [...words, jsonErrors], { env });
+      const replacing = run(launcher, [...words, jsonErrors], { env });
       const added = await until('the new member to be added', async () =>
         (await asked.members()).find((m) => m.peerURLs[0] === url),
       );
@@ -99,7 +99,7 @@ describe.each(kinds)('`cluster replace` on a cluster of %s', { timeout: 180_000 
       const clients = `http://127.0.0.1:${client}`;
       const flags = `--name=new --data-dir=${join(temp.dir, `${kind}-apart`)} --initial-cluster=${initial} --initial-cluster-state=existing
         --listen-client-urls=${clients} --advertise-client-urls=${clients} --listen-peer-urls=http://127.0.0.1:${own} --initial-advertise-peer-urls=${url}`;
-      const files = kind === 'tsetcd' ? [process.execPath, program, 'server'] : [referenceProgram('etcd') ?? ''];
+      const files = kind === 'tsetcd' ? [launcher, program, 'server'] : [referenceProgram('etcd') ?? ''];
       server = spawn(files[0] ?? '', [...files.slice(1), ...flags.split(/\s+/)], { stdio: 'ignore' });
 
       const refused = parseFailure(await replacing);
@@ -108,7 +108,7 @@ describe.each(kinds)('`cluster replace` on a cluster of %s', { timeout: 180_000 
       expect(refused.message).toMatch(/\bnew\b.*\bm\d and m\d\b/);
       expect((await asked.members()).map((m) => m.name)).toContain(old.options.name);
       c.net?.heal();
-      expect(await run(process.execPath, words, { env })).toMatchObject({ code: 0 });
+      expect(await run(launcher, words, { env })).toMatchObject({ code: 0 });
       expect((await asked.members()).map((m) => m.name)).not.toContain(old.options.name);
     } finally {
       server?.kill('SIGKILL');
@@ -133,7 +133,7 @@ it("`cluster replace` suggests the dead member's client URL, even when run again
       `--endpoints=${asked.endpoint}`,
     ];
     for (let i = 0; i < 2; i++) {
-      const { stdout } = await run(process.execPath, [program, ...words], { env });
+      const { stdout } = await run(launcher, [program, ...words], { env });
       for (const server of ['tsetcd server', 'etcd'])
         expect(stdout).toMatch(new RegExp(`^  ${server} .*--listen-client-urls http://${gone.endpoint}( |$)`, 'm'));
     }

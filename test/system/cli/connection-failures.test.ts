@@ -7,7 +7,7 @@ import { describe, expect, it } from 'vitest';
 import { connect, rpc } from '../../../src/client/index.ts';
 import { TestCA } from '../../support/certificates.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
-import { freePorts, MemberProcess, startSingleMember, program, run, scratch } from '../../support/member.ts';
+import { freePorts, MemberProcess, startSingleMember, launcher, program, run, scratch } from '../../support/member.ts';
 import { sleep, until } from '../../support/wait.mjs';
 
 const temp = scratch();
@@ -17,7 +17,7 @@ function watching(
   endpoint: string,
   words: readonly string[],
 ): { readonly said: () => string; write(line: string): void; kill(): void; end: Promise<number | null> } {
-  const child = spawn(process.execPath, [program, 'watch', ...words], {
+  const child = spawn(launcher, [program, 'watch', ...words], {
     env: { ...process.env, ETCDCTL_ENDPOINTS: endpoint },
     stdio: 'pipe',
   });
@@ -41,7 +41,7 @@ describe('`tsetcd watch`', { timeout: 120_000 }, () => {
     admin.close();
     const watch = watching(member.endpoint, ['-i', '--user', 'root:pw']);
     const put = async (key: string): Promise<void> => {
-      const { code, stderr } = await run(process.execPath, [program, 'put', key, 'v'], {
+      const { code, stderr } = await run(launcher, [program, 'put', key, 'v'], {
         env: { ETCDCTL_ENDPOINTS: member.endpoint, ETCDCTL_USER: 'root:pw' },
       });
       expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
@@ -93,7 +93,7 @@ describe('CLI connection errors', { timeout: 60_000 }, () => {
     symlinkSync(program, etcdctl);
     const [port = 0] = await freePorts(1);
     const env = { ETCDCTL_ENDPOINTS: `127.0.0.1:${port}`, ETCDCTL_COMMAND_TIMEOUT: '1s' };
-    const own = await run(process.execPath, [program, 'get', 'a'], { env });
+    const own = await run(launcher, [program, 'get', 'a'], { env });
     expect(own).toEqual({
       code: 1,
       stdout: '',
@@ -103,7 +103,7 @@ describe('CLI connection errors', { timeout: 60_000 }, () => {
     expect(theirs.code).toBe(1);
     expect(theirs.stderr).toContain('ECONNREFUSED');
     expect(theirs.stderr).toMatch(/\nError: context deadline exceeded\n$|^Error: context deadline exceeded\n/m);
-    const unknown = await run(process.execPath, [program, 'get', 'a'], {
+    const unknown = await run(launcher, [program, 'get', 'a'], {
       env: { ...env, ETCDCTL_ENDPOINTS: 'nobody.invalid:2379' },
     });
     expect(unknown.stderr).toContain('hint: the name in nobody.invalid:2379 cannot be resolved');
@@ -119,7 +119,7 @@ describe('CLI connection errors', { timeout: 60_000 }, () => {
     });
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
     const endpoint = `${scheme}://127.0.0.1:${(server.address() as AddressInfo).port}`;
-    const { code, stderr } = await run(process.execPath, [program, 'get', 'a'], {
+    const { code, stderr } = await run(launcher, [program, 'get', 'a'], {
       env: { ETCDCTL_ENDPOINTS: endpoint, ETCDCTL_COMMAND_TIMEOUT: '2s' },
     });
     expect({ code, says: stderr.includes(hint), stderr }).toEqual({ code: 1, says: true, stderr });
@@ -140,7 +140,7 @@ describe('CLI connection errors', { timeout: 60_000 }, () => {
     member.spawn();
     try {
       const put = (env: Record<string, string | undefined>): ReturnType<typeof run> =>
-        run(process.execPath, [program, 'put', 'a', '1'], {
+        run(launcher, [program, 'put', 'a', '1'], {
           env: { ETCDCTL_ENDPOINTS: url, ETCDCTL_COMMAND_TIMEOUT: '3s', ...env },
         });
       await until('the member to serve', async () => (await put({ SSL_CERT_FILE: ca.ca })).code === 0);

@@ -3,7 +3,7 @@ import { chmodSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.ts';
-import { startSingleMember, program, type RunResult, run, scratch } from '../../support/member.ts';
+import { startSingleMember, launcher, program, type RunResult, run, scratch } from '../../support/member.ts';
 import { Terminal } from '../../support/terminal.ts';
 import { exitsWith, parseFailure, jsonErrors } from '../../support/error-reason.ts';
 
@@ -18,7 +18,7 @@ describe('CLI contexts', { timeout: 120_000 }, () => {
     ...more,
   });
   const tsetcd = (words: readonly string[], more?: Readonly<Record<string, string>>): Promise<RunResult> =>
-    run(process.execPath, [program, ...words], { cwd: temp.dir, env: env(more) });
+    run(launcher, [program, ...words], { cwd: temp.dir, env: env(more) });
 
   beforeAll(async () => {
     [one, other] = await Promise.all([startSingleMember({ args: ['--bcrypt-cost=4'] }), startSingleMember()]);
@@ -82,7 +82,7 @@ describe('CLI contexts', { timeout: 120_000 }, () => {
       expect((await tsetcd(['put', 'small', 'x', ...way])).code).toBe(0);
       expect((await tsetcd(['del', 'small', ...way])).stdout).toBe('1\n');
     }
-    const asked = new Terminal([process.execPath, program, 'del', 'app/', '--prefix', '--context=prod'], {
+    const asked = new Terminal([launcher, program, 'del', 'app/', '--prefix', '--context=prod'], {
       env: env(),
     });
     await asked.waitForOutput('Continue on prod? [y/N]');

@@ -11,7 +11,15 @@ import { TlsFiles } from '../../../src/host/tls/tls-files.ts';
 import { TestCA, type CertKeyPair } from '../../support/certificates.ts';
 import { type ServerKind, ProcessCluster } from '../../support/cluster.ts';
 import { FakeCluster, type FakeMember } from '../../support/fake-member.ts';
-import { freePorts, startSingleMember, program, referenceProgram, run, scratch } from '../../support/member.ts';
+import {
+  freePorts,
+  startSingleMember,
+  launcher,
+  program,
+  referenceProgram,
+  run,
+  scratch,
+} from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
 interface Report {
@@ -28,7 +36,7 @@ const kinds = (['tsetcd', 'etcd'] as const).filter(
 const temp = scratch();
 
 const tsetcd = (endpoints: readonly string[], ...words: readonly string[]) =>
-  run(process.execPath, [program, 'doctor', `--endpoints=${endpoints.join(',')}`, ...words], { cwd: temp.dir });
+  run(launcher, [program, 'doctor', `--endpoints=${endpoints.join(',')}`, ...words], { cwd: temp.dir });
 
 async function report(
   endpoints: readonly string[],

@@ -3,7 +3,7 @@ import { spawn, spawnSync } from 'node:child_process';
 import { existsSync, lstatSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { startSingleMember, program, run, scratch, type RunResult } from '../../support/member.ts';
+import { startSingleMember, launcher, program, run, scratch, type RunResult } from '../../support/member.ts';
 import { sleep, until } from '../../support/wait.mjs';
 
 describe('tsetcd CLI', { timeout: 60_000 }, () => {
@@ -17,7 +17,7 @@ describe('tsetcd CLI', { timeout: 60_000 }, () => {
   });
 
   const tsetcd = (words: readonly string[]): Promise<RunResult> =>
-    run(process.execPath, [program, ...words], {
+    run(launcher, [program, ...words], {
       cwd: temp.dir,
       env: { ETCDCTL_ENDPOINTS: member.endpoint, NO_COLOR: '1' },
     });
@@ -54,7 +54,7 @@ describe('tsetcd CLI', { timeout: 60_000 }, () => {
     expect({ code: save.code, lines: save.stderr.split('\n').length }).toEqual({ code: 5, lines: 2 });
     expect(save.stderr).toContain('no space left');
     expect(lstatSync('/dev/full').isCharacterDevice()).toBe(true);
-    const line = `"${process.execPath}" "${program}" get a > /dev/full`;
+    const line = `"${launcher}" "${program}" get a > /dev/full`;
     const { code, stderr } = await run('sh', ['-c', line], { env: { ETCDCTL_ENDPOINTS: member.endpoint } });
     expect({ code, lines: stderr.split('\n').length }).toEqual({ code: 1, lines: 2 });
   });
@@ -66,7 +66,7 @@ describe('tsetcd CLI', { timeout: 60_000 }, () => {
       [['snapshot', 'save', 'backup'], 5],
       [['export', '-o', 'backup'], 6],
     ] as const) {
-      const line = `ulimit -f 64; exec "${process.execPath}" "${program}" ${words.join(' ')}`;
+      const line = `ulimit -f 64; exec "${launcher}" "${program}" ${words.join(' ')}`;
       const { code, stderr } = await run('bash', ['-c', line], {
         cwd: temp.dir,
         env: { ETCDCTL_ENDPOINTS: member.endpoint },
@@ -74,7 +74,7 @@ describe('tsetcd CLI', { timeout: 60_000 }, () => {
       expect({ code, lines: stderr.split('\n').length, stderr }).toEqual({ code: exit, lines: 2, stderr });
       expect(readdirSync(temp.dir).filter((name) => name.startsWith('backup'))).toEqual([]);
     }
-    const line = `ulimit -f 0; exec "${process.execPath}" "${program}" cert init --dir pki`;
+    const line = `ulimit -f 0; exec "${launcher}" "${program}" cert init --dir pki`;
     expect((await run('bash', ['-c', line], { cwd: temp.dir })).code).not.toBe(0);
     expect(readdirSync(file('pki'))).toEqual([]);
   });
@@ -105,24 +105,20 @@ describe('tsetcd CLI', { timeout: 60_000 }, () => {
         [program, 'p/new'],
         [etcdctl, 'new'],
       ] as const) {
-        const mirror = spawn(
-          process.execPath,
-          [tool, 'make-mirror', '--prefix=p/', `--rev=${revision}`, other.endpoint],
-          {
-            env: { ...process.env, ETCDCTL_ENDPOINTS: member.endpoint },
-            stdio: 'ignore',
-          },
-        );
+        const mirror = spawn(launcher, [tool, 'make-mirror', '--prefix=p/', `--rev=${revision}`, other.endpoint], {
+          env: { ...process.env, ETCDCTL_ENDPOINTS: member.endpoint },
+          stdio: 'ignore',
+        });
         const get = ['get', '', '--prefix', '--keys-only', `--endpoints=${other.endpoint}`];
         const keys = await until(
           'the copy',
           async () =>
-            (await run(process.execPath, [program, ...get], { env: { ETCDCTL_ENDPOINTS: undefined } })).stdout.trim() ||
+            (await run(launcher, [program, ...get], { env: { ETCDCTL_ENDPOINTS: undefined } })).stdout.trim() ||
             undefined,
         );
         mirror.kill('SIGKILL');
         expect(keys).toBe(key);
-        await run(process.execPath, [program, 'del', '', '--prefix', `--endpoints=${other.endpoint}`], {
+        await run(launcher, [program, 'del', '', '--prefix', `--endpoints=${other.endpoint}`], {
           env: { ETCDCTL_ENDPOINTS: undefined },
         });
       }
@@ -171,7 +167,7 @@ describe('tsetcd CLI', { timeout: 60_000 }, () => {
       '-c',
       'echo ${ETCD_LOCK_KEY#l/}; "$0" "$1" lease timetolive ${ETCD_LOCK_KEY#l/}',
     ];
-    expect((await tsetcd([...held, process.execPath, program])).stdout).toContain('granted with TTL(120s)');
+    expect((await tsetcd([...held, launcher, program])).stdout).toContain('granted with TTL(120s)');
   });
 
   it('completes words that contain = or : in bash', async () => {
@@ -201,13 +197,13 @@ describe('tsetcd CLI', { timeout: 60_000 }, () => {
   it('prints non-UTF-8 keys unchanged, but rejects such user and role names', () => {
     const env = { ...process.env, ETCDCTL_ENDPOINTS: member.endpoint };
     const line = `k=$(printf 'b\\377'); "$0" "$1" role add r >/dev/null && "$0" "$1" role grant-permission r read "$k" >/dev/null && "$0" "$1" role get r`;
-    const { stdout } = spawnSync('bash', ['-c', line, process.execPath, program], { env });
+    const { stdout } = spawnSync('bash', ['-c', line, launcher, program], { env });
     expect(stdout.includes(Buffer.from([0x62, 0xff]))).toBe(true);
     // Names of users and roles are text: other bytes would arrive as others.
     for (const words of ['role add "$k"', 'user add "$k" --no-password', 'user add "u:$k"']) {
       const { status, stderr } = spawnSync(
         'bash',
-        ['-c', `k=$(printf 'b\\377'); "$0" "$1" ${words}`, process.execPath, program],
+        ['-c', `k=$(printf 'b\\377'); "$0" "$1" ${words}`, launcher, program],
         { env },
       );
       expect({ status, stderr: String(stderr) }).toEqual({

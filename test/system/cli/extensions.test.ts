@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
-import { startSingleMember, program, run, scratch, type RunResult } from '../../support/member.ts';
+import { startSingleMember, launcher, program, run, scratch, type RunResult } from '../../support/member.ts';
 
 type Member = Awaited<ReturnType<typeof startSingleMember>>;
 
@@ -18,7 +18,7 @@ describe('tsetcd-only commands', { timeout: 120_000 }, () => {
   });
 
   const tsetcd = (words: readonly string[], stdin = ''): Promise<RunResult> =>
-    run(process.execPath, [program, ...words], {
+    run(launcher, [program, ...words], {
       stdin,
       cwd: temp.dir,
       env: { ETCDCTL_ENDPOINTS: member.endpoint, NO_COLOR: '1', TSETCD_CONFIRM: undefined },
@@ -235,7 +235,7 @@ describe('tsetcd-only commands', { timeout: 120_000 }, () => {
   });
 
   it('get exits silently when its output pipe is closed early', async () => {
-    const child = spawn('sh', ['-c', `"${process.execPath}" "${program}" get big/ --prefix | head -1`], {
+    const child = spawn('sh', ['-c', `"${launcher}" "${program}" get big/ --prefix | head -1`], {
       env: { ...process.env, ETCDCTL_ENDPOINTS: member.endpoint },
       stdio: ['ignore', 'pipe', 'pipe'],
     });
@@ -273,7 +273,7 @@ describe('tsetcd-only commands', { timeout: 120_000 }, () => {
     const link = file('etcdctl');
     symlinkSync(program, link);
     const etcdctl = (words: readonly string[]): Promise<RunResult> =>
-      run(process.execPath, [link, ...words], { env: { ETCDCTL_ENDPOINTS: member.endpoint, TSETCD_CONFIRM: '1' } });
+      run(launcher, [link, ...words], { env: { ETCDCTL_ENDPOINTS: member.endpoint, TSETCD_CONFIRM: '1' } });
     for (const words of [
       ['export'],
       ['import'],

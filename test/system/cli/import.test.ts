@@ -5,7 +5,7 @@ import { connect as connectTcp, createServer, type AddressInfo } from 'node:net'
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, type Client } from '../../../src/client/index.ts';
-import { startSingleMember, program, run, scratch, type RunResult } from '../../support/member.ts';
+import { startSingleMember, launcher, program, run, scratch, type RunResult } from '../../support/member.ts';
 import { exitsWith, parseFailure, jsonErrors, type Failure } from '../../support/error-reason.ts';
 
 type Member = Awaited<ReturnType<typeof startSingleMember>>;
@@ -41,7 +41,7 @@ describe('import', { timeout: 120_000 }, () => {
   const take = (content: string | Uint8Array, flags: readonly string[] = []): Promise<RunResult> => {
     const name = join(temp.dir, 'given');
     writeFileSync(name, content);
-    return run(process.execPath, [program, 'import', name, '--overwrite', ...flags], { env: env() });
+    return run(launcher, [program, 'import', name, '--overwrite', ...flags], { env: env() });
   };
   const values = async (prefix: string): Promise<Record<string, string>> => {
     const { kvs } = await client.get(prefix, { prefix: true });
@@ -116,14 +116,14 @@ describe('import', { timeout: 120_000 }, () => {
       ['A=1\nB=a b # c\n', exitsWith(3, 'ambiguousValue', 'given:2:')],
     ];
     for (const [content, failure] of wrong) expect(parseFailure(await take(content, [jsonErrors]))).toEqual(failure);
-    const listed = await run(process.execPath, [program, 'get', 'r/', '--prefix', '-w', 'jsonl'], { env: env() });
+    const listed = await run(launcher, [program, 'get', 'r/', '--prefix', '-w', 'jsonl'], { env: env() });
     expect((await take(listed.stdout)).stderr).toContain('use `export`');
     expect(await values('r/')).toEqual({ a: 'kept' });
   });
 
   it('txn and shell skip a UTF-8 BOM on standard input, while put keeps it in the value', () => {
     const given = (words: readonly string[], input: string | Uint8Array): ReturnType<typeof spawnSync> =>
-      spawnSync(process.execPath, [program, ...words], { env: { ...process.env, ...env() }, input });
+      spawnSync(launcher, [program, ...words], { env: { ...process.env, ...env() }, input });
     expect(given(['txn'], '\ufeffversion("t/a") = "0"\n\nput t/a 1\n\n\n').status).toBe(0);
     expect(given(['shell'], '\ufeffput t/b 2').status).toBe(0);
     const wide = given([jsonErrors, 'txn'], Buffer.from('\ufeff\n\n\n', 'utf16le'));
@@ -141,7 +141,7 @@ describe('import', { timeout: 120_000 }, () => {
   });
 
   it('reads a pipe given as /dev/stdin', () => {
-    const line = `printf '{"key":"pipe/a","value":"1"}\\n' | "${process.execPath}" "${program}" import /dev/stdin`;
+    const line = `printf '{"key":"pipe/a","value":"1"}\\n' | "${launcher}" "${program}" import /dev/stdin`;
     const { status, stderr } = spawnSync('sh', ['-c', line], { env: { ...process.env, ...env() }, encoding: 'utf8' });
     expect({ status, stderr }).toEqual({ status: 0, stderr: '' });
   });
@@ -162,7 +162,7 @@ describe('import', { timeout: 120_000 }, () => {
     );
     writeFileSync(join(temp.dir, 'leased'), lines.join(''));
     const began = performance.now();
-    const result = await run(process.execPath, [program, 'import', join(temp.dir, 'leased')], {
+    const result = await run(launcher, [program, 'import', join(temp.dir, 'leased')], {
       env: { ...env(), ETCDCTL_ENDPOINTS: far.endpoint },
     });
     far.close();
@@ -178,7 +178,7 @@ describe('import', { timeout: 120_000 }, () => {
       Array.from({ length: keys }, (_, i) => `{"key":"long/${i}","value":"1"}\n`).join(''),
     );
     let compacted: Promise<unknown> | undefined;
-    const result = await run(process.execPath, [program, 'import', join(temp.dir, 'long')], {
+    const result = await run(launcher, [program, 'import', join(temp.dir, 'long')], {
       env: { ...env(), ETCDCTL_ENDPOINTS: far.endpoint },
       onLine: (line) => {
         if (line.startsWith('plan as of'))

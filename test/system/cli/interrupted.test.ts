@@ -5,7 +5,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { type Client, connect, op } from '../../../src/client/index.ts';
-import { startSingleMember, program, scratch } from '../../support/member.ts';
+import { startSingleMember, launcher, program, scratch } from '../../support/member.ts';
 
 /** Enough for a command to be at work for a while, in transactions of a hundred. */
 const keys = 3000;
@@ -41,7 +41,7 @@ async function pairs(prefix: string): Promise<Map<string, string>> {
 
 /** Starts a command; as soon as it has written for the `n`-th time it is killed. Resolves with whether it ended by itself before. */
 async function killedAt(words: readonly string[], n: number): Promise<boolean> {
-  const child = spawn(process.execPath, [program, ...words], {
+  const child = spawn(launcher, [program, ...words], {
     env: { ...process.env, ETCDCTL_ENDPOINTS: member.endpoint },
     stdio: 'ignore',
   });

@@ -7,6 +7,7 @@ import { type Client, connect } from '../../../src/client/index.ts';
 import {
   type MemberProcess,
   startSingleMember,
+  launcher,
   program,
   type RunResult,
   referenceProgram,
@@ -37,7 +38,7 @@ describe.each(kinds)('CLI extensions against %s', { timeout: 120_000 }, (kind) =
     ...more,
   });
   const tsetcd = (words: readonly string[], more?: Readonly<Record<string, string>>): Promise<RunResult> =>
-    run(process.execPath, [program, ...words], { cwd: temp.dir, env: env(more) });
+    run(launcher, [program, ...words], { cwd: temp.dir, env: env(more) });
 
   it('--if-absent and --if-rev write only when their condition holds', async () => {
     expect(await tsetcd(['put', 'k', '1', '--if-absent'])).toMatchObject({ code: 0, stdout: 'OK\n' });
@@ -67,7 +68,7 @@ describe.each(kinds)('CLI extensions against %s', { timeout: 120_000 }, (kind) =
   it("get --raw prints exactly the value's bytes, and fails for a missing key", async () => {
     const bytes = Buffer.from([0xff, 0, 10]);
     await client.put('bytes', bytes);
-    const line = `"${process.execPath}" "${program}" get bytes --raw > out`;
+    const line = `"${launcher}" "${program}" get bytes --raw > out`;
     expect(await run('sh', ['-c', line], { cwd: temp.dir, env: env() })).toMatchObject({ code: 0 });
     expect(readFileSync(join(temp.dir, 'out')).equals(bytes)).toBe(true);
     const missing = await tsetcd([jsonErrors, 'get', 'nothing', '--raw']);
@@ -94,10 +95,7 @@ describe.each(kinds)('CLI extensions against %s', { timeout: 120_000 }, (kind) =
     expect(await tsetcd(['edit', 'conf/new'], { VISUAL: append, EDITOR: 'false' })).toMatchObject({ code: 0 });
     expect(await client.getText('conf/new')).toBe('b: 2\n');
     expect(readdirSync(temp.dir).filter((name) => name.startsWith('tsetcd-edit-'))).toEqual([]);
-    const slow = editor(
-      'slow',
-      `"${process.execPath}" "${program}" put conf/app.yaml theirs > /dev/null; echo mine > "$1"`,
-    );
+    const slow = editor('slow', `"${launcher}" "${program}" put conf/app.yaml theirs > /dev/null; echo mine > "$1"`);
     const late = await tsetcd(['edit', 'conf/app.yaml'], { EDITOR: slow });
     expect(late.code).toBe(1);
     expect(await client.getText('conf/app.yaml')).toBe('theirs');
@@ -116,7 +114,7 @@ describe.each(kinds)('CLI extensions against %s', { timeout: 120_000 }, (kind) =
   });
 
   it('watch exits after --count events or the --for duration', async () => {
-    const child = spawn(process.execPath, [program, 'watch', 'w/', '--prefix', '--count=2', '--rev=1'], {
+    const child = spawn(launcher, [program, 'watch', 'w/', '--prefix', '--count=2', '--rev=1'], {
       env: { ...process.env, ...env() },
     });
     let out = '';
@@ -303,7 +301,7 @@ it('the CLI rejects tsetcd-only commands and flags when invoked as etcdctl', asy
       [['put', 'a', 'b', '--if-absent'], 'unknown flag: --if-absent'],
       [['watch', 'a', '--count=1'], 'unknown flag: --count'],
     ] as const) {
-      const { code, stderr } = await run(process.execPath, [link, ...words]);
+      const { code, stderr } = await run(launcher, [link, ...words]);
       expect(code).toBe(1);
       expect(stderr).toContain(refusal);
     }

@@ -6,6 +6,7 @@ import { type Client, connect } from '../../../src/client/index.ts';
 import {
   type MemberProcess,
   startSingleMember,
+  launcher,
   program,
   type RunResult,
   referenceProgram,
@@ -30,7 +31,7 @@ describe.each(kinds)('CLI output options against %s', { timeout: 120_000 }, (kin
   });
   afterAll(() => client.close());
   const tsetcd = (words: readonly string[], more: Readonly<Record<string, string>> = {}): Promise<RunResult> =>
-    run(process.execPath, [program, ...words], {
+    run(launcher, [program, ...words], {
       cwd: temp.dir,
       env: { ETCDCTL_ENDPOINTS: member.endpoint, NO_COLOR: '1', TMPDIR: temp.dir, ...more },
     });

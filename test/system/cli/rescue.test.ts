@@ -10,7 +10,7 @@ import {
 } from '../../../src/server/offline/survivor.ts';
 import { rpc } from '../../../src/client/index.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
-import { freePorts, MemberProcess, program, referenceProgram, run } from '../../support/member.ts';
+import { freePorts, MemberProcess, launcher, program, referenceProgram, run } from '../../support/member.ts';
 import { unreachableEndpoint } from '../../support/unreachable-endpoint.ts';
 import { exitsWith, parseFailure, jsonErrors, mentioning } from '../../support/error-reason.ts';
 
@@ -28,7 +28,7 @@ function digest(dir: string): string {
   return hash.digest('hex');
 }
 
-const rescue = (...words: readonly string[]) => run(process.execPath, [program, 'cluster', 'rescue', ...words]);
+const rescue = (...words: readonly string[]) => run(launcher, [program, 'cluster', 'rescue', ...words]);
 
 describe.each(kinds)('`cluster rescue` on a cluster of %s', { timeout: 180_000 }, (kind) => {
   it('refuses while a member runs, then recovers every entry of the newest log', async () => {

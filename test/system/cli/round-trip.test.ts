@@ -12,7 +12,7 @@ import { RangeResponse } from '../../../src/api/gen/etcdserverpb.ts';
 import { connect, op, stm, type Client } from '../../../src/client/index.ts';
 import { quote, argumentToBytes } from '../../../src/base/text/quote.ts';
 import { unquoteWord } from '../../../src/commands/cli/words.ts';
-import { startSingleMember, program, scratch } from '../../support/member.ts';
+import { startSingleMember, launcher, program, scratch } from '../../support/member.ts';
 import { random } from '../../support/random.ts';
 
 const pairs = process.env['TSETCD_FULL'] === '1' ? 3000 : 300;
@@ -131,15 +131,7 @@ describe(`${pairs} random binary key-value pairs`, { timeout: 3_600_000 }, () =>
     writeFileSync(from, input);
     const { status, stderr } = spawnSync(
       'sh',
-      [
-        '-c',
-        `exec "$@" < "${from}" > "${to}"`,
-        'sh',
-        process.execPath,
-        program,
-        '--max-request-bytes=67108864',
-        ...words,
-      ],
+      ['-c', `exec "$@" < "${from}" > "${to}"`, 'sh', launcher, program, '--max-request-bytes=67108864', ...words],
       {
         env: { ...process.env, ETCDCTL_ENDPOINTS: member.endpoint, ETCDCTL_COMMAND_TIMEOUT: '300s', NO_COLOR: '1' },
         encoding: 'utf8',
@@ -178,7 +170,7 @@ describe(`${pairs} random binary key-value pairs`, { timeout: 3_600_000 }, () =>
     ok(['import', '--to=jsonl/'], ok(['export', 'from/']));
     await same('jsonl/');
     expect(
-      spawnSync(process.execPath, [program, 'export', 'from/', '--format=yaml', '-o', 'pairs.yaml'], {
+      spawnSync(launcher, [program, 'export', 'from/', '--format=yaml', '-o', 'pairs.yaml'], {
         cwd: temp.dir,
         env: env(),
       }).status,
@@ -256,7 +248,7 @@ describe(`${pairs} random binary key-value pairs`, { timeout: 3_600_000 }, () =>
     const bash = (b: Buffer): string =>
       `$'${[...b].map((byte) => `\\x${byte.toString(16).padStart(2, '0')}`).join('')}'`;
     const script = `set -e
-t() { "${process.execPath}" "${program}" "$@"; }
+t() { "${launcher}" "${program}" "$@"; }
 pair() {
   t put -- "argument/$1" "$2" >&2
   # What is behind the value keeps the shell from dropping its last line ends.

@@ -1,7 +1,7 @@
 // A shell's lines talk to the cluster that the shell was told, whatever command they are, with the flags that it was given.
 // @module-tag long
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { httpGet, startSingleMember, program, run, scratch, type RunResult } from '../../support/member.ts';
+import { httpGet, startSingleMember, launcher, program, run, scratch, type RunResult } from '../../support/member.ts';
 import { Terminal } from '../../support/terminal.ts';
 import { readdirSync, readlinkSync } from 'node:fs';
 import { until } from '../../support/wait.mjs';
@@ -18,7 +18,7 @@ describe('`tsetcd shell`', { timeout: 120_000 }, () => {
   });
 
   const shell = (flags: readonly string[], lines: readonly string[]): Promise<RunResult> =>
-    run(process.execPath, [program, ...flags, 'shell'], {
+    run(launcher, [program, ...flags, 'shell'], {
       stdin: lines.map((l) => `${l}\n`).join(''),
       cwd: temp.dir,
       env: { NO_COLOR: '1', TSETCD_CONFIRM: undefined, ETCDCTL_ENDPOINTS: undefined },
@@ -35,7 +35,7 @@ describe('`tsetcd shell`', { timeout: 120_000 }, () => {
   );
 
   it('survives Ctrl-C in put and del, and reads several values from the terminal', async () => {
-    const terminal = new Terminal([process.execPath, program, '--endpoints', told.endpoint, 'shell']);
+    const terminal = new Terminal([launcher, program, '--endpoints', told.endpoint, 'shell']);
     onTestFinished(() => terminal.end());
     for (const [line, prompt, keys, result] of [
       ['put typed', 'Ctrl-C cancels', '\x03', 'canceled'],
@@ -53,7 +53,7 @@ describe('`tsetcd shell`', { timeout: 120_000 }, () => {
   });
 
   it('runs the next line after Ctrl-C at a prompt, also once a child process has used the terminal', async () => {
-    const terminal = new Terminal([process.execPath, program, '--endpoints', told.endpoint, 'shell']);
+    const terminal = new Terminal([launcher, program, '--endpoints', told.endpoint, 'shell']);
     onTestFinished(() => terminal.end());
     for (const [line, interruptAt] of [
       ['exec none/ -- true'],
@@ -79,7 +79,7 @@ describe('`tsetcd shell`', { timeout: 120_000 }, () => {
       const lease = (await output('lease grant 3600')).split(' ')[1];
       const member = (await output('member list')).split(',')[0];
       const terminal = new Terminal(
-        ['sh', '-c', 'echo $$; exec "$@"', 'sh', process.execPath, program, '--endpoints', told.endpoint, 'shell'],
+        ['sh', '-c', 'echo $$; exec "$@"', 'sh', launcher, program, '--endpoints', told.endpoint, 'shell'],
         { cwd: temp.dir },
       );
       onTestFinished(() => terminal.end());
@@ -128,8 +128,8 @@ describe('`tsetcd shell`', { timeout: 120_000 }, () => {
   it('names the context in its prompt, and follows `context use`', async () => {
     const env = { XDG_CONFIG_HOME: temp.dir, XDG_CACHE_HOME: temp.dir };
     for (const [name, { endpoint }] of Object.entries({ told, other }))
-      await run(process.execPath, [program, 'context', 'add', name, '--endpoints', endpoint], { env });
-    const terminal = new Terminal([process.execPath, program, '--context=told', 'shell'], { env });
+      await run(launcher, [program, 'context', 'add', name, '--endpoints', endpoint], { env });
+    const terminal = new Terminal([launcher, program, '--context=told', 'shell'], { env });
     onTestFinished(() => terminal.end());
     await terminal.waitForOutput('tsetcd (told)> ');
     terminal.type('context use other\r');
@@ -137,7 +137,7 @@ describe('`tsetcd shell`', { timeout: 120_000 }, () => {
     terminal.type('put switched 1\rcontext show\r');
     await terminal.waitForOutput(`${other.endpoint} (from context other)`);
     expect((await shell(['--endpoints', other.endpoint], ['get switched'])).stdout).toBe('switched\n1\n');
-    const pinned = await run(process.execPath, [program, '--endpoints', told.endpoint, 'shell'], {
+    const pinned = await run(launcher, [program, '--endpoints', told.endpoint, 'shell'], {
       env,
       stdin: 'context use other\nput switched 1\n',
     });

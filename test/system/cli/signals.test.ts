@@ -5,7 +5,7 @@ import { createServer, type AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, type Client } from '../../../src/client/index.ts';
-import { startSingleMember, program, run, scratch } from '../../support/member.ts';
+import { startSingleMember, launcher, program, run, scratch } from '../../support/member.ts';
 import { sleep, until } from '../../support/wait.mjs';
 
 describe('CLI signal and child process handling', { timeout: 60_000 }, () => {
@@ -25,7 +25,7 @@ describe('CLI signal and child process handling', { timeout: 60_000 }, () => {
     readonly end: Promise<{ code: number | null; signal: NodeJS.Signals | null }>;
   }
   const start = (words: readonly string[], endpoint = member.endpoint): Started => {
-    const child = spawn(process.execPath, [program, ...words], {
+    const child = spawn(launcher, [program, ...words], {
       env: { ...process.env, ETCDCTL_ENDPOINTS: endpoint },
       cwd: temp.dir,
       stdio: ['pipe', 'pipe', 'pipe'],
@@ -103,7 +103,7 @@ describe('CLI signal and child process handling', { timeout: 60_000 }, () => {
   });
 
   it("commands run by lock and watch do not consume the caller's standard input", async () => {
-    const line = `printf 'a\\nb\\nc\\n' | while read x; do echo $x; "${process.execPath}" "${program}" lock l -- cat; done`;
+    const line = `printf 'a\\nb\\nc\\n' | while read x; do echo $x; "${launcher}" "${program}" lock l -- cat; done`;
     expect(await run('sh', ['-c', line], { env: { ETCDCTL_ENDPOINTS: member.endpoint } })).toMatchObject({
       code: 0,
       stdout: 'a\nb\nc\n',
@@ -117,7 +117,7 @@ describe('CLI signal and child process handling', { timeout: 60_000 }, () => {
 
   it('lock passes non-UTF-8 arguments and variables to its command unchanged', async () => {
     const show = 'printf "%s" "$0" "$1" "$ETCD_LOCK_KEY" "$GIVEN" | od -An -tx1 | tr -d " \\n"';
-    const line = `export GIVEN=$(printf 'v\\376'); "${process.execPath}" "${program}" lock "$(printf 'n\\377')" -- sh -c '${show}' "$(printf "a'\\377 b")" ''`;
+    const line = `export GIVEN=$(printf 'v\\376'); "${launcher}" "${program}" lock "$(printf 'n\\377')" -- sh -c '${show}' "$(printf "a'\\377 b")" ''`;
     const { code, stdout, stderr } = await run('sh', ['-c', line], { env: { ETCDCTL_ENDPOINTS: member.endpoint } });
     expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
     // The key is the name, a slash and the lease.

@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { connect, op, type Client } from '../../../src/client/index.ts';
-import { startSingleMember, program } from '../../support/member.ts';
+import { startSingleMember, launcher, program } from '../../support/member.ts';
 
 let member: Awaited<ReturnType<typeof startSingleMember>>;
 let client: Client;
@@ -31,7 +31,7 @@ it.each([
   '`%s %s` prints every key to a slow reader despite a concurrent compaction',
   { timeout: 60_000 },
   async (...words) => {
-    const child = spawn(process.execPath, [program, ...words, '--command-timeout=30s'], {
+    const child = spawn(launcher, [program, ...words, '--command-timeout=30s'], {
       env: { ...process.env, ETCDCTL_ENDPOINTS: member.endpoint },
       stdio: ['ignore', 'pipe', 'inherit'],
     });

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect as connectClient } from '../../../src/client/index.ts';
-import { freePorts, startSingleMember, program, run } from '../../support/member.ts';
+import { freePorts, startSingleMember, launcher, program, run } from '../../support/member.ts';
 import { Terminal, type TerminalOptions } from '../../support/terminal.ts';
 import { sleep, until } from '../../support/wait.mjs';
 
@@ -29,7 +29,7 @@ describe('the CLI on a terminal', { timeout: 120_000 }, () => {
   });
 
   const at = (words: readonly string[], options: TerminalOptions = {}): Terminal => {
-    const terminal = new Terminal([process.execPath, ...words], {
+    const terminal = new Terminal([launcher, ...words], {
       ...options,
       env: { ETCDCTL_ENDPOINTS: member.endpoint, ...options.env },
     });
@@ -39,7 +39,7 @@ describe('the CLI on a terminal', { timeout: 120_000 }, () => {
   const tsetcd = (words: readonly string[], options: TerminalOptions = {}): Terminal =>
     at([join(dir, 'tsetcd'), ...words], options);
   const piped = (words: readonly string[], env: Record<string, string> = {}, name = 'tsetcd') =>
-    run(process.execPath, [join(dir, name), ...words], {
+    run(launcher, [join(dir, name), ...words], {
       env: {
         ETCDCTL_ENDPOINTS: member.endpoint,
         TERM: 'xterm',
@@ -298,7 +298,7 @@ describe('the CLI on a terminal', { timeout: 120_000 }, () => {
     expect(link.text).not.toContain(escape);
     expect(link.text).not.toContain('hint');
     const inPipe = async (more: Record<string, string | undefined>) =>
-      run(process.execPath, [join(dir, 'tsetcd'), ...words], {
+      run(launcher, [join(dir, 'tsetcd'), ...words], {
         env: { ETCDCTL_ENDPOINTS: undefined, CI: undefined, NO_COLOR: undefined, ...more },
       });
     expect(await inPipe({ FORCE_COLOR: undefined })).toMatchObject({

@@ -4,6 +4,7 @@ import { type Client, connect, rpc } from '../../../src/client/index.ts';
 import {
   type MemberProcess,
   startSingleMember,
+  launcher,
   program,
   type RunResult,
   referenceProgram,
@@ -39,7 +40,7 @@ describe.each(kinds)('`tsetcd top` against %s', { timeout: 120_000 }, (kind) => 
     client.close();
   });
   const top = (...words: readonly string[]): Promise<RunResult> =>
-    run(process.execPath, [program, 'top', `--endpoints=${member.endpoint}`, '--interval=1s', ...words]);
+    run(launcher, [program, 'top', `--endpoints=${member.endpoint}`, '--interval=1s', ...words]);
 
   it('reports request rates, latencies and hot keys as JSON', async () => {
     const { code, stdout } = await top('-w=json');
@@ -76,7 +77,7 @@ describe.each(kinds)('`tsetcd top` against %s', { timeout: 120_000 }, (kind) => 
   });
 
   it('pauses on p, quits on q and restores the terminal', async () => {
-    const t = new Terminal([process.execPath, program, 'top', `--endpoints=${member.endpoint}`, '--interval=500ms']);
+    const t = new Terminal([launcher, program, 'top', `--endpoints=${member.endpoint}`, '--interval=500ms']);
     try {
       await t.waitForOutput('\x1b[?1049h');
       await t.waitForOutput('hot/\\x1b[31mkey');
@@ -105,7 +106,7 @@ it('`tsetcd top` reports when the user lacks permission to watch all keys', { ti
     for (const name of ['root', 'alice']) await client.call(rpc.Auth.userAdd, { name, password: 'x' });
     await client.call(rpc.Auth.userGrantRole, { user: 'root', role: 'root' });
     await client.call(rpc.Auth.authEnable, {});
-    const { code, stdout } = await run(process.execPath, [
+    const { code, stdout } = await run(launcher, [
       ...[program, 'top', `--endpoints=${member.endpoint}`, '--interval=500ms', '--user=alice:x'],
     ]);
     expect([code, stdout]).toEqual([0, expect.stringContaining('changes cannot be watched: ')]);

@@ -5,6 +5,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import {
   freePorts,
   MemberProcess,
+  launcher,
   program,
   referenceProgram,
   run,
@@ -16,7 +17,7 @@ import {
 const temp = scratch();
 const pki = join(temp.dir, 'pki');
 const file = (name: string): string => join(pki, name);
-const tsetcd = (...args: string[]): Promise<RunResult> => run(process.execPath, [program, ...args]);
+const tsetcd = (...args: string[]): Promise<RunResult> => run(launcher, [program, ...args]);
 const lines = (r: RunResult, word: string): string[] => r.stdout.split('\n').filter((l) => l.startsWith(`${word} `));
 const nodeClient = join(repoRoot, '.cache/reference/node');
 const started: MemberProcess[] = [];
@@ -124,7 +125,7 @@ describe.each(kinds)('a member of %s', (kind) => {
 
   it('works with `tsetcd cert` certificates and authenticates by certificate or password', async () => {
     const { strict, open } = at();
-    const tools: [string, string[]][] = [[process.execPath, [program]]];
+    const tools: [string, string[]][] = [[launcher, [program]]];
     const etcdctl = referenceProgram('etcdctl');
     if (etcdctl !== undefined) tools.push([etcdctl, []]);
     const root = (...args: string[]): Promise<RunResult> => tsetcd(...flags(strict, 'root'), ...args);

@@ -4,7 +4,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { delimiter, join } from 'node:path';
 import { type Browser, chromium, type Page } from 'playwright-core';
-import { program } from '../../support/member.ts';
+import { launcher, program } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
 /** Chromium as distributions install it. The headless shell comes first, since it opens a page with much less CPU time. */
@@ -36,7 +36,7 @@ export async function startUi(
   args: readonly string[] = [],
   globals: readonly string[] = [],
 ): Promise<Ui> {
-  const child = spawn(process.execPath, [program, '--endpoints', endpoints, ...globals, 'ui', ...args], {
+  const child = spawn(launcher, [program, '--endpoints', endpoints, ...globals, 'ui', ...args], {
     stdio: ['ignore', 'pipe', 'pipe'],
   });
   let out = '';

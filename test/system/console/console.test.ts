@@ -12,6 +12,7 @@ import {
   freePorts,
   type MemberProcess,
   startSingleMember,
+  launcher,
   program,
   referenceProgram,
   run,
@@ -464,7 +465,7 @@ describe.skipIf(browserPath === undefined)('the console connected through a gRPC
     const [port = 0] = await freePorts(1);
     const address = `127.0.0.1:${port}`;
     const flags = ['--endpoints', member.endpoint, '--listen-addr', address, '--advertise-client-url', address];
-    const proxy = spawn(process.execPath, [program, 'grpc-proxy', 'start', ...flags], { stdio: 'ignore' });
+    const proxy = spawn(launcher, [program, 'grpc-proxy', 'start', ...flags], { stdio: 'ignore' });
     let ui: Ui | undefined;
     try {
       ui = await startUi(address);
@@ -546,14 +547,7 @@ describe.skipIf(browserPath === undefined)('the console for remote users', () =>
     const member = await startSingleMember();
     const client = connect({ endpoints: [member.endpoint] });
     const files = new TestCA(join(temp.dir, 'authority')).issue('ui', { san: 'IP:127.0.0.1' });
-    const refused = await run(process.execPath, [
-      program,
-      '--endpoints',
-      member.endpoint,
-      'ui',
-      '--listen',
-      '0.0.0.0:0',
-    ]);
+    const refused = await run(launcher, [program, '--endpoints', member.endpoint, 'ui', '--listen', '0.0.0.0:0']);
     expect(refused.code).toBe(128);
     expect(refused.stderr).toContain('can be reached from other machines');
     const ui = await startUi(member.endpoint, ['--login', '--listen-cert', files.cert, '--listen-key', files.key]);

@@ -10,6 +10,7 @@ import { ProcessCluster } from '../../support/cluster.ts';
 import {
   type MemberProcess,
   startSingleMember,
+  launcher,
   program,
   referenceProgram,
   run,
@@ -182,7 +183,7 @@ describe.skipIf(browserPath === undefined)('console after a snapshot restore', (
     const temp = scratch();
     const snapshot = join(temp.dir, 'snapshot.db');
     const snapshots = async (...words: string[]): Promise<void> => {
-      const { code, stderr } = await run(process.execPath, [program, 'snapshot', ...words]);
+      const { code, stderr } = await run(launcher, [program, 'snapshot', ...words]);
       expect(code, stderr).toBe(0);
     };
     await client.put('config/a', 'from the backup');

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
 import { parse } from 'yaml';
 import { serverFlagTable } from '../../../src/server/config/flag-table.ts';
-import { freePorts, MemberProcess, program, run, scratch, repoRoot } from '../../support/member.ts';
+import { freePorts, MemberProcess, launcher, program, run, scratch, repoRoot } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
 vi.setConfig({ testTimeout: 180_000 });
@@ -72,7 +72,7 @@ it('deploy/etcd.conf.yml starts a member and has only known keys', async () => {
     .replace('/var/lib/tsetcd/data', join(temp.dir, 'configured'));
   const file = join(temp.dir, 'etcd.conf.yml');
   writeFileSync(file, text);
-  const child = spawn(process.execPath, [program, 'server', '--config-file', file], {
+  const child = spawn(launcher, [program, 'server', '--config-file', file], {
     stdio: ['ignore', 'ignore', 'pipe'],
   });
   let said = '';
@@ -82,8 +82,7 @@ it('deploy/etcd.conf.yml starts a member and has only known keys', async () => {
     await until('the member to serve', async () => {
       if (child.exitCode !== null) throw new Error(said);
       return (
-        (await run(process.execPath, [program, '--endpoints', `127.0.0.1:${clientPort}`, 'endpoint', 'health']))
-          .code === 0
+        (await run(launcher, [program, '--endpoints', `127.0.0.1:${clientPort}`, 'endpoint', 'health'])).code === 0
       );
     });
   } finally {
@@ -149,7 +148,7 @@ it('npm run cluster starts three members and a proxy, and prints how to connect'
     '--dir',
     join(temp.dir, 'cluster'),
   ];
-  const child = spawn(process.execPath, args, {
+  const child = spawn(launcher, args, {
     stdio: ['ignore', 'pipe', 'pipe'],
     cwd: temp.dir,
     env: { ...process.env, INIT_CWD: '' },
@@ -162,11 +161,11 @@ it('npm run cluster starts three members and a proxy, and prints how to connect'
     await until('the cluster', () => said.includes('Ctrl-C stops all of them') || child.exitCode !== null, 120_000);
     expect(said).toContain('3 members and a proxy serve');
     const ctl = (...more: string[]) =>
-      run(process.execPath, [program, ...more], {
+      run(launcher, [program, ...more], {
         env: { ETCDCTL_ENDPOINTS: /export ETCDCTL_ENDPOINTS=(\S+)/.exec(said)?.[1] },
       });
     expect((await ctl('put', 'greeting', 'hello')).stdout).toBe('OK\n');
-    const through = await run(process.execPath, [program, 'get', 'greeting'], {
+    const through = await run(launcher, [program, 'get', 'greeting'], {
       env: { ETCDCTL_ENDPOINTS: `127.0.0.1:${base + 6}` },
     });
     expect(through.stdout, through.stderr).toBe('greeting\nhello\n');

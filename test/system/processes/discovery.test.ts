@@ -6,7 +6,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { connect } from '../../../src/client/index.ts';
 import { startMember } from '../../../src/server/embed.ts';
 import { DnsServer } from '../../support/net/dns.ts';
-import { freePorts, MemberProcess, program, run, scratch } from '../../support/member.ts';
+import { freePorts, MemberProcess, launcher, program, run, scratch } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
 const ends: (() => unknown)[] = [];
@@ -57,7 +57,7 @@ async function namesOf(member: MemberProcess): Promise<string[]> {
 async function proxy(args: readonly string[], ready: string, env: Readonly<Record<string, string>>): Promise<void> {
   const log = join(place(), 'log');
   const fd = openSync(log, 'a');
-  const child = spawn(process.execPath, [program, ...args], {
+  const child = spawn(launcher, [program, ...args], {
     stdio: ['ignore', fd, fd],
     env: { ...process.env, ...env },
   });
@@ -89,9 +89,9 @@ describe('DNS SRV discovery', () => {
     await Promise.all(members.map((m) => m.ready()));
     expect(await namesOf(members[0] as MemberProcess)).toEqual(['m0', 'm1']);
 
-    const found = await run(process.execPath, [program, '--discovery-srv', 'cluster.test', 'put', 'a', '1'], { env });
+    const found = await run(launcher, [program, '--discovery-srv', 'cluster.test', 'put', 'a', '1'], { env });
     expect([found.stdout, found.code]).toEqual(['OK\n', 0]);
-    const none = await run(process.execPath, [program, '--discovery-srv', 'other.test', 'get', 'a'], { env });
+    const none = await run(launcher, [program, '--discovery-srv', 'other.test', 'get', 'a'], { env });
     expect(none.code).toBe(1);
     expect(none.stderr).toContain(`lookup _etcd-client._tcp.other.test on ${dns.address}: no such host`);
 

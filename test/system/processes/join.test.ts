@@ -14,6 +14,7 @@ import {
   httpGet,
   type MemberOptions,
   MemberProcess,
+  launcher,
   program,
   referenceProgram,
   run,
@@ -238,7 +239,7 @@ it('--join works with auth and TLS without exposing the password', async () => {
     ...['--listen-peer-urls', `http://127.0.0.1:${peer}`, ...tls],
   ];
   const env = { ...process.env, TSETCD_JOIN_PASSWORD: 'secret' };
-  const one = spawn(process.execPath, [
+  const one = spawn(launcher, [
     ...[
       program,
       ...flags('one', clients, peers),
@@ -255,7 +256,7 @@ it('--join works with auth and TLS without exposing the password', async () => {
   ]);
   started.push({ remove: async () => one.kill('SIGKILL') });
   const ctl = (...words: string[]) =>
-    run(process.execPath, [
+    run(launcher, [
       ...[
         program,
         `--endpoints=https://127.0.0.1:${clients}`,
@@ -279,15 +280,12 @@ it('--join works with auth and TLS without exposing the password', async () => {
     `127.0.0.1:${clients}`,
     ...more,
   ];
-  const refused = await run(process.execPath, two());
+  const refused = await run(launcher, two());
   expect(refused.stderr).toContain('rootRoleRequired');
   writeFileSync(join(temp.dir, 'password'), 'wrong\n');
-  const wrong = await run(
-    process.execPath,
-    two('--join-user', 'root', '--join-password-file', join(temp.dir, 'password')),
-  );
+  const wrong = await run(launcher, two('--join-user', 'root', '--join-password-file', join(temp.dir, 'password')));
   expect([wrong.code, wrong.stderr]).toEqual([1, expect.stringContaining('authentication failed')]);
-  const late = spawn(process.execPath, two('--join-user', 'root'), { env });
+  const late = spawn(launcher, two('--join-user', 'root'), { env });
   started.push({ remove: async () => late.kill('SIGKILL') });
   let log = '';
   late.stderr.setEncoding('utf8').on('data', (text: string) => (log += text));

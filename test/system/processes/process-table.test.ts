@@ -3,7 +3,7 @@ import { execFileSync, spawn } from 'node:child_process';
 import { readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
-import { httpGet, startSingleMember, program, run, scratch } from '../../support/member.ts';
+import { httpGet, startSingleMember, launcher, program, run, scratch } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
 vi.setConfig({ testTimeout: 60_000 });
@@ -62,7 +62,7 @@ describe.skipIf(process.platform !== 'linux')('SIGHUP', () => {
     const member = await startSingleMember();
     const result = await run(
       'sh',
-      ['-c', 'exec env -u _ "$@" --endpoints ' + member.endpoint, 'sh', process.execPath, program, ...words],
+      ['-c', 'exec env -u _ "$@" --endpoints ' + member.endpoint, 'sh', launcher, program, ...words],
       {
         onLine: (_, child) => child.kill('SIGHUP'),
       },
@@ -78,7 +78,7 @@ describe.skipIf(process.platform !== 'linux')('SIGHUP', () => {
     ['a lock of a script that ignores it', 'trap "" HUP; "$@" lock b -- "$@" watch a'],
   ])('is ignored by %s', async (_, command) => {
     const member = await startSingleMember();
-    const words = [process.execPath, program, '--endpoints', member.endpoint];
+    const words = [launcher, program, '--endpoints', member.endpoint];
     const shell = spawn('bash', ['-c', `${command} & echo $!; wait`, 'bash', ...words], {
       stdio: ['ignore', 'pipe', 'ignore'],
       detached: true,
@@ -86,11 +86,10 @@ describe.skipIf(process.platform !== 'linux')('SIGHUP', () => {
     let said = '';
     shell.stdout.setEncoding('utf8').on('data', (text: string) => (said += text));
     try {
-      const put = (): string =>
-        execFileSync(process.execPath, [...words.slice(1), 'put', 'a', 'b'], { encoding: 'utf8' });
+      const put = (): string => execFileSync(launcher, [...words.slice(1), 'put', 'a', 'b'], { encoding: 'utf8' });
       await until('the watch', () => put() === 'OK\n' && said.includes('PUT'));
       process.kill(Number.parseInt(said), 'SIGHUP');
-      execFileSync(process.execPath, [...words.slice(1), 'put', 'a', 'after']);
+      execFileSync(launcher, [...words.slice(1), 'put', 'a', 'after']);
       await until('the next event', () => said.includes('after'));
       expect(shell.exitCode).toBeNull();
     } finally {

@@ -2,7 +2,7 @@
 import { symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { program, referenceProgram, run, scratch, type RunResult } from '../../support/member.ts';
+import { launcher, program, referenceProgram, run, scratch, type RunResult } from '../../support/member.ts';
 
 const temp = scratch();
 const etcd = join(temp.dir, 'etcd');
@@ -47,7 +47,7 @@ describe.each([
   ],
 ] as const)('the invalid command line %j', (args, text) => {
   it("exits with status 1 and etcd's error message", async () => {
-    const r = await run(process.execPath, [etcd, ...args], { timeoutMs: 60_000 });
+    const r = await run(launcher, [etcd, ...args], { timeoutMs: 60_000 });
     expect([r.code, told(r)]).toEqual([1, text]);
   });
 
@@ -58,8 +58,7 @@ describe.each([
 });
 
 describe('tsetcd gateway and grpc-proxy', () => {
-  const own = (...args: string[]): Promise<RunResult> =>
-    run(process.execPath, [program, ...args], { timeoutMs: 60_000 });
+  const own = (...args: string[]): Promise<RunResult> => run(launcher, [program, ...args], { timeoutMs: 60_000 });
 
   it('print help, which lists --balance only under the name tsetcd', async () => {
     for (const args of [['gateway'], ['grpc-proxy', 'start', '--help'], ['help', 'gateway', 'start']]) {
@@ -68,7 +67,7 @@ describe('tsetcd gateway and grpc-proxy', () => {
       expect(r.stdout).toContain('start');
     }
     expect((await own('grpc-proxy', 'start', '--help')).stdout).toContain('--balance');
-    expect((await run(process.execPath, [etcd, 'grpc-proxy', 'start', '--help'])).stdout).not.toContain('--balance');
+    expect((await run(launcher, [etcd, 'grpc-proxy', 'start', '--help'])).stdout).not.toContain('--balance');
   });
 
   it('reject an unknown flag or balance policy', async () => {

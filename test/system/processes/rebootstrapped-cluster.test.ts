@@ -3,7 +3,7 @@ import { rmSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
 import { expect, it } from 'vitest';
 import { ProcessCluster } from '../../support/cluster.ts';
-import { httpGet, type MemberProcess, program, run } from '../../support/member.ts';
+import { httpGet, type MemberProcess, launcher, program, run } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 import { exitsWith, parseFailure, jsonErrors } from '../../support/error-reason.ts';
 
@@ -31,7 +31,7 @@ it('a member with old data refuses to join a re-bootstrapped cluster, and can be
   expect(last.log).toContain('"reason":"clusterBootstrappedAgain"');
   expect(last.log).toContain(`tsetcd cluster rescue ${last.options.dataDir}`);
   const rescue = () =>
-    run(process.execPath, [
+    run(launcher, [
       program,
       'cluster',
       'rescue',
@@ -57,7 +57,7 @@ it('a member with old data refuses to join a re-bootstrapped cluster, and can be
 it('restored members refuse the log of a running old member, whatever --initial-cluster-state is', async () => {
   cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'] });
   const [a, b, last] = [cluster.member(0), cluster.member(1), cluster.member(2)];
-  const tool = (...args: string[]) => run(process.execPath, [program, ...args]);
+  const tool = (...args: string[]) => run(launcher, [program, ...args]);
   const snapshot = `${a.options.dataDir}.snapshot`;
   expect((await tool('snapshot', 'save', snapshot, `--endpoints=${a.endpoint}`)).code).toBe(0);
   await cluster.client(a).put('old', 'value');

@@ -5,7 +5,7 @@ import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { connect } from '../../../src/client/index.ts';
-import { startSingleMember, program } from '../../support/member.ts';
+import { startSingleMember, launcher, program } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
 const gibibyteInKiB = 1024 * 1024;
@@ -24,14 +24,7 @@ it.runIf(process.platform === 'linux')(
       rmSync(join(dataDir, 'member/snap/db.store/index.ckpt'), { force: true });
       const flags = ['--data-dir', dataDir, '--listen-client-urls', member.url, '--advertise-client-urls', member.url];
       const line = `ulimit -v ${48 * gibibyteInKiB}; exec "$0" "$@"`;
-      const words = [
-        process.execPath,
-        program,
-        'server',
-        ...flags,
-        '--listen-peer-urls',
-        `http://127.0.0.1:${peerPort}`,
-      ];
+      const words = [launcher, program, 'server', ...flags, '--listen-peer-urls', `http://127.0.0.1:${peerPort}`];
       const child = spawn('bash', ['-c', line, ...words], { stdio: ['ignore', 'ignore', 'pipe'] });
       const exit = once(child, 'exit');
       try {

@@ -3,7 +3,15 @@
 import { beforeAll, describe, expect, it } from 'vitest';
 import { Code, connect, EtcdError } from '../../../src/client/index.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
-import { freePorts, httpGet, type MemberProcess, program, referenceProgram, run } from '../../support/member.ts';
+import {
+  freePorts,
+  httpGet,
+  type MemberProcess,
+  launcher,
+  program,
+  referenceProgram,
+  run,
+} from '../../support/member.ts';
 import { sleep, until } from '../../support/wait.mjs';
 
 describe('a client of three members', () => {
@@ -15,7 +23,7 @@ describe('a client of three members', () => {
     dead = `127.0.0.1:${port}`;
   });
 
-  const tool = (args: readonly string[]): ReturnType<typeof run> => run(process.execPath, [program, ...args]);
+  const tool = (args: readonly string[]): ReturnType<typeof run> => run(launcher, [program, ...args]);
 
   it('does not wait for an unreachable endpoint while another one serves', async () => {
     const client = connect({ endpoints: [dead, cluster.member(0).endpoint], connectTimeoutMs: 20_000 });
@@ -97,18 +105,17 @@ describe('a client of three members', () => {
     // Without the others it can only wait.
     for (const m of followers) m.child?.kill('SIGSTOP');
     const etcdctl = referenceProgram('etcdctl');
-    const [ours, theirs] = [[process.execPath, program], etcdctl === undefined ? undefined : [etcdctl]].map(
-      (command, i) =>
-        command === undefined
-          ? undefined
-          : run(command[0] ?? '', [
-              ...command.slice(1),
-              `--endpoints=${leader.endpoint}`,
-              '--command-timeout=20s',
-              'put',
-              `during/2${i}`,
-              'v',
-            ]),
+    const [ours, theirs] = [[launcher, program], etcdctl === undefined ? undefined : [etcdctl]].map((command, i) =>
+      command === undefined
+        ? undefined
+        : run(command[0] ?? '', [
+            ...command.slice(1),
+            `--endpoints=${leader.endpoint}`,
+            '--command-timeout=20s',
+            'put',
+            `during/2${i}`,
+            'v',
+          ]),
     );
     const tools = etcdctl === undefined ? 1 : 2;
     await until('the requests of the tools', async () => (await startedPuts(leader)) >= before + tools);

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, rpc, type Client } from '../../../src/client/index.ts';
 import { failpointNames } from '../../../src/host/failpoints.ts';
-import { freePorts, startSingleMember, run, program } from '../../support/member.ts';
+import { freePorts, startSingleMember, run, launcher, program } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
 describe('a member with GOFAIL_HTTP', () => {
@@ -86,7 +86,7 @@ describe('a member with GOFAIL_HTTP', () => {
   it('keeps serving, and keeps a pinging defrag client, during a sleep at defragBeforeCopy', async () => {
     await set('defragBeforeCopy', 'sleep(4000)');
     const before = await count('defragBeforeCopy');
-    const defrag = run(process.execPath, [
+    const defrag = run(launcher, [
       program,
       'defrag',
       `--endpoints=${member.endpoint}`,
@@ -154,7 +154,7 @@ describe('a member with GOFAIL_HTTP', () => {
 });
 
 it('a member refuses to start with a non-loopback GOFAIL_HTTP address', async () => {
-  const r = await run(process.execPath, [program, 'server', '--data-dir', '/nonexistent/x'], {
+  const r = await run(launcher, [program, 'server', '--data-dir', '/nonexistent/x'], {
     env: { GOFAIL_HTTP: '0.0.0.0:0' },
   });
   expect(r.code).toBe(1);

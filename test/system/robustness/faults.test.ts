@@ -15,7 +15,7 @@ import { RealDisk } from '../../../src/host/disk/real-disk.ts';
 import { startMember } from '../../../src/server/embed.ts';
 import { reconcileDatabaseFile } from '../../unit/server/bootstrap/reconcile.ts';
 import { defaultBackendOptions, openBackend } from '../../../src/store/revlog/log-backend.ts';
-import { freePorts, startSingleMember, program, scratch } from '../../support/member.ts';
+import { freePorts, startSingleMember, launcher, program, scratch } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 import { startOn } from './in-process.ts';
 import { mentioning, withReason } from '../../support/error-reason.ts';
@@ -104,16 +104,7 @@ describe('a disk error (F-1)', () => {
       const command = `ulimit -f 3000; exec "$0" "$@"`;
       const child = spawn(
         'bash',
-        [
-          '-c',
-          command,
-          process.execPath,
-          program,
-          'server',
-          ...flags,
-          '--listen-peer-urls',
-          `http://127.0.0.1:${o.peerPort}`,
-        ],
+        ['-c', command, launcher, program, 'server', ...flags, '--listen-peer-urls', `http://127.0.0.1:${o.peerPort}`],
         { stdio: ['ignore', 'ignore', 'pipe'] },
       );
       let log = '';
@@ -166,7 +157,7 @@ describe('the data directory (D-14, F-12)', () => {
       `http://127.0.0.1:${client}`,
     ];
     const args = [program, 'server', '--data-dir', dataDir, ...urls, '--listen-peer-urls', `http://127.0.0.1:${peer}`];
-    const r = spawnSync(process.execPath, args, { encoding: 'utf8', timeout: 20_000 });
+    const r = spawnSync(launcher, args, { encoding: 'utf8', timeout: 20_000 });
     const { error, reason } = JSON.parse(r.stderr.trim().split('\n').at(-1) ?? '') as {
       error: string;
       reason?: string;
@@ -279,14 +270,7 @@ describe('a signal (F-14)', () => {
     await member.stop();
     const o = member.options;
     const flags = ['--data-dir', o.dataDir, '--listen-client-urls', member.url, '--advertise-client-urls', member.url];
-    const args = [
-      process.execPath,
-      program,
-      'server',
-      ...flags,
-      '--listen-peer-urls',
-      `http://127.0.0.1:${o.peerPort}`,
-    ];
+    const args = [launcher, program, 'server', ...flags, '--listen-peer-urls', `http://127.0.0.1:${o.peerPort}`];
     for (const [signal, code] of [
       ['TERM', '143'],
       ['INT', '130'],

@@ -11,7 +11,7 @@ import { SeededRandom } from '../../support/seeded-random.ts';
 import { connect } from '../../../src/client/index.ts';
 import { WalSegmentReader } from '../../../src/server/wal/segment-reader.ts';
 import { WalError } from '../../../src/server/wal/errors.ts';
-import { freePorts, startSingleMember, program, scratch, type MemberProcess } from '../../support/member.ts';
+import { freePorts, startSingleMember, launcher, program, scratch, type MemberProcess } from '../../support/member.ts';
 import { diskWithFiles, readTree, startOn } from './in-process.ts';
 
 const full = process.env['TSETCD_FULL'] === '1';
@@ -131,14 +131,10 @@ describe('the WAL of a killed member', () => {
       '--advertise-client-urls',
       'http://127.0.0.1:1',
     ];
-    const r = spawnSync(
-      process.execPath,
-      [program, 'server', ...flags, '--listen-peer-urls', `http://127.0.0.1:${peer}`],
-      {
-        encoding: 'utf8',
-        timeout: 20_000,
-      },
-    );
+    const r = spawnSync(launcher, [program, 'server', ...flags, '--listen-peer-urls', `http://127.0.0.1:${peer}`], {
+      encoding: 'utf8',
+      timeout: 20_000,
+    });
     expect(r.status).toBe(20);
     const last = JSON.parse(r.stderr.trim().split('\n').at(-1) ?? '') as {
       level: string;

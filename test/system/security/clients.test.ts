@@ -6,7 +6,15 @@ import { connect, rpc } from '../../../src/client/index.ts';
 import { Auth, KV } from '../../../src/api/gen/methods.ts';
 import type { RpcError } from '../../../src/api/status.ts';
 import { ScriptedMember } from '../../integration/commands/scripted-member.ts';
-import { freePorts, httpGet, startSingleMember, program, run, type MemberProcess } from '../../support/member.ts';
+import {
+  freePorts,
+  httpGet,
+  startSingleMember,
+  launcher,
+  program,
+  run,
+  type MemberProcess,
+} from '../../support/member.ts';
 import { TestCluster } from '../../unit/server/consensus/cluster.ts';
 import { sleep, until } from '../../support/wait.mjs';
 
@@ -55,13 +63,9 @@ describe('a client', () => {
   it('S-123: keeps a password from stdin out of its command line, environment and output', async () => {
     const m = await ScriptedMember.start();
     ended.push(() => m.close());
-    const child = spawn(
-      process.execPath,
-      [program, '--endpoints', m.endpoint, 'user', 'add', 'bob', '--interactive=false'],
-      {
-        stdio: 'pipe',
-      },
-    );
+    const child = spawn(launcher, [program, '--endpoints', m.endpoint, 'user', 'add', 'bob', '--interactive=false'], {
+      stdio: 'pipe',
+    });
     const secret = 'pw-Lr09-of-bob';
     // While its request is pending, the command has read the password and is still running.
     const readProc = (file: string): string => readFileSync(`/proc/${child.pid}/${file}`, 'latin1');
@@ -128,7 +132,7 @@ describe('the TCP gateway', () => {
       ['localhost', '127.0.0.1'],
     ]) {
       const r = await run(
-        process.execPath,
+        launcher,
         [program, 'gateway', 'start', '--listen-addr', `${listen}:${port}`, '--endpoints', `${endpoint}:${port}`],
         {
           timeoutMs: 30_000,

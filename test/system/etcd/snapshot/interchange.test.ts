@@ -8,6 +8,7 @@ import { connect, op, rpc, type Client } from '../../../../src/client/index.ts';
 import {
   freePorts,
   MemberProcess,
+  launcher,
   program,
   referenceProgram,
   run,
@@ -30,8 +31,7 @@ const login = { username: 'root', password: 'rootpw' };
 
 const temp = scratch();
 const path = (name: string): string => join(temp.dir, name);
-const util = (...args: string[]): Promise<RunResult> =>
-  run(process.execPath, [program, 'util', ...args], { cwd: temp.dir });
+const util = (...args: string[]): Promise<RunResult> => run(launcher, [program, 'util', ...args], { cwd: temp.dir });
 const realUtil = (...args: string[]): Promise<RunResult> => run(etcdutl, args, { cwd: temp.dir });
 
 async function ok(ran: Promise<RunResult>): Promise<string> {
@@ -210,7 +210,7 @@ describe.skipIf(etcd === undefined)('snapshot and data directory interchange wit
       const flags = [`--endpoints=${member.endpoint}`, '--user=root:rootpw', '--command-timeout=120s'];
       // Each with the other's tool.
       if (kind === 'tsetcd') await ok(run(etcdctl, ['snapshot', 'save', path(snapshot), ...flags]));
-      else await ok(run(process.execPath, [program, 'snapshot', 'save', path(snapshot), ...flags]));
+      else await ok(run(launcher, [program, 'snapshot', 'save', path(snapshot), ...flags]));
       await stop(member);
       origin[kind] = { seen, snapshot, dir };
     }
