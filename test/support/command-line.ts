@@ -5,7 +5,6 @@
 import assert from 'node:assert/strict';
 import child from 'node:child_process';
 import fs from 'node:fs';
-import { syncBuiltinESMExports } from 'node:module';
 import tty from 'node:tty';
 import type { Client } from '../../src/client/client.ts';
 import { CommandInvocation } from '../../src/commands/cli/invocation.ts';
@@ -16,6 +15,7 @@ import { atFileEnd, atTestEnd } from './teardown.ts';
 import { parseFailure, jsonErrors, type Failure } from './error-reason.ts';
 import { freePorts, type RunResult } from './member.ts';
 import { until } from './wait.mjs';
+import { stubModule } from './stub-module.ts';
 
 export interface CliOptions {
   /** The name by which the program is called. */
@@ -47,20 +47,6 @@ export interface CliResult extends RunResult {
 
 type Stdin = typeof stdin;
 const methods = ['next', 'nextLine', 'rest', 'all', 'unread'] as const;
-
-/**
- * Replaces functions of a Node module for everybody who imported them. Returns a function that
- * restores them.
- */
-export function stubModule<T extends object>(of: T, by: Partial<T>): () => void {
-  const before = Object.fromEntries(Object.keys(by).map((name) => [name, of[name as keyof T]]));
-  Object.assign(of, by);
-  syncBuiltinESMExports();
-  return () => {
-    Object.assign(of, before);
-    syncBuiltinESMExports();
-  };
-}
 
 /** Replaces standard input by a fresh one, from which nothing was read yet. */
 export function resetStdin(): Stdin {

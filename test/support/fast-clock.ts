@@ -1,7 +1,7 @@
 /** Shortens the waits of commands that run in this process against real sockets, where `FakeClock` cannot be used. */
 import { processClock } from '../../src/host/process-clock.ts';
 import { atTestEnd } from './teardown.ts';
-import { stubModule } from './command-line.ts';
+import { stubModule } from './stub-module.ts';
 
 const speedFactor = 10;
 

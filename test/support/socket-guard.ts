@@ -3,7 +3,7 @@
  * address a command line names or uses by default.
  */
 import net from 'node:net';
-import { stubModule } from './command-line.ts';
+import { stubModule } from './stub-module.ts';
 
 export interface SocketGuard {
   /** Refused addresses, as `host:port`. */

@@ -9,7 +9,7 @@ import { hashBackupFile, makeBackup, type MakeBackupOptions } from '../../../src
 import type { BackupStorage } from '../../../src/backup/storage/storage.ts';
 import { BackupSecretKey } from '../../../src/backup/crypto/encrypted-file.ts';
 import { RealDisk } from '../../../src/host/disk/real-disk.ts';
-import { stubModule } from '../../support/command-line.ts';
+import { stubModule } from '../../support/stub-module.ts';
 import { scratch } from '../../support/member.ts';
 import { chooseBase, findHigherRevisionBase } from '../../support/backup/restore-plans.ts';
 import { sleep } from '../../support/wait.mjs';

@@ -1,4 +1,5 @@
 // Tables and queues for what comes and goes often, against Map and array.
+import assert from 'node:assert/strict';
 import { expect, test } from 'vitest';
 import { IntMap } from '../../../src/base/int-map.ts';
 import { Queue } from '../../../src/base/queue.ts';
@@ -21,11 +22,11 @@ test.each([
     if (random.u32() % 10 < (grows ? 8 : 1)) {
       table.set(key, String(i));
       model.set(key, String(i));
-    } else expect(table.delete(key)).toBe(model.delete(key));
+    } else assert.equal(table.delete(key), model.delete(key));
     const looked = keyOf(random.u32() % 1500);
-    expect(table.get(looked)).toBe(model.get(looked));
-    expect(table.has(looked)).toBe(model.has(looked));
-    expect(table.size).toBe(model.size);
+    assert.equal(table.get(looked), model.get(looked));
+    assert.equal(table.has(looked), model.has(looked));
+    assert.equal(table.size, model.size);
   }
   expect(model.size).toBeGreaterThan(0);
   expect(table.values()).toEqual([...model].sort(([a], [b]) => a - b).map(([, value]) => value));
@@ -57,9 +58,9 @@ test('Queue returns items in FIFO order', () => {
     if (random.u32() % 100 < (Math.floor(i / 1000) % 2 === 0 ? 70 : 30)) {
       queue.push(i);
       model.push(i);
-    } else expect(queue.shift()).toBe(model.shift());
-    expect(queue.head).toBe(model[0]);
-    expect(queue.length).toBe(model.length);
+    } else assert.equal(queue.shift(), model.shift());
+    assert.equal(queue.head, model[0]);
+    assert.equal(queue.length, model.length);
   }
   expect(queue.takeAll()).toEqual(model);
   expect([queue.length, queue.head, queue.shift()]).toEqual([0, undefined, undefined]);

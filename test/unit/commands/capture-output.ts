@@ -1,6 +1,6 @@
 /** Captures the stdout and stderr of CLI functions that a test calls directly. */
 import fs from 'node:fs';
-import { stubModule } from '../../support/command-line.ts';
+import { stubModule } from '../../support/stub-module.ts';
 
 export interface CapturedOutput {
   /** So far, on standard output. */

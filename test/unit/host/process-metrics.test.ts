@@ -3,7 +3,7 @@ import fs, { closeSync, openSync } from 'node:fs';
 import { describe, expect, it, vi } from 'vitest';
 import { processMetricReaders, readMemoryUsage } from '../../../src/host/process-metrics.ts';
 import { startRuntimeMetrics } from '../../../src/host/runtime-metrics.ts';
-import { stubModule } from '../../support/command-line.ts';
+import { stubModule } from '../../support/stub-module.ts';
 import { sleep, until } from '../../support/wait.mjs';
 
 /** Keeps the event loop from everything else. */

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import tty from 'node:tty';
 import { afterEach, expect, it } from 'vitest';
 import { printWithPager, resolvePagerCommand } from '../../../../src/commands/process/pager.ts';
-import { stubModule } from '../../../support/command-line.ts';
+import { stubModule } from '../../../support/stub-module.ts';
 
 let restore = (): void => undefined;
 afterEach(() => restore());

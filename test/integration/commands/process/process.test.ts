@@ -20,7 +20,8 @@ import { byteExactCommand, readRawEnv } from '../../../../src/host/platform/raw-
 import { waitForAbort, removeSignalHandlers, createStopSignal } from '../../../../src/commands/process/signals.ts';
 import { resolveAtomicWriteTarget } from '../../../../src/commands/process/atomic-write-target.ts';
 import { bytesToArgument } from '../../../../src/base/text/quote.ts';
-import { resetStdin, stubModule } from '../../../support/command-line.ts';
+import { resetStdin } from '../../../support/command-line.ts';
+import { stubModule } from '../../../support/stub-module.ts';
 import { scratch } from '../../../support/member.ts';
 
 const temp = scratch();

@@ -3,7 +3,7 @@
  * timeouts keep their proportions. A factor below one slows time down.
  */
 import timers from 'node:timers/promises';
-import { stubModule } from '../../../support/command-line.ts';
+import { stubModule } from '../../../support/stub-module.ts';
 
 /** Returns the way back. */
 export function speedUpTime(factor: number): () => void {

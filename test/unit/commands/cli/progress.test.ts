@@ -5,7 +5,7 @@ import { ParsedFlags } from '../../../../src/commands/cli/flags.ts';
 import { allGlobalFlags } from '../../../../src/commands/cli/globals.ts';
 import { CommandInvocation } from '../../../../src/commands/cli/invocation.ts';
 import { startProgressIndicator } from '../../../../src/commands/cli/progress.ts';
-import { stubModule } from '../../../support/command-line.ts';
+import { stubModule } from '../../../support/stub-module.ts';
 import type { ProgressIndicator } from '../../../../src/ops/reporter.ts';
 
 /** Stands in for the spinner of `ora`: the texts that it would show. */

@@ -6,7 +6,7 @@ import { AlarmType } from '../../../../src/api/gen/etcdserverpb.ts';
 import { Auth, Cluster, KV, Lease, Maintenance, type MethodDef } from '../../../../src/api/gen/methods.ts';
 import type { MessageInit } from '../../../../src/api/proto-io.ts';
 import fs from 'node:fs';
-import { stubModule } from '../../../support/command-line.ts';
+import { stubModule } from '../../../support/stub-module.ts';
 import type { PrintOptions } from '../../../../src/commands/printers/print-options.ts';
 
 const options = (more: Partial<PrintOptions> = {}): PrintOptions => ({

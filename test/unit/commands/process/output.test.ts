@@ -8,7 +8,8 @@ import {
   writeStderr,
   writeStdout,
 } from '../../../../src/commands/process/output.ts';
-import { resetStdin, stubModule } from '../../../support/command-line.ts';
+import { resetStdin } from '../../../support/command-line.ts';
+import { stubModule } from '../../../support/stub-module.ts';
 import { withReason } from '../../../support/error-reason.ts';
 
 const errno = (code: string): Error => Object.assign(new Error(`${code}: it failed`), { code });

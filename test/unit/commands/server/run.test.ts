@@ -8,7 +8,7 @@ import { AuthTokenOptionsError } from '../../../../src/server/auth/token-options
 import { BootstrapError } from '../../../../src/server/bootstrap/bootstrap.ts';
 import { DataDirLockedError, UnusableDataError } from '../../../../src/server/bootstrap/data-dir.ts';
 import { WalError } from '../../../../src/server/wal/errors.ts';
-import { stubModule } from '../../../support/command-line.ts';
+import { stubModule } from '../../../support/stub-module.ts';
 
 class Exit extends Error {
   readonly code: unknown;

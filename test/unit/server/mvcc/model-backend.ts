@@ -64,7 +64,8 @@ export class ModelBackend implements Backend {
   readonly #options: ModelBackendOptions;
   #keys: ModelKey[] = [];
   readonly #byText = new Map<string, ModelKey>();
-  #rows: ModelRow[] = [];
+  readonly #rows: ModelRow[] = [];
+  #rowBytes = 0;
   readonly #buckets = new Map<BucketName, Map<string, Uint8Array>>();
   readonly #leases = new Map<bigint, Set<string>>();
   readonly #journal: Change[] = [];
@@ -263,6 +264,7 @@ export class ModelBackend implements Backend {
       position: this.#rows.length,
     };
     this.#rows.push(stored);
+    this.#rowBytes += stored.value.length + 17;
     entry.versions.push(stored);
     this.#live += (tombstone ? 0 : 1) - (wasLive ? 1 : 0);
     if (entry.lease !== row.lease) {
@@ -460,7 +462,7 @@ export class ModelBackend implements Backend {
   }
 
   get sizeBytes(): number {
-    return this.#rows.reduce((n, row) => n + row.value.length + 17, 0);
+    return this.#rowBytes;
   }
 
   get sizeInUseBytes(): number {

@@ -88,12 +88,28 @@ export function readDiskFile(disk: Disk, path: string): Buffer {
   return bytes;
 }
 
-/** Every file below a folder, by path. */
+const emptyBlock = Buffer.alloc(2 ** 16);
+
+/** Hashes the size, and the blocks that contain data with their offsets. A preallocated WAL segment is mostly zeros. */
+function hashSparseFile(disk: Disk, path: string): string {
+  const file = disk.open(path, { write: false });
+  const size = file.size();
+  const buffer = Buffer.alloc(emptyBlock.length);
+  const hash = createHash('sha256');
+  for (let offset = 0; offset < size; offset += buffer.length) {
+    const block = buffer.subarray(0, file.read(buffer, offset));
+    if (block.compare(emptyBlock, 0, block.length) !== 0) hash.update(`@${offset} `).update(block);
+  }
+  file.close();
+  return `${size} ${hash.digest('hex')}`;
+}
+
+/** The hash of every file under a directory, by path. */
 export function readTree(disk: Disk, path: string, into: Record<string, string> = {}): Record<string, string> {
   for (const name of disk.list(path)) {
     const below = path === '/' ? `/${name}` : `${path}/${name}`;
     if (disk.stat(below)?.isDirectory === true) readTree(disk, below, into);
-    else into[below] = createHash('sha256').update(readDiskFile(disk, below)).digest('hex');
+    else into[below] = hashSparseFile(disk, below);
   }
   return into;
 }

@@ -1,4 +1,5 @@
 // Looking at stores that no member runs on: numbers as etcd has them, from either kind of store, and nothing changed.
+import assert from 'node:assert/strict';
 import { describe, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { crc32c } from '../../../../src/base/crc32c.ts';
@@ -280,10 +281,10 @@ describe('KeyInternTable', () => {
       );
       const name = key.toString().slice(0, 20) + key.length;
       const n = table.add(key);
-      expect(n).toBe(model.get(name) ?? model.size);
+      assert.equal(n, model.get(name) ?? model.size);
       model.set(name, n);
       numbers.set(n, n * 3);
-      expect(numbers.get(n)).toBe(n * 3);
+      assert.equal(numbers.get(n), n * 3);
     }
     expect(table.count).toBe(model.size);
     expect(table.add(new Uint8Array(0))).toBe(model.size);

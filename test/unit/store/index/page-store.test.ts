@@ -1,4 +1,5 @@
 // Pages come back as they were at the last checkpoint, whatever happened since; a changed bit is noticed.
+import assert from 'node:assert/strict';
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
@@ -107,14 +108,14 @@ describe('IndexPageStore', () => {
       store.endCheckpoint();
       store.verify();
       for (let i = random.u32() % 50; i > 0; i--) change();
-      for (const [id, byte] of now) expect(byteOf(store, id)).toBe(byte);
+      for (const [id, byte] of now) assert.equal(byteOf(store, id), byte);
       if (random.u32() % 3 === 0) {
         // Opened from the checkpoint: what came after is gone.
         store.close();
         store = IndexPageStore.open({ disk, path, cacheBytes, table });
         now = then;
         store.verify();
-        for (const [id, byte] of now) expect(byteOf(store, id)).toBe(byte);
+        for (const [id, byte] of now) assert.equal(byteOf(store, id), byte);
         expect(store.livePages).toBe(now.size);
       }
     }
@@ -128,7 +129,7 @@ describe('IndexPageStore', () => {
       fill(store, store.allocate(indexPageType.overflow), i & 255);
     }
     expect(store.frames).toBeLessThanOrEqual(64);
-    for (let id = 1; id <= 5000; id++) expect(byteOf(store, id)).toBe((id - 1) & 255);
+    for (let id = 1; id <= 5000; id++) assert.equal(byteOf(store, id), (id - 1) & 255);
     expect(store.frames).toBeLessThanOrEqual(64);
   });
 
@@ -140,7 +141,7 @@ describe('IndexPageStore', () => {
       fill(store, store.allocate(indexPageType.overflow), n & 255);
     };
     const check = (count: number): void => {
-      for (let id = 1; id <= count; id++) expect(byteOf(store, id)).toBe((id - 1) & 255);
+      for (let id = 1; id <= count; id++) assert.equal(byteOf(store, id), (id - 1) & 255);
     };
     for (let i = 0; i < 500; i++) add(i);
     store.beginCheckpoint();
@@ -197,7 +198,7 @@ describe('IndexPageStore', () => {
       store.verify();
     }
     const opened = IndexPageStore.open({ disk, path, cacheBytes, table: table as IndexPageTable });
-    for (let id = 1; id <= pages; id++) expect(byteOf(opened, id)).toBe((id + 2) & 255);
+    for (let id = 1; id <= pages; id++) assert.equal(byteOf(opened, id), (id + 2) & 255);
   });
 
   it('releases only clean pages, and none during a checkpoint', () => {
