@@ -35,8 +35,8 @@ const files = listTestFiles('test').map((file) => ({ ...file, mode: chooseMode(f
 const findTagged = (tag: string): string[] => files.filter((f) => f.tags.includes(tag)).map((f) => f.path);
 
 /** Runs the files with this tag again, after another set-up file. */
-function secondRun(tag: string, setupFile: string): TestProjectInlineConfiguration {
-  const test = { ...project('isolated').test, name: tag, include: findTagged(tag), setupFiles: [path(setupFile)] };
+function secondRun(tag: string, setupFile: string, mode: Mode): TestProjectInlineConfiguration {
+  const test = { ...project(mode).test, name: tag, include: findTagged(tag), setupFiles: [path(setupFile)] };
   return { extends: true, test };
 }
 
@@ -84,8 +84,8 @@ export default defineConfig({
       .map((name) => path(`test/support/${name}`)),
     projects: [
       ...(['isolated', 'mocking', 'shared'] as const).map(project),
-      secondRun('windows-disk', 'test/support/windows-disk-setup.ts'),
-      secondRun('builtin-transport', 'test/support/net/builtin-transport-setup.ts'),
+      secondRun('windows-disk', 'test/support/windows-disk-setup.ts', 'shared'),
+      secondRun('builtin-transport', 'test/support/net/builtin-transport-setup.ts', 'isolated'),
     ],
     sequence: { sequencer: TaggedFirst },
     // A busy machine may need this long for a condition to hold.

@@ -22,13 +22,13 @@ if (process.env.npm_lifecycle_event !== undefined) {
   }, 500).unref();
 }
 
-const [face, ...rest] = process.argv.slice(2);
-if (face === 'test') {
+const [task, ...rest] = process.argv.slice(2);
+if (task === 'test') {
   const { runTests } = await import('./test/tiers.mjs');
   await runTests(rest);
-} else if (face === 'check') {
+} else if (task === 'check') {
   const { runCheck } = await import('./test/check.mjs');
-  await runCheck();
+  await runCheck(rest);
 } else {
   // npm runs scripts in the package's directory, but the data directory belongs in the user's working directory.
   if (process.env.INIT_CWD) process.chdir(process.env.INIT_CWD);
@@ -40,6 +40,6 @@ if (face === 'test') {
     '--dir=cluster.etcd',
     ...rest.map((arg) => arg.replace(/^--base(?==|$)/, '--port')),
   ];
-  process.argv = [process.argv[0], join(top, 'bin/tsetcd'), ...(face === 'cluster' ? cluster : [face, ...rest])];
+  process.argv = [process.argv[0], join(top, 'bin/tsetcd'), ...(task === 'cluster' ? cluster : [task, ...rest])];
   createRequire(import.meta.url)(join(top, 'bin/tsetcd'));
 }

@@ -1,11 +1,21 @@
 // `npm run check`: runs all checks that need only Node. Runs every step even if one fails, and prints the total at the
-// end.
+// end. With `-- --changed[=COMMIT]`, it leaves out the tests that import no changed file.
+import { alwaysRun, changedFlag } from './changed-files.mjs';
 import { finishSteps, runStep } from './steps.mjs';
 
 const runScript = (name, options) => runStep(`npm run --silent ${name}`, options);
 
-export async function runCheck() {
+export async function runCheck(args) {
+  const flag = args.join(' ');
+  if (flag !== '' && !changedFlag.test(flag)) {
+    console.error(`unknown argument ${flag}; the only flag is --changed[=COMMIT]`);
+    process.exit(2);
+  }
+  const tests =
+    flag === ''
+      ? ['test', 'test -- --windows-disk', 'test:integration']
+      : [`test -- ${alwaysRun.join(' ')}`, `test -- "${flag}"`];
   const results = await Promise.all(['lint', 'typecheck'].map((script) => runScript(script, { buffered: true })));
-  for (const script of ['test', 'test:integration']) results.push(await runScript(script));
+  for (const script of tests) results.push(await runScript(script));
   finishSteps(results);
 }

@@ -1,8 +1,10 @@
 // Runs one tier of tests (unit, integration or system), or the files that the arguments select. Prints failures in
 // full, then the ten slowest files, then the line "N passed, N failed". See docs/internals/testing.md.
+import { availableParallelism } from 'node:os';
 import { relative } from 'node:path';
 import { Writable } from 'node:stream';
 import { startVitest } from 'vitest/node';
+import { alwaysRun, changedFlag, listChangedFiles } from './changed-files.mjs';
 import { listTestFiles } from './test-files.mjs';
 
 const unit = ['test/tidy.test.ts', 'test/unit/', 'test/datadriven/', 'test/smoke/'];
@@ -11,33 +13,34 @@ const findSystemFiles = (isSelected) =>
   listTestFiles('test/system')
     .filter(isSelected)
     .map(({ path }) => path);
+const cores = Math.max(2, availableParallelism());
 /**
- * What each flag selects, and its options for vitest. Most tiers have more workers than the two cores of CI, since
- * their tests spend much of their time waiting for sockets and processes.
+ * What each flag selects, and its options for vitest. Most tiers have more workers than cores, since their tests spend
+ * much of their time waiting for sockets and processes.
  */
 const tiers = {
   '--all': { paths: [...unit, ...integration, 'test/system/'] },
-  '--unit': { paths: unit },
-  '--integration': { paths: integration, maxWorkers: 3 },
-  '--system': { paths: ['test/system/'], maxWorkers: 4 },
+  '--unit': { paths: unit, project: ['!windows-disk'] },
+  '--windows-disk': { paths: unit, project: ['windows-disk'] },
+  '--integration': { paths: integration, maxWorkers: cores + 1 },
+  '--system': { paths: ['test/system/'], maxWorkers: cores + 2 },
   '--system-short': {
     paths: findSystemFiles(({ tags }) => !tags.includes('slow') || tags.includes('short')),
-    maxWorkers: 4,
+    maxWorkers: cores + 2,
     tagsFilter: ['!slow || short'],
   },
-  '--system-slow': { paths: findSystemFiles(({ tags }) => tags.includes('slow')), maxWorkers: 3 },
+  '--system-slow': { paths: findSystemFiles(({ tags }) => tags.includes('slow')), maxWorkers: cores + 1 },
 };
 const slowestShown = 10;
 /** If more files than this fail, the failures are not flaky, and the files are not rerun. */
 const rerunFilesMax = 12;
 const recentChunksMax = 1000;
 
-/** @param args  the flags of `tiers`, or parts of paths. Default: `--unit`. */
+/** @param args  the flags of `tiers`, parts of paths, or `--changed[=COMMIT]` alone. Default: `--unit`. */
 export async function runTests(args) {
-  const filters = (args.length === 0 ? ['--unit'] : args).flatMap(selectFiles);
-  const { maxWorkers = 2, tagsFilter } = tiers[args.join()] ?? {};
-  const files = await run(filters, { maxWorkers, tagsFilter });
-  const reruns = await rerunFailedSystemTests(files, tagsFilter);
+  const { paths, ...options } = selectTests(args.length === 0 ? ['--unit'] : args);
+  const files = await run(paths, { maxWorkers: cores, ...options });
+  const reruns = await rerunFailedSystemTests(files, options.tagsFilter);
 
   const slowest = [...files].sort(([, a], [, b]) => b.ms - a.ms).slice(0, slowestShown);
   console.log(
@@ -50,7 +53,14 @@ export async function runTests(args) {
     [...files.values()].reduce((sum, f) => sum + f[state], 0),
   );
   console.log(`\n${passed} passed, ${failures.length} failed${skipped > 0 ? `, ${skipped} skipped` : ''}`);
-  process.exit(failures.length > 0 || passed === 0 ? 1 : 0);
+  process.exit(failures.length > 0 || (passed === 0 && !options.passWithNoTests) ? 1 : 0);
+}
+
+function selectTests(args) {
+  const [isChanged, commit] = changedFlag.exec(args.join(' ')) ?? [];
+  if (!isChanged) return { ...tiers[args.join()], paths: args.flatMap(selectFiles) };
+  const paths = [...unit, ...integration].filter((path) => !alwaysRun.includes(path));
+  return { paths, related: listChangedFiles(commit), passWithNoTests: true };
 }
 
 function selectFiles(arg) {
