@@ -6,13 +6,14 @@ import type { Timer } from '../base/clock.ts';
 import type { CallOptions, ClientStream } from '../wire/channel.ts';
 import { isRefusedStream } from '../wire/reset-status.ts';
 import type { BalancerEndpoint } from './balancer.ts';
-import { EtcdError, LeaseExpiredError, unreachableError } from './errors.ts';
+import { EtcdError, etcdErrorName, LeaseExpiredError, unreachableError } from './errors.ts';
 import type { CallLayer } from './layers/layer.ts';
 import type { LeaseClock } from './options.ts';
 import { retryRoundsMax, decideRecovery } from './retry.ts';
 import { clientClock, sleepOrCancel } from './timers.ts';
 import { reportRetry } from './diagnostics.ts';
 import { callListener } from './call-listener.ts';
+import { SeparateRenewals } from './separate-renewals.ts';
 
 /** Pause before the stream is opened again, ms. */
 const resumeMs = 500;
@@ -22,6 +23,8 @@ const resumeMs = 500;
  * response, since the cluster may merely be slow. The timeout doubles each time that all endpoints have timed out.
  */
 const responseTimeoutMs = 2000;
+/** A renewal on a stream of its own waits for a third of the TTL, but no longer than this, ms. */
+const separateTimeoutMsMax = 10_000;
 /** Pause before a single renewal is tried again, ms. */
 const renewOnceRetryMs = 50;
 /**
@@ -90,6 +93,7 @@ export class LeaseKeeper {
   readonly #leases = new Map<bigint, Set<KeptLease>>();
   /** The open streams: the current one, and earlier ones that timed out. */
   readonly #streams = new Set<KeepAliveStream>();
+  readonly #separate = new SeparateRenewals((id, signal) => this.#renewSeparately(id, signal));
   #currentStream: KeepAliveStream | undefined;
   /** How many streams in a row have timed out. */
   #timeoutCount = 0;
@@ -180,7 +184,10 @@ export class LeaseKeeper {
   remove(kept: KeptLease): void {
     const same = this.#leases.get(kept.id);
     same?.delete(kept);
-    if (same?.size === 0) this.#leases.delete(kept.id);
+    if (same?.size === 0) {
+      this.#leases.delete(kept.id);
+      this.#separate.delete(kept.id);
+    }
     if (this.#leases.size === 0) this.#drop();
   }
 
@@ -261,6 +268,7 @@ export class LeaseKeeper {
 
   /** Renews a lease, unless a renewal sent within the last `everyMs` is still unanswered. */
   #send(id: bigint, everyMs = Infinity): void {
+    if (this.#separate.has(id)) return this.#separate.request(id);
     if (this.#currentStream === undefined) return;
     const { stream, sentAt } = this.#currentStream;
     const now = this.clock.mono();
@@ -269,6 +277,29 @@ export class LeaseKeeper {
     else if (now - (sent.at(-1) ?? now) >= everyMs) sent.push(now);
     else return;
     stream.send({ ID: id });
+  }
+
+  /** Returns whether a member accepted the request. */
+  async #renewSeparately(id: bigint, signal: AbortSignal): Promise<boolean> {
+    const holders = this.#leases.get(id) ?? [];
+    const [first] = holders;
+    const timeoutMs = Math.max(responseTimeoutMs, Math.min(first?.everyMs || 0, separateTimeoutMsMax));
+    const sentAt = this.clock.mono();
+    try {
+      this.#onRenewed(await this.once(id, { signal, timeoutMs }), sentAt);
+      return true;
+    } catch (error) {
+      if (signal.aborted) return false;
+      if (error instanceof LeaseExpiredError) {
+        for (const kept of holders) this.#lose(kept, error.message);
+        return true;
+      }
+      reportRetry('keepLease', error);
+      // The permission may come back. Retry more often as the deadline nears.
+      const now = this.clock.mono();
+      for (const kept of holders) kept.nextAt = now + Math.max(resumeMs, (kept.deadline - now) / 8);
+      return false;
+    }
   }
 
   /** Whether the member has not responded for too long, and another endpoint is available. */
@@ -296,7 +327,7 @@ export class LeaseKeeper {
       this.#currentStream = line;
       stream.onMessage = (m) => this.#onMessage(line, m);
       stream.onEnd = (status) => this.#onEnd(line, status);
-      for (const id of this.#leases.keys()) this.#send(id);
+      for (const id of this.#leases.keys()) if (!this.#separate.has(id)) this.#send(id);
     } catch (error) {
       // A wrapper client such as `withNamespace` has its own LeaseKeeper, which is not notified when the shared
       // connection is closed. Detect that here.
@@ -317,6 +348,10 @@ export class LeaseKeeper {
     const sent = line.sentAt.get(m.ID);
     const renewedAt = sent?.shift() ?? line.heardAt;
     if (sent?.length === 0) line.sentAt.delete(m.ID);
+    this.#onRenewed(m, renewedAt);
+  }
+
+  #onRenewed(m: LeaseKeepAliveResponse, renewedAt: number): void {
     const same = this.#leases.get(m.ID);
     if (same === undefined) return;
     const third = (m.TTL * 1000) / 3;
@@ -325,7 +360,7 @@ export class LeaseKeeper {
       else {
         kept.everyMs = third;
         kept.deadline = renewedAt + 3 * third;
-        kept.nextAt = Math.min(line.heardAt + third, renewedAt + 2 * third);
+        kept.nextAt = Math.min(this.clock.mono() + third, renewedAt + 2 * third);
         this.#wakeBy(Math.min(kept.nextAt, kept.deadline));
         callListener(() => kept.onRenewed?.(m));
       }
@@ -339,12 +374,15 @@ export class LeaseKeeper {
       this.close();
       return;
     }
-    this.#connection.streamFailed(line.slot);
+    // A refusal concerns one of the unanswered leases. Neither the member nor the token is at fault.
+    const isRefused = etcdErrorName(status) === 'permissionDenied';
+    if (!isRefused) this.#connection.streamFailed(line.slot);
+    else for (const id of line.sentAt.keys()) if (this.#leases.has(id)) this.#separate.request(id);
     // There is no need to reconnect if renewals have already moved to another stream.
     if (this.#currentStream !== undefined && this.#currentStream !== line) return;
     this.#currentStream = undefined;
     reportRetry('keepLease', new RpcError(status));
-    this.#connection.forgetToken();
+    if (!isRefused) this.#connection.forgetToken();
     void sleepOrCancel(resumeMs, this.#abort.signal).then(
       () => this.#tick(),
       () => undefined,
