@@ -15,6 +15,7 @@ import { identityFromMetadata, type CallerIdentity } from './identity.ts';
 import { forwardAndClearCache } from './kv-proxy.ts';
 import type { RangeCache } from './range-cache.ts';
 import { upstreamErrorStatus, type ProxyUpstream } from './upstream.ts';
+import { Queue } from '../../base/queue.ts';
 
 /** Maximum number of unanswered renewals per client stream. Above this, the proxy stops reading from the stream. */
 const pendingRenewalsMax = 1024;
@@ -109,6 +110,12 @@ class KeepAliveSession {
 
 type RenewalStream = ClientStream<LeaseKeepAliveRequest, LeaseKeepAliveResponse>;
 
+interface StreamState {
+  readonly slot: BalancerEndpoint;
+  /** The leases of the unanswered requests. A member answers in this order. */
+  readonly unanswered: Queue<bigint>;
+}
+
 /** Renews the leases of all clients with the same credentials over one stream to a member. */
 class LeaseRenewer {
   readonly #layer: CallLayer;
@@ -120,7 +127,7 @@ class LeaseRenewer {
   readonly #waiting = new Map<bigint, KeepAliveSession[]>();
   #stream: RenewalStream | undefined;
   /** The open streams: the one in use, and earlier ones that timed out. */
-  readonly #streams = new Map<RenewalStream, BalancerEndpoint>();
+  readonly #streams = new Map<RenewalStream, StreamState>();
   #opening = false;
   #timer: Timer | undefined;
   /** The timer for `renewalTimeoutMs`; it runs while a response is pending. */
@@ -164,8 +171,13 @@ class LeaseRenewer {
     }
     this.#waiting.set(id, [session]);
     if (this.#responseTimer === undefined) this.#armResponseTimeout();
-    if (this.#stream !== undefined) this.#stream.send({ ID: id });
+    if (this.#stream !== undefined) this.#send(this.#stream, id);
     else void this.#open();
+  }
+
+  #send(stream: RenewalStream, id: bigint): void {
+    this.#streams.get(stream)?.unanswered.push(id);
+    stream.send({ ID: id });
   }
 
   /** Starts the response timeout, unless there is no other member to fail over to. */
@@ -181,7 +193,7 @@ class LeaseRenewer {
     this.#timeoutCount++;
     this.#armResponseTimeout();
     if (this.#stream === undefined || this.#waiting.size === 0) return;
-    for (const slot of this.#streams.values()) this.#layer.streamFailed(slot);
+    for (const { slot } of this.#streams.values()) this.#layer.streamFailed(slot);
     this.#stream = undefined;
     const [oldest] = this.#streams.keys();
     if (oldest !== undefined && this.#streams.size >= this.#layer.endpoints.length) {
@@ -199,16 +211,22 @@ class LeaseRenewer {
       // While this stream was being opened, a stream that had timed out may have responded after all.
       if (this.#isClosed || this.#stream !== undefined) return stream.cancel();
       this.#stream = stream;
-      this.#streams.set(stream, slot);
-      stream.onMessage = (m) => this.#onResponse(stream, m);
+      const unanswered = new Queue<bigint>();
+      this.#streams.set(stream, { slot, unanswered });
+      stream.onMessage = (m) => {
+        unanswered.shift();
+        this.#onResponse(stream, m);
+      };
       stream.onEnd = (status) => {
         this.#streams.delete(stream);
         if (this.#stream !== stream) return;
         this.#stream = undefined;
+        const refused = etcdErrorName(status) === 'permissionDenied' ? unanswered.shift() : undefined;
+        if (refused !== undefined) return this.#onRefused(refused, status);
         this.#layer.streamFailed(slot);
         this.#onStreamEnd(status);
       };
-      for (const id of this.#waiting.keys()) stream.send({ ID: id });
+      for (const id of this.#waiting.keys()) this.#send(stream, id);
     } catch (error) {
       this.#onStreamEnd(upstreamErrorStatus(error));
     } finally {
@@ -224,6 +242,13 @@ class LeaseRenewer {
     this.#waiting.delete(m.ID);
     this.#armResponseTimeout();
     for (const session of waiting) session.answer(m);
+  }
+
+  /** Fails only the clients that asked for the refused lease, and repeats the other renewals on a new stream. */
+  #onRefused(id: bigint, status: Status): void {
+    for (const session of this.#waiting.get(id) ?? []) session.fail(status);
+    this.#armResponseTimeout();
+    if (this.#waiting.size > 0) void this.#open();
   }
 
   /**

@@ -45,6 +45,23 @@ describe('lease proxy keepalive', () => {
     expect([answersOf(a), answersOf(b)]).toEqual([[], []]);
   });
 
+  it.each(['waits', 'has left'])(
+    'keeps serving the other clients if the client of a refused lease %s',
+    async (state) => {
+      const [idle, refused, behind] = [client(), client(), client()];
+      await idle.send({ ID: 4n });
+      await refused.send({ ID: 5n });
+      await behind.send({ ID: 6n });
+      if (state === 'has left') await refused.cancel();
+      members.streams[0].respond({ ID: 4n, TTL: 9 });
+      members.streams[0].onEnd(errors.permissionDenied);
+      await flushTasks();
+      expect(refused.status?.code).toBe(state === 'waits' ? Code.PermissionDenied : Code.Canceled);
+      expect([idle.status, behind.status]).toEqual([undefined, undefined]);
+      expect(idsSent(members.streams[1])).toEqual([6n]);
+    },
+  );
+
   it('uses a separate upstream stream for each auth token', async () => {
     const [a, b] = [client({ token: 'a' }), client({ token: 'b' })];
     await a.send({ ID: 5n });
