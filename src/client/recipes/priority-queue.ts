@@ -13,7 +13,7 @@ import type { Bytes } from '../arguments.ts';
 import type { Client } from '../client.ts';
 import { callOptionSchema, validateOptions } from '../known-options.ts';
 import { keyWithPrefix, backOffAfterConflict, uniqueValue } from './keys.ts';
-import { QueueConsumer } from './queue-consumer.ts';
+import { QueueConsumer, rethrowWithPrefixes } from './queue-consumer.ts';
 import { recoverLostResponse } from '../outage.ts';
 import { responseRevision } from '../revision.ts';
 
@@ -33,7 +33,7 @@ export class PriorityQueue extends QueueConsumer {
   }
 
   /**
-   * Adds an item after those of the same priority.
+   * Adds an item after those of the same priority. The user also needs permission for the prefix `__NAME/`.
    * @param priority  0 to 65535, lowest first
    * @throws TypeError for any other priority
    */
@@ -41,6 +41,10 @@ export class PriorityQueue extends QueueConsumer {
     validateOptions(options, callOptionSchema, 'enqueue');
     if (!Number.isInteger(priority) || priority < 0 || priority > priorityMax)
       throw new TypeError(`a priority is a whole number from 0 to ${priorityMax}, not ${String(priority)}`);
+    await this.#enqueue(value, priority, options).catch((error: unknown) => rethrowWithPrefixes(error, this.prefix));
+  }
+
+  async #enqueue(value: Bytes, priority: number, options: CallOptions): Promise<void> {
     const prefix = keyWithPrefix(this.prefix, String(priority).padStart(priorityDigits, '0'));
     const guard = guardKey(prefix);
     for (let attempt = 0; ; attempt++) {

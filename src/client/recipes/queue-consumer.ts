@@ -34,6 +34,7 @@ import {
   retryDuringOutage,
   sendRepeatable,
 } from '../outage.ts';
+import { quote } from '../../base/text/quote.ts';
 
 /** An item returned by `Queue.take`. It goes back to the queue unless `done` is called. */
 export class TakenItem extends Message {
@@ -75,6 +76,16 @@ type RequeueOps = (key: Uint8Array) => MessageInit<RequestOp>[];
 
 /** The next name after one that is in use. It reads as the same number, and sorts before the next number. */
 const nextName = (name: Uint8Array): Uint8Array => keyWithPrefix(name, name.includes(0x2e) ? '0' : '.0');
+
+/** Adds the queue's two prefixes to the message of a denial. Its status and reason stay the server's. */
+export function rethrowWithPrefixes(error: unknown, prefix: Uint8Array): never {
+  if (!(error instanceof EtcdError) || error.reason !== 'permissionDenied') throw error;
+  const prefixes = `${quote(prefix)} and ${quote(Buffer.concat([utf8Bytes('__'), prefix]))}`;
+  const message = `${error.message}: the queue needs readwrite permission for the prefixes ${prefixes}`;
+  // `status` is otherwise derived from the message.
+  Object.defineProperty(error, 'status', { value: error.status });
+  throw Object.assign(error, { stack: error.stack?.replace(error.message, () => message), message });
+}
 
 export abstract class QueueConsumer {
   /** The client that the queue uses. */
@@ -119,12 +130,16 @@ export abstract class QueueConsumer {
 
   /**
    * Claims the first item, waiting for one if the queue is empty. The item returns to the queue if the session ends
-   * before `done` is called.
+   * before `done` is called. The user also needs permission for the prefix `__NAME/`.
    * @throws the signal's reason or LeaseExpiredError
    */
   async take(session: Session, options: WaitOptions = {}): Promise<TakenItem> {
     checkSession(session, 'take');
     validateOptions(options, waitOptionSchema, 'take');
+    return this.#take(session, options).catch((error: unknown) => rethrowWithPrefixes(error, this.prefix));
+  }
+
+  async #take(session: Session, options: WaitOptions): Promise<TakenItem> {
     for (;;) {
       const { signal, release } = combineAbortSignals(options.signal, session.lost);
       const { kv, name } = await this.#first({ signal }, true).finally(release);
