@@ -61,6 +61,8 @@ export interface ChannelOptions {
    * supports it.
    */
   readonly gatherMs?: number | undefined;
+  /** The first stream id of each connection of `connectHttp2`, so that tests can reach the last one. @internal */
+  readonly firstStreamId?: number | undefined;
   /** Lets the process exit while no call is open. `connectGrpcJs` always does. */
   readonly unrefWhenIdle?: boolean | undefined;
   readonly sendBytesMax: number;

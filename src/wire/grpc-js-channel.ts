@@ -77,9 +77,19 @@ const waitMs = 200;
 const connectErrorWaitMs = 250;
 const connectErrorLateMs = 20;
 
+/** A grpc-js client, and the number of its open calls. */
+interface CountedClient {
+  readonly client: Client;
+  calls: number;
+}
+
 class GrpcJsChannel implements Channel {
   readonly endpoint: string;
-  readonly #client: Client;
+  readonly #createClient: () => Client;
+  /** Takes the new calls. */
+  #current: CountedClient;
+  /** Clients whose stream ids are used up. Each is closed after its last call. */
+  readonly #retired = new Set<CountedClient>();
   readonly #options: ChannelOptions;
   readonly #open = new OpenCalls(() => this.close());
   readonly #connections = new Connections();
@@ -89,10 +99,9 @@ class GrpcJsChannel implements Channel {
     this.endpoint = target.text;
     this.#options = options;
     const serverName = chooseServerName(target, options.tls);
-    this.#client = new Client(
-      target.unix ? `unix:${target.address}` : target.address,
-      createChannelCredentials(target, options.tls, this.#connections),
-      {
+    const channelCredentials = createChannelCredentials(target, options.tls, this.#connections);
+    this.#createClient = () =>
+      new Client(target.unix ? `unix:${target.address}` : target.address, channelCredentials, {
         'grpc.max_send_message_length': -1,
         'grpc.max_receive_message_length': options.receiveBytesMax,
         'grpc-node.flow_control_window': windowBytes,
@@ -116,8 +125,24 @@ class GrpcJsChannel implements Channel {
               'grpc.keepalive_permit_without_calls': options.keepaliveWithoutCalls === true ? 1 : 0,
             }
           : {}),
-      },
-    );
+      });
+    this.#current = { client: this.#createClient(), calls: 0 };
+  }
+
+  get #client(): Client {
+    return this.#current.client;
+  }
+
+  /**
+   * Replaces the client if its connection has run out of stream ids (RFC 9113 §5.1.1). Node fails only the new streams,
+   * so grpc-js would keep that connection forever. Its open calls and streams continue.
+   */
+  #onCallEnded(used: CountedClient, status: Pick<StatusObject, 'code' | 'details'> | null): void {
+    if (status !== null && isOutOfStreamIds(status) && used === this.#current && !this.#open.closed) {
+      this.#retired.add(used);
+      this.#current = { client: this.#createClient(), calls: 0 };
+    }
+    if (--used.calls === 0 && this.#retired.delete(used)) closeClient(used.client);
   }
 
   async unary<Req, Res>(
@@ -137,6 +162,8 @@ class GrpcJsChannel implements Channel {
     if (this.#open.closed) throw new RpcError(channelClosedStatus, { unsent: true });
     return new Promise<Res>((resolve, reject) => {
       let canceled = false;
+      const used = this.#current;
+      used.calls++;
       const call = withoutStackTraces(() =>
         this.#client.makeUnaryRequest(
           method.path,
@@ -146,9 +173,13 @@ class GrpcJsChannel implements Channel {
           metadata,
           deadline === Infinity ? {} : { deadline },
           (error, response) => {
+            this.#onCallEnded(used, error);
             this.#open.forget(handle);
             options.signal?.removeEventListener('abort', abort);
-            if (error !== null) {
+            if (error !== null && isOutOfStreamIds(error)) {
+              const timeoutMs = deadline === Infinity ? undefined : deadline - Date.now();
+              resolve(this.unary(method, request, { ...options, timeoutMs }));
+            } else if (error !== null) {
               const unsent = wasNotProcessed(error);
               const status = unsent
                 ? rstStreamToGrpcStatus(Http2ErrorCode.refusedStream)
@@ -195,6 +226,9 @@ class GrpcJsChannel implements Channel {
         metadata,
         deadline === Infinity ? {} : { deadline },
       );
+      const used = this.#current;
+      used.calls++;
+      call.once('status', (status: StatusObject) => this.#onCallEnded(used, status));
       stream.attach(call as ClientDuplexStream<Buffer, Res | RpcError>, (status, canceled) =>
         localStatus(status, { canceled, closed: this.#open.closed, deadline }),
       );
@@ -210,10 +244,7 @@ class GrpcJsChannel implements Channel {
 
   close(): void {
     if (!this.#open.end()) return;
-    this.#client.close();
-    // Close the client one event loop turn later. grpc-js resolves an address one turn after the request, even if the
-    // client was closed in between, and would then try to connect forever.
-    setImmediate(() => this.#client.close());
+    for (const { client } of [this.#current, ...this.#retired]) closeClient(client);
     this.#connections.close();
   }
 
@@ -269,12 +300,15 @@ class GrpcJsChannel implements Channel {
           resolve();
           return;
         }
+        const channel = this.#client.getChannel();
         const isRefused =
           this.#options.failFast === true &&
           channel.getConnectivityState(false) === connectivityState.TRANSIENT_FAILURE;
         if (Date.now() < end && !isRefused) {
           if (unchanged !== undefined) requestLookup(channel);
-          wait();
+          // Do not use `waitForReady`. If the client is closed meanwhile, that makes grpc-js connect
+          // once more, and it would try forever.
+          channel.watchConnectivityState(channel.getConnectivityState(true), Math.min(end, Date.now() + waitMs), check);
           return;
         }
         const waited = Math.round(this.#options.connectTimeoutMs - Math.max(0, giveUp - deadline));
@@ -286,11 +320,6 @@ class GrpcJsChannel implements Channel {
           else fail(dialStatus);
         });
       };
-      // Do not use `waitForReady`. If the client is closed meanwhile, that makes grpc-js connect
-      // once more, and it would try forever.
-      const channel = this.#client.getChannel();
-      const wait = (): void =>
-        channel.watchConnectivityState(channel.getConnectivityState(true), Math.min(end, Date.now() + waitMs), check);
       check();
     });
   }
@@ -415,6 +444,13 @@ class GrpcJsStream<Req, Res> implements ClientStream<Req, Res> {
     this.onClosed?.();
     this.onEnd?.(status);
   }
+}
+
+function closeClient(client: Client): void {
+  client.close();
+  // Close it again one event loop turn later. grpc-js resolves an address one turn after the request, even if the
+  // client was closed in between, and would then try to connect forever.
+  setImmediate(() => client.close());
 }
 
 /** grpc-js captures a stack trace for every call, which takes a tenth of its time. Our errors have their own. */
@@ -619,6 +655,11 @@ function extractErrorReason(details: string): string {
 const abandonedText = 'Received RST_STREAM with code 0 ';
 /** Part of grpc-js's text for a call whose connection broke. */
 const brokenText = 'triggered by internal client error';
+
+/** Whether Node did not send the call because of `ERR_HTTP2_OUT_OF_STREAMS`, of which grpc-js keeps only the text. */
+function isOutOfStreamIds({ code, details }: Pick<StatusObject, 'code' | 'details'>): boolean {
+  return (code as Code) === Code.Internal && details.includes(`${brokenText}: No stream ID is available`);
+}
 
 const lostStatus: Status = { code: Code.Unavailable, message: 'error reading from server: EOF' };
 

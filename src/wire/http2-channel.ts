@@ -255,6 +255,7 @@ class Http2Channel implements Channel {
       const session = new Http2ClientConnection(socket, {
         streamWindowBytes,
         connectionWindowBytes,
+        firstStreamId: this.#options.firstStreamId,
         receive: reads && ((take) => reads.begin(socket, take)),
         onBusy,
         onClose: (error) => {

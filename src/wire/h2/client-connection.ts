@@ -58,6 +58,8 @@ export interface Http2ClientOptions {
   readonly connectionWindowBytes: number;
   /** The number of requests after which the connection is retired. Default: as many as HTTP/2 allows. */
   readonly requestsMax?: number;
+  /** The id of the first stream, an odd number. Default 1. */
+  readonly firstStreamId?: number | undefined;
   /** Delivers the socket's incoming data. Default: its `data` events. */
   readonly receive?: ((take: (bytes: Buffer) => void) => void) | undefined;
   /** Called when the first request opens, and when the last one has ended. */
@@ -90,8 +92,8 @@ export class Http2ClientConnection {
   /** Requests that wait because the server limits the number of open ones. */
   #waiting: Http2ClientStream[] = [];
   #streamsMax = Infinity;
-  #nextId = 1;
-  #requests = 0;
+  #nextId: number;
+  #requestsLeft: number;
   /** The server processes no stream with a higher id. */
   #lastAcceptedId = Infinity;
   /** The next header block must confirm a reduced table size (RFC 9113 §4.3.1). */
@@ -121,6 +123,8 @@ export class Http2ClientConnection {
   constructor(socket: Duplex, options: Http2ClientOptions) {
     this.#socket = socket;
     this.#options = options;
+    this.#nextId = options.firstStreamId ?? 1;
+    this.#requestsLeft = options.requestsMax ?? requestsMax - (this.#nextId - 1) / 2;
     this.#out.raw(http2Preface);
     writeSettingsFrame(this.#out, [
       [Http2Setting.enablePush, 0],
@@ -148,7 +152,7 @@ export class Http2ClientConnection {
     const stream = new Http2ClientStream(this, this.#latest.block, handler, this.#options.streamWindowBytes);
     if (this.#streams.size < this.#streamsMax) this.#open(stream);
     else this.#waiting.push(stream);
-    if (++this.#requests === (this.#options.requestsMax ?? requestsMax)) {
+    if (--this.#requestsLeft === 0) {
       this.close();
       this.#options.onGoaway(Http2ErrorCode.noError, '');
     }
