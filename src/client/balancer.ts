@@ -10,6 +10,7 @@ import { parseEndpoint, type ChannelFactory, type BalancerPolicy } from './optio
 import { MemberProbe } from './hang-detection.ts';
 import { hedgeAttempts } from './hedge.ts';
 import { waitAtMost } from './timers.ts';
+import { EtcdError } from './errors.ts';
 
 /**
  * An endpoint that failed gets no calls for this long, unless all have failed. The time doubles
@@ -127,6 +128,21 @@ export class EndpointBalancer {
     return from.length > 0 ? this.#byPolicy(from) : firstConnected(untried, deadline);
   }
 
+  /** Like `pick`. @throws EtcdError */
+  async pickOrFail(avoid: ReadonlySet<BalancerEndpoint> | undefined, deadline: number): Promise<BalancerEndpoint> {
+    try {
+      return await this.pick(avoid, deadline);
+    } catch (error) {
+      if (!(error instanceof RpcError)) throw error;
+      throw new EtcdError(error, this.describe());
+    }
+  }
+
+  /** Names an endpoint for an error, or all of them if none was chosen. */
+  describe(slot?: BalancerEndpoint): string {
+    return slot?.endpoint.text ?? this.endpoints.join(',');
+  }
+
   /** Whether the endpoint is still in the list, connected, and not hung. */
   isAvailable(slot: BalancerEndpoint): boolean {
     return this.#slots.includes(slot) && slot.channel.ready && !slot.isHung;
@@ -240,6 +256,10 @@ export class EndpointBalancer {
     slot.isHung = false;
     slot.failures = 0;
     slot.restsUntil = 0;
+  }
+
+  get closed(): boolean {
+    return this.#closed;
   }
 
   close(): void {

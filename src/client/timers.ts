@@ -1,5 +1,5 @@
 /** The client's timers. They keep the process alive. */
-import { errors, RpcError } from '../api/status.ts';
+import { errors, RpcError, type Status } from '../api/status.ts';
 import type { Clock } from '../base/clock.ts';
 import { sleep } from '../base/sleep.ts';
 import { timerMsMax } from '../base/timer-delay.ts';
@@ -61,4 +61,32 @@ export function withSharedTimeout(options: CallOptions = {}): () => CallOptions 
     if (timeoutMs <= 0) throw new EtcdError(new RpcError(errors.contextDeadlineExceeded, { unsent: true }), '');
     return { ...options, timeoutMs };
   };
+}
+
+/**
+ * Waits for a promise that several callers share, until this caller's deadline.
+ * @throws RpcError unsent, when the deadline passes or the signal fires first
+ */
+export function awaitWithDeadline<T>(
+  shared: Promise<T>,
+  deadline: number,
+  signal: AbortSignal | undefined,
+): Promise<T> {
+  if (deadline === Infinity && signal === undefined) return shared;
+  return new Promise((resolve, reject) => {
+    const stop = (status: Status) => () => {
+      end();
+      reject(new RpcError(status, { unsent: true }));
+    };
+    const abort = stop(errors.contextCanceled);
+    const left = Math.min(Math.max(0, deadline - performance.now()), timerMsMax);
+    const timer = deadline === Infinity ? undefined : setTimeout(stop(errors.contextDeadlineExceeded), left);
+    const end = (): void => {
+      clearTimeout(timer);
+      signal?.removeEventListener('abort', abort);
+    };
+    shared.finally(end).then(resolve, reject);
+    if (signal?.aborted === true) abort();
+    else signal?.addEventListener('abort', abort);
+  });
 }
