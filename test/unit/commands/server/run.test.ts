@@ -2,7 +2,8 @@
 import fs from 'node:fs';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { DiskError } from '../../../../src/base/disk.ts';
-import { serverExitCode, runServer, fatalStopMessage } from '../../../../src/commands/server/run.ts';
+import { fatalStopMessage, serverExitCode } from '../../../../src/commands/server/failure.ts';
+import { runServer } from '../../../../src/commands/server/run.ts';
 import { ExitCode } from '../../../../src/host/process.ts';
 import { AuthTokenOptionsError } from '../../../../src/server/auth/token-options.ts';
 import { BootstrapError } from '../../../../src/server/bootstrap/bootstrap.ts';
