@@ -340,6 +340,15 @@ describe('tidy', () => {
     expect(wrong).toEqual([]);
   });
 
+  it('only src/host checks which JavaScript runtime is in use', () => {
+    const runtimeCheck = /\b(isBun|isCompiled|isSea|readEmbeddedAsset|TSETCD_COMPILED|Bun|Deno|process\.versions)\b/;
+    const checking = files.filter(
+      (f) => runtimeCheck.test(codeOf(text.get(f)!)) || /'bun[:']|\/bun\.ts'/.test(text.get(f)!),
+    );
+    expect(checking).toContain('host/platform/runtime.ts');
+    expect(checking.filter((f) => !f.startsWith('host/'))).toEqual([]);
+  });
+
   it('each library is imported only by the modules that own it', () => {
     const owner: Record<string, readonly Module[]> = {
       '@grpc/grpc-js': ['wire'],

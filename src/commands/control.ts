@@ -13,6 +13,7 @@ import { raiseInterruptAgain } from './process/signals.ts';
 import { readRawArguments, readRawEnv } from '../host/platform/raw-arguments.ts';
 import { formatVersionOutput } from './tools/version.ts';
 import type { TreeDefinition } from '../host/platform/process-table.ts';
+import { runtimeVersionSuffix } from '../host/platform/runtime.ts';
 
 /** Runs one command line of `program` (the name it was invoked by) and exits with its exit code. */
 export async function runControl(program: string, args: readonly string[]): Promise<void> {
@@ -46,7 +47,7 @@ export async function runProgram(
   if (own && argv.length > 3 && /^__complete snapshot (status|restore)$/.test(argv.slice(0, 3).join(' ')))
     return runUtil(`${program} util`, argv, env);
   if (own && argv.length === 1 && /^(--version|-v|-V)$/.test(argv[0] ?? '')) {
-    writeStdout(`${formatVersionOutput(program)}Release: ${versionBanner}\n`);
+    writeStdout(`${formatVersionOutput(program)}Release: ${versionBanner}${runtimeVersionSuffix}\n`);
     return 0;
   }
   return runClient(program, readRawArguments(argv), env);

@@ -1,11 +1,14 @@
-/** Limits the memory that V8 keeps for a member. */
+/** Limits the memory that the runtime keeps for a member. */
 import { PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import type { Clock, Timer } from '../base/clock.ts';
+import { collectBunGarbage } from './platform/bun.ts';
+import { isBun } from './platform/runtime.ts';
+import { readMemoryUsage } from './process-metrics.ts';
 
 /** V8's tuning flags are not a stable interface, so they are set only on the Node versions where they were measured. */
-const isMeasuredNode = (): boolean => [20, 22, 24, 26].includes(Number.parseInt(process.versions.node, 10));
+const isMeasuredNode = (): boolean => !isBun && [20, 22, 24, 26].includes(Number.parseInt(process.versions.node, 10));
 
 /**
  * How much the heap may grow between two full garbage collections, in percent of the surviving objects. V8's default
@@ -120,16 +123,22 @@ export function collectGarbageOnBufferGrowth(
   });
 }
 
-/** Memory in buffers, including dead ones that were not collected yet. */
-export const externalBytes = (): number => getHeapStatistics().external_memory;
+/**
+ * Memory in buffers, including dead ones that were not collected yet. Bun updates that figure only in a collection, so
+ * the resident size takes its place there.
+ */
+export const externalBytes = (): number => (isBun ? readMemoryUsage().rss : getHeapStatistics().external_memory);
 
 export const realHeapControl: Omit<HeapControl, 'release' | 'trim'> = {
   cpuMs: () => {
     const { user, system } = process.cpuUsage();
     return (user + system) / 1000;
   },
-  youngBytes: () => getHeapSpaceStatistics().find((space) => space.space_name === 'new_space')?.space_size ?? 0,
+  // Bun has no separate space for new objects, and walks the whole heap to imitate V8's statistics.
+  youngBytes: () =>
+    isBun ? 0 : (getHeapSpaceStatistics().find((space) => space.space_name === 'new_space')?.space_size ?? 0),
   collect: () => {
+    if (isBun) return collectBunGarbage();
     setFlagsFromString('--expose-gc');
     (runInNewContext('gc') as () => void)();
     setFlagsFromString('--no-expose-gc');

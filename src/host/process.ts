@@ -1,5 +1,4 @@
 /** Handles signals, exit codes and the last log line of the member's process. */
-import { constants } from 'node:os';
 import { isatty } from 'node:tty';
 import { formatDuration } from '../base/duration.ts';
 import type { HostLog } from './log/log.ts';
@@ -60,6 +59,7 @@ export function onStopSignal(log: HostLog, stop: () => Promise<void>): void {
       raiseSignal(signal);
       // The re-raised signal is delivered asynchronously. The timer keeps the process from exiting with status 0 before
       // it arrives.
+      const { constants } = process.getBuiltinModule('node:os');
       setTimeout(() => process.exit(128 + constants.signals[signal]), 1000);
     };
     const start = performance.now();

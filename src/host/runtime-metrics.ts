@@ -1,10 +1,12 @@
-/** Node's runtime metrics: event loop delay, garbage collection and heap size. */
+/** The runtime's metrics: event loop delay, garbage collection and heap size. */
 import { constants, monitorEventLoopDelay, performance, PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
 import { Histogram } from '../base/metrics.ts';
 import type { JsRuntimeMetrics } from '../base/runtime-metrics.ts';
 import { EventLoopBlockTimes } from '../base/loop-block-times.ts';
 import { readMemoryUsage } from './process-metrics.ts';
+import { readMemoryLimitBytes } from './memory-limit.ts';
+import { isBun, runtimeName } from './platform/runtime.ts';
 
 /**
  * Interval at which the event loop's delay is measured, ms: 50 wake-ups a second cost nothing, and
@@ -23,6 +25,28 @@ export function startRuntimeMetrics(): JsRuntimeMetrics {
     incremental: new Histogram(gcBuckets),
   };
   const turns = new EventLoopBlockTimes();
+  return {
+    ...(isBun ? observeBun() : observeV8(gc, turns)),
+    gc,
+    turns,
+    /** The event loop delays since the last call, minus the sampling interval, which Node includes in each sample. */
+    loopDelay() {
+      const seconds = (ns: number): number => Math.max(0, ns / 1e9 - resolutionMs / 1000);
+      const count = delay.count;
+      const metrics = {
+        count,
+        sum: count === 0 ? 0 : seconds(delay.mean) * count,
+        quantiles: [0.5, 0.9, 0.99, 1].map((q) => [q, count === 0 ? 0 : seconds(delay.percentile(q * 100))] as const),
+      };
+      delay.reset();
+      return metrics;
+    },
+  };
+}
+
+type EngineMetrics = Pick<JsRuntimeMetrics, 'version' | 'loopUtilization' | 'allocated' | 'heap'>;
+
+function observeV8(gc: JsRuntimeMetrics['gc'], turns: EventLoopBlockTimes): EngineMetrics {
   // New objects are allocated in the young generation, which is collected when it is full.
   const young = (): { size: number; used: number } => {
     const space = getHeapSpaceStatistics().find(({ space_name }) => space_name === 'new_space');
@@ -48,20 +72,6 @@ export function startRuntimeMetrics(): JsRuntimeMetrics {
   let before = performance.eventLoopUtilization();
   return {
     version: process.version,
-    gc,
-    turns,
-    /** The event loop delays since the last call, minus the sampling interval, which Node includes in each sample. */
-    loopDelay() {
-      const seconds = (ns: number): number => Math.max(0, ns / 1e9 - resolutionMs / 1000);
-      const count = delay.count;
-      const metrics = {
-        count,
-        sum: count === 0 ? 0 : seconds(delay.mean) * count,
-        quantiles: [0.5, 0.9, 0.99, 1].map((q) => [q, count === 0 ? 0 : seconds(delay.percentile(q * 100))] as const),
-      };
-      delay.reset();
-      return metrics;
-    },
     loopUtilization() {
       const now = performance.eventLoopUtilization();
       const { utilization } = performance.eventLoopUtilization(now, before);
@@ -78,6 +88,33 @@ export function startRuntimeMetrics(): JsRuntimeMetrics {
       const s = getHeapStatistics();
       const { external, arrayBuffers } = readMemoryUsage();
       return { used: s.used_heap_size, total: s.total_heap_size, limit: s.heap_size_limit, external, arrayBuffers };
+    },
+  };
+}
+
+/**
+ * Bun reports neither collections nor the event loop's idle time. Its `node:v8` statistics walk the whole heap, which
+ * would block the loop for 50 ms per million objects, so these are the sizes after the last collection.
+ */
+function observeBun(): EngineMetrics {
+  const limit = readMemoryLimitBytes();
+  const sample = (): { readonly cpuMs: number; readonly atMs: number } => {
+    const { user, system } = (process as unknown as { threadCpuUsage(): NodeJS.CpuUsage }).threadCpuUsage();
+    return { cpuMs: (user + system) / 1000, atMs: performance.now() };
+  };
+  let last = sample();
+  return {
+    version: runtimeName,
+    loopUtilization() {
+      const before = last;
+      last = sample();
+      return Math.min(1, (last.cpuMs - before.cpuMs) / (last.atMs - before.atMs));
+    },
+    allocated: () => 0,
+    heap() {
+      const { heapUsed, heapTotal, external, arrayBuffers } = readMemoryUsage();
+      // Bun counts external memory as used, but not as a part of the total.
+      return { used: Math.min(heapUsed, heapTotal), total: heapTotal, limit, external, arrayBuffers };
     },
   };
 }

@@ -4,8 +4,10 @@
  * this module. In TLS 1.3, either side may send one at any time, as a record encrypted with its application key (RFC
  * 8446 §5.2, §6.2, §7.3).
  */
-import { createCipheriv, createHmac } from 'node:crypto';
+import { createHmac } from 'node:crypto';
 import type { TLSSocket } from 'node:tls';
+import { type AeadParameters, aeadTagBytes, sealAead } from '../host/platform/aead.ts';
+import { countTicketsAfterHandshake } from '../host/platform/runtime.ts';
 
 /** Alert codes. */
 const badCertificate = 42;
@@ -16,17 +18,10 @@ const certificateRequired = 116;
 const fatal = 2;
 const alertRecord = 21;
 const applicationData = 23;
-const tagBytes = 16;
 const nonceBytes = 12;
-/**
- * The number of TLS records that a server has already sent after the handshake, which determines the alert's sequence
- * number. They are session tickets: OpenSSL sends two, or one in a resumed session.
- */
-const ticketRecords = 2;
-const ticketRecordsResumed = 1;
 
 interface Suite {
-  readonly cipher: 'aes-128-gcm' | 'aes-256-gcm' | 'chacha20-poly1305';
+  readonly cipher: AeadParameters['algorithm'];
   readonly keyBytes: number;
   readonly hash: 'sha256' | 'sha384';
 }
@@ -55,7 +50,7 @@ export function buildServerTlsAlert(socket: TLSSocket, secret: Uint8Array): Buff
     socket,
     secret,
     chooseAlertCode(socket),
-    socket.isSessionReused() ? ticketRecordsResumed : ticketRecords,
+    countTicketsAfterHandshake(socket.isSessionReused()),
   );
 }
 
@@ -82,13 +77,8 @@ function alertAfterHandshake(
   const nonce = expandLabel(suite.hash, secret, 'iv', nonceBytes);
   nonce[nonceBytes - 1] = (nonce[nonceBytes - 1] as number) ^ sequence;
   const inner = Buffer.from([fatal, alert, alertRecord]);
-  const header = Buffer.from([applicationData, 3, 3, 0, inner.length + tagBytes]);
-  // The type declarations have a separate signature for each cipher name; the call is the same for
-  // all three.
-  const cipher = createCipheriv(suite.cipher as 'chacha20-poly1305', key, nonce, { authTagLength: tagBytes });
-  cipher.setAAD(header, { plaintextLength: inner.length });
-  const sealed = [cipher.update(inner), cipher.final()];
-  return Buffer.concat([header, ...sealed, cipher.getAuthTag()]);
+  const header = Buffer.from([applicationData, 3, 3, 0, inner.length + aeadTagBytes]);
+  return Buffer.concat([header, sealAead({ algorithm: suite.cipher, key, nonce, header }, inner)]);
 }
 
 /** The same alert code that Go would choose for this certificate. */

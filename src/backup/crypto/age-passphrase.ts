@@ -3,13 +3,13 @@
  * seconds.
  */
 import { type Identity, type Recipient, Stanza } from 'age-encryption';
-import { createCipheriv, createDecipheriv, randomBytes, scrypt } from 'node:crypto';
+import { randomBytes, scrypt } from 'node:crypto';
+import { aeadTagBytes, openAead, sealAead } from '../../host/platform/aead.ts';
 
 const algorithm = 'chacha20-poly1305';
 const label = 'age-encryption.org/v1/scrypt';
 const saltBytes = 16;
 const fileKeyBytes = 16;
-const tagBytes = 16;
 /** The same as in age: one second of work and 256 MiB. */
 const workFactor = 18;
 /** A larger factor is refused, as in age, so that no file can keep the machine busy for long. */
@@ -40,10 +40,8 @@ export class AgePassphraseRecipient implements Recipient {
 
   async wrapFileKey(fileKey: Uint8Array): Promise<Stanza[]> {
     const salt = randomBytes(saltBytes);
-    const c = createCipheriv(algorithm, await deriveScryptKey(this.#passphrase, salt, this.#workFactor), noNonce, {
-      authTagLength: tagBytes,
-    });
-    const body = Uint8Array.from(Buffer.concat([c.update(fileKey), c.final(), c.getAuthTag()]));
+    const key = await deriveScryptKey(this.#passphrase, salt, this.#workFactor);
+    const body = Uint8Array.from(sealAead({ algorithm, key, nonce: noNonce }, fileKey));
     return [new Stanza(['scrypt', base64Unpadded(salt), String(this.#workFactor)], body)];
   }
 }
@@ -67,16 +65,14 @@ export class AgePassphraseIdentity implements Identity {
       stanza === undefined ||
       stanzas.length !== 1 ||
       kind !== 'scrypt' ||
-      stanza.body.length !== fileKeyBytes + tagBytes
+      stanza.body.length !== fileKeyBytes + aeadTagBytes
     )
       return null;
     if (!/^[1-9]\d?$/.test(factor) || Number(factor) > workFactorMax)
       throw new Error(`its work factor is ${factor}, above the limit of ${workFactorMax}`);
     const key = await deriveScryptKey(this.#passphrase, Buffer.from(salt, 'base64'), Number(factor));
-    const d = createDecipheriv(algorithm, key, noNonce, { authTagLength: tagBytes });
-    d.setAuthTag(stanza.body.subarray(fileKeyBytes));
     try {
-      return Uint8Array.from(Buffer.concat([d.update(stanza.body.subarray(0, fileKeyBytes)), d.final()]));
+      return Uint8Array.from(openAead({ algorithm, key, nonce: noNonce }, stanza.body));
     } catch {
       return null;
     }

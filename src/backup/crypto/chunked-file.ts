@@ -2,11 +2,10 @@
  * Data that is encrypted in chunks, each followed by a tag of 16 bytes, so that any part can be
  * read without decrypting the rest. Only the last chunk may be shorter than the others.
  */
-import { createCipheriv, createDecipheriv } from 'node:crypto';
 import type { DiskFile } from '../../base/disk.ts';
 import { BackupError } from '../backup-error.ts';
+import { aeadTagBytes, openAead, sealAead } from '../../host/platform/aead.ts';
 
-const tagBytes = 16;
 /** Number of decrypted chunks in the cache, 4 MiB in total. */
 const cachedChunksMax = 64;
 
@@ -19,21 +18,6 @@ export interface ChunkCipher {
   /** Authenticated with every chunk. */
   readonly header?: Uint8Array;
   nonce(chunk: number, last: boolean): Uint8Array;
-}
-
-function seal({ algorithm, key, header, nonce }: ChunkCipher, chunk: Uint8Array, n: number, last: boolean): Buffer {
-  // The types have a separate overload for each algorithm, but the calls are the same.
-  const c = createCipheriv(algorithm as 'aes-256-gcm', key, nonce(n, last), { authTagLength: tagBytes });
-  if (header !== undefined) c.setAAD(header);
-  return Buffer.concat([c.update(chunk), c.final(), c.getAuthTag()]);
-}
-
-/** @throws if the chunk was changed */
-function unseal({ algorithm, key, header, nonce }: ChunkCipher, sealed: Uint8Array, n: number, last: boolean): Buffer {
-  const d = createDecipheriv(algorithm as 'aes-256-gcm', key, nonce(n, last), { authTagLength: tagBytes });
-  if (header !== undefined) d.setAAD(header);
-  d.setAuthTag(sealed.subarray(sealed.length - tagBytes));
-  return Buffer.concat([d.update(sealed.subarray(0, sealed.length - tagBytes)), d.final()]);
 }
 
 /** Encrypts data that arrives in parts of any size. */
@@ -67,7 +51,8 @@ export class EncryptingChunkWriter {
   }
 
   #seal(last: boolean): void {
-    this.#out(seal(this.#cipher, this.#chunk.subarray(0, this.#used), this.#count++, last));
+    const nonce = this.#cipher.nonce(this.#count++, last);
+    this.#out(sealAead({ ...this.#cipher, nonce }, this.#chunk.subarray(0, this.#used)));
     this.#used = 0;
   }
 }
@@ -96,8 +81,8 @@ export class DecryptingChunkedFile implements DiskFile {
     this.path = file.path;
     this.#layout = layout;
     const body = file.size() - layout.from;
-    this.#chunks = Math.ceil(body / (layout.chunkBytes + tagBytes));
-    this.#bytes = body - this.#chunks * tagBytes;
+    this.#chunks = Math.ceil(body / (layout.chunkBytes + aeadTagBytes));
+    this.#bytes = body - this.#chunks * aeadTagBytes;
     // An empty chunk is valid only if it is the only one.
     if (this.#chunks <= 0 || (this.#chunks > 1 && this.#bytes <= (this.#chunks - 1) * layout.chunkBytes))
       throw this.#corruptionError(0);
@@ -131,12 +116,12 @@ export class DecryptingChunkedFile implements DiskFile {
       return known;
     }
     const { chunkBytes, cipher, from } = this.#layout;
-    const sealed = Buffer.alloc(chunkBytes + tagBytes);
+    const sealed = Buffer.alloc(chunkBytes + aeadTagBytes);
     const bytes = this.#file.read(sealed, from + n * sealed.length);
-    if (bytes < tagBytes) throw this.#corruptionError(n);
+    if (bytes < aeadTagBytes) throw this.#corruptionError(n);
     let chunk: Buffer;
     try {
-      chunk = unseal(cipher, sealed.subarray(0, bytes), n, n === this.#chunks - 1);
+      chunk = openAead({ ...cipher, nonce: cipher.nonce(n, n === this.#chunks - 1) }, sealed.subarray(0, bytes));
     } catch {
       throw this.#corruptionError(n);
     }
@@ -146,7 +131,7 @@ export class DecryptingChunkedFile implements DiskFile {
   }
 
   #corruptionError(n: number): BackupError {
-    const from = this.#layout.from + n * (this.#layout.chunkBytes + tagBytes);
+    const from = this.#layout.from + n * (this.#layout.chunkBytes + aeadTagBytes);
     return new BackupError(
       `${this.path} was altered, or is corrupt or truncated (from byte ${from} on)`,
       'use another backup: `backup list` shows them',

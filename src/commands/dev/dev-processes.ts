@@ -2,7 +2,7 @@
 import { type ChildProcess, spawn, type StdioOptions } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
 import { join } from 'node:path';
-import { readEmbeddedAsset } from '../../host/single-executable.ts';
+import { findProgramScript } from '../../host/platform/runtime.ts';
 
 /** How long a process may take for a graceful shutdown before it is killed, ms. */
 const stopMsMax = 30_000;
@@ -34,10 +34,10 @@ export class DevProcessGroup {
 
   /** Runs this program with the arguments. Its output goes to its log, unless `stdio` is given. */
   start(name: string, args: readonly string[], stdio?: (log: number) => StdioOptions): DevProcess {
-    const script = readEmbeddedAsset('member.cjs') === undefined ? [process.argv[1] ?? ''] : [];
+    const script = findProgramScript();
     const log = openSync(this.logFile(name), 'a');
     try {
-      const started = spawn(process.execPath, [...script, ...args], {
+      const started = spawn(process.execPath, script === undefined ? args : [script, ...args], {
         stdio: stdio?.(log) ?? ['ignore', log, log],
         env: this.#env,
       });

@@ -45,7 +45,7 @@ export function removeSignalHandlers(): void {
   interruptClaims = 0;
   wasChildInterrupted = false;
   shellCancellation = undefined;
-  // As PID 1, the first handler stands in for the default action: see `endOnSignalsAsInit` in bin/load.cjs.
+  // As PID 1, the first handler stands in for the default action: see `endOnSignalsAsInit` in bin/start.cjs.
   for (const name of ['SIGINT', 'SIGTERM'] as const)
     for (const handler of process.listeners(name).slice(process.pid === 1 ? 1 : 0)) process.off(name, handler);
 }

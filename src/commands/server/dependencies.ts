@@ -5,7 +5,7 @@ import type { HostLog } from '../../host/log/log.ts';
 import { PasswordWorker } from '../../host/password-worker.ts';
 import { processMetricReaders, readMemoryUsage } from '../../host/process-metrics.ts';
 import { RealClock } from '../../host/real-clock.ts';
-import { RealDisk } from '../../host/disk/real-disk.ts';
+import type { RealDisk } from '../../host/disk/real-disk.ts';
 import { RealRandom } from '../../host/real-random.ts';
 import { startRuntimeMetrics } from '../../host/runtime-metrics.ts';
 import { createIndexBuilder, createStoreBuilder } from '../../host/store-builder.ts';

@@ -12,7 +12,7 @@ import { AuthTokenOptionsError } from '../../server/auth/token-options.ts';
 import { BootstrapError } from '../../server/bootstrap/bootstrap.ts';
 import { DataDirLockedError, UnusableDataError } from '../../server/bootstrap/data-dir.ts';
 import { adviseOnConfigFile } from '../../server/config/file-advice.ts';
-import { ConfigError } from '../../server/config/config-error.ts';
+import type { ConfigError } from '../../server/config/config-error.ts';
 import { serverUsageText } from '../../server/config/usage.ts';
 import { DataInconsistencyError } from '../../server/maintenance/corruption.ts';
 import { BackendFormatError } from '../../store/revlog/log-backend.ts';

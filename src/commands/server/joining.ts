@@ -1,6 +1,6 @@
 /** The start-up steps for `--join` and discovery. */
 import type { HostLog } from '../../host/log/log.ts';
-import { RealDisk } from '../../host/disk/real-disk.ts';
+import type { RealDisk } from '../../host/disk/real-disk.ts';
 import { BootstrapError, isDataDirInitialized } from '../../server/bootstrap/bootstrap.ts';
 import { resolveDataDirPaths } from '../../server/bootstrap/data-dir.ts';
 import type { ServerConfig } from '../../server/config/config.ts';

@@ -5,7 +5,7 @@ import { availableParallelism } from 'node:os';
 import { basename } from 'node:path';
 import { isatty } from 'node:tty';
 import type { LogFields } from '../../base/log.ts';
-import { DiskError } from '../../base/disk.ts';
+import type { DiskError } from '../../base/disk.ts';
 import { setFailpoints } from '../../base/failpoint.ts';
 import type { HostLog } from '../../host/log/log.ts';
 import { deferV8Optimisation } from '../../host/v8-optimizer.ts';
@@ -41,12 +41,8 @@ import { setLogLevel } from './server-log.ts';
 import { configure } from './configure.ts';
 import { createServerDependencies } from './dependencies.ts';
 import { applyDiscovery, refuseIgnoredJoin, startPromotion } from './joining.ts';
-
-/**
- * Size of libuv's thread pool, which looks up names and writes the store and the log. With a
- * hanging disk, writes may block up to five threads, more than the default of four.
- */
-const poolThreads = '8';
+import { enlargeThreadPool } from '../../host/thread-pool.ts';
+import { runtimeName } from '../../host/platform/runtime.ts';
 
 export async function runServer(
   program: string,
@@ -58,11 +54,10 @@ export async function runServer(
     process.stdout.write(`${text}\n`);
     process.exit(isHealthy ? 0 : 1);
   }
-  // Must be set before the pool is first used.
-  process.env.UV_THREADPOOL_SIZE ??= poolThreads;
+  enlargeThreadPool();
   const pod = argv[0]?.startsWith('--chart=') ? await (await import('./chart.ts')).runChartTask(argv, env) : undefined;
   const runtime = {
-    name: `node${process.versions.node}`,
+    name: runtimeName,
     os: process.platform,
     arch: process.arch === 'x64' ? 'amd64' : process.arch,
     cpus: availableParallelism(),

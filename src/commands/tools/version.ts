@@ -2,6 +2,7 @@ import { isatty } from 'node:tty';
 import { majorMinorVersion, etcdServerVersion, versionBanner } from '../../base/version.ts';
 import { writeStdout } from '../process/output.ts';
 import type { CommandSpec } from '../cli/spec.ts';
+import { runtimeVersionSuffix } from '../../host/platform/runtime.ts';
 
 /** The two lines of `etcdctl version`, with the name of the called program. */
 export function formatVersionOutput(program: string): string {
@@ -24,6 +25,6 @@ export const versionCommand: CommandSpec = {
   run(inv) {
     // For `tsetcd util`, print the program name `tsetcd`.
     writeStdout(formatVersionOutput(inv.programName.replace(/ util$/, '')));
-    if (inv.isTsetcd && isatty(1)) writeStdout(`Release: ${versionBanner}\n`);
+    if (inv.isTsetcd && isatty(1)) writeStdout(`Release: ${versionBanner}${runtimeVersionSuffix}\n`);
   },
 };

@@ -5,6 +5,8 @@
  */
 import { isLinux, isWindows } from '../platform/os.ts';
 import { readEmbeddedAsset } from '../single-executable.ts';
+import { loadBunLibc } from '../platform/bun.ts';
+import { isCompiled } from '../platform/runtime.ts';
 
 /** Takes an exclusive lock on a file; returns false when another holder has it. */
 type TryLock = (fd: number) => boolean;
@@ -23,6 +25,7 @@ export function tryLockFile(fd: number): boolean {
 }
 
 function loadFileLock(): TryLock {
+  if (isCompiled) return createFfiFileLock({ dlopen: () => ({ functions: loadBunLibc() }) });
   const deno = loadDenoFfi();
   if (deno !== undefined) {
     if (!isLinux)

@@ -20,7 +20,10 @@ export function replaceStandardStream(fd: 1 | 2, write: (bytes: Uint8Array) => v
         done();
       },
     });
-  Object.defineProperty(process, fd === 1 ? 'stdout' : 'stderr', { get: () => (stream ??= create()) });
+  const name = fd === 1 ? 'stdout' : 'stderr';
+  // Bun opens its own stream when this lazy property is redefined, but not when it is assigned. Node has no setter.
+  Reflect.set(process, name, undefined);
+  Object.defineProperty(process, name, { get: () => (stream ??= create()) });
 }
 
 /**

@@ -1,15 +1,42 @@
 /** The user's terminal and the standard streams. */
-import { openSync, writeSync } from 'node:fs';
-import { isatty, ReadStream } from 'node:tty';
+import { constants, openSync, readSync, writeSync } from 'node:fs';
+import { isatty, type ReadStream } from 'node:tty';
 import { isWindows } from './os.ts';
+import { isBun } from './runtime.ts';
 
 /** What a user types to end standard input. */
 export const endOfInputKeys = isWindows ? 'Ctrl-Z and Enter on a new line' : 'Ctrl-D';
 
 /** Opens the terminal for reading keys. Destroying the stream leaves standard input open. */
 export function openTerminalInput(): ReadStream {
+  // Under Bun, a static import of the class would load all stream modules at every start.
+  const tty = process.getBuiltinModule('node:tty');
+  if (isBun && !isWindows) {
+    const fd = openSync('/dev/tty', constants.O_RDONLY | constants.O_NONBLOCK);
+    return readByPolling(new tty.ReadStream(fd), fd);
+  }
   // On Windows, descriptor 0 is safe to use, since libuv duplicates the console's handle for it.
-  return new ReadStream(!isWindows ? openSync('/dev/tty', 'r') : isatty(0) ? 0 : openSync('\\\\.\\CONIN$', 'r+'));
+  return new tty.ReadStream(!isWindows ? openSync('/dev/tty', 'r') : isatty(0) ? 0 : openSync('\\\\.\\CONIN$', 'r+'));
+}
+
+const keyPollIntervalMs = 10;
+
+/** Bun cannot cancel its blocking read of a terminal, so a destroyed stream would consume the next line that is typed. */
+function readByPolling(stream: ReadStream, fd: number): ReadStream {
+  const buffer = Buffer.alloc(4096);
+  const poll = (): void => {
+    if (stream.destroyed) return;
+    let length: number;
+    try {
+      length = readSync(fd, buffer);
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') stream.destroy(error as Error);
+      else setTimeout(poll, keyPollIntervalMs);
+      return;
+    }
+    stream.push(length > 0 ? Buffer.from(buffer.subarray(0, length)) : null);
+  };
+  return Object.assign(stream, { _read: poll });
 }
 
 /** Whether output must go through `writeStandardStream`: a Windows console shows plain writes in its own code page. */

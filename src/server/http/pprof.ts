@@ -10,6 +10,7 @@ import {
   sendHttpResponse,
   sendTextResponse,
 } from '../../wire/http-responses.ts';
+import { hasHeapProfiler } from '../../host/platform/runtime.ts';
 
 const root = '/debug/pprof/';
 /** Default duration of a profile, seconds. */
@@ -86,6 +87,8 @@ export function createPprofHandler({ argv, log }: PprofOptions): HttpHandler {
         return profile(request, response, 'tsetcd.cpuprofile', cpuSecondsDefault, cpuProfile);
       case 'heap':
       case 'allocs':
+        if (!hasHeapProfiler)
+          return sendTextResponse(response, 404, `no ${kind} profile in this build: use a Node build`);
         return profile(request, response, 'tsetcd.heapprofile', heapSecondsDefault, heapProfile);
       case 'goroutine':
         return sendTextResponse(response, 200, process.getActiveResourcesInfo().join('\n'));

@@ -10,6 +10,7 @@ import { buildServerConfig } from '../config/build-config.ts';
 import type { ServerConfig } from '../config/config.ts';
 import { readServerOptions } from '../config/options.ts';
 import type { ServerOptions } from '../server-types.ts';
+import { runtimeName } from '../../host/platform/runtime.ts';
 
 /** Flags of `tsetcd server`, without dashes. A later entry overrides an earlier one. */
 type Flags = Readonly<Record<string, string | number | boolean>>;
@@ -57,7 +58,7 @@ export function embeddedServerOptions(
       readFile: refuseConfigFile,
     }),
     runtime: {
-      name: `node${process.versions.node}`,
+      name: runtimeName,
       os: process.platform,
       arch: process.arch,
       cpus: 1,

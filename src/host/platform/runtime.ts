@@ -1,0 +1,36 @@
+/**
+ * Identifies the JavaScript runtime. Only `src/host` may branch on it. Bun reports a Node version too, so
+ * `process.versions.node` does not tell them apart.
+ */
+
+/** Defined by `scripts/package/bun-build.mjs`. */
+declare const TSETCD_COMPILED: true | undefined;
+
+/** True in the compiled executable, and also when a user's program runs the library under Bun. */
+export const isBun: boolean = process.versions['bun'] !== undefined;
+
+/** Whether this is the executable that `npm run compile` builds. */
+export const isCompiled: boolean = typeof TSETCD_COMPILED !== 'undefined';
+
+/** Takes the place of Go's version in logs and metrics, such as `node26.1.0`. */
+export const runtimeName: string = isCompiled ? `bun${process.versions['bun']}` : `node${process.versions.node}`;
+
+/** Follows the release in `--version`. Empty under Node, whose output scripts may already parse. */
+export const runtimeVersionSuffix: string = isCompiled ? `, compiled with Bun ${process.versions['bun']}` : '';
+
+/** Bun's inspector lacks the sampling heap profiler. */
+export const hasHeapProfiler: boolean = !isBun;
+
+/** The script that `process.execPath` needs to start this program again; undefined for an executable. */
+export function findProgramScript(): string | undefined {
+  return isCompiled || process.getBuiltinModule('node:sea')?.isSea() === true ? undefined : process.argv[1];
+}
+
+/**
+ * The number of session tickets that a TLS 1.3 server has sent when its handshake completes. OpenSSL sends them at once,
+ * but Bun's BoringSSL waits for the first application data.
+ */
+export function countTicketsAfterHandshake(isResumed: boolean): number {
+  if (isBun) return 0;
+  return isResumed ? 1 : 2;
+}
