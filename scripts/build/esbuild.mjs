@@ -2,8 +2,9 @@
 import { build as esbuild } from 'esbuild';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { manifest, readBuildVersion, top } from '../lib/project.mjs';
+import { top } from '../lib/project.mjs';
 import { pagePlugin } from './page.mjs';
+import { define, listWorkers, releasePlugin } from './shared-inputs.mjs';
 
 export const src = join(top, 'src');
 
@@ -13,8 +14,7 @@ export const common = {
   platform: 'node',
   target: 'node20',
   legalComments: 'none',
-  // Stops the `ws` package from looking for optional native modules, which a bundle cannot load.
-  define: { 'process.env.WS_NO_BUFFER_UTIL': 'true', 'process.env.WS_NO_UTF_8_VALIDATE': 'true' },
+  define,
   logLevel: 'warning',
 };
 
@@ -42,9 +42,7 @@ const generatedModules = {
     b.onLoad({ filter: /[/\\]host[/\\]worker-sources\.ts$/ }, () => ({
       contents: `export const embeddedWorkerSources=${JSON.stringify(workerSources)};export const workerFileUrl=(name)=>{throw new Error('no worker '+name)}`,
     }));
-    b.onLoad({ filter: /[/\\]base[/\\]release\.ts$/ }, () => ({
-      contents: `export const releaseVersion='${manifest.version}',buildVersion='${readBuildVersion()}'`,
-    }));
+    releasePlugin.setup(b);
   },
 };
 
@@ -55,15 +53,11 @@ export async function build(options) {
   return result;
 }
 
-/**
- * Builds the worker threads: those in `host/workers`, and those in `workers`, which need server modules. The bundles
- * built afterwards embed their code.
- */
+/** Builds the worker threads. The bundles built afterwards embed their code. */
 export async function buildWorkers(out) {
-  const folders = ['host/workers', 'workers'].map((d) => join(src, d));
   await build({
     ...commonJs,
-    entryPoints: folders.flatMap((d) => readdirSync(d).map((f) => ({ in: join(d, f), out: f.replace(/\.ts$/, '') }))),
+    entryPoints: listWorkers().map(({ name, path }) => ({ in: join(top, path), out: name })),
     outdir: join(out, 'workers'),
     banner: { js: bundleUrl },
   });

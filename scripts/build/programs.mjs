@@ -9,6 +9,7 @@ import { withPlainMembers } from '../plain-members.mjs';
 import { buildCliChunks } from './cli-chunks.mjs';
 import { build, bundleUrl, commonJs, src } from './esbuild.mjs';
 import { pageText } from './page.mjs';
+import { commanderPlugin } from './shared-inputs.mjs';
 
 /** Large packages that few commands need. Each has a file in dist/lib, which is read on first use. */
 const lazyPackages = [
@@ -40,13 +41,7 @@ const fasterStart = (libDir) => ({
     const inLib = (name) => ({ path: `${libDir}/${name}.cjs`, external: true });
     b.onResolve({ filter: /\/page\.html$/ }, () => inLib('page'));
     b.onResolve({ filter: /\/kubernetes-schema\.json$/ }, () => inLib('kubernetes-schema'));
-    // Commander needs `child_process` only to run subcommands as separate programs, which tsetcd never does. Loading
-    // these modules would slow down the start of every command.
-    b.onLoad({ filter: /[/\\]commander[/\\]lib[/\\]command\.js$/ }, ({ path }) => ({
-      contents: readFileSync(path, 'utf8')
-        .replace("require('node:child_process')", 'undefined')
-        .replace("require('node:process')", 'globalThis.process'),
-    }));
+    commanderPlugin.setup(b);
   },
 });
 

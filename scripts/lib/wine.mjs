@@ -5,7 +5,7 @@ import { closeSync, existsSync, mkdirSync, mkdtempSync, openSync, readFileSync, 
 import { homedir } from 'node:os';
 import { basename, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { unpackNode } from '../package/node-binaries.mjs';
+import { unpackPinned } from '../package/pinned-package.mjs';
 
 /** Wine 8 cannot start newer Node versions unless they are patched; see `withoutVirtualAlloc2`. */
 const node = {
@@ -48,7 +48,7 @@ export function withoutVirtualAlloc2(program) {
 function setUp(env) {
   const exe = join(cache, `node-${node.version}`, 'node.exe');
   if (!existsSync(exe)) {
-    const binary = unpackNode(node, cache, 'bin/node.exe');
+    const binary = unpackPinned(node, cache, 'bin/node.exe');
     mkdirSync(join(exe, '..'), { recursive: true });
     writeFileSync(exe, binary);
   }

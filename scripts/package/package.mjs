@@ -24,7 +24,8 @@ import { flagsOf, misuse } from '../lib/flags.mjs';
 import { tarGz } from './archives.mjs';
 import { debianPackage } from './debian.mjs';
 import { strip, withoutLibatomic } from './elf.mjs';
-import { nodeFor, unpackNode } from './node-binaries.mjs';
+import { nodeFor } from './node-binaries.mjs';
+import { unpackPinned } from './pinned-package.mjs';
 import { integrity, version as nodeVersion, windowsNode } from './node-version.mjs';
 import { checkUnderWine, withoutSignature } from './windows.mjs';
 import { writeChecksums } from './checksums.mjs';
@@ -49,9 +50,11 @@ const place = mkdtempSync(join(tmpdir(), 'tsetcd-package-'));
 const out = join(place, 'out');
 try {
   if (!isBuilt()) await buildAll();
-  // Any other directory may hold the user's own files.
-  if (destination === defaultDestination) rmSync(destination, { recursive: true, force: true });
   for (const dir of [destination, out]) mkdirSync(dir, { recursive: true });
+  // Any other directory may hold the user's own files. `compiled` is the result of `npm run compile`.
+  if (destination === defaultDestination)
+    for (const name of readdirSync(destination))
+      if (name !== 'compiled') rmSync(join(destination, name), { recursive: true });
   const nodes = Object.fromEntries(
     [...new Set([process.arch, ...architectures])].map((arch) => [arch, prepared(arch)]),
   );
@@ -99,7 +102,7 @@ function allLicences(node) {
 function windowsProgram(host, assets) {
   console.error(`making the program for ${windowsTarget}`);
   const node = join(place, 'node.exe');
-  writeFileSync(node, withoutSignature(unpackNode(windowsNode, join(top, '.cache/node'), 'bin/node.exe')));
+  writeFileSync(node, withoutSignature(unpackPinned(windowsNode, join(top, '.cache/node'), 'bin/node.exe')));
   const file = join(out, `tsetcd-${windowsTarget}.exe`);
   singleFile(host.file, node, file, assets);
   checkUnderWine(file, place);

@@ -1,6 +1,7 @@
 // `npm run release [-- --tag vVERSION]`
-// Builds all release files into packages/: those of `npm run package` with their SBOM, the npm package, the Helm chart
-// and SHA256SUMS. Runs on Linux, and publishes nothing. With --tag, it fails unless the tag names the package's version.
+// Builds all release files into packages/: those of `npm run package` with their SBOM, the compiled executable's archive
+// for this machine's architecture, the npm package, the Helm chart and SHA256SUMS. Runs on Linux, and publishes nothing.
+// With --tag, it fails unless the tag names the package's version.
 import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
@@ -20,6 +21,7 @@ const run = (program, ...args) => execFileSync(program, args, { cwd: top, stdio:
 
 installDependencies();
 run(process.execPath, 'scripts/package/package.mjs', '--out', out);
+run(process.execPath, 'scripts/package/compile.mjs', '--out', join(top, '.cache/compiled'), '--archive', out);
 console.error('adding the npm package and the Helm chart');
 run('npm', 'pack', '--ignore-scripts=false', '--loglevel=warn', '--pack-destination', out);
 writeFileSync(join(out, `tsetcd-chart-${version}.tgz`), packChart());
