@@ -11,6 +11,7 @@ import { argumentToBytes } from '../../base/text/quote.ts';
 import { sortFlagsByName } from '../util/snapshot.ts';
 import { decryptFlags } from './key-flags.ts';
 import { backupSourceFlags, backupSelectionFlags, withStorage } from './open-storage.ts';
+import { createNeighbourCheck } from '../kv/prefix-warnings.ts';
 
 const noHeader = { clusterId: 0n, memberId: 0n, raftTerm: 0 };
 
@@ -60,6 +61,8 @@ export const backupShowCommand = defineCommand({
           .filter(({ key }) => key.length > 0);
         const times = new Map(pairs.some((kv) => kv.lease !== 0n) ? readLeaseTtls(content) : []);
         all.quiet();
+        const checkNeighbour = createNeighbourCheck(inv, prefix);
+        for (const { key } of pairs) checkNeighbour(key);
         if ((format !== 'json' && format !== 'jsonl') || options.decode !== undefined)
           inv.print('get', { header: { ...noHeader, revision }, kvs: pairs, more: false, count: pairs.length });
         else {

@@ -25,6 +25,7 @@ import type { FileKeyValue } from '../../bulk/formats/records.ts';
 import { isCsvHeaderLine } from '../../bulk/formats/csv-file.ts';
 import { splitByteLines } from '../../base/text/lines.ts';
 import type { StoredValues } from '../../bulk/formats/properties-as-env.ts';
+import { createNeighbourCheck } from '../kv/prefix-warnings.ts';
 
 /** The number of keys read at a time while planning the changes. Their values are held in memory. */
 const lookupBatchKeys = 100;
@@ -250,11 +251,13 @@ async function* planDeletes(
   const kept = new Set(wanted.map(({ key }) => asBuffer(key).toString('latin1')));
   const inValues = findKeysInValues(wanted, prefix);
   const client = await inv.client();
+  const checkNeighbour = createNeighbourCheck(inv, prefix);
   const request = { ...prefixRange(prefix), keysOnly: true };
   for await (const { kvs } of readRangeInParts({ client, timeoutMs: inv.commandTimeoutMs }, request))
     for (const kv of kvs) {
       const key = asBuffer(kv.key).toString('latin1');
       if (kept.has(key) || isSkippedMirrorKey(kv.key, prefix)) continue;
+      checkNeighbour(kv.key);
       if (inValues.has(key))
         writeStderr(
           `Warning: ${inValues.get(key)}: --prune deletes ${quoteIfUnprintable(kv.key)}, which appears only inside this value; if it should be a key, correct its indentation and apply again\n`,

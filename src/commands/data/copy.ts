@@ -7,6 +7,21 @@ import { argumentToBytes } from '../../base/text/quote.ts';
 import { readDiffSideKeyValues, type DiffSide } from './diff.ts';
 import { confirmAndApplyPlan } from './apply-plan.ts';
 import { maxDeletesFlag } from '../kv/change-bounds.ts';
+import { createNeighbourCheck, createSlashCheck } from '../kv/prefix-warnings.ts';
+import type { KeyValue } from '../../api/gen/mvccpb.ts';
+import type { SortedKeyValues } from '../../bulk/key-value-diff.ts';
+
+async function* readWithWarnings(
+  inv: CommandInvocation,
+  { prefix, pairs }: SortedKeyValues,
+  to: Uint8Array,
+): AsyncGenerator<KeyValue, undefined> {
+  const checks = [createNeighbourCheck(inv, prefix), createSlashCheck({ from: prefix, to })];
+  for await (const kv of pairs) {
+    for (const check of checks) check(kv.key);
+    yield kv;
+  }
+}
 
 async function run(inv: CommandInvocation<FlagsOf<typeof flags>>, name: string, move: boolean): Promise<void> {
   const [from = '', to = ''] = inv.args;
@@ -15,14 +30,16 @@ async function run(inv: CommandInvocation<FlagsOf<typeof flags>>, name: string, 
   const one = inv.flags.bool('one');
   if (one && from === to) throw badArgsError('both keys are the same');
   if (!one && (to.startsWith(from) || from.startsWith(to)))
-    throw badArgsError('neither prefix may begin with the other', 'overlappingPrefixes');
+    throw badArgsError(
+      `neither prefix may begin with the other; to ${name} a single key, add --one`,
+      'overlappingPrefixes',
+    );
   const client = await inv.client();
   const side = (text: string): DiffSide => ({ client, prefix: argumentToBytes(text), revision: 0, one });
   const options = { move, overwrite: inv.flags.bool('overwrite') };
-  await confirmAndApplyPlan(
-    inv,
-    planCopyOrMove(readDiffSideKeyValues(inv, side(from)), readDiffSideKeyValues(inv, side(to)), options),
-  );
+  const [source, target] = [readDiffSideKeyValues(inv, side(from)), readDiffSideKeyValues(inv, side(to))];
+  const pairs = one ? source.pairs : readWithWarnings(inv, source, target.prefix);
+  await confirmAndApplyPlan(inv, planCopyOrMove({ ...source, pairs }, target, options));
 }
 
 const flags = [

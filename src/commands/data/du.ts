@@ -10,6 +10,7 @@ import { readRangeInParts } from '../kv/range-parts.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { writeStderr } from '../process/output.ts';
 import { bytesToArgument, quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
+import { createNeighbourCheck } from '../kv/prefix-warnings.ts';
 
 interface PrefixUsage {
   readonly name: string;
@@ -124,7 +125,9 @@ export const duCommand = defineCommand({
     const from = bytesToArgument(prefix).length;
     const folders = new Map<string, PrefixUsage>();
     const total: PrefixUsage = { name: quoteIfUnprintable(prefix), keys: 0, bytes: 0, historyBytes: 0 };
+    const checkNeighbour = createNeighbourCheck(inv, prefix);
     const countersOf = (key: Uint8Array): readonly PrefixUsage[] => {
+      checkNeighbour(key);
       const name = prefixAtDepth(bytesToArgument(key), from, depth);
       let folder = folders.get(name);
       if (folder === undefined && folders.size < prefixesMax)

@@ -14,6 +14,7 @@ import { readRangeInParts } from '../kv/range-parts.ts';
 import { pluralizeCount } from '../../base/text/plural.ts';
 import { argumentToBytes } from '../../base/text/quote.ts';
 import { OperationError } from '../../base/operation-error.ts';
+import { createNeighbourCheck } from '../kv/prefix-warnings.ts';
 
 /** Reads the granted TTL of each lease once. */
 class LeaseTtlCache {
@@ -118,6 +119,7 @@ async function write(
   const client = await inv.client();
   const leases = new LeaseTtlCache(inv);
   const meter = await startProgressIndicator(inv, 'export', (n) => pluralizeCount(Math.round(n), 'key'));
+  const checkNeighbour = createNeighbourCheck(inv, prefix);
   let revision = 0;
   let keys = 0;
   try {
@@ -129,6 +131,7 @@ async function write(
       }
       let text = '';
       const exported = kvs.filter(({ key }) => !isSkippedMirrorKey(key, prefix));
+      for (const { key } of exported) checkNeighbour(key);
       for (const kv of exported) text += shape.pair(exportKeyValueRecord(kv, await leases.of(kv.lease)));
       if (text !== '') target.write(text);
       keys += exported.length;

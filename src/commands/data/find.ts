@@ -7,6 +7,7 @@ import { badArgsError } from '../process/exit.ts';
 import { BufferedStdout } from '../process/output.ts';
 import { bytesToArgument, argumentToBytes } from '../../base/text/quote.ts';
 import { encodeBytesField } from '../../bulk/export-records.ts';
+import { createNeighbourCheck } from '../kv/prefix-warnings.ts';
 
 const units: Readonly<Record<string, number>> = { '': 1, k: 1e3, m: 1e6, ki: 1024, mi: 1024 ** 2 };
 
@@ -69,12 +70,14 @@ export const findKeysCommand = defineCommand({
     const keysOnly = text === undefined && larger < 0;
     const client = await inv.client();
     const { printsJson } = inv;
+    const checkNeighbour = createNeighbourCheck(inv, prefix);
     const out = new BufferedStdout();
     for await (const { kvs } of readRangeInParts({ client, timeoutMs: inv.commandTimeoutMs }, { ...range, keysOnly }))
       for (const { key, value } of kvs) {
         if (!isCalledSo(bytesToArgument(key))) continue;
         if (value.length <= larger) continue;
         if (text !== undefined && Buffer.from(value.buffer, value.byteOffset, value.length).indexOf(text) < 0) continue;
+        checkNeighbour(key);
         if (printsJson) await inv.printResult(encodeBytesField('key', key), '');
         else {
           out.bytes(key);

@@ -14,6 +14,7 @@ import { readDiffSideKeyValues } from './diff.ts';
 import { putIfUnmodified } from './guarded-writes.ts';
 import { confirmAndApplyPlan } from './apply-plan.ts';
 import { maxDeletesFlag } from '../kv/change-bounds.ts';
+import { createNeighbourCheck } from '../kv/prefix-warnings.ts';
 
 /** Messages about keys that a rollback treats specially. Each is printed after the number of keys it applies to. */
 const notes: Readonly<Record<RestoreNote, string>> = {
@@ -34,7 +35,12 @@ async function* planWithNotes(
   const present = readDiffSideKeyValues(inv, { client, prefix, revision: 0 });
   const past = readDiffSideKeyValues(inv, { client, prefix, revision });
   const counts = new Map<RestoreNote, number>();
-  yield* planRollback(inv, { present, past }, (note) => counts.set(note, (counts.get(note) ?? 0) + 1));
+  const checkNeighbour = createNeighbourCheck(inv, prefix);
+  const changes = planRollback(inv, { present, past }, (note) => counts.set(note, (counts.get(note) ?? 0) + 1));
+  for await (const change of changes) {
+    checkNeighbour(change.key);
+    yield change;
+  }
   for (const [note, count] of counts) writeStderr(`${pluralizeCount(count, 'key')} ${notes[note]}\n`);
 }
 

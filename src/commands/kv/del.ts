@@ -10,7 +10,7 @@ import { writeStderr } from '../process/output.ts';
 import { outputFlags } from '../cli/output-flags.ts';
 import { defineCommand, type FlagsOf, type FlagSpec } from '../cli/spec.ts';
 import { pluralizeCount } from '../../base/text/plural.ts';
-import { quoteIfUnprintable, quote } from '../../base/text/quote.ts';
+import { argumentToBytes, quoteIfUnprintable, quote } from '../../base/text/quote.ts';
 import { checkRangeFlags, explainNoMatch, parseKeyRange } from './key-range.ts';
 import { ifRevisionFlag, writeIfUnchanged } from './put.ts';
 import type { ActionPreview } from '../../ops/action-preview.ts';
@@ -40,6 +40,12 @@ interface DeletePreview extends ActionPreview {
   readonly counts: { readonly deleted: number };
 }
 
+async function warnOfNeighbour(inv: CommandInvocation<DelFlags>, revision: number): Promise<void> {
+  const [prefix = ''] = inv.args;
+  if (!inv.isTsetcd || !inv.flags.bool('prefix') || prefix.endsWith('/')) return;
+  await (await import('./prefix-warnings.ts')).probeForNeighbour(inv, argumentToBytes(prefix), revision);
+}
+
 async function previewDelete(
   inv: CommandInvocation<DelFlags>,
   request: MessageInit<DeleteRangeRequest>,
@@ -50,6 +56,7 @@ async function previewDelete(
     keysOnly: true,
     limit: shownMax,
   });
+  if (found.count > 0) await warnOfNeighbour(inv, found.header?.revision ?? 0);
   checkMaxDeletes(inv, found.count);
   return {
     counts: { deleted: found.count },
@@ -138,6 +145,7 @@ export const delCommand = defineCommand({
         warnOfWholeKeySpace(inv, (answer.header?.revision ?? 0) - 1);
       inv.print('del', answer);
       if (answer.deleted === 0) await explainNoMatch(inv);
+      else if (seen === undefined) await warnOfNeighbour(inv, (answer.header?.revision ?? 0) - 1);
     } else {
       if (!one) throw badArgsError('--if-rev applies to a single key', 'singleKeyRequired');
       const { responses } = await writeIfUnchanged(inv, request.key ?? new Uint8Array(0), inv.flags.int('if-rev'), {

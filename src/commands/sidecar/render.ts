@@ -12,8 +12,9 @@ import { createStopSignal } from '../process/signals.ts';
 import { compileFileTemplate } from './file-template.ts';
 import { prefixFlags, PrefixSource } from './prefix-source.ts';
 import { createReporter, keepErrorOnOwnStream, requirePositive, runUnattended, sidecarGroup } from './unattended.ts';
-import { argumentToBytes, bytesToArgument, isValidUtf8, quote } from '../../base/text/quote.ts';
+import { argumentToBytes, bytesToArgument, isValidUtf8 } from '../../base/text/quote.ts';
 import { keepFinalError, writeStdout } from '../process/output.ts';
+import { describeNeighbour } from '../kv/prefix-warnings.ts';
 
 /** Follows symbolic links. @throws CommandError for anything but a regular or missing file */
 function resolveTarget(name: string): string {
@@ -27,12 +28,6 @@ function resolveTarget(name: string): string {
 function readTemplate(name: string): string {
   const bytes = readFileSync(name);
   return detectUtf16Bom(bytes) === undefined ? bytesToArgument(bytes).replace(/^\ufeff/, '') : decodeTextWithBom(bytes);
-}
-
-/** For the prefix `web`, finds a key such as `web-admin/password`. */
-function findNeighbour(prefix: string, { kvs }: RangeResponse): string | undefined {
-  if (!/[\p{L}\d]$/u.test(prefix)) return undefined;
-  return kvs.map(({ key }) => bytesToArgument(key)).find((key) => key.indexOf('/', prefix.length) > prefix.length);
 }
 
 export const renderCommand = defineCommand({
@@ -101,9 +96,8 @@ export const renderCommand = defineCommand({
     keepErrorOnOwnStream();
     if (text === '') reporter.warn(`the template ${templateFile} is empty, so the result is empty too`);
     const render = (snapshot: RangeResponse): Buffer => {
-      const neighbour = findNeighbour(prefix, snapshot);
-      if (neighbour !== undefined)
-        reporter.warn(`the prefix also matches ${quote(neighbour)}; to exclude such keys, use ${quote(`${prefix}/`)}`);
+      const warning = snapshot.kvs.map(({ key }) => describeNeighbour(source.prefix, key)).find(Boolean);
+      if (warning !== undefined) reporter.warn(warning);
       return Buffer.from(argumentToBytes(template(snapshot)));
     };
     if (!flags.given('to')) {

@@ -4,6 +4,7 @@ import { prefixRange } from '../kv/key-range.ts';
 import { readRangeInParts } from '../kv/range-parts.ts';
 import { bytesToArgument, quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
 import { encodeBytesField } from '../../bulk/export-records.ts';
+import { createNeighbourCheck } from '../kv/prefix-warnings.ts';
 
 interface Node {
   readonly children: Map<string, Node>;
@@ -33,12 +34,16 @@ export const treeCommand = defineCommand({
     if (inv.args.length > 1) throw badArgsError('tree command accepts at most one prefix');
     const prefix = argumentToBytes(inv.args[0] ?? '');
     const client = await inv.client();
+    const checkNeighbour = createNeighbourCheck(inv, prefix);
     const top = empty();
     for await (const { kvs } of readRangeInParts(
       { client, timeoutMs: inv.commandTimeoutMs },
       { ...prefixRange(prefix), keysOnly: true },
     ))
-      for (const kv of kvs) insert(top, bytesToArgument(kv.key.subarray(prefix.length)));
+      for (const { key } of kvs) {
+        checkNeighbour(key);
+        insert(top, bytesToArgument(key.subarray(prefix.length)));
+      }
     if (inv.printsJson)
       return inv.printResult(toJson(inv.args[0] ?? '', top, Math.max(0, inv.flags.int('depth')) || Infinity), '');
     const lines = [`${inv.args[0] ?? '/'} (${top.keys})\n`];
