@@ -1,6 +1,6 @@
 // The steps of `.ci/run`: `npm run check` (lint, types, `npm test`, integration tests), then the packages, the images,
-// the tests closest to the runtime under the shipped Node, the shorter system tests, and three robustness scenarios.
-// The argument is the duration of the set-up in seconds.
+// the tests closest to the runtime under the shipped Node, the shorter system tests, the compiled executable, and three
+// robustness scenarios. The argument is the duration of the set-up in seconds.
 import { exec } from 'node:child_process';
 import { version as shippedNode } from '../package/node-version.mjs';
 import { finishSteps, runStep } from './steps.mjs';
@@ -28,6 +28,7 @@ results.push(await runStep(`npx --yes -p node@${shippedNode} npm test ${runtimeT
 // `npm pack` rebuilds dist/, in which some system tests keep files.
 results.push(...(await packaging));
 results.push(await runStep('npm test --silent -- --system-short'));
+results.push(await runStep('node scripts/test/compiled.mjs'));
 // Alone, since the suite requires a minimum request rate: crashes before a WAL write and in a compaction, and a kill.
 results.push(await runStep("node scripts/test/etcd-tests.mjs --suite robustness --run '^Issue(14370|15220|19179)$'"));
 

@@ -17,7 +17,7 @@
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { flagsOf, misuse } from '../lib/flags.mjs';
 import { top } from '../lib/project.mjs';
@@ -74,7 +74,8 @@ function excuse(name, output) {
 /** Creates a directory of binaries for the tests, as symlinks to this checkout's program. The caller removes it. */
 export function programs(lastRelease) {
   const dir = mkdtempSync(join(tmpdir(), 'etcd-tests-bin-'));
-  for (const name of ['etcd', 'etcdctl', 'etcdutl']) symlinkSync(join(top, 'bin/tsetcd'), join(dir, name));
+  for (const name of ['etcd', 'etcdctl', 'etcdutl'])
+    symlinkSync(resolve(top, process.env.TSETCD_PROGRAM ?? 'bin/tsetcd'), join(dir, name));
   if (lastRelease !== undefined) symlinkSync(lastRelease, join(dir, 'etcd-last-release'));
   return dir;
 }

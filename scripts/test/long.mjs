@@ -29,6 +29,7 @@ const identicalGroups = 'usage util-usage bad-values member-urls leases endpoint
 const etcdTests = 'node scripts/test/etcd-tests.mjs';
 const parts = {
   robustness: [`${etcdTests} --suite robustness --rounds 25`, `${etcdTests} --suite robustness --fault ^compact`],
+  compiled: ['node scripts/test/compiled.mjs --long'],
   'previous-release': ['npm run --silent test:release'],
   simulator: [
     'TSETCD_FULL=1 npm test --silent test/simulation/seeds',

@@ -12,6 +12,8 @@ export type ServerKind = 'tsetcd' | 'etcd';
 
 export interface ClusterOptions {
   readonly kinds: readonly ServerKind[];
+  /** Other server programs with their first arguments, by the member's index. */
+  readonly commands?: Readonly<Record<number, readonly string[]>>;
   readonly args?: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
   /** Additional variables for a member, by its index. */
@@ -43,6 +45,7 @@ export class ProcessCluster {
       cluster.#make({
         name: `m${i}`,
         kind,
+        command: options.commands?.[i],
         clientPort: ports[2 * i] ?? 0,
         peerPort: own[i] ?? 0,
         advertisedPeerPort: advertised[i] ?? 0,

@@ -2,7 +2,7 @@
  * Real processes for tests: tsetcd members and the reference etcd, on free ports of 127.0.0.1, in
  * scratch folders.
  */
-import { spawn, type ChildProcess } from 'node:child_process';
+import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { existsSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { atFileEnd } from './teardown.ts';
@@ -17,6 +17,9 @@ export const repoRoot = join(import.meta.dirname, '../..');
 export const program = resolve(repoRoot, process.env['TSETCD_PROGRAM'] ?? 'bin/tsetcd');
 /** Whether the program contains its runtime, and so takes no options for Node. */
 export const isExecutable = statSync(program).size > 2 ** 20;
+/** Whether the program is the result of `npm run compile`. */
+export const isCompiled = (): boolean =>
+  isExecutable && execFileSync(program, ['--version']).includes('compiled with Bun');
 /** The command that starts the program. */
 export const command: readonly string[] = isExecutable ? [program] : [process.execPath, program];
 /** Runs its first argument, which is the program or a link to it, in the same process. */

@@ -44,9 +44,10 @@ export async function runRobustness(flags) {
 
 function linkPrograms() {
   const dir = mkdtempSync(join(tmpdir(), 'etcd-tests-bin-'));
-  symlinkSync(join(import.meta.dirname, 'member.cjs'), join(dir, 'etcd'));
+  symlinkSync(join(import.meta.dirname, 'member.sh'), join(dir, 'etcd'));
   const program = resolve(process.env.TSETCD_PROGRAM ?? join(top, 'bin/tsetcd'));
-  for (const name of ['tsetcd', 'etcdctl', 'etcdutl']) symlinkSync(program, join(dir, name));
+  mkdirSync(join(dir, 'program'));
+  for (const name of ['program/etcd', 'etcdctl', 'etcdutl']) symlinkSync(program, join(dir, name));
   return dir;
 }
 

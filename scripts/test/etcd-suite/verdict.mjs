@@ -1,6 +1,6 @@
 // Decides from its output how a scenario of etcd's robustness suite ended.
 
-/** The report of member.cjs, Node's own fatal errors, and the suite's report of SIGILL, SIGABRT, SIGBUS or SIGSEGV. */
+/** The report of member.sh, Node's own fatal errors, and the suite's report of SIGILL, SIGABRT, SIGBUS or SIGSEGV. */
 export const memberCrash = /member exited unexpectedly.*|FATAL ERROR: .*|server exited\s.*"code": 13[2459]\b/;
 const checkerTimeout = /^linearization: (Timeout|DeadlineExceeded)/;
 /** If the suite cannot read any request from the WALs, it omits the last two checks and still passes. */
@@ -18,6 +18,9 @@ const isBootstrapTie = (output) =>
 export function judgeScenario(output) {
   const crash = memberCrash.exec(output)?.[0];
   if (crash !== undefined) return { outcome: 'failed', reason: crash };
+  const count = (text) => output.split(text).length - 1;
+  if (count('member exited with status 2') > count('panic: failpoint panic'))
+    return { outcome: 'failed', reason: 'a member exited with status 2, but not at a failpoint' };
   if (/^--- SKIP: /m.test(output)) return { outcome: 'skipped', reason: 'the fault does not apply to this cluster' };
   if (/^PASS$/m.test(output)) {
     const missing = requiredChecks.find((check) => !output.includes(check));

@@ -3,7 +3,15 @@ import { spawn, spawnSync } from 'node:child_process';
 import { existsSync, lstatSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { startSingleMember, launcher, program, run, scratch, type RunResult } from '../../support/member.ts';
+import {
+  isCompiled,
+  startSingleMember,
+  launcher,
+  program,
+  run,
+  scratch,
+  type RunResult,
+} from '../../support/member.ts';
 import { sleep, until } from '../../support/wait.mjs';
 
 describe('tsetcd CLI', { timeout: 60_000 }, () => {
@@ -142,7 +150,11 @@ describe('tsetcd CLI', { timeout: 60_000 }, () => {
     expect(stdout).toMatch(/^ {2}util /m);
     const versions = (await tsetcd(['version'])).stdout;
     for (const flag of ['--version', '-v'])
-      expect((await tsetcd([flag])).stdout).toMatch(new RegExp(`^${versions}Release: tsetcd \\S+ \\(etcd \\S+\\)\n$`));
+      expect((await tsetcd([flag])).stdout).toMatch(
+        new RegExp(
+          `^${versions}Release: tsetcd \\S+ \\(etcd \\S+\\)${isCompiled() ? ', compiled with Bun 1[.0-9]+' : ''}\n$`,
+        ),
+      );
     expect((await tsetcd(['help', 'server'])).stdout).toContain('--help');
     expect((await tsetcd(['__complete', 'ser'])).stdout).toContain('server\t');
     expect((await tsetcd(['__complete', 'server', '--data-d'])).stdout).toContain('--data-dir=\t');

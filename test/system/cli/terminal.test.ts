@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect as connectClient } from '../../../src/client/index.ts';
-import { freePorts, startSingleMember, launcher, program, run } from '../../support/member.ts';
+import { isCompiled, freePorts, startSingleMember, launcher, program, run } from '../../support/member.ts';
 import { Terminal, type TerminalOptions } from '../../support/terminal.ts';
 import { sleep, until } from '../../support/wait.mjs';
 
@@ -226,7 +226,8 @@ describe('the CLI on a terminal', { timeout: 120_000 }, () => {
     }
   });
 
-  it('a slow snapshot restore shows its progress and rate, except when piped', async () => {
+  // The slow disk is injected through NODE_OPTIONS.
+  it.skipIf(isCompiled())('a slow snapshot restore shows its progress and rate, except when piped', async () => {
     const { endpoint, remove } = await startSingleMember();
     const [file, copy] = [join(dir, 'large.db'), join(dir, 'copy of large.db')];
     try {

@@ -1,5 +1,5 @@
-// Mixed load with compaction and watches: private memory, size on disk and open handles level off.
-// Ten minutes: TSETCD_FULL=1 npm test test/system/robustness/soak
+// Mixed load with compaction, scrapes and watches: private memory, size on disk and open handles level off.
+// Ten minutes: TSETCD_FULL=1 npm test test/system/robustness/soak. TSETCD_SOAK_SECONDS sets another duration.
 // @module-tag slow
 // @module-tag long
 import { readdirSync } from 'node:fs';
@@ -7,10 +7,10 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { type Client, compare, connect, EtcdError, op, rpc } from '../../../src/client/index.ts';
 import { measureDiskBytes, countOpenFiles, mb, readMemoryUsage } from '../../support/resource-usage.ts';
-import { startSingleMember } from '../../support/member.ts';
+import { httpGet, startSingleMember } from '../../support/member.ts';
 import { sleep } from '../../support/wait.mjs';
 
-const seconds = process.env['TSETCD_FULL'] === '1' ? 600 : 15;
+const seconds = Number(process.env['TSETCD_SOAK_SECONDS'] ?? (process.env['TSETCD_FULL'] === '1' ? 600 : 15));
 const keys = 5_000;
 const valueBytes = 500;
 
@@ -114,6 +114,7 @@ describe(`a member under mixed load for ${seconds} s`, () => {
           await sleep(500);
           const { header } = await client.get('soak/', { countOnly: true });
           await client.compact(Math.max(1, header!.revision - 500)).catch(() => undefined);
+          expect((await httpGet(`${member.url}/metrics`, 30_000)).status).toBe(200);
           if (n % 10 === 0) await client.call(rpc.Maintenance.defragment, {});
         }
       })();

@@ -4,7 +4,7 @@ import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { initCluster } from '../../../src/ops/init/init-cluster.ts';
-import { program, repoRoot, run, scratch } from '../../support/member.ts';
+import { launcher, program, repoRoot, run, scratch } from '../../support/member.ts';
 
 const temp = scratch();
 let count = 0;
@@ -14,7 +14,7 @@ const machine = `
   cp -a /etc/passwd /etc/group /etc/pam.d /etc/security etc
   chmod 755 etc
   mount --bind etc /etc
-  touch node && mount --bind '${process.execPath}' node
+  touch node && mount --bind '${launcher}' node
   for dir in /var /usr/local/bin; do mount -t tmpfs -o mode=755 private $dir; done
   mkdir -m 1777 /var/tmp
   # The user tsetcd may be unable to read the checkout.

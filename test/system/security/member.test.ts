@@ -10,7 +10,7 @@ import { Auth, KV, methods } from '../../../src/api/gen/methods.ts';
 import { RpcError } from '../../../src/api/status.ts';
 import { connectGrpcJs } from '../../../src/wire/grpc-js-channel.ts';
 import type { Channel } from '../../../src/wire/channel.ts';
-import { freePorts, httpGet, MemberProcess, program, run, scratch } from '../../support/member.ts';
+import { isExecutable, freePorts, httpGet, MemberProcess, program, run, scratch } from '../../support/member.ts';
 import { frame, preface } from '../../conformance/wire/raw-http2.ts';
 import { until } from '../../support/wait.mjs';
 
@@ -513,7 +513,8 @@ describe('a member process', () => {
     expect(second.log).toMatch(/exist, but the permission is \\"drwxr-xr-x\\"/);
   }, 60_000);
 
-  it('S-081: runs with code generation from strings disabled', async () => {
+  it('S-081: runs with code generation from strings disabled', async ({ skip }) => {
+    skip(isExecutable, 'an executable takes no flags for Node');
     const [clientPort = 0, peerPort = 0] = await freePorts(2);
     const url = `http://127.0.0.1:${clientPort}`;
     const peer = `http://127.0.0.1:${peerPort}`;
