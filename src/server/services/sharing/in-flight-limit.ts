@@ -65,29 +65,45 @@ export class InFlightLimit {
   #idleMs = 0;
 
   recordLargeWrite(sample: CommitSample): void {
-    const { bytes, latencyMs, waitMs, committedBytes, appliedBytes, syncMs, isForwarded } = sample;
-    const ms = Math.max(latencyMs, 1);
-    this.#idleMs = 0;
-    const isContended = appliedBytes > 1.25 * committedBytes;
-    this.#aloneMs = committedBytes === bytes && !isContended ? ms : Math.min(this.#aloneMs, ms);
-    const distanceMs = Math.min(ms, (isForwarded && !isContended ? 2 : 1) * roundTripMsMax);
-    if (committedBytes - bytes < inFlightBytesMin) this.#aloneMs = Math.max(this.#aloneMs, distanceMs);
-    const slowSyncMs = syncMs >= slowSyncMsMin ? syncMs : 0;
+    const ms = Math.max(sample.latencyMs, 1);
+    const isContended = sample.appliedBytes > 1.25 * sample.committedBytes;
+    const slowSyncMs = sample.syncMs >= slowSyncMsMin ? sample.syncMs : 0;
     const bytesMin = slowSyncMs >= ms / 3 ? slowDiskBytesMin : inFlightBytesMin;
+    this.#idleMs = 0;
+    this.#aloneMs = this.#estimateAloneMs(sample, ms, isContended);
     this.#syncMs = this.bytes <= bytesMin ? slowSyncMs : Math.min(this.#syncMs, slowSyncMs);
-    // Queueing may add half to the latency of any write, so small ones lower the allowance.
+    const targetMs = this.#chooseTargetMs(sample.waitMs + ms, isContended);
+    this.bytes = Math.max(this.#adjustLimit(sample, ms, targetMs), bytesMin);
+  }
+
+  #estimateAloneMs({ bytes, committedBytes, isForwarded }: CommitSample, ms: number, isContended: boolean): number {
+    const measuredMs = committedBytes === bytes && !isContended ? ms : Math.min(this.#aloneMs, ms);
+    const distanceMs = Math.min(ms, (isForwarded && !isContended ? 2 : 1) * roundTripMsMax);
+    return committedBytes - bytes < inFlightBytesMin ? Math.max(measuredMs, distanceMs) : measuredMs;
+  }
+
+  /** @param totalMs  the client's wait before and after the proposal */
+  #chooseTargetMs(totalMs: number, isContended: boolean): number {
+    const contendedMs = isContended ? Math.min(totalMs / 2, contendedMsMax) : 0;
+    return Math.max(Math.max(this.#aloneMs, this.#syncMs) + this.#chooseAllowanceMs(), contendedMs);
+  }
+
+  /** Queueing may add half to the latency of any write, so small ones lower the allowance. */
+  #chooseAllowanceMs(): number {
     const smallMs = Math.min(this.#smallMs, this.#earlierSmallMs);
     const queueingMs = Math.max(Math.min(this.#aloneMs, smallMs) / 2, smallMs === Infinity ? bulkQueueingMsMin : 0);
-    const allowanceMs = Math.max(Math.min(queueingMs, queueingMsMax), 2 * this.#syncMs);
-    const contendedMs = isContended ? Math.min((waitMs + ms) / 2, contendedMsMax) : 0;
-    const targetMs = Math.max(Math.max(this.#aloneMs, this.#syncMs) + allowanceMs, contendedMs);
+    return Math.max(Math.min(queueingMs, queueingMsMax), 2 * this.#syncMs);
+  }
+
+  /** Returns the limit, moved toward the bytes that the cluster commits within `targetMs`. */
+  #adjustLimit({ bytes, committedBytes }: CommitSample, ms: number, targetMs: number): number {
     // Any space admits a whole write, so round down: by a little while there is no delay, and otherwise by a write.
     const wanted = (committedBytes * targetMs) / ms - (ms > targetMs ? bytes : bytes / 4);
-    if (wanted > this.bytes) this.bytes = Math.min(wanted, inFlightBytesMax);
-    // A low rate without delay only shows low demand. One slow sync must not undo the limit, so it shrinks gradually.
-    else if (ms > targetMs || committedBytes >= this.bytes)
-      this.bytes -= (this.bytes - wanted) * Math.min(1, bytes / this.bytes);
-    this.bytes = Math.max(this.bytes, bytesMin);
+    if (wanted > this.bytes) return Math.min(wanted, inFlightBytesMax);
+    // A low rate without delay only shows low demand.
+    if (ms <= targetMs && committedBytes < this.bytes) return this.bytes;
+    // One slow sync must not undo the limit, so it shrinks gradually.
+    return this.bytes - (this.bytes - wanted) * Math.min(1, bytes / this.bytes);
   }
 
   recordSmallWrite(latencyMs: number): void {
