@@ -6,6 +6,9 @@ member:
   - alert: NoLeader
     expr: etcd_server_has_leader{JOB} == 0
     for: 1m
+  - alert: AlarmActive
+    expr: etcd_debugging_server_alarms{JOB} > 0
+    for: 1m
   - alert: StoreNearlyFull
     expr: etcd_mvcc_db_total_size_in_bytes{JOB} / etcd_server_quota_backend_bytes{JOB} > 0.8
     for: 10m

@@ -12,12 +12,18 @@ import { parseScrape } from '../../conformance/surface/scrape.ts';
 import { repoRoot } from '../../support/member.ts';
 import { evaluate, SeriesTable } from '../../support/promql.ts';
 import { memberForAll } from '../../support/member-hooks.ts';
+import { rpc } from '../../../src/client/index.ts';
+import { startMember } from '../../../src/server/embed.ts';
+import { atTestEnd } from '../../support/teardown.ts';
 
 interface Rules {
   readonly groups: readonly { readonly rules: readonly { readonly alert: string; readonly expr: string }[] }[];
 }
 const blocks = [...readFileSync(join(repoRoot, 'docs/guides/alerts.md'), 'utf8').matchAll(/```yaml\n([\s\S]*?)```/g)];
 const rules = blocks.flatMap(([, block = '']) => (parse(block) as Rules).groups.flatMap((g) => g.rules));
+/** Its series exists only during an alarm, so it has a test of its own. */
+const alarmRule = rules.find(({ alert }) => alert === 'AlarmActive')!;
+const otherRules = rules.filter((rule) => rule !== alarmRule);
 
 /** Which series shows each trouble, and the last value that it has then. */
 const troubles: Readonly<Record<string, readonly [series: string, value: number]>> = {
@@ -70,16 +76,37 @@ memberForAll(
   { flags: { 'quota-prefix-bytes': 'a=1000000' } },
 );
 
-it.each(rules)('the alert $alert fires on its failure condition, but not for a healthy member', ({ alert, expr }) => {
-  expect(evaluate(expr, table, last)).toEqual([]);
-  const [series, value] = troubles[alert] ?? ['', 0];
-  const inTrouble = table.changed((labels, { at, value: was }) => {
-    if (labels['__name__'] !== series || at < last) return was;
-    // A histogram's trouble: a thousand that took longer than a second.
-    return Number.isNaN(value) ? was + (Number(labels['le'] === '+Inf' ? 2 : labels['le']) > 1 ? 1000 : 0) : value;
-  });
-  expect(evaluate(expr, inTrouble, last)).toHaveLength(1);
-});
+it.each(['NOSPACE', 'CORRUPT'] as const)(
+  'the alert AlarmActive fires only while a %s alarm is raised',
+  async (name) => {
+    const member = await startMember();
+    atTestEnd(() => member.close());
+    const memberID = (await member.client.status()).header.memberId;
+    const countAlertsAfter = async (action: number): Promise<number> => {
+      await member.client.call(rpc.Maintenance.alarm, { action, memberID, alarm: { NOSPACE: 1, CORRUPT: 2 }[name] });
+      const scraped = new SeriesTable();
+      scraped.scrape(0, { job: 'etcd', instance: 'a' }, parseScrape(member.metrics()).samples);
+      return evaluate(alarmRule.expr, scraped, 0).length;
+    };
+    const [activate, deactivate] = [1, 2];
+    expect(await countAlertsAfter(activate)).toBe(1);
+    expect(await countAlertsAfter(deactivate)).toBe(0);
+  },
+);
+
+it.each(otherRules)(
+  'the alert $alert fires on its failure condition, but not for a healthy member',
+  ({ alert, expr }) => {
+    expect(evaluate(expr, table, last)).toEqual([]);
+    const [series, value] = troubles[alert] ?? ['', 0];
+    const inTrouble = table.changed((labels, { at, value: was }) => {
+      if (labels['__name__'] !== series || at < last) return was;
+      // A histogram's trouble: a thousand that took longer than a second.
+      return Number.isNaN(value) ? was + (Number(labels['le'] === '+Inf' ? 2 : labels['le']) > 1 ? 1000 : 0) : value;
+    });
+    expect(evaluate(expr, inTrouble, last)).toHaveLength(1);
+  },
+);
 
 it.each([
   { state: 'is down', interruption: undefined, up: 0, alerts: 1 },
@@ -101,5 +128,5 @@ it.each([
 it('the alerts guide documents every alert rule', () => {
   const page = readFileSync(join(repoRoot, 'docs/guides/alerts.md'), 'utf8');
   expect([...page.matchAll(/^\| ([A-Z]\w+) \|/gm)].map(([, name]) => name)).toEqual(rules.map((r) => r.alert));
-  expect(Object.keys(troubles)).toEqual(rules.map((r) => r.alert));
+  expect(Object.keys(troubles)).toEqual(otherRules.map((r) => r.alert));
 });
