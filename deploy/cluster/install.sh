@@ -117,6 +117,12 @@ read_log() {
   [ ! -f "$log_file" ] || runuser -u tsetcd -- tail -c "+$((log_bytes + 1))" "$log_file"
 }
 
+advise_on_missing_data() {
+  if [ -n "$was_member" ] && [ -z "$had_data" ]; then
+    echo "$(data_dir "$new") has no data. If its volume is missing, mount it. To install a new cluster here instead, move $installed away, and remove any line 'initial-cluster-state: existing' from $PWD/$settings." >&2
+  fi
+}
+
 # Shows why the service is not working, and how to undo this installation.
 fail_start() {
   read_log | grep -v '"level":"info"' | tail -n 12 >&2
@@ -125,9 +131,7 @@ fail_start() {
     cp -p "$file" "$file.failed"
     undo="${undo}sudo cp -p $file.before $file && "
   done
-  if [ -n "$was_member" ] && [ -z "$had_data" ]; then
-    echo "$(data_dir "$new") has no data. If its volume is missing, mount it. To install a new cluster here instead, move $installed away." >&2
-  fi
+  advise_on_missing_data
   if [ -n "$undo" ]; then
     echo "To get the previous settings back: ${undo}sudo systemctl daemon-reload && sudo systemctl restart $unit" >&2
   fi
@@ -351,6 +355,8 @@ log_bytes=$(stat -Lc %s "$log_file" 2>/dev/null) || log_bytes=0
 started=$(date +%s)
 if [ $unit = tsetcd.service ]; then
   start_member
+  # The member may still fail after this script has stopped waiting.
+  has_data "$new" || advise_on_missing_data
 else
   # The job starts after this machine's member, which may be waiting for machines that are not installed yet.
   if [ "$(systemctl is-active tsetcd.service)" = activating ]; then set -- --no-block; fi

@@ -220,6 +220,19 @@ describe.skipIf(spawnSync('unshare', ['--mount', '--net', 'true']).status !== 0)
     });
   });
 
+  it('says how to start again after the data was deleted, and that advice works', async () => {
+    const commands = `install -D /dev/null /var/lib/tsetcd/a.etcd/member/wal/0.wal
+      echo 'initial-cluster-state: existing' >>a/etcd.conf.yml
+      sh a/install.sh; rm -r /var/lib/tsetcd; sh a/install.sh
+      rm /etc/tsetcd/etcd.conf.yml; sed -i /^initial-cluster-state/d a/etcd.conf.yml; sh a/install.sh
+      ! grep ^initial-cluster-state /etc/tsetcd/etcd.conf.yml`;
+    const { code, stderr } = await install(commands);
+    expect(code, stderr).toBe(0);
+    expect(stderr.match(/has no data.* away.*'initial-cluster-state: existing' from .*a\/etcd.conf.yml/g)).toHaveLength(
+      1,
+    );
+  });
+
   it('does not let an old copy bootstrap on a machine that has been a member', async () => {
     const commands = `mkdir -p /var/lib/tsetcd/a.etcd/member/wal; touch /var/lib/tsetcd/a.etcd/member/wal/0.wal
       sh a/install.sh; rm -r /var/lib/tsetcd; sh a/install.sh; tsetcd=/usr/local/bin/tsetcd
