@@ -72,7 +72,7 @@ describe('the dependencies', () => {
     .flatMap((file) => [
       ...read('src', file).matchAll(/(?:^(?:import (?!type).*|\}) from |\bimport\()'([@\w][^':]*)'/gm),
     ])
-    .map(([, name]) => name!);
+    .map(([, name]) => /^(@[^/]+\/)?[^/]+/.exec(name)![0]);
 
   it('are all imported by the source, except the native module, which is loaded by its path', () => {
     expect(Object.keys(manifest.dependencies).filter((name) => !imported.includes(name))).toEqual([

@@ -23,10 +23,6 @@ export function equalConfState(a: ConfState, b: ConfState): boolean {
   );
 }
 
-export function isJointConfState(state: ConfState): boolean {
-  return state.votersOutgoing.length > 0;
-}
-
 /** Whether `id` is a voter in either half of the configuration. */
 export function isVoterIn(state: ConfState, id: MemberId): boolean {
   return state.voters.includes(id) || state.votersOutgoing.includes(id);

@@ -2,6 +2,7 @@
 // Vitest's module runner would put a getter in front of every import, which makes the store and the simulator several times slower.
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
 
 const cache = fileURLToPath(new URL('../../node_modules/.cache/tsetcd-stripped/', import.meta.url));
@@ -15,17 +16,17 @@ export function resolve(specifier, context, next) {
   return { url: `data:text/javascript,${encodeURIComponent(pageModule)}`, shortCircuit: true };
 }
 
-export async function load(url, context, next) {
+export function load(url, context, next) {
   if (!url.startsWith('file:') || !url.endsWith('.ts')) return next(url, context);
-  return { format: 'module', source: await stripTypes(fileURLToPath(url)), shortCircuit: true };
+  return { format: 'module', source: stripTypes(fileURLToPath(url)), shortCircuit: true };
 }
 
 /** Cached by content: loading the TypeScript parser takes longer than most test files. */
-async function stripTypes(file) {
+function stripTypes(file) {
   const source = readFileSync(file, 'utf8');
   const cached = cache + createHash('sha1').update(source).digest('hex');
   if (existsSync(cached)) return readFileSync(cached, 'utf8');
-  const { default: blankTypes } = await import('ts-blank-space');
+  const { default: blankTypes } = createRequire(import.meta.url)('ts-blank-space');
   const stripped = blankTypes(source, (node) => {
     throw new SyntaxError(`${file}: syntax that cannot be erased: ${source.slice(node.pos, node.end).trim()}`);
   });

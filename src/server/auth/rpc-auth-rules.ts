@@ -192,7 +192,7 @@ const rules: Readonly<Record<MethodPath | NonEtcdMethodPath, RpcAuthRule>> = {
   '/grpc.health.v1.Health/Watch': anybody,
 };
 
-function findAuthRule(method: MethodDef): RpcAuthRule | undefined {
+export function findAuthRule(method: MethodDef): RpcAuthRule | undefined {
   return Object.hasOwn(rules, method.path) ? rules[method.path as MethodPath] : undefined;
 }
 
@@ -204,11 +204,6 @@ export function assertHasAuthRule(method: MethodDef): void {
 /** Whether this request needs no identified caller. */
 export function allowsAnonymousCall(method: MethodDef, request: unknown): boolean {
   return findAuthRule(method)?.anonymous?.(request as never) ?? false;
-}
-
-/** The kind of rule that a method has; undefined without one. */
-export function rpcAuthRequirement(method: MethodDef): RpcAuthRequirement | undefined {
-  return findAuthRule(method)?.need;
 }
 
 /**

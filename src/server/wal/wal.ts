@@ -337,11 +337,6 @@ export class WAL {
     return this.#lastIndex;
   }
 
-  /** Names of the segments in use, oldest first. */
-  get segmentNames(): string[] {
-    return this.#segments.map((s) => s.name);
-  }
-
   /**
    * Appends entries, then the hard state, as one batch. Nothing that acknowledges these entries may be sent before
    * `done` (rule D-1).

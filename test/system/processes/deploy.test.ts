@@ -148,7 +148,7 @@ it('npm run cluster starts three members and a proxy, and prints how to connect'
     '--dir',
     join(temp.dir, 'cluster'),
   ];
-  const child = spawn(launcher, args, {
+  const child = spawn(process.execPath, args, {
     stdio: ['ignore', 'pipe', 'pipe'],
     cwd: temp.dir,
     env: { ...process.env, INIT_CWD: '' },

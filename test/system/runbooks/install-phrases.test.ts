@@ -37,14 +37,15 @@ const failures = [
   { phrase: 'cannot be resolved', address: () => 'member.invalid:2379', isOffline: true },
   { phrase: 'has expired', address: () => serve(ca.issue('expired', { san, days: -1 })) },
   { phrase: 'is for another name', address: () => serve(ca.issue('other', { san: 'DNS:other.test' })) },
-  { phrase: 'etcdserver: no leader', address: () => serve(valid, errors.noLeader) },
-  { phrase: 'etcdserver: request timed out', address: () => serve(valid, errors.timeout) },
+  // These errors are printed if the client's retries end before its timeout.
+  { phrase: 'etcdserver: no leader', address: () => serve(valid, errors.noLeader), timeout: '50s' },
+  { phrase: 'etcdserver: request timed out', address: () => serve(valid, errors.timeout), timeout: '50s' },
 ];
 
-it.for(failures)('endpoint health prints $phrase', async ({ phrase, address, isOffline }, { skip }) => {
+it.for(failures)('endpoint health prints $phrase', async ({ phrase, address, isOffline, timeout = '2s' }, { skip }) => {
   if (isOffline && spawnSync('unshare', ['--net', 'true']).status !== 0) skip('needs a network namespace');
   const [file, ...words] = [...(isOffline ? ['unshare', '--net'] : []), ...command, 'endpoint', 'health'];
-  const flags = [`--endpoints=https://${await address()}`, '--command-timeout=2s', `--cacert=${ca.ca}`];
+  const flags = [`--endpoints=https://${await address()}`, `--command-timeout=${timeout}`, `--cacert=${ca.ca}`];
   const { stdout, stderr } = await run(file, [...words, ...flags]);
   expect(stdout + stderr).toContain(phrase);
 });

@@ -3,7 +3,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { KV, Lease, Maintenance, methods, Watch, type MethodDef } from '../../../../src/api/gen/methods.ts';
 import { errors } from '../../../../src/api/status.ts';
 import type { AuthStore } from '../../../../src/server/auth/auth-store.ts';
-import { authorizeRpc, assertHasAuthRule, rpcAuthRequirement } from '../../../../src/server/auth/rpc-auth-rules.ts';
+import { authorizeRpc, assertHasAuthRule, findAuthRule } from '../../../../src/server/auth/rpc-auth-rules.ts';
 import { ServiceContext } from '../../../../src/server/services/context.ts';
 import { GrpcHandlerTable } from '../../../../src/wire/call.ts';
 import { InProcessChannel } from '../../../../src/wire/in-process.ts';
@@ -88,7 +88,7 @@ describe('ServiceContext admission', () => {
 
   it('denies a method that has no auth rule', () => {
     const odd = { ...methods[0], path: '/etcdserverpb.KV/Odd', name: 'Odd' } as MethodDef;
-    expect(rpcAuthRequirement(odd)).toBeUndefined();
+    expect(findAuthRule(odd)?.need).toBeUndefined();
     expect(() => assertHasAuthRule(odd)).toThrow('every method that is served has a rule');
     expect(() => server((context) => context.unary(odd, () => undefined))).toThrow(
       'every method that is served has a rule',
@@ -98,6 +98,6 @@ describe('ServiceContext admission', () => {
     );
     expect(authorizeRpc({ auth: strict }, odd, { username: 'root', revision: 3 }, {})).toBe(errors.permissionDenied);
     for (const path of ['/constructor', '__proto__', '/etcdserverpb.KV/range'])
-      expect(rpcAuthRequirement({ ...odd, path } as MethodDef)).toBeUndefined();
+      expect(findAuthRule({ ...odd, path } as MethodDef)?.need).toBeUndefined();
   });
 });

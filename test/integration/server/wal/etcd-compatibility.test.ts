@@ -17,6 +17,7 @@ import { WAL, type WalOptions } from '../../../../src/server/wal/wal.ts';
 import { EntryCodec, HardStateCodec } from '../../../../src/api/gen/raftpb.ts';
 import { freePorts } from '../../../support/free-ports.mjs';
 import { sleep } from '../../../support/wait.mjs';
+import { listLockedSegments } from '../../../support/store/wal-segments.ts';
 
 const recorded = join(import.meta.dirname, '../../../data/wal/etcd-3.7.1');
 const etcd = join(import.meta.dirname, '../../../../.cache/reference/bin/etcd');
@@ -175,7 +176,7 @@ if (existsSync(etcd)) {
         const wal = WAL.create(optionsFor(ours), content.metadata);
         for (const e of content.entries)
           await new Promise<void>((resolve) => wal.save([e], { ...content.hardState, commit: e.Index }, true, resolve));
-        expect(wal.segmentNames).toHaveLength(2);
+        expect(listLockedSegments(disk, ours)).toHaveLength(2);
         await wal.close();
         renameSync(walDir(), join(top, 'theirs'));
         renameSync(ours, walDir());

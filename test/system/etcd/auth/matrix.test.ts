@@ -3,7 +3,7 @@
 import { afterAll, describe, expect, it } from 'vitest';
 import { methods, type MethodDef } from '../../../../src/api/gen/methods.ts';
 import { errors, RpcError, type Status } from '../../../../src/api/status.ts';
-import { rpcAuthRequirement } from '../../../../src/server/auth/rpc-auth-rules.ts';
+import { findAuthRule } from '../../../../src/server/auth/rpc-auth-rules.ts';
 import { messageToJson } from '../../../../src/server/http/proto-json.ts';
 import type { Channel } from '../../../../src/wire/channel.ts';
 import { connectGrpcJs } from '../../../../src/wire/grpc-js-channel.ts';
@@ -127,7 +127,7 @@ const mayKeys: Readonly<Record<Who, readonly Keys[]>> = {
 
 /** What the table of rules says. */
 function expected(q: Question, who: Who): Outcome {
-  const need = q.need ?? rpcAuthRequirement(methodOf(q.method));
+  const need = q.need ?? findAuthRule(methodOf(q.method))?.need;
   if (need === 'open') return q.method === 'AuthStatus' && who === 'unknown' ? 'bad token' : 'served';
   if (who === 'unknown') return q.method === 'Observe' ? 'ended' : 'bad token';
   // A txn that touches nothing is nobody's.
@@ -259,7 +259,7 @@ class Server {
         'bad token': errors.invalidAuthToken,
         denied: errors.permissionDenied,
       } as Record<string, Status>;
-      const wanted = rpcAuthRequirement(method) === 'inner' ? 2 : plain[outcome]?.code;
+      const wanted = findAuthRule(method)?.need === 'inner' ? 2 : plain[outcome]?.code;
       if (outcome !== 'served' && wanted !== e.code)
         throw new Error(`${method.name}: ${outcome} as code ${e.code}`, { cause: e });
       return outcome;

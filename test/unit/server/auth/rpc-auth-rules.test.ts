@@ -2,11 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { methods, type MethodDef } from '../../../../src/api/gen/methods.ts';
 import { errors } from '../../../../src/api/status.ts';
 import type { AuthStore } from '../../../../src/server/auth/auth-store.ts';
-import {
-  authorizeRpc,
-  rpcAuthRequirement,
-  type RpcAuthRequirement,
-} from '../../../../src/server/auth/rpc-auth-rules.ts';
+import { authorizeRpc, findAuthRule, type RpcAuthRequirement } from '../../../../src/server/auth/rpc-auth-rules.ts';
 import { MiniMember } from '../apply/mini-member.ts';
 
 function authOn(): MiniMember {
@@ -22,12 +18,12 @@ function authOn(): MiniMember {
 describe('RPC authorization rules', () => {
   it('exist for every method', () => {
     expect(methods.length).toBeGreaterThan(45);
-    expect(methods.filter((m) => rpcAuthRequirement(m) === undefined).map((m) => m.path)).toEqual([]);
+    expect(methods.filter((m) => findAuthRule(m)?.need === undefined).map((m) => m.path)).toEqual([]);
   });
 
   it('exempt only the expected methods from permission checks', () => {
     const of = (need: RpcAuthRequirement): string[] =>
-      methods.filter((m) => rpcAuthRequirement(m) === need).map((m) => m.path.slice(1));
+      methods.filter((m) => findAuthRule(m)?.need === need).map((m) => m.path.slice(1));
     expect(of('open')).toEqual(['etcdserverpb.Auth/AuthStatus', 'etcdserverpb.Auth/Authenticate']);
     expect(of('inner').every((p) => /^v3(lock|election)pb\./.test(p))).toBe(true);
     expect(of('user')).toEqual([
@@ -40,7 +36,7 @@ describe('RPC authorization rules', () => {
   it('reject anonymous callers of methods that require authentication', () => {
     const { auth } = authOn();
     for (const m of methods) {
-      const need = rpcAuthRequirement(m);
+      const need = findAuthRule(m)?.need;
       const request = {
         ...(m.request.create() as object),
         createRequest: { key: Buffer.from('a'), rangeEnd: Buffer.alloc(0) },
@@ -66,7 +62,7 @@ describe('RPC authorization rules', () => {
       };
       const scope = { auth };
       expect(authorizeRpc(scope, m, auth.rootInfo(), request), m.path).toBeUndefined();
-      const need = rpcAuthRequirement(m);
+      const need = findAuthRule(m)?.need;
       if (need === 'admin' || need === 'keys' || need === 'own') {
         expect(authorizeRpc(scope, m, user, request), m.path).toBe(errors.permissionDenied);
       } else expect(authorizeRpc(scope, m, user, request), m.path).toBeUndefined();

@@ -24,6 +24,7 @@ import {
   state,
   type Machine,
 } from '../wal/harness.ts';
+import { listLockedSegments } from '../../../support/store/wal-segments.ts';
 
 const snapDir = '/data/member/snap';
 
@@ -297,7 +298,9 @@ describe('recovery from snapshot and WAL', () => {
         const r = openWalAtNewestSnapshot(m.options, snapshotterOf(m));
         expect(r.lastIndex).toBeGreaterThanOrEqual(12);
         expect(r.hardState.commit).toBeGreaterThanOrEqual(12);
-        expect(readFile(m, `/data/member/wal/${r.wal.segmentNames[0]}`).length).toBeGreaterThan(0);
+        expect(
+          readFile(m, `/data/member/wal/${listLockedSegments(m.disk, '/data/member/wal')[0]}`).length,
+        ).toBeGreaterThan(0);
         if (!crashed) break;
       }
     }

@@ -14,6 +14,7 @@ import {
   state,
   type Machine,
 } from './harness.ts';
+import { listLockedSegments } from '../../../support/store/wal-segments.ts';
 
 /** All that is there from an index on, as `index/term`. */
 async function read(m: Machine, wal: WAL, from: number): Promise<string[]> {
@@ -35,7 +36,7 @@ test('WAL history returns only committed entries, across segments', async () => 
   const m = createMachine({ segmentBytes: 4096 });
   const wal = WAL.create(m.options, metadata);
   for (let i = 1; i <= 200; i += 10) await saveAndWait(m, wal, entries(i, i + 9, 1, 100), state(1, i + 4));
-  expect(wal.segmentNames.length).toBeGreaterThan(3);
+  expect(listLockedSegments(m.disk, m.options.dir).length).toBeGreaterThan(3);
   wal.releaseTo(200);
   expect(await read(m, wal, 1)).toEqual(Array.from({ length: 195 }, (_, i) => `${i + 1}/1`));
   expect(await read(m, wal, 150)).toEqual(Array.from({ length: 46 }, (_, i) => `${i + 150}/1`));

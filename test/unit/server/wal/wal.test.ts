@@ -25,6 +25,7 @@ import {
   state,
   usedBytes,
 } from './harness.ts';
+import { listLockedSegments } from '../../../support/store/wal-segments.ts';
 
 function codeOf(run: () => unknown): string {
   try {
@@ -421,7 +422,7 @@ describe('WAL segments', () => {
     const m = createMachine({ segmentBytes: 4096 });
     const wal = WAL.create(m.options, metadata);
     for (let i = 1; i <= 60; i++) await saveAndWait(m, wal, [entry(i, 1, Buffer.alloc(200, i))], state(1, i - 1));
-    const names = wal.segmentNames;
+    const names = listLockedSegments(m.disk, dir);
     expect(names.length).toBe(4);
     expect(names[0]).toBe('0000000000000000-0000000000000000.wal');
     for (const [i, name] of names.entries()) {
@@ -447,7 +448,7 @@ describe('WAL segments', () => {
     const wal = WAL.create(m.options, metadata);
     await saveAndWait(m, wal, entries(1, 17, 1, 200), state(1, 0));
     await saveAndWait(m, wal, entries(18, 18), state(1, 0));
-    expect(wal.segmentNames[1]).toBe('0000000000000001-0000000000000012.wal');
+    expect(listLockedSegments(m.disk, dir)[1]).toBe('0000000000000001-0000000000000012.wal');
     await closeAndWait(m, wal);
   });
 
@@ -483,15 +484,15 @@ describe('WAL segments', () => {
     const m = createMachine({ segmentBytes: 2048 });
     const wal = WAL.create(m.options, metadata);
     for (let i = 1; i <= 60; i++) await saveAndWait(m, wal, [entry(i, 1, Buffer.alloc(200, i))], state(1, i - 1));
-    const names = wal.segmentNames;
+    const names = listLockedSegments(m.disk, dir);
     const indexOf = (name: string): number => Number.parseInt(name.slice(17, 33), 16);
     expect(names.length).toBeGreaterThan(5);
     expect(wal.purge(2)).toEqual([]);
     const third = indexOf(names[3] as string);
     wal.releaseTo(third - 1);
-    expect(wal.segmentNames[0]).toBe(names[2]);
+    expect(listLockedSegments(m.disk, dir)[0]).toBe(names[2]);
     wal.releaseTo(third);
-    expect(wal.segmentNames[0]).toBe(names[3]);
+    expect(listLockedSegments(m.disk, dir)[0]).toBe(names[3]);
     expect(wal.purge(0)).toEqual([]);
     // Held by another program.
     const other = m.disk.open(`${dir}/${names[1]}`, { write: true });
@@ -503,7 +504,7 @@ describe('WAL segments', () => {
     await m.clock.run();
     expect(m.disk.list(dir).filter((n) => n.endsWith('.wal'))).toEqual(names.slice(3));
     wal.releaseTo(1_000_000);
-    expect(wal.segmentNames).toHaveLength(1);
+    expect(listLockedSegments(m.disk, dir)).toHaveLength(1);
     await closeAndWait(m, wal);
     expect(codeOf(() => WAL.open(m.options, noSnapshot))).toBe('segment-not-found');
   });
@@ -512,7 +513,7 @@ describe('WAL segments', () => {
     const m = createMachine({ segmentBytes: 2048 });
     const wal = WAL.create(m.options, metadata);
     for (let i = 1; i <= 40; i++) await saveAndWait(m, wal, [entry(i, 1, Buffer.alloc(200, i))], state(1, i - 1));
-    const names = wal.segmentNames;
+    const names = listLockedSegments(m.disk, dir);
     await closeAndWait(m, wal);
     m.disk.unlink(`${dir}/${names[1]}`);
     expect(codeOf(() => WAL.open(m.options, noSnapshot))).toBe('gap');
@@ -522,7 +523,7 @@ describe('WAL segments', () => {
     const m = createMachine({ segmentBytes: 2048 });
     const wal = WAL.create(m.options, metadata);
     for (let i = 1; i <= 40; i++) await saveAndWait(m, wal, [entry(i, 1, Buffer.alloc(200, i))], state(1, i));
-    const names = wal.segmentNames;
+    const names = listLockedSegments(m.disk, dir);
     await closeAndWait(m, wal);
     m.disk.unlink(`${dir}/${names[names.length - 1]}`);
     // The last hard state of the segment before may fit, as its content is whole; the commit index was not above it.

@@ -12,6 +12,7 @@ import {
   saveAndWait,
   state,
 } from './harness.ts';
+import { listLockedSegments } from '../../../support/store/wal-segments.ts';
 
 const kibibyte = 1024;
 
@@ -47,7 +48,7 @@ it('WAL zero-fills 256 KiB ahead of small writes, but not past the segment end',
   await write(m, wal, 20, 1000);
   expect(longEnds).toEqual([]);
   await write(m, wal, 480, 1000);
-  expect(wal.segmentNames).toHaveLength(2);
+  expect(listLockedSegments(m.disk, m.options.dir)).toHaveLength(2);
   expect(longEnds.map((end) => Math.floor(end / (8 * kibibyte)) * 8)).toEqual([288, 400]);
   await closeAndWait(m, wal);
 });
