@@ -25,13 +25,13 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 40
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           persist-credentials: false
       - name: Read the version of the shipped Node
         id: shipped
         run: node -e "import('./scripts/package/node-version.mjs').then((m) => console.log('version=' + m.version))" >> "$GITHUB_OUTPUT"
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v6
         with:
           node-version: ${{ steps.shipped.outputs.version }}
           cache: npm
@@ -46,14 +46,14 @@ jobs:
     runs-on: ${{ matrix.os }}
     timeout-minutes: 30
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           persist-credentials: false
       - name: Read the version of the shipped Node
         id: shipped
         shell: bash
         run: node -e "import('./scripts/package/node-version.mjs').then((m) => console.log('version=' + m.version))" >> "$GITHUB_OUTPUT"
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v6
         with:
           node-version: ${{ matrix.node == 'shipped' && steps.shipped.outputs.version || matrix.node }}
           cache: npm
