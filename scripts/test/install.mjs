@@ -1,7 +1,8 @@
 // Installs the package as users do, into empty projects and without this project's lock file, and runs a member with a
 // data directory from each installation. This is the only check that catches breakage by a newer version of a
 // dependency. Needs the npm registry.
-// `--matrix` repeats this for every supported Node version, with and without install scripts, and with npx.
+// `--matrix` repeats this for every supported Node version, with and without install scripts, and with npx. It
+// also runs the README's commands with each version of npm.
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -13,6 +14,9 @@ const matrix = process.argv.includes('--matrix');
 /** The Node versions to test, as in `--matrix 22 26`. */
 const versions = process.argv.filter((word) => /^\d/.test(word));
 if (versions.length === 0) versions.push('20.19.0', '22', '24', '26');
+const npmVersions = ['10', '11', '12'];
+/** Without this flag, npm 12 refuses git URLs. */
+const allowGit = '--allow-git=all';
 const top = join(dirname(fileURLToPath(import.meta.url)), '../..');
 const scratch = mkdtempSync(join(tmpdir(), 'tsetcd-install-'));
 // Drop the variables that npm sets for its scripts, since they would point child processes at this project.
@@ -148,6 +152,21 @@ async function checkInstalls(kind, source) {
   env.PATH = path;
 }
 
+/** Runs the README's global and local installation with a version of npm, on the newest Node. */
+async function checkReadme(version, git) {
+  const dir = emptyProject(`npm ${version}`);
+  run('npm', ['install', '--no-audit', '--no-fund', `npm@${version}`], dir);
+  const path = env.PATH;
+  env.PATH = `${join(dir, 'node_modules/.bin')}:${binaries.get(versions.at(-1))}:${path}`;
+  try {
+    run('sh', ['-c', `npm pack ${allowGit} "$0" && npm install -g --prefix "$PWD" ./tsetcd-*.tgz`, git], dir);
+    run(join(dir, 'bin/tsetcd'), ['version'], dir);
+    await check(`git with npm ${version}`, git, [allowGit]);
+  } finally {
+    env.PATH = path;
+  }
+}
+
 try {
   run('npm', ['pack', '--pack-destination', scratch], top);
   const tarball = join(
@@ -161,9 +180,10 @@ try {
     await checkInstalls('tarball', tarball);
     // Takes minutes, since npm builds the package for each install.
     await checkInstalls('git', git);
+    for (const version of npmVersions) await attempt(`npm ${version}`, () => checkReadme(version, git));
   } else {
     await check('a tarball', tarball);
-    await check('a git URL', git);
+    await check('a git URL', git, [allowGit]);
   }
 } finally {
   rmSync(scratch, { recursive: true, force: true });

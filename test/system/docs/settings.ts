@@ -22,6 +22,7 @@ export const settings: Readonly<Record<string, PageSettings>> = {
       'npm pack': [packages, "'pack'"],
       'npm start': [packages, "['start'"],
       'npm run cluster': ['test/system/processes/deploy.test.ts', "'cluster'"],
+      'npm run compile': ['scripts/test/compiled.mjs', "'compile'"],
       'npm test': ['scripts/test/ci.mjs', 'npm test'],
     },
   },
@@ -113,6 +114,7 @@ export const settings: Readonly<Record<string, PageSettings>> = {
   },
   'docs/guides/installing.md': {
     testedElsewhere: {
+      'npm run compile': ['scripts/test/compiled.mjs', "'compile'"],
       'npm run package': ['scripts/test/executable.mjs', 'package.mjs'],
       'npm pack': [packages, "'pack'"],
       'npm install': [installs, "'install'"],
