@@ -76,8 +76,11 @@ export class LockElectionContext {
    */
   client({ method, metadata, peer }: Pick<UnaryCall, 'method' | 'metadata' | 'peer'>): Client {
     const channel = this.#channel;
-    const { info } = this.context.member.auth.authInfo(metadata, peer);
-    const caller = { metadata, peer: { ...peer, within: method, user: info?.username } };
+    const { auth } = this.context.member;
+    const { info } = auth.authInfo(metadata, peer);
+    // A JWT from before a change of users or roles is passed on as it is, so that the KV service refuses it.
+    const user = info !== undefined && info.revision >= auth.revision ? info.username : undefined;
+    const caller = { metadata, peer: { ...peer, within: method, user } };
     return new Client({
       endpoints: [channel.endpoint],
       closed: false,
