@@ -22,6 +22,7 @@ import {
 } from '../base/certificate-chain.ts';
 import { loadSystemCAs } from '../host/platform/system-cas.ts';
 import type { ChannelTls, TlsMaterial } from './channel-options.ts';
+import { normalizePem, parsePemCertificates, splitPemCertificates } from '../base/pem.ts';
 
 /** A channel's certificates, read again for each new connection. */
 export class ReloadingClientTls {
@@ -93,10 +94,11 @@ export class ClientTlsContext {
    * @throws Node's error for files that cannot be used
    */
   constructor(tls: ChannelTls | undefined, more: Pick<SecureContextOptions, 'ciphers'> = {}) {
-    const pem = (b: Uint8Array | undefined): Buffer | undefined => (b === undefined ? undefined : asBuffer(b));
+    const pem = (b: Uint8Array | undefined): Buffer | undefined => (b === undefined ? undefined : normalizePem(b));
     // Without verification, the system CAs need not be loaded.
     const unverified = tls?.insecureSkipVerify === true;
-    this.#ca = tls?.ca !== undefined ? asBuffer(tls.ca).toString('latin1') : unverified ? undefined : loadSystemCAs();
+    this.#ca =
+      tls?.ca !== undefined ? normalizePem(tls.ca).toString('latin1') : unverified ? undefined : loadSystemCAs();
     const options: SecureContextOptions & { allowPartialTrustChain: boolean } = {
       ...more,
       ca: this.#ca,
@@ -131,15 +133,7 @@ export class ClientTlsContext {
   }
 
   #pool(): TrustedCertificates {
-    this.#trusted ??= new TrustedCertificates(
-      (this.#ca?.match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g) ?? []).flatMap((block) => {
-        try {
-          return new X509Certificate(block);
-        } catch {
-          return [];
-        }
-      }),
-    );
+    this.#trusted ??= new TrustedCertificates(splitPemCertificates(this.#ca ?? '').flatMap(parsePemCertificates));
     return this.#trusted;
   }
 }

@@ -1,14 +1,14 @@
 /** A single HTTP GET request, with the client's certificates. */
 import { get as httpGet } from 'node:http';
 import { get as httpsGet } from 'node:https';
-import { asBuffer } from '../base/bytes.ts';
+import { normalizePem } from '../base/pem.ts';
 import { reloadChannelTls, type ChannelTls } from './channel-options.ts';
 
 /** Response timeout, ms. */
 const timeoutMs = 10_000;
 
 export function httpGetText(url: string, tls: ChannelTls | undefined): Promise<string> {
-  const pem = (b: Uint8Array | undefined): Buffer | undefined => (b === undefined ? undefined : asBuffer(b));
+  const pem = (b: Uint8Array | undefined): Buffer | undefined => (b === undefined ? undefined : normalizePem(b));
   return new Promise((resolve, reject) => {
     const { ca, cert, key, insecureSkipVerify } = reloadChannelTls(tls) ?? {};
     const options = url.startsWith('https:')

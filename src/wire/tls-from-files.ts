@@ -1,6 +1,7 @@
 /** A client's certificates in files that other programs may renew. */
 import { readFileSync } from 'node:fs';
 import type { ChannelTls, TlsMaterial } from './channel-options.ts';
+import { normalizePem } from '../base/pem.ts';
 
 export interface TlsFileNames {
   readonly caFile?: string | undefined;
@@ -17,7 +18,7 @@ export interface TlsFileNames {
  */
 export function loadTlsFromFiles(names: TlsFileNames, check?: (material: TlsMaterial) => void): ChannelTls {
   const read = (name: string | undefined): Buffer | undefined =>
-    name === undefined || name === '' ? undefined : readFileSync(name);
+    name === undefined || name === '' ? undefined : normalizePem(readFileSync(name));
   const renew = (): TlsMaterial => {
     const material = { ca: read(names.caFile), cert: read(names.certFile), key: read(names.keyFile) };
     check?.(material);

@@ -8,6 +8,7 @@ import type { ParsedFlags } from './flags.ts';
 import type { PasswordSource } from './password-cache.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
 import { OperationError } from '../../base/operation-error.ts';
+import { readPemBlocks } from '../../base/pem.ts';
 
 /** Size limits of a request and a response, in bytes. */
 const requestBytesMax = 2 * 1024 * 1024;
@@ -110,11 +111,7 @@ function checkTlsMaterial({ ca, cert, key }: TlsMaterial): void {
 
 /** The types of a file's PEM blocks, in order. */
 function blockTypes(pem: Uint8Array): string[] {
-  return [
-    ...Buffer.from(pem)
-      .toString('latin1')
-      .matchAll(/^-----BEGIN ([A-Z0-9 ]+)-----\r?$/gm),
-  ].map((m) => m[1] ?? '');
+  return readPemBlocks(Buffer.from(pem).toString('latin1')).flatMap(({ type, startsLine }) => (startsLine ? type : []));
 }
 
 /**

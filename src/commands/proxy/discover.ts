@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { connect } from 'node:tls';
 import type { Log } from '../../base/log.ts';
 import { discoverClients, formatSrvAddress, type DiscoveredEndpoint } from '../../host/srv.ts';
+import { normalizePem } from '../../base/pem.ts';
 
 /** How long to wait for an endpoint's certificate, ms. */
 const checkMs = 5000;
@@ -28,7 +29,7 @@ export async function discoverProxyEndpoints(flags: SrvDiscoveryFlags, log: Log)
   log.info('discovered cluster from SRV', fields);
   if (flags.insecure) return found;
   log.info('validating discovered SRV endpoints', fields);
-  const ca = flags.caFile === '' ? undefined : readFileSync(flags.caFile);
+  const ca = flags.caFile === '' ? undefined : normalizePem(readFileSync(flags.caFile));
   const good: DiscoveredEndpoint[] = [];
   const failures: string[] = [];
   for (const endpoint of found) {

@@ -7,6 +7,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { isLinux } from './os.ts';
+import { splitPemCertificates } from '../../base/pem.ts';
 
 /** The CA bundle paths of Debian, Fedora, openSUSE, OpenELEC, RHEL 7 and Alpine. The first one that exists is used. */
 const bundles = [
@@ -34,8 +35,7 @@ export function loadSystemCAs(env: Readonly<Record<string, string | undefined>> 
     } catch {
       return false;
     }
-    for (const block of text.match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g) ?? [])
-      if (found.size < certificatesMax) found.add(block);
+    for (const block of splitPemCertificates(text)) if (found.size < certificatesMax) found.add(block);
     return true;
   };
   const file = env['SSL_CERT_FILE'] || env['GRPC_DEFAULT_SSL_ROOTS_FILE_PATH'] || '';

@@ -2,7 +2,10 @@
  * Reads the serial numbers from certificate revocation lists with a strict DER parser. Ignores
  * signature and dates, as etcd does.
  */
+import { createHash, type X509Certificate } from 'node:crypto';
 import { parseDerChildren, parseDerValue, type DerValue } from '../../base/der.ts';
+import { asBuffer } from '../../base/bytes.ts';
+import { readPemBlocks } from '../../base/pem.ts';
 
 /** Larger lists are refused. A MiB holds about 25,000 revoked certificates. */
 export const crlBytesMax = 16 * 1024 * 1024;
@@ -12,44 +15,83 @@ const integer = 0x02;
 const utcTime = 0x17;
 const generalizedTime = 0x18;
 const bitString = 0x03;
+const utf8String = 0x0c;
 
 /**
- * Returns serial numbers in upper-case hexadecimal without leading zeros, from PEM (one list) or
- * DER.
- * @throws Error `x509: malformed crl`
+ * Reads one list in DER, or all lists of a PEM file, for `isRevoked`. Serial numbers are in upper-case hexadecimal without
+ * leading zeros.
+ *
+ * The first list revokes its serial numbers whoever issued them, like etcd's only list. Those of further lists are followed
+ * by their issuer, since two CAs may use the same numbers.
+ * @throws Error `x509: malformed crl` if any list is unreadable
  */
 export function parseRevokedSerials(file: Uint8Array): ReadonlySet<string> {
-  const der = decodeCrlToDer(Buffer.from(file.buffer, file.byteOffset, file.byteLength));
+  const revoked = new Set<string>();
+  for (const [index, der] of splitLists(asBuffer(file)).entries()) {
+    const { issuer, serials } = parseList(der);
+    const suffix = index === 0 ? '' : ` ${digestName(der, issuer)}`;
+    for (const serial of serials) revoked.add(serial + suffix);
+  }
+  return revoked;
+}
+
+export function isRevoked(revoked: ReadonlySet<string>, { serialNumber, raw }: X509Certificate): boolean {
+  const serial = normalizeCertSerial(serialNumber);
+  if (revoked.has(serial)) return true;
+  const [body] = childrenOrNone(raw, parseDerValue(raw, 0, raw.length));
+  const [, issuer] = childrenOrNone(raw, body).filter(({ tag }) => tag === sequence);
+  return revoked.has(`${serial} ${digestName(raw, issuer)}`);
+}
+
+/** Identifies a name regardless of string types, case and spacing (RFC 5280, section 7.1). */
+function digestName(der: Buffer, name: DerValue | undefined): string {
+  const hash = createHash('sha256');
+  for (const attribute of childrenOrNone(der, name).flatMap((part) => childrenOrNone(der, part))) {
+    const [type, value] = childrenOrNone(der, attribute);
+    if (type === undefined || value === undefined) continue;
+    const text = der.toString(value.tag === utf8String ? 'utf8' : 'latin1', value.from, value.to);
+    // Wide string types pad their characters with zeros.
+    const folded = text.replaceAll('\0', '').replace(/\s+/g, ' ').trim().toLowerCase();
+    hash.update(der.subarray(type.from, type.to)).update(`=${folded}\n`);
+  }
+  return hash.digest('base64');
+}
+
+function parseList(der: Buffer): { readonly issuer: DerValue | undefined; readonly serials: readonly string[] } {
   const list = parseDerValue(der, 0, der.length);
   if (list?.tag !== sequence || list.to !== der.length) throw malformed();
   const [body, algorithm, signature] = children(der, list);
   if (body?.tag !== sequence || algorithm?.tag !== sequence || signature?.tag !== bitString) throw malformed();
   const fields = children(der, body);
   let i = fields[0]?.tag === integer ? 1 : 0;
+  const issuer = fields[i + 1];
   // Skip algorithm, issuer, this update and next update.
   if (fields[i++]?.tag !== sequence || fields[i++]?.tag !== sequence || !isTime(fields[i++])) throw malformed();
   if (isTime(fields[i])) i++;
-  const serials = new Set<string>();
+  const serials: string[] = [];
   const entries = fields[i];
-  if (entries?.tag !== sequence) return serials;
+  if (entries?.tag !== sequence) return { issuer, serials };
   for (const entry of children(der, entries)) {
     const serial = entry.tag === sequence ? children(der, entry)[0] : undefined;
     if (serial?.tag !== integer || serial.to === serial.from) throw malformed();
-    serials.add(normalizeCertSerial(der.toString('hex', serial.from, serial.to)));
+    serials.push(normalizeCertSerial(der.toString('hex', serial.from, serial.to)));
   }
-  return serials;
+  return { issuer, serials };
 }
 
 export function normalizeCertSerial(hex: string): string {
   return hex.toUpperCase().replace(/^0+(?=.)/, '');
 }
 
-function decodeCrlToDer(file: Buffer): Buffer {
+function splitLists(file: Buffer): Buffer[] {
   if (file.length > crlBytesMax) throw malformed();
-  if (file[0] === sequence) return file;
-  const m = /-----BEGIN X509 CRL-----([A-Za-z0-9+/=\s]*)-----END X509 CRL-----/.exec(file.toString('latin1'));
-  if (m === null) throw malformed();
-  return Buffer.from(m[1] ?? '', 'base64');
+  if (file[0] === sequence) return [file];
+  const blocks = readPemBlocks(file.toString('latin1')).filter(({ type }) => type === 'X509 CRL');
+  if (blocks.length === 0) throw malformed();
+  return blocks.map(({ base64 }) => {
+    if (base64 === undefined) throw malformed();
+    return Buffer.from(base64, 'base64');
+  });
 }
 
 function isTime(value: DerValue | undefined): boolean {
@@ -60,6 +102,10 @@ function children(der: Buffer, parent: DerValue): DerValue[] {
   const found = parseDerChildren(der, parent);
   if (found === undefined) throw malformed();
   return found;
+}
+
+function childrenOrNone(der: Buffer, parent: DerValue | undefined): DerValue[] {
+  return (parent && parseDerChildren(der, parent)) ?? [];
 }
 
 function malformed(): Error {

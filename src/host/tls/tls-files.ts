@@ -30,11 +30,18 @@ import {
   TrustedCertificates,
   type CertificateUsage,
 } from '../../base/certificate-chain.ts';
-import { parsePemCertificates } from '../../base/pem.ts';
+import {
+  isCertificateBlock,
+  isPrivateKeyBlock,
+  normalizePem,
+  parsePemCertificates,
+  readPemBlocks,
+  splitPemCertificates,
+} from '../../base/pem.ts';
 import type { LoadedCertificate, TlsInfo } from '../../base/tls-info.ts';
 import { hostsFilePath } from '../platform/paths.ts';
 import { TlsFilesError } from './tls-files-error.ts';
-import { crlBytesMax, normalizeCertSerial, parseRevokedSerials } from './crl.ts';
+import { crlBytesMax, isRevoked, normalizeCertSerial, parseRevokedSerials } from './crl.ts';
 
 /**
  * A file modified less than this many ms ago is read again at the next check, since a second change might leave its
@@ -296,7 +303,7 @@ export class TlsFiles {
     let at: X509Certificate | undefined = certificate;
     for (let i = 0; at !== undefined && i < chainMax; i++, at = at.issuerCertificate) {
       const serial = normalizeCertSerial(at.serialNumber);
-      if (this.#revoked.has(serial)) return `transport: certificate serial ${BigInt(`0x${serial}`)} revoked`;
+      if (isRevoked(this.#revoked, at)) return `transport: certificate serial ${BigInt(`0x${serial}`)} revoked`;
     }
     return undefined;
   }
@@ -349,13 +356,13 @@ function readFile(path: string, bytesMax: number): Buffer {
 }
 
 function readPem(path: string): Buffer {
-  return readFile(path, pemBytesMax);
+  return normalizePem(readFile(path, pemBytesMax));
 }
 
 /** Reads a CA bundle and checks each certificate: OpenSSL would silently skip unreadable ones. */
 function readCaBundle(path: string): { readonly bytes: Buffer; readonly authorities: X509Certificate[] } {
   const bytes = readPem(path);
-  const blocks = bytes.toString('latin1').match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g) ?? [];
+  const blocks = splitPemCertificates(bytes.toString('latin1'));
   if (blocks.length === 0) throw invalidPem('noCaCertificate', `${path}: it contains no CA certificate`);
   const cas = blocks.map((block) => {
     try {
@@ -385,15 +392,13 @@ function checkContext(options: SecureContextOptions, paths: { readonly cert: str
   }
 }
 
-const certificateBlock = /-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE-----/;
-const keyBlock = /-----BEGIN (?:[A-Z0-9]+ )*PRIVATE KEY-----/;
-
 const invalidPem = (reason: string, message: string): TlsFilesError =>
   new TlsFilesError(message, undefined, { reason });
 
 function checkCertificatePem(pem: string, path: string): TlsFilesError | undefined {
-  if (certificateBlock.test(pem)) return undefined;
-  return keyBlock.test(pem)
+  const blocks = readPemBlocks(pem);
+  if (blocks.some(isCertificateBlock)) return undefined;
+  return blocks.some(isPrivateKeyBlock)
     ? invalidPem(
         'keyInsteadOfCertificate',
         `tls: failed to find certificate PEM data in ${path}, but did find a private key; PEM inputs may have been switched`,
@@ -405,15 +410,16 @@ function checkCertificatePem(pem: string, path: string): TlsFilesError | undefin
 }
 
 function checkKeyPem(pem: string, path: string): TlsFilesError | undefined {
-  if (/-----BEGIN ENCRYPTED PRIVATE KEY-----|Proc-Type: 4,ENCRYPTED/.test(pem)) {
+  const blocks = readPemBlocks(pem);
+  if (blocks.some(({ isEncrypted }) => isEncrypted)) {
     const remedy = `openssl pkey -in ${path} -out plain.key; chmod 600 plain.key`;
     return invalidPem(
       'keyEncrypted',
       `tls: failed to parse private key: ${path} is encrypted, and a member cannot ask for its passphrase (${remedy})`,
     );
   }
-  if (!keyBlock.test(pem)) {
-    return certificateBlock.test(pem)
+  if (!blocks.some(isPrivateKeyBlock)) {
+    return blocks.some(isCertificateBlock)
       ? invalidPem(
           'certificateInsteadOfKey',
           `tls: found a certificate rather than a key in ${path}; PEM inputs may have been switched`,

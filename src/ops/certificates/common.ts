@@ -2,6 +2,7 @@
 import { ErrorWithReason, type ReasonOptions } from '../../base/error-with-reason.ts';
 import { errnoText } from '../../base/text/errno-text.ts';
 import { readFileSync } from 'node:fs';
+import { normalizePem } from '../../base/pem.ts';
 
 export const dayMs = 24 * 3_600_000;
 /** Largest file that is read, in bytes. A complete system CA bundle is 250 KB. */
@@ -28,7 +29,7 @@ export function readText(path: string): string {
   try {
     const bytes = readFileSync(path);
     if (bytes.length > pemBytesMax) throw new CertificateError(`${path} is larger than ${pemBytesMax} bytes`);
-    return bytes.toString('latin1');
+    return normalizePem(bytes).toString('latin1');
   } catch (error) {
     throw error instanceof CertificateError ? error : fileError(path, error);
   }

@@ -6,6 +6,7 @@ import { TrustedCertificates } from '../../base/certificate-chain.ts';
 import { permissionBits } from '../../host/platform/file-system.ts';
 import { dayMs, type CertificatePurpose, readText } from './common.ts';
 import { findStrictProblem } from './strict-rules.ts';
+import { isPrivateKeyBlock, readPemBlocks, splitPemCertificates } from '../../base/pem.ts';
 
 /** Remaining days below which a certificate causes a warning. */
 const expiryWarningDays = 30;
@@ -100,7 +101,7 @@ export function inspectCertificate(o: CertificateCheckOptions): CertificateRepor
   const pem = read(o.certFile);
   const blocks = pem === undefined ? [] : splitPemCertificates(pem);
   if (pem !== undefined && blocks.length === 0) {
-    const key = /-----BEGIN [A-Z ]*PRIVATE KEY-----/.test(pem);
+    const key = readPemBlocks(pem).some(isPrivateKeyBlock);
     add(
       'error',
       'file',
@@ -178,7 +179,7 @@ function examineKey(
 ): void {
   const pem = read(file);
   if (pem === undefined) return;
-  if (/-----BEGIN ENCRYPTED PRIVATE KEY-----|Proc-Type: 4,ENCRYPTED/.test(pem)) {
+  if (readPemBlocks(pem).some(({ isEncrypted }) => isEncrypted)) {
     add(
       'error',
       'key',
@@ -429,10 +430,6 @@ function parseCertificate(block: string): X509Certificate {
   void c.subjectAltName;
   void c.keyUsage;
   return c;
-}
-
-function splitPemCertificates(pem: string): string[] {
-  return pem.match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g) ?? [];
 }
 
 function parseAltNames(text: string | undefined): string[] {

@@ -11,7 +11,7 @@ import { isIP } from 'node:net';
 import { join } from 'node:path';
 import * as x509 from '@peculiar/x509';
 import { generate } from 'selfsigned';
-import { parsePemCertificates, pemCertificatePattern } from '../../base/pem.ts';
+import { parsePemCertificates, replacePemCertificate } from '../../base/pem.ts';
 import { writeFileAtomically } from '../../host/disk/atomic-write.ts';
 import { dayMs, type CertificatePurpose, CertificateError, readText, fileError } from './common.ts';
 
@@ -160,8 +160,7 @@ export async function renewCertificates(
       leaf.checkIssued(ca.certificate) &&
       leaf.verify(ca.certificate.publicKey);
     const extensions = isCurrent ? draft.extensions : withAuthorityKeyId(draft.extensions, ca);
-    // The file may also hold a chain or the key.
-    renewed.set(path, text.replace(pemCertificatePattern, (await signCertificate(draft, extensions, ca, span)).trim()));
+    renewed.set(path, replacePemCertificate(text, await signCertificate(draft, extensions, ca, span)));
   }
   if (renewed.size === 0)
     throw new CertificateError('a CA cannot be renewed', 'switch to a new one: docs/runbooks/rotate-certificates.md');

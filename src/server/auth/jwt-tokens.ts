@@ -21,6 +21,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { AuthInfo } from '../../api/proposal.ts';
 import { AuthTokenOptionsError, type JwtSignMethod } from './token-options.ts';
 import { StatelessTokenProvider } from './token-provider.ts';
+import { normalizePem } from '../../base/pem.ts';
 
 export interface JwtProviderOptions {
   readonly clock: Pick<Clock, 'wall'>;
@@ -74,11 +75,11 @@ export class JwtTokenProvider extends StatelessTokenProvider {
       return;
     }
     if (options.privateKey !== undefined && options.privateKey.length !== 0) {
-      this.#privateKey = readKey(() => createPrivateKey(Buffer.from(options.privateKey ?? [])));
+      this.#privateKey = readKey(() => createPrivateKey(normalizePem(options.privateKey ?? new Uint8Array())));
     }
     const own = this.#privateKey === undefined ? undefined : createPublicKey(this.#privateKey);
     if (options.publicKey !== undefined && options.publicKey.length !== 0) {
-      this.#publicKey = readKey(() => createPublicKey(Buffer.from(options.publicKey ?? [])));
+      this.#publicKey = readKey(() => createPublicKey(normalizePem(options.publicKey ?? new Uint8Array())));
       if (own !== undefined && !own.equals(this.#publicKey))
         throw new AuthTokenOptionsError("auth: public and private keys don't match");
     } else this.#publicKey = own;
