@@ -13,6 +13,8 @@ import { isStoreReplaced, createStoreIdentityProof } from '../cluster-identity.t
 import { readRangeWithStaleFallback } from '../reads.ts';
 import { requireArrayField, requireUintField, type ConsoleRequest, requireStringField } from './request.ts';
 import { detectClusterProblem } from './cluster-health.ts';
+import { KV } from '../../api/gen/methods.ts';
+import { EtcdError } from '../../client/errors.ts';
 
 /**
  * How long key changes are collected before they are sent as one message, ms. A message contains up to `changesMax`
@@ -206,8 +208,23 @@ class FeedSession {
       before = endpoints;
       // Do not await the check, which takes seconds without a leader.
       void this.#checkStore();
+      void this.#checkLogin();
       this.#wake?.();
       await sleep(clock, healthCheckMs);
+    }
+  }
+
+  /** Ends the feed once the user is deleted or has another password, since an open watch would continue. */
+  async #checkLogin(): Promise<void> {
+    const { access, params, signal } = this.#question;
+    const [range] = params.ranges.map(parseWireRange);
+    if (access.user === '' || range === undefined) return;
+    try {
+      // Only a call on keys notices an outdated JWT.
+      const probe = { key: range.key, countOnly: true, serializable: true };
+      await access.client.call(KV.range, probe, { timeoutMs: healthCheckMs, signal });
+    } catch (error) {
+      if (error instanceof EtcdError && error.reason === 'authFailed') this.#end(error);
     }
   }
 

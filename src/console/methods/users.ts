@@ -163,7 +163,7 @@ async function fetchPermissions(access: ClusterAccess, signal: AbortSignal): Pro
 
 const unauthenticatedUser: UserPermissions = { needsLogin: true, admin: false, roots: [], writable: [] };
 /** The etcd errors for a client that is not a known user. */
-const unknownUserErrors: ReadonlySet<string> = new Set(['userEmpty', 'userNotFound', 'invalidAuthToken']);
+const unknownUserErrors: ReadonlySet<string> = new Set(['userEmpty', 'userNotFound', 'invalidAuthToken', 'authFailed']);
 
 /** The permissions assumed while the cluster cannot report them. The cluster still rejects forbidden actions. */
 const assumedPermissions: UserPermissions = {
