@@ -2,7 +2,6 @@
  * Reads PEM files. Like Go, it accepts spaces, empty lines, Windows line ends and headers in a block, and any text between
  * blocks. OpenSSL is stricter, so pass it the result of `normalizePem`.
  */
-import type { X509Certificate } from 'node:crypto';
 import { asBuffer } from './bytes.ts';
 
 export interface PemBlock {
@@ -79,19 +78,6 @@ export const isPrivateKeyBlock = ({ type }: PemBlock): boolean => type.endsWith(
 /** The text of each certificate with the standard label, which is the only one that Go trusts. */
 export function splitPemCertificates(text: string): string[] {
   return readPemBlocks(text).flatMap((block) => (block.type === 'CERTIFICATE' && block.isComplete ? block.text : []));
-}
-
-/** The certificates in a PEM file, in order. Skips malformed ones. */
-export function parsePemCertificates(text: string): X509Certificate[] {
-  // Loaded only here, since most commands use no certificates.
-  const crypto = process.getBuiltinModule('node:crypto');
-  return readPemBlocks(text).flatMap((block) => {
-    try {
-      return isCertificateBlock(block) ? new crypto.X509Certificate(block.text) : [];
-    } catch {
-      return [];
-    }
-  });
 }
 
 /** Replaces the first certificate of a file, and keeps the rest, such as a chain or a key. */

@@ -22,7 +22,8 @@ import {
 } from '../base/certificate-chain.ts';
 import { loadSystemCAs } from '../host/platform/system-cas.ts';
 import type { ChannelTls, TlsMaterial } from './channel-options.ts';
-import { normalizePem, parsePemCertificates, splitPemCertificates } from '../base/pem.ts';
+import { normalizePem, splitPemCertificates } from '../base/pem.ts';
+import { parsePemCertificates } from '../base/pem-certificates.ts';
 
 /** A channel's certificates, read again for each new connection. */
 export class ReloadingClientTls {

@@ -109,12 +109,14 @@ const issue = defineCommand({
     { command: 'cert issue m1 --host m1.example.net,10.0.0.1,127.0.0.1', about: 'for a member' },
     { command: 'cert issue alice --for client', about: 'for the user alice' },
     { command: 'cert issue backup --for client --cn root --days 7', about: 'for the user root, for a week' },
+    { command: 'cert issue proxy --for client --no-cn', about: 'for the gRPC proxy' },
   ],
   flags: [
     dirFlag,
     forFlag,
     hostFlag('host names and IP addresses (subject alternative names), comma-separated'),
     { name: 'cn', type: 'string', value: 'NAME', usage: 'common name; NAME by default' },
+    { name: 'no-cn', type: 'bool', usage: "leave out the common name, as the gRPC proxy's client certificate must" },
     daysFlag,
     forceFlag,
   ],
@@ -123,11 +125,12 @@ const issue = defineCommand({
     const format = parseOutputFormat(inv);
     const { flags } = inv;
     const purpose = parsePurpose(inv);
+    if (flags.bool('no-cn') && flags.given('cn')) throw badArgsError('give only one of --cn and --no-cn');
     const made = await withCertificates((c) =>
       c.issueCertificate(flags.string('dir'), {
         name,
         purpose,
-        commonName: flags.string('cn') || name,
+        commonName: flags.bool('no-cn') ? undefined : flags.string('cn') || name,
         hosts: flags.strings('host').filter((h) => h !== ''),
         days: flags.int('days'),
         nowMs: Date.now(),

@@ -29,6 +29,8 @@ export async function checkSuspectValues(
     if (value !== '') await warn(`--${name} is negative (${value}); check how it was calculated`);
     else if (prunes || isIn(emptyIsRefused))
       throw badArgsError(`--${name} is empty: give it a value, or leave the flag out`, 'emptyFlagValue');
+    else if (command === 'cert issue' && name === 'cn')
+      await warn('--cn is empty; is a variable unset? For a certificate without a common name, use --no-cn');
     else await warn(`--${name} is empty${name === 'context' ? describeContext(flags, env) : ''}; is a variable unset?`);
   }
 }

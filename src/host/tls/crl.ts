@@ -16,6 +16,8 @@ const utcTime = 0x17;
 const generalizedTime = 0x18;
 const bitString = 0x03;
 const utf8String = 0x0c;
+/** Marks the serial numbers whose issuer must be compared, so that other handshakes skip that work. */
+const someIssuer = '?';
 
 /**
  * Reads one list in DER, or all lists of a PEM file, for `isRevoked`. Serial numbers are in upper-case hexadecimal without
@@ -29,8 +31,10 @@ export function parseRevokedSerials(file: Uint8Array): ReadonlySet<string> {
   const revoked = new Set<string>();
   for (const [index, der] of splitLists(asBuffer(file)).entries()) {
     const { issuer, serials } = parseList(der);
-    const suffix = index === 0 ? '' : ` ${digestName(der, issuer)}`;
-    for (const serial of serials) revoked.add(serial + suffix);
+    const name = digestName(der, issuer);
+    for (const serial of serials)
+      if (index === 0) revoked.add(serial);
+      else revoked.add(`${serial} ${someIssuer}`).add(`${serial} ${name}`);
   }
   return revoked;
 }
@@ -38,6 +42,7 @@ export function parseRevokedSerials(file: Uint8Array): ReadonlySet<string> {
 export function isRevoked(revoked: ReadonlySet<string>, { serialNumber, raw }: X509Certificate): boolean {
   const serial = normalizeCertSerial(serialNumber);
   if (revoked.has(serial)) return true;
+  if (!revoked.has(`${serial} ${someIssuer}`)) return false;
   const [body] = childrenOrNone(raw, parseDerValue(raw, 0, raw.length));
   const [, issuer] = childrenOrNone(raw, body).filter(({ tag }) => tag === sequence);
   return revoked.has(`${serial} ${digestName(raw, issuer)}`);

@@ -11,9 +11,10 @@ import { isIP } from 'node:net';
 import { join } from 'node:path';
 import * as x509 from '@peculiar/x509';
 import { generate } from 'selfsigned';
-import { parsePemCertificates, replacePemCertificate } from '../../base/pem.ts';
+import { replacePemCertificate } from '../../base/pem.ts';
 import { writeFileAtomically } from '../../host/disk/atomic-write.ts';
 import { dayMs, type CertificatePurpose, CertificateError, readText, fileError } from './common.ts';
+import { parsePemCertificates } from '../../base/pem-certificates.ts';
 
 /** Certificates are backdated by this much, ms, since the clocks of other machines may be behind. */
 const backdateMs = 5 * 60_000;
@@ -69,7 +70,8 @@ export async function issueCertificate(
     /** Where the files are written; the CA's directory by default. */
     readonly outDir?: string;
     readonly purpose: CertificatePurpose;
-    readonly commonName: string;
+    /** Undefined for a certificate that identifies no user. */
+    readonly commonName: string | undefined;
     readonly hosts: readonly string[];
     readonly days: number;
     readonly nowMs: number;
@@ -82,7 +84,7 @@ export async function issueCertificate(
       `the name ${JSON.stringify(name)} cannot be used as a file name`,
       'use letters, digits and . _ @ -; to set a different common name, pass --cn',
     );
-  checkName(commonName);
+  if (commonName !== undefined) checkName(commonName);
   for (const h of hosts) checkHost(h);
   if (purpose !== 'client' && hosts.length === 0)
     throw new CertificateError(
@@ -96,7 +98,7 @@ export async function issueCertificate(
   refuseExisting([files.certFile, files.keyFile], options.force);
   const kind = ca.key.asymmetricKeyType === 'rsa' ? 'rsa' : 'ec';
   // The draft signs itself, since this library cannot use every kind of CA key.
-  const made = await generate([{ name: 'commonName', value: commonName }], {
+  const made = await generate([{ name: 'commonName', value: commonName ?? name }], {
     ...keyOptions(kind),
     ...span,
     extensions: [
@@ -121,7 +123,9 @@ export async function issueCertificate(
     ],
   });
   const draft = new x509.X509Certificate(made.cert);
-  const issued = await signCertificate(draft, withAuthorityKeyId(await withSubjectKeyId(draft), ca), ca, span);
+  // The draft always has a common name, and a subject must not be empty.
+  const subject = commonName === undefined ? new x509.Name([{ OU: [name] }]) : draft.subjectName;
+  const issued = await signCertificate(draft, withAuthorityKeyId(await withSubjectKeyId(draft), ca), ca, span, subject);
   writePemFile(files.keyFile, made.private, 0o600);
   writePemFile(files.certFile, issued, 0o644);
   return { ...files, notAfter: span.notAfterDate };
@@ -209,6 +213,7 @@ async function signCertificate(
   extensions: x509.Extension[],
   { dir, certificate: ca, key }: Pick<SigningCa, 'dir' | 'certificate' | 'key'>,
   span: ValidityPeriod,
+  subject = draft.subjectName,
 ): Promise<string> {
   if (!ca.checkPrivateKey(key))
     throw new CertificateError(`the CA in ${dir} cannot sign: its key does not match its certificate`);
@@ -228,7 +233,7 @@ async function signCertificate(
     });
   const issued = await x509.X509CertificateGenerator.create({
     serialNumber: `01${randomBytes(15).toString('hex')}`,
-    subject: draft.subjectName,
+    subject,
     issuer: issuer.subjectName,
     notBefore: span.notBeforeDate,
     notAfter: span.notAfterDate,
