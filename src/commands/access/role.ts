@@ -10,6 +10,7 @@ import { argumentToBytes } from '../../base/text/quote.ts';
 import type { ActionPreview } from '../../ops/action-preview.ts';
 import { writeStderr } from '../process/output.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
+import { quoteShellWord } from '../../base/text/shell-word.ts';
 
 const types: Readonly<Record<string, PermissionType>> = {
   READ: PermissionType.READ,
@@ -170,6 +171,12 @@ const grant = defineCommand({
       });
     }
     inv.print('authChange', responseWithMessage(`Role ${role} updated`, response, 'AuthRoleGrantPermissionResponse'));
+    if (inv.isTsetcd && key.includes('*')) {
+      const words = [role, type, key.slice(0, key.indexOf('*'))].map((word) => quoteShellWord(word)).join(' ');
+      writeStderr(
+        `hint: * is not a wildcard here: \`role grant-permission ${words} --prefix\` means all keys with that prefix\n`,
+      );
+    }
   },
 });
 

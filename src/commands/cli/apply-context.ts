@@ -14,6 +14,7 @@ import { readContexts, requireContext, type CliContext } from './contexts.ts';
 import { envVariableForFlag } from './environment.ts';
 import { FlagError } from './flag-errors.ts';
 import type { ParsedFlags } from './flags.ts';
+import { maskUrlPasswords } from '../../base/text/secrets.ts';
 
 export interface ResolvedSettings extends MergedSettings {
   readonly context: CliContext | undefined;
@@ -51,7 +52,7 @@ export function announceOverrides(
   if (isBypassed) {
     for (const name of variables.filter((variable) => clusterSettings.includes(variable)))
       writeStderr(
-        `Warning: the current context ${context.name} is ignored, because ${envVariableForFlag(name)}=${settings.get(name)?.value} is set; unset that variable to use the context\n`,
+        `Warning: the current context ${context.name} is ignored, because ${envVariableForFlag(name)}=${maskUrlPasswords(settings.get(name)?.value ?? '')} is set; unset that variable to use the context\n`,
       );
     return;
   }

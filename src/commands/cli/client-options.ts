@@ -1,7 +1,6 @@
 /** Creates the options of the connection from the global flags. */
 import type { ClientOptions } from '../../client/options.ts';
 import type { ChannelTls, TlsMaterial } from '../../wire/channel-options.ts';
-import { connectHttp2 } from '../../wire/http2-channel.ts';
 import { loadTlsFromFiles } from '../../wire/tls-from-files.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import type { ParsedFlags } from './flags.ts';
@@ -9,6 +8,7 @@ import type { PasswordSource } from './password-cache.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import { readPemBlocks } from '../../base/pem.ts';
+import { connectRecording } from './denial-recorder.ts';
 
 /** Size limits of a request and a response, in bytes. */
 const requestBytesMax = 2 * 1024 * 1024;
@@ -39,14 +39,32 @@ export async function clientOptionsFromFlags(flags: ParsedFlags, gatherMs?: numb
     endpoints: endpoints.map((e) => (e === '' ? unresolvableEndpoint : e)),
     ...login,
     tls,
-    connect:
-      gatherMs === undefined ? connectHttp2 : (target, options) => connectHttp2(target, { ...options, gatherMs }),
+    connect: (target, options) => connectRecording(target, { ...options, gatherMs }, login.username),
     connectTimeoutMs: flags.duration('dial-timeout') > 0 ? flags.duration('dial-timeout') : unlimitedDialMs,
     keepaliveMs: flags.duration('keepalive-time'),
     keepaliveTimeoutMs: flags.duration('keepalive-timeout'),
     sendBytesMax: given('max-request-bytes') ?? requestBytesMax,
     receiveBytesMax: given('max-recv-bytes') ?? responseBytesMax,
   };
+}
+
+/**
+ * Decides the credentials of a connection that may lead to another cluster, or have another user. The context's cached
+ * token is neither sent nor replaced, unless the user and the endpoints are the first connection's.
+ * @param own  the connection's own credentials, which may be empty; by default, it uses those that the user gave for the first
+ */
+export function secondConnectionOptions(
+  first: ClientOptions,
+  endpoints: readonly string[],
+  own?: Pick<ClientOptions, 'username' | 'password' | 'tls'>,
+): ClientOptions {
+  if (own === undefined) {
+    const isSameCluster = endpoints.every((endpoint) => first.endpoints.includes(endpoint));
+    return { ...first, endpoints, tokens: isSameCluster ? first.tokens : undefined };
+  }
+  const { username, password, tls } = own;
+  const connect: ClientOptions['connect'] = (target, options) => connectRecording(target, options, username);
+  return { ...first, endpoints, connect, username, password, tls, token: undefined, tokens: undefined };
 }
 
 /** The endpoints from the flags or from DNS; may be empty. */
@@ -174,6 +192,12 @@ async function lazyLogin(flags: ParsedFlags, username: string): Promise<Login | 
   const password = passwords.get(flags) ?? cachePassword(find, { canReload: file !== '' || command !== '' });
   passwords.set(flags, password);
   return { username, password, tokens: openContextTokenStore(flags) };
+}
+
+/** Whether a login would have to ask for the password. */
+export function needsPasswordPrompt(flags: ParsedFlags): boolean {
+  const sources = ['password', 'password-file', 'password-command', 'auth-jwt-token'] as const;
+  return /^[^:]+$/.test(flags.string('user')) && sources.every((name) => !flags.has(name) || flags.string(name) === '');
 }
 
 async function resolveLogin(flags: ParsedFlags): Promise<Login> {

@@ -4,6 +4,7 @@ import { FlagError } from './flag-errors.ts';
 import type { ParsedFlags } from './flags.ts';
 import { formatToolLogLine } from '../process/log-line.ts';
 import type { FlagSpec, AnyFlags } from './command-tree.ts';
+import { maskSetting } from '../../base/text/secrets.ts';
 
 export function envVariableForFlag(flag: string): string {
   return `ETCDCTL_${flag.toUpperCase().replaceAll('-', '_')}`;
@@ -60,6 +61,8 @@ export function applyEnvironmentToFlags(
   for (const [name, value] of Object.entries(env))
     if (name.startsWith('ETCDCTL_') && !known.has(name) && !nonFlagVariables.has(name))
       warn(
-        formatToolLogLine('warn', 'unrecognized environment variable', { 'environment-variable': `${name}=${value}` }),
+        formatToolLogLine('warn', 'unrecognized environment variable', {
+          'environment-variable': `${name}=${isTsetcd ? maskSetting(name, value ?? '') : value}`,
+        }),
       );
 }

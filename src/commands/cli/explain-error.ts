@@ -1,4 +1,5 @@
 /** Explains an error in one line and suggests a remedy. */
+import { readFileSync, statSync } from 'node:fs';
 import { Code, RpcError } from '../../api/status.ts';
 import { etcdErrorName } from '../../client/errors.ts';
 import { ExitCode, exitCodeFor } from '../process/exit.ts';
@@ -8,13 +9,15 @@ import { formatToolLogLine } from '../process/log-line.ts';
 import { writeStderr } from '../process/output.ts';
 import { usageHint } from './usage-hints.ts';
 import type { OperationError } from '../../base/operation-error.ts';
+import { splitPemCertificates } from '../../base/pem.ts';
+import { quoteShellWord } from '../../base/text/shell-word.ts';
 
 export const hintsByReason: Readonly<Record<string, string>> = {
   noSpace: 'the database is at its quota: compact, defrag, then `alarm disarm`, or raise --quota-backend-bytes',
   noLeader:
     'the cluster has no leader, or this member is cut off or has a stalled disk: `endpoint status --cluster` shows which, and whether a majority of the members is running',
   userEmpty: 'authentication is on: give --user NAME:PASSWORD or a client certificate',
-  permissionDenied: 'this user has no permission for the key: see `user get NAME --detail`',
+  permissionDenied: 'this user lacks a permission: see `user get NAME --detail`',
   authFailed: 'unknown user or wrong password',
   invalidAuthToken: 'the token has expired or belongs to another cluster: log in again',
   compacted:
@@ -29,6 +32,12 @@ export const hintsByReason: Readonly<Record<string, string>> = {
 
 /** The groups of commands that need the root role rather than a permission for keys. */
 const administrativeGroups = ['Cluster maintenance commands', 'Authentication commands'];
+
+const rootRoleHint = 'this command needs a user with the root role: see `user get NAME`';
+
+const lacksRootRole = ({ status }: RpcError, { path }: CommandInvocation): boolean =>
+  etcdErrorName(status) === 'permissionDenied' &&
+  administrativeGroups.includes((path.parents[1] ?? path.spec).group ?? '');
 
 /** The messages of an error and its causes, outermost first. */
 function formatCauseChain(error: unknown): string {
@@ -45,15 +54,11 @@ export function explainError(error: OperationError, inv: CommandInvocation): str
   if (exitCodeFor(error) === ExitCode.BadArgs)
     return usageHint(error.message, { command: inv.path.spec.name, args: inv.args });
   if (!(cause instanceof RpcError)) return undefined;
-  if (
-    etcdErrorName(cause.status) === 'permissionDenied' &&
-    administrativeGroups.includes((inv.path.parents[1] ?? inv.path.spec).group ?? '')
-  )
-    return 'this command needs a user with the root role: see `user get NAME`';
+  if (lacksRootRole(cause, inv)) return rootRoleHint;
   const reason = hintsByReason[etcdErrorName(cause.status)];
   if (reason !== undefined) return reason;
   const endpoints = inv.flags.has('endpoints') ? inv.flags.strings('endpoints') : [];
-  const why = describeUnreachable(cause, endpoints.join(', '), inv.commandTimeoutMs);
+  const why = describeUnreachable(cause, endpoints.join(', '), inv.commandTimeoutMs, caFile(inv));
   const mistake = inv.showsHints ? endpoints.map(diagnoseEndpointTypo).find((text) => text !== undefined) : undefined;
   return why === undefined || mistake === undefined ? why : `${why}\nhint: ${mistake}`;
 }
@@ -74,7 +79,12 @@ export function diagnoseEndpointTypo(endpoint: string): string | undefined {
 }
 
 /** Describes which endpoint was unreachable and why. Undefined if the call got a response. */
-export function describeUnreachable(cause: RpcError, endpoints: string, timeoutMs: number): string | undefined {
+export function describeUnreachable(
+  cause: RpcError,
+  endpoints: string,
+  timeoutMs: number,
+  ca = '',
+): string | undefined {
   // A call to another cluster than that of --endpoints has its own hint.
   if ('hint' in cause) return String(cause.hint);
   const seen = formatCauseChain(cause);
@@ -88,7 +98,7 @@ export function describeUnreachable(cause: RpcError, endpoints: string, timeoutM
   if (/ALTNAME|is not valid for|is valid for .* not |legacy Common Name|any IP SANs/i.test(seen))
     return `the certificate of ${endpoints} is for another name: use a name that it is valid for`;
   if (/self.signed|UNABLE_TO|unable to (get|verify)|unknown authority/i.test(seen))
-    return `the certificate of ${endpoints} is not signed by a known CA: give --cacert`;
+    return `the certificate of ${endpoints} is not signed by a known CA: ${adviseOnCaFile(ca)}`;
   // An etcd server without TLS just closes the connection.
   if (/wrong version number|EPROTO|before secure TLS connection/i.test(seen))
     return `${endpoints} does not speak TLS: use http:// or omit the TLS flags`;
@@ -105,6 +115,20 @@ export function describeUnreachable(cause: RpcError, endpoints: string, timeoutM
   return undefined;
 }
 
+const caFile = ({ flags }: CommandInvocation): string => (flags.has('cacert') ? flags.string('cacert') : '');
+
+function adviseOnCaFile(path: string): string {
+  if (path === '') return 'give --cacert';
+  try {
+    // A pipe cannot be read again.
+    if (statSync(path).isFile() && splitPemCertificates(readFileSync(path, 'latin1')).length === 0)
+      return `--cacert has no certificate in PEM format; convert a DER file with \`openssl x509 -inform der -in ${quoteShellWord(path)} -out converted.pem\``;
+  } catch {
+    // The file was readable when the command started, so the general advice applies.
+  }
+  return `give --cacert the CA that signed it, which is not in ${path}`;
+}
+
 /**
  * The endpoints that refused the connection. A single endpoint is named as the user gave it. With
  * several endpoints, only those that refused are named, since others may have failed for another
@@ -116,13 +140,16 @@ function describeRefusedEndpoints(seen: string, endpoints: string): string {
 }
 
 /**
- * Prints one line that names the unreachable endpoint and the reason; nothing if the server responded. When invoked as
- * etcdctl, this is the log line that etcdctl writes.
+ * Prints one line that names the unreachable endpoint and the reason; nothing if the server responded, unless it requires
+ * the root role. When invoked as etcdctl, this is the log line that etcdctl writes.
  */
 export function reportUnreachableEndpoint(cause: unknown, inv: CommandInvocation, endpoint?: string): void {
   if (!(cause instanceof RpcError) || etcdErrorName(cause.status) === 'noLeader') return;
   const endpoints = endpoint ?? (inv.flags.has('endpoints') ? inv.flags.strings('endpoints').join(', ') : '');
-  const why = describeUnreachable(cause, endpoints, inv.commandTimeoutMs);
+  const why =
+    inv.isTsetcd && lacksRootRole(cause, inv)
+      ? rootRoleHint
+      : describeUnreachable(cause, endpoints, inv.commandTimeoutMs, caFile(inv));
   if (why === undefined) return;
   if (inv.isTsetcd) writeStderr(`hint: ${why}\n`);
   else

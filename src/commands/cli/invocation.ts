@@ -17,7 +17,7 @@ import { choosePrinter } from './output-flags.ts';
 import { rpcErrorToCommandError } from './rpc-failure.ts';
 import type { ParsedFlags } from './flags.ts';
 import { badArgsError } from '../process/exit.ts';
-import { writeStderr, writeStdout } from '../process/output.ts';
+import { hideEndpointPasswords, writeStderr, writeStdout } from '../process/output.ts';
 import { printWithPager, resolvePagerCommand } from '../process/pager.ts';
 import type { FlagSpec, CommandNode, CommandNodePath, AnyFlags } from './command-tree.ts';
 import { argumentToBytes } from '../../base/text/quote.ts';
@@ -25,6 +25,7 @@ import type { GlobalFlags } from './globals.ts';
 import type { PrintOptions } from '../printers/print-options.ts';
 import { loginSettings, mergeConnectionSettings } from './connection-settings.ts';
 import { CommandScope } from './scope.ts';
+import { maskSetting } from '../../base/text/secrets.ts';
 
 export interface CliProgram {
   /** The name by which the program was called: `tsetcd` or `etcdctl`. */
@@ -63,6 +64,8 @@ export class CommandInvocation<Flags = object> {
   /** Positional arguments. */
   readonly args: readonly string[];
   readonly scope: CommandScope;
+  /** Called once the flags are complete. */
+  onEnvironmentRead: (() => void) | undefined;
   #settled = false;
   /** Flags given on the command line itself. */
   readonly #own: readonly string[];
@@ -130,11 +133,17 @@ export class CommandInvocation<Flags = object> {
       );
       this.#inherit(shell.flags);
     }
+    const endpoints = ['endpoints', 'other-endpoints'].flatMap((name) =>
+      this.#flags.has(name) ? this.#flags.strings(name) : [],
+    );
+    if (this.path.spec.name === 'make-mirror') endpoints.push(...this.args.flatMap((list) => list.split(',')));
+    hideEndpointPasswords(this.isTsetcd ? endpoints : []);
     if (this.#flags.bool('debug'))
-      for (const spec of [...inherited].sort((a, b) => (a.name < b.name ? -1 : 1)))
-        writeStderr(
-          `${envVariableForFlag(spec.name)}=${spec.type === 'strings' ? `[${this.#flags.strings(spec.name).join(' ')}]` : this.#flagText(spec)}\n`,
-        );
+      for (const spec of [...inherited].sort((a, b) => (a.name < b.name ? -1 : 1))) {
+        const text = spec.type === 'strings' ? `[${this.#flags.strings(spec.name).join(' ')}]` : this.#flagText(spec);
+        writeStderr(`${envVariableForFlag(spec.name)}=${this.isTsetcd ? maskSetting(spec.name, text) : text}\n`);
+      }
+    this.onEnvironmentRead?.();
   }
 
   /**

@@ -18,6 +18,8 @@ import type { ParsedFlags } from './flags.ts';
 const commandMs = 120_000;
 /** Largest output of a password file or password command, in bytes. */
 const textBytesMax = 64 * 1024;
+/** A cached token without this mark is ignored: up to version 0.3.1, it could be that of a mirror's destination. */
+const tokenFormat = 'v2';
 
 function firstLine(text: string, from: string): string {
   const line = text.replace(/^\ufeff/, '').split(/\r?\n/, 1)[0] ?? '';
@@ -66,7 +68,13 @@ export function openContextTokenStore(flags: ParsedFlags): TokenStore | undefine
   const folder = context?.keepsLogin === true ? userDirectory(context.env, 'cache') : undefined;
   if (context === undefined || folder === undefined) return undefined;
   const file = tokenFile(folder, context.name);
-  const whose = [flags.string('user'), ...flags.strings('endpoints'), flags.string('discovery-srv')].join('\n');
+  const whose = [
+    tokenFormat,
+    flags.string('user'),
+    ...flags.strings('endpoints'),
+    flags.string('discovery-srv'),
+    flags.string('discovery-srv-name'),
+  ].join('\n');
   return {
     load() {
       try {

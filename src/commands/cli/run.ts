@@ -13,6 +13,7 @@ import {
   flushLog,
   setControlEscaping,
   setLogDropping,
+  writeDroppableWarning,
   writeStdout,
 } from '../process/output.ts';
 import { isOutage, rpcErrorToCommandError } from './rpc-failure.ts';
@@ -21,6 +22,10 @@ import { OperationError } from '../../base/operation-error.ts';
 import type { AnyFlags } from './command-tree.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
 import { CommandScope } from './scope.ts';
+import { maskMistypedLogin } from '../../base/text/secrets.ts';
+import { takeDenial } from './denial-recorder.ts';
+import { describeIgnoredNamespace } from './namespace-warning.ts';
+import { bytesToArgument } from '../../base/text/quote.ts';
 
 /** Runs one command line with a given tree of commands. */
 export async function runCommandTree(program: CliProgram, argv: readonly string[]): Promise<number> {
@@ -31,6 +36,7 @@ export async function runCommandTree(program: CliProgram, argv: readonly string[
     found = findCommand(root, argv, { program: name, globals: program.globals });
   } catch (error) {
     if (!(error instanceof UnknownCommand)) throw error;
+    if (!isEtcdToolName(name)) error.message = maskMistypedLogin(error.message, argv);
     (await import('./report-misuse.ts')).reportUnknownCommand(program, argv, error);
     return ExitCode.Error;
   }
@@ -50,6 +56,7 @@ export async function runCommandTree(program: CliProgram, argv: readonly string[
     return ExitCode.Error;
   }
   if (mistake instanceof FlagError) {
+    if (!isEtcdToolName(name)) mistake.message = maskMistypedLogin(mistake.message, argv);
     (await import('./report-misuse.ts')).reportFlagError({ program, ...found, flags }, mistake);
     return ExitCode.Error;
   }
@@ -102,6 +109,12 @@ async function invoke(inv: CommandInvocation, run: NonNullable<CommandSpec['run'
       const command = formatCommandPath('', inv.path).trim();
       await checkSuspectValues(command, inv.flags as ParsedFlags<AnyFlags>, inv.program.env);
     }
+    // Dry runs and offline commands may never read their environment.
+    const variable =
+      inv.program.shell === undefined && inv.flags.has('namespace') ? inv.program.env['ETCDCTL_NAMESPACE'] : '';
+    if (inv.flags.given('namespace')) warnOfIgnoredNamespace(inv, bytesToArgument(inv.namespace), true);
+    else if (variable) warnOfIgnoredNamespace(inv, variable, false);
+    else inv.onEnvironmentRead = () => warnOfIgnoredNamespace(inv, bytesToArgument(inv.namespace), false);
     // After Ctrl-C, a command fails in whatever way its closed clients make it fail.
     const code = (await (async () => run(inv))().finally(() => inv.scope.throwIfInterrupted())) ?? ExitCode.Success;
     await drainStdout();
@@ -113,17 +126,32 @@ async function invoke(inv: CommandInvocation, run: NonNullable<CommandSpec['run'
     // to be printed, or a less important one.
     await drainStdout().catch(() => undefined);
     if (error.message !== '' || error.cause !== undefined) {
-      const { reportCommandError } = await import('./report-error.ts');
-      reportCommandError(error, inv);
+      const { findDenialHint, reportCommandError } = await import('./report-error.ts');
+      reportCommandError(error, inv, await findDenialHint(error, inv));
       // A restart may cure an outage or a lost lock, so a stalled log must not delay that exit.
       if (!isOutage(error) && error.reason !== 'lockLost') flush = flushFinalError;
     }
     return exitCodeFor(error);
   } finally {
     await inv.scope.finish();
+    // The next command of a shell must not find it.
+    takeDenial();
     await flush();
     setLogDropping(false);
   }
+}
+
+function warnOfIgnoredNamespace(inv: CommandInvocation, namespace: string, isExplicit: boolean): void {
+  if (namespace === '') return;
+  const flags = inv.flags as ParsedFlags<AnyFlags>;
+  const warning = describeIgnoredNamespace({
+    command: formatCommandPath('', inv.path).trim(),
+    args: inv.args,
+    namespace,
+    isExplicit,
+    hasFlag: (name) => flags.given(name),
+  });
+  if (warning !== undefined) writeDroppableWarning(warning);
 }
 
 function describeArgumentError(path: CommandPath, flags: ParsedFlags<AnyFlags>, program: string): string | undefined {

@@ -9,7 +9,7 @@ import { Client } from '../../client/client.ts';
 import { isGrpcProxyMemberList, fetchMemberList } from '../../client/health/member-list.ts';
 import type { MemberHealth } from '../../client/health/presence.ts';
 import { checkCluster } from '../../client/health/cluster-check.ts';
-import { clientOptionsFromFlags, unresolvableEndpoint } from '../cli/client-options.ts';
+import { clientOptionsFromFlags, secondConnectionOptions, unresolvableEndpoint } from '../cli/client-options.ts';
 import { promptYesNo } from '../cli/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { defineCommand, type FlagsOf, type FlagSpec } from '../cli/spec.ts';
@@ -403,7 +403,8 @@ async function fetchCurrentMembers(
   const endpoints = [...new Set(serving.flatMap(({ endpoint }) => endpoint ?? []))];
   if (endpoints.length === 0) return undefined;
   try {
-    const { members } = await fetchMemberList({ ...(await clientOptionsFromFlags(inv.flags)), endpoints }, probeMs);
+    const options = secondConnectionOptions(await clientOptionsFromFlags(inv.flags), endpoints);
+    const { members } = await fetchMemberList(options, probeMs);
     return isGrpcProxyMemberList(members) ? undefined : members;
   } catch (error) {
     if (error instanceof RpcError) return undefined;
@@ -447,7 +448,7 @@ async function queryEndpoint<T>(
   endpoint: string,
   call: (client: Client) => Promise<T>,
 ): Promise<T | undefined> {
-  const client = new Client({ ...(await clientOptionsFromFlags(inv.flags)), endpoints: [endpoint] });
+  const client = new Client(secondConnectionOptions(await clientOptionsFromFlags(inv.flags), [endpoint]));
   try {
     return await call(client);
   } catch (error) {

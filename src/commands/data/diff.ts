@@ -2,7 +2,7 @@ import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { Client } from '../../client/client.ts';
 import { type KeyValueDiff, diffKeyValues, type SortedKeyValues } from '../../bulk/key-value-diff.ts';
 import type { DecodedValue } from '../../decode/values.ts';
-import { clientOptionsFromFlags } from '../cli/client-options.ts';
+import { clientOptionsFromFlags, secondConnectionOptions } from '../cli/client-options.ts';
 import { outputFlags } from '../cli/output-flags.ts';
 import { type PrintableChange, createChangeSink, usesDefaultFormat, changeJsonStyle } from '../printers/changes.ts';
 import { badArgsError, ExitCode } from '../process/exit.ts';
@@ -121,7 +121,7 @@ async function parseDiffSides(inv: CommandInvocation<DiffFlags>): Promise<readon
   const other =
     endpoints.length === 0
       ? client
-      : inv.scope.own(new Client({ ...(await clientOptionsFromFlags(flags)), endpoints }));
+      : inv.scope.own(new Client(secondConnectionOptions(await clientOptionsFromFlags(flags), endpoints)));
   const revision = (name: 'rev' | 'other-rev'): number => {
     const value = flags.int(name);
     if (value < 0) throw badArgsError(`--${name} must be a revision, or 0 for the newest`, 'invalidRevision');

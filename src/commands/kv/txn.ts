@@ -10,8 +10,29 @@ import { badArgsError } from '../process/exit.ts';
 import { stdin, writeStdout } from '../process/output.ts';
 import { quoteIfUnprintable } from '../../base/text/quote.ts';
 import { reportExtraArgs } from './key-range.ts';
-import { readTxn } from './txn-syntax.ts';
+import { readTxn, type TxnInput } from './txn-syntax.ts';
 import type { ActionPreview } from '../../ops/action-preview.ts';
+import { needsPasswordPrompt } from '../cli/client-options.ts';
+
+/**
+ * Takes the password from the first line of piped input, as etcdctl does. If that line begins the transaction, the
+ * password follows it instead. A mistyped comparison must not pass for a password, which would drop the condition.
+ * @returns the input of the transaction
+ */
+async function readLeadingPassword(inv: CommandInvocation): Promise<TxnInput> {
+  if (isatty(0) || inv.program.shell !== undefined) return stdin;
+  inv.readEnvironment();
+  const spec = inv.flags.specs.get('password');
+  const line = needsPasswordPrompt(inv.flags) ? stdin.next() : undefined;
+  if (line === undefined || spec === undefined) return stdin;
+  if (/^\s*($|(c|create|m|mod|val|value|ver|version|lease)\s*\(|\w+\s*\(".*"\))/.test(line)) {
+    const first = [line];
+    return { next: () => first.pop() ?? stdin.next(), unread: () => stdin.unread() };
+  }
+  writeStdout('Password: \n');
+  inv.flags.set(spec, line.replace(/\r$/, ''));
+  return stdin;
+}
 
 /** Reads the transaction from a person at a terminal, or else as etcdctl does. @throws CommandError */
 async function readRequest(inv: CommandInvocation<{ interactive: 'bool' }>): Promise<MessageInit<TxnRequest>> {
@@ -21,7 +42,7 @@ async function readRequest(inv: CommandInvocation<{ interactive: 'bool' }>): Pro
   const prompt = (text: string): void => {
     if (interactive) writeStdout(`${text}\n`);
   };
-  return readTxn(stdin, prompt, (words) => reportExtraArgs(inv, words));
+  return readTxn(await readLeadingPassword(inv), prompt, (words) => reportExtraArgs(inv, words));
 }
 
 /** The ranges that either branch deletes, as text; single keys are left out. */

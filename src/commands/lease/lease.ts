@@ -4,7 +4,7 @@ import { EtcdError, LeaseExpiredError } from '../../client/errors.ts';
 import { confirmationFlags, confirmWithPreview } from '../cli/confirm.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import { writeStdout } from '../process/output.ts';
+import { writeStderr, writeStdout } from '../process/output.ts';
 import { exitOnHangup } from '../process/signals.ts';
 import { rpcErrorToCommandError } from '../cli/rpc-failure.ts';
 import { type CommandSpec, defineCommand } from '../cli/spec.ts';
@@ -14,6 +14,7 @@ import { OperationError } from '../../base/operation-error.ts';
 import { formatRpcError } from '../../client/rpc-error-text.ts';
 import type { ActionPreview } from '../../ops/action-preview.ts';
 import { formatPaddedHexId } from '../../base/text/hex-id.ts';
+import { takeDenial } from '../cli/denial-recorder.ts';
 
 /** Maximum number of keys that are listed before they are deleted. */
 const shownMax = 20;
@@ -165,7 +166,11 @@ const keepAlive = defineCommand({
     const client = await inv.client();
     // The lease's TTL is unknown until the first keepalive response, so use the command timeout until then.
     const kept = client.keepLease(id, Math.max(1, inv.commandTimeoutMs / 1000));
-    kept.onRenewed = (r) => inv.print('keepAlive', r);
+    kept.onRenewed = (r) => {
+      // An earlier denial is over.
+      takeDenial();
+      inv.print('keepAlive', r);
+    };
     await new Promise<void>((resolve, reject) => {
       kept.onLost = (error) =>
         error.cause instanceof EtcdError
@@ -174,6 +179,10 @@ const keepAlive = defineCommand({
     });
     inv.scope.throwIfInterrupted();
     if ((await inv.printer()).format === 'simple') writeStdout(`lease ${formatPaddedHexId(id)} expired or revoked.\n`);
+    const denial = takeDenial();
+    if (denial === undefined || !inv.isTsetcd) return;
+    const { explainDenial } = await import('../cli/denial-hint.ts');
+    writeStderr(`hint: ${await explainDenial(denial, 'keep-alive')}\n`);
   },
 });
 

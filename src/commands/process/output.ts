@@ -22,6 +22,7 @@ import {
 import { JobLog } from './job-log.ts';
 import { createStopSignal, waitForAbort, wasTerminated } from './signals.ts';
 import { WriteQueue } from './write-queue.ts';
+import { maskUrlPasswords } from '../../base/text/secrets.ts';
 
 const pause = new Int32Array(new SharedArrayBuffer(4));
 /** Pause before a full pipe is tried again, ms. */
@@ -95,8 +96,22 @@ export function setControlEscaping(on: boolean): void {
 /** Whether control characters are shown as text on standard output (1) or standard error (2). */
 export const escapesControlChars = (fd: 1 | 2): boolean => isEscaping && isatty(fd);
 
+/** The `//USER:PASSWORD@` parts of the command's endpoints, which many errors repeat. */
+let endpointLogins: readonly string[] = [];
+
+/** Keeps the passwords in these URLs off standard error. Other URLs, such as those in values, are printed as they are. */
+export function hideEndpointPasswords(endpoints: readonly string[]): void {
+  endpointLogins = endpoints.flatMap((endpoint) => /:\/\/[^/]*@/.exec(endpoint)?.[0] ?? []);
+}
+
+function encodeFor(fd: 1 | 2, text: string): Uint8Array {
+  let shown = text;
+  if (fd === 2) for (const login of endpointLogins) shown = shown.replaceAll(login, maskUrlPasswords);
+  return Buffer.from(shown, 'utf8');
+}
+
 function bytesFor(fd: 1 | 2, data: string | Uint8Array): Uint8Array {
-  const bytes = typeof data === 'string' ? Buffer.from(data, 'utf8') : data;
+  const bytes = typeof data === 'string' ? encodeFor(fd, data) : data;
   return escapesControlChars(fd) ? escapeBytesForTerminal(bytes) : bytes;
 }
 
@@ -104,7 +119,7 @@ function bytesFor(fd: 1 | 2, data: string | Uint8Array): Uint8Array {
  * Writes the program's own control sequences. Any data in the text must have passed through `escapeTextForTerminal`.
  */
 export function writeControlSequences(fd: 1 | 2, text: string): void {
-  writeAll(fd, Buffer.from(text, 'utf8'));
+  writeAll(fd, encodeFor(fd, text));
 }
 
 export function writeStdout(data: string | Uint8Array): void {
@@ -165,6 +180,14 @@ export async function drainStdout(): Promise<void> {
 
 export function writeStderr(data: string | Uint8Array): void {
   writeAll(2, bytesFor(2, data));
+}
+
+/** Prints a warning that must not keep the command from running, even if the log is full or closed. */
+export function writeDroppableWarning(text: string): void {
+  const before = dropsLog;
+  dropsLog = true;
+  writeStderr(`Warning: ${text}\n`);
+  dropsLog = before;
 }
 
 /** Collects small writes to standard output, for lists. */

@@ -43,6 +43,7 @@ import { createServerDependencies } from './dependencies.ts';
 import { applyDiscovery, refuseIgnoredJoin, startPromotion } from './joining.ts';
 import { enlargeThreadPool } from '../../host/thread-pool.ts';
 import { runtimeName } from '../../host/platform/runtime.ts';
+import { maskPasswordFlags } from '../../base/text/secrets.ts';
 
 export async function runServer(
   program: string,
@@ -61,7 +62,7 @@ export async function runServer(
     os: process.platform,
     arch: process.arch === 'x64' ? 'amd64' : process.arch,
     cpus: availableParallelism(),
-    argv: [process.argv[1] ?? 'etcd', ...process.argv.slice(2)],
+    argv: [process.argv[1] ?? 'etcd', ...maskPasswordFlags(process.argv.slice(2))],
   };
   const { options, log, config, onReady } = await configure(program, pod?.argv ?? argv, env, runtime);
 

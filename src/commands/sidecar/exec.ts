@@ -83,6 +83,7 @@ export const execCommand = defineCommand({
   about: [
     'Runs a command with one variable for each key, and exits with its status. After the prefix, the key db/host becomes DB_HOST. Values never pass through a shell.',
     'A key is ignored with a warning if its variable is already set, or controls which code a program loads, like PATH, LD_PRELOAD and NODE_OPTIONS. Two keys for one variable, and binary or oversized values, are errors.',
+    'The command inherits all other variables, including a password in ETCDCTL_USER or ETCDCTL_PASSWORD. To keep it from the command, use --password-file.',
     'With --restart, a change stops the command and then starts it again. After an invalid change or during a cluster outage, it keeps running.',
   ],
   examples: [

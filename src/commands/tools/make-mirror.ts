@@ -7,7 +7,12 @@ import { Client } from '../../client/client.ts';
 import { compare } from '../../client/txn.ts';
 import { WatchCanceledError } from '../../client/errors.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
-import { clientOptionsFromFlags, loadClientTls, resolveUserAndPassword } from '../cli/client-options.ts';
+import {
+  clientOptionsFromFlags,
+  secondConnectionOptions,
+  loadClientTls,
+  resolveUserAndPassword,
+} from '../cli/client-options.ts';
 import { confirmationFlags, confirmWithPreview } from '../cli/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
@@ -57,10 +62,9 @@ async function connectDestination(inv: CommandInvocation<MirrorFlags>, endpoint:
   });
   const user = flags.string('dest-user');
   const login = await resolveDestinationLogin(inv);
-  const { username: _u, password: _p, token: _t, ...source } = await clientOptionsFromFlags(flags);
-  const client = inv.scope.own(
-    new Client({ ...source, endpoints: inv.isTsetcd ? endpoint.split(',') : [endpoint], tls, ...login }),
-  );
+  const source = await clientOptionsFromFlags(flags);
+  const endpoints = inv.isTsetcd ? endpoint.split(',') : [endpoint];
+  const client = inv.scope.own(new Client(secondConnectionOptions(source, endpoints, { ...login, tls })));
   try {
     // A synchronizing mirror logs in with its first call, so that it also waits for a destination that is down.
     if (user !== '' && !flags.bool('sync')) await client.connection.login(flags.duration('dial-timeout'));

@@ -272,7 +272,13 @@ section('Security', (flag) => {
     `${client}.client-cert-file`,
   );
   tls('client-key-file', 'string', '', 'Private key of that certificate.', `${client}.client-key-file`);
-  flag('client-crl-file', 'string', '', 'Certificate revocation list (CRL) for client certificates.', { noKey: true });
+  flag(
+    'client-crl-file',
+    'string',
+    '',
+    'Revocation lists (CRLs) for client certificates: one in DER, or several in PEM.',
+    { noKey: true },
+  );
   tls(
     'client-cert-allowed-hostname',
     'strings',
@@ -316,7 +322,9 @@ section('Security', (flag) => {
     'Validity of generated certificates, in years.',
     'self-signed-cert-validity',
   );
-  flag('peer-crl-file', 'string', '', 'Certificate revocation list (CRL) for peer certificates.', { noKey: true });
+  flag('peer-crl-file', 'string', '', 'Revocation lists (CRLs) for peer certificates: one in DER, or several in PEM.', {
+    noKey: true,
+  });
   tls(
     'peer-skip-client-san-verification',
     'bool',
@@ -477,10 +485,16 @@ section(fileAlone, (flag) => {
   });
   // etcd's CRL field has no JSON tag, so Go's decoder uses the field name as the key. That key is the only way to set a
   // revocation list in etcd's config file.
-  flag('client-crl-file', 'string', '', 'Certificate revocation list (CRL) for client certificates.', {
-    key: 'clienttlsinfo.crlfile',
-  });
-  flag('peer-crl-file', 'string', '', 'Certificate revocation list (CRL) for peer certificates.', {
+  flag(
+    'client-crl-file',
+    'string',
+    '',
+    'Revocation lists (CRLs) for client certificates: one in DER, or several in PEM.',
+    {
+      key: 'clienttlsinfo.crlfile',
+    },
+  );
+  flag('peer-crl-file', 'string', '', 'Revocation lists (CRLs) for peer certificates: one in DER, or several in PEM.', {
     key: 'peertlsinfo.crlfile',
   });
   flag('grpc-additional-server-options', 'strings', '', 'Only for Go programs that embed etcd; rejected in a file.');

@@ -6,6 +6,7 @@ import { ConfigError } from './config-error.ts';
 import { type ConfigFileSource, parseConfigFile } from './config-file.ts';
 import { flagEnvVarName, configFileOnlySettings, serverFlagTable } from './flag-table.ts';
 import { type ServerFlagValue, parseFlagValue, FlagValueError } from './flag-values.ts';
+import { maskSetting } from '../../base/text/secrets.ts';
 
 /** A message to log once the logger has been created. */
 export interface DeferredLogMessage {
@@ -176,7 +177,7 @@ function readEnvironment(
     remarks.push({
       level: 'warn',
       message: 'unrecognized environment variable',
-      fields: { 'environment-variable': `${variable}=${text}` },
+      fields: { 'environment-variable': `${variable}=${maskSetting(variable, text)}` },
     });
   }
 }

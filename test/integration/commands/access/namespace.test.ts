@@ -1,0 +1,130 @@
+// Every command applies --namespace, or warns that it does not.
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { beforeAll, beforeEach, expect, it } from 'vitest';
+import type { CommandSpec } from '../../../../src/commands/cli/spec.ts';
+import { describeIgnoredNamespace } from '../../../../src/commands/cli/namespace-warning.ts';
+import { clientRootCommand } from '../../../../src/commands/client-commands.ts';
+import { CliFixture } from '../../../support/command-line.ts';
+import { scratch } from '../../../support/member.ts';
+
+const listCommands = ({ commands = [] }: CommandSpec): string[] =>
+  commands.flatMap((child) =>
+    child.commands === undefined ? child.name : listCommands(child).map((name) => `${child.name} ${name}`),
+  );
+
+/** For each command that applies the namespace: its arguments, and a text that it then prints. */
+const applying: Record<string, [args: string, output?: string]> = {
+  apply: ['-f app.yaml'],
+  'backup show': ['app/ --from backups', 'inside'],
+  'context add': ['team --endpoints $ENDPOINT'],
+  'context show': ['team', 'shop/'],
+  copy: ['app/ copy/'],
+  del: ['app/key', '1'],
+  diff: ['app/ none/', 'inside'],
+  du: ['', 'app/'],
+  edit: ['app/key'],
+  elect: ['vote me', 'me'],
+  exec: ['app/ -- env', 'KEY=inside'],
+  export: ['app/', 'app/key'],
+  find: ['app/', 'app/key'],
+  get: ['app/key', 'inside'],
+  history: ['app/key', 'inside'],
+  import: ['app.yaml'],
+  'lease timetolive': ['$LEASE --keys', '[leased]'],
+  lock: ['job true'],
+  put: ['k v'],
+  register: ['web host:80 -- true'],
+  rename: ['app/ moved/'],
+  render: ['app/ --template-file app.yaml --to rendered'],
+  rollback: ['app/ --to 1'],
+  shell: ['', 'inside'],
+  tree: ['', 'key'],
+  txn: ['', 'inside'],
+  undelete: ['deleted'],
+  wait: ['app/key'],
+  watch: ['app/key --rev 1', 'inside'],
+};
+/** These apply it too, but are load tests of a minute, or a server with its own tests. */
+const notRun = ['check datascale', 'check perf', 'grpc-proxy start'];
+const untilStopped = ['elect', 'watch'];
+
+const { dir } = scratch();
+let cli: CliFixture;
+let lease: string;
+const start = (line: string, env = {}) =>
+  cli.start(line.replace('$LEASE', lease).replace('$ENDPOINT', cli.member.endpoints[0]!).trim().split(' '), {
+    cwd: dir,
+    stdin: '\nget app/key\n\n\n',
+    env: { PATH: process.env['PATH'], XDG_CONFIG_HOME: dir, VISUAL: 'true', ...env },
+  });
+const asRoot = (line: string, env = {}) => start(`--user=root:pw ${line}`, env);
+
+beforeAll(async () => {
+  cli = await CliFixture.open({ 'bcrypt-cost': 4 });
+  lease = (await cli.member.client.grantLease(3600)).ID.toString(16);
+  writeFileSync(join(dir, 'app.yaml'), 'port: 80\n');
+  writeFileSync(join(dir, 'password'), 'pw');
+  for (const line of [
+    'put shop/app/key inside',
+    'put shop/leased 1 --lease $LEASE',
+    'put shop/deleted 1',
+    'del shop/deleted',
+    'backup run --to backups',
+    'user add root:pw',
+    'user add shop:pw',
+    'user grant-role root root',
+    'role add shop',
+    'role add spare',
+    'role grant-permission shop readwrite shop/ --prefix',
+    'user grant-role shop shop',
+    'auth enable',
+  ])
+    expect(await start(line).done).toMatchObject({ code: 0 });
+});
+beforeEach(async () => void (await asRoot('put shop/app/key inside').done));
+
+it('all commands outside the table warn', () => {
+  const use = { args: [], namespace: 'shop/', isExplicit: true, hasFlag: () => false };
+  const silent = listCommands(clientRootCommand).filter(
+    (command) => describeIgnoredNamespace({ ...use, command }) === undefined,
+  );
+  expect(silent.sort()).toEqual([...Object.keys(applying), ...notRun].sort());
+});
+
+it.each(Object.entries(applying))(
+  '%s works for a user who has only the namespace',
+  async (command, [args, output = '']) => {
+    const running = start(
+      `--user=shop --password-file=password --namespace=shop/ ${command} ${args}`,
+      command === 'context add' ? { ETCDCTL_ENDPOINTS: undefined } : {},
+    );
+    if (untilStopped.includes(command)) await running.waitForOutput(output);
+    else expect((await running.done).code, running.stderr).toBe(command === 'diff' ? 1 : 0);
+    expect(running.stdout).toContain(output);
+    expect(running.stderr).not.toMatch(/does not apply|denied/);
+  },
+);
+
+it.each([
+  ['role grant-permission spare read  --prefix', '`role grant-permission spare read shop/ --prefix`'],
+  ['role revoke-permission spare a b', '`role revoke-permission spare shop/a shop/b`'],
+  ['diff app/ --other-endpoints $ENDPOINT', '`diff app/ shop/app/`'],
+  ['make-mirror $ENDPOINT --dry-run', '--dest-prefix'],
+  ['ui', '--user'],
+  ['snapshot save all.db', 'whole cluster'],
+  ['backup run --to backups', 'whole cluster'],
+  ['lease list', 'whole cluster'],
+])('`%s` also warns of an inherited namespace', async (line, advice) => {
+  const running = asRoot(line, { ETCDCTL_NAMESPACE: 'shop/' });
+  await (line === 'ui' ? running.waitForOutput('token=') : running.done);
+  expect(running.stderr.match(/^Warning: --namespace.*/gm)).toEqual([expect.stringContaining(advice)]);
+});
+
+it('a command without keys warns of the flag, but not of an inherited namespace', async () => {
+  expect(await asRoot('member list --namespace=shop/').done).toMatchObject({
+    code: 0,
+    stderr: expect.stringContaining('does not apply'),
+  });
+  expect(await asRoot('member list', { ETCDCTL_NAMESPACE: 'shop/' }).done).toMatchObject({ code: 0, stderr: '' });
+});
