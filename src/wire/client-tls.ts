@@ -23,7 +23,7 @@ import {
 import { loadSystemCAs } from '../host/platform/system-cas.ts';
 import type { ChannelTls, TlsMaterial } from './channel-options.ts';
 import { normalizePem, splitPemCertificates } from '../base/pem.ts';
-import { parsePemCertificates } from '../base/pem-certificates.ts';
+import { parsePemCertificates } from '../base/text/pem-certificates.ts';
 
 /** A channel's certificates, read again for each new connection. */
 export class ReloadingClientTls {

@@ -41,7 +41,7 @@ import type { LoadedCertificate, TlsInfo } from '../../base/tls-info.ts';
 import { hostsFilePath } from '../platform/paths.ts';
 import { TlsFilesError } from './tls-files-error.ts';
 import { crlBytesMax, isRevoked, normalizeCertSerial, parseRevokedSerials } from './crl.ts';
-import { parsePemCertificates } from '../../base/pem-certificates.ts';
+import { parsePemCertificates } from '../../base/text/pem-certificates.ts';
 
 /**
  * A file modified less than this many ms ago is read again at the next check, since a second change might leave its

@@ -14,7 +14,7 @@ import { generate } from 'selfsigned';
 import { replacePemCertificate } from '../../base/pem.ts';
 import { writeFileAtomically } from '../../host/disk/atomic-write.ts';
 import { dayMs, type CertificatePurpose, CertificateError, readText, fileError } from './common.ts';
-import { parsePemCertificates } from '../../base/pem-certificates.ts';
+import { parsePemCertificates } from '../../base/text/pem-certificates.ts';
 
 /** Certificates are backdated by this much, ms, since the clocks of other machines may be behind. */
 const backdateMs = 5 * 60_000;
