@@ -8,7 +8,7 @@ import { quote } from '../../base/text/quote.ts';
 import { userFromTokenOrCert } from '../../console/certified-user.ts';
 import { UserPermissions } from '../../server/auth/permissions.ts';
 import { checkRequestPermissions } from '../../server/auth/request-check.ts';
-import { rpcAuthRequirement } from '../../server/auth/rpc-auth-rules.ts';
+import { findAuthRule } from '../../server/auth/rpc-auth-rules.ts';
 import { connectHttp2 } from '../../wire/http2-channel.ts';
 import type { Denial } from './denial-recorder.ts';
 
@@ -33,7 +33,7 @@ interface Needs {
 export async function explainDenial(denial: Denial, command: string): Promise<string> {
   const user = denial.username ?? userFromTokenOrCert({ token: denial.token, tls: denial.options.tls });
   const who = user === '' ? 'this user' : `user ${quote(user)}`;
-  const requirement = rpcAuthRequirement(denial.method);
+  const requirement = findAuthRule(denial.method)?.need;
   if (requirement === 'admin' || requirement === 'own')
     return `this command needs a user with the root role, which ${who} does not have`;
   const grants = user === '' ? undefined : await fetchGrants(denial, user);
