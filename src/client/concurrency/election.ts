@@ -19,6 +19,7 @@ import { QueuePlace, type Stay } from './queue-place.ts';
 import { checkSession, type Session, type WaitOptions } from './session.ts';
 import { lockWaiterKey, waitForTurn } from './wait-queue.ts';
 import { isSameKeyValue, RangeFollower } from '../range-follower.ts';
+import { type Acquisition, PendingAcquisitions } from './pending-acquisitions.ts';
 
 /**
  * Leader election under a prefix. The owner of the oldest key is the leader, and that key holds the leader's value.
@@ -33,6 +34,7 @@ export class Election {
   readonly #prefix: Uint8Array;
   readonly #key: Uint8Array;
   readonly #place: QueuePlace;
+  readonly #pending = new PendingAcquisitions();
   /** Calls with a value are numbered, so that one that had to wait for its turn does not undo a later one. */
   #calls = 0;
   #lastWrittenCall = 0;
@@ -69,8 +71,14 @@ export class Election {
    * Becomes a candidate, and resolves once elected. To end the wait at once, abort the signal.
    * @throws the same errors as `Mutex.lock`, with `resign` in place of `unlock`
    */
-  async campaign(value: Bytes, options: WaitOptions = {}): Promise<void> {
-    validateOptions(options, waitOptionSchema, 'campaign');
+  campaign(value: Bytes, options: WaitOptions = {}): Promise<void> {
+    return this.#pending.run(async (acquisition) => {
+      validateOptions(options, waitOptionSchema, 'campaign');
+      await this.#campaign(acquisition, value, options);
+    });
+  }
+
+  async #campaign(acquisition: Acquisition, value: Bytes, options: WaitOptions): Promise<void> {
     const [session, prefix, key] = [this.#session, this.#prefix, this.#key];
     const wanted = toBytes(value, 'value');
     // A waiting candidate changes its value at once, so that it is not elected with the old one. After a failure, the
@@ -78,7 +86,7 @@ export class Election {
     const waiting = this.#place.stay?.held === undefined ? this.#place.stay : undefined;
     const call = ++this.#calls;
     const written = this.#write(waiting, call, wanted, { signal: options.signal }).catch(() => false);
-    await this.#place.acquire('wait', options, async (stay, signal, waitSignal) => {
+    await this.#place.acquire(acquisition, 'wait', options, async (stay, signal, waitSignal) => {
       if (stay.held !== undefined) await awaitWithTimeout(written, { signal });
       if (stay.held !== undefined && this.#lastWrittenCall >= call) return true;
       const expiredMessage = 'election: session is expired';
@@ -122,14 +130,15 @@ export class Election {
   /**
    * Resigns as leader, or withdraws as a candidate. If no member responds, the call rejects but keeps trying in the
    * background, so another candidate can be elected as soon as a member responds again. A repeated call resolves only
-   * after that. A `campaign` that has no `key` yet is not withdrawn.
+   * after that. No earlier `campaign` of this object is elected afterwards.
    */
   async resign(options: CallOptions = {}): Promise<void> {
     validateOptions(options, callOptionSchema, 'resign');
     const { stay } = this.#place;
-    // A campaign without a key counts as the later call. To fail it would end a program that does not await it.
+    this.#pending.cancel();
+    // A campaign without a key may be waiting for an unreachable cluster, which must not hold up a shutdown.
     const isJoining = stay?.state === 'queued' && stay.revision === undefined && stay.held === undefined;
-    if (!isJoining) await this.#place.release(options);
+    await (isJoining ? this.#place.abandon(stay) : this.#place.release(options));
   }
 
   [Symbol.asyncDispose](): Promise<void> {

@@ -17,6 +17,7 @@ import { joinLockQueueReliably } from './late-writes.ts';
 import { QueuePlace } from './queue-place.ts';
 import { checkSession, type Session, type WaitOptions } from './session.ts';
 import { lockWaiterKey, findPrecedingWaiter, waitForTurn } from './wait-queue.ts';
+import { type Acquisition, PendingAcquisitions } from './pending-acquisitions.ts';
 
 /**
  * Matches a waiter's key after the lock's prefix. The keys of a lock named `jobs/nightly` also lie under the prefix of
@@ -43,7 +44,7 @@ export class Mutex {
   protected holders = 1;
   /** Undefined until the first use, since a subclass may choose another key. */
   #place: QueuePlace | undefined;
-  #unlockCount = 0;
+  readonly #pending = new PendingAcquisitions();
 
   constructor(session: Session, name: Bytes) {
     checkSession(session, 'a Mutex');
@@ -71,15 +72,19 @@ export class Mutex {
    * caller leaves the wait queue. After an `unlock` meanwhile, it throws LeaseExpiredError when its turn would have come,
    * at the latest.
    */
-  async lock(options: WaitOptions = {}): Promise<void> {
-    validateOptions(options, waitOptionSchema, 'lock');
-    await this.#acquire('wait', options);
+  lock(options: WaitOptions = {}): Promise<void> {
+    return this.#pending.run(async (acquisition) => {
+      validateOptions(options, waitOptionSchema, 'lock');
+      await this.#acquire(acquisition, 'wait', options);
+    });
   }
 
   /** Acquires the lock if it is free and has no waiters. Returns whether it was acquired. */
-  async tryLock(options: WaitOptions = {}): Promise<boolean> {
-    validateOptions(options, waitOptionSchema, 'tryLock');
-    return this.#acquire('try', options);
+  tryLock(options: WaitOptions = {}): Promise<boolean> {
+    return this.#pending.run(async (acquisition) => {
+      validateOptions(options, waitOptionSchema, 'tryLock');
+      return this.#acquire(acquisition, 'try', options);
+    });
   }
 
   /** Returns a transaction condition that is true only while this lock is held. */
@@ -101,7 +106,7 @@ export class Mutex {
           code: 'TSETCD_NOT_HOLDER',
         });
     }
-    this.#unlockCount++;
+    this.#pending.cancel();
     await this.#place.release(options);
   }
 
@@ -113,17 +118,11 @@ export class Mutex {
     return this.#place?.stay?.held;
   }
 
-  #acquire(mode: 'wait' | 'try', options: WaitOptions): Promise<boolean> {
+  #acquire(acquisition: Acquisition, mode: 'wait' | 'try', options: WaitOptions): Promise<boolean> {
     const [session, prefix, key] = [this.#session, this.#prefix, this.key];
     this.#place ??= new QueuePlace(session, key);
-    // A call that waits for an earlier `unlock` has no stay yet, which a later `unlock` could end.
-    const unlockCount = this.#place.isReleasing ? this.#unlockCount : Infinity;
-    return this.#place.acquire(mode, options, async (stay, signal, waitSignal) => {
+    return this.#place.acquire(acquisition, mode, options, async (stay, signal, waitSignal) => {
       if (stay.held !== undefined) return true;
-      if (this.#unlockCount > unlockCount) {
-        if (mode === 'try') return false;
-        throw new LeaseExpiredError('the wait was cancelled by unlock');
-      }
       const { revision, owner } = await joinLockQueueReliably(session, prefix, key, new Uint8Array(0), { signal });
       stay.revision = revision;
       if (owner === undefined || owner.createRevision === revision) return true;

@@ -4,7 +4,6 @@
  * key until it has deleted it, and touches the key only during that time.
  */
 import type { CallOptions } from '../../wire/channel.ts';
-import { LeaseExpiredError } from '../errors.ts';
 import { combineAbortSignals } from '../signals.ts';
 import { awaitWithTimeout } from '../timers.ts';
 import {
@@ -17,6 +16,7 @@ import {
 import { LockKeyMonitor } from './lock-key-monitor.ts';
 import type { Session, WaitOptions } from './session.ts';
 import { awaitKeyDeletionBriefly, deleteAbandonedKey, deleteWaiterKey, isRetryableDeleteError } from './wait-queue.ts';
+import { type Acquisition, cancelledError } from './pending-acquisitions.ts';
 
 /** One stay in the queue. The calls that acquire the lock at the same time share it. */
 export class Stay {
@@ -63,15 +63,11 @@ export class QueuePlace {
     return this.#stay;
   }
 
-  get isReleasing(): boolean {
-    return this.#releases.size > 0;
-  }
-
   /**
    * @param mode  with `try`, returns false if another object with this session has the key
    * @returns whether the lock is held. Otherwise the key is deleted, unless another call of this object needs it.
    */
-  async acquire(mode: Mode, options: WaitOptions, takeTurn: TakeTurn): Promise<boolean> {
+  async acquire(acquisition: Acquisition, mode: Mode, options: WaitOptions, takeTurn: TakeTurn): Promise<boolean> {
     const [session, key] = [this.#session, this.#key];
     // The lease of an orphaned session lives until its TTL runs out, and a call that does not wait can still use it.
     const lost = mode === 'try' && session.isOrphaned ? undefined : session.lost;
@@ -93,17 +89,19 @@ export class QueuePlace {
           await awaitWithTimeout(stay.active.ended, { signal });
         }
         wait.signal.throwIfAborted();
+        if (acquisition.isCancelled) throw cancelledError();
         const taken = this.#take(stay, takeTurn, wait.signal, signal).finally(() => (stay.active = undefined));
         stay.active = { mode, ended: taken.catch(() => undefined) };
         return await taken;
       } catch (error) {
-        if (mode === 'try' && stay.withdrawn.signal.aborted && !signal.aborted) return false;
+        if (mode === 'try' && (acquisition.isCancelled || stay.withdrawn.signal.aborted) && !signal.aborted)
+          return false;
         wait.signal.throwIfAborted();
         throw error;
       } finally {
         wait.release();
         // The key may have been written. It would block all other waiters for as long as the session lives.
-        if (--stay.calls === 0 && stay.held === undefined && this.#stay === stay) await this.#abandon(stay);
+        if (--stay.calls === 0 && stay.held === undefined && this.#stay === stay) await this.abandon(stay);
       }
     } catch (error) {
       signal.throwIfAborted();
@@ -152,7 +150,7 @@ export class QueuePlace {
       const isRetryable = isRetryableDeleteError(error);
       if (held !== undefined && !isRetryable) throw error;
       held?.end();
-      await this.#abandon(stay);
+      await this.abandon(stay);
       if (stay.state !== 'gone' || !isRetryable) throw error;
     }
   }
@@ -160,11 +158,11 @@ export class QueuePlace {
   #withdraw(stay: Stay): void {
     if (this.#stay === stay) this.#stay = undefined;
     if (stay.state !== 'gone') stay.state = 'leaving';
-    if (stay.calls > 0) stay.withdrawn.abort(new LeaseExpiredError('the wait was cancelled by unlock or resign'));
+    if (stay.calls > 0) stay.withdrawn.abort(cancelledError());
   }
 
   /** Deletes the key in the background, and waits briefly for that. */
-  async #abandon(stay: Stay): Promise<void> {
+  async abandon(stay: Stay): Promise<void> {
     const release = (): void => releaseLocalLock(this.#session, this.#key, stay);
     const isUnwritten = stay.state === 'new';
     this.#withdraw(stay);

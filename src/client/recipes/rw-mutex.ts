@@ -24,6 +24,7 @@ import { withLateWriteCleanup } from '../concurrency/late-writes.ts';
 import { sendRepeatable } from '../outage.ts';
 import { combineAbortSignals } from '../signals.ts';
 import { createKeyIfAbsent, keyWithPrefix, uniqueTimestampName } from './keys.ts';
+import { type Acquisition, cancelledError, PendingAcquisitions } from '../concurrency/pending-acquisitions.ts';
 
 /**
  * A distributed read-write lock: many readers or one writer. Each object is one holder, so create one for each
@@ -36,6 +37,7 @@ export class RWMutex {
   #holds: LockKeyMonitor[] = [];
   /** The holds whose keys are being deleted, or could not be deleted yet. */
   readonly #leaving = new Set<LockKeyMonitor>();
+  readonly #pending = new PendingAcquisitions();
 
   constructor(session: Session, name: Bytes) {
     checkSession(session, 'an RWMutex');
@@ -59,20 +61,33 @@ export class RWMutex {
    * caller leaves the wait queue.
    */
   lock(options: WaitOptions = {}): Promise<void> {
-    return this.#acquire('write/', '', options);
+    return this.#pending.run(async (acquisition) => {
+      validateOptions(options, waitOptionSchema, 'lock');
+      await this.#acquire(acquisition, 'write/', '', options);
+    });
   }
 
   /** Waits until a shared (read) lock is acquired. @throws the same errors as `lock` */
   readLock(options: WaitOptions = {}): Promise<void> {
-    return this.#acquire('read/', 'write/', options);
+    return this.#pending.run(async (acquisition) => {
+      validateOptions(options, waitOptionSchema, 'readLock');
+      await this.#acquire(acquisition, 'read/', 'write/', options);
+    });
   }
 
-  /** Releases the lock, as `Mutex.unlock` does. */
+  /**
+   * Releases the lock, or leaves its wait queue, as `Mutex.unlock` does. If calls of this object overlapped, each `unlock`
+   * ends one hold, and only one that finds no hold cancels the waiting calls.
+   */
   async unlock(options: CallOptions = {}): Promise<void> {
     validateOptions(options, callOptionSchema, 'unlock');
     const next = this.#holds.find((held) => !this.#leaving.has(held));
     if (next !== undefined) this.#leaving.add(next);
-    await Promise.all([...this.#leaving].map((held) => this.#release(held, options)));
+    const cancelled = next === undefined ? this.#pending.cancel() : [];
+    await Promise.all([
+      ...[...this.#leaving].map((held) => this.#release(held, options)),
+      ...cancelled.map(({ leave }) => leave && awaitKeyDeletionBriefly(leave())),
+    ]);
   }
 
   async #release(held: LockKeyMonitor, options: CallOptions): Promise<void> {
@@ -106,32 +121,38 @@ export class RWMutex {
     return compare.createRevision(this.#held?.key ?? this.#prefix, '=', this.#held?.revision ?? -1);
   }
 
-  async #acquire(kind: string, before: string, options: WaitOptions): Promise<void> {
-    validateOptions(options, waitOptionSchema, 'lock');
+  async #acquire(acquisition: Acquisition, kind: string, before: string, options: WaitOptions): Promise<void> {
     if (this.#held !== undefined)
       throw new ErrorWithReason('already locked: use another RWMutex', { reason: 'alreadyLocked' });
     const { client, lost, lease } = this.#session;
     const { signal, release } = combineAbortSignals(options.signal, lost);
     signal.throwIfAborted();
     let key = keyWithPrefix(this.#prefix, kind + uniqueTimestampName());
-    try {
-      let revision: number | undefined;
-      while (
-        (revision = await withLateWriteCleanup(
-          this.#session,
-          key,
-          createKeyIfAbsent(client, key, '', { lease, signal }),
-        )) === undefined
-      )
+    const join = async (): Promise<number> => {
+      for (;;) {
+        const write = createKeyIfAbsent(client, key, '', { lease, signal });
+        const revision = await withLateWriteCleanup(this.#session, key, write);
+        if (revision !== undefined) return revision;
         key = keyWithPrefix(this.#prefix, kind + uniqueTimestampName());
+      }
+    };
+    const joined = join();
+    let left: Promise<unknown> | undefined;
+    acquisition.leave = async () => {
+      await joined.catch(() => undefined);
+      await (left ??= leaveLockQueue(this.#session, key));
+    };
+    try {
+      const revision = await joined;
       const own = { key, revision, expiredMessage: 'session is expired' };
       await waitForTurn(client, keyWithPrefix(this.#prefix, before), own, { signal });
+      if (acquisition.isCancelled) throw cancelledError();
       this.#holds = [
         ...this.#holds.filter((held) => !held.isDeleted),
         new LockKeyMonitor(this.#session, key, revision),
       ];
     } catch (error) {
-      await leaveLockQueue(this.#session, key);
+      await acquisition.leave();
       signal.throwIfAborted();
       throw error;
     } finally {

@@ -18,6 +18,8 @@ interface Slot {
   acquired: number;
   releasesBegun: number;
   releasesEnded: number;
+  /** The number of the latest release that has resolved and cancels earlier calls. */
+  cancelledUpTo: number;
 }
 
 export const lockModel =
@@ -42,6 +44,7 @@ export const lockModel =
           acquired: 0,
           releasesBegun: 0,
           releasesEnded: 0,
+          cancelledUpTo: 0,
         });
       return slots.get(id);
     }
@@ -64,6 +67,7 @@ export const lockModel =
         } finally {
           slot.waiting.splice(slot.waiting.indexOf(method), 1);
         }
+        run.check(slot.cancelledUpTo <= releasesBegun, 'a call acquired the lock after a later release had resolved');
         slot.holds = method;
         slot.acquired++;
         const isShared = holders().every(({ holds }) => holds === 'readLock');
@@ -79,11 +83,13 @@ export const lockModel =
       const { object } = slot;
       // Each `unlock` of an RWMutex ends one of its holds.
       const revision = methods.includes('readLock') && slot.acquired > 1 ? 0 : object.revision;
-      slot.releasesBegun++;
+      const cancels = !methods.includes('readLock') || object.revision === 0;
+      const number = ++slot.releasesBegun;
       run.start(actor, label, false, async () => {
         await (object.resign?.() ?? object.unlock());
         if (object.revision === 0) slot.holds = undefined;
         slot.releasesEnded++;
+        if (cancels) slot.cancelledUpTo = Math.max(slot.cancelledUpTo, number);
         run.check(!(await storedRevisions()).includes(revision), 'a release resolved, but its hold is still there');
       });
     }
@@ -101,6 +107,10 @@ export const lockModel =
         releaseAndAcquire(actor, choice) {
           releaseUsed(actor, choice);
           acquire(actor, choice);
+        },
+        acquireAndRelease(actor, choice) {
+          acquire(actor, choice);
+          releaseUsed(actor, choice);
         },
         endSession: (actor, choice) => choice % 3 === 0 && run.endSession(actor),
       },

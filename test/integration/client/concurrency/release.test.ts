@@ -78,6 +78,43 @@ it.each(Object.entries(queued))(
   },
 );
 
+describe.each(Object.entries(queued))('the release of a %s', (kind, create) => {
+  it('cancels a call of the same tick, whose rejection needs no handler, but not a later call', async () => {
+    const lock = create();
+    const early = lock.lock();
+    await lock.unlock();
+    expect(await countKeys()).toBe(0);
+    await lock.lock();
+    await expect(early).rejects.toMatchObject({ name: 'LeaseExpiredError' });
+    expect(await countKeys()).toBe(1);
+  });
+
+  it('cancels a call that waits for another object of its session', async () => {
+    const [holder, waiter] = [create(), create()];
+    await holder.lock();
+    const watch = vi.spyOn(client, 'watchRange');
+    const settled = vi.fn<() => void>();
+    const waiting = waiter
+      .lock()
+      .catch((error) => error.name)
+      .finally(settled);
+    const waitsInProcess = kind === 'Mutex' || kind === 'Election';
+    await (waitsInProcess ? countKeys() : until('the waiter to watch', () => watch.mock.calls.length > 0));
+    await waiter.unlock();
+    expect(await countKeys()).toBe(1);
+    expect(settled).not.toHaveBeenCalled();
+    await holder.unlock();
+    expect(await waiting).toBe('LeaseExpiredError');
+    expect(await countKeys()).toBe(0);
+  });
+});
+
+it('tasks that start together on one RWMutex each get their turn', async () => {
+  const lock = new RWMutex(session, 'job');
+  await Promise.all(['lock', 'readLock', 'lock'].map((method) => lock[method]().then(() => lock.unlock())));
+  expect(await countKeys()).toBe(0);
+});
+
 it.each(['Mutex', 'Semaphore', 'Election'])(
   'the release of a waiting %s deletes its key, and fails its calls only when their turn would have come',
   async (kind) => {
@@ -118,12 +155,13 @@ describe('a release while the key is being written', () => {
     for (let i = 0; i < 100; i++) await Promise.resolve();
   }
 
-  it('lets a campaign continue', async () => {
+  it('withdraws a campaign', async () => {
     const election = new Election(session, 'job');
     const elected = election.campaign('me');
     await letRequestStart();
-    await Promise.all([election.resign(), elected]);
-    expect((await election.leader())?.createRevision).toBe(election.revision);
+    await election.resign();
+    await expect(elected).rejects.toMatchObject({ name: 'LeaseExpiredError' });
+    await until('the deletion', async () => (await countKeys()) === 0);
   });
 
   it.each([
