@@ -5,6 +5,8 @@ import type { MessageInit } from '../api/proto-io.ts';
 import { prefixEnd, utf8Bytes, utf8Text } from '../base/bytes.ts';
 import type { CallOptions } from '../wire/channel.ts';
 import { callOptionSchema, validateOptions, type OptionSchema } from './known-options.ts';
+import { warnIgnored } from './checks/ignored-arguments.ts';
+import { describeType, typeTag } from './checks/warnings.ts';
 
 /** A key or value. Strings are encoded as UTF-8. */
 export type Bytes = string | Uint8Array;
@@ -25,13 +27,6 @@ export const keyDisplayName = (key: Bytes): string => JSON.stringify(utf8Text(to
 /** With `ignoreValue`, a put has no value. */
 export function encodePutValue(value: Bytes | undefined, options: PutOptions): Uint8Array {
   return value === undefined && options.ignoreValue === true ? new Uint8Array(0) : toBytes(value as Bytes, 'value');
-}
-
-/** @throws TypeError */
-export function formatJson(key: Bytes, value: unknown): string {
-  const text = JSON.stringify(value) as string | undefined;
-  if (text === undefined) throw new TypeError(`JSON cannot hold the value of ${keyDisplayName(key)}: ${typeof value}`);
-  return text;
 }
 
 /** @throws TypeError */
@@ -171,6 +166,15 @@ export const watchOptions = {
   ...spanOptions,
 } as const satisfies OptionSchema<WatchClientOptions>;
 
+/** Adds `prefix` to the options of the method `name`, and warns about what that drops. */
+export function withPrefixOption(options: GetOptions, name: string): GetOptions {
+  if (typeof options === 'function' || typeTag(options).startsWith('Abort'))
+    warnIgnored(`the options, ${describeType(options)}`, `await client.${name}(prefix, { signal })`);
+  else if (options?.end !== undefined || options?.fromKey === true || options?.prefix === false)
+    warnIgnored('a key range in the options of a list', 'client.get(key, { end, fromKey })');
+  return { ...options, prefix: true };
+}
+
 /** The key and range end of a request. The empty prefix and "from the empty key" mean every key. */
 export function toRequestKeyRange(key: Bytes, span: KeyRangeOptions): { key: Uint8Array; rangeEnd: Uint8Array } {
   let first = toBytes(key);
@@ -192,6 +196,11 @@ export function checkNumber(n: number, what: string): number {
 export function leaseId(id: bigint): bigint {
   if (typeof id === 'bigint') return id;
   throw new TypeError(`the id of a lease must be a bigint, not ${typeof id}`);
+}
+
+/** Lets pass what the encoder converts, such as a decimal string. @throws TypeError for an object or a promise */
+export function optionalLeaseId(id: bigint | undefined): bigint | undefined {
+  return typeof id === 'object' && String(id).startsWith('[object') ? leaseId(id) : id;
 }
 
 export function rangeRequest(

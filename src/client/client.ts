@@ -37,8 +37,9 @@ import {
   toBytes,
   keyDisplayName,
   encodePutValue,
-  formatJson,
   checkTtl,
+  optionalLeaseId,
+  withPrefixOption,
   type KeyRangeOptions,
   type GetOptions,
   type PageOptions,
@@ -56,6 +57,10 @@ import {
   rangeRequest,
 } from './arguments.ts';
 import { op, compare, Txn } from './txn.ts';
+import { formatJson, restoreDigits } from './checks/json-values.ts';
+import { checkCallOptions, checkRequest, checkTxnArguments } from './checks/request-checks.ts';
+import { checkArgumentCount, mistakenProperties, usableOptions, warnIgnored } from './checks/ignored-arguments.ts';
+import { describeType } from './checks/warnings.ts';
 
 /** @throws SyntaxError */
 function parseJson<T>({ key, value }: KeyValue): T {
@@ -71,6 +76,9 @@ const updateActions = Object.freeze({ skip: Symbol('skip'), remove: Symbol('remo
 const conflictPauseMsMax = 50;
 /** Timeout for revoking the lease of a failed put, ms. */
 const revokeMs = 1000;
+const grantForm = 'const { ID, TTL } = await client.grantLease(seconds)';
+const mistakenGrant = mistakenProperties(['id', 'lease', 'ttl'], 'the response of grantLease', grantForm);
+const mistakenGrantPromise = mistakenProperties(['ID'], 'the promise of grantLease', grantForm);
 
 /** @throws TypeError if the argument is not a client, for example a session */
 export function checkClient(client: Client, what: string): void {
@@ -93,6 +101,7 @@ export class Client {
 
   /** Opens a connection with the given options, or uses an existing layer. Most programs call `connect` instead. */
   constructor(options: ClientOptions | CallLayer) {
+    checkArgumentCount(arguments, 1, 'new Client(options)');
     if (typeof options !== 'object' || options === null || !('call' in options || 'connect' in options))
       throw new TypeError('create a client with connect({ endpoints })');
     this.connection = 'call' in options ? options : new FailoverConnection(options);
@@ -114,6 +123,7 @@ export class Client {
 
   /** Replaces the endpoints with the client URLs from the member list. */
   async sync(options: CallOptions = {}): Promise<void> {
+    options = usableOptions(options, arguments, 0, 'client.sync({ timeoutMs })');
     validateOptions(options, callOptionSchema, 'sync');
     const { members } = await this.connection.call(rpc.Cluster.memberList, { linearizable: true }, options);
     const urls = members.flatMap((m) => (m.isLearner ? [] : m.clientURLs));
@@ -125,7 +135,10 @@ export class Client {
    *
    *   const status = await client.call(rpc.Maintenance.status, {});
    */
-  call: CallLayer['call'] = async (method, request, options) => {
+  call: CallLayer['call'] = async (method, request, options, ...extra: unknown[]) => {
+    checkRequest(method as rpc.MethodDef, request);
+    if (options !== undefined || extra.length > 0)
+      checkCallOptions(options ?? {}, [method, request, options, ...extra]);
     const fresh = this.#watches.unconfirmed();
     const answer = await this.connection.call(method, request, options);
     if (fresh.length > 0)
@@ -140,6 +153,7 @@ export class Client {
    *   for (const kv of kvs) show(String(kv.key), String(kv.value), kv.modRevision);
    */
   async get(key: Bytes, options: GetOptions = {}): Promise<ClientGetResponse> {
+    options = usableOptions(options, arguments, 1, 'client.get(key, { prefix, revision })');
     return (await this.call(rpc.KV.range, rangeRequest(key, options), options)) as ClientGetResponse;
   }
 
@@ -149,7 +163,8 @@ export class Client {
    *   for (const { key, value } of await client.list('config/')) show(String(key), value);
    */
   async list(prefix: Bytes, options: Omit<GetOptions, keyof KeyRangeOptions> = {}): Promise<KeyValue[]> {
-    return (await this.get(prefix, { ...options, prefix: true })).kvs;
+    options = usableOptions(options, arguments, 1, 'client.list(prefix, { limit })');
+    return (await this.get(prefix, withPrefixOption(options, 'list'))).kvs;
   }
 
   /**
@@ -159,7 +174,13 @@ export class Client {
    *   config.get('config/colour') // 'blue'
    */
   async listText(prefix: Bytes, options: Omit<GetOptions, keyof KeyRangeOptions> = {}): Promise<Map<string, string>> {
-    return new Map((await this.list(prefix, options)).map(({ key, value }) => [String(key), String(value)]));
+    options = usableOptions(options, arguments, 1, 'client.listText(prefix, { limit })');
+    return new Map(
+      (await this.list(prefix, withPrefixOption(options, 'listText'))).map(({ key, value }) => [
+        String(key),
+        String(value),
+      ]),
+    );
   }
 
   /**
@@ -171,7 +192,10 @@ export class Client {
     prefix: Bytes,
     options: Omit<GetOptions, keyof KeyRangeOptions> = {},
   ): Promise<Map<string, T>> {
-    return new Map((await this.list(prefix, options)).map((kv) => [String(kv.key), parseJson<T>(kv)]));
+    options = usableOptions(options, arguments, 1, 'client.listJson(prefix, { limit })');
+    return new Map(
+      (await this.list(prefix, withPrefixOption(options, 'listJson'))).map((kv) => [String(kv.key), parseJson<T>(kv)]),
+    );
   }
 
   /**
@@ -184,6 +208,7 @@ export class Client {
    * @throws EtcdError with the reason `compacted` if that revision is compacted meanwhile
    */
   pages(prefix: Bytes, options: PageOptions = {}): AsyncGenerator<ClientGetResponse, void, void> {
+    options = usableOptions(options, arguments, 1, 'client.pages(prefix, { pageSize })');
     validateOptions(options, pageOptions, 'pages');
     const { pageSize: limit = pageKeys, revision, keysOnly } = options;
     if (!Number.isSafeInteger(limit) || limit < 1)
@@ -207,16 +232,19 @@ export class Client {
   /** Without a schema, values are converted by `options.parse`, or are strings by default. */
   view<T = string>(prefix: Bytes, options?: ViewOptions<T>): Promise<View<T>>;
   async view<T>(prefix: Bytes, options: ViewOptions<T> = {}): Promise<View<T>> {
+    options = usableOptions(options, arguments, 1, 'client.view(prefix, { onChange })');
     return View.open(this, toRequestKeyRange(toBytes(prefix, 'prefix'), { prefix: true }), options);
   }
 
   /** Returns one key with its value, lease and revisions, or undefined if it does not exist. */
   async getOne(key: Bytes, options: GetOptions = {}): Promise<KeyValue | undefined> {
+    options = usableOptions(options, arguments, 1, 'client.getOne(key, { revision })');
     return (await this.get(key, options)).kvs[0];
   }
 
   /** Returns a key's value as bytes, or undefined if the key does not exist. */
   async getBytes(key: Bytes, options: GetOptions = {}): Promise<Buffer | undefined> {
+    options = usableOptions(options, arguments, 1, 'client.getBytes(key, { revision })');
     return (await this.getOne(key, options))?.value;
   }
 
@@ -225,21 +253,24 @@ export class Client {
    * @throws SyntaxError if the value is not valid JSON
    */
   async getJson<T = unknown>(key: Bytes, options: GetOptions = {}): Promise<T | undefined> {
+    options = usableOptions(options, arguments, 1, 'client.getJson(key, { revision })');
     const kv = await this.getOne(key, options);
     return kv === undefined ? undefined : parseJson<T>(kv);
   }
 
   /**
-   * Writes a value as JSON.
+   * Writes a value as JSON. A Map, a Set or a promise becomes `{}`, with a process warning.
    * @throws TypeError for values that JSON cannot represent: undefined, functions, bigints,
    * circular objects
    */
   async putJson(key: Bytes, value: unknown, options: PutOptions = {}): Promise<ClientPutResponse> {
-    return this.put(key, formatJson(key, value), options);
+    options = usableOptions(options, arguments, 2, 'client.putJson(key, value, { ttl, lease })');
+    return this.put(key, formatJson(key, value, 'putJson'), options);
   }
 
   /** Returns a key's value as a string, or undefined if the key does not exist. */
   async getText(key: Bytes, options: GetOptions = {}): Promise<string | undefined> {
+    options = usableOptions(options, arguments, 1, 'client.getText(key, { revision })');
     const kv = await this.getOne(key, options);
     return kv === undefined ? undefined : Buffer.from(kv.value).toString('utf8');
   }
@@ -251,13 +282,14 @@ export class Client {
    *   await client.put('online/7', '', { ttl: 60 }); // deleted after a minute
    */
   async put(key: Bytes, value: Bytes, options: PutOptions = {}): Promise<ClientPutResponse> {
+    options = usableOptions(options, arguments, 2, 'client.put(key, value, { ttl, lease })');
     validateOptions(options, putOptions, 'put');
     if (options.ttl !== undefined)
       return this.#putWithTtl(options.ttl, toBytes(key), encodePutValue(value, options), options);
     const request = {
       key: toBytes(key),
       value: encodePutValue(value, options),
-      lease: options.lease,
+      lease: optionalLeaseId(options.lease),
       prevKv: options.prevKv,
       ignoreValue: options.ignoreValue,
       ignoreLease: options.ignoreLease,
@@ -298,6 +330,7 @@ export class Client {
     change: (value: string | undefined) => string | Promise<string>,
     options: CallOptions = {},
   ): Promise<string> {
+    options = usableOptions(options, arguments, 2, 'client.update(key, change, { timeoutMs })');
     validateOptions(options, callOptionSchema, 'update');
     if (typeof change !== 'function') throw new TypeError('update needs a function: client.update(key, (old) => …)');
     return this.#readModifyWrite(key, options, async (old) => {
@@ -313,7 +346,7 @@ export class Client {
 
   /**
    * Like `update`, for a JSON value. `change` may also return `skip` to write nothing, or `remove` to delete the key.
-   * `T` is not checked at run time.
+   * `T` is not checked at run time. A number that stays in its place keeps its digits, although `change` sees it rounded.
    *
    *   await client.updateJson<number>('stock', (count, { skip, remove }) => {
    *     if (count === undefined) return skip;
@@ -332,6 +365,7 @@ export class Client {
     ) => T | symbol | Promise<T | symbol>,
     options: CallOptions = {},
   ): Promise<T | undefined> {
+    options = usableOptions(options, arguments, 2, 'client.updateJson(key, change, { timeoutMs })');
     validateOptions(options, callOptionSchema, 'updateJson');
     if (typeof change !== 'function')
       throw new TypeError('updateJson needs a function: client.updateJson(key, (old) => …)');
@@ -340,7 +374,8 @@ export class Client {
       // Parse again, since `change` may have modified its argument.
       if (result === updateActions.skip) return { result: old && parseJson<T>(old) };
       if (result === updateActions.remove) return { result: undefined, write: op.delete(key) };
-      return { result: result as T, write: op.putJson(key, result, { ignoreLease: old !== undefined }) };
+      const text = restoreDigits(key, old?.value.toString() ?? '', formatJson(key, result, 'updateJson'));
+      return { result: result as T, write: op.put(key, text, { ignoreLease: old !== undefined }) };
     });
   }
 
@@ -368,6 +403,7 @@ export class Client {
    *   await client.delete('config/', { prefix: true });
    */
   async delete(key: Bytes, options: DeleteOptions = {}): Promise<ClientDeleteResponse> {
+    options = usableOptions(options, arguments, 1, 'client.delete(key, { prefix })');
     validateOptions(options, deleteOptions, 'delete');
     return (await this.call(
       rpc.KV.deleteRange,
@@ -386,6 +422,7 @@ export class Client {
    *     .commit();
    */
   txn(): Txn {
+    if (arguments.length > 0) checkTxnArguments(arguments);
     return new Txn(this);
   }
 
@@ -394,6 +431,7 @@ export class Client {
    * resolves only after they are removed from the database.
    */
   async compact(revision: number, options: CallOptions & { readonly physical?: boolean } = {}): Promise<void> {
+    options = usableOptions(options, arguments, 1, 'client.compact(revision, { physical })');
     validateOptions(options, { ...callOptionSchema, physical: true }, 'compact');
     await this.call(
       rpc.KV.compact,
@@ -413,6 +451,7 @@ export class Client {
    *     for (const { type, kv } of events) show(type === EventType.PUT ? 'put' : 'delete', String(kv.key));
    */
   watch(key: Bytes, options: WatchClientOptions = {}): Watcher {
+    options = usableOptions(options, arguments, 1, 'for await (const batch of client.watch(key, { prefix }))');
     validateOptions(options, watchOptions, 'watch');
     return this.#watch(toRequestKeyRange(key, options), options);
   }
@@ -422,7 +461,13 @@ export class Client {
     range: { readonly key: Uint8Array; readonly rangeEnd: Uint8Array },
     options: Omit<WatchClientOptions, keyof KeyRangeOptions> = {},
   ): Watcher {
+    options = usableOptions(options, arguments, 1, 'client.watchRange(range, { startRevision })');
     validateOptions(options, watchRangeOptions, 'watchRange');
+    if (range?.key === undefined || (!range.rangeEnd && ['end', 'range_end', 'prefix'].some((name) => name in range)))
+      warnIgnored(
+        'a range in another shape',
+        'client.watchRange({ key, rangeEnd }) or client.watch(key, { prefix, end })',
+      );
     return this.#watch(range, options);
   }
 
@@ -446,22 +491,31 @@ export class Client {
 
   /** Asks the server for a progress notification, as `Watcher.requestProgress` does. */
   requestWatchProgress(): void {
+    checkArgumentCount(arguments, 0, 'client.requestWatchProgress()');
     this.#watches.requestProgress();
   }
 
   /**
-   * Creates a lease. Keys attached to it are deleted when it expires or is revoked.
+   * Creates a lease. Keys attached to it are deleted when it expires or is revoked. The response has etcd's field names, `ID`
+   * and `TTL`.
    * @param ttlSeconds  an integer, at least 1; the server may grant a longer TTL
    */
-  async grantLease(ttlSeconds: number, id?: bigint, options: CallOptions = {}): Promise<LeaseGrantResponse> {
+  grantLease(ttlSeconds: number, id?: bigint, options: CallOptions = {}): Promise<LeaseGrantResponse> {
+    options = usableOptions(options, arguments, 2, 'client.grantLease(seconds, id, { timeoutMs })');
+    return Object.defineProperties(this.#grantLease(ttlSeconds, id, options), mistakenGrantPromise);
+  }
+
+  async #grantLease(ttlSeconds: number, id: bigint | undefined, options: CallOptions): Promise<LeaseGrantResponse> {
     if (typeof ttlSeconds !== 'number' || Number.isNaN(ttlSeconds))
       throw new TypeError(`a lease needs a number of seconds, not ${String(ttlSeconds)}`);
     validateOptions(options, callOptionSchema, 'grantLease');
-    return this.call(rpc.Lease.leaseGrant, { TTL: ttlSeconds, ID: id }, options);
+    const granted = await this.call(rpc.Lease.leaseGrant, { TTL: ttlSeconds, ID: optionalLeaseId(id) }, options);
+    return Object.defineProperties(granted, mistakenGrant);
   }
 
   /** Revokes a lease and deletes its keys. */
   async revokeLease(id: bigint, options: CallOptions = {}): Promise<void> {
+    options = usableOptions(options, arguments, 1, 'client.revokeLease(id, { timeoutMs })');
     validateOptions(options, callOptionSchema, 'revokeLease');
     await this.call(rpc.Lease.leaseRevoke, { ID: leaseId(id) }, options);
   }
@@ -471,18 +525,23 @@ export class Client {
     id: bigint,
     options: CallOptions & { readonly keys?: boolean } = {},
   ): Promise<LeaseTimeToLiveResponse> {
+    options = usableOptions(options, arguments, 1, 'client.leaseTimeToLive(id, { keys })');
     validateOptions(options, { ...callOptionSchema, keys: 'boolean' }, 'leaseTimeToLive');
     return this.call(rpc.Lease.leaseTimeToLive, { ID: leaseId(id), keys: options.keys }, options);
   }
 
   /** Returns the ids of all leases. */
   async leases(options: CallOptions = {}): Promise<bigint[]> {
+    options = usableOptions(options, arguments, 0, 'client.leases({ timeoutMs })');
     validateOptions(options, callOptionSchema, 'leases');
     return (await this.call(rpc.Lease.leaseLeases, {}, options)).leases.map((l) => l.ID);
   }
 
   /** Keeps a lease alive until `stop` is called on the result. Set its `onLost` to be notified if the lease is lost. */
   keepLease(id: bigint, ttlSeconds: number): KeptLease {
+    checkArgumentCount(arguments, 2, 'client.keepLease(id, ttlSeconds)');
+    if (Number.isNaN(Number(ttlSeconds)))
+      warnIgnored(`the TTL, ${describeType(ttlSeconds)}`, 'client.keepLease(id, ttlSeconds)');
     return this.#leases.keep(leaseId(id), ttlSeconds);
   }
 
@@ -491,24 +550,28 @@ export class Client {
    * @throws LeaseExpiredError if the lease has expired or was revoked
    */
   async keepLeaseOnce(id: bigint, options: CallOptions = {}): ReturnType<LeaseKeeper['once']> {
+    options = usableOptions(options, arguments, 1, 'client.keepLeaseOnce(id, { timeoutMs })');
     validateOptions(options, callOptionSchema, 'keepLeaseOnce');
     return this.#leases.once(leaseId(id), options);
   }
 
   /** Returns the members of the cluster, including learners. */
   async members(options: CallOptions = {}): Promise<Member[]> {
+    options = usableOptions(options, arguments, 0, 'client.members({ timeoutMs })');
     validateOptions(options, callOptionSchema, 'members');
     return (await this.call(rpc.Cluster.memberList, { linearizable: true }, options)).members;
   }
 
   /** Returns the status of one member. To query a specific member, create a client with only its endpoint. */
   async status(options: CallOptions = {}): Promise<StatusResponse> {
+    options = usableOptions(options, arguments, 0, 'client.status({ timeoutMs })');
     validateOptions(options, callOptionSchema, 'status');
     return this.call(rpc.Maintenance.status, {}, options);
   }
 
   /** Returns the active alarms: a member's database is full (`NOSPACE`) or corrupt (`CORRUPT`). */
   async alarms(options: CallOptions = {}): Promise<{ memberId: bigint; alarm: 'NOSPACE' | 'CORRUPT' }[]> {
+    options = usableOptions(options, arguments, 0, 'client.alarms({ timeoutMs })');
     validateOptions(options, callOptionSchema, 'alarms');
     const { alarms } = await this.call(
       rpc.Maintenance.alarm,
@@ -526,6 +589,7 @@ export class Client {
    * end of the block (TypeScript 5.2, Node 24).
    */
   close(): void {
+    checkArgumentCount(arguments, 0, 'client.close()');
     this.#watches.close();
     this.#leases.close();
     this.connection.close();

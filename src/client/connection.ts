@@ -19,7 +19,7 @@ import { validateOptions } from './known-options.ts';
 import type { CallLayer } from './layers/layer.ts';
 import { clientOptionSchema, balancerPolicies, type ClientOptions, type LeaseClock } from './options.ts';
 import { Authenticator } from './login.ts';
-import { hasValidUnicode, invalidUtf8Error } from './request-strings.ts';
+import { hasValidUnicode, invalidUtf8Error } from './checks/request-strings.ts';
 import { isWriteRequest, needsLeader } from './retry.ts';
 import { allowManyAbortListeners } from './signals.ts';
 import { awaitWithDeadline } from './timers.ts';

@@ -7,10 +7,11 @@
  *   for await (const batch of client.watch('greeting')) …
  */
 import { Client } from './client.ts';
-import { validateOptions } from './known-options.ts';
+import { type OptionSchema, validateOptions, warnOfInvalidOptions } from './known-options.ts';
 import { resolveChannelTls, clientOptionSchema, type ClientOptions, type ConnectOptions } from './options.ts';
 import { type ClusterHealth, type HealthOptions, checkCluster } from './health/cluster-check.ts';
 import { chooseTransport } from './transports.ts';
+import { checkArgumentCount, usableOptions } from './checks/ignored-arguments.ts';
 
 /** The default client port. */
 const defaultPort = 2379;
@@ -18,6 +19,13 @@ const defaultReachTimeoutMs = 10_000;
 /** Twice the shortest ping interval that an etcd server allows. */
 const pingMs = 10_000;
 const pingTimeoutMs = 10_000;
+const healthOptionSchema = {
+  timeoutMs: true,
+  members: true,
+  clusterId: true,
+  includeJustStarted: true,
+  lookup: true,
+} as const satisfies OptionSchema<HealthOptions>;
 
 /**
  * Adds the default port to `localhost` and `http://10.0.0.1`; endpoints with a port, and sockets,
@@ -38,6 +46,7 @@ function withDefaultPort(endpoint: string): string {
  * @throws TypeError for unknown options, or Node's own error if a certificate file cannot be read
  */
 export function connect(options: ConnectOptions | string | readonly string[] = {}): Client {
+  checkArgumentCount(arguments, 1, 'connect({ endpoints, tls, username, password })');
   return new Client(resolveClientOptions(options));
 }
 
@@ -53,6 +62,8 @@ export function clusterHealth(
   options: ConnectOptions | string | readonly string[] = {},
   more: HealthOptions = {},
 ): Promise<ClusterHealth> {
+  more = usableOptions(more, arguments, 1, 'clusterHealth(endpoints, { timeoutMs })');
+  warnOfInvalidOptions(more, healthOptionSchema, 'clusterHealth({ endpoints, tls }, { timeoutMs })');
   return checkCluster(resolveClientOptions(options), more);
 }
 
@@ -79,7 +90,7 @@ function normalizeConnectOptions(given: ConnectOptions | string | readonly strin
   if (typeof given === 'string' || Array.isArray(given)) return { endpoints: given as string | readonly string[] };
   if (given !== null && typeof given !== 'object')
     throw new TypeError(`connect takes endpoints or options, not a ${typeof given}`);
-  return (given as ConnectOptions | null) ?? {};
+  return usableOptions((given as ConnectOptions | null) ?? {}, [given], 0, 'connect({ endpoints })');
 }
 
 export { Client } from './client.ts';

@@ -4,9 +4,11 @@
  */
 import { editDistance } from '../base/text/edit-distance.ts';
 import type { CallOptions } from '../wire/channel.ts';
+import { warnIgnored } from './checks/ignored-arguments.ts';
+import { describeType, typeTag } from './checks/warnings.ts';
 
-/** The type that an option must have. `true`: not checked here. */
-type OptionKind = true | 'number' | 'boolean' | 'function' | 'signal';
+/** The type that an option must have. `true`: anything but a promise or a Map. `any`: not checked here. */
+type OptionKind = true | 'any' | 'number' | 'boolean' | 'function' | 'signal';
 type KnownNames = Readonly<Record<string, OptionKind>>;
 /** The option names of an interface. With `satisfies`, the compiler reports a missing one. */
 export type OptionSchema<T> = Readonly<Record<keyof T & string, OptionKind>>;
@@ -51,9 +53,23 @@ export function validateOptions(options: object, known: KnownNames, what: string
     if (!Object.hasOwn(known, name))
       throw new TypeError(`${what} has no option ${JSON.stringify(name)}${hint(name, known)}`);
     const kind = known[name];
-    if (kind !== true && kind !== undefined && value !== null && !matchesKind(kind, value))
+    if (kind === true && typeof value === 'object' && ['Promise', 'Map'].includes(typeTag(value)))
+      warnIgnored(
+        `the content of the option ${name}, ${describeType(value)}`,
+        `{ ${name}: ${typeTag(value) === 'Map' ? 'Object.fromEntries(map)' : 'await promise'} }`,
+      );
+    if (kind !== true && kind !== 'any' && kind !== undefined && value !== null && !matchesKind(kind, value))
       throw new TypeError(`the ${name} must be ${kindDescriptions[kind]}, not ${typeof value}`);
   }
+}
+
+/** For functions that accept any options: warns about those that have no effect. */
+export function warnOfInvalidOptions(options: object, known: KnownNames, form: string): void {
+  if (!['Object', 'Null'].includes(typeTag(options))) return warnIgnored(`the options, ${describeType(options)}`, form);
+  const names = Object.entries(options ?? {}).filter(
+    ([name, value]) => value !== undefined && !Object.hasOwn(known, name),
+  );
+  if (names.length > 0) warnIgnored('an unknown option', form);
 }
 
 const kindDescriptions = {
@@ -63,7 +79,7 @@ const kindDescriptions = {
   signal: 'an AbortSignal',
 } as const;
 
-function matchesKind(kind: Exclude<OptionKind, true>, value: unknown): boolean {
+function matchesKind(kind: Exclude<OptionKind, true | 'any'>, value: unknown): boolean {
   // `instanceof` would fail under test runners that have their own AbortSignal class.
   if (kind === 'signal') return typeof (value as Partial<AbortSignal>).addEventListener === 'function';
   return typeof value === kind && !Number.isNaN(value);

@@ -14,6 +14,7 @@ import { clientClock, sleepOrCancel } from './timers.ts';
 import { reportRetry } from './diagnostics.ts';
 import { callListener } from './call-listener.ts';
 import { SeparateRenewals } from './separate-renewals.ts';
+import { checkArgumentCount, mistakenProperties } from './checks/ignored-arguments.ts';
 
 /** Pause before the stream is opened again, ms. */
 const resumeMs = 500;
@@ -35,6 +36,10 @@ const renewalBatchWindowMs = 100;
 
 /** A lease that is being kept alive, returned by `Client.keepLease`. */
 export class KeptLease {
+  static {
+    Object.defineProperties(this.prototype, mistakenProperties(['ID', 'lease'], 'a KeptLease', 'kept.id'));
+  }
+
   /** The lease id. */
   readonly id: bigint;
   /** Called after each renewal; the response has the TTL in seconds. */
@@ -68,6 +73,7 @@ export class KeptLease {
 
   /** Stops renewing the lease, which then expires after its TTL. */
   stop(): void {
+    checkArgumentCount(arguments, 0, 'kept.stop()');
     this.#keeper.remove(this);
   }
 }

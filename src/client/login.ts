@@ -7,7 +7,7 @@ import type { BalancerEndpoint, EndpointBalancer } from './balancer.ts';
 import { EtcdError } from './errors.ts';
 import { hedgeAttempts } from './hedge.ts';
 import type { ClientOptions } from './options.ts';
-import { hasValidUnicode, invalidUtf8Error } from './request-strings.ts';
+import { hasValidUnicode, invalidUtf8Error } from './checks/request-strings.ts';
 import { decideRecovery, passwordFailures } from './retry.ts';
 import { awaitWithDeadline } from './timers.ts';
 

@@ -7,6 +7,7 @@ import { validateOptions, type OptionSchema } from './known-options.ts';
 import type { Watcher } from './watcher.ts';
 import { readPages } from './pages.ts';
 import type { StorePosition } from './watch-continuity.ts';
+import { checkArgumentCount, usableOptions } from './checks/ignored-arguments.ts';
 
 /** The options of a `Syncer`. */
 export interface SyncerOptions {
@@ -34,6 +35,7 @@ export class Syncer {
   #base: StorePosition | undefined;
 
   constructor(client: Client, options: SyncerOptions = {}) {
+    options = usableOptions(options, arguments, 1, 'new Syncer(client, { prefix, revision })');
     checkClient(client, 'a Syncer');
     validateOptions(options, syncerOptions, 'Syncer');
     this.#client = client;
@@ -53,6 +55,7 @@ export class Syncer {
    * @throws EtcdError with the reason `compacted` if that revision is compacted meanwhile
    */
   async *base(): AsyncGenerator<RangeResponse, void, void> {
+    checkArgumentCount(arguments, 0, 'syncer.base()');
     for await (const page of readPages(this.#client, {
       key: this.#key,
       rangeEnd: this.#end,
@@ -66,6 +69,7 @@ export class Syncer {
 
   /** Watches every change after the base. @throws TypeError if the revision of the base is not known yet */
   updates(): Watcher {
+    checkArgumentCount(arguments, 0, 'syncer.updates()');
     if (this.#revision === 0)
       throw new TypeError('read the initial snapshot first, or specify a revision to watch from');
     const watcher = this.#client.watchRange(

@@ -15,7 +15,6 @@ import {
   type Bytes,
   toBytes,
   encodePutValue,
-  formatJson,
   type GetOptions,
   type PutOptions,
   type DeleteOptions,
@@ -24,8 +23,12 @@ import {
   toRequestKeyRange,
   checkNumber,
   leaseId,
+  optionalLeaseId,
   rangeRequest,
 } from './arguments.ts';
+import { formatJson } from './checks/json-values.ts';
+import { checkCondition, checkOperation } from './checks/request-checks.ts';
+import { checkArgumentCount, usableOptions } from './checks/ignored-arguments.ts';
 
 /**
  * Builds the operations of a transaction, for `Txn.then` and `Txn.else`.
@@ -35,13 +38,14 @@ import {
 export const op = {
   /** Writes a key. */
   put(key: Bytes, value: Bytes, o: PutOptions = {}): MessageInit<RequestOp> {
+    o = usableOptions(o, arguments, 2, 'op.put(key, value, { lease })');
     validateOptions(o, putOptions, 'put');
     if (o.ttl !== undefined) throw new TypeError('a put in a transaction takes a lease, not a ttl');
     return {
       requestPut: {
         key: toBytes(key),
         value: encodePutValue(value, o),
-        lease: o.lease,
+        lease: optionalLeaseId(o.lease),
         prevKv: o.prevKv,
         ignoreValue: o.ignoreValue,
         ignoreLease: o.ignoreLease,
@@ -50,19 +54,24 @@ export const op = {
   },
   /** Writes a value as JSON. */
   putJson(key: Bytes, value: unknown, o: PutOptions = {}): MessageInit<RequestOp> {
-    return op.put(key, formatJson(key, value), o);
+    o = usableOptions(o, arguments, 2, 'op.putJson(key, value, { lease })');
+    return op.put(key, formatJson(key, value, 'op.putJson'), o);
   },
   /** Reads a key or a range. The result is in `responses[n].responseRange`. */
   get(key: Bytes, o: GetOptions = {}): MessageInit<RequestOp> {
+    o = usableOptions(o, arguments, 1, 'op.get(key, { prefix })');
     return { requestRange: rangeRequest(key, o) };
   },
   /** Deletes a key or a range. */
   delete(key: Bytes, o: DeleteOptions = {}): MessageInit<RequestOp> {
+    o = usableOptions(o, arguments, 1, 'op.delete(key, { prefix })');
     validateOptions(o, deleteOptions, 'delete');
     return { requestDeleteRange: { ...toRequestKeyRange(key, o), prevKv: o.prevKv } };
   },
   /** A nested transaction, with its own conditions. */
   txn(txn: Txn): MessageInit<RequestOp> {
+    if (txn?.request === undefined || typeof arguments[1] === 'object')
+      throw new TypeError('op.txn takes one transaction, without commit: op.txn(client.txn().if(…).then(…))');
     return { requestTxn: txn.request };
   },
 };
@@ -89,43 +98,58 @@ const operators = {
  */
 export const compare = {
   /** Compares the key's version: the number of writes since it was created. */
-  version: (key: Bytes, is: Operator, version: number): MessageInit<Compare> => ({
-    key: toBytes(key),
-    result: parseOperator(is),
-    target: CompareTarget.VERSION,
-    version: checkNumber(version, 'version'),
-  }),
+  version(key: Bytes, is: Operator, version: number): MessageInit<Compare> {
+    checkArgumentCount(arguments, 3, 'compare.version(key, operator, version)');
+    return {
+      key: toBytes(key),
+      result: parseOperator(is),
+      target: CompareTarget.VERSION,
+      version: checkNumber(version, 'version'),
+    };
+  },
   /** Compares the revision at which the key was created. */
-  createRevision: (key: Bytes, is: Operator, createRevision: number): MessageInit<Compare> => ({
-    key: toBytes(key),
-    result: parseOperator(is),
-    target: CompareTarget.CREATE,
-    createRevision: checkNumber(createRevision, 'createRevision'),
-  }),
+  createRevision(key: Bytes, is: Operator, createRevision: number): MessageInit<Compare> {
+    checkArgumentCount(arguments, 3, 'compare.createRevision(key, operator, revision)');
+    return {
+      key: toBytes(key),
+      result: parseOperator(is),
+      target: CompareTarget.CREATE,
+      createRevision: checkNumber(createRevision, 'createRevision'),
+    };
+  },
   /**
    * Compares the revision of the key's last write. Pass `kv.modRevision` from an earlier read to check that the key is
    * unchanged.
    */
-  modRevision: (key: Bytes, is: Operator, modRevision: number): MessageInit<Compare> => ({
-    key: toBytes(key),
-    result: parseOperator(is),
-    target: CompareTarget.MOD,
-    modRevision: checkNumber(modRevision, 'modRevision'),
-  }),
+  modRevision(key: Bytes, is: Operator, modRevision: number): MessageInit<Compare> {
+    checkArgumentCount(arguments, 3, 'compare.modRevision(key, operator, revision)');
+    return {
+      key: toBytes(key),
+      result: parseOperator(is),
+      target: CompareTarget.MOD,
+      modRevision: checkNumber(modRevision, 'modRevision'),
+    };
+  },
   /** Compares the key's value, byte by byte. */
-  value: (key: Bytes, is: Operator, value: Bytes): MessageInit<Compare> => ({
-    key: toBytes(key),
-    result: parseOperator(is),
-    target: CompareTarget.VALUE,
-    value: toBytes(value, 'value'),
-  }),
+  value(key: Bytes, is: Operator, value: Bytes): MessageInit<Compare> {
+    checkArgumentCount(arguments, 3, 'compare.value(key, operator, value)');
+    return {
+      key: toBytes(key),
+      result: parseOperator(is),
+      target: CompareTarget.VALUE,
+      value: toBytes(value, 'value'),
+    };
+  },
   /** Compares the id of the key's lease; `0n` means no lease. */
-  lease: (key: Bytes, is: Operator, lease: bigint): MessageInit<Compare> => ({
-    key: toBytes(key),
-    result: parseOperator(is),
-    target: CompareTarget.LEASE,
-    lease: leaseId(lease),
-  }),
+  lease(key: Bytes, is: Operator, lease: bigint): MessageInit<Compare> {
+    checkArgumentCount(arguments, 3, 'compare.lease(key, operator, id)');
+    return {
+      key: toBytes(key),
+      result: parseOperator(is),
+      target: CompareTarget.LEASE,
+      lease: leaseId(lease),
+    };
+  },
 };
 
 /** A transaction builder: `client.txn().if(…).then(…).else(…).commit()`. */
@@ -142,7 +166,8 @@ export class Txn {
 
   /** Adds conditions. All of them must hold. */
   if(...conditions: readonly MessageInit<Compare>[]): this {
-    this.#if = [...this.#if, ...checkTxnParts(conditions)];
+    conditions.forEach(checkCondition);
+    this.#if = [...this.#if, ...conditions];
     return this;
   }
 
@@ -159,13 +184,15 @@ export class Txn {
       (reject as (error: Error) => void)(error);
       return this;
     }
-    this.#then = [...this.#then, ...checkTxnParts(operations)];
+    operations.forEach(checkOperation);
+    this.#then = [...this.#then, ...operations];
     return this;
   }
 
   /** Adds operations that run if any condition fails. */
   else(...operations: readonly MessageInit<RequestOp>[]): this {
-    this.#else = [...this.#else, ...checkTxnParts(operations)];
+    operations.forEach(checkOperation);
+    this.#else = [...this.#else, ...operations];
     return this;
   }
 
@@ -183,16 +210,8 @@ export class Txn {
    * each operation that ran.
    */
   commit(options: CallOptions = {}): Promise<ClientTxnResponse> {
+    options = usableOptions(options, arguments, 0, 'txn.commit({ timeoutMs })');
     validateOptions(options, callOptionSchema, 'commit');
     return this.#connection.call(rpc.KV.txn, this.request, options) as Promise<ClientTxnResponse>;
   }
-}
-
-/** @throws TypeError */
-function checkTxnParts<T extends object>(list: readonly T[]): readonly T[] {
-  const wrong: unknown = list.find((part: unknown) => typeof part !== 'object' || part === null);
-  if (wrong === undefined && !list.includes(undefined as never)) return list;
-  throw new TypeError(
-    `a transaction takes values created by compare and op, not ${wrong === null ? 'null' : typeof wrong}`,
-  );
 }

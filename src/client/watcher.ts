@@ -8,6 +8,7 @@ import { responseRevision } from './revision.ts';
 import { WatchFragmentAssembler } from './revision-assembler.ts';
 import type { StorePosition } from './watch-continuity.ts';
 import { callListener } from './call-listener.ts';
+import { checkArgumentCount } from './checks/ignored-arguments.ts';
 
 const modRevisionOf = ({ kv }: Event): number => kv.modRevision;
 
@@ -130,6 +131,7 @@ export class Watcher implements AsyncIterable<WatchBatch> {
 
   /** Cancels the watch. */
   cancel(): void {
+    checkArgumentCount(arguments, 0, 'watcher.cancel()');
     this.#hub.remove(this);
     this.end(undefined);
   }
@@ -149,6 +151,7 @@ export class Watcher implements AsyncIterable<WatchBatch> {
    * carries the revision that the watch was already known to have reached.
    */
   requestProgress(): void {
+    checkArgumentCount(arguments, 0, 'watcher.requestProgress()');
     this.#hub.requestProgress();
   }
 

@@ -24,6 +24,7 @@ import { buildEmbeddedConfig, embeddedServerOptions } from './start/embedded.ts'
 import type { Channel } from '../wire/channel.ts';
 import type { LogSink } from '../host/log/log-sink.ts';
 import type { RunningServer } from './server-types.ts';
+import { usableOptions } from '../client/checks/ignored-arguments.ts';
 
 /** The options of `startMember`. */
 export interface StartMemberOptions {
@@ -101,6 +102,7 @@ const knownOptions = {
  * @throws the startup error if the member cannot start
  */
 export async function startMember(options: StartMemberOptions = {}): Promise<EmbeddedMember> {
+  options = usableOptions(options, arguments, 0, 'startMember({ listen, dataDir })');
   validateOptions(options, knownOptions, 'startMember');
   const { name = 'embedded', dataDir, flags } = options;
   const config = buildEmbeddedConfig({ name, url: listenUrl(options.listen), dataDir, flags });

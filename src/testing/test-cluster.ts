@@ -17,6 +17,7 @@ import { TestClusterMember } from './cluster-member.ts';
 import { TestLeaseClock } from './lease-clock.ts';
 import { TestMemberChannel } from './member-channel.ts';
 import { waitAtMost } from '../client/timers.ts';
+import { checkArgumentCount, usableOptions } from '../client/checks/ignored-arguments.ts';
 
 const membersMax = 9;
 /** Longest wait for the cluster to settle, ms. It takes milliseconds, unless the machine is overloaded. */
@@ -55,6 +56,7 @@ const knownOptions = {
  * @throws TypeError for invalid options, or the startup error of a member
  */
 export function startCluster(options: ClusterOptions = {}): Promise<TestCluster> {
+  options = usableOptions(options, arguments, 0, 'startCluster({ members })');
   return TestCluster.start(options);
 }
 
@@ -154,6 +156,7 @@ export class TestCluster {
     > = {},
   ): Client {
     if (typeof options !== 'object') throw new TypeError("connect takes options: cluster.connect({ member: 'm1' })");
+    options = usableOptions(options, arguments, 0, 'cluster.connect({ member })');
     this.#checkOpen();
     const { member: only, ...rest } = options;
     const connect: ClientOptions['connect'] = ({ text }) => {
@@ -182,6 +185,7 @@ export class TestCluster {
 
   /** Stops a member as if it had crashed, without transferring leadership. The member keeps its data. */
   stop(member: string): Promise<void> {
+    checkArgumentCount(arguments, 1, 'cluster.stop(member)');
     return this.#act(() => {
       const stopped = this.#find(member).stop();
       this.#dropUnreachable();
@@ -191,6 +195,7 @@ export class TestCluster {
 
   /** Starts a stopped member again. */
   start(member: string): Promise<void> {
+    checkArgumentCount(arguments, 1, 'cluster.start(member)');
     return this.#act(() => (this.#find(member).state === 'stopped' ? this.#find(member).start() : undefined));
   }
 
@@ -199,6 +204,7 @@ export class TestCluster {
    * `connect` created for it.
    */
   isolate(member: string): Promise<void> {
+    checkArgumentCount(arguments, 1, 'cluster.isolate(member)');
     return this.#act(() => {
       this.#find(member).isIsolated = true;
       this.#dropUnreachable();
@@ -207,6 +213,7 @@ export class TestCluster {
 
   /** Reconnects an isolated member, or all of them if no name is given. */
   heal(member?: string): Promise<void> {
+    checkArgumentCount(arguments, 1, 'cluster.heal(member)');
     return this.#act(() => {
       for (const m of member === undefined ? this.#members : [this.#find(member)]) m.isIsolated = false;
     });
@@ -214,6 +221,7 @@ export class TestCluster {
 
   /** Forces an election that this member wins. Without a name, any member other than the current leader wins. */
   elect(member?: string): Promise<void> {
+    checkArgumentCount(arguments, 1, 'cluster.elect(member)');
     return this.#act(async () => {
       const leader = this.#find(this.leader);
       const next = member === undefined ? this.#members.find((m) => m.isConnected && m !== leader) : this.#find(member);
@@ -252,6 +260,7 @@ export class TestCluster {
    * Clients connected over TCP do not see the time jump, so their leases expire.
    */
   advanceTime(ms: number): Promise<void> {
+    checkArgumentCount(arguments, 1, 'cluster.advanceTime(ms)');
     return this.#act(async () => {
       if (!Number.isFinite(ms) || ms < 0)
         throw new TypeError(`the time must be a non-negative number of milliseconds, not ${String(ms)}`);

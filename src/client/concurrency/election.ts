@@ -20,6 +20,7 @@ import { checkSession, type Session, type WaitOptions } from './session.ts';
 import { lockWaiterKey, waitForTurn } from './wait-queue.ts';
 import { isSameKeyValue, RangeFollower } from '../range-follower.ts';
 import { type Acquisition, PendingAcquisitions } from './pending-acquisitions.ts';
+import { checkArgumentCount, usableOptions } from '../checks/ignored-arguments.ts';
 
 /**
  * Leader election under a prefix. The owner of the oldest key is the leader, and that key holds the leader's value.
@@ -40,6 +41,7 @@ export class Election {
   #lastWrittenCall = 0;
 
   constructor(session: Session, name: Bytes) {
+    checkArgumentCount(arguments, 2, 'new Election(session, name)');
     checkSession(session, 'an Election');
     this.#session = session;
     this.#prefix = Buffer.concat([toBytes(name, 'name'), utf8Bytes('/')]);
@@ -72,6 +74,7 @@ export class Election {
    * @throws the same errors as `Mutex.lock`, with `resign` in place of `unlock`
    */
   campaign(value: Bytes, options: WaitOptions = {}): Promise<void> {
+    options = usableOptions(options, arguments, 1, 'election.campaign(value, { signal })');
     return this.#pending.run(async (acquisition) => {
       validateOptions(options, waitOptionSchema, 'campaign');
       await this.#campaign(acquisition, value, options);
@@ -105,6 +108,7 @@ export class Election {
 
   /** Changes the leader's value without a new election. */
   async proclaim(value: Bytes, options: CallOptions = {}): Promise<void> {
+    options = usableOptions(options, arguments, 1, 'election.proclaim(value, { timeoutMs })');
     validateOptions(options, callOptionSchema, 'proclaim');
     if (!(await this.#write(this.#place.stay, ++this.#calls, value, options))) throw new Error('election: not leader');
   }
@@ -133,6 +137,7 @@ export class Election {
    * after that. No earlier `campaign` of this object is elected afterwards.
    */
   async resign(options: CallOptions = {}): Promise<void> {
+    options = usableOptions(options, arguments, 0, 'election.resign({ timeoutMs })');
     validateOptions(options, callOptionSchema, 'resign');
     const { stay } = this.#place;
     this.#pending.cancel();
@@ -147,12 +152,14 @@ export class Election {
 
   /** Returns the leader's key and value, or undefined if there is no leader. */
   async leader(options: CallOptions = {}): Promise<KeyValue | undefined> {
+    options = usableOptions(options, arguments, 0, 'election.leader({ timeoutMs })');
     validateOptions(options, callOptionSchema, 'leader');
     return (await getElectionLeader(this.#session.client, this.#prefix, options)).kvs[0];
   }
 
   /** Yields the current leader, then each new leader and each proclaimed value, in revision order. */
   observe(options: WaitOptions = {}): AsyncGenerator<KeyValue, void, void> {
+    options = usableOptions(options, arguments, 0, 'election.observe({ signal })');
     return observe(this.#session.client, this.#prefix, options);
   }
 }
@@ -172,6 +179,7 @@ export function observe(
   prefix: Uint8Array,
   options: WaitOptions = {},
 ): AsyncGenerator<KeyValue, void, void> {
+  options = usableOptions(options, arguments, 2, 'observe(client, prefix, { signal })');
   checkClient(client, 'observe');
   validateOptions(options, waitOptionSchema, 'observe');
   return interruptibleGenerator(options.signal, async function* (signal) {

@@ -18,6 +18,7 @@ import { QueuePlace } from './queue-place.ts';
 import { checkSession, type Session, type WaitOptions } from './session.ts';
 import { lockWaiterKey, findPrecedingWaiter, waitForTurn } from './wait-queue.ts';
 import { type Acquisition, PendingAcquisitions } from './pending-acquisitions.ts';
+import { checkArgumentCount, usableOptions } from '../checks/ignored-arguments.ts';
 
 /**
  * Matches a waiter's key after the lock's prefix. The keys of a lock named `jobs/nightly` also lie under the prefix of
@@ -47,6 +48,7 @@ export class Mutex {
   readonly #pending = new PendingAcquisitions();
 
   constructor(session: Session, name: Bytes) {
+    checkArgumentCount(arguments, 2, 'new Mutex(session, name)');
     checkSession(session, 'a Mutex');
     this.#session = session;
     this.#prefix = Buffer.concat([toBytes(name, 'name'), utf8Bytes('/')]);
@@ -73,6 +75,7 @@ export class Mutex {
    * at the latest.
    */
   lock(options: WaitOptions = {}): Promise<void> {
+    options = usableOptions(options, arguments, 0, 'mutex.lock({ signal })');
     return this.#pending.run(async (acquisition) => {
       validateOptions(options, waitOptionSchema, 'lock');
       await this.#acquire(acquisition, 'wait', options);
@@ -81,6 +84,7 @@ export class Mutex {
 
   /** Acquires the lock if it is free and has no waiters. Returns whether it was acquired. */
   tryLock(options: WaitOptions = {}): Promise<boolean> {
+    options = usableOptions(options, arguments, 0, 'mutex.tryLock({ signal })');
     return this.#pending.run(async (acquisition) => {
       validateOptions(options, waitOptionSchema, 'tryLock');
       return this.#acquire(acquisition, 'try', options);
@@ -98,6 +102,7 @@ export class Mutex {
    * rejects, and the lock is released as soon as a member responds again. A repeated call resolves only after that.
    */
   async unlock(options: CallOptions = {}): Promise<void> {
+    options = usableOptions(options, arguments, 0, 'mutex.unlock({ timeoutMs })');
     validateOptions(options, callOptionSchema, 'unlock');
     if (this.#place === undefined) {
       this.#place = new QueuePlace(this.#session, this.key);

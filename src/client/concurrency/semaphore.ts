@@ -8,6 +8,7 @@ import { type Bytes, toBytes } from '../arguments.ts';
 import { Mutex } from './mutex.ts';
 import { checkSession, type Session } from './session.ts';
 import { lockWaiterKey } from './wait-queue.ts';
+import { checkArgumentCount } from '../checks/ignored-arguments.ts';
 
 /**
  * A distributed lock that admits up to `limit` holders, in order of arrival. It has the methods of `Mutex`. Each object
@@ -24,6 +25,7 @@ export class Semaphore extends Mutex {
 
   /** @param limit  the maximum number of holders, at least 1 */
   constructor(session: Session, name: Bytes, limit: number) {
+    checkArgumentCount(arguments, 3, 'new Semaphore(session, name, limit)');
     checkSession(session, 'a Semaphore');
     if (!Number.isSafeInteger(limit) || limit < 1)
       throw new TypeError(`the limit must be a whole number of holders, at least 1, not ${String(limit)}`);

@@ -6,6 +6,8 @@ import { EtcdError, LeaseExpiredError } from '../errors.ts';
 import { callOptionSchema, validateOptions, type OptionSchema } from '../known-options.ts';
 import { recoverLostResponse, sendRepeatable } from '../outage.ts';
 import type { KeptLease } from '../lease.ts';
+import { checkArgumentCount, mistakenProperties, usableOptions } from '../checks/ignored-arguments.ts';
+import { typeTag } from '../checks/warnings.ts';
 
 /** Default TTL of a session, as in etcd's clients. */
 const sessionTtlSeconds = 60;
@@ -23,6 +25,8 @@ const sessionOptions = {
   ttlSeconds: true,
   lease: true,
 } as const satisfies OptionSchema<SessionOptions>;
+const mistakenPromise = mistakenProperties(['lease'], 'the promise of Session.create', 'await Session.create(client)');
+const mistakenSession = mistakenProperties(['id', 'ID', 'leaseId'], 'a Session', 'session.lease');
 
 /**
  * A lease that is kept alive for as long as the process runs. Keys attached to it are deleted when the session ends.
@@ -33,6 +37,10 @@ const sessionOptions = {
  *   await session.close();
  */
 export class Session {
+  static {
+    Object.defineProperties(this.prototype, mistakenSession);
+  }
+
   /** The client that created the session. */
   readonly client: Client;
   /** The id of the session's lease. Pass it to `put` to have a key deleted when the session ends. */
@@ -55,7 +63,12 @@ export class Session {
   }
 
   /** Creates a session with a new lease, or with the existing one in `options.lease`. */
-  static async create(client: Client, options: SessionOptions = {}): Promise<Session> {
+  static create(client: Client, options: SessionOptions = {}): Promise<Session> {
+    options = usableOptions(options, arguments, 1, 'Session.create(client, { ttlSeconds })');
+    return Object.defineProperties(Session.#create(client, options), mistakenPromise);
+  }
+
+  static async #create(client: Client, options: SessionOptions): Promise<Session> {
     checkClient(client, 'a Session');
     validateOptions(options, sessionOptions, 'Session.create');
     const { timeoutMs, signal, metadata } = options;
@@ -90,6 +103,7 @@ export class Session {
 
   /** Stops renewing the lease without revoking it, so that it expires after its TTL. */
   orphan(): void {
+    checkArgumentCount(arguments, 0, 'session.orphan()');
     this.isOrphaned = true;
     this.#kept.stop();
     this.#lost.abort(new LeaseExpiredError('session lease is no longer renewed'));
@@ -99,6 +113,7 @@ export class Session {
    * Revokes the lease, which deletes the session's keys. If the client is already closed, the lease is left to expire.
    */
   async close(options: CallOptions = {}): Promise<void> {
+    options = usableOptions(options, arguments, 0, 'session.close({ timeoutMs })');
     validateOptions(options, callOptionSchema, 'close');
     const over = this.lost.aborted;
     this.#closed = true;
@@ -125,7 +140,7 @@ export class Session {
 
 /** @throws TypeError when a client is passed instead of a session, and for other mistakes */
 export function checkSession(session: Session, what: string): void {
-  if (typeof (session as Partial<Session> | undefined)?.lease !== 'bigint')
+  if (typeTag(session) === 'Promise' || typeof (session as Partial<Session> | undefined)?.lease !== 'bigint')
     throw new TypeError(`${what} needs a session: const session = await Session.create(client)`);
 }
 

@@ -9,6 +9,7 @@ import { op } from '../txn.ts';
 import { callOptionSchema, validateOptions } from '../known-options.ts';
 import { pauseCall } from '../timers.ts';
 import { ReadSet } from './read-set.ts';
+import { checkArgumentCount, usableOptions } from '../checks/ignored-arguments.ts';
 
 /** Reads and writes keys inside `stm`. Reads see the transaction's own writes. */
 export interface StmView {
@@ -39,6 +40,7 @@ const stmPauseMsMax = 100;
  * side effects.
  */
 export async function stm<T>(client: Client, fn: (view: StmView) => Promise<T>, options: CallOptions = {}): Promise<T> {
+  options = usableOptions(options, arguments, 2, 'stm(client, work, { timeoutMs })');
   checkClient(client, 'stm');
   validateOptions(options, callOptionSchema, 'stm');
   for (let attempt = 0; attempt < stmAttemptsMax; attempt++) {
@@ -54,13 +56,20 @@ export async function stm<T>(client: Client, fn: (view: StmView) => Promise<T>, 
       const written = writes.get(bytesToLatin1(key));
       return written === undefined ? reads.get(key) : written.value;
     };
+    let hasReturned = false;
     const write = (wanted: Bytes, value: Uint8Array | undefined): void => {
+      if (hasReturned)
+        throw new TypeError('the function of stm has returned, so this write would be lost: await all its work');
       const key = toBytes(wanted);
       writes.set(bytesToLatin1(key), { key, value });
     };
     const view: StmView = {
-      getBytes,
+      getBytes(key) {
+        checkArgumentCount(arguments, 1, 'view.getBytes(key) in stm');
+        return getBytes(key);
+      },
       async get(key) {
+        checkArgumentCount(arguments, 1, 'view.get(key) in stm');
         const value = await getBytes(key);
         if (value === undefined) return undefined;
         const text = utf8Text(value);
@@ -68,6 +77,7 @@ export async function stm<T>(client: Client, fn: (view: StmView) => Promise<T>, 
         return text;
       },
       put(key, value) {
+        checkArgumentCount(arguments, 2, 'view.put(key, value) in stm');
         const known = typeof value === 'string' && garbled.has(value);
         const put = known ? garbled.get(value) : toBytes(value);
         if (put === undefined)
@@ -76,11 +86,15 @@ export async function stm<T>(client: Client, fn: (view: StmView) => Promise<T>, 
           );
         write(key, put);
       },
-      delete: (key) => write(key, undefined),
+      delete(key) {
+        checkArgumentCount(arguments, 1, 'view.delete(key) in stm');
+        write(key, undefined);
+      },
     };
     let result: T;
     try {
       result = await fn(view);
+      hasReturned = true;
     } catch (error) {
       if (reads.isOutdated) continue;
       throw error;

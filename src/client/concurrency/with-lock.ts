@@ -8,6 +8,7 @@ import { isClusterOutageError, pauseBeforeRetry } from '../outage.ts';
 import { Session, type WaitOptions } from './session.ts';
 import { Semaphore } from './semaphore.ts';
 import { combineAbortSignals } from '../signals.ts';
+import { usableOptions } from '../checks/ignored-arguments.ts';
 
 /** The options of `withLock`. */
 export interface LockOptions extends WaitOptions {
@@ -67,6 +68,7 @@ export async function withLock<T>(
   work: (lock: Mutex) => T | Promise<T>,
   options: LockOptions & { readonly ifAvailable?: boolean | undefined } = {},
 ): Promise<T | undefined> {
+  options = usableOptions(options, arguments, 3, 'withLock(client, name, work, { ttlSeconds })');
   checkClient(client, 'withLock');
   validateOptions(options, lockOptions, 'withLock');
   if (typeof work !== 'function')

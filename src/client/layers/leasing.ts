@@ -43,6 +43,7 @@ import { awaitWithTimeout, waitAtMost, withSharedTimeout } from '../timers.ts';
 import { followKey } from '../range-follower.ts';
 import { interruptibleGenerator } from '../interruptible-generator.ts';
 import { reportRetry } from '../diagnostics.ts';
+import { checkArgumentCount } from '../checks/ignored-arguments.ts';
 
 /** Maximum number of keys owned at a time: each costs a watch here, and a key in the store. */
 const ownedMax = 4096;
@@ -123,6 +124,7 @@ export class LeasingLayer extends PassThroughLayer {
 
   /** Releases all keys. Call it before `close`, or writers wait up to 60 s for the session to expire. */
   async release(): Promise<void> {
+    checkArgumentCount(arguments, 0, 'client.connection.release()');
     this.#released = true;
     this.#forgetAll();
     const session = await this.#session?.catch(() => undefined);
@@ -574,6 +576,7 @@ function copyKeyValue(kv: KeyValue): KeyValue {
  * cached keys is recorded under `prefix`. All programs that write these keys must use leasing with the same `prefix`.
  */
 export function withLeasing(client: Client, prefix: Bytes): Client & { readonly connection: LeasingLayer } {
+  checkArgumentCount(arguments, 2, 'withLeasing(client, prefix)');
   checkClient(client, 'withLeasing');
   return new Client(new LeasingLayer(client.connection, prefix)) as Client & { readonly connection: LeasingLayer };
 }

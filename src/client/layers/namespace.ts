@@ -41,6 +41,7 @@ import { EtcdError } from '../errors.ts';
 import { type CallLayer, PassThroughLayer } from './layer.ts';
 import { BorrowedLayer } from './borrowed.ts';
 import { validateOptions } from '../known-options.ts';
+import { usableOptions } from '../checks/ignored-arguments.ts';
 
 const zeroKey = new Uint8Array(1);
 
@@ -299,6 +300,7 @@ export function withNamespace(
   prefix: Bytes,
   options: { readonly closeParent?: boolean | undefined } = {},
 ): Client {
+  options = usableOptions(options, arguments, 2, 'withNamespace(client, prefix, { closeParent })');
   checkClient(client, 'withNamespace');
   validateOptions(options, { closeParent: 'boolean' }, 'withNamespace');
   const before = toBytes(prefix, 'prefix');

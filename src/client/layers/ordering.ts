@@ -12,6 +12,7 @@ import { responseRevision } from '../revision.ts';
 import { pauseCall } from '../timers.ts';
 import { isWriteRequest } from '../retry.ts';
 import { continuityChecks } from '../watch-continuity.ts';
+import { checkArgumentCount } from '../checks/ignored-arguments.ts';
 
 /** Attempts per endpoint before a read fails, as in etcd's client. */
 const triesPerEndpoint = 5;
@@ -72,6 +73,7 @@ export class OrderingLayer extends PassThroughLayer {
  * Returns a client whose reads never return older data than an earlier read did. It shares the connection of `client`.
  */
 export function withOrdering(client: Client): Client {
+  checkArgumentCount(arguments, 1, 'withOrdering(client)');
   checkClient(client, 'withOrdering');
   return new Client(new OrderingLayer(client.connection));
 }

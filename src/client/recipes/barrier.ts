@@ -12,6 +12,8 @@ import { withSharedTimeout } from '../timers.ts';
 import { sendRepeatable } from '../outage.ts';
 import { compare, op } from '../txn.ts';
 import { waitForState } from '../range-follower.ts';
+import { checkArgumentCount, usableOptions, warnIgnored } from '../checks/ignored-arguments.ts';
+import { describeType, typeTag } from '../checks/warnings.ts';
 
 /** A hold that is bound to a session. */
 interface Hold {
@@ -37,6 +39,7 @@ export class Barrier {
   #hold: Hold | undefined;
 
   constructor(client: Client, name: Bytes) {
+    checkArgumentCount(arguments, 2, 'new Barrier(client, name)');
     checkClient(client, 'a Barrier');
     this.#client = client;
     this.#key = toBytes(name, 'name');
@@ -47,10 +50,18 @@ export class Barrier {
    * @throws Error if the barrier is already held
    */
   async hold(options: CallOptions & { readonly session?: Session | undefined } = {}): Promise<void> {
-    validateOptions(options, { ...callOptionSchema, session: true }, 'hold');
+    options = usableOptions(options, arguments, 0, 'barrier.hold({ session })');
+    validateOptions(options, { ...callOptionSchema, session: 'any' }, 'hold');
+    // Reading `lease` of a session's promise would warn a second time.
+    const lease = typeTag(options.session) === 'Promise' ? undefined : options.session?.lease;
+    if (options.session && lease === undefined)
+      warnIgnored(
+        `the session, ${describeType(options.session)}`,
+        'barrier.hold({ session: await Session.create(client) })',
+      );
     const revision = await createKeyIfAbsent(this.#client, this.#key, uniqueValue(), {
       ...options,
-      lease: options.session?.lease,
+      lease,
     }).catch((error: unknown) => {
       // `release` must be able to remove a hold whose revision never arrived.
       if (mayWriteHaveApplied(error)) this.#hold = undefined;
@@ -65,6 +76,7 @@ export class Barrier {
    * session leaves the hold of its first successor in place if that session has ended, or if it retries its own release.
    */
   async release(options: CallOptions = {}): Promise<void> {
+    options = usableOptions(options, arguments, 0, 'barrier.release({ timeoutMs })');
     validateOptions(options, callOptionSchema, 'release');
     const [client, key, hold] = [this.#client, this.#key, this.#hold];
     if (hold === undefined) return confirmDeletion(client, key, client.delete(key, options), options);
@@ -104,6 +116,7 @@ export class Barrier {
 
   /** Resolves once the barrier is released, or at once if it is not held. @throws the signal's reason */
   async wait(options: WaitOptions = {}): Promise<void> {
+    options = usableOptions(options, arguments, 0, 'barrier.wait({ signal })');
     validateOptions(options, waitOptionSchema, 'wait');
     const [key, { signal }] = [this.#key, options];
     let heldSince: number | undefined;

@@ -23,6 +23,7 @@ import { EtcdError, LeaseExpiredError } from '../errors.ts';
 import { combineAbortSignals } from '../signals.ts';
 import { createKeyIfAbsent, keyWithPrefix, uniqueTimestampName } from './keys.ts';
 import { type RangeState, waitForState } from '../range-follower.ts';
+import { checkArgumentCount, usableOptions } from '../checks/ignored-arguments.ts';
 
 /** Thrown by `DoubleBarrier.enter` if the barrier already has its full number of processes. */
 export class BarrierFullError extends Error {
@@ -71,6 +72,7 @@ export class DoubleBarrier {
 
   /** @param count  the number of processes that must enter before any continues */
   constructor(session: Session, name: Bytes, count: number) {
+    checkArgumentCount(arguments, 3, 'new DoubleBarrier(session, name, count)');
     checkSession(session, 'a DoubleBarrier');
     if (!Number.isInteger(count) || count < 1)
       throw new TypeError(`a barrier needs a whole number of processes, not ${String(count)}`);
@@ -90,6 +92,7 @@ export class DoubleBarrier {
    * entered.
    */
   async enter(options: WaitOptions = {}): Promise<void> {
+    options = usableOptions(options, arguments, 0, 'barrier.enter({ signal })');
     validateOptions(options, waitOptionSchema, 'enter');
     if (this.#entry !== undefined || this.#entering?.aborted === false)
       throw new ErrorWithReason('barrier: entered already', { reason: 'alreadyEntered' });
@@ -155,6 +158,7 @@ export class DoubleBarrier {
    * @throws the signal's reason if it is aborted
    */
   async leave(options: WaitOptions = {}): Promise<void> {
+    options = usableOptions(options, arguments, 0, 'barrier.leave({ signal })');
     validateOptions(options, waitOptionSchema, 'leave');
     const entry = this.#entry;
     if (entry === undefined) throw new ErrorWithReason('barrier: not entered', { reason: 'notEntered' });

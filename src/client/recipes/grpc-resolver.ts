@@ -8,6 +8,8 @@ import { checkClient, type Client } from '../client.ts';
 import { type ServiceEndpoint, watchService } from './services.ts';
 import { clientClosedError } from '../errors.ts';
 import { pauseBeforeRetry } from '../outage.ts';
+import { checkArgumentCount, warnIgnored } from '../checks/ignored-arguments.ts';
+import { describeType } from '../checks/warnings.ts';
 
 /** Pause before the next attempt when no member answered, ms. */
 const retryDelayMs = 1000;
@@ -56,7 +58,10 @@ type Listener = (
  *   new Greeter('etcd:///greeter', grpc.credentials.createInsecure(), { 'grpc.service_config': roundRobin });
  */
 export function registerGrpcResolver(grpc: GrpcModule, client: Client, scheme = 'etcd'): void {
+  checkArgumentCount(arguments, 3, 'registerGrpcResolver(grpc, client, scheme)');
   checkClient(client, 'registerGrpcResolver');
+  if (typeof scheme !== 'string')
+    warnIgnored(`the scheme, ${describeType(scheme)}`, "registerGrpcResolver(grpc, client, 'etcd')");
   class EtcdResolver {
     readonly #service: string;
     readonly #listener: Listener;

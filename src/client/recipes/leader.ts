@@ -7,6 +7,7 @@ import { validateOptions, type OptionSchema, waitOptionSchema } from '../known-o
 import { isClusterOutageError } from '../outage.ts';
 import { combineAbortSignals } from '../signals.ts';
 import { type SessionLoopOptions, runSessionLoop } from './sessions.ts';
+import { usableOptions } from '../checks/ignored-arguments.ts';
 
 /** The options of `runAsLeader`. */
 export interface LeaderOptions extends SessionLoopOptions {
@@ -42,6 +43,7 @@ export async function runAsLeader(
   job: (signal: AbortSignal, token: number) => unknown,
   options: LeaderOptions = {},
 ): Promise<void> {
+  options = usableOptions(options, arguments, 3, 'runAsLeader(client, name, job, { ttlSeconds })');
   checkClient(client, 'runAsLeader');
   validateOptions(options, knownOptions, 'runAsLeader');
   if (typeof job !== 'function')

@@ -1,5 +1,6 @@
 /** The messages of queues and topics. */
 import { utf8Text } from '../../base/bytes.ts';
+import { checkArgumentCount } from '../checks/ignored-arguments.ts';
 
 /** A message from a queue or a topic. */
 export class Message {
@@ -24,6 +25,7 @@ export class Message {
    * @throws SyntaxError if the content is not valid JSON
    */
   json<T = unknown>(): T {
+    checkArgumentCount(arguments, 0, 'message.json()');
     return JSON.parse(this.text) as T;
   }
 }

@@ -14,6 +14,7 @@ import { combineAbortSignals } from '../signals.ts';
 import { type SessionLoopOutcome, runSessionLoop } from './sessions.ts';
 import { sleepOrCancel } from '../timers.ts';
 import { retryDuringOutage } from '../outage.ts';
+import { checkArgumentCount } from '../checks/ignored-arguments.ts';
 
 /** Maximum length of one sleep, ms: Node's timers last at most 24 days, and the clock may be adjusted meanwhile. */
 const sleepMsMax = 60_000;
@@ -61,6 +62,7 @@ export async function runPeriodically(
   options: PeriodicOptions,
   task: (run: PeriodicRun) => Promise<void> | void,
 ): Promise<void> {
+  checkArgumentCount(arguments, 4, 'runPeriodically(client, name, { everyMs, signal }, task)');
   checkClient(client, 'runPeriodically');
   validateOptions(options, knownOptions, 'runPeriodically');
   if (typeof task !== 'function')

@@ -16,6 +16,7 @@ import { keyWithPrefix, backOffAfterConflict, uniqueValue } from './keys.ts';
 import { QueueConsumer, rethrowWithPrefixes } from './queue-consumer.ts';
 import { recoverLostResponse } from '../outage.ts';
 import { responseRevision } from '../revision.ts';
+import { checkArgumentCount, usableOptions } from '../checks/ignored-arguments.ts';
 
 const priorityMax = 65_535;
 const priorityDigits = 5;
@@ -28,6 +29,7 @@ const guardKey = (priorityPrefix: Uint8Array): Uint8Array => Buffer.concat([utf8
  */
 export class PriorityQueue extends QueueConsumer {
   constructor(client: Client, name: Bytes) {
+    checkArgumentCount(arguments, 2, 'new PriorityQueue(client, name)');
     // A writer that has found the key of a returning item free must not overwrite it.
     super(client, name, 'KEY', (key) => [op.put(guardKey(key.subarray(0, this.prefix.length + priorityDigits)), '')]);
   }
@@ -38,6 +40,7 @@ export class PriorityQueue extends QueueConsumer {
    * @throws TypeError for any other priority
    */
   async enqueue(value: Bytes, priority: number, options: CallOptions = {}): Promise<void> {
+    options = usableOptions(options, arguments, 2, 'queue.enqueue(value, priority, { timeoutMs })');
     validateOptions(options, callOptionSchema, 'enqueue');
     if (!Number.isInteger(priority) || priority < 0 || priority > priorityMax)
       throw new TypeError(`a priority is a whole number from 0 to ${priorityMax}, not ${String(priority)}`);

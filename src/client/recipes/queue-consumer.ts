@@ -35,6 +35,7 @@ import {
   sendRepeatable,
 } from '../outage.ts';
 import { quote } from '../../base/text/quote.ts';
+import { checkArgumentCount, usableOptions } from '../checks/ignored-arguments.ts';
 
 /** An item returned by `Queue.take`. It goes back to the queue unless `done` is called. */
 export class TakenItem extends Message {
@@ -53,11 +54,13 @@ export class TakenItem extends Message {
    * @throws LeaseExpiredError if the session was lost or the item was put back: another process may have taken it by now
    */
   done(): Promise<void> {
+    checkArgumentCount(arguments, 0, 'item.done()');
     return this.#endOnce(false);
   }
 
   /** Returns the item to the queue. @throws LeaseExpiredError if the session was lost or the item is done */
   putBack(): Promise<void> {
+    checkArgumentCount(arguments, 0, 'item.putBack()');
     return this.#endOnce(true);
   }
 
@@ -113,6 +116,7 @@ export abstract class QueueConsumer {
    * @throws the signal's reason or EtcdError
    */
   async dequeue(options: WaitOptions = {}): Promise<Message> {
+    options = usableOptions(options, arguments, 0, 'queue.dequeue({ signal })');
     validateOptions(options, waitOptionSchema, 'dequeue');
     for (;;) {
       const { kv } = await this.#first(options, false);
@@ -134,6 +138,7 @@ export abstract class QueueConsumer {
    * @throws the signal's reason or LeaseExpiredError
    */
   async take(session: Session, options: WaitOptions = {}): Promise<TakenItem> {
+    options = usableOptions(options, arguments, 1, 'queue.take(session, { signal })');
     checkSession(session, 'take');
     validateOptions(options, waitOptionSchema, 'take');
     return this.#take(session, options).catch((error: unknown) => rethrowWithPrefixes(error, this.prefix));

@@ -8,6 +8,7 @@ import type { Client } from '../client.ts';
 import { callOptionSchema, validateOptions } from '../known-options.ts';
 import { createKeyIfAbsent, keyWithPrefix, uniqueTimestampName } from './keys.ts';
 import { QueueConsumer } from './queue-consumer.ts';
+import { checkArgumentCount, usableOptions } from '../checks/ignored-arguments.ts';
 
 /**
  * A first-in, first-out queue for several writers and readers.
@@ -19,11 +20,13 @@ import { QueueConsumer } from './queue-consumer.ts';
  */
 export class Queue extends QueueConsumer {
   constructor(client: Client, name: Bytes) {
+    checkArgumentCount(arguments, 2, 'new Queue(client, name)');
     super(client, name, 'MOD');
   }
 
   /** Adds an item at the end. */
   async enqueue(value: Bytes, options: CallOptions = {}): Promise<void> {
+    options = usableOptions(options, arguments, 1, 'queue.enqueue(value, { timeoutMs })');
     validateOptions(options, callOptionSchema, 'enqueue');
     while (
       (await createKeyIfAbsent(this.client, keyWithPrefix(this.prefix, uniqueTimestampName()), value, options)) ===

@@ -25,6 +25,7 @@ import { sendRepeatable } from '../outage.ts';
 import { combineAbortSignals } from '../signals.ts';
 import { createKeyIfAbsent, keyWithPrefix, uniqueTimestampName } from './keys.ts';
 import { type Acquisition, cancelledError, PendingAcquisitions } from '../concurrency/pending-acquisitions.ts';
+import { checkArgumentCount, usableOptions } from '../checks/ignored-arguments.ts';
 
 /**
  * A distributed read-write lock: many readers or one writer. Each object is one holder, so create one for each
@@ -40,6 +41,7 @@ export class RWMutex {
   readonly #pending = new PendingAcquisitions();
 
   constructor(session: Session, name: Bytes) {
+    checkArgumentCount(arguments, 2, 'new RWMutex(session, name)');
     checkSession(session, 'an RWMutex');
     this.#session = session;
     this.#prefix = keyWithPrefix(name, '/');
@@ -61,6 +63,7 @@ export class RWMutex {
    * caller leaves the wait queue.
    */
   lock(options: WaitOptions = {}): Promise<void> {
+    options = usableOptions(options, arguments, 0, 'rwMutex.lock({ signal })');
     return this.#pending.run(async (acquisition) => {
       validateOptions(options, waitOptionSchema, 'lock');
       await this.#acquire(acquisition, 'write/', '', options);
@@ -69,6 +72,7 @@ export class RWMutex {
 
   /** Waits until a shared (read) lock is acquired. @throws the same errors as `lock` */
   readLock(options: WaitOptions = {}): Promise<void> {
+    options = usableOptions(options, arguments, 0, 'rwMutex.readLock({ signal })');
     return this.#pending.run(async (acquisition) => {
       validateOptions(options, waitOptionSchema, 'readLock');
       await this.#acquire(acquisition, 'read/', 'write/', options);
@@ -80,6 +84,7 @@ export class RWMutex {
    * ends one hold, and only one that finds no hold cancels the waiting calls.
    */
   async unlock(options: CallOptions = {}): Promise<void> {
+    options = usableOptions(options, arguments, 0, 'rwMutex.unlock({ timeoutMs })');
     validateOptions(options, callOptionSchema, 'unlock');
     const next = this.#holds.find((held) => !this.#leaving.has(held));
     if (next !== undefined) this.#leaving.add(next);

@@ -13,6 +13,8 @@ import { keepKeys } from './keep-key.ts';
 import { keyWithPrefix } from './keys.ts';
 import type { View, ViewOptions } from '../view/view.ts';
 import { decideRecovery } from '../retry.ts';
+import { warnOfEmptiedObjects } from '../checks/json-values.ts';
+import { usableOptions } from '../checks/ignored-arguments.ts';
 
 /** How long an endpoint stays registered after its process crashes, in seconds. */
 const ttlSecondsDefault = 10;
@@ -35,7 +37,7 @@ export interface RegistrationOptions extends WaitOptions {
 
 const knownOptions = {
   ...waitOptionSchema,
-  metadata: true,
+  metadata: 'any',
   ttlSeconds: true,
 } as const satisfies OptionSchema<RegistrationOptions>;
 
@@ -55,6 +57,7 @@ export async function registerService(
   address: string,
   options: RegistrationOptions = {},
 ): Promise<Registration> {
+  options = usableOptions(options, arguments, 3, 'registerService(client, name, address, { ttlSeconds, metadata })');
   checkClient(client, 'registerService');
   validateOptions(options, knownOptions, 'registerService');
   for (const [what, text] of Object.entries({ service, address }))
@@ -62,6 +65,7 @@ export async function registerService(
   const key = keyWithPrefix(service, `/${address}`);
   const { metadata, signal } = options;
   const ttlSeconds = options.ttlSeconds ?? ttlSecondsDefault;
+  warnOfEmptiedObjects(key, metadata, 'registerService');
   const kept = await keepKeys(client, [{ key, value: formatEndpoint(address, metadata) }], { ttlSeconds, signal });
   return { close: () => kept.close() };
 }
@@ -79,6 +83,7 @@ export async function listService(
   service: string,
   options: CallOptions = {},
 ): Promise<ServiceEndpoint[]> {
+  options = usableOptions(options, arguments, 2, 'listService(client, name, { timeoutMs })');
   checkClient(client, 'listService');
   validateOptions(options, callOptionSchema, 'listService');
   const { kvs } = await client.get(keyWithPrefix(service, '/'), { ...options, prefix: true });
@@ -91,6 +96,7 @@ export function watchService(
   service: string,
   options: WaitOptions = {},
 ): AsyncGenerator<ServiceEndpoint[], void, void> {
+  options = usableOptions(options, arguments, 2, 'watchService(client, name, { signal })');
   checkClient(client, 'watchService');
   validateOptions(options, waitOptionSchema, 'watchService');
   return interruptibleGenerator(options.signal, (signal) => follow(client, service, signal));
@@ -140,6 +146,7 @@ export interface Service {
  *   await fetch(`http://${web.pick()?.address}/`);
  */
 export async function discoverService(client: Client, service: string, options: WaitOptions = {}): Promise<Service> {
+  options = usableOptions(options, arguments, 2, 'discoverService(client, name, { signal })');
   checkClient(client, 'discoverService');
   validateOptions(options, waitOptionSchema, 'discoverService');
   let endpoints: readonly ServiceEndpoint[] | undefined;

@@ -30,6 +30,7 @@ import { recoverLostResponse, retryDuringOutage } from '../outage.ts';
 import { responseRevision } from '../revision.ts';
 import { RangeFollower } from '../range-follower.ts';
 import { readCurrentKey } from '../pages.ts';
+import { checkArgumentCount, usableOptions, warnIgnored } from '../checks/ignored-arguments.ts';
 
 /** Messages that `trim` deletes in one transaction; members accept 128 operations by default. */
 const trimBatch = 100;
@@ -44,7 +45,7 @@ export interface SubscribeOptions extends WaitOptions {
   readonly from?: 'now' | 'oldest' | undefined;
 }
 
-const subscribeOptions = { ...waitOptionSchema, from: true } as const satisfies OptionSchema<SubscribeOptions>;
+const subscribeOptions = { ...waitOptionSchema, from: 'any' } as const satisfies OptionSchema<SubscribeOptions>;
 
 /**
  * Thrown by `Topic.subscribe` if another process has subscribed under the same name. That process resumes where this
@@ -66,6 +67,7 @@ export class Topic {
   readonly #positions: Uint8Array;
 
   constructor(client: Client, name: Bytes) {
+    checkArgumentCount(arguments, 2, 'new Topic(client, name)');
     checkClient(client, 'a Topic');
     this.#client = client;
     this.#messages = keyWithPrefix(name, '/messages/');
@@ -74,6 +76,7 @@ export class Topic {
 
   /** Publishes a message. With `ttl`, it is deleted after that many seconds, even if unread. */
   async publish(value: Bytes, options: CallOptions & { readonly ttl?: number | undefined } = {}): Promise<void> {
+    options = usableOptions(options, arguments, 1, 'topic.publish(value, { ttl })');
     validateOptions(options, { ...callOptionSchema, ttl: true }, 'publish');
     const { ttl, ...call } = options;
     if (ttl !== undefined) checkTtl(ttl);
@@ -96,8 +99,11 @@ export class Topic {
    * @throws SupersededError
    */
   subscribe(subscriber: string, options: SubscribeOptions = {}): AsyncGenerator<Message, void, void> {
+    options = usableOptions(options, arguments, 1, 'topic.subscribe(name, { from })');
     validateOptions(options, subscribeOptions, 'subscribe');
     if (typeof subscriber !== 'string' || subscriber === '') throw new TypeError('a subscriber needs a name');
+    if (!['now', 'oldest'].includes(options.from ?? 'now'))
+      warnIgnored('the option from', "topic.subscribe(name, { from: 'oldest' }), or 'now'");
     return interruptibleGenerator(options.signal, (signal) => this.#follow(subscriber, options.from ?? 'now', signal));
   }
 
@@ -134,6 +140,7 @@ export class Topic {
 
   /** Removes a subscriber, so that `trim` no longer waits for it. */
   async unsubscribe(subscriber: string, options: CallOptions = {}): Promise<void> {
+    options = usableOptions(options, arguments, 1, 'topic.unsubscribe(name, { timeoutMs })');
     validateOptions(options, callOptionSchema, 'unsubscribe');
     const key = keyWithPrefix(this.#positions, subscriber);
     await confirmDeletion(this.#client, key, this.#client.delete(key, options), options);
@@ -144,6 +151,7 @@ export class Topic {
    * @returns the number of deleted messages
    */
   async trim(options: CallOptions = {}): Promise<number> {
+    options = usableOptions(options, arguments, 0, 'topic.trim({ timeoutMs })');
     validateOptions(options, callOptionSchema, 'trim');
     const { kvs } = await this.#client.get(this.#positions, { ...options, prefix: true });
     if (kvs.length === 0) return 0;

@@ -10,6 +10,7 @@ import { type InvalidValueError, type ParseValue, createSchemaParser, type Stand
 import type { FollowSource, RangeState } from '../range-follower.ts';
 import type { KeyRange } from '../pages.ts';
 import { callListener } from '../call-listener.ts';
+import { checkArgumentCount, usableOptions } from '../checks/ignored-arguments.ts';
 
 /** The options of `Client.view`. Without `schema` or `parse`, values are strings. */
 export interface ViewOptions<T> {
@@ -134,6 +135,7 @@ export class View<T> implements Iterable<readonly [string, T]>, AsyncIterable<Vi
    * full key, including the prefix.
    */
   get(key: string): T | undefined {
+    checkArgumentCount(arguments, 1, 'view.get(key)');
     if (typeof key !== 'string') throw new TypeError(`the key must be a string, not ${typeof key}`);
     return this.#contents.values.get(key);
   }
@@ -152,6 +154,7 @@ export class View<T> implements Iterable<readonly [string, T]>, AsyncIterable<Vi
    * @throws the signal's reason; RpcError with the code Canceled when the view is closed
    */
   async waitFor(revision: number, options: { readonly signal?: AbortSignal | undefined } = {}): Promise<void> {
+    options = usableOptions(options, arguments, 1, 'view.waitFor(revision, { signal })');
     if (!Number.isSafeInteger(revision))
       throw new TypeError(`the revision must be a whole number, not ${String(revision)}`);
     validateOptions(options, waitOptionSchema, 'waitFor');
@@ -169,6 +172,7 @@ export class View<T> implements Iterable<readonly [string, T]>, AsyncIterable<Vi
    * into one, so a slow loop needs no more memory than the view. Leaving the loop does not close the view.
    */
   changes(): AsyncGenerator<ViewChange<T>, void, void> {
+    checkArgumentCount(arguments, 0, 'view.changes()');
     const pending = new Map<string, KeyChange<T>>();
     const merge = (changes: readonly KeyChange<T>[]): void => {
       for (const change of changes) {
@@ -191,6 +195,7 @@ export class View<T> implements Iterable<readonly [string, T]>, AsyncIterable<Vi
 
   /** Stops updating the view. The values remain readable. */
   close(): void {
+    checkArgumentCount(arguments, 0, 'view.close()');
     this.#closed.abort();
     this.#releaseSignal();
     this.#stale = true;

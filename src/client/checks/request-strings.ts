@@ -1,5 +1,5 @@
 /** Checks the strings of a request before it is sent. */
-import { Code, type Status } from '../api/status.ts';
+import { Code, type Status } from '../../api/status.ts';
 
 /** The error for a request with an invalid Unicode string. The message is the same as in Go's client. */
 export const invalidUtf8Error: Status = {

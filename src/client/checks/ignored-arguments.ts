@@ -1,0 +1,82 @@
+/**
+ * Warns about arguments that have no effect, which plain JavaScript can pass. The call keeps its result. Public
+ * functions pass their `arguments`, since a rest parameter would change their types.
+ *
+ * A `form` is an example of the right call, such as `client.put(key, value, { ttl, lease })`.
+ */
+import { describeType, typeTag, warnOnce } from './warnings.ts';
+
+export function warnIgnored(what: string, form: string): void {
+  warnOnce('TSETCD_IGNORED_ARGUMENT', `tsetcd ignored ${what}; write ${form}`);
+}
+
+/** Warns if a function with `count` parameters got more arguments. */
+export function checkArgumentCount(args: ArrayLike<unknown>, count: number, form: string): void {
+  for (let i = count; i < args.length; i++) {
+    const value = args[i];
+    // A function without parameters often serves as a listener, and then gets an event or the name of a signal.
+    if (count === 0 && typeof value !== 'function' && (value as object | null)?.constructor !== Object) continue;
+    if (value !== undefined && value !== null) return warnOfArgument(args, i, form);
+  }
+}
+
+/**
+ * Checks the arguments of a function whose last parameter, at `index`, takes options.
+ * @returns the options, or none in place of an ignored value, so that inner calls do not warn again
+ */
+export function usableOptions<T extends object>(options: T, args: ArrayLike<unknown>, index: number, form: string): T {
+  if (options?.constructor === Object || !isIgnoredAsOptions(options)) {
+    checkArgumentCount(args, index + 1, form);
+    return options;
+  }
+  // `condition && { … }` is a common way to pass no options.
+  if ((options as unknown) === false) checkArgumentCount(args, index + 1, form);
+  else warnOfArgument(args, index, form);
+  return {} as T;
+}
+
+/** Whether a value has no options, although `validateOptions` lets it pass. */
+function isIgnoredAsOptions(value: unknown): boolean {
+  if (typeof value !== 'object') return typeof value !== 'string' && typeof value !== 'function';
+  for (const _ in value) return false;
+  return value !== null && typeTag(value) !== 'Object';
+}
+
+function warnOfArgument(args: ArrayLike<unknown>, index: number, form: string): void {
+  if (isCollectionCallback(args) || isRunningIndex(args[index], form)) return;
+  warnIgnored(`argument ${index + 1}, ${describeType(args[index])}`, form);
+}
+
+/** Whether the arguments end with an element, its index and its collection, as in `keys.map(getText)`. */
+function isCollectionCallback(args: ArrayLike<unknown>): boolean {
+  const { length } = args;
+  if (length < 3) return false;
+  const [element, index, collection] = [args[length - 3], args[length - 2], args[length - 1]];
+  if (Array.isArray(collection)) return typeof index === 'number' && Object.is(collection[index], element);
+  return ['Map', 'Set'].includes(typeTag(collection)) && (collection as Set<unknown>).has(index);
+}
+
+/** By form, the number after the highest index so far. */
+const nextIndexes = new Map<string, number>();
+
+/** `Array.from(keys, getText)` passes only an index. Unlike a TTL or a timeout, it counts up from 0. */
+function isRunningIndex(value: unknown, form: string): boolean {
+  const next = nextIndexes.get(form) ?? 0;
+  if (value === next) nextIndexes.set(form, next + 1);
+  return typeof value === 'number' && value <= next;
+}
+
+/**
+ * Hidden properties that read as undefined and warn. With such a slip, `{ lease: lease.id }` writes a key that never
+ * expires, and `put` cannot tell that from a lease that was left out on purpose.
+ */
+export function mistakenProperties(names: readonly string[], owner: string, form: string): PropertyDescriptorMap {
+  const describe = (name: string): PropertyDescriptor => ({
+    configurable: true,
+    get: () => warnOnce('TSETCD_UNKNOWN_PROPERTY', `${owner} has no property ${name}; write ${form}`),
+    set(value: unknown) {
+      Object.defineProperty(this, name, { value, configurable: true, enumerable: true, writable: true });
+    },
+  });
+  return Object.fromEntries(names.map((name) => [name, describe(name)]));
+}
