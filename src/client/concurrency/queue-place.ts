@@ -92,7 +92,10 @@ export class QueuePlace {
         if (acquisition.isCancelled) throw cancelledError();
         const taken = this.#take(stay, takeTurn, wait.signal, signal).finally(() => (stay.active = undefined));
         stay.active = { mode, ended: taken.catch(() => undefined) };
-        return await taken;
+        const isHeld = await taken;
+        // A holder's repeated call may end while its release is under way.
+        if (acquisition.isCancelled) throw cancelledError();
+        return isHeld;
       } catch (error) {
         if (mode === 'try' && (acquisition.isCancelled || stay.withdrawn.signal.aborted) && !signal.aborted)
           return false;
