@@ -16,6 +16,7 @@ import { readRangeInParts } from '../kv/range-parts.ts';
 import { type JsonStyle, formatMessageJson } from '../printers/json.ts';
 import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
 import { pluralizeCount } from '../../base/text/plural.ts';
+import { createNeighbourCheck } from '../kv/prefix-warnings.ts';
 
 /** One side of the comparison: the keys with a prefix, at a revision, in a cluster. */
 export interface DiffSide {
@@ -177,6 +178,8 @@ export const diffCommand = defineCommand({
     const style = changeJsonStyle(printer);
     const sink = usesDefaultFormat(printer) ? undefined : createChangeSink(printer, ['change', 'side']);
     const [left, right] = await parseDiffSides(inv);
+    const checkLeft = createNeighbourCheck(inv, left.prefix);
+    const checkRight = inv.args.length < 2 ? checkLeft : createNeighbourCheck(inv, right.prefix);
     const keysOnly = inv.flags.bool('keys-only');
     const counts: Record<Exclude<KeyValueDiff['change'], 'same'>, number> = { added: 0, removed: 0, changed: 0 };
     const out = new BufferedStdout();
@@ -186,6 +189,8 @@ export const diffCommand = defineCommand({
       for await (const d of diffKeyRanges(inv, left, right)) {
         meter.update(++keys, 0);
         if (d === undefined || d.change === 'same' || (decode !== undefined && sameContent(d, decode))) continue;
+        if (d.old !== undefined) checkLeft(d.old.key);
+        if (d.new !== undefined) checkRight(d.new.key);
         counts[d.change]++;
         if (sink === undefined) out.text(formatDifference(d, keysOnly, byLine));
         else sink.add(asChange(d, style));
