@@ -100,9 +100,9 @@ export function describeUnreachable(
   if (/self.signed|UNABLE_TO|unable to (get|verify)|unknown authority/i.test(seen))
     return `the certificate of ${endpoints} is not signed by a known CA: ${adviseOnCaFile(ca)}`;
   // An etcd server without TLS just closes the connection.
-  if (/wrong version number|EPROTO|before secure TLS connection/i.test(seen))
+  if (/wrong[ _]version[ _]number|EPROTO|before secure TLS connection/i.test(seen))
     return `${endpoints} does not speak TLS: use http:// or omit the TLS flags`;
-  if (/certificate required|handshake failure|bad certificate/i.test(seen))
+  if (/certificate[ _]required|handshake[ _]failure|bad[ _]certificate/i.test(seen))
     return `${endpoints} requires a client certificate: give --cert and --key`;
   if (/connection closed|ECONNRESET|socket hang up/i.test(seen))
     return `${endpoints} closed the connection before speaking HTTP/2: does it require TLS (https:// and --cacert), or is it another port?`;

@@ -35,6 +35,8 @@ it.each([
   ['read ECONNRESET', 'closed the connection before speaking HTTP/2'],
   ['Protocol error', 'does not speak HTTP/2'],
   ['connection timed out', 'no answer from h:1 within 3 s'],
+  ['WRONG_VERSION_NUMBER', 'does not speak TLS'],
+  ['TLSV1_ALERT_CERTIFICATE_REQUIRED', 'requires a client certificate'],
 ])('explainError gives a hint for the cause "%s"', (text, hint) => {
   expect(told(Code.Unavailable, text)).toContain(hint);
   // Also behind others.
