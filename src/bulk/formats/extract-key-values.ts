@@ -33,7 +33,7 @@ const withLine = (line: number, entry: FileKeyValue): KeyValueWithLine => ({ lin
  * A key-value pair from a map like `{"config/a": "1"}`.
  * @throws OperationError for a nested map
  */
-function parseMapKeyValue({ name, value, line }: DocumentField, file: string): KeyValueWithLine {
+export function parseMapKeyValue({ name, value, line }: DocumentField, file: string): KeyValueWithLine {
   const where = `${file}:${line}`;
   if (name === '') throw invalidInputError(`${where}: no key`, 'missingKey');
   if (value === null)

@@ -27,12 +27,13 @@ import {
   exportHeaderFields,
   type PositionedKeyValue,
 } from './records.ts';
-import { extractKeyValuesFromTree, encryptedBySopsError } from './extract-key-values.ts';
+import { extractKeyValuesFromTree, encryptedBySopsError, type KeyValueWithLine } from './extract-key-values.ts';
 import { DocumentMap, type DocumentTree } from './document-tree.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import { mapReportingAll, readReportingAll, type InputErrors } from './input-errors.ts';
 import { findStoredAsEnv, readPropertiesKeeping, type StoredValues } from './properties-as-env.ts';
 import { equalBytes, utf8Bytes } from '../../base/bytes.ts';
+import { flattenDocuments, isApplicationDocument, isNestedMap } from './flatten.ts';
 
 /** Lines read to detect the format. Spreadsheets may have some above the header. */
 const firstLinesMax = 10;
@@ -59,10 +60,24 @@ type PositionedJsonValue = JsonTreeWithLine & { readonly at: number };
 const isHeader = (o: DocumentMap): boolean =>
   isExportHeader(o) || (o.size === 1 && /^\d+$/.test(String(o.get('export'))));
 
+/** Like `extractKeyValuesFromTree`, but its error names `--flatten` if that would read the document. */
+function extractUnflattened(...[tree, name, options]: Parameters<typeof extractKeyValuesFromTree>): KeyValueWithLine[] {
+  try {
+    return extractKeyValuesFromTree(tree, name, options);
+  } catch (error) {
+    if (!(error instanceof OperationError) || error.reason === 'encryptedBySops' || options.inExport === true)
+      throw error;
+    if (!isNestedMap(tree) || !isApplicationDocument(tree)) throw error;
+    const advice = '; to turn nested names into keys, pass --flatten to `import` or `apply`';
+    throw invalidInputError(error.message.replace(/$/m, advice), error.reason);
+  }
+}
+
 /** Several JSON objects in a row: one per line as `export` writes them, or indented by `jq`. */
 function readJsonSequence(
   name: string,
   first: JsonTreeWithLine,
+  flatten: boolean,
   values: (errors: InputErrors) => AsyncIterable<PositionedJsonValue> | Iterable<PositionedJsonValue>,
 ): KeyValueFileContent {
   return {
@@ -82,7 +97,9 @@ function readJsonSequence(
         } else if (tree.size === 1 && tree.get('end') === 'true') ended = true;
         else {
           const pairs = errors.attempt(() =>
-            extractKeyValuesFromTree(tree, name, { alone: false, inExport: !ended, line }),
+            flatten && ended && isApplicationDocument(tree)
+              ? flattenDocuments([tree], name, line)
+              : extractUnflattened(tree, name, { alone: false, inExport: !ended, line }),
           );
           for (const pair of pairs ?? []) yield { ...pair, at };
         }
@@ -96,7 +113,7 @@ function readJsonSequence(
 function readDocuments(
   name: string,
   trees: readonly DocumentTree[],
-  { bytes, line }: { readonly bytes: number; readonly line: number },
+  { bytes, line, flatten }: { readonly bytes: number; readonly line: number; readonly flatten: boolean },
 ): KeyValueFileContent {
   const [root] = trees;
   const exported = root instanceof DocumentMap && isExportHeader(root) ? root : undefined;
@@ -104,7 +121,12 @@ function readDocuments(
   const prefix = exported && parseExportPrefix(exported, name);
   // Files with several documents often contain an empty one.
   const documents = trees.filter((tree) => tree !== null || trees.length === 1);
-  const list = mapReportingAll(documents, (tree) => extractKeyValuesFromTree(tree, name, { alone: true, line })).flat();
+  const flattened = new Set(flatten ? documents.filter(isApplicationDocument) : []);
+  const list = mapReportingAll(documents, (tree) =>
+    flattened.has(tree) ? [] : extractUnflattened(tree, name, { alone: true, line }),
+  )
+    .flat()
+    .concat(flattenDocuments([...flattened], name, line));
   return {
     prefix,
     async *read() {
@@ -131,17 +153,18 @@ function readJsonLines(
   fd: number,
   name: string,
   [first, second]: readonly InputLine[],
+  flatten: boolean,
 ): KeyValueFileContent | undefined {
   if (first === undefined || second === undefined || !first.text.trimStart().startsWith('{')) return undefined;
   const [head] = tryParseJson(() => parseJsonTrees(first.text, name, first.number)) ?? [];
   if (head === undefined || !second.text.trimStart().startsWith('{') || second.text.trim() === '{') return undefined;
-  return readJsonSequence(name, head, async function* (errors) {
+  return readJsonSequence(name, head, flatten, async function* (errors) {
     for await (const { text, number, at } of readInputLines(fd, name))
       for (const value of errors.attempt(() => parseJsonTrees(text, name, number)) ?? []) yield { ...value, at };
   });
 }
 
-function readJsonDocument(fd: number, name: string): KeyValueFileContent {
+function readJsonDocument(fd: number, name: string, flatten: boolean): KeyValueFileContent {
   const bytes = fstatSync(fd).size;
   const values = parseJsonTrees(
     readInputText(fd, name, { bytesMax: inputTextBytesMax, advice: 'use JSON lines, as `export` writes them' }),
@@ -149,22 +172,31 @@ function readJsonDocument(fd: number, name: string): KeyValueFileContent {
   );
   const [first] = values;
   if (first === undefined) throw noKeysError(name);
-  if (values.length === 1) return readDocuments(name, [first.tree], { bytes, line: first.line });
-  return readJsonSequence(name, first, () =>
+  if (values.length === 1) return readDocuments(name, [first.tree], { bytes, line: first.line, flatten });
+  return readJsonSequence(name, first, flatten, () =>
     values.map((value, i) => ({ ...value, at: Math.round((bytes * (i + 1)) / values.length) })),
   );
 }
 
-async function yaml(fd: number, name: string, lines: readonly InputLine[]): Promise<KeyValueFileContent> {
+async function yaml(
+  fd: number,
+  name: string,
+  lines: readonly InputLine[],
+  flatten: boolean,
+): Promise<KeyValueFileContent> {
   // JSON is valid YAML with the same meaning, and its parser needs far less time and memory.
   const json = /^\s*[[{]/.test(lines[0]?.text ?? '')
-    ? (readJsonLines(fd, name, lines) ?? tryParseJson(() => readJsonDocument(fd, name)))
+    ? (readJsonLines(fd, name, lines, flatten) ?? tryParseJson(() => readJsonDocument(fd, name, flatten)))
     : undefined;
   const known = json ?? (await readYamlExport(fd, name));
   if (known !== undefined) return known;
   const text = readInputText(fd, name, { bytesMax: yamlBytesMax, advice: 'use JSON lines instead of YAML' });
   const { parseYamlTrees } = await import('./yaml-tree.ts');
-  return readDocuments(name, parseYamlTrees(text, name), { bytes: fstatSync(fd).size, line: lines[0]?.number ?? 1 });
+  return readDocuments(name, parseYamlTrees(text, name, 1, flatten), {
+    bytes: fstatSync(fd).size,
+    line: lines[0]?.number ?? 1,
+    flatten,
+  });
 }
 
 const noKeysError = (name: string): OperationError =>
@@ -185,8 +217,9 @@ async function firstLines(fd: number, name: string, isProperties: boolean): Prom
 async function readContent(
   fd: number,
   name: string,
-  chosen?: KeyValueFileFormat,
-  stored?: StoredValues,
+  chosen: KeyValueFileFormat | undefined,
+  stored: StoredValues | undefined,
+  flatten: boolean,
 ): Promise<KeyValueFileContent> {
   const lines = await firstLines(fd, name, (chosen ?? formatFromName(name)) === 'properties');
   if (lines.length === 0) throw noKeysError(name);
@@ -194,9 +227,9 @@ async function readContent(
   const allLines = (): AsyncIterable<InputLine> => readInputLines(fd, name, 'blank too');
   switch (format) {
     case 'json':
-      return readJsonLines(fd, name, lines) ?? readJsonDocument(fd, name);
+      return readJsonLines(fd, name, lines, flatten) ?? readJsonDocument(fd, name, flatten);
     case 'yaml':
-      return yaml(fd, name, lines);
+      return yaml(fd, name, lines, flatten);
     case 'csv': {
       const shape = detectCsvLayout(name, lines);
       return { prefix: undefined, read: (errors) => readCsvKeyValues(allLines(), name, shape, errors) };
@@ -236,6 +269,7 @@ async function* refuseSops(
  * @param name  a file, or `-` for standard input. With `content`, it is not opened, and only suggests the format
  * @param format  by default, it is detected
  * @param stored  decides between the two readings of a `.properties` file, if no format is given
+ * @param options  with `flatten`, nested YAML and JSON is read as `flatten.ts` describes
  * @throws OperationError
  */
 export async function openKeyValueFile(
@@ -243,12 +277,13 @@ export async function openKeyValueFile(
   content?: Uint8Array,
   format?: KeyValueFileFormat,
   stored?: StoredValues,
+  options: { readonly flatten?: boolean } = {},
 ): Promise<KeyValueFile> {
   const shown = name === '-' ? 'standard input' : name;
   let opened: number | undefined;
   try {
     const fd = (opened = openInputAsUtf8(name, content));
-    const { prefix, read } = await readContent(fd, shown, format, stored);
+    const { prefix, read } = await readContent(fd, shown, format, stored, options.flatten === true);
     return {
       prefix,
       read: () => readReportingAll(read),

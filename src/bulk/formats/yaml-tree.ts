@@ -16,17 +16,21 @@ const notInBrackets = /(^|\s)(\/\/|\/\*)|^[“„‘]/;
 /** Tags of values that become text or bytes here. */
 const plainTags = /^(!|tag:yaml\.org,2002:(str|int|float|bool|null|timestamp|binary|map|seq))$/;
 
+const isMergeKey = (key: unknown): boolean => isScalar(key) && key.type === 'PLAIN' && key.source === '<<';
+
 class YamlReader {
   readonly #lines: LineCounter;
   readonly #file: string;
   readonly #line: number;
+  readonly #merges: boolean;
   /** The values of the anchors so far. Aliases share them, so each costs constant time. */
   readonly #anchors = new Map<string, { readonly tree: DocumentTree; readonly bytes: number }>();
   /** The size of all values so far, and the part of it that aliases added. */
   #bytes = 0;
   #aliasBytes = 0;
 
-  constructor(lines: LineCounter, file: string, line: number) {
+  constructor(lines: LineCounter, file: string, line: number, merges: boolean) {
+    this.#merges = merges;
     this.#lines = lines;
     this.#file = file;
     this.#line = line;
@@ -86,11 +90,24 @@ class YamlReader {
     if (!isMap(node)) return null;
     const fields = new DocumentMap(this.#lineOf(node));
     const inBrackets = node.flow === true;
+    const merged: DocumentMap[][] = [];
     mapReportingAll(node.items, ({ key, value }) => {
+      if (this.#merges && isMergeKey(key)) return void merged.push(this.#mergedMaps(value, depth, inBrackets));
       const name = this.#name(key, depth, inBrackets);
       fields.add({ name, value: this.#tree(value, depth, inBrackets), line: this.#lineOf(key) }, this.#file);
     });
+    // The map's own entries override the merged ones, and an earlier merged map overrides a later one.
+    for (const map of merged.flat())
+      for (const field of map.all) if (!fields.has(field.name)) fields.add(field, this.#file);
     return fields;
+  }
+
+  #mergedMaps(node: unknown, depth: number, inBrackets: boolean): DocumentMap[] {
+    const maps = [this.#tree(node, depth, inBrackets)].flat();
+    if (maps.every((map) => map instanceof DocumentMap)) return maps;
+    throw invalidInputError(
+      `${this.#file}:${this.#lineOf(node)}: << needs a map or a list of maps, as in <<: *defaults`,
+    );
   }
 
   #name(key: unknown, depth: number, inBrackets: boolean): string {
@@ -126,9 +143,10 @@ class YamlReader {
 /**
  * All documents of the text.
  * @param line  the line number at which the text begins.
+ * @param merges  whether the name `<<` merges other maps into its map
  * @throws OperationError
  */
-export function parseYamlTrees(text: string, file: string, line = 1): DocumentTree[] {
+export function parseYamlTrees(text: string, file: string, line = 1, merges = false): DocumentTree[] {
   const lines = new LineCounter();
   // Leave duplicate detection to `DocumentMap`, since the YAML parser would compare each name with all previous ones.
   const docs = parseAllDocuments(text, {
@@ -137,7 +155,7 @@ export function parseYamlTrees(text: string, file: string, line = 1): DocumentTr
     uniqueKeys: false,
     prettyErrors: false,
   });
-  const reader = new YamlReader(lines, file, line);
+  const reader = new YamlReader(lines, file, line, merges);
   return mapReportingAll([...docs], (doc) => {
     mapReportingAll(doc.errors, (wrong) => {
       const at = line - 1 + lines.linePos(wrong.pos[0]).line;

@@ -6,7 +6,7 @@ import { isSkippedMirrorKey } from '../../bulk/mirror-keys.ts';
 import { BatchedKeyReader } from '../../bulk/txn-splitter.ts';
 import { confirmationFlags } from '../cli/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import { defineCommand } from '../cli/spec.ts';
+import { defineCommand, type FlagsOf, type FlagSpec } from '../cli/spec.ts';
 import { prefixRange } from '../kv/key-range.ts';
 import { readRangeInParts } from '../kv/range-parts.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
@@ -17,7 +17,7 @@ import { openKeyValueFile } from '../../bulk/formats/key-value-file.ts';
 import { confirmAndApplyPlan, omitMirrorKeys } from './apply-plan.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import { maxDeletesFlag } from '../kv/change-bounds.ts';
-import { inputFormatFlag, parseInputFormat, storedValues } from './format-flag.ts';
+import { flattenFlag, inputFormatFlag, parseInputFormat, storedValues } from './format-flag.ts';
 import { InputErrors } from '../../bulk/formats/input-errors.ts';
 import { invalidInputError, openInputAsUtf8 } from '../../bulk/formats/input-text.ts';
 import { formatFromName, type KeyValueFileFormat } from '../../bulk/formats/file-format.ts';
@@ -26,6 +26,8 @@ import { isCsvHeaderLine } from '../../bulk/formats/csv-file.ts';
 import { splitByteLines } from '../../base/text/lines.ts';
 import type { StoredValues } from '../../bulk/formats/properties-as-env.ts';
 import { createNeighbourCheck } from '../kv/prefix-warnings.ts';
+import { parseKeyTarget, targetPrefixFlag } from './target-prefix.ts';
+import { quoteShellWord } from '../../base/text/shell-word.ts';
 
 /** The number of keys read at a time while planning the changes. Their values are held in memory. */
 const lookupBatchKeys = 100;
@@ -81,27 +83,28 @@ function listSkippedFiles(given: readonly string[], read: readonly string[]): st
     .filter((name) => !isRead.has(resolve(name)));
 }
 
-/** Returns the format of a file; undefined to detect it. */
-type FormatChooser = (name: string) => KeyValueFileFormat | undefined;
-
 /**
  * `--format` applies to the files that are named. The files in a directory have mixed formats, so there it only chooses
  * the dialect of `.env` files.
  */
-function createFormatChooser(named: readonly string[], format: KeyValueFileFormat | undefined): FormatChooser {
+function chooseFormat({ flags }: CommandInvocation<ApplyFlags>, name: string): KeyValueFileFormat | undefined {
+  const format = parseInputFormat(flags);
   const isDialect = format === 'dotenv' || format === 'docker-env';
-  return (name) => (named.includes(name) || (isDialect && formatFromName(name) === 'env') ? format : undefined);
+  return flags.strings('filename').includes(name) || (isDialect && formatFromName(name) === 'env') ? format : undefined;
 }
 
-/** @throws OperationError */
+/** Yields the key-value pairs of a file, under their names in the cluster. @throws OperationError */
 async function* readFile(
+  inv: CommandInvocation<ApplyFlags>,
   name: string,
-  format?: KeyValueFileFormat,
   stored?: StoredValues,
 ): AsyncGenerator<FileKeyValue & DesiredKeyValue> {
-  const file = await openKeyValueFile(name, undefined, format, stored);
+  const options = { flatten: inv.flags.bool('flatten') };
+  const file = await openKeyValueFile(name, undefined, chooseFormat(inv, name), stored, options);
   try {
-    for await (const { entry, line } of file.read()) yield { ...entry, location: `${file.name}:${line}` };
+    const { rename } = parseKeyTarget(inv.flags, file);
+    for await (const { entry, line } of file.read())
+      yield { ...entry, key: rename(entry.key), location: `${file.name}:${line}` };
   } finally {
     file.close();
   }
@@ -112,16 +115,15 @@ async function* readFile(
  * @throws OperationError with the errors of all files, including keys with a lease or with two values
  */
 async function readDesiredKeyValues(
+  inv: CommandInvocation<ApplyFlags>,
   names: readonly string[],
-  formatOf: FormatChooser,
-  stored: StoredValues,
 ): Promise<DesiredKeyValue[]> {
   const all: DesiredKeyValue[] = [];
   const errors = new InputErrors();
   let bytes = 0;
   for (const name of names)
     try {
-      for await (const { key, value, lease, location } of readFile(name, formatOf(name), stored)) {
+      for await (const { key, value, lease, location } of readFile(inv, name, storedValues(inv))) {
         if (lease !== 0n)
           errors.add(
             invalidInputError(`${location}: ${quoteIfUnprintable(key)} has a lease: use \`import\` for such keys`),
@@ -158,14 +160,14 @@ async function readDesiredKeyValues(
  * @throws CommandError
  */
 async function refusePruningSkippedFiles(
+  inv: CommandInvocation<ApplyFlags>,
   skipped: readonly string[],
-  formatOf: FormatChooser,
   wanted: readonly DesiredKeyValue[],
   prefix: Uint8Array,
 ): Promise<void> {
   const known = new Set(wanted.map(({ key }) => asBuffer(key).toString('latin1')));
   for (const name of skipped) {
-    const lost = await findPrunedKey(name, formatOf(name), prefix, known);
+    const lost = await findPrunedKey(inv, name, prefix, known);
     if (lost !== undefined)
       throw badArgsError(
         `${lost.location}: --prune would delete ${quoteIfUnprintable(lost.key)}, because files of this type are skipped when a directory is read; name this file explicitly with -f`,
@@ -179,17 +181,18 @@ async function refusePruningSkippedFiles(
  * @throws OperationError if the file may have such a key, but cannot be read to its end
  */
 async function findPrunedKey(
+  inv: CommandInvocation<ApplyFlags>,
   name: string,
-  format: KeyValueFileFormat | undefined,
   prefix: Uint8Array,
   known: ReadonlySet<string>,
 ): Promise<DesiredKeyValue | undefined> {
   try {
-    for await (const pair of readFile(name, format))
+    for await (const pair of readFile(inv, name))
       if (hasPrefix(pair.key, prefix) && !known.has(asBuffer(pair.key).toString('latin1'))) return pair;
   } catch (error) {
     if (!(error instanceof OperationError)) throw error;
-    if (error.reason !== 'emptyFile' && !(await isUnrelatedTable(name, prefix)))
+    const prefixInFile = prefix.subarray(argumentToBytes(inv.flags.string('to')).length);
+    if (error.reason !== 'emptyFile' && !(await isUnrelatedTable(name, prefixInFile)))
       throw new OperationError(
         error.kind,
         `nothing was written: --prune might delete keys of ${name}, which cannot be read to its end; correct the file, or move it out of the directory\n${error.message}`,
@@ -275,6 +278,31 @@ async function* planChanges(
   if (pruned !== undefined) yield* planDeletes(inv, wanted, pruned);
 }
 
+const applyFlags = [
+  ...confirmationFlags,
+  { name: 'atomic', type: 'bool', usage: 'write all changes as one revision, or nothing' },
+  {
+    name: 'filename',
+    short: 'f',
+    type: 'strings',
+    value: 'FILE|DIR',
+    usage: 'files or directories to read; - for standard input',
+    complete: 'files',
+  },
+  flattenFlag,
+  inputFormatFlag,
+  maxDeletesFlag,
+  {
+    name: 'prune',
+    type: 'string',
+    value: 'PREFIX',
+    usage: 'delete the keys with this prefix that appear in no file',
+    complete: 'keys',
+  },
+  targetPrefixFlag,
+] as const satisfies readonly FlagSpec[];
+type ApplyFlags = FlagsOf<typeof applyFlags>;
+
 export const applyCommand = defineCommand({
   name: 'apply',
   args: '',
@@ -289,28 +317,9 @@ export const applyCommand = defineCommand({
   examples: [
     { command: 'apply -f config/ --dry-run', about: 'which keys would be created (+) or changed (~)' },
     { command: 'apply -f config/ --prune=app/', about: 'and delete the others below app/' },
+    { command: 'apply -f application.yml --flatten --to=shop/ --prune=shop/', about: 'make shop/ match a nested file' },
   ],
-  flags: [
-    ...confirmationFlags,
-    { name: 'atomic', type: 'bool', usage: 'write all changes as one revision, or nothing' },
-    {
-      name: 'filename',
-      short: 'f',
-      type: 'strings',
-      value: 'FILE|DIR',
-      usage: 'files or directories to read; - for standard input',
-      complete: 'files',
-    },
-    inputFormatFlag,
-    maxDeletesFlag,
-    {
-      name: 'prune',
-      type: 'string',
-      value: 'PREFIX',
-      usage: 'delete the keys with this prefix that appear in no file',
-      complete: 'keys',
-    },
-  ],
+  flags: applyFlags,
   required: ['filename'],
   async run(inv) {
     const { flags } = inv;
@@ -321,16 +330,15 @@ export const applyCommand = defineCommand({
       throw new CommandError(ExitCode.InvalidInput, 'there are no .yaml, .json, .jsonl or .env files', {
         reason: 'noInputFiles',
       });
-    const formatOf = createFormatChooser(given, parseInputFormat(flags));
     const prefix = flags.given('prune') ? argumentToBytes(flags.string('prune')) : undefined;
-    const wanted = omitMirrorKeys(await readDesiredKeyValues(names, formatOf, storedValues(inv)), prefix);
+    const wanted = omitMirrorKeys(await readDesiredKeyValues(inv, names), prefix);
     // Given the wrong directory, --prune would delete everything under the prefix.
     if (prefix !== undefined && !wanted.some(({ key }) => hasPrefix(key, prefix)))
       throw badArgsError(
-        `no key of the files begins with ${quoteIfUnprintable(prefix)}, so --prune would delete every key with that prefix; if you intend that, use \`del --prefix\``,
+        `no key of the files begins with ${quoteIfUnprintable(prefix)}, so --prune would delete every key with that prefix; to put the files' keys under it, pass --to=${quoteShellWord(flags.string('prune'))}; to delete them all, use \`del --prefix\``,
         'pruneOfAllKeys',
       );
-    if (prefix !== undefined) await refusePruningSkippedFiles(listSkippedFiles(given, names), formatOf, wanted, prefix);
+    if (prefix !== undefined) await refusePruningSkippedFiles(inv, listSkippedFiles(given, names), wanted, prefix);
     await confirmAndApplyPlan(inv, planChanges(inv, wanted, prefix), {
       weight: prefix === undefined ? 'usual' : 'large',
       atomic: flags.bool('atomic'),

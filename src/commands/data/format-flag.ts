@@ -1,4 +1,4 @@
-/** `--format`, for the commands that read key-value files. */
+/** `--format` and `--flatten`, for the commands that read key-value files. */
 import { keyValueFileFormats, type KeyValueFileFormat } from '../../bulk/formats/file-format.ts';
 import type { ParsedFlags } from '../cli/flags.ts';
 import type { FlagsOf, FlagSpec } from '../cli/spec.ts';
@@ -15,6 +15,13 @@ export const inputFormatFlag = {
   usage:
     'format of the input, instead of detecting it: json, yaml, csv, properties, env, dotenv (allows trailing comments and $) or docker-env (literal values)',
   complete: keyValueFileFormats,
+} as const satisfies FlagSpec;
+
+export const flattenFlag = {
+  name: 'flatten',
+  type: 'bool',
+  usage:
+    'read nested YAML and JSON: `server: {port: 80}` becomes server/port, and list items become NAME/0, NAME/1 and so on',
 } as const satisfies FlagSpec;
 
 /** Returns undefined if the flag is not given. @throws CommandError */

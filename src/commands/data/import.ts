@@ -2,7 +2,7 @@ import { Lease } from '../../api/gen/methods.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import type { KeptLease } from '../../client/lease.ts';
 import { type PlannedChange, planWrite } from '../../bulk/planned-change.ts';
-import { chooseImportAction, type ImportAction, readImportBatches, replaceKeyPrefix } from '../../bulk/import-plan.ts';
+import { chooseImportAction, type ImportAction, readImportBatches } from '../../bulk/import-plan.ts';
 import { BatchedKeyReader } from '../../bulk/txn-splitter.ts';
 import { confirmationFlags, requiredConfirmationPrompt, promptYesNo } from '../cli/confirm.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
@@ -10,23 +10,20 @@ import type { CommandInvocation } from '../cli/invocation.ts';
 import { BufferedStdout, writeStdout, writeStderr } from '../process/output.ts';
 import { startProgressIndicator } from '../cli/progress.ts';
 import { defineCommand, type FlagsOf, type FlagSpec } from '../cli/spec.ts';
-import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
+import { quoteIfUnprintable } from '../../base/text/quote.ts';
 import { pluralizeCount } from '../../base/text/plural.ts';
 import { openKeyValueFile, type KeyValueFile } from '../../bulk/formats/key-value-file.ts';
 import { RevisionGuardedWriter } from './guarded-writes.ts';
 import { ConflictingKeys, omitMirrorKeys } from './apply-plan.ts';
 import { KeyChangePlan } from './key-change-plan.ts';
 import type { FileKeyValue } from '../../bulk/formats/records.ts';
-import { inputFormatFlag, parseInputFormat, storedValues } from './format-flag.ts';
+import { flattenFlag, inputFormatFlag, parseInputFormat, storedValues } from './format-flag.ts';
+import { type KeyTarget, parseKeyTarget, targetPrefixFlag } from './target-prefix.ts';
 
-interface ImportSettings {
+interface ImportSettings extends KeyTarget {
   readonly overwrite: boolean;
   readonly skipExisting: boolean;
   readonly leases: 'new' | 'none' | 'skip';
-  /** The prefix at the destination, if the file records one. */
-  readonly prefix: Uint8Array | undefined;
-  /** Converts a key to its name at the destination. */
-  readonly rename: (key: Uint8Array) => Uint8Array;
 }
 
 /** The planned changes of an import. */
@@ -138,7 +135,7 @@ class LeaseRemapper {
   }
 }
 
-function parseImportSettings(inv: CommandInvocation<ImportFlags>, prefix: Uint8Array | undefined): ImportSettings {
+function parseImportSettings(inv: CommandInvocation<ImportFlags>, file: KeyValueFile): ImportSettings {
   const leases = inv.flags.string('leases');
   if (leases !== 'new' && leases !== 'none' && leases !== 'skip')
     throw new CommandError(ExitCode.BadFeature, `unknown --leases mode ${leases}: new, none or skip`);
@@ -146,14 +143,7 @@ function parseImportSettings(inv: CommandInvocation<ImportFlags>, prefix: Uint8A
   const skipExisting = inv.flags.bool('skip-existing');
   if (overwrite && skipExisting)
     throw badArgsError('`--overwrite` and `--skip-existing` cannot be set at the same time, choose one');
-  let rename = (key: Uint8Array): Uint8Array => key;
-  if (inv.flags.given('to')) {
-    if (prefix === undefined)
-      throw badArgsError('--to needs a file that records the exported prefix, as written by `export`');
-    const to = argumentToBytes(inv.flags.string('to'));
-    rename = (key) => replaceKeyPrefix(key, { from: prefix, to });
-  }
-  return { overwrite, skipExisting, leases, rename, prefix: prefix && rename(prefix) };
+  return { overwrite, skipExisting, leases, ...parseKeyTarget(inv.flags, file) };
 }
 
 const signs: Readonly<Record<ImportAction, string>> = { create: '+', change: '~', unchanged: '=', conflict: '!' };
@@ -205,6 +195,7 @@ async function write(inv: CommandInvocation, { plan, leases, json }: ImportPlan)
 
 const importFlags = [
   ...confirmationFlags,
+  flattenFlag,
   inputFormatFlag,
   {
     name: 'leases',
@@ -220,7 +211,7 @@ const importFlags = [
     usage: 'overwrite existing keys that have a different value, or a lease that the file does not have',
   },
   { name: 'skip-existing', type: 'bool', usage: 'skip existing keys that have a different value' },
-  { name: 'to', type: 'string', value: 'PREFIX', usage: 'replace the exported prefix with this one' },
+  targetPrefixFlag,
 ] as const satisfies readonly FlagSpec[];
 type ImportFlags = FlagsOf<typeof importFlags>;
 
@@ -243,14 +234,20 @@ export const importCommand = defineCommand({
       about: 'shows the plan, key by key (+ create, ~ change, ! conflict)',
     },
     { command: 'import config.jsonl --to=copy/ --overwrite', about: 'under another prefix than it was exported from' },
+    {
+      command: 'import application.yml --flatten --to=shop/',
+      about: 'a nested file, as keys such as shop/server/port',
+    },
   ],
   flags: importFlags,
   complete: ['files'],
   async run(inv) {
     if (inv.args.length > 1) throw badArgsError('import command accepts at most one file');
-    const file = await openKeyValueFile(inv.args[0] ?? '-', undefined, parseInputFormat(inv.flags), storedValues(inv));
+    const file = await openKeyValueFile(inv.args[0] ?? '-', undefined, parseInputFormat(inv.flags), storedValues(inv), {
+      flatten: inv.flags.bool('flatten'),
+    });
     try {
-      const settings = parseImportSettings(inv, file.prefix);
+      const settings = parseImportSettings(inv, file);
       await inv.client();
       const job = await makePlan(inv, settings, file);
       try {

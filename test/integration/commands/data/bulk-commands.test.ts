@@ -280,7 +280,7 @@ describe('import', () => {
     await cli.run(['export', 'x/', '-o', file]);
     await cli.ok(['import', file, '--to=deep/y/']);
     expect(await cli.pairs('deep/')).toEqual({ 'deep/y/a': '1' });
-    expect(await cli.fails(['import', '--to=z/'], { stdin: lines({ a: '1' }) })).toMatchObject({ code: 128 });
+    expect(await cli.fails(['import', '--to='], { stdin: lines({ a: '1' }) })).toMatchObject({ code: 128 });
     const foreign = '{"export":1,"prefix":"x/","revision":1}\n{"key":"w/a","value":"1"}\n{"end":true}\n';
     expect(await cli.failure(['import', '--to=z/'], { stdin: foreign })).toEqual(
       exitsWith(3, 'keyOutsidePrefix', 'w/a'),

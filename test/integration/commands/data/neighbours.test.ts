@@ -27,6 +27,7 @@ describe.each([
   'del app% --prefix',
   'del app% --prefix --dry-run',
   'del app% --prefix --max-deletes=9',
+  'diff app% web%',
   'export app%',
   'export --namespace app%',
   'find app%',
