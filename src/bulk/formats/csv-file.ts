@@ -12,8 +12,11 @@ import type { InputErrors } from './input-errors.ts';
 const separators = [', ', '; ', ',', ';', '\t'] as const;
 /** Common headers of a two-column table, such as `Setting,Value` or `config_key,config_value`. */
 const keyTitle =
-  /^([a-z]+[ _-]?)?(keys?|names?|path|property|variable|setting|parameter|option|field|item|schlüssel|clé|clave|chave|chiave|nom|nombre)$/i;
-const valueTitle = /^([a-z]+[ _])?(?:values?|val|wert|valeur|valor|valore|waarde)$/i;
+  /^([a-z]+[ _-]?)?(keys?|names?|path|property|variable|setting|parameter|option|field|item|schlüssel|clé|clave|chave|chiave|nom|nombre|sleutel|klucz|klíč|nyckel|anahtar|ключ|имя|параметр|键|鍵|键名|名称|キー|키)$/i;
+const valueTitle =
+  /^([a-z]+[ _])?(?:values?|val|wert|valeur|valor|valore|waarde|wartość|hodnota|värde|değer|значение|значення|值|値|값)$/i;
+/** The header that a spreadsheet adds to a table without one. */
+const generatedHeader = /^"?(column|spalte|colonne|columna|colonna|coluna) ?1"?([,;] ?|\t)"?\1 ?2"?\s*$/i;
 /** A column that only tsetcd's own `-w csv` output has. In such files, the prefix `base64:` marks binary data. */
 const ownTitle = 'modRevision';
 /** Matches the apostrophe that `-w csv` and spreadsheets put before a cell to mark it as text. */
@@ -117,6 +120,12 @@ export function detectCsvLayout(name: string, lines: readonly InputLine[]): CsvL
   const twoColumns = (separator: string, headLine: number): CsvLayout => {
     return { separator, headLine, key: 0, value: 1, cells: 2, lease: undefined, isOwn: false };
   };
+  const [top, second] = rows;
+  const generatedSeparator = generatedHeader.exec(top?.text ?? '')?.[2];
+  if (top !== undefined && generatedSeparator !== undefined) {
+    const [key = '', value = ''] = parseHeaderCells(second ?? top, generatedSeparator);
+    return twoColumns(generatedSeparator, second !== undefined && areHeaders(key, value) ? second.number : top.number);
+  }
   for (const line of rows) {
     const shape = layoutFromHeader(line);
     if (shape !== undefined) {
@@ -158,6 +167,8 @@ function decodeCell(cell: string, { isOwn }: CsvLayout, where: string): Uint8Arr
 
 interface Row extends InputLine {
   readonly cells: readonly string[];
+  /** The indexes of the quoted cells. */
+  readonly quoted: readonly number[];
 }
 
 /**
@@ -215,15 +226,41 @@ async function* readRows(
     }
     if (cells === undefined) continue;
     // Spreadsheets often leave empty rows at the end.
-    if (cells.some((cell) => cell !== '')) yield { ...first, at: line.at, cells };
+    if (cells.some((cell) => cell !== '')) yield { ...first, at: line.at, cells, quoted: reader.quoted };
     first = undefined;
   }
   if (first !== undefined)
     throw invalidInputError(`${name}:${first.number}: a quoted cell is not closed`, 'unclosedQuote');
 }
 
+/**
+ * Looks for a mistyped separator that moves other text into the key or the value.
+ * @returns a warning if the row is more likely to be correct
+ * @throws OperationError
+ */
+function checkShiftedCells({ cells, quoted }: Row, shape: CsvLayout, where: string): string | undefined {
+  const mark = shape.separator.charAt(0);
+  const last = Math.max(shape.key, shape.value);
+  const isShort = cells.length < shape.cells;
+  let warning: string | undefined;
+  for (const [i, cell] of cells.slice(0, last + 1).entries()) {
+    if (quoted.includes(i)) continue;
+    const describe = (): string =>
+      `${where}: is ${quoteExcerpt(cell)} one cell? If so, put it in double quotes; otherwise separate the cells with ${JSON.stringify(shape.separator)}`;
+    if (isShort && cell.includes(mark)) throw invalidInputError(describe(), 'ambiguousCell');
+    if (/^\s+"[^"]*$/.test(cell) && cells.slice(i + 1).some((later) => later.trimEnd().endsWith('"')))
+      throw invalidInputError(
+        `${where}: a space before the opening quote splits the cell ${quoteExcerpt(cell)}: remove the space`,
+        'ambiguousCell',
+      );
+    if (i < last && (cell.includes(mark) || (isShort && /[,;\s]/.test(cell)))) warning ??= describe();
+  }
+  return warning;
+}
+
 /** @throws OperationError */
-function parseRow({ cells, text }: Row, shape: CsvLayout, where: string): FileKeyValue {
+function parseRow(row: Row, shape: CsvLayout, where: string, warn: (text: string) => void): FileKeyValue {
+  const { cells, text } = row;
   const [key, value] = [cells[shape.key], cells[shape.value]];
   if (key === undefined || value === undefined)
     throw invalidInputError(`${where}: ${cells.length} cells where a key and a value are expected`, 'tooFewCells');
@@ -238,6 +275,8 @@ function parseRow({ cells, text }: Row, shape: CsvLayout, where: string): FileKe
       `${where}: the row is indented: remove the space, or put the key in double quotes if the space belongs to it`,
       'ambiguousCell',
     );
+  const warning = checkShiftedCells(row, shape, where);
+  if (warning !== undefined) warn(warning);
   const lease = shape.lease === undefined ? '' : (cells[shape.lease] ?? '');
   return {
     key: decodeCell(key, shape, where),
@@ -256,14 +295,16 @@ export async function* readCsvKeyValues(
   name: string,
   shape: CsvLayout,
   errors: InputErrors,
+  warn: (text: string) => void,
 ): AsyncGenerator<PositionedKeyValue, void> {
   // A row that looks like a header but lies between data rows is ambiguous, and is rejected: files may have been
   // concatenated, or a title above the real header was read as data. As the first or last row, it counts as data.
   let titles: Row | undefined;
   let isFirst = true;
   const placed = (row: Row): PositionedKeyValue[] =>
-    errors.attempt(() => [{ entry: parseRow(row, shape, `${name}:${row.number}`), at: row.at, line: row.number }]) ??
-    [];
+    errors.attempt(() => [
+      { entry: parseRow(row, shape, `${name}:${row.number}`, warn), at: row.at, line: row.number },
+    ]) ?? [];
   for await (const row of readRows(lines, name, shape, errors)) {
     if (titles !== undefined)
       errors.add(

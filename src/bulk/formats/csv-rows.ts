@@ -14,6 +14,8 @@ export class CsvRowReader {
   /** The lines so far of a quoted cell that is not closed yet. */
   #open: string[] | undefined;
   #openChars = 0;
+  /** The indexes of the quoted cells in the last row. */
+  quoted: number[] = [];
 
   constructor(separator: string) {
     this.#separator = separator;
@@ -25,6 +27,7 @@ export class CsvRowReader {
    * @throws OperationError
    */
   read(line: string, where: string): string[] | undefined {
+    if (this.#open === undefined) this.quoted = [];
     const length = line.length - (line.endsWith('\r') ? 1 : 0);
     for (let at = 0; ; at += this.#separator.length) {
       if (this.#open !== undefined || line.charAt(at) === '"') {
@@ -54,6 +57,7 @@ export class CsvRowReader {
     if (this.#openChars > inputTextBytesMax)
       throw invalidInputError(`${where}: a quoted cell is not closed within ${inputTextBytesMax} characters`);
     if (end < 0) return -1;
+    this.quoted.push(this.#cells.length);
     this.#cells.push(this.#open.join('\n').replaceAll('""', '"'));
     this.#open = undefined;
     this.#openChars = 0;

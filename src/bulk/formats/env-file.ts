@@ -91,7 +91,9 @@ interface Assignment {
 /** @throws OperationError */
 function parseAssignment(start: EnvLine, dialect: EnvDialect, where: string): Assignment {
   if (start.text.trimStart().startsWith('['))
-    throw invalidInputError(`${where}: INI sections are not supported: write the full name of each key`);
+    throw invalidInputError(
+      `${where}: INI sections are not supported: write the full name of each key, or convert INI and TOML to YAML for --flatten`,
+    );
   const [, variable, text] = assignment.exec(start.text.replace(/\r$/, '')) ?? [];
   if (variable === undefined || text === undefined)
     throw invalidInputError(`${where}: neither NAME=value nor a comment`, 'invalidEnvLine');

@@ -112,7 +112,7 @@ function parseEtcdctlOutput(o: DocumentMap, file: string): KeyValueWithLine[] | 
     throw invalidInputError(`${file}:${o.line}: an item of kvs is not a key-value pair`, 'notKeyValuePair');
   if (found.length > 0 && !found.some((kv) => kv.has('value')))
     throw invalidInputError(
-      `${file}:${o.line}: there are no values: this is what \`get --keys-only\` prints`,
+      `${file}:${o.line}: there are no values: this is what \`get --keys-only\` prints; if all values really are empty, create the file with \`export\``,
       'keysOnlyDump',
     );
   const refused = (line: number): OperationError =>

@@ -39,7 +39,7 @@ const blockStyle = /^-|:(\s|$)/;
 function detectFormatFromLines(lines: readonly InputLine[]): KeyValueFileFormat | undefined {
   const [first] = lines;
   const text = first?.text.trimStart() ?? '';
-  if (/^\[[^\]{"]+\]\s*$/.test(text) && isDotenvLine(lines[1]?.text ?? '')) return 'env';
+  if (/^\[[^\]{"]+\]\]?\s*$/.test(text) && isDotenvLine(lines[1]?.text ?? '')) return 'env';
   if (/^\/\*(\s|\*|$)/.test(text)) return 'json';
   if (/^[[{]/.test(text)) {
     const start = lines.map((line) => line.text.slice(0, 1000).replace(/(^|\s)(\/\/|\/\*|#).*/, '')).join('\n');

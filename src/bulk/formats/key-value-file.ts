@@ -22,6 +22,7 @@ import {
 import { JsonSyntaxError, type JsonTreeWithLine, parseJsonTrees } from './json-tree.ts';
 import {
   isExportHeader,
+  looksBase64Encoded,
   parseExportPrefix,
   type KeyValueFileContent,
   exportHeaderFields,
@@ -39,6 +40,8 @@ import { flattenDocuments, isApplicationDocument, isNestedMap } from './flatten.
 const firstLinesMax = 10;
 /** Format detection stops after this many characters, once it has two lines. */
 const firstCharsMax = 1024 * 1024;
+/** Further warnings about a file are omitted. */
+const warningsMax = 20;
 
 export interface KeyValueFile extends Pick<KeyValueFileContent, 'prefix'> {
   readonly name: string;
@@ -225,14 +228,24 @@ async function readContent(
   if (lines.length === 0) throw noKeysError(name);
   const format = chosen ?? detectKeyValueFileFormat(name, lines);
   const allLines = (): AsyncIterable<InputLine> => readInputLines(fd, name, 'blank too');
+  // A file may be read several times.
+  const warned = new Set<string>();
+  const warn = (text: string): void => {
+    if (warned.has(text) || warned.size === warningsMax) return;
+    warned.add(text);
+    stored?.warn(text);
+  };
   switch (format) {
-    case 'json':
-      return readJsonLines(fd, name, lines, flatten) ?? readJsonDocument(fd, name, flatten);
+    case 'json': {
+      const content = readJsonLines(fd, name, lines, flatten) ?? readJsonDocument(fd, name, flatten);
+      if (content.prefix !== undefined) return content;
+      return { prefix: undefined, read: (errors) => warnOfBase64(content.read(errors), name, warn) };
+    }
     case 'yaml':
       return yaml(fd, name, lines, flatten);
     case 'csv': {
       const shape = detectCsvLayout(name, lines);
-      return { prefix: undefined, read: (errors) => readCsvKeyValues(allLines(), name, shape, errors) };
+      return { prefix: undefined, read: (errors) => readCsvKeyValues(allLines(), name, shape, errors, warn) };
     }
     case 'properties': {
       // Comments may have any encoding.
@@ -253,6 +266,23 @@ async function readContent(
   }
 }
 
+/** A dump that jq has reduced to `key` and `value` has the form of plain records, so only its content reveals it. */
+async function* warnOfBase64(
+  pairs: AsyncIterable<PositionedKeyValue>,
+  name: string,
+  warn: (text: string) => void,
+): AsyncGenerator<PositionedKeyValue, void> {
+  let areEncoded: boolean | undefined;
+  for await (const pair of pairs) {
+    areEncoded = areEncoded !== false && looksBase64Encoded(pair.entry);
+    yield pair;
+  }
+  if (areEncoded === true)
+    warn(
+      `${name}: all keys and values look like base64, but are read as text; to decode them, name the fields key_base64 and value_base64`,
+    );
+}
+
 /** In a format without nesting, sops stores its checksum as one more key. */
 async function* refuseSops(
   pairs: AsyncIterable<PositionedKeyValue>,
@@ -268,7 +298,7 @@ async function* refuseSops(
 /**
  * @param name  a file, or `-` for standard input. With `content`, it is not opened, and only suggests the format
  * @param format  by default, it is detected
- * @param stored  decides between the two readings of a `.properties` file, if no format is given
+ * @param stored  decides between the two readings of a `.properties` file, if no format is given; gets warnings
  * @param options  with `flatten`, nested YAML and JSON is read as `flatten.ts` describes
  * @throws OperationError
  */

@@ -4,6 +4,7 @@ import { exportFormatVersion } from '../export-records.ts';
 import { quoteExcerpt, invalidInputError } from './input-text.ts';
 import type { DocumentMap, DocumentTree } from './document-tree.ts';
 import type { InputErrors } from './input-errors.ts';
+import { utf8Text } from '../../base/bytes.ts';
 
 /** A key-value pair in a file. */
 export interface FileKeyValue {
@@ -89,6 +90,17 @@ export const keyValueFieldNames: ReadonlySet<string> = new Set([
 /** Decodes base64 that has its padding; undefined for anything else. */
 export const tryDecodePaddedBase64 = (text: DocumentTree | undefined): Uint8Array | undefined =>
   typeof text === 'string' && text.length % 4 === 0 ? tryDecodeBase64(text) : undefined;
+
+/** Whether the value is valid base64, and the key is the base64 of printable text. */
+export function looksBase64Encoded({ key, value }: FileKeyValue): boolean {
+  const name = tryDecodePaddedBase64(utf8Text(key));
+  return (
+    name !== undefined &&
+    isUtf8(name) &&
+    !/\p{C}/u.test(utf8Text(name)) &&
+    tryDecodePaddedBase64(utf8Text(value)) !== undefined
+  );
+}
 
 /**
  * Whether a record comes from `get -w json`, which has the fields of an export, but keys and values in base64. The
