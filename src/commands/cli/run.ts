@@ -11,6 +11,7 @@ import {
   drainStdout,
   flushFinalError,
   flushLog,
+  reserveStreamsForData,
   setControlEscaping,
   setLogDropping,
   writeDroppableWarning,
@@ -84,7 +85,7 @@ function parseCommandLine(
   program: string,
 ): FlagError | HelpRequested | undefined {
   try {
-    if (path.spec.rawArgs === true) flags.args.push(...argv);
+    if (path.spec.rawArgs === true) for (const arg of argv) flags.args.push(arg);
     else flags.parse(argv);
   } catch (error) {
     if (error instanceof FlagError || error instanceof HelpRequested) return error;
@@ -96,7 +97,11 @@ function parseCommandLine(
 
 /** Gives a failed call or file operation its documented exit status. Other errors are returned unchanged. */
 function toCommandError(thrown: unknown): Error {
-  const isFileError = thrown instanceof Error && 'syscall' in thrown && 'path' in thrown;
+  const { code, syscall, path } = Object(thrown) as NodeJS.ErrnoException;
+  // The runtime limits the length of a text, the size of a file that is read at once, and the depth of the stack.
+  if (thrown instanceof RangeError || code === 'ERR_STRING_TOO_LONG')
+    return new CommandError(ExitCode.Error, `a value is too large or nested too deeply: ${(thrown as Error).message}`);
+  const isFileError = syscall !== undefined && (path !== undefined || code === 'EISDIR');
   return isFileError ? new CommandError(ExitCode.IO, formatIoError(thrown)) : rpcErrorToCommandError(thrown);
 }
 
@@ -120,6 +125,7 @@ async function invoke(inv: CommandInvocation, run: NonNullable<CommandSpec['run'
     await drainStdout();
     return code;
   } catch (thrown) {
+    reserveStreamsForData([]);
     const error = toCommandError(thrown);
     if (!(error instanceof OperationError)) throw error;
     // Flush pending output before printing the error. Ignore a failure to flush: it is either the error that is about
@@ -133,6 +139,7 @@ async function invoke(inv: CommandInvocation, run: NonNullable<CommandSpec['run'
     }
     return exitCodeFor(error);
   } finally {
+    reserveStreamsForData([]);
     await inv.scope.finish();
     // The next command of a shell must not find it.
     takeDenial();

@@ -2,9 +2,9 @@ import { RpcError } from '../../api/status.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import { writeStdout } from '../process/output.ts';
+import { reserveStreamsForData, writeStdout } from '../process/output.ts';
 import { AtomicFileWriter, ConcurrentFileWriteError } from '../process/part-file.ts';
-import { resolveAtomicWriteTarget } from '../process/atomic-write-target.ts';
+import { findStandardStreams, resolveAtomicWriteTarget } from '../process/atomic-write-target.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { downloadVerifiedSnapshot } from '../../ops/snapshot-stream.ts';
 import { OperationError } from '../../base/operation-error.ts';
@@ -19,6 +19,8 @@ const interruptedError = (text: string, cause?: unknown): CommandError =>
  * name is always complete.
  */
 async function saveSnapshot(inv: CommandInvocation, file: string): Promise<string> {
+  // The login may prompt before the file is opened.
+  reserveStreamsForData(findStandardStreams(file));
   inv.readEnvironment();
   const endpoints = inv.flags.strings('endpoints');
   if (endpoints.length !== 1)

@@ -5,7 +5,7 @@ import { isSkippedMirrorKey } from '../../bulk/mirror-keys.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
-import { writeStderr, writeStdout } from '../process/output.ts';
+import { promptOnStderr, writeStderr, writeStdout } from '../process/output.ts';
 import { AtomicFileWriter, ConcurrentFileWriteError } from '../process/part-file.ts';
 import { startProgressIndicator } from '../cli/progress.ts';
 import { defineCommand } from '../cli/spec.ts';
@@ -186,7 +186,7 @@ export const exportCommand = defineCommand({
       throw new CommandError(ExitCode.BadFeature, `unknown export format ${format}: jsonl or yaml`, {
         reason: 'unknownExportFormat',
       });
-    await inv.client();
+    await promptOnStderr(() => inv.client());
     if (!/^(simple|jsonl?)$/.test(inv.flags.string('write-out')) && !inv.flags.given('format'))
       writeStderr('hint: export ignores -w; use --format to choose jsonl or yaml\n');
     const shape = format === 'yaml' ? await loadYamlFormat() : jsonLines;

@@ -67,13 +67,18 @@ interface EventHandling {
 }
 
 async function handleBatch({ printer, exec, env, asker, hasBacklog }: EventHandling, batch: WatchBatch): Promise<void> {
-  if (hasBacklog) await waitForStdoutCapacity(backlogBytesMax);
+  if (hasBacklog) await waitForStdoutCapacity(backlogBytesMax, 'records');
   const response: WatchResponse = batch.raw;
   if (batch.events.length === 0) {
     writeStdout(`progress notify: ${batch.revision}\n`);
+    // In its own formats, etcdctl also prints the empty response.
+    if (/^(json|fields|protobuf)$/.test(printer.format)) printer.print('watch', response);
     return;
   }
-  if (asker === undefined) printer.print('watch', response);
+  // An event has several lines, which stay together in a shared pipe if they are queued as one item.
+  if (asker === undefined && hasBacklog && printer.format === 'simple')
+    for (const event of batch.events) printer.print('watch', { ...response, events: [event] });
+  else if (asker === undefined) printer.print('watch', response);
   else
     for await (const [event, line] of withTimes(asker, batch.events)) {
       writeStdout(`${line}\n`);

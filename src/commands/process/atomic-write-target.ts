@@ -1,5 +1,5 @@
 /** Writes files atomically: under another name beside the final one, then renamed. */
-import { lstatSync, readlinkSync, realpathSync, statSync } from 'node:fs';
+import { fstatSync, lstatSync, readlinkSync, realpathSync, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 
 /** Resolves links, even if the target does not exist yet. */
@@ -17,4 +17,20 @@ export function resolveAtomicWriteTarget(name: string): string | undefined {
   if (stat === undefined) return resolveSymlinks(name);
   if (stat.isFile()) return realpathSync(name);
   return stat.isDirectory() ? name : undefined;
+}
+
+/** The descriptors of standard output and standard error, as far as they are the pipe, socket or file with this name. */
+export function findStandardStreams(name: string): number[] {
+  try {
+    const target = statSync(name, { bigint: true });
+    // Messages do no harm to /dev/null or a terminal. Windows has no inode numbers for pipes.
+    if (target.isCharacterDevice() || target.ino === 0n) return [];
+    return [1, 2].filter((fd) => {
+      const { dev, ino } = fstatSync(fd, { bigint: true });
+      return dev === target.dev && ino === target.ino;
+    });
+  } catch {
+    // Opening the file reports the cause.
+    return [];
+  }
 }

@@ -12,7 +12,7 @@ const flushMs = 500;
 export class JobLog {
   /** A descriptor on which a write never waits for a reader, if there is one. */
   readonly #directFd = fstatSync(2).isFile() || needsConsoleApi(2) ? 2 : reopenNonBlocking(2);
-  readonly #queue = new WriteQueue(this.#directFd ?? 2, () => {});
+  readonly #queue = new WriteQueue(this.#directFd ?? 2, 'records', () => {});
 
   write(bytes: Uint8Array): void {
     let written = 0;

@@ -21,7 +21,7 @@ import {
 } from '../../host/platform/terminal.ts';
 import { JobLog } from './job-log.ts';
 import { createStopSignal, waitForAbort, wasTerminated } from './signals.ts';
-import { WriteQueue } from './write-queue.ts';
+import { type WriteMode, WriteQueue } from './write-queue.ts';
 import { maskUrlPasswords } from '../../base/text/secrets.ts';
 
 const pause = new Int32Array(new SharedArrayBuffer(4));
@@ -67,7 +67,27 @@ export async function flushFinalError(): Promise<void> {
   await Promise.race([jobLog.flush(Infinity), waitForAbort(createStopSignal())]);
 }
 
+let dataStreams: readonly number[] = [];
+
+/**
+ * Keeps messages and prompts out of the standard streams that carry a file, until the next call or the command's end.
+ * Those for standard output then go to standard error, and are dropped if that carries the file too.
+ */
+export function reserveStreamsForData(fds: readonly number[]): void {
+  dataStreams = fds;
+}
+
+/** Runs the step before a command prints a file, such as a login, with its prompts on standard error. */
+export function promptOnStderr<T>(step: () => Promise<T>): Promise<T> {
+  reserveStreamsForData([1]);
+  return step().finally(() => reserveStreamsForData([]));
+}
+
+/** Waits before a write to a full non-blocking pipe is tried again. */
+export const pauseForFullPipe = (): void => void Atomics.wait(pause, 0, 0, fullPipeMs);
+
 function writeAll(fd: number, bytes: Uint8Array): void {
+  if (dataStreams.includes(fd)) return;
   if (fd === 2 && dropsLog && ownsProcess) return (jobLog ??= new JobLog()).write(bytes);
   for (let at = 0; at < bytes.length;) {
     try {
@@ -75,7 +95,7 @@ function writeAll(fd: number, bytes: Uint8Array): void {
     } catch (error) {
       const code = (error as NodeJS.ErrnoException).code;
       if (fd === 2 && dropsLog) return;
-      if (code === 'EAGAIN') Atomics.wait(pause, 0, 0, fullPipeMs);
+      if (code === 'EAGAIN') pauseForFullPipe();
       // The reader has exited (`| head`), which is not an error.
       else if (isBrokenPipeError(error)) process.exit(brokenPipeExit);
       else throw outputFailed(error);
@@ -123,6 +143,7 @@ export function writeControlSequences(fd: 1 | 2, text: string): void {
 }
 
 export function writeStdout(data: string | Uint8Array): void {
+  if (dataStreams.includes(1)) return writeStderr(data);
   const bytes = bytesFor(1, data);
   if (backgroundOutput === undefined || needsConsoleApi(1)) writeAll(1, bytes);
   else backgroundOutput.queue.push(bytes);
@@ -137,12 +158,16 @@ class BackgroundOutput {
   static readonly bytesMin = 16 * 1024 * 1024;
   /** How long in all the command waits for a slow reader while the queue is above `bytesMin`, but below its limit, ms. */
   static readonly waitLimitMs = 1000;
-  readonly queue = new WriteQueue(1, (error) => {
-    if (isBrokenPipeError(error)) process.exit(brokenPipeExit);
-    this.#failure = outputFailed(error);
-  });
+  readonly queue: WriteQueue;
   #waitedMs = 0;
   #failure: Error | undefined;
+
+  constructor(mode: WriteMode) {
+    this.queue = new WriteQueue(1, mode, (error) => {
+      if (isBrokenPipeError(error)) process.exit(brokenPipeExit);
+      this.#failure = outputFailed(error);
+    });
+  }
 
   async waitForCapacity(bytesMax: number): Promise<void> {
     if (this.queue.bytes >= BackgroundOutput.bytesMin && this.#waitedMs < BackgroundOutput.waitLimitMs) {
@@ -165,8 +190,8 @@ let backgroundOutput: BackgroundOutput | undefined;
  * Makes later writes to standard output go through a background queue. Resolves when the caller may write more.
  * @param bytesMax  with more bytes queued, it waits without a time limit. The default is larger than any single response.
  */
-export function waitForStdoutCapacity(bytesMax = 2 ** 31): Promise<void> {
-  return (backgroundOutput ??= new BackgroundOutput()).waitForCapacity(bytesMax);
+export function waitForStdoutCapacity(bytesMax = 2 ** 31, mode: WriteMode = 'bulk'): Promise<void> {
+  return (backgroundOutput ??= new BackgroundOutput(mode)).waitForCapacity(bytesMax);
 }
 
 /** Resolves when everything is written. Later output is written directly again. */
@@ -216,6 +241,9 @@ export class BufferedStdout {
   }
 }
 
+const inputFailed = (error: unknown): CommandError =>
+  new CommandError(ExitCode.InvalidInput, `read standard input: ${formatIoError(error)}`);
+
 function readSome(chunk: Buffer): number {
   for (;;) {
     try {
@@ -224,7 +252,7 @@ function readSome(chunk: Buffer): number {
       const code = (error as NodeJS.ErrnoException).code;
       if (code === 'EAGAIN') Atomics.wait(pause, 0, 0, fullPipeMs * 10);
       else if (code === 'EOF') return 0;
-      else throw error;
+      else throw inputFailed(error);
     }
   }
 }
@@ -389,7 +417,7 @@ function readSomeAsync(chunk: Buffer, stop?: AbortSignal): Promise<number> {
             else if (error === null) resolve(n);
             else if (error.code === 'EAGAIN') setTimeout(attempt, fullPipeMs * 10);
             else if (error.code === 'EOF') resolve(0);
-            else reject(error);
+            else reject(inputFailed(error));
           });
     attempt();
   }).finally(() => process.off('exit', abort));

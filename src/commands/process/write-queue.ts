@@ -1,11 +1,16 @@
 /** Writes to a standard stream in the background, so that a slow reader does not stop the event loop. */
 import { write } from 'node:fs';
 import { abortBlockedCalls } from '../../host/platform/shared-streams.ts';
+import { Queue } from '../../base/queue.ts';
 
 /** Pause before a full non-blocking pipe is tried again, ms. */
 const retryMs = 10;
-/** Smaller items are joined to about this size, since each write costs a round trip to a thread. */
-const joinedBytes = 64 * 1024;
+/**
+ * Items are joined up to this size, since each write costs a round trip to a thread. Linux does not mix a write of up to
+ * 4,096 bytes (PIPE_BUF) with those of other processes, so `records` keeps items, or else lines, whole in a shared pipe.
+ */
+const joinedBytesMax = { bulk: 64 * 1024, records: 4096 } as const;
+export type WriteMode = keyof typeof joinedBytesMax;
 
 /** The caller limits the queue, by `bytes`. */
 export class WriteQueue {
@@ -14,12 +19,14 @@ export class WriteQueue {
   readonly #fd: number;
   readonly #onError: (error: Error) => void;
   readonly #abort = (): void => abortBlockedCalls(this.#fd);
-  #items: Uint8Array[] = [];
+  readonly #mode: WriteMode;
+  #items = new Queue<Uint8Array>();
   #wake: (() => void)[] = [];
 
   /** @param onError  called when a write has failed, after which the queue is empty */
-  constructor(fd: number, onError: (error: Error) => void) {
+  constructor(fd: number, mode: WriteMode, onError: (error: Error) => void) {
     this.#fd = fd;
+    this.#mode = mode;
     this.#onError = onError;
   }
 
@@ -43,17 +50,22 @@ export class WriteQueue {
   }
 
   #take(): Uint8Array {
-    let [count, size] = [0, 0];
-    while (count < this.#items.length && size < joinedBytes) size += (this.#items[count++] as Uint8Array).length;
-    const items = this.#items.splice(0, count);
-    return count === 1 ? (items[0] as Uint8Array) : Buffer.concat(items);
+    const items: Uint8Array[] = [];
+    let size = 0;
+    for (let next = this.#items.head; next !== undefined; next = this.#items.head) {
+      size += next.length;
+      if (items.length > 0 && size > joinedBytesMax[this.#mode]) break;
+      items.push(next);
+      this.#items.shift();
+    }
+    return items.length === 1 ? (items[0] as Uint8Array) : Buffer.concat(items);
   }
 
   #write(bytes: Uint8Array): void {
-    write(this.#fd, bytes, (error, written) => {
+    write(this.#fd, this.#mode === 'records' ? takeWholeLines(bytes) : bytes, (error, written) => {
       if (error?.code === 'EAGAIN') return void setTimeout(() => this.#write(bytes), retryMs);
       if (error === null) this.bytes -= written;
-      else [this.bytes, this.#items] = [0, []];
+      else [this.bytes, this.#items] = [0, new Queue()];
       if (this.bytes === 0) process.off('exit', this.#abort);
       else this.#write(written < bytes.length ? bytes.subarray(written) : this.#take());
       if (error !== null) this.#onError(error);
@@ -64,4 +76,11 @@ export class WriteQueue {
   #notify(): void {
     for (const wake of this.#wake.splice(0)) wake();
   }
+}
+
+/** As many lines as fit in an atomic write, but at least one. */
+function takeWholeLines(bytes: Uint8Array): Uint8Array {
+  if (bytes.length <= joinedBytesMax.records) return bytes;
+  const end = bytes.lastIndexOf(10, joinedBytesMax.records - 1) + 1 || bytes.indexOf(10) + 1 || bytes.length;
+  return bytes.subarray(0, end);
 }

@@ -8,12 +8,12 @@ import { decodeFlags, valueDecoderFromFlags } from '../cli/decode-flags.ts';
 import { defineCommand } from '../cli/spec.ts';
 import { resolveAtomicWriteTarget } from '../process/atomic-write-target.ts';
 import { badArgsError } from '../process/exit.ts';
-import { createStopSignal } from '../process/signals.ts';
+import { createStopSignal, removeSignalHandlers } from '../process/signals.ts';
 import { compileFileTemplate } from './file-template.ts';
 import { prefixFlags, PrefixSource } from './prefix-source.ts';
 import { createReporter, keepErrorOnOwnStream, requirePositive, runUnattended, sidecarGroup } from './unattended.ts';
 import { argumentToBytes, bytesToArgument, isValidUtf8 } from '../../base/text/quote.ts';
-import { keepFinalError, writeStdout } from '../process/output.ts';
+import { keepFinalError, promptOnStderr, writeStdout } from '../process/output.ts';
 import { describeNeighbour } from '../kv/prefix-warnings.ts';
 
 /** Follows symbolic links. @throws CommandError for anything but a regular or missing file */
@@ -103,7 +103,7 @@ export const renderCommand = defineCommand({
     if (!flags.given('to')) {
       for (const name of ['check', 'reload', 'watch'] as const)
         if (flags.given(name)) throw badArgsError(`--${name} requires --to`);
-      const bytes = render(await source.readOnce());
+      const bytes = render(await promptOnStderr(() => source.readOnce()));
       if (!inv.printsJson) return writeStdout(bytes);
       return inv.printResult(
         isValidUtf8(bytes) ? { text: String(bytes) } : { text_base64: bytes.toString('base64') },
@@ -131,6 +131,8 @@ export const renderCommand = defineCommand({
     if (!flags.bool('watch')) {
       const snapshot = await source.readOnce();
       const changed = await createUpdater(createStopSignal())(snapshot);
+      // A handler could not run while a full standard output blocks the write below.
+      removeSignalHandlers();
       const result = { file: to, changed, revision: snapshot.header?.revision, keys: snapshot.count };
       return inv.printResult(result, `${to} is ${changed ? 'updated' : 'unchanged'}\n`);
     }
