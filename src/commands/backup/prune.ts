@@ -48,8 +48,14 @@ export const pruneCommand = defineCommand({
       const isNothing = expired.entries.length + expired.segments.length === 0;
       const changes =
         expired.segments.length === 0 ? '' : ` and ${pluralizeCount(expired.segments.length, 'file')} of changes`;
+      const action = `remove ${pluralizeCount(expired.entries.length, 'backup')}${changes}`;
+      if (!isNothing && inv.flags.suspectValues.has('keep') && !inv.flags.bool('dry-run'))
+        throw badArgsError(
+          `--keep is empty, and the other rules would ${action}: give it a value, or leave the flag out`,
+          'emptyFlagValue',
+        );
       const preview = async (): Promise<{ action: string; items: string[]; more: number }> => ({
-        action: `remove ${pluralizeCount(expired.entries.length, 'backup')}${changes}`,
+        action,
         items: expired.entries.slice(0, shown).map((e) => e.name),
         more: Math.max(0, expired.entries.length - shown),
       });

@@ -10,8 +10,17 @@ import { readContexts } from './contexts.ts';
 import type { ParsedFlags } from './flags.ts';
 
 /** The flags for which an empty value has a meaning, as `COMMAND --FLAG`, or `--FLAG` for all commands. */
-const emptyIsValue = ['--namespace', 'apply --prune', 'import --to', 'register --as', 'top --prefix', 'wait --value'];
-const emptyIsRefused = ['backup prune --keep', 'backup restore --at', 'backup restore --backup', 'cert check --ca'];
+const emptyIsValue = [
+  '--namespace',
+  'apply --prune',
+  'apply --to',
+  'import --to',
+  'register --as',
+  'top --prefix',
+  'wait --value',
+];
+/** `apply` and `backup prune` refuse an empty value themselves, once they know that they would delete something. */
+const emptyIsRefused = ['backup restore --at', 'cert check --ca'];
 /** A negative time limit has passed. */
 const negativeIsValue = ['--for', 'lock --timeout'];
 
@@ -25,9 +34,8 @@ export async function checkSuspectValues(
     const isIn = (list: readonly string[]): boolean =>
       list.includes(`--${name}`) || list.includes(`${command} --${name}`);
     if (isIn(value === '' ? emptyIsValue : negativeIsValue)) continue;
-    const prunes = command === 'apply' && name === 'filename' && flags.given('prune');
     if (value !== '') await warn(`--${name} is negative (${value}); check how it was calculated`);
-    else if (prunes || isIn(emptyIsRefused))
+    else if (isIn(emptyIsRefused))
       throw badArgsError(`--${name} is empty: give it a value, or leave the flag out`, 'emptyFlagValue');
     else if (command === 'cert issue' && name === 'cn')
       await warn('--cn is empty; is a variable unset? For a certificate without a common name, use --no-cn');

@@ -247,7 +247,7 @@ function findKeysInValues(wanted: readonly DesiredKeyValue[], prefix: Uint8Array
 
 /** Plans to delete the keys below a prefix that are in no file. */
 async function* planDeletes(
-  inv: CommandInvocation,
+  inv: CommandInvocation<ApplyFlags>,
   wanted: readonly DesiredKeyValue[],
   prefix: Uint8Array,
 ): AsyncGenerator<PlannedChange, void> {
@@ -260,6 +260,11 @@ async function* planDeletes(
     for (const kv of kvs) {
       const key = asBuffer(kv.key).toString('latin1');
       if (kept.has(key) || isSkippedMirrorKey(kv.key, prefix)) continue;
+      if (inv.flags.suspectValues.has('filename') && !inv.flags.bool('dry-run'))
+        throw badArgsError(
+          `--filename is empty, and --prune would delete ${quoteIfUnprintable(kv.key)}: give it a value, or leave the flag out`,
+          'emptyFlagValue',
+        );
       checkNeighbour(kv.key);
       if (inValues.has(key))
         writeStderr(
@@ -270,7 +275,7 @@ async function* planDeletes(
 }
 
 async function* planChanges(
-  inv: CommandInvocation,
+  inv: CommandInvocation<ApplyFlags>,
   wanted: readonly DesiredKeyValue[],
   pruned: Uint8Array | undefined,
 ): AsyncGenerator<PlannedChange, void> {

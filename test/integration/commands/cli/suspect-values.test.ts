@@ -14,15 +14,38 @@ beforeAll(async () => {
   writeFileSync(join(dir, 'base.yaml'), 'app/host: db\n');
 });
 
-it.each([
-  'apply -f base.yaml --filename= --prune app/',
-  'backup prune --from b --keep 7d --keep=',
-  'backup restore --from b --backup=',
-  'backup restore --from b --at=',
-  'cert check m.crt --ca=',
-])('refuses the empty value in `%s`', async (line) => {
-  expect(await run(line)).toMatchObject({ code: 128, stderr: expect.stringMatching(/^Error: --[a-z-]+ is empty/) });
-  expect(await cli.pairs('app/')).toEqual({ 'app/host': 'db', 'app/user': 'shop' });
+it.each(['apply -f base.yaml --filename= --prune app/', 'backup restore --from b --at=', 'cert check m.crt --ca='])(
+  'refuses the empty value in `%s`',
+  async (line) => {
+    expect(await run(line)).toMatchObject({ code: 128, stderr: expect.stringMatching(/^Error: --[a-z-]+ is empty/m) });
+    expect(await cli.pairs('app/')).toEqual({ 'app/host': 'db', 'app/user': 'shop' });
+  },
+);
+
+const warned = { code: 0, stderr: expect.stringMatching(/^Warning: --[a-z]+ is empty/) };
+
+it.each(['app/host', 'app/ --dry-run'])(
+  '`apply --prune %s` deletes nothing, and only warns of an empty -f',
+  async (rest) => {
+    expect(await run(`apply -f base.yaml --filename= --prune ${rest}`)).toMatchObject(warned);
+  },
+);
+
+it('`backup prune` refuses an empty --keep only if it would remove a backup', async () => {
+  const prune = 'backup prune --from kept --keep 1y --keep=';
+  await run('backup run --to kept');
+  expect(await run(prune)).toMatchObject(warned);
+  await run('backup run --to kept');
+  expect(await run(prune)).toMatchObject({ code: 128, stderr: expect.stringContaining('would remove 1 backup') });
+  expect(readdirSync(join(dir, 'kept'))).toHaveLength(4);
+});
+
+it('`backup restore` warns of an empty --backup, and names the backup that it uses', async () => {
+  const { name } = JSON.parse((await run('backup run --to named -w json')).stdout);
+  expect(await run('backup restore --from named --backup= --data-dir restored')).toMatchObject({
+    ...warned,
+    stdout: expect.stringContaining(name),
+  });
 });
 
 it('`backup prune` refuses an empty --cluster-id only if the location has several clusters', async () => {
