@@ -42,6 +42,7 @@ interface Failover extends Required<Pick<Pairing, 'isMarked' | 'isWitness' | 'is
 export interface PairingOptions {
   readonly source: MirrorSide;
   readonly destination: MirrorSide;
+  readonly force: boolean;
   /** Whether the source has the marker lease of the destination's record. */
   readonly hasMarker: (record: MirrorRecord) => Promise<boolean>;
 }
@@ -60,7 +61,10 @@ export async function findPairing(
     if (findEtcdErrorName(error.cause) !== 'permissionDenied') throw error;
   });
   const backs = origin?.records.filter((kv) => overlapsCopy(parseRecord(kv), destination, target.header)) ?? [];
-  const isReversed = !origin?.isPromoted && backs.some((kv) => isCopyOf(parseRecord(kv), destination, target.header));
+  // With other prefixes than the opposite mirror's, `--force` reverses the direction, also for later runs.
+  const isSwapped = (back: KeyValue): boolean =>
+    isCopyOf(parseRecord(back), destination, target.header) || !(options.force || isNewerCopy(stored, back));
+  const isReversed = !origin?.isPromoted && backs.some(isSwapped);
   if (target.records.some((kv) => kv !== stored)) return { isReversed, copyOf: 'other', isMarked: false };
   if (stored === undefined && backs.length === 0) return { isReversed, copyOf: 'nothing', isMarked: false };
 
@@ -99,7 +103,9 @@ async function followRecord(
 ): Promise<Omit<Pairing, 'isReversed'>> {
   const record = parseRecord(stored);
   // Without the source's records, a promotion that was failed back looks like one that was not.
-  const wasPrimary = !isSourceRecordDenied && target.demotedAt > stored.modRevision;
+  // The promotion and the demotion take one revision each. If there was no other, no client wrote in between.
+  const wasPrimary =
+    !isSourceRecordDenied && target.demotedAt > Math.max(stored.modRevision, findLastMirrorWrite(stored) + 2);
   const isUnmirrored = ({ original, copy }: KeyPair): boolean =>
     copy === undefined
       ? (original?.modRevision ?? 0) <= record.revision
@@ -148,6 +154,12 @@ async function followFailover(
 
 /** A mirror writes its record at least twice. The revision of one that `rollback` has recreated says nothing. */
 const findLastMirrorWrite = ({ version, modRevision }: KeyValue): number => (version > 1 ? modRevision : 0);
+
+/** Whether the destination's record was written after the opposite mirror's, by the revisions of both clusters. */
+const isNewerCopy = (stored: KeyValue | undefined, back: KeyValue): boolean =>
+  stored !== undefined &&
+  parseRecord(stored).revision >= back.modRevision &&
+  parseRecord(back).revision < stored.modRevision;
 
 function isCopyOf(record: MirrorRecord, side: MirrorSide, header: ResponseHeader): boolean {
   const { cluster, prefix } = identify(side, header);

@@ -15,12 +15,18 @@ const side = ({ client }: ModelCluster, prefix: string) => ({ client, prefix: Bu
 const update = (cluster: ModelCluster, value: string) => cluster.write(names.map((name) => [name, value]));
 
 /** Runs a mirror for each prefix until it is in sync, and returns the refusals. */
-async function mirror(from: ModelCluster, to: ModelCluster, prefixes: string[], rename = (prefix: string) => prefix) {
+async function mirror(
+  from: ModelCluster,
+  to: ModelCluster,
+  prefixes: string[],
+  rename = (prefix: string) => prefix,
+  force = false,
+) {
   const refusals: string[] = [];
   for (const prefix of prefixes) {
     const stop = new AbortController();
     const sides = { source: side(from, prefix), destination: side(to, rename(prefix)) };
-    const options = { ...sides, txnOpsMax: 128, deletesMax: Infinity, force: false, clock, log() {} };
+    const options = { ...sides, txnOpsMax: 128, deletesMax: Infinity, force, clock, log() {} };
     new SyncMirror({ ...options, status: new MirrorStatus(clock) })
       .run(stop.signal)
       .catch((error) => refusals.push(error.reason));
@@ -100,9 +106,50 @@ describe.for([
     const { primary, standby } = await setUp(usual);
     update(standby, 'stray');
     standby.compact();
-    expect(await mirror(standby, primary, back)).toEqual(back.map(() => 'mirrorUnmirroredWrites'));
+    expect(await mirror(standby, primary, back)).toEqual(back.map(() => 'mirrorReversed'));
+  });
+
+  it('refuses swapped endpoints while both sides are equal, until it was forced once', async () => {
+    const { primary, standby } = await setUp(usual);
+    expect(await mirror(standby, primary, back)).toEqual(back.map(() => 'mirrorReversed'));
+    expect(await mirror(standby, primary, back, undefined, true)).toEqual([]);
+    expect(await mirror(standby, primary, back)).toEqual([]);
+  });
+
+  it('refuses swapped endpoints after an earlier fail-back', async () => {
+    const { primary, standby } = await setUp(usual);
+    await switchOver(primary, standby, 'standby');
+    await mirror(standby, primary, back);
+    await switchOver(standby, primary, 'primary');
+    await mirror(primary, standby, usual);
+    await setPromoted(primary.client, false, 0);
+    expect(await mirror(standby, primary, back)).toEqual(back.map(() => 'mirrorReversed'));
+    expect(await mirror(primary, standby, usual)).toEqual([]);
   });
 });
+
+it('mirrors separate prefixes in opposite directions', async () => {
+  const { primary, standby } = await setUp(['app/a/']);
+  standby.write([['app/c/1', 'standby']]);
+  expect(await mirror(standby, primary, ['app/c/'])).toEqual([]);
+  expect(await mirror(primary, standby, ['app/a/'])).toEqual([]);
+  expect(primary.contents().get('app/c/1')).toBe('standby');
+});
+
+it.each([
+  { when: 'after', refusals: [] },
+  { when: 'during', refusals: ['mirrorUnmirroredWrites'] },
+])(
+  'gives the refusals $refusals for a key that the standby deleted $when its promotion',
+  async ({ when, refusals }) => {
+    const { primary, standby } = await setUp(wide);
+    await setPromoted(standby.client, true, 0);
+    if (when === 'during') standby.write([['app/a/1', undefined]]);
+    await setPromoted(standby.client, false, 0);
+    if (when === 'after') standby.write([['app/a/1', undefined]]);
+    expect(await mirror(primary, standby, wide)).toEqual(refusals);
+  },
+);
 
 it('judges each prefix by the revision of its own record', async () => {
   const { primary, standby } = await setUp(narrow);
