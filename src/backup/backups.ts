@@ -18,7 +18,7 @@ export { planChainRetention } from './retention/chain-retention.ts';
 export { findChainsMissingManifest } from './continuous/chain.ts';
 export { findRecoveryWindows, formatRecoveryWindow } from './restore/recovery-windows.ts';
 export { verifyBackupContent } from './differential/backup-file.ts';
-export { isFullBackupNeeded, filterRemovableBackups } from './differential/full-backup.ts';
+export { filterRemovableBackups } from './differential/full-backup.ts';
 export { rebuildManifest } from './rebuild-manifest.ts';
 export { expiredBackups, parseRetentionRules, expiredButUncoveredBackups } from './retention/retention.ts';
 export { DecryptionKeyRing } from './crypto/key-ring.ts';

@@ -188,7 +188,7 @@ export async function readBackupCatalog(
   };
   for (let i = 0; i < names.length; i += concurrentReadsMax)
     await Promise.all(names.slice(i, i + concurrentReadsMax).map(read));
-  problems.push(...wrong.values());
+  for (const problem of wrong.values()) problems.push(problem);
   const manifests: Manifest[] = [];
   /** Differential backups whose full backup is unusable, grouped by the reason. */
   const lacking = new Map<string, Manifest[]>();
@@ -198,7 +198,8 @@ export async function readBackupCatalog(
         ? undefined
         : describeMissingFullBackup(manifest.since, stored.get(manifest.since), wrong.get(manifest.since));
     if (lack === undefined) manifests.push(manifest);
-    else lacking.set(lack, [...(lacking.get(lack) ?? []), manifest]);
+    else if (lacking.has(lack)) lacking.get(lack)?.push(manifest);
+    else lacking.set(lack, [manifest]);
   }
   if (lacking.size === 0) return { entries: manifests, problems };
   for (const [lack, [newest, ...others]] of lacking)
@@ -304,29 +305,51 @@ export async function wasBackupRemoved(storage: BackupStorage, { name }: Manifes
   return (await storage.stat(manifestFileName(parseBackupFileName(name)?.backupId ?? ''))) === undefined;
 }
 
+const removalMarker = Buffer.from('removing\n', 'latin1');
+const markerFileName = ({ name }: Manifest): string => heartbeatFileName(parseBackupFileName(name)?.backupId ?? '');
+
+/** Writes a backup's removal marker. Returns false if that fails, as on a full disk. */
+export const announceRemoval = (storage: BackupStorage, manifest: Manifest): Promise<boolean> =>
+  storage.write(markerFileName(manifest), removalMarker).then(
+    () => true,
+    () => false,
+  );
+
+/** Whether a backup's removal marker is known to exist. */
+export const isRemovalAnnounced = (storage: BackupStorage, manifest: Manifest): Promise<boolean> =>
+  storage.read(markerFileName(manifest)).then(
+    (bytes) => bytes !== undefined && removalMarker.equals(bytes),
+    () => false,
+  );
+
+export const withdrawRemoval = (storage: BackupStorage, manifest: Manifest): Promise<void> =>
+  finishRunFile(storage, markerFileName(manifest));
+
 /**
  * Removes a backup: first its manifest, then its file.
  * @param isNeeded  a last check whether the backup must be kept. It is called after the removal has been announced in
  * the backup's `.run` file, where concurrent backup jobs can see it
+ * @param isAnnounced  the caller has already announced the removal
  * @returns false if the backup is needed and was kept
  */
 export async function removeBackup(
   storage: BackupStorage,
   manifest: Manifest,
   isNeeded = async (): Promise<boolean> => false,
+  isAnnounced = false,
 ): Promise<boolean> {
   const backupId = parseBackupFileName(manifest.name)?.backupId ?? '';
   // Write a removal marker first. If the process is killed between removing the manifest and the backup file, the
   // marker tells a later backup job to finish. If the disk is too full for the marker, continue without it.
-  await storage.write(heartbeatFileName(backupId), Buffer.from('removing\n', 'latin1')).catch(() => undefined);
+  if (!isAnnounced) await announceRemoval(storage, manifest);
   try {
     if (await isNeeded()) {
-      await finishRunFile(storage, heartbeatFileName(backupId));
+      await withdrawRemoval(storage, manifest);
       return false;
     }
     await storage.remove(manifestFileName(backupId));
   } catch (error) {
-    await finishRunFile(storage, heartbeatFileName(backupId)).catch(() => undefined);
+    await withdrawRemoval(storage, manifest).catch(() => undefined);
     throw error;
   }
   await storage.remove(manifest.name);

@@ -131,7 +131,7 @@ export async function makeBackup(options: MakeBackupOptions): Promise<BackupResu
     const findFullBackup = async (clusterId: string): Promise<Manifest | undefined> =>
       everyMs === 0
         ? undefined
-        : pinBaseFullBackup(storage, hold, { clusterId, nowMs: timeMs, everyMs, note: seal?.note });
+        : pinBaseFullBackup(storage, hold, { clusterId, nowMs: timeMs, everyMs, note: seal?.note }, report);
     const taken = await write(stage.file, seal, (out, restart) =>
       options.take(out, restart, markerToLeaseId(marker), findFullBackup),
     );

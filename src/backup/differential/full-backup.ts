@@ -73,15 +73,26 @@ export function chooseBaseFullBackup(
   return last === full || last.bytes < Math.max(smallBytes, shareMax * full.bytes) ? full : undefined;
 }
 
-/** Like `chooseBaseFullBackup`, and protects the backup from removal until the backup job ends. */
+/**
+ * Like `chooseBaseFullBackup`, and protects the backup from removal until the backup job ends.
+ * @param report  called if that fails, as in a write-once bucket
+ */
 export async function pinBaseFullBackup(
   storage: BackupStorage,
   hold: BackupRunHeartbeat,
   options: ChooseFullBackupOptions,
+  report: (line: string) => void,
 ): Promise<Manifest | undefined> {
   const full = chooseBaseFullBackup(await readBackupCatalog(storage), options);
   if (full === undefined) return undefined;
-  await hold.need(full.name);
+  try {
+    await hold.need(full.name);
+  } catch (error) {
+    report(
+      `Warning: this is a full backup, because a differential one must replace a file in ${storage.name}, which failed: ${describeStorageError(error)}`,
+    );
+    return undefined;
+  }
   const backupId = parseBackupFileName(full.name)?.backupId ?? '';
   const isGoing =
     (await storage.read(heartbeatFileName(backupId))) !== undefined &&
@@ -120,34 +131,31 @@ export function filterRemovableBackups(
 }
 
 /**
- * Whether a backup in progress, or one added in the meantime, depends on this one. Call it after writing the removal
- * marker.
+ * The names of the full backups on which a backup in progress, or one added in the meantime, depends. Call it after
+ * writing the removal markers.
  * @param known  the manifests that existed when the removal was decided
+ * @returns undefined if any may be needed
  */
-export async function isFullBackupNeeded(
+export async function findNewlyNeededFullBackups(
   storage: BackupStorage,
-  { name }: Manifest,
   known: readonly Manifest[],
-): Promise<boolean> {
-  const before = new Set(known.map((e) => manifestFileName(parseBackupFileName(e.name)?.backupId ?? '')));
+): Promise<Set<string> | undefined> {
+  const knownIds = new Set(known.map((e) => parseBackupFileName(e.name)?.backupId));
+  const needed = new Set<string>();
   for (const file of await storage.list()) {
-    const { backupId = '', kind } = parseBackupFileName(file.name) ?? {};
-    if ((kind !== 'run' && kind !== 'json') || before.has(file.name) || name.startsWith(backupId)) continue;
+    const { backupId, kind } = parseBackupFileName(file.name) ?? {};
+    if ((kind !== 'run' && kind !== 'json') || knownIds.has(backupId)) continue;
     try {
       const text = await storage.read(file.name);
-      // The file has disappeared, so its backup job may have just finished and written a manifest that the listing
-      // lacks. To be safe, assume that the full backup is needed.
-      if (text === undefined) return true;
-      if (
-        kind === 'run'
-          ? Buffer.from(text).toString('latin1').includes(name)
-          : parseManifest(file.name, text).since === name
-      )
-        return true;
+      // The file has disappeared, so its backup job may have just finished and written a manifest that the listing lacks.
+      if (text === undefined) return undefined;
+      const name =
+        kind === 'run' ? Buffer.from(text).toString('latin1').split('\n')[1] : parseManifest(file.name, text).since;
+      if (name !== undefined) needed.add(name);
     } catch (error) {
       // Ignore files that cannot be parsed. They were also ignored when the backup was selected for removal.
       if (!(error instanceof BackupError)) describeStorageError(error);
     }
   }
-  return false;
+  return needed;
 }

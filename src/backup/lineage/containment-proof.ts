@@ -63,6 +63,8 @@ export const markerToLeaseId = (marker: string): bigint => BigInt(`0x${marker}`)
 /** Collects the earlier backups whose data is fully contained in the backups passed to `addContentOf`. */
 export class ContainedBackupSet {
   readonly #ids = new Set<string>();
+  /** Backups whose lists are read only when needed, since consecutive manifests list nearly the same backups. */
+  readonly #unread: ContainmentProofFields[] = [];
   readonly #listed: ReadonlyMap<string, ContainmentProofFields>;
 
   /** @param listed  the known backups; their manifests are searched for backups that they contain */
@@ -72,18 +74,22 @@ export class ContainedBackupSet {
 
   /** Adds the backups whose data `backup` contains, directly or transitively. Does not add `backup` itself. */
   addContentOf(backup: ContainmentProofFields): void {
-    const open = [backup];
-    for (let one = open.pop(); one !== undefined; one = open.pop())
+    this.#unread.push(backup);
+  }
+
+  has(backup: ContainmentProofFields): boolean {
+    while (!this.#ids.has(idOf(backup))) {
+      // The last backup of a list is its oldest, whose own list reaches furthest back.
+      const one = this.#unread.pop();
+      if (one === undefined) return false;
       for (const id of parseContainedIds(one)) {
         if (this.#ids.has(id)) continue;
         this.#ids.add(id);
         const next = this.#listed.get(id);
-        if (next !== undefined) open.push(next);
+        if (next !== undefined) this.#unread.push(next);
       }
-  }
-
-  has(backup: ContainmentProofFields): boolean {
-    return this.#ids.has(idOf(backup));
+    }
+    return true;
   }
 }
 

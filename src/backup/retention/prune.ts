@@ -5,6 +5,7 @@ import type { RetentionRule } from './retention.ts';
 import type { BackupStorage } from '../storage/storage.ts';
 import type * as backupsModule from '../backups.ts';
 import { describeStorageError } from '../backup-error.ts';
+import { RemovalBatch } from './removal-batch.ts';
 
 /** Passed in, so that the backup simulation can replace a function with a faulty one. */
 type BackupsModule = typeof backupsModule;
@@ -76,20 +77,30 @@ export async function removeExpiredFiles(
   expired: ExpiredFiles,
   { report, stop }: Pick<PruneOptions, 'report' | 'stop'>,
 ): Promise<RemovalResult> {
-  let removed = 0;
-  /** Expired backups that could not be removed. The full backups that they depend on must be kept too. */
-  const left = new Set<Manifest>();
-  for (const manifest of expired.entries) {
+  const removed = new Set<string>();
+  let failed = 0;
+  const remove = async (manifest: Manifest, batch?: RemovalBatch): Promise<void> => {
     stop?.throwIfAborted();
     try {
-      const isNeeded = async (): Promise<boolean> => {
-        const known = expired.known.filter((e) => !left.has(e));
-        return manifest.since === undefined && backups.isFullBackupNeeded(storage, manifest, known);
-      };
-      if (await backups.removeBackup(storage, manifest, isNeeded)) removed++;
+      const check = await batch?.prepareCheck(manifest);
+      if (await backups.removeBackup(storage, manifest, check?.isNeeded, check?.isAnnounced))
+        removed.add(manifest.name);
     } catch (error) {
       report(`${manifest.name} could not be removed: ${describeStorageError(error)}\n`);
-      left.add(manifest);
+      failed++;
+    }
+  };
+  for (const manifest of expired.entries) if (manifest.since !== undefined) await remove(manifest);
+  // A differential backup that could not be removed still needs its full backup.
+  const needed = new Set(expired.known.filter(({ name }) => !removed.has(name)).map(({ since }) => since));
+  const fullBackups = expired.entries.filter(({ name, since }) => since === undefined && !needed.has(name));
+  while (fullBackups.length > 0) {
+    const batch = new RemovalBatch(storage, expired.known);
+    try {
+      for (const manifest of fullBackups.splice(0, await batch.announce(fullBackups, stop)))
+        await remove(manifest, batch);
+    } finally {
+      await batch.withdrawRest();
     }
   }
   try {
@@ -101,7 +112,7 @@ export async function removeExpiredFiles(
     if (stop?.aborted === true) throw error;
     report(`old changes could not be removed: ${describeStorageError(error)}\n`);
   }
-  return { removed, failed: left.size };
+  return { removed: removed.size, failed };
 }
 
 /**

@@ -120,7 +120,8 @@ function applyRetention<T extends BackupWithHistory>(
   const histories = new Map<string, T[]>();
   for (const one of sortNewestFirst(backups)) {
     const id = groupOf(one);
-    histories.set(id, [...(histories.get(id) ?? []), one]);
+    if (histories.has(id)) histories.get(id)?.push(one);
+    else histories.set(id, [one]);
   }
   const names = new Set([...histories.values()].flatMap((of) => [...retainedBackupNames(of, rules)]));
   const staying = backups.filter((one) => names.has(one.name));
@@ -131,14 +132,14 @@ function applyRetention<T extends BackupWithHistory>(
   for (const one of sortMostAdvancedFirst(backups)) {
     if (names.has(one.name)) continue;
     if (contained.has(one) || isSupersededLegacyBackup(one, histories.get(groupOf(one)) ?? [], staying))
-      expired.unshift(one);
+      expired.push(one);
     else {
       contained.addContentOf(one);
       staying.push(one);
       unproven.push(one);
     }
   }
-  return { expired, unproven };
+  return { expired: expired.reverse(), unproven };
 }
 
 /** Backups that can be removed. */

@@ -13,7 +13,7 @@ export const backupCommand: CommandSpec = {
   tsetcdOnly: true,
   summary: 'Take, verify and restore backups',
   about: [
-    'Stores backups in a directory or an S3 bucket. A backup is listed in the catalog only after it has been read back and verified. An unencrypted full backup is an ordinary snapshot file.',
+    'Stores backups in a directory or an S3 bucket. A backup is listed in the catalog only after it has been verified and stored. An unencrypted full backup is an ordinary snapshot file.',
   ],
   commands: [
     backupFetchCommand,

@@ -314,7 +314,7 @@ export const backupRunCommand = defineCommand({
   name: 'run',
   summary: 'Take a backup: once, on a schedule or continuously',
   about: [
-    'Takes a snapshot from an up-to-date member, writes it to the backup location, reads it back to verify it, and then adds it to the catalog. An interrupted backup is never listed, and a later run deletes its partial files.',
+    'Takes a snapshot from an up-to-date member, verifies it, stores it in the backup location, and then adds it to the catalog. For a bucket, the local copy is verified before the upload; `backup verify` checks the stored one. An interrupted backup is never listed, and a later run deletes its partial files.',
     'With --every it runs until it is stopped. With --keep it deletes old backups of the same cluster after each new one. 24h keeps the newest backup of each of the last 24 hours that have one; 7d, 4w and 2y do the same for days, weeks and years.',
     'With --continuous it takes a full backup and then records every change, for point-in-time recovery with `backup restore`. It resumes where the previous run stopped, and takes a new full backup daily, or at the --every interval.',
     'Each backup leaves a marker lease without keys in the cluster, which the next backup revokes. The lease proves that the newer backup continues the same history; without such proof, the older one is not deleted.',

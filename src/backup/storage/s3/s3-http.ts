@@ -89,7 +89,8 @@ export class S3HttpClient {
       const socket = await tunnel(proxy, url, options.signal);
       const host = url.hostname.replace(/^\[|\]$/g, '');
       const secured = connect({ ...this.#trust, socket, host, servername: isIP(host) === 0 ? host : '' });
-      return https.request(url, { ...options, createConnection: () => secured });
+      // Without an agent, Node assumes port 80, and adds it to the Host header, which is signed.
+      return https.request(url, { ...options, defaultPort: 443, createConnection: () => secured });
     }
     if (proxy === undefined) return http.request(url, { ...options, agent: this.#plain });
     const headers = { ...options.headers, host: url.host, ...proxyAuthHeaders(proxy) };

@@ -10,6 +10,8 @@ import { TestCA, type CertKeyPair } from '../../../../support/certificates.ts';
 import { scratch } from '../../../../support/member.ts';
 import { FakeS3Server } from '../../../../support/backup/fake-s3.ts';
 import { withReason } from '../../../../support/error-reason.ts';
+import { once } from 'node:events';
+import { createServer as createTlsServer } from 'node:https';
 
 const tmp = scratch();
 let testCA: TestCA;
@@ -76,6 +78,29 @@ it('S3HttpClient closes an idle connection even if the server keeps it alive', a
   await closed;
   server.close();
 });
+
+it.each(['127.0.0.1', '127.0.0.1:9443'])(
+  'S3HttpClient sends the signed Host header %s through a tunnel',
+  async (host) => {
+    const service = createTlsServer({ cert: readFileSync(pair.cert), key: readFileSync(pair.key) }, (asked, answer) =>
+      answer.end(asked.headers.host),
+    );
+    // This proxy hands every tunnel to the service, whatever its port.
+    const tunnel = createServer().on('connect', (_, socket) =>
+      socket.write('HTTP/1.1 200 OK\r\n\r\n', () => service.emit('connection', socket)),
+    );
+    await once(tunnel.listen(0, '127.0.0.1'), 'listening');
+    const route = {
+      ca: readFileSync(testCA.ca, 'latin1'),
+      proxy: new URL(`http://127.0.0.1:${(tunnel.address() as AddressInfo).port}`),
+    };
+    const asked = { method: 'GET', headers: {}, body: undefined, signal: AbortSignal.timeout(10_000) };
+    const { body } = await new S3HttpClient(route)
+      .send(new URL(`https://${host}/`), asked)
+      .finally(() => tunnel.close());
+    expect(String(body)).toBe(host);
+  },
+);
 
 describe('the HTTP proxy for S3', () => {
   const at = (login = ''): URL => new URL(`http://${login}127.0.0.1:${(proxy.address() as AddressInfo).port}`);
