@@ -9,6 +9,8 @@ import { formatCommandHelp } from './help.ts';
 import { isEtcdToolName, type CliProgram } from './invocation.ts';
 import { formatCommandPath, type CommandPath } from './spec.ts';
 import { usageHint } from './usage-hints.ts';
+import { explainFormerName } from './former-names.ts';
+import { serverFlagTable } from '../../server/config/flag-table.ts';
 
 /** Command names from similar programs, mapped to the tsetcd equivalent. */
 const foreignCommandAliases: Readonly<Partial<Record<string, string>>> = {
@@ -82,10 +84,16 @@ function report(
 export function reportUnknownCommand(program: CliProgram, argv: readonly string[], error: UnknownCommand): void {
   const isOwn = !isEtcdToolName(program.name);
   const alias = isOwn ? findAlias(error.word) : undefined;
-  const names = alias === undefined ? error.suggestions : [alias];
-  if (wantsJsonErrors(program, argv)) return printJsonError(error.message, 'unknownCommand', didYouMean(names));
+  // An unknown flag without a value hides the command after it.
+  const former = isOwn
+    ? (explainFormerName('command', error.word) ?? explainFormerName('clientFlag', argv[0] ?? ''))
+    : undefined;
+  const names = alias !== undefined ? [alias] : former === undefined ? error.suggestions : [];
+  if (wantsJsonErrors(program, argv))
+    return printJsonError(error.message, 'unknownCommand', didYouMean(names) ?? former);
   const near = names.length === 0 ? '' : `\n\nDid you mean this?\n${names.map((s) => `\t${s}\n`).join('')}`;
   writeStderr(`Error: ${error.message}${near}\nRun '${program.name} --help' for usage.\n`);
+  if (former !== undefined) writeStderr(`hint: ${former}\n`);
   if (isOwn && /:\d+,?$/.test(error.word))
     writeStderr('hint: separate endpoints with commas and no spaces: --endpoints=A,B\n');
 }
@@ -115,10 +123,22 @@ function suggestFlag({ program, path, argv, flags }: MisusedCommand, error: Flag
   const [first, ...rest] = flags.args;
   if (path.spec.args?.includes('-- command') === true && rest.length > 0 && !argv.includes('--'))
     return didYouMean([`${formatCommandPath(program.name, path)} ${first} -- ${rest.join(' ')} …`]);
-  const hint = usageHint(error.message, { command: path.spec.name, args: flags.args });
+  const flag = error instanceof UnknownFlagError ? `--${error.flag}` : (/ in (-\w)$/.exec(error.message)?.[1] ?? '');
+  const hint =
+    (path.parents.length === 0 ? explainServerFlag(program, flag) : undefined) ??
+    usageHint(error.message, { command: path.spec.name, args: flags.args }) ??
+    (flags.has('endpoints') ? explainFormerName('clientFlag', flag) : undefined);
   if (hint !== undefined || !(error instanceof UnknownFlagError)) return hint;
   const similar = [...flags.specs.values()].filter(
     ({ name, hidden }) => hidden !== true && (editDistance(error.flag, name) <= 2 || name.startsWith(error.flag)),
   );
   return didYouMean(similar.map(({ name }) => `--${name}`));
+}
+
+/** etcd starts a member without a command. */
+function explainServerFlag(program: CliProgram, flag: string): string | undefined {
+  if (program.runUtil === undefined) return undefined;
+  return serverFlagTable.some(({ name, kind }) => kind !== 'ignored' && flag === `--${name}`)
+    ? `to start a member, write \`${program.name} server ${flag} …\``
+    : (explainFormerName('clientFlag', flag) ?? explainFormerName('serverFlag', flag));
 }

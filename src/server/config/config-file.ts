@@ -54,13 +54,16 @@ export function parseConfigFile(path: string, source: ConfigFileSource): ConfigF
   } catch (error) {
     throw new ConfigError('verify', error instanceof Error ? error.message : String(error));
   }
+  const advice = /^\s*(export\s+)?ETCD_\w+=/m.test(text)
+    ? "; this file has environment variables instead of YAML: load it with systemd's EnvironmentFile= or with `set -a; . FILE`, and not as a configuration file"
+    : '';
   let root: unknown;
   try {
     root = source.parseYaml(text);
   } catch (error) {
     throw new ConfigError(
       'verify',
-      `error converting YAML to JSON: yaml: ${error instanceof Error ? error.message : String(error)}`,
+      `error converting YAML to JSON: yaml: ${error instanceof Error ? error.message : String(error)}${advice}`,
     );
   }
   const values = new Map<string, ServerFlagValue>();
@@ -68,7 +71,7 @@ export function parseConfigFile(path: string, source: ConfigFileSource): ConfigF
   if (!isMapping(root)) {
     throw new ConfigError(
       'verify',
-      `${unmarshalPrefix} cannot unmarshal ${jsonType(root)} into Go value of type embed.configYAML`,
+      `${unmarshalPrefix} cannot unmarshal ${jsonType(root)} into Go value of type embed.configYAML${advice}`,
     );
   }
   for (const [key, type] of sections) {

@@ -6,6 +6,7 @@ import { diagnoseEndpointTypo } from '../../../../src/commands/cli/explain-error
 import { CliFixture } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/scratch.ts';
 import { repoRoot } from '../../../support/member.ts';
+import { adviseOnFlagError } from '../../../../src/commands/server/flag-mistake.ts';
 
 let cli: CliFixture;
 beforeAll(async () => {
@@ -111,4 +112,28 @@ describe('files from Windows', () => {
     await cli.put({ proto: '\n\x01x' });
     expect(await cli.ok(['get', 'proto', `--proto-file=${join(dir, 'a.proto')}`])).toContain('name: x');
   });
+});
+
+it.each([
+  ['cluster-health', 'endpoint health'],
+  ['mk a 1', '--if-rev=0'],
+  ['update a 1', 'put KEY'],
+  ['--ca-file ca get a', '--cacert'],
+  ['get a --cert-file=c', 'use --cert'],
+  ['--peers p member list', '--endpoints'],
+  ['-u root get a', '--user'],
+  ['--no-sync get a', 'leave it out'],
+  ['--enable-v2', 'v2 API'],
+  ['--listen-client-urls url', 'tsetcd server --listen-client-urls'],
+])('`%s` gets the hint %s, except as etcdctl', async (line, hint) => {
+  expect(await cli.run(line.split(' '))).toMatchObject({ code: 1, stderr: expect.stringMatching(`hint: .*${hint}`) });
+  expect((await cli.run(line.split(' '), { program: 'etcdctl' })).stderr).not.toContain('hint:');
+});
+
+it.each([
+  ['enable-v2', 'v2 API'],
+  ['ca-file', '--trusted-ca-file'],
+  ['experimental-compaction-batch-limit', '--compaction-batch-limit'],
+])('the former server flag --%s gets the hint %s', (flag, hint) => {
+  expect(adviseOnFlagError('tsetcd server', `flag provided but not defined: -${flag}`)).toContain(hint);
 });
