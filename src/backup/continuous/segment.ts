@@ -114,7 +114,7 @@ export function encodeSegmentFile(
   header.writeUInt32LE(text.length, 12);
   const parts: Uint8Array[] = [header, text];
   const writer = seal?.writer((part) => parts.push(Buffer.from(part)));
-  if (writer === undefined) parts.push(...records);
+  if (writer === undefined) for (const record of records) parts.push(record);
   else {
     for (const part of records) writer.write(part);
     writer.end();

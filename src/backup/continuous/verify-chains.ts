@@ -94,7 +94,10 @@ export async function* verifyBackupChains(
     for (const { base, revision: reached } of windows) {
       const next = segments.find(({ from }) => from > reached + 1);
       if (next === undefined || areSegmentsPruned(base, reached, bases, next)) continue;
-      const to = Math.min(next.from - 1, ...bases.map(backupRevision).filter((revision) => revision > reached));
+      const to = bases
+        .map(backupRevision)
+        .filter((revision) => revision > reached)
+        .reduce((a, b) => Math.min(a, b), next.from - 1);
       problems.push(`changes from revision ${reached + 1} to ${to} are missing`);
     }
     for (const { name } of segments)

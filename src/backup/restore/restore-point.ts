@@ -126,7 +126,7 @@ function highestSeenRevision(
   const reached = graph.entries
     .filter((e) => e.clusterId === manifest.clusterId)
     .map((e) => graph.pathFrom(e).revision);
-  const seen = Math.max(state?.revision ?? 0, ...reached);
+  const seen = reached.reduce((a, b) => Math.max(a, b), state?.revision ?? 0);
   return seen > restored || (state !== undefined && state.fault === undefined) ? seen : undefined;
 }
 

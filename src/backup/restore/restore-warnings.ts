@@ -65,7 +65,7 @@ export async function warnOfMissingChainEnd(
   // List the files again, since a backup job may have written more before it updated the state.
   const files = await storage.list();
   const bases = (await readBackupCatalog(storage, files)).entries.filter((e) => e.line === chainId).map(backupRevision);
-  const last = Math.max(lastIn(files), ...bases);
+  const last = bases.reduce((a, b) => Math.max(a, b), lastIn(files));
   if (last >= revision) return undefined;
   return `changes from revision ${last + 1} to ${revision} were written, but are missing in ${storage.name}: the location was not copied completely, or files were deleted`;
 }

@@ -192,7 +192,7 @@ function checkKubernetesFields(o: DocumentMap, kind: 'List' | 'ConfigMap' | 'Sec
   const metadata = o.get('metadata');
   if (metadata instanceof DocumentMap) {
     errors.attempt(() => metadata.refuseUnknownFields(kubernetesFields.metadata, 'metadata', file));
-    sections.push(...metadata.all.flatMap(({ value }) => value));
+    for (const section of metadata.all.flatMap(({ value }) => value)) sections.push(section);
   }
   for (const { name, value, line } of sections.flatMap((section) =>
     section instanceof DocumentMap ? section.all : [],

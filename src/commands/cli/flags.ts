@@ -138,7 +138,7 @@ export class ParsedFlags<out Flags = GlobalFlags> {
       const afterDash = parser.parse((arg) => this.args.push(arg));
       if (afterDash !== undefined) {
         this.argsBeforeDash = this.args.length;
-        this.args.push(...afterDash);
+        for (const arg of afterDash) this.args.push(arg);
       }
     } finally {
       this.lastWordIndex = parser.wordIndex;

@@ -166,7 +166,7 @@ export const duCommand = defineCommand({
       ...sorted.map(cells),
       cells({ ...total, name: 'total' }),
     ];
-    const widths = rows[0]?.map((_, i) => Math.max(...rows.map((r) => r[i]?.length ?? 0))) ?? [];
+    const widths = rows[0]?.map((_, i) => rows.reduce((width, row) => Math.max(width, row[i]?.length ?? 0), 0)) ?? [];
     const line = (row: readonly string[]): string =>
       row.map((cell, i) => (i === row.length - 1 ? cell : cell.padStart(widths[i] ?? 0))).join('  ');
     inv.page(`${rows.map((row) => line(row).trimEnd()).join('\n')}\n`);

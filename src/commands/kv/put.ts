@@ -158,7 +158,14 @@ async function readMissingValue(inv: CommandInvocation<PutFlags>): Promise<Uint8
     writeStderr(
       `Warning: put ${inv.args[0]} has no value, so the rest of the script becomes its value and is not run; write "" for an empty value\n`,
     );
-  return stop === undefined ? stdin.all() : inv.scope.race(readTerminalToEnd(stop));
+  if (stop !== undefined) return inv.scope.race(readTerminalToEnd(stop));
+  try {
+    return stdin.all();
+  } catch (error) {
+    // As in etcdctl, input that cannot be read counts as a missing value.
+    if (error instanceof CommandError) return new Uint8Array(0);
+    throw error;
+  }
 }
 
 const putFlags = [

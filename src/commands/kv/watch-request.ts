@@ -33,7 +33,7 @@ export function parseWatchArgs(
     if (before.length > 0) throw badArgsError('bad number of arguments (found conflicting environment key)');
     return { args: env.rangeEnd === '' ? [env.key] : [env.key, env.rangeEnd], exec };
   }
-  if (before.length < 1 || before.length > 2) throw badArgsError('bad number of arguments');
+  if (before.length < 1) throw badArgsError('bad number of arguments');
   return { args: before, exec };
 }
 
@@ -54,9 +54,9 @@ export function parseInteractiveWatchArgs(
   return { args: [...names, ...args.slice(0, argsBeforeDash)], exec: args.slice(argsBeforeDash) };
 }
 
-/** @throws CommandError */
+/** As in etcdctl, only the first of three or more arguments counts. @throws CommandError */
 export function parseWatchRange(flags: ParsedFlags<{ prefix: 'bool' }>, args: readonly string[]): KeyRange {
-  if (args.length < 1 || args.length > 2) throw badArgsError('bad number of arguments');
+  if (args.length < 1) throw badArgsError('bad number of arguments');
   const key = argumentToBytes(args[0] ?? '');
   if (args.length === 2) {
     if (flags.bool('prefix')) throw badArgsError('`range_end` and `--prefix` are mutually exclusive');

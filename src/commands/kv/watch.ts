@@ -129,6 +129,13 @@ async function openWatchClient(inv: CommandInvocation): Promise<WatchClient> {
   return watches;
 }
 
+function warnOfIgnoredArgs(inv: CommandInvocation, { args }: WatchArgs): void {
+  if (inv.isTsetcd && args.length > 2)
+    writeStderr(
+      `Warning: only ${quote(args[0] ?? '')} is watched, and the other arguments are ignored; a command to run needs -- before it\n`,
+    );
+}
+
 function openWatcher(watches: WatchClient, flags: ParsedFlags<WatchFlags>, line: WatchArgs): Watcher {
   return watches.watch({
     ...parseWatchRange(flags, line.args),
@@ -258,6 +265,7 @@ async function runInteractiveWatch(inv: CommandInvocation<WatchFlags>, env: Node
     }
     let watcher: Watcher;
     const line = parseInteractiveWatchArgs(flags.args, flags.argsBeforeDash, names, dash);
+    warnOfIgnoredArgs(inv, line);
     try {
       watcher = openWatcher(watches, flags, line);
     } catch (error) {
@@ -327,6 +335,7 @@ export const watchCommand = defineCommand({
     const line = parseWatchArgs(inv.args, inv.flags.argsBeforeDash, names, inv.flags.argsBeforeDash >= 0);
     // Check the arguments before asking for a password.
     parseWatchRange(inv.flags, line.args);
+    warnOfIgnoredArgs(inv, line);
     if (
       inv.showsHints &&
       line.args.length === 1 &&

@@ -13,6 +13,9 @@ interface Node {
   isKey: boolean;
 }
 
+/** The last level shows the whole rest of a key, so that no key can overflow the stack. */
+const levelsMax = 500;
+
 const empty = (): Node => ({ children: new Map(), keys: 0, isKey: false });
 
 export const treeCommand = defineCommand({
@@ -55,7 +58,9 @@ export const treeCommand = defineCommand({
 function insert(top: Node, key: string): void {
   let at = top;
   at.keys++;
-  for (const part of key.split(/(?<=\/)/)) {
+  const parts = key.split(/(?<=\/)/);
+  if (parts.length > levelsMax) parts.push(parts.splice(levelsMax - 1).join(''));
+  for (const part of parts) {
     let next = at.children.get(part);
     if (next === undefined) at.children.set(part, (next = empty()));
     next.keys++;
