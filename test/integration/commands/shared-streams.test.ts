@@ -372,3 +372,15 @@ it.runIf(process.platform === 'linux')('render exits after an error although its
   await until('the exit', () => job.exitCode !== null);
   expect(job.exitCode).toBe(1);
 });
+
+it.runIf(process.platform === 'linux')('`render --to` ends at SIGTERM while its output is full', async () => {
+  const pipe = openPipe('out');
+  pipe.fill();
+  const job = start(
+    [...command, ...'render a/ --template-file template --to file'.split(' ')],
+    ['ignore', pipe.shared, 'ignore'],
+  );
+  await until('the file', () => work.read('file') !== '');
+  await until('its end', () => !job.kill('SIGTERM'));
+  expect(job.signalCode).toBe('SIGTERM');
+});

@@ -307,7 +307,8 @@ describe('interactive watch', () => {
       'Invalid command nope (only support watch)',
       'Invalid command watch (command type or key is not provided)',
       'Invalid command watch a b --prefix (`range_end` and `--prefix` are mutually exclusive)',
-      'Error: bad number of arguments',
+      expect.stringMatching(/^Warning: only "a" is watched/),
+      'Error: error reading watch request line: EOF',
       '',
     ]);
   });
