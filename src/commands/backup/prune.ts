@@ -54,19 +54,17 @@ export const pruneCommand = defineCommand({
           `--keep is empty, and the other rules would ${action}: give it a value, or leave the flag out`,
           'emptyFlagValue',
         );
-      let wasAsked = false;
-      const preview = async (): Promise<{ action: string; items: string[]; more: number }> => {
-        wasAsked = true;
-        const items = expired.entries.slice(0, shown).map((e) => e.name);
-        return { action, items, more: expired.entries.length - items.length };
-      };
+      const preview = async (): Promise<{ action: string; items: string[]; more: number }> => ({
+        action,
+        items: expired.entries.slice(0, shown).map((e) => e.name),
+        more: Math.max(0, expired.entries.length - shown),
+      });
       if (!(await confirmWithPreview(inv, preview, { offline: true }))) return 0;
       // Find the expired backups again. While the prompt was open, a newer backup that made them redundant may have
       // been removed.
-      const now =
-        isNothing || !wasAsked
-          ? expired
-          : await findExpiredFiles(backups, storage, rules, { clusterId, report: () => undefined });
+      const now = isNothing
+        ? expired
+        : await findExpiredFiles(backups, storage, rules, { clusterId, report: () => undefined });
       const stillExpired = new Set([...now.entries.map(({ name }) => name), ...now.segments]);
       const agreed = expired.entries.filter(({ name }) => stillExpired.has(name));
       const segments = expired.segments.filter((name) => stillExpired.has(name));

@@ -71,7 +71,7 @@ let dataStreams: readonly number[] = [];
 
 /**
  * Keeps messages and prompts out of the standard streams that carry a file, until the next call or the command's end.
- * Those for standard output then go to standard error, and are dropped if that carries the file too.
+ * Text for standard output then goes to standard error, and is dropped if that carries the file too.
  */
 export function reserveStreamsForData(fds: readonly number[]): void {
   dataStreams = fds;
