@@ -13,6 +13,8 @@ const valueBytes = 64;
 const notAName = /^(\/\/|\/\*|;|[“„‘])/;
 /** Matches comments and typographic quotes in unquoted text inside `[]` or `{}`, which was probably meant as JSON. */
 const notInBrackets = /(^|\s)(\/\/|\/\*)|^[“„‘]/;
+/** Matches a no-break or full-width space in place of indentation, or around the colon or dash of an entry. */
+const falseSpace = /^(-|\S+:)?[\u00a0\u3000]|[\u00a0\u3000]$/;
 /** Tags of values that become text or bytes here. */
 const plainTags = /^(!|tag:yaml\.org,2002:(str|int|float|bool|null|timestamp|binary|map|seq))$/;
 
@@ -22,15 +24,15 @@ class YamlReader {
   readonly #lines: LineCounter;
   readonly #file: string;
   readonly #line: number;
-  readonly #merges: boolean;
+  readonly #isNested: boolean;
   /** The values of the anchors so far. Aliases share them, so each costs constant time. */
   readonly #anchors = new Map<string, { readonly tree: DocumentTree; readonly bytes: number }>();
   /** The size of all values so far, and the part of it that aliases added. */
   #bytes = 0;
   #aliasBytes = 0;
 
-  constructor(lines: LineCounter, file: string, line: number, merges: boolean) {
-    this.#merges = merges;
+  constructor(lines: LineCounter, file: string, line: number, isNested: boolean) {
+    this.#isNested = isNested;
     this.#lines = lines;
     this.#file = file;
     this.#line = line;
@@ -71,6 +73,10 @@ class YamlReader {
   }
 
   #scalar(node: Scalar, inBrackets: boolean): DocumentTree {
+    if (this.#isNested && node.type === 'PLAIN' && falseSpace.test(node.source ?? ''))
+      throw invalidInputError(
+        `${this.#file}:${this.#lineOf(node)}: ${quoteExcerpt(node.source ?? '')} has a no-break or full-width space: replace it with an ordinary one, or put the text in quotes`,
+      );
     if (inBrackets) this.#checkUnquoted(node, notInBrackets);
     const value = node.value instanceof Uint8Array ? node.value : String(node.value);
     this.#bytes += value.length;
@@ -92,7 +98,7 @@ class YamlReader {
     const inBrackets = node.flow === true;
     const merged: DocumentMap[][] = [];
     mapReportingAll(node.items, ({ key, value }) => {
-      if (this.#merges && isMergeKey(key)) return void merged.push(this.#mergedMaps(value, depth, inBrackets));
+      if (this.#isNested && isMergeKey(key)) return void merged.push(this.#mergedMaps(value, depth, inBrackets));
       const name = this.#name(key, depth, inBrackets);
       fields.add({ name, value: this.#tree(value, depth, inBrackets), line: this.#lineOf(key) }, this.#file);
     });
@@ -143,10 +149,10 @@ class YamlReader {
 /**
  * All documents of the text.
  * @param line  the line number at which the text begins.
- * @param merges  whether the name `<<` merges other maps into its map
+ * @param isNested  whether the nesting gives the keys: `<<` then merges maps, and a space that hides a level is refused
  * @throws OperationError
  */
-export function parseYamlTrees(text: string, file: string, line = 1, merges = false): DocumentTree[] {
+export function parseYamlTrees(text: string, file: string, line = 1, isNested = false): DocumentTree[] {
   const lines = new LineCounter();
   // Leave duplicate detection to `DocumentMap`, since the YAML parser would compare each name with all previous ones.
   const docs = parseAllDocuments(text, {
@@ -155,7 +161,7 @@ export function parseYamlTrees(text: string, file: string, line = 1, merges = fa
     uniqueKeys: false,
     prettyErrors: false,
   });
-  const reader = new YamlReader(lines, file, line, merges);
+  const reader = new YamlReader(lines, file, line, isNested);
   return mapReportingAll([...docs], (doc) => {
     mapReportingAll(doc.errors, (wrong) => {
       const at = line - 1 + lines.linePos(wrong.pos[0]).line;

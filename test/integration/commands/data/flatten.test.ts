@@ -72,6 +72,8 @@ describe.each(['import file', 'apply -f file'])('`%s`', (command) => {
   it.each([
     ['two paths to one key', 'a/b: 1\nc: 1\na:\n  b: 2', /file:4: .* in line 1\n/],
     ['a profile that overrides a value', 'a: {b: 1}\n---\na: {b: 2}', /file:3: .* in line 1: .* own file/],
+    ['a no-break space after a colon', 'a:\n  b:\u00a01', /file:2: .* no-break/],
+    ['no-break spaces as indentation', 'a:\n\u00a0\u00a0b: 1', /file:2: .* no-break/],
     ['a merged text', 'a: {<<: b}', /file:1: << needs a map/],
     ['a recursive alias', 'a: &a {b: *a}', /undefined anchor/],
     ['encrypted values', 'a: {b: c}\nsops: {mac: d}', /sops/],
