@@ -11,7 +11,7 @@ import { argumentToBytes } from '../../base/text/quote.ts';
 import { sortFlagsByName } from '../util/snapshot.ts';
 import { decryptFlags } from './key-flags.ts';
 import { backupSourceFlags, backupSelectionFlags, withStorage } from './open-storage.ts';
-import { createNeighbourCheck } from '../kv/prefix-warnings.ts';
+import { createNeighbourCheck } from '../cli/prefix-warnings.ts';
 
 const noHeader = { clusterId: 0n, memberId: 0n, raftTerm: 0 };
 

@@ -25,7 +25,7 @@ import type { FileKeyValue } from '../../bulk/formats/records.ts';
 import { isCsvHeaderLine } from '../../bulk/formats/csv-file.ts';
 import { splitByteLines } from '../../base/text/lines.ts';
 import type { StoredValues } from '../../bulk/formats/properties-as-env.ts';
-import { createNeighbourCheck } from '../kv/prefix-warnings.ts';
+import { createNeighbourCheck } from '../cli/prefix-warnings.ts';
 import { parseKeyTarget, targetPrefixFlag } from './target-prefix.ts';
 import { quoteShellWord } from '../../base/text/shell-word.ts';
 

@@ -7,7 +7,7 @@ import { argumentToBytes } from '../../base/text/quote.ts';
 import { readDiffSideKeyValues, type DiffSide } from './diff.ts';
 import { confirmAndApplyPlan } from './apply-plan.ts';
 import { maxDeletesFlag } from '../kv/change-bounds.ts';
-import { createNeighbourCheck, createSlashCheck } from '../kv/prefix-warnings.ts';
+import { createNeighbourCheck, createSlashCheck } from '../cli/prefix-warnings.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import type { SortedKeyValues } from '../../bulk/key-value-diff.ts';
 

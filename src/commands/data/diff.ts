@@ -16,7 +16,7 @@ import { readRangeInParts } from '../kv/range-parts.ts';
 import { type JsonStyle, formatMessageJson } from '../printers/json.ts';
 import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
 import { pluralizeCount } from '../../base/text/plural.ts';
-import { createNeighbourCheck } from '../kv/prefix-warnings.ts';
+import { createNeighbourCheck } from '../cli/prefix-warnings.ts';
 
 /** One side of the comparison: the keys with a prefix, at a revision, in a cluster. */
 export interface DiffSide {

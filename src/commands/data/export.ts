@@ -14,7 +14,7 @@ import { readRangeInParts } from '../kv/range-parts.ts';
 import { pluralizeCount } from '../../base/text/plural.ts';
 import { argumentToBytes } from '../../base/text/quote.ts';
 import { OperationError } from '../../base/operation-error.ts';
-import { createNeighbourCheck } from '../kv/prefix-warnings.ts';
+import { createNeighbourCheck } from '../cli/prefix-warnings.ts';
 
 /** Reads the granted TTL of each lease once. */
 class LeaseTtlCache {

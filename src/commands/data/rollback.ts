@@ -14,7 +14,7 @@ import { readDiffSideKeyValues } from './diff.ts';
 import { putIfUnmodified } from './guarded-writes.ts';
 import { confirmAndApplyPlan } from './apply-plan.ts';
 import { maxDeletesFlag } from '../kv/change-bounds.ts';
-import { createNeighbourCheck } from '../kv/prefix-warnings.ts';
+import { createNeighbourCheck } from '../cli/prefix-warnings.ts';
 
 /** Messages about keys that a rollback treats specially. Each is printed after the number of keys it applies to. */
 const notes: Readonly<Record<RestoreNote, string>> = {

@@ -5,7 +5,7 @@ import type { KeyValueFile } from '../../bulk/formats/key-value-file.ts';
 import { replaceKeyPrefix } from '../../bulk/import-plan.ts';
 import type { ParsedFlags } from '../cli/flags.ts';
 import type { FlagsOf, FlagSpec } from '../cli/spec.ts';
-import { createSlashCheck } from '../kv/prefix-warnings.ts';
+import { createSlashCheck } from '../cli/prefix-warnings.ts';
 import { badArgsError } from '../process/exit.ts';
 
 export const targetPrefixFlag = {

@@ -43,7 +43,7 @@ interface DeletePreview extends ActionPreview {
 async function warnOfNeighbour(inv: CommandInvocation<DelFlags>, revision: number): Promise<void> {
   const [prefix = ''] = inv.args;
   if (!inv.isTsetcd || !inv.flags.bool('prefix') || prefix.endsWith('/')) return;
-  await (await import('./prefix-warnings.ts')).probeForNeighbour(inv, argumentToBytes(prefix), revision);
+  await (await import('../cli/prefix-warnings.ts')).probeForNeighbour(inv, argumentToBytes(prefix), revision);
 }
 
 async function previewDelete(

@@ -2,7 +2,7 @@
 import { KV } from '../../api/gen/methods.ts';
 import { prefixEnd } from '../../base/bytes.ts';
 import { bytesToArgument, quote } from '../../base/text/quote.ts';
-import type { CommandInvocation } from '../cli/invocation.ts';
+import type { CommandInvocation } from './invocation.ts';
 import { writeStderr } from '../process/output.ts';
 
 const slash = 0x2f;
