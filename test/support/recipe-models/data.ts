@@ -34,16 +34,22 @@ export function counterModel(run: Run): Model {
     });
   }
 
-  /** Reads all counters in a transaction, beginning with the chosen one. */
-  async function readAll(view, choice: number, seen: ReturnType<typeof beginReads>): Promise<number> {
-    const values = {};
-    const read = async (counter: string): Promise<unknown> =>
-      (values[counter] = seen(counter, await view.get(keys[counter])));
+  /** Reads all counters in a transaction, beginning with the chosen one, and raises those in `raised`. */
+  async function transact(actor: Actor, choice: number, raised: string[], signal: AbortSignal): Promise<number> {
+    const seen = beginReads();
     const order = [0, 1, 2].map((i) => choose(choice + i));
-    if (choice % 2 === 0) await Promise.all(order.map(read));
-    else for (const counter of order) await read(counter);
-    run.check(values.left === values.right, 'a transaction read at two revisions');
-    return values.left;
+    const attempt = async (view): Promise<Record<string, string>> => {
+      const values = {};
+      const read = async (counter: string): Promise<unknown> => (values[counter] = await view.get(keys[counter]));
+      if (choice % 2 === 0) await Promise.all(order.map(read));
+      else for (const counter of order) await read(counter);
+      run.check(values.left === values.right, 'a transaction read at two revisions');
+      for (const counter of raised) view.put(keys[counter], String(Number(values[counter] ?? 0) + 1));
+      return values;
+    };
+    // Only the attempt that commits must be current. One whose cached key has changed reads at the cache's revision.
+    const committed = await actor.lib.stm(actor.client, attempt, { signal });
+    return order.map((counter) => seen(counter, committed[counter]))[0];
   }
 
   function get(actor: Actor, choice: number): void {
@@ -64,21 +70,11 @@ export function counterModel(run: Run): Model {
         );
       },
       write(actor, choice) {
-        const seen = beginReads();
-        const increment = async (view): Promise<void> => {
-          const value = String((await readAll(view, choice, seen)) + 1);
-          for (const key of [keys.left, keys.right]) view.put(key, value);
-        };
-        raise(actor, 'stm that writes', ['left', 'right'], (signal) =>
-          actor.lib.stm(actor.client, increment, { signal }),
-        );
+        const raised = ['left', 'right'];
+        raise(actor, 'stm that writes', raised, (signal) => transact(actor, choice, raised, signal));
       },
-      read(actor, choice) {
-        const seen = beginReads();
-        run.start(actor, 'stm that reads', false, (signal) =>
-          actor.lib.stm(actor.client, (view) => readAll(view, choice, seen), { signal }),
-        );
-      },
+      read: (actor, choice) =>
+        run.start(actor, 'stm that reads', false, (signal) => transact(actor, choice, [], signal)),
     },
     findProblem: () => undefined,
     async finish() {
