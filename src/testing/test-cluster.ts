@@ -56,7 +56,7 @@ const knownOptions = {
  * @throws TypeError for invalid options, or the startup error of a member
  */
 export function startCluster(options: ClusterOptions = {}): Promise<TestCluster> {
-  options = usableOptions(options, arguments, 0, 'startCluster({ members })');
+  if (typeof options === 'object') options = usableOptions(options, arguments, 0, 'startCluster({ members })');
   return TestCluster.start(options);
 }
 
