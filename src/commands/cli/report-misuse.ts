@@ -8,8 +8,7 @@ import type { ParsedFlags } from './flags.ts';
 import { formatCommandHelp } from './help.ts';
 import { isEtcdToolName, type CliProgram } from './invocation.ts';
 import { formatCommandPath, type CommandPath } from './spec.ts';
-import { usageHint } from './usage-hints.ts';
-import { explainFormerName } from './former-names.ts';
+import { explainFormerName, usageHint } from './usage-hints.ts';
 import { serverFlagTable } from '../../server/config/flag-table.ts';
 
 /** Command names from similar programs, mapped to the tsetcd equivalent. */
