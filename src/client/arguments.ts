@@ -212,8 +212,11 @@ export function rangeRequest(
     throw new TypeError(
       "sort must be an object such as { by: 'KEY', order: 'DESCEND' }; by KEY, VERSION, CREATE, MOD or VALUE, and ASCEND or DESCEND",
     );
+  // With a spread, V8 takes several microseconds to add the other fields.
+  const range = toRequestKeyRange(key, o);
   return {
-    ...toRequestKeyRange(key, o),
+    key: range.key,
+    rangeEnd: range.rangeEnd,
     limit: o.limit === undefined ? undefined : checkNumber(o.limit, 'limit'),
     revision: o.revision === undefined ? undefined : checkNumber(o.revision, 'revision'),
     serializable: o.serializable,
