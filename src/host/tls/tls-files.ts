@@ -42,6 +42,7 @@ import { hostsFilePath } from '../platform/paths.ts';
 import { TlsFilesError } from './tls-files-error.ts';
 import { crlBytesMax, isRevoked, normalizeCertSerial, parseRevokedSerials } from './crl.ts';
 import { parsePemCertificates } from '../../base/text/pem-certificates.ts';
+import { checkCipherSuites } from './cipher-suites.ts';
 
 /**
  * A file modified less than this many ms ago is read again at the next check, since a second change might leave its
@@ -116,6 +117,7 @@ export class TlsFiles {
         `AllowedCNs and AllowedHostnames are mutually exclusive (cns=${formatGoStringList(allowedCommonNames)}, hostnames=${formatGoStringList(allowedHostnames)})`,
       );
     }
+    checkCipherSuites(options.ciphers);
     this.#watched = [...new Set([certFile, keyFile, clientCertFile, clientKeyFile, trustedCaFile])].filter(
       (f) => f !== '',
     );

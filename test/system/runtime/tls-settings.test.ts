@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { connect, type ConnectionOptions } from 'node:tls';
 import { expect, it } from 'vitest';
 import { type CertKeyPair, TestCA } from '../../support/certificates.ts';
-import { freePorts, scratch, startSingleMember } from '../../support/member.ts';
+import { freePorts, isCompiled, scratch, startSingleMember } from '../../support/member.ts';
 import { atTestEnd } from '../../support/teardown.ts';
 
 const temp = scratch();
@@ -119,4 +119,11 @@ it('a client without a certificate receives the alert with every TLS 1.3 suite',
   const { port } = await startMember('client', []);
   for (const ciphers of ['TLS_AES_128_GCM_SHA256', 'TLS_AES_256_GCM_SHA384', 'TLS_CHACHA20_POLY1305_SHA256'])
     expect((await request(port, { ...anonymous, ciphers })).outcome, ciphers).toContain('ALERT_CERTIFICATE_REQUIRED');
+});
+
+it.runIf(isCompiled())('a cipher suite that the compiled executable lacks stops the start', async () => {
+  const flags = ['--cipher-suites=TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,TLS_RSA_WITH_AES_128_CBC_SHA256'];
+  await expect(startMember('client', flags)).rejects.toThrow(
+    /ended at start \(1\).*lacks the cipher suite AES128-SHA256/s,
+  );
 });
