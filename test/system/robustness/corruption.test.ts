@@ -2,7 +2,7 @@
 // alarm names that member, and writes are refused until an operator has dealt with it.
 import { afterEach, describe, expect, it } from 'vitest';
 import { rpc } from '../../../src/client/index.ts';
-import { corruptStore } from '../../support/corrupt-store.ts';
+import { corruptStore } from '../../support/store/corrupt-store.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
 import { type MemberProcess } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';

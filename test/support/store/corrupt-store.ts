@@ -3,16 +3,16 @@
  * A disk, a bug or a person could do this to one member, and only a comparison with the others can
  * detect it.
  */
-import { silentLog } from '../../src/base/log.ts';
-import { KeyValue } from '../../src/api/gen/mvccpb.ts';
-import { RealClock } from '../../src/host/real-clock.ts';
-import { RealDisk } from '../../src/host/disk/real-disk.ts';
-import { installConvertedStore } from '../../src/server/bootstrap/database-file.ts';
-import { openReadOnlyStore } from '../../src/server/offline/store.ts';
-import type { OfflineToolContext } from '../../src/server/offline/tool-context.ts';
-import { bucketNames } from '../../src/store/backend.ts';
-import { buildBackend } from '../../src/store/revlog/build-backend.ts';
-import { defaultBackendOptions } from '../../src/store/revlog/log-backend.ts';
+import { silentLog } from '../../../src/base/log.ts';
+import { KeyValue } from '../../../src/api/gen/mvccpb.ts';
+import { RealClock } from '../../../src/host/real-clock.ts';
+import { RealDisk } from '../../../src/host/disk/real-disk.ts';
+import { installConvertedStore } from '../../../src/server/bootstrap/database-file.ts';
+import { openReadOnlyStore } from '../../../src/server/offline/store.ts';
+import type { OfflineToolContext } from '../../../src/server/offline/tool-context.ts';
+import { bucketNames } from '../../../src/store/backend.ts';
+import { buildBackend } from '../../../src/store/revlog/build-backend.ts';
+import { defaultBackendOptions } from '../../../src/store/revlog/log-backend.ts';
 
 /**
  * Replaces each stored value of `key`. A value of the same length is the hardest to detect. Returns
