@@ -16,6 +16,7 @@ const files = {
   'app.json': '{}',
   'backup.key': '0123456789abcdef'.repeat(4),
   'commands.txt': 'get greeting\n',
+  'application.yml': 'server: {port: 80}\n',
   'config/app.yaml': 'app/port: 80\n',
   'etcd.conf.yml': 'name: m1\n',
   'secret.txt': 'secret\n',
