@@ -111,8 +111,9 @@ it("a majority survives another member's --force-new-cluster right after its own
   for (const m of [a, b]) m.spawn();
   for (const m of [a, b]) await m.ready();
   for (const name of ['m0', 'm1']) cluster.net?.refuse(name);
-  // A second more than the time of the forced start is rounded to.
-  await sleep(2000);
+  // Up to a second each: until the members record their leader, the rounding of the forced start's time, and the margin
+  // with which `wasForcedWhileLed` compares the two.
+  await sleep(3000);
   c.spawn({ ETCD_FORCE_NEW_CLUSTER: 'true' });
   await c.ready();
   for (const name of ['m0', 'm1']) await cluster.net?.reopen(name);

@@ -31,9 +31,9 @@ describe.skipIf(process.platform !== 'linux')('a member', () => {
   it('started as etcd through PATH has a command line that begins with "etcd"', async () => {
     const { dir } = scratch();
     symlinkSync(program, join(dir, 'etcd'));
-    const member = await startSingleMember({ link: join(dir, 'etcd'), env: { PATH: `${dir}:${process.env['PATH']}` } });
+    const member = await startSingleMember({ command: ['etcd'], env: { PATH: `${dir}:${process.env['PATH']}` } });
     try {
-      expect(readFileSync(`/proc/${member.pid}/cmdline`, 'latin1')).toMatch(/^etcd --/);
+      expect(readFileSync(`/proc/${member.pid}/cmdline`, 'latin1').replaceAll('\0', ' ')).toMatch(/^etcd --/);
     } finally {
       await member.remove();
     }

@@ -5,7 +5,7 @@ import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { connect } from '../../../src/client/index.ts';
-import { startSingleMember, launcher, program } from '../../support/member.ts';
+import { startSingleMember, isCompiled, launcher, program } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
 const gibibyteInKiB = 1024 * 1024;
@@ -33,7 +33,8 @@ it.runIf(process.platform === 'linux')(
         await until('the member', () => log.includes('ready to serve'));
         expect(await client.getText('big69')).toHaveLength(1_000_000);
         const peak = Number(/^VmPeak:\s+(\d+)/m.exec(readFileSync(`/proc/${child.pid}/status`, 'utf8'))?.[1]);
-        expect(peak).toBeLessThan(6 * gibibyteInKiB);
+        // Bun reserves more for its heaps where the limit allows it.
+        expect(peak).toBeLessThan((isCompiled() ? 8 : 6) * gibibyteInKiB);
       } finally {
         child.kill('SIGKILL');
         await exit;
