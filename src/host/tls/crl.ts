@@ -91,11 +91,17 @@ export function normalizeCertSerial(hex: string): string {
 function splitLists(file: Buffer): Buffer[] {
   if (file.length > crlBytesMax) throw malformed();
   if (file[0] === sequence) return [file];
-  const blocks = readPemBlocks(file.toString('latin1')).filter(({ type }) => type === 'X509 CRL');
-  if (blocks.length === 0) throw malformed();
-  return blocks.map(({ base64 }) => {
+  const text = file.toString('latin1');
+  const blocks = readPemBlocks(text).filter(({ type }) => type === 'X509 CRL');
+  // A list with a damaged BEGIN line would pass for text.
+  const endCount = text.match(/^-----END X509 CRL/gm)?.length ?? 0;
+  if (blocks.length === 0 || blocks.length < endCount) throw malformed();
+  return blocks.flatMap(({ base64, to }, i) => {
     if (base64 === undefined) throw malformed();
-    return Buffer.from(base64, 'base64');
+    const list = Buffer.from(base64, 'base64');
+    // So would an appended list in DER, which starts with a sequence of at least 128 bytes.
+    const after = text.slice(to, blocks[i + 1]?.from).trimStart();
+    return /^0[\x81-\x83]/.test(after) ? [list, Buffer.from(after, 'latin1')] : [list];
   });
 }
 

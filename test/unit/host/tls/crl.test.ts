@@ -68,3 +68,21 @@ it.each<[string, Buffer]>([
 it('normalizeCertSerial strips leading zeros and converts to upper case', () => {
   expect(['00ab', '0', '000', '10'].map(normalizeCertSerial)).toEqual(['AB', '0', '0', '10']);
 });
+
+describe('a list that follows one in PEM', () => {
+  const pem = `-----BEGIN X509 CRL-----\n${list(...good).toString('base64')}\n-----END X509 CRL-----\n`;
+
+  it('counts if it is in DER', () => {
+    const appended = list(...good, der(sequence, ...Array.from({ length: 10 }, (_, i) => entry(i + 1))));
+    const found = serials(Buffer.concat([Buffer.from(pem), appended, Buffer.from(pem)]));
+    expect(found).toContainEqual(expect.stringMatching(/^7 /));
+  });
+
+  it('is an error if its first line is damaged', () => {
+    expect(() => serials(Buffer.from(pem + pem.slice(1)))).toThrow('x509: malformed crl');
+  });
+
+  it('is text if it is commented out', () => {
+    expect(serials(Buffer.from(`${pem}01 January\n${pem.replace(/^/gm, '# ')}`))).toEqual([]);
+  });
+});
