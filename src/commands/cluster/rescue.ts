@@ -67,7 +67,7 @@ export const rescueCommand = defineCommand({
   about: [
     'Reads the data directories of the surviving members, which must be stopped, selects the one with the newest log, and reports what would be lost. After confirmation, that member becomes a single-member cluster at its next start and keeps its whole log. A copy of its directory is saved beside it; the other directories are never changed.',
     'If the directories are on different machines, inspect each with --dry-run and choose the highest term, then the highest index. The command first probes the other members, at their own URLs and at the given endpoints, so that it does not split a working cluster.',
-    'A member that rejects the login or the certificate counts as running. If it is unclear whether a member is running, nothing is changed without --end-other-members.',
+    'The probes carry your credentials, also those of the current context. A member that rejects the login or the certificate counts as running. If it is unclear whether a member is running, nothing is changed without --end-other-members.',
   ],
   examples: [
     { command: 'cluster rescue /var/lib/etcd --dry-run', about: 'shows its last log entry, and what would be lost' },
