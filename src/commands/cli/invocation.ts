@@ -17,7 +17,7 @@ import { choosePrinter } from './output-flags.ts';
 import { rpcErrorToCommandError } from './rpc-failure.ts';
 import type { ParsedFlags } from './flags.ts';
 import { badArgsError } from '../process/exit.ts';
-import { hideEndpointPasswords, writeStderr, writeStdout } from '../process/output.ts';
+import { hidePasswordsIn, writeStderr, writeStdout } from '../process/output.ts';
 import { printWithPager, resolvePagerCommand } from '../process/pager.ts';
 import type { FlagSpec, CommandNode, CommandNodePath, AnyFlags } from './command-tree.ts';
 import { argumentToBytes } from '../../base/text/quote.ts';
@@ -137,7 +137,8 @@ export class CommandInvocation<Flags = object> {
       this.#flags.has(name) ? this.#flags.strings(name) : [],
     );
     if (this.path.spec.name === 'make-mirror') endpoints.push(...this.args.flatMap((list) => list.split(',')));
-    hideEndpointPasswords(this.isTsetcd ? endpoints : []);
+    const files = ['cacert', 'cert', 'key'].flatMap((name) => (this.#flags.has(name) ? this.#flags.string(name) : []));
+    hidePasswordsIn(this.isTsetcd ? [...endpoints, ...files] : []);
     if (this.#flags.bool('debug'))
       for (const spec of [...inherited].sort((a, b) => (a.name < b.name ? -1 : 1))) {
         const text = spec.type === 'strings' ? `[${this.#flags.strings(spec.name).join(' ')}]` : this.#flagText(spec);

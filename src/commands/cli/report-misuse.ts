@@ -1,5 +1,6 @@
 /** Reports a command line that cannot be run: the error, a suggestion, and where to find help. */
 import { editDistance } from '../../base/text/edit-distance.ts';
+import { maskMistypedLogin } from '../../base/text/secrets.ts';
 import { ExitCode } from '../process/exit.ts';
 import { writeStderr } from '../process/output.ts';
 import { suggestCommandNames, type UnknownCommand } from './find-command.ts';
@@ -106,7 +107,8 @@ export function reportUnknownSubcommand(command: MisusedCommand, word: string): 
     didYouMean(word === '' ? [] : suggestCommandNames(path.spec, word)) ??
     didYouMean(alias?.startsWith('endpoint') === true ? [`${program.name} ${alias}`] : []) ??
     `the commands are ${names.join(', ')}`;
-  report(command, `unknown command "${word}" for "${formatCommandPath(program.name, path)}"`, 'unknownCommand', hint);
+  const error = `unknown command "${word}" for "${formatCommandPath(program.name, path)}"`;
+  report(command, maskMistypedLogin(error, command.argv), 'unknownCommand', hint);
 }
 
 export function reportFlagError(command: MisusedCommand, error: FlagError): void {

@@ -4,6 +4,7 @@ import type { CommandInvocation } from '../cli/invocation.ts';
 import { startProgressIndicator } from '../cli/progress.ts';
 import { defineCommand } from '../cli/spec.ts';
 import { pluralizeCount } from '../../base/text/plural.ts';
+import { maskUrlPasswords } from '../../base/text/secrets.ts';
 import { writeStdout } from '../process/output.ts';
 import type { DoctorFinding, FindingSeverity } from '../../ops/doctor/rule-context.ts';
 import type { DoctorReport } from '../../ops/doctor/diagnose.ts';
@@ -60,7 +61,7 @@ export const doctorCommand = defineCommand({
     if (format !== 'simple' && format !== 'json')
       throw new CommandError(ExitCode.BadFeature, `${format} not supported as output format`);
     const report = await examine(inv, typed);
-    writeStdout(format === 'json' ? `${JSON.stringify(report)}\n` : formatReport(report));
+    writeStdout(format === 'json' ? `${JSON.stringify(report)}\n` : maskUrlPasswords(formatReport(report)));
     return report.verdict === 'warning' && failOn === 'critical' ? exitCodes.healthy : exitCodes[report.verdict];
   },
 });

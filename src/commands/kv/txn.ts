@@ -14,6 +14,13 @@ import { readTxn, type TxnInput } from './txn-syntax.ts';
 import type { ActionPreview } from '../../ops/action-preview.ts';
 import { needsPasswordPrompt } from '../cli/client-options.ts';
 
+/** An empty line or the left side of a comparison, its right side, or a request that comes too early. */
+const transactionStarts = [
+  /^\s*($|(c|create|m|mod|val|value|ver|version|lease)\s*\(|\w+\s*\(".*"\))/,
+  /\s[!=<>]?[=<>]\s|[=<>]\s*".*"\s*$/,
+  /^\s*(get|put|del)\s/,
+];
+
 /**
  * Takes the password from the first line of piped input, as etcdctl does. If that line begins the transaction, the
  * password follows it instead. A mistyped comparison must not pass for a password, which would drop the condition.
@@ -25,7 +32,7 @@ async function readLeadingPassword(inv: CommandInvocation): Promise<TxnInput> {
   const spec = inv.flags.specs.get('password');
   const line = needsPasswordPrompt(inv.flags) ? stdin.next() : undefined;
   if (line === undefined || spec === undefined) return stdin;
-  if (/^\s*($|(c|create|m|mod|val|value|ver|version|lease)\s*\(|\w+\s*\(".*"\))/.test(line)) {
+  if (transactionStarts.some((pattern) => pattern.test(line))) {
     const first = [line];
     return { next: () => first.pop() ?? stdin.next(), unread: () => stdin.unread() };
   }

@@ -22,7 +22,7 @@ import {
 import { JobLog } from './job-log.ts';
 import { createStopSignal, waitForAbort, wasTerminated } from './signals.ts';
 import { type WriteMode, WriteQueue } from './write-queue.ts';
-import { maskUrlPasswords } from '../../base/text/secrets.ts';
+import { findLogins } from '../../base/text/secrets.ts';
 
 const pause = new Int32Array(new SharedArrayBuffer(4));
 /** Pause before a full pipe is tried again, ms. */
@@ -116,17 +116,17 @@ export function setControlEscaping(on: boolean): void {
 /** Whether control characters are shown as text on standard output (1) or standard error (2). */
 export const escapesControlChars = (fd: 1 | 2): boolean => isEscaping && isatty(fd);
 
-/** The `//USER:PASSWORD@` parts of the command's endpoints, which many errors repeat. */
-let endpointLogins: readonly string[] = [];
+/** The logins in the command's endpoints and file names, which many errors repeat. */
+let hiddenLogins: ReturnType<typeof findLogins> = [];
 
-/** Keeps the passwords in these URLs off standard error. Other URLs, such as those in values, are printed as they are. */
-export function hideEndpointPasswords(endpoints: readonly string[]): void {
-  endpointLogins = endpoints.flatMap((endpoint) => /:\/\/[^/]*@/.exec(endpoint)?.[0] ?? []);
+/** Keeps the passwords in these settings off standard error. Other URLs, such as those in values, are printed as they are. */
+export function hidePasswordsIn(settings: readonly string[]): void {
+  hiddenLogins = settings.flatMap(findLogins);
 }
 
 function encodeFor(fd: 1 | 2, text: string): Uint8Array {
   let shown = text;
-  if (fd === 2) for (const login of endpointLogins) shown = shown.replaceAll(login, maskUrlPasswords);
+  if (fd === 2) for (const [login, masked] of hiddenLogins) shown = shown.replaceAll(login, () => masked);
   return Buffer.from(shown, 'utf8');
 }
 

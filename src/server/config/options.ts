@@ -154,7 +154,10 @@ function readEnvironment(
     remarks.push({
       level: 'info',
       message: 'recognized and used environment variable',
-      fields: { 'variable-name': variable, 'variable-value': flag.name.endsWith('password') ? '***' : text },
+      fields: {
+        'variable-name': variable,
+        'variable-value': /(password|user)$/.test(flag.name) ? maskSetting(flag.name, text) : text,
+      },
     });
   }
   if (env.ETCD_VERSION !== undefined && env.ETCD_VERSION !== '') {

@@ -133,6 +133,9 @@ describe('a password', () => {
     ['get a', { ETCDCTL_PASSWD: password }],
     [`get a -user=root:${password}`, {}],
     [`get a -password=${password}`, {}],
+    [`get a -U=root:${password}`, {}],
+    [`member --user= root:${password} list`, {}],
+    [`get a --cacert --user=root:${password}`, {}],
   ])('is masked in the output of `%s` with %o', async (line, env) => {
     const { stderr } = await cli.run(line.split(' '), { env });
     expect(stderr).toContain('***');
@@ -144,6 +147,34 @@ describe('a password', () => {
     const { stderr } = await runCli(['--endpoints', url, '--command-timeout=200ms', 'endpoint', 'status']);
     expect(stderr).toContain('root:***@');
     expect(stderr).not.toContain(password);
+  });
+
+  it.each([`--debug --user root:${password}`, `--dial-timeout=1s --password=${password}`])(
+    'is masked if `%s` arrives as one word',
+    async (word) => {
+      const { stderr } = await cli.run(['get', 'a', word]);
+      expect(stderr).toContain('***');
+      expect(stderr).not.toContain('hunter');
+    },
+  );
+
+  it("is masked in doctor's report", async () => {
+    const { stdout } = await runCli([
+      'doctor',
+      `--endpoints=http://root:${password}@${endpoint.replace('http://', '')}`,
+    ]);
+    expect(stdout).toContain('root:***@');
+    expect(stdout).not.toContain(password);
+  });
+
+  it.each(['value "k" = "x"', 'Value(k)="x"', 'k > 1', 'put k v'])('is not taken from the line `%s`', async (line) => {
+    const { stderr } = await cli.run(['txn', '--user=shop'], { stdin: `${line}\n\nput shop/k v\n\n\n` });
+    expect(stderr).toContain('malformed comparison');
+  });
+
+  it.each(['c2VjcmV0==', 'correct horse battery', 'a(b)<"c'])('is taken from the line `%s`', async (line) => {
+    const { stderr } = await cli.run(['txn', '--user=shop'], { stdin: `${line}\n\nput shop/k v\n\n\n` });
+    expect(stderr).toContain('authentication failed');
   });
 
   const txn = 'value("shop/currency") = "USD"\n\n\nget shop/currency\n\n';

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { maskPasswordFlags, maskSetting } from '../../../../src/base/text/secrets.ts';
+import { findLogins, maskPasswordFlags, maskSetting } from '../../../../src/base/text/secrets.ts';
 
 it.each([
   ['ETCD_ROOT_PASSWORD', 'secret', '***'],
@@ -17,3 +17,16 @@ it('maskPasswordFlags masks both forms of a flag, but not a file name', () => {
     '--discovery-password *** --discovery-password=*** --join-password-file c',
   );
 });
+
+it('maskPasswordFlags masks a password after a user name', () => {
+  const argv = '--join-user a:b --join-user=a:b --join-user a --join c:2379'.split(' ');
+  expect(maskPasswordFlags(argv).join(' ')).toBe('--join-user a:*** --join-user=a:*** --join-user a --join c:2379');
+});
+
+it.each([
+  ['root:pw@a:2379', [['root:pw@', 'root:***@']]],
+  ['https://root:p/w@a:2379', [['root:p/w@', 'root:***@']]],
+  ['a:2379 --user root:pw', [['-user root:pw', '-user root:***']]],
+  ['https://root@a:2379', []],
+  ['unix:/run/etcd@1.sock', []],
+])('findLogins finds in %s: %j', (value, found) => expect(findLogins(value)).toEqual(found));
