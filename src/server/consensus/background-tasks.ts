@@ -237,6 +237,8 @@ export class MemberBackgroundTasks {
   #expireLeases(): void {
     const { leadership, lessor, reads, raft } = this.#options;
     if (!leadership.isLeader || this.#scanBusy || this.#stopped) return;
+    // A lease is due again every few seconds, so while revocations lag, further scans would only queue duplicates.
+    if (this.#revoking.length >= leasesPerScan && this.#revokesInFlight > 0) return;
     const { term } = raft;
     const due = lessor.due(leasesPerScan);
     if (due.length === 0) return;

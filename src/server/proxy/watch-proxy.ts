@@ -31,7 +31,7 @@ import {
   ProxyWatchHub,
 } from './watch-group.ts';
 import { clientClock } from '../../client/timers.ts';
-import { sleep } from '../../base/sleep.ts';
+import { RetryLimiter } from '../../base/retry-limiter.ts';
 
 /** Maximum number of unsent bytes per client; above this, its watchers leave the shared watches. */
 const bufferedBytesMax = 4 * 1024 * 1024;
@@ -41,6 +41,8 @@ const bufferedBytesMax = 4 * 1024 * 1024;
 const requestsMax = 1024;
 /** Pause between attempts while no member answers, ms. */
 const retryMs = 300;
+/** Maximum number of permission checks that are retried at once. They pile up during an outage. */
+const concurrentRetriesMax = 128;
 /** Interval for repeating a progress request that a client is waiting for, ms. */
 const progressRequestMs = 1000;
 /**
@@ -77,6 +79,7 @@ export class WatchProxy {
     string,
     { next: Promise<PermissionCheck> | undefined; readonly running: Promise<PermissionCheck> }
   >();
+  readonly #retries = new RetryLimiter({ clock: clientClock, pauseMs: retryMs, concurrentMax: concurrentRetriesMax });
 
   constructor(options: {
     readonly upstream: ProxyUpstream;
@@ -171,21 +174,21 @@ export class WatchProxy {
 
   async #checkPermission(identity: CallerIdentity, key: Uint8Array, end: Uint8Array): Promise<PermissionCheck> {
     const { layer } = this.upstream;
-    for (;;) {
-      try {
-        const answer = await layer.call(
-          KV.range,
-          { key, rangeEnd: end, serializable: true, countOnly: true, limit: 1 },
-          { metadata: identity.metadata },
-        );
-        return { header: answer.header };
-      } catch (error) {
-        if (!(error instanceof RpcError)) return { error: { code: Code.Unknown, message: String(error) } };
-        // While the members are unreachable, the client waits, as it would without a proxy.
-        if (error.code !== Code.Unavailable || etcdErrorName(error.status) === 'noLeader' || layer.closed)
-          return { error: error.status };
-        await sleep(clientClock, retryMs);
-      }
+    const request = { key, rangeEnd: end, serializable: true, countOnly: true, limit: 1 };
+    // While the members are unreachable, the client waits, as it would without a proxy.
+    const isUnreachable = (error: unknown): boolean =>
+      error instanceof RpcError &&
+      error.code === Code.Unavailable &&
+      etcdErrorName(error.status) !== 'noLeader' &&
+      !layer.closed;
+    try {
+      const { header } = await this.#retries.run(
+        () => layer.call(KV.range, request, { metadata: identity.metadata }),
+        isUnreachable,
+      );
+      return { header };
+    } catch (error) {
+      return { error: error instanceof RpcError ? error.status : { code: Code.Unknown, message: String(error) } };
     }
   }
 }

@@ -9,6 +9,7 @@ import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { Code, errors, RpcError, type Status } from '../../api/status.ts';
 import { bytesToLatin1, emptyBytes, equalBytes, utf8Bytes } from '../../base/bytes.ts';
 import { HandleList } from '../../base/handle-list.ts';
+import { RetryLimiter } from '../../base/retry-limiter.ts';
 import { sleep } from '../../base/sleep.ts';
 import type { BalancerEndpoint } from '../../client/balancer.ts';
 import { Client } from '../../client/client.ts';
@@ -32,6 +33,8 @@ const sessionTtlSeconds = 60;
 const waiterCleanupMs = 1000;
 /** Pause between attempts during an outage, ms. */
 const retryMs = 250;
+/** Maximum number of calls that retry joining or leaving a queue at once. Each attempt scans its whole queue. */
+export const concurrentRetriesMax = 16;
 
 /** A key in the queue of a lock or an election. */
 export interface WaitQueueEntry {
@@ -51,6 +54,7 @@ export interface WaitQueueEntry {
 export class LockElectionContext {
   readonly context: ServiceContext;
   readonly #channel: InProcessChannel;
+  readonly #retries: RetryLimiter;
   /** Each callback aborts one call, and resolves when its caller has been sent a response. */
   readonly #abortCallbacks = new HandleList<() => Promise<void>>();
   /**
@@ -62,6 +66,7 @@ export class LockElectionContext {
   constructor(context: ServiceContext, onHandlerError: ((error: unknown) => void) | undefined) {
     const { table, member, audit } = context;
     this.context = context;
+    this.#retries = new RetryLimiter({ clock: member.clock, pauseMs: retryMs, concurrentMax: concurrentRetriesMax });
     this.#channel = new InProcessChannel({
       table,
       clock: member.clock,
@@ -167,22 +172,30 @@ export class LockElectionContext {
     /** Returns whether this was the last call. */
     const uncount = (): boolean => --calls.count === 0 && this.#waitingCalls.delete(keyText);
     let mayHaveKey = false;
-    let entered: WaitQueueEntry | undefined;
-    const joinAndWait = async (): Promise<T> => {
-      signal.throwIfAborted();
-      entered ??= await enterQueue(client, place, { value: wanted.value, signal, isShared }).catch((error: unknown) => {
+    const mayRetry = (error: unknown): boolean => mayHaveKey && !signal.aborted && this.#isOutage(error);
+    const join = (): Promise<WaitQueueEntry> =>
+      enterQueue(client, place, { value: wanted.value, signal, isShared }).catch((error: unknown) => {
         mayHaveKey ||= errorName(error).startsWith('timeout') && (hadLeader || this.context.member.leader !== 0n);
         calls.hasTimedOut ||= mayHaveKey;
         throw error;
       });
+    const joinAndWait = async (): Promise<T> => {
+      const entered = await this.#retries.run(join, mayRetry, signal);
       mayHaveKey = true;
       if ((entered.writtenAt ?? 0) > (calls.written?.writtenAt ?? 0)) calls.written = entered;
-      return wait(entered);
+      // A wait may last for hours, so it must not count against the limit on retries.
+      for (; ; signal.throwIfAborted())
+        try {
+          return await wait(entered);
+        } catch (error) {
+          if (!mayRetry(error)) throw error;
+          await sleep(this.context.member.clock, retryMs);
+        }
     };
     calls.count++;
     this.#waitingCalls.set(keyText, calls);
     try {
-      const result = await this.#retryDuringOutage(joinAndWait, () => mayHaveKey && !signal.aborted);
+      const result = await joinAndWait();
       signal.throwIfAborted();
       uncount();
       return result;
@@ -199,7 +212,7 @@ export class LockElectionContext {
         if (laterCalls !== undefined) laterCalls.hasTimedOut = true;
         else await leaveQueue(client, { prefix, key, revision, writtenAt: revision });
       };
-      const leaves = this.#retryDuringOutage(leave);
+      const leaves = this.#retries.run(leave, (failure) => this.#isOutage(failure));
       await leaves.catch((failure: unknown) =>
         this.context.member.log.warn('failed to delete the key of an abandoned lock or campaign request', {
           error: toUnknownStatus(failure).message,
@@ -209,14 +222,8 @@ export class LockElectionContext {
     }
   }
 
-  async #retryDuringOutage<T>(attempt: () => Promise<T>, mayRetry = (): boolean => true): Promise<T> {
-    const { member } = this.context;
-    for (; ; await sleep(member.clock, retryMs))
-      try {
-        return await attempt();
-      } catch (error) {
-        if (member.stopped || !isClusterOutageError(error) || !mayRetry()) throw error;
-      }
+  #isOutage(error: unknown): boolean {
+    return !this.context.member.stopped && isClusterOutageError(error);
   }
 }
 
