@@ -8,6 +8,7 @@ import type { RangeCountCache } from './count-cache.ts';
 import { readRowKey } from './key-value.ts';
 import { CursorRowReader, type RowSizeTotals } from './row-reader.ts';
 import type { TimeSliceBudget } from './time-slices.ts';
+import { type RowSelector, rowPageLimits } from './types.ts';
 
 export interface RangeScanOptions {
   readonly backend: Backend;
@@ -22,6 +23,9 @@ export interface RangeScanOptions {
   /** Maximum number of rows; 0 for no limit. */
   readonly limit: number;
   readonly countOnly: boolean;
+  /** See `RangeQuery` for these two. */
+  readonly bytesMax?: number | undefined;
+  readonly select?: RowSelector | undefined;
   /** Whether rows go into `encoded`, ready to be sent, instead of `kvs`. */
   readonly gather: boolean;
   /**
@@ -43,7 +47,7 @@ export function isEmptyRange(range: KeyRange): boolean {
  * cached count nearby, or by counting.
  */
 export class RangeScan {
-  readonly kvs: Uint8Array[] = [];
+  kvs: Uint8Array[] = [];
   readonly encoded: RangeRowCollector | undefined;
   /** The first key and total size of the rows beyond `gatherBytesMax`, which are read later. */
   unread: { readonly from: Uint8Array; readonly measured: RowSizeTotals } | undefined;
@@ -52,10 +56,17 @@ export class RangeScan {
   #cursor: VersionCursor | undefined;
   #reader: CursorRowReader | undefined;
   #counting: CountState | undefined;
+  #collectedBytes = 0;
+  readonly #selection: ReturnType<RowSelector> | undefined;
 
   constructor(options: RangeScanOptions) {
     this.#options = options;
     this.encoded = options.gather ? new RangeRowCollector() : undefined;
+    this.#selection = options.select?.((from) => readRowPages(options, from));
+  }
+
+  get isSelected(): boolean {
+    return this.#selection !== undefined;
   }
 
   /** Rows collected or measured so far. */
@@ -68,6 +79,7 @@ export class RangeScan {
    * to the end.
    */
   advance(budget: TimeSliceBudget | undefined): boolean {
+    if (this.#selection !== undefined) return this.#select(this.#selection, budget);
     if (this.#counting !== undefined) return this.#walk(this.#counting, budget);
     const { key, end, rev, countOnly, counts, total } = this.#options;
     if (countOnly) {
@@ -93,15 +105,23 @@ export class RangeScan {
     return this.#countFrom(this.#after(), budget);
   }
 
+  #select(selection: ReturnType<RowSelector>, budget: TimeSliceBudget | undefined): boolean {
+    let step = selection.next();
+    for (; step.done !== true; step = selection.next()) if (budget?.isSpent() === true) return false;
+    this.kvs = step.value.kvs;
+    this.count = step.value.count;
+    return true;
+  }
+
   #openCursor(): VersionCursor {
     const { backend, key, end, rev } = this.#options;
     return (this.#cursor ??= backend.cursor({ key, end }, rev, { pauses: true }));
   }
 
   #collect(budget: TimeSliceBudget | undefined): CollectStopReason {
-    const { backend, limit } = this.#options;
+    const { backend, limit, bytesMax = Infinity } = this.#options;
     const cursor = this.#openCursor();
-    while (limit === 0 || this.kvs.length < limit) {
+    while (limit === 0 || (this.kvs.length < limit && this.#collectedBytes < bytesMax)) {
       if (!cursor.next()) {
         if (cursor.isPaused !== true) return 'all';
         if (budget?.isSpent() === true) return 'paused';
@@ -109,6 +129,7 @@ export class RangeScan {
       }
       const row = backend.read(cursor.version);
       this.kvs.push(row);
+      this.#collectedBytes += row.length;
       if (budget?.spend(row.length) === true) return 'paused';
     }
     return 'limit';
@@ -192,6 +213,21 @@ export class RangeScan {
     this.#options.counts?.put(this.#options.rev, c.start, this.#options.end, rest);
     this.count = this.#rows + rest;
     return true;
+  }
+}
+
+function* readRowPages({ backend, key, end, rev }: RangeScanOptions, from = key): Generator<Uint8Array[]> {
+  const cursor = backend.cursor({ key: from, end }, rev, { pauses: true });
+  let hasRow = true;
+  while (hasRow || cursor.isPaused === true) {
+    const page: Uint8Array[] = [];
+    let bytes = 0;
+    while (page.length < rowPageLimits.limit && bytes < rowPageLimits.bytesMax && (hasRow = cursor.next())) {
+      const row = backend.read(cursor.version);
+      page.push(row);
+      bytes += row.length;
+    }
+    yield page;
   }
 }
 

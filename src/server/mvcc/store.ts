@@ -461,6 +461,8 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
       rev,
       limit: Math.max(limit, 0),
       countOnly,
+      bytesMax: query.bytesMax,
+      select: query.select,
       gather: query.gather === true,
       gatherBytesMax,
       total: limit > 0 && this.#isNewest(rev, current) ? backend.countLatest({ key, end }) : undefined,
@@ -571,6 +573,7 @@ class SlicedRange implements RestartableReader {
 }
 
 function rangeResult(scan: RangeScan, rev: number): RangeResult {
-  const { kvs, count, encoded: gathered } = scan;
+  const { kvs, count, encoded: gathered, isSelected } = scan;
+  if (isSelected) return { kvs, count, rev, isSelected };
   return gathered === undefined ? { kvs, count, rev } : { kvs, encoded: gathered, count, rev };
 }

@@ -15,7 +15,22 @@ export interface RangeQuery extends KeyRange {
    * result needs neither sorting nor filtering.
    */
   readonly gather?: boolean;
+  /** With a `limit`: also stops after the row with which `kvs` reaches this many bytes. */
+  readonly bytesMax?: number;
+  /** Chooses and orders the rows of the result, so that the others need not be kept. Not used for a single key. */
+  readonly select?: RowSelector | undefined;
 }
+
+/** A page of a `RowPageSource` ends when it reaches either size. */
+export const rowPageLimits = { limit: 64, bytesMax: 256 * 1024 } as const;
+
+/** Reads a range in key order, from its start or from a key, always at the same revision. A page may be empty. */
+export type RowPageSource = (from?: Uint8Array) => Iterable<readonly Uint8Array[]>;
+
+export type SelectedRows = Pick<RangeResult, 'kvs' | 'count'>;
+
+/** Yields wherever the work may pause. */
+export type RowSelector = (readPages: RowPageSource) => Generator<undefined, SelectedRows, undefined>;
 
 /** The query for the newest version of one key. */
 export function latestKeyQuery(key: Uint8Array): RangeQuery {
@@ -32,6 +47,8 @@ export interface KeyVersionInfo {
 export interface RangeResult {
   /** `mvccpb.KeyValue` bytes in key order. Must not be changed. */
   readonly kvs: Uint8Array[];
+  /** True if `kvs` is instead the result of the query's `select`, in its order. */
+  readonly isSelected?: boolean;
   /** Set instead of `kvs` if the query had `gather` and the store read more than one row. */
   readonly encoded?: RangeRowCollector;
   /** The rows after those in `encoded`, which are not read yet. The caller must close this. */

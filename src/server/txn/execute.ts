@@ -14,7 +14,7 @@ import { ProtoWriter } from '../../api/proto-io.ts';
 import { errors, type Status } from '../../api/status.ts';
 import { emptyBytes, keyAfter } from '../../base/bytes.ts';
 import { mustExist } from '../../base/invariant.ts';
-import { latestKeyQuery, type RangeQuery, type RangeResult } from '../mvcc/types.ts';
+import { latestKeyQuery, type RangeQuery, type RangeResult, rowPageLimits, type RowSelector } from '../mvcc/types.ts';
 import type { WriteTxn } from '../mvcc/write-txn.ts';
 import { chooseTxnBranches, type TxnReadView, type StoreReadCounter } from './compare.ts';
 import { singleKeyRange, toStoreKeyRange } from '../../store/key-ranges.ts';
@@ -176,6 +176,7 @@ export function* executeDeleteRange(
 function* rangeRows(view: TxnReadView, query: RangeQuery, budget: TimeSliceBudget): PausableSteps<RangeResult> {
   const { limit } = query;
   if (query.end === undefined || query.countOnly || (limit > 0 && limit <= keysPerStep)) return view.range(query);
+  if (query.select !== undefined) return yield* selectRows(view, query, query.select, budget);
   const first = view.range({ ...query, limit: keysPerStep });
   const kvs = first.kvs;
   for (
@@ -190,6 +191,29 @@ function* rangeRows(view: TxnReadView, query: RangeQuery, budget: TimeSliceBudge
     for (const kv of page) kvs.push(kv);
   }
   return first;
+}
+
+/** Runs a query's `select` here instead of in the store, where it could not pause. */
+function* selectRows(
+  view: TxnReadView,
+  query: RangeQuery,
+  select: RowSelector,
+  budget: TimeSliceBudget,
+): PausableSteps<RangeResult> {
+  let rev = 0;
+  const selection = select(function* (key = query.key) {
+    for (;;) {
+      const page = view.range({ key, end: query.end, rev: query.rev, countOnly: false, ...rowPageLimits });
+      rev = page.rev;
+      yield page.kvs;
+      const last = page.kvs.at(-1);
+      if (last === undefined || page.kvs.length === page.count) return;
+      key = keyAfter(decodeRowFields(last).key);
+    }
+  });
+  let step = selection.next();
+  for (; step.done !== true; step = selection.next()) if (budget.isOver()) yield;
+  return { ...step.value, rev, isSelected: true };
 }
 
 /** Appends the fields `deleted` (2) and `prev_kvs` (3) of a DeleteRangeResponse. */

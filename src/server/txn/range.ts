@@ -5,11 +5,11 @@
 import { writeVarint } from '../../base/varint.ts';
 import { RangeRequest_SortOrder, RangeRequest_SortTarget, type RangeRequest } from '../../api/gen/etcdserverpb.ts';
 import type { ProtoWriter } from '../../api/proto-io.ts';
-import { compareBytes } from '../../base/bytes.ts';
 import { pdqsortIncrementally } from '../../base/pdqsort.ts';
 import type { RangeQuery, RangeResult } from '../mvcc/types.ts';
 import { framedRowBytes } from '../../store/range-row-collector.ts';
 import { toStoreRangeEnd } from '../../store/key-ranges.ts';
+import { precedes, type RowOrder, selectFirstRows, type SortKey } from './first-rows.ts';
 import { stripValueAndLease, decodeRowFields, stripRowValue, type DecodedRowFields } from './row-fields.ts';
 import { unlimitedTimeSlice, runStepsToCompletion, type TimeSliceBudget, type PausableSteps } from './steps.ts';
 
@@ -34,6 +34,8 @@ export function toRangeQuery(r: RangeRequest): RangeQuery {
     rev: r.revision,
     limit: everything || r.limit <= 0 ? 0 : r.limit + 1,
     countOnly: r.countOnly,
+    select:
+      everything && r.limit > 0 && !r.countOnly ? (pages) => selectFirstRows(pages, toRowOrder(r), r.limit) : undefined,
   };
 }
 
@@ -55,10 +57,7 @@ export function* buildRangeResponseSteps(
   budget: TimeSliceBudget,
 ): PausableSteps<RangeResponseBody> {
   let kvs: readonly Uint8Array[] = result.kvs;
-  if (kvs.length !== 0) {
-    if (hasFilter(r)) kvs = yield* mapRows(kvs, (kv) => (passesFilter(r, kv) ? kv : undefined), budget);
-    kvs = yield* sortRows(r, kvs, budget);
-  }
+  if (kvs.length !== 0 && result.isSelected !== true) kvs = yield* filterAndSortRows(r, kvs, budget);
   const answer = applyLimit(r, kvs, result.count);
   if (!r.keysOnly) return answer;
   const strip = r.sortTarget === RangeRequest_SortTarget.VALUE ? stripRowValue : stripValueAndLease;
@@ -93,8 +92,7 @@ function hasFilter(r: RangeRequest): boolean {
   return r.minModRevision !== 0 || r.maxModRevision !== 0 || r.minCreateRevision !== 0 || r.maxCreateRevision !== 0;
 }
 
-function passesFilter(r: RangeRequest, kv: Uint8Array): boolean {
-  const { modRevision, createRevision } = decodeRowFields(kv);
+function passesFilter(r: RangeRequest, { modRevision, createRevision }: DecodedRowFields): boolean {
   return (
     (r.maxModRevision === 0 || modRevision <= r.maxModRevision) &&
     (r.minModRevision === 0 || modRevision >= r.minModRevision) &&
@@ -103,63 +101,48 @@ function passesFilter(r: RangeRequest, kv: Uint8Array): boolean {
   );
 }
 
-/**
- * Rows that compare equal end up in the same order as with etcd's sort. If no sort order is given, a target other than
- * the key is sorted in ascending order.
- */
-function* sortRows(
+/** If no sort order is given, it is ascending. */
+function toRowOrder(r: RangeRequest): RowOrder {
+  const sortKey = (kv: Uint8Array, position: number): SortKey | undefined => {
+    if (r.sortTarget === RangeRequest_SortTarget.KEY && !hasFilter(r)) return position;
+    const row = decodeRowFields(kv);
+    if (!passesFilter(r, row)) return undefined;
+    switch (r.sortTarget) {
+      case RangeRequest_SortTarget.KEY:
+        return position;
+      case RangeRequest_SortTarget.VERSION:
+        return row.version;
+      case RangeRequest_SortTarget.CREATE:
+        return row.createRevision;
+      case RangeRequest_SortTarget.MOD:
+        return row.modRevision;
+      default:
+        return row.value;
+    }
+  };
+  return { sortKey, isDescending: r.sortOrder === RangeRequest_SortOrder.DESCEND };
+}
+
+/** Rows that compare equal end up in the same order as with etcd's sort. */
+function* filterAndSortRows(
   r: RangeRequest,
   kvs: readonly Uint8Array[],
   budget: TimeSliceBudget,
 ): PausableSteps<readonly Uint8Array[]> {
-  const descend = r.sortOrder === RangeRequest_SortOrder.DESCEND;
-  switch (r.sortTarget) {
-    case RangeRequest_SortTarget.KEY:
-      return descend ? kvs.toReversed() : kvs;
-    case RangeRequest_SortTarget.VERSION:
-      return yield* sortBy(
-        kvs,
-        (row) => row.version,
-        (a, b) => a < b,
-        descend,
-        budget,
-      );
-    case RangeRequest_SortTarget.CREATE:
-      return yield* sortBy(
-        kvs,
-        (row) => row.createRevision,
-        (a, b) => a < b,
-        descend,
-        budget,
-      );
-    case RangeRequest_SortTarget.MOD:
-      return yield* sortBy(
-        kvs,
-        (row) => row.modRevision,
-        (a, b) => a < b,
-        descend,
-        budget,
-      );
-    default:
-      return yield* sortBy(
-        kvs,
-        (row) => row.value,
-        (a, b) => compareBytes(a, b) < 0,
-        descend,
-        budget,
-      );
+  const order = toRowOrder(r);
+  if (r.sortTarget === RangeRequest_SortTarget.KEY) {
+    const passed = hasFilter(r)
+      ? yield* mapRows(kvs, (kv) => (passesFilter(r, decodeRowFields(kv)) ? kv : undefined), budget)
+      : kvs;
+    return order.isDescending ? passed.toReversed() : passed;
   }
-}
-
-function* sortBy<T>(
-  kvs: readonly Uint8Array[],
-  field: (row: DecodedRowFields) => T,
-  less: (a: T, b: T) => boolean,
-  descend: boolean,
-  budget: TimeSliceBudget,
-): PausableSteps<readonly Uint8Array[]> {
-  const rows = yield* mapRows(kvs, (kv) => ({ kv, by: field(decodeRowFields(kv)) }), budget);
-  const sorting = pdqsortIncrementally(rows, descend ? (a, b) => less(b.by, a.by) : (a, b) => less(a.by, b.by));
+  let position = 0;
+  const withSortKey = (kv: Uint8Array): { kv: Uint8Array; by: SortKey } | undefined => {
+    const by = order.sortKey(kv, position++);
+    return by === undefined ? undefined : { kv, by };
+  };
+  const rows = yield* mapRows(kvs, withSortKey, budget);
+  const sorting = pdqsortIncrementally(rows, (a, b) => precedes(order, a.by, b.by));
   while (sorting.next().done !== true) if (budget.isOver()) yield;
   return rows.map((row) => row.kv);
 }

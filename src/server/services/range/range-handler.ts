@@ -177,8 +177,9 @@ class RangeRead implements ScheduledRead {
     // If there is neither a result nor an error, the call was cancelled meanwhile.
     if (result === undefined) return turns.end(this);
     call.rowsInAll = result.count;
-    call.keysScanned = result.kvs.length + (result.encoded?.count ?? 0) + (result.unread?.rows ?? 0);
-    if (result.kvs.length > timedRowsMin) call.workedMs = context.member.clock.mono();
+    const rowsRead = result.isSelected === true ? result.count : result.kvs.length;
+    call.keysScanned = rowsRead + (result.encoded?.count ?? 0) + (result.unread?.rows ?? 0);
+    if (rowsRead > timedRowsMin) call.workedMs = context.member.clock.mono();
     if (result.kvs.length > syncRangeRowsMax) return work.run(this.#ranges.respondLarge(this, call, result));
     turns.end(this);
     if (result.encoded !== undefined) return this.#ranges.respondEncoded(call, result, result.encoded);

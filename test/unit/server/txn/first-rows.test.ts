@@ -1,0 +1,58 @@
+// Sorted and filtered reads with a limit, compared with sorting the whole range.
+import { describe, expect, it } from 'vitest';
+import {
+  RangeRequest,
+  RangeRequest_SortOrder as Order,
+  RangeRequest_SortTarget as Target,
+  TxnRequest,
+  TxnResponse,
+} from '../../../../src/api/gen/etcdserverpb.ts';
+import { KeyValue } from '../../../../src/api/gen/mvccpb.ts';
+import { bytesToLatin1 } from '../../../../src/base/bytes.ts';
+import { executeReadTxn } from '../../../../src/server/txn/execute.ts';
+import { buildRangeResponse, toRangeQuery } from '../../../../src/server/txn/range.ts';
+import { bytes, everything, Harness } from '../mvcc/harness.ts';
+
+const listKeys = (kvs: readonly KeyValue[]): string[] => kvs.map((kv) => `${bytesToLatin1(kv.key)}@${kv.modRevision}`);
+const scope = { rev: Infinity, compactRev: -1, hasLease: () => true, counted: () => {} };
+const variants = [Order.NONE, Order.DESCEND].flatMap((sortOrder) =>
+  [1, 2, 70, 1000].flatMap((limit) =>
+    [{}, { minModRevision: 5 }, { revision: 9 }].map((more) => ({ sortOrder, limit, ...more })),
+  ),
+);
+
+describe.each([
+  { range: 'a small range with ties', keys: 50, keysPerTxn: 3, values: 7, valueBytes: 5 },
+  { range: 'a large range without ties', keys: 320, keysPerTxn: 1, values: 1009, valueBytes: 1000 },
+  { range: 'a large range with ties', keys: 300, keysPerTxn: 20, values: 7, valueBytes: 1000 },
+  { range: 'large values with ties', keys: 100, keysPerTxn: 4, values: 59, valueBytes: 50_000 },
+])('a read with a limit over $range', ({ keys, keysPerTxn, values, valueBytes }) => {
+  const h = new Harness();
+  for (let n = 0; n < 1.3 * keys;)
+    h.txn((txn) => {
+      for (let i = 0; i < keysPerTxn; i++, n++)
+        txn.put(bytes(`k${(n * 37) % keys}`), bytes(String((n * 31) % values).padEnd(valueBytes)), 0n);
+    });
+
+  it.each(Object.entries(Target))('returns the first rows by %s, and keeps no others', (_name, sortTarget) => {
+    for (const variant of variants) {
+      const request = RangeRequest.decode(
+        RangeRequest.encode({ key: bytes('k'), rangeEnd: bytes('l'), sortTarget, ...variant }),
+      );
+      const whole = buildRangeResponse(request, h.range(everything, { rev: request.revision }));
+      const expected = { ...whole, kvs: listKeys(whole.kvs.map((kv) => KeyValue.decode(kv))) };
+
+      const read = h.store.range(toRangeQuery(request));
+      expect(read.kvs.length).toBeLessThanOrEqual(request.limit + 1);
+      const response = buildRangeResponse(request, read);
+      expect({ ...response, kvs: listKeys(response.kvs.map((kv) => KeyValue.decode(kv))) }).toEqual(expected);
+
+      const txn = TxnRequest.decode(TxnRequest.encode({ success: [{ requestRange: { ...request, keysOnly: true } }] }));
+      const inTxn = TxnResponse.decode(executeReadTxn(h.store, txn, scope).body).responses[0]!.responseRange!;
+      expect({ ...inTxn, kvs: listKeys(inTxn.kvs) }).toMatchObject({
+        ...expected,
+        header: { revision: h.store.currentRev },
+      });
+    }
+  });
+});
