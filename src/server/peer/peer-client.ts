@@ -20,6 +20,11 @@ const defaultHandshakeMs = 10_000;
  * would otherwise exhaust this member's file descriptors.
  */
 export const concurrentForwardsMax = 128;
+/**
+ * Forwarded requests open no further connection while this many TLS handshakes are unfinished. Node accepts one
+ * connection per event-loop turn, so at a busy leader, the last of a burst would wait until its request times out.
+ */
+export const concurrentHandshakesMax = 16;
 
 /** TLS options for outgoing peer connections. They are read for each connection, since certificates may change. */
 export interface PeerDialTls {
@@ -165,6 +170,7 @@ export class PeerClient {
   readonly #options: PeerClientOptions;
   #urls: readonly string[];
   #urlIndex = 0;
+  #isClosed = false;
   readonly #plain: Agent;
   readonly #secure: TlsAgent;
   readonly #dialling = new Set<TLSSocket>();
@@ -183,6 +189,7 @@ export class PeerClient {
         const socket = dial(how as ConnectionOptions, tls, { dialMs, handshakeMs }, (error, dialled) => {
           this.#dialling.delete(socket);
           done?.(error, dialled as TLSSocket);
+          this.#sendForwarded();
         });
         this.#dialling.add(socket);
         return undefined;
@@ -261,7 +268,8 @@ export class PeerClient {
       over = true;
       timer?.cancel();
       this.#forwarded.waiting.delete(forwarded);
-      if (this.#forwarded.sent.delete(forwarded)) this.#sendForwarded();
+      // The agent frees the connection only after this callback.
+      if (this.#forwarded.sent.delete(forwarded)) process.nextTick(() => this.#sendForwarded());
     };
     const finish = (error: Error | undefined, answer: PeerHttpResponse | undefined): void => {
       if (over) return;
@@ -329,20 +337,29 @@ export class PeerClient {
     };
   }
 
-  /** Sends the forwarded request that has waited longest, if the limit allows it. */
+  /** Sends the forwarded requests that have waited longest, as far as the limits allow. */
   #sendForwarded(): void {
     const { sent, waiting } = this.#forwarded;
-    if (sent.size >= concurrentForwardsMax) return;
-    const [next] = waiting;
-    if (next === undefined) return;
-    waiting.delete(next);
-    sent.add(next);
-    next.send();
+    for (const next of waiting) {
+      if (this.#isClosed) {
+        next.fail(new Error('the connections to the peer were closed'));
+        continue;
+      }
+      if (sent.size >= concurrentForwardsMax) return;
+      if (this.#dialling.size >= concurrentHandshakesMax && !this.#hasIdleTlsConnection()) return;
+      waiting.delete(next);
+      sent.add(next);
+      next.send();
+    }
+  }
+
+  #hasIdleTlsConnection(): boolean {
+    return Object.values(this.#secure.freeSockets).some((sockets) => (sockets?.length ?? 0) > 0);
   }
 
   close(): void {
-    for (const request of [...this.#forwarded.waiting])
-      request.fail(new Error('the connections to the peer were closed'));
+    this.#isClosed = true;
+    this.#sendForwarded();
     this.#plain.destroy();
     this.#secure.destroy();
     for (const socket of this.#dialling) socket.destroy();

@@ -38,6 +38,7 @@ import { peerMessageBytesMax } from './framing.ts';
 import type { PeerMetrics } from './peer-metrics.ts';
 import { forceRemovedHeader, absenceLogHeader, hashKvUrlPath, memberIdUrlPath } from './peer-requests.ts';
 import type { PartitionReport } from '../fencing/evidence.ts';
+import { renewalBatchUrlPath, renewBatch } from './renewal-batches.ts';
 import { receiveSnapshot } from './snapshot/snapshot-receiver.ts';
 import { storeTransferUrlPath } from './snapshot/store-transfer-format.ts';
 import type { StoreTransferInbox } from './snapshot/store-inbox.ts';
@@ -113,6 +114,7 @@ class Routes {
     else if (path === '/members/revision-times') this.#revisionTimes(request, response);
     else if (path.startsWith('/members/promote/')) this.#promote(path, request, response);
     else if (path === '/leases') this.#renew(request, response);
+    else if (path === renewalBatchUrlPath) this.#renewBatch(request, response);
     else if (path === '/leases/internal') this.#timeToLive(request, response);
     else if (path === '/downgrade/enabled') this.#downgrade(request, response);
     else sendTextResponse(response, 404, '404 page not found');
@@ -452,6 +454,15 @@ class Routes {
         if (leaseFailed(response, error)) return;
         sendHttpResponse(response, 200, protobuf, LeaseKeepAliveResponse.encode({ ID, TTL: ttl }));
       });
+    });
+  }
+
+  #renewBatch(request: HttpRequest, response: HttpResponse): void {
+    this.#handleLeaseRequest(request, response, (body) => {
+      failpoint('beforeServeHTTPLeaseRenew');
+      renewBatch(this.#options.member, body, (results) =>
+        sendHttpResponse(response, 200, 'application/octet-stream', results),
+      );
     });
   }
 

@@ -32,13 +32,13 @@ import {
   fetchPeerStoreInventory,
   fetchPeerMembers,
   forwardMemberPromote,
-  forwardLeaseRenew,
   fetchPeerRevision,
   fetchPeerRevisionTimes,
   fetchPeerRow,
   forwardLeaseTimeToLive,
   fetchPeerVersion,
 } from './peer-requests.ts';
+import { RenewalBatcher } from './renewal-batches.ts';
 import { createPeerDnsLookup } from './resolve.ts';
 import { SnapshotSendRateLimiter } from './snapshot/send-rate.ts';
 import { sendSnapshot } from './snapshot/snapshot-sender.ts';
@@ -102,6 +102,7 @@ export class HttpTransport implements PeerTransport, FencingTransport {
   readonly #clock: Clock;
   readonly #lookup: LookupFunction;
   readonly #peers = new Map<MemberId, Peer>();
+  readonly #renewals = new WeakMap<PeerClient, RenewalBatcher>();
   readonly #remotes = new Map<MemberId, SendOnlyPeer>();
   /** Removed members whose messages were refused, so that each is logged once. */
   readonly #refusedSenders = new Set<MemberId>();
@@ -483,8 +484,13 @@ export class HttpTransport implements PeerTransport, FencingTransport {
 
   renewLease(leader: MemberId, id: bigint, done: (error: Status | undefined, ttl: number) => void): void {
     const client = this.#peers.get(leader)?.client;
-    if (client === undefined) this.#clock.defer(() => done(errors.noLeader, 0));
-    else forwardLeaseRenew(client, { id, timeoutMs: this.#options.requestTimeoutMs }, done);
+    if (client === undefined) return this.#clock.defer(() => done(errors.noLeader, 0));
+    let batcher = this.#renewals.get(client);
+    if (batcher === undefined) {
+      batcher = new RenewalBatcher(client, this.#clock, this.#options.requestTimeoutMs);
+      this.#renewals.set(client, batcher);
+    }
+    batcher.renew(id, done);
   }
 
   leaseTimeToLive(

@@ -13,6 +13,7 @@ import {
   type PeerHttpResponse,
   type PeerRequestOptions,
   concurrentForwardsMax,
+  concurrentHandshakesMax,
   PeerClient,
 } from '../../../../src/server/peer/peer-client.ts';
 import { forwardLeaseRenew, forwardLeaseTimeToLive } from '../../../../src/server/peer/peer-requests.ts';
@@ -241,6 +242,20 @@ it('PeerClient aborts a pending TLS handshake on close or timeout', async () => 
   client = new PeerClient({ urls: [url], dialMs: 60_000, handshakeMs: 20, lookup: () => undefined, tls });
   expect((await ask()).error).toBe('dial 127.0.0.1: TLS handshake timeout');
   silent.close();
+});
+
+it('a burst of forwarded requests starts a limited number of TLS handshakes at a time', async () => {
+  const refusing = createNetServer((socket) => socket.destroy());
+  await new Promise<void>((resolve) => refusing.listen(0, '127.0.0.1', resolve));
+  let dials = 0;
+  const tls = { dialOptions: () => (dials++, {}), verifyServer: () => undefined };
+  const url = `https://127.0.0.1:${(refusing.address() as AddressInfo).port}`;
+  client = new PeerClient({ urls: [url], dialMs: 60_000, lookup: () => undefined, tls });
+  const requests = Array.from({ length: 3 * concurrentHandshakesMax }, () => ask({ isForwarded: true }));
+  expect(dials).toBe(concurrentHandshakesMax);
+  await Promise.all(requests);
+  expect(dials).toBe(requests.length);
+  refusing.close();
 });
 
 describe('forwarded requests to a peer that hangs', () => {
