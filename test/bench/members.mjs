@@ -82,7 +82,7 @@ export class Member extends ServerProcess {
     return this.ask('maintenance/status');
   }
   async isHealthy() {
-    return (await httpGet(`${this.url}/health`, 1000).catch(() => undefined))?.status === 200;
+    return (await httpGet(`${this.url}/health`, 1000, this.clientTls).catch(() => undefined))?.status === 200;
   }
   run(command) {
     return this.spawnCommand(command).ready(startLimits);
@@ -93,12 +93,13 @@ export class Member extends ServerProcess {
 export class Cluster {
   /**
    * @param options `members` (1 or 3), `tls` (for clients and peers), `dir` where its folder is made, `nodeFlags` for Node itself, `program` to run instead of tsetcd,
-   * `Kind` of a member that is neither etcd nor tsetcd
+   * `Kind` of a member that is neither etcd nor tsetcd, `users` who get client certificates, which the members then require
    */
-  constructor(kind, { members = 1, tls = false, dir, nodeFlags = [], program, Kind = Member }) {
+  constructor(kind, { members = 1, tls = false, users = [], dir, nodeFlags = [], program, Kind = Member }) {
     this.kind = kind;
     this.dir = mkdtempSync(join(dir, 'tsetcd-bench-'));
     this.tls = tls;
+    this.users = users;
     const names = members === 1 ? ['default'] : Array.from({ length: members }, (_, i) => `m${i + 1}`);
     this.members = names.map((name) => new Kind(kind, name, this.dir, tls ? 'https' : 'http', nodeFlags, program));
   }
@@ -112,6 +113,8 @@ export class Cluster {
           execFileSync(join(top, 'bin/tsetcd'), ['cert', ...words, '--dir', pki], { stdio: 'ignore' });
         cert('init');
         for (const role of ['server', 'peer']) cert('issue', role, '--host', '127.0.0.1,localhost');
+        for (const user of this.users) cert('issue', user, '--for', 'client');
+        if (this.users.length > 0) for (const m of this.members) m.clientTls = this.tlsOptions(this.users[0]);
       }
     }
     const cluster = this.members.map((m) => `${m.name}=${m.peer}`).join(',');
@@ -120,6 +123,7 @@ export class Cluster {
           ...['--cert-file', join(pki, 'server.crt'), '--key-file', join(pki, 'server.key')],
           ...['--peer-cert-file', join(pki, 'peer.crt'), '--peer-key-file', join(pki, 'peer.key')],
           ...['--peer-trusted-ca-file', join(pki, 'ca.crt'), '--peer-client-cert-auth'],
+          ...(this.users.length > 0 ? ['--trusted-ca-file', join(pki, 'ca.crt'), '--client-cert-auth'] : []),
         ]
       : [];
     const begun = performance.now();
@@ -167,6 +171,16 @@ export class Cluster {
   /** How etcd's tools are told where to go. */
   get toolFlags() {
     return [`--endpoints=${this.endpoints}`, ...(this.tls ? [`--cacert=${join(this.dir, 'pki/ca.crt')}`] : [])];
+  }
+  /** A user's certificate, for etcd's tools. */
+  tlsFlags(user) {
+    const pki = join(this.dir, 'pki');
+    return [`--cacert=${pki}/ca.crt`, `--cert=${pki}/${user}.crt`, `--key=${pki}/${user}.key`];
+  }
+  /** A user's certificate, for Node. */
+  tlsOptions(user) {
+    const read = (name) => readFileSync(join(this.dir, 'pki', name));
+    return { ca: read('ca.crt'), cert: read(`${user}.crt`), key: read(`${user}.key`) };
   }
   cpu() {
     return this.members.reduce((sum, m) => sum + cpuSeconds(m.pid), 0);

@@ -2,6 +2,7 @@
 // Runs the workloads of workloads.mjs against the reference etcd and tsetcd (and ZooKeeper, for `peers`), in alternating
 // rounds, with the same load generators and disk. Prints the median and range of each metric and of its ratio to etcd.
 // Each `--baseline [NAME=]PROGRAM` adds the members of another build's `bin/tsetcd`, and the ratio to them.
+// `--loads NAME,…` selects among the loads of `secure`.
 import { execFileSync } from 'node:child_process';
 import { existsSync, writeFileSync } from 'node:fs';
 import { cpus, loadavg, tmpdir, totalmem } from 'node:os';
@@ -20,6 +21,7 @@ const { values: flags, positionals: wanted } = parseArgs({
     json: { type: 'string' },
     kind: { type: 'string' },
     baseline: { type: 'string', multiple: true, default: [] },
+    loads: { type: 'string' },
     keys: { type: 'string' },
     seconds: { type: 'string' },
     dir: { type: 'string', default: tmpdir() },
@@ -39,16 +41,17 @@ if (!existsSync(join(bin, 'etcd'))) {
 
 /** Runs one round of a workload. If it fails, prints the error and returns no metrics. */
 async function measure(name, workload, kind) {
-  const { members: count, tls, nodeFlags } = workload;
+  const { members: count, tls, users, nodeFlags } = workload;
   const [family, program] = baselines.has(kind) ? ['tsetcd', resolve(baselines.get(kind))] : [kind, workload.program];
   const Kind = kind === 'zookeeper' ? ZooKeeperMember : undefined;
-  const members = new Cluster(family, { members: count, tls, nodeFlags, dir: flags.dir, program, Kind });
+  const members = new Cluster(family, { members: count, tls, users, nodeFlags, dir: flags.dir, program, Kind });
   try {
     if (!workload.bare) await members.start();
     if (workload.setup) await workload.setup(members);
     if (workload.warm) await workload.warm(members);
     const figures = await workload.run(members, {
       keys,
+      loads: flags.loads?.split(','),
       seconds: flags.seconds === undefined ? undefined : Number(flags.seconds),
     });
     return { ...(workload.bare ? {} : members.memory()), ...figures };
@@ -116,7 +119,7 @@ for (const [name, workload] of Object.entries(workloads)) {
       ...formatMedianRound(valuesOf('etcd'), valuesOf('tsetcd')),
       ...[...baselines.keys()].flatMap((kind) => formatCell(`to ${kind}`, ratiosTo(kind))),
     ];
-    if (cells.length > 0) console.log(`  ${field.padEnd(18)} ${cells.join('   ')}`);
+    if (cells.length > 0) console.log(`  ${field.padEnd(20)} ${cells.join('   ')}`);
   }
 }
 if (Object.values(results).flatMap(Object.values).flat().length === 0) {

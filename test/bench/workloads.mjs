@@ -16,6 +16,7 @@ import { latency } from './outages/topologies.mjs';
 import { putCost } from './put-cost.mjs';
 import { scale } from './scale.mjs';
 import { scheduler } from './scheduler.mjs';
+import { secure } from './secure.mjs';
 import { sidecars } from './sidecars.mjs';
 import { threeMembers } from './three-members.mjs';
 
@@ -181,6 +182,7 @@ export function workloadsFor(count) {
     'tls-range-linear-1000': { tls: true, setup: oneKey, run: (m) => range(m, many) },
     'tls-range-serial-1000': { tls: true, setup: oneKey, run: (m) => range(m, many, '--consistency=s') },
     ...threeMembers(count),
+    secure: secure(count),
     'put-cost': putCost(count),
     ...controlPlane(count),
     ...muchAtOnce(count),

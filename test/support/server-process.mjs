@@ -9,12 +9,13 @@ import { until } from './wait.mjs';
 
 /**
  * Does not verify the certificate of an https URL.
+ * @param {import('node:tls').SecureContextOptions} [tls]  a client certificate
  * @returns {Promise<{ status: number, body: string }>}
  */
-export function httpGet(url, timeoutMs = 2000) {
+export function httpGet(url, timeoutMs = 2000, tls = {}) {
   return new Promise((resolve, reject) => {
     const { get } = url.startsWith('https') ? https : http;
-    const request = get(url, { timeout: timeoutMs, agent: false, rejectUnauthorized: false }, (response) => {
+    const request = get(url, { ...tls, timeout: timeoutMs, agent: false, rejectUnauthorized: false }, (response) => {
       let body = '';
       response.setEncoding('utf8').on('data', (d) => (body += d));
       response.on('end', () => resolve({ status: response.statusCode ?? 0, body }));
