@@ -77,7 +77,7 @@ const conflictPauseMsMax = 50;
 /** Timeout for revoking the lease of a failed put, ms. */
 const revokeMs = 1000;
 const grantForm = 'const { ID, TTL } = await client.grantLease(seconds)';
-const mistakenGrant = mistakenProperties(['id', 'lease', 'ttl'], 'the response of grantLease', grantForm);
+const mistakenGrant = mistakenProperties(['id'], 'the response of grantLease', grantForm);
 const mistakenGrantPromise = mistakenProperties(['ID'], 'the promise of grantLease', grantForm);
 
 /** @throws TypeError if the argument is not a client, for example a session */

@@ -14,7 +14,7 @@ import { clientClock, sleepOrCancel } from './timers.ts';
 import { reportRetry } from './diagnostics.ts';
 import { callListener } from './call-listener.ts';
 import { SeparateRenewals } from './separate-renewals.ts';
-import { checkArgumentCount, mistakenProperties } from './checks/ignored-arguments.ts';
+import { checkArgumentCount, warnOfMistakenReads } from './checks/ignored-arguments.ts';
 
 /** Pause before the stream is opened again, ms. */
 const resumeMs = 500;
@@ -37,7 +37,7 @@ const renewalBatchWindowMs = 100;
 /** A lease that is being kept alive, returned by `Client.keepLease`. */
 export class KeptLease {
   static {
-    Object.defineProperties(this.prototype, mistakenProperties(['ID', 'lease'], 'a KeptLease', 'kept.id'));
+    warnOfMistakenReads(this.prototype, ['ID', 'lease'], 'a KeptLease', 'kept.id');
   }
 
   /** The lease id. */

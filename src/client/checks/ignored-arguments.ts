@@ -30,7 +30,7 @@ export function usableOptions<T extends object>(options: T, args: ArrayLike<unkn
     return options;
   }
   // `condition && { … }` is a common way to pass no options.
-  if ((options as unknown) === false) checkArgumentCount(args, index + 1, form);
+  if ([false, 0n].includes(options as never)) checkArgumentCount(args, index + 1, form);
   else warnOfArgument(args, index, form);
   return {} as T;
 }
@@ -79,4 +79,13 @@ export function mistakenProperties(names: readonly string[], owner: string, form
     },
   });
   return Object.fromEntries(names.map((name) => [name, describe(name)]));
+}
+
+/** Like `mistakenProperties`, for a class without a parent. `in`, with which programs tell types apart, stays false. */
+export function warnOfMistakenReads(prototype: object, names: readonly string[], owner: string, form: string): void {
+  const mistaken = Object.defineProperties({}, mistakenProperties(names, owner, form));
+  Object.setPrototypeOf(
+    prototype,
+    new Proxy({}, { get: (_, name, self): unknown => Reflect.get(mistaken, name, self) }),
+  );
 }

@@ -50,7 +50,7 @@ interface NumberToken {
  * a number that JavaScript rounds may have moved, since nothing shows where it came from.
  */
 export function restoreDigits(key: Bytes, original: string, updated: string): string {
-  if (!mayChangeDigits.test(original)) return updated;
+  if (!changesDigits(original)) return updated;
   const [before, after] = [findNumbers(original), findNumbers(updated)];
   const spellings = new Map<string, Set<string>>();
   for (const token of before.values()) if (isRounded(token)) spellings.set(token.rounded, new Set());
@@ -80,8 +80,11 @@ export function restoreDigits(key: Bytes, original: string, updated: string): st
   return text + updated.slice(end);
 }
 
-/** Only an integer of up to 15 digits, other than -0, is sure to be written as it was read. */
-const mayChangeDigits = /\d[.eE]|\d{16}|-0/;
+/** Whether JavaScript writes a number of this JSON text differently. This is much faster than `findNumbers`. */
+function changesDigits(text: string): boolean {
+  const tokens = text.match(/"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g) ?? [];
+  return tokens.some((token) => !token.startsWith('"') && token !== String(Number(token)));
+}
 
 const significantDigits = (digits: string): string =>
   /[1-9](?:\d*[1-9])?/.exec(digits.replace('.', '').replace(/e.*/i, ''))?.[0] ?? '';

@@ -39,14 +39,20 @@ function wrongPartError(expected: string, value: unknown): TypeError {
   );
 }
 
+const isZero = (value: unknown): boolean => value === 0 || value === 0n || value === '0';
+
+/** A name in place of an enum's number is encoded as 0, which is right only for `namesOfZero`. */
+const isLostName = (value: unknown, namesOfZero: RegExp): boolean =>
+  Number.isNaN(Number(value)) && !namesOfZero.test(String(value));
+
 /** @throws TypeError */
 export function checkCondition(condition: unknown): void {
   if (!isMessage(condition) || (condition['key'] === undefined && condition['target'] === undefined))
     throw wrongPartError('a condition', condition);
   const { target = 0, result = 0, version, value, modRevision, createRevision, lease } = condition;
-  // A name is encoded as 0, which is right only for these two.
-  const hasName =
-    (target !== 'VERSION' && Number.isNaN(Number(target))) || (result !== 'EQUAL' && Number.isNaN(Number(result)));
+  // Compared with 0, the version and both revisions all tell whether the key exists.
+  const targetNames = [createRevision, modRevision].some(isZero) ? /^(version|create|mod)$/i : /^version$/i;
+  const hasName = isLostName(target, targetNames) || isLostName(result, /^(equal|=+)$/i);
   // The default target is the version.
   const lacksTarget =
     condition['target'] === undefined &&
@@ -134,7 +140,7 @@ function fieldNames(codec: Codec): ReadonlySet<string> {
 function findDroppedField(codec: Codec, message: Fields): string | undefined {
   const known = fieldNames(codec);
   for (const name in message) {
-    if (known.has(name) || message[name] === undefined) continue;
+    if (known.has(name) || message[name] === undefined || message[name] === 0) continue;
     const plain = name.replaceAll('_', '').toLowerCase();
     const meant = [...known].find((field) => field.toLowerCase() === plain) ?? optionFields.get(name);
     if (meant !== undefined && message[meant] === undefined) return name;

@@ -6,7 +6,12 @@ import { EtcdError, LeaseExpiredError } from '../errors.ts';
 import { callOptionSchema, validateOptions, type OptionSchema } from '../known-options.ts';
 import { recoverLostResponse, sendRepeatable } from '../outage.ts';
 import type { KeptLease } from '../lease.ts';
-import { checkArgumentCount, mistakenProperties, usableOptions } from '../checks/ignored-arguments.ts';
+import {
+  checkArgumentCount,
+  mistakenProperties,
+  usableOptions,
+  warnOfMistakenReads,
+} from '../checks/ignored-arguments.ts';
 import { typeTag } from '../checks/warnings.ts';
 
 /** Default TTL of a session, as in etcd's clients. */
@@ -26,7 +31,6 @@ const sessionOptions = {
   lease: true,
 } as const satisfies OptionSchema<SessionOptions>;
 const mistakenPromise = mistakenProperties(['lease'], 'the promise of Session.create', 'await Session.create(client)');
-const mistakenSession = mistakenProperties(['id', 'ID', 'leaseId'], 'a Session', 'session.lease');
 
 /**
  * A lease that is kept alive for as long as the process runs. Keys attached to it are deleted when the session ends.
@@ -38,7 +42,7 @@ const mistakenSession = mistakenProperties(['id', 'ID', 'leaseId'], 'a Session',
  */
 export class Session {
   static {
-    Object.defineProperties(this.prototype, mistakenSession);
+    warnOfMistakenReads(this.prototype, ['id', 'ID', 'leaseId'], 'a Session', 'session.lease');
   }
 
   /** The client that created the session. */

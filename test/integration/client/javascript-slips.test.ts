@@ -138,6 +138,8 @@ it.each(rows)('%s.%s reports each argument that it cannot use', async (owner, na
   const required = valid.filter((argument) => argument !== options);
   const usualError = await call(...valid);
   if (required.length > 0) await call(...required, 0, required.slice(-1));
+  // The value of `kv.lease && { lease: kv.lease }` for a key without a lease.
+  if (valid.includes(options)) await call(...required, 0n);
   expect(warnings, 'valid calls, also as the callback of map').toEqual([]);
 
   const misplaced = valid.includes(options) ? [5000, 7n, true, later(), new Map()] : [];
@@ -192,6 +194,7 @@ describe.each(['', 'team/'])('a transaction in the namespace "%s"', (prefix) => 
     ['a request for op.txn', () => op.txn({ compare: [isFree] })],
     ['two transactions for op.txn', (c) => op.txn(c.txn(), c.txn())],
     ['a target by name', (c) => c.txn().if({ key, target: 'VALUE', value: key })],
+    ['a revision with a target by name', (c) => c.txn().if({ key, target: 'MOD', modRevision: 5 })],
     ['a value without a target', (c) => c.txn().if({ key, value: key })],
     ['a field in snake case', (c) => c.txn().if({ key, target: 2, mod_revision: 5 })],
     ['a request for txn', (c) => c.txn({ compare: [isFree], success: [take] })],
@@ -215,6 +218,7 @@ describe.each(['', 'team/'])('a transaction in the namespace "%s"', (prefix) => 
       .withNamespace(client, prefix)
       .txn()
       .if({ key, version: 0, label: 'new' }, { ...isFree, rangeEnd: Buffer.from('p') })
+      .if({ key, target: 'Create', result: 'Equal', createRevision: 0 }, { key, target: 1, create_revision: 0 })
       .then({ requestTxn: { success: [{ requestRange: { key }, requestPut: undefined }] } });
     expect((await txn.commit()).succeeded).toBe(true);
     expect(warnings).toEqual([]);
@@ -261,6 +265,11 @@ it.each<[string, () => unknown]>([
   ['the promise of a service name', () => lib.listService(client, later('a'))],
 ])('%s is a TypeError', async (_, slip) => {
   expect(await findTypeError(slip)).toBeDefined();
+});
+
+it('the in operator tells a session, a kept lease and a granted one apart', async () => {
+  const holders = [session, owners.KeptLease, await client.grantLease(60)];
+  expect(holders.map((holder) => ['lease', 'ID'].filter((name) => name in holder))).toEqual([['lease'], [], ['ID']]);
 });
 
 it('common idioms stay silent', async () => {
