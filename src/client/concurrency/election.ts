@@ -19,7 +19,7 @@ import { QueuePlace, type Stay } from './queue-place.ts';
 import { checkSession, type Session, type WaitOptions } from './session.ts';
 import { lockWaiterKey, waitForTurn } from './wait-queue.ts';
 import { isSameKeyValue, RangeFollower } from '../range-follower.ts';
-import { type Acquisition, PendingAcquisitions } from './pending-acquisitions.ts';
+import { type Acquisition, cancelledError, PendingAcquisitions } from './pending-acquisitions.ts';
 import { checkArgumentCount, usableOptions } from '../checks/ignored-arguments.ts';
 
 /**
@@ -78,6 +78,8 @@ export class Election {
     return this.#pending.run(async (acquisition) => {
       validateOptions(options, waitOptionSchema, 'campaign');
       await this.#campaign(acquisition, value, options);
+      // A leader's repeated campaign may end while its resignation is under way.
+      if (acquisition.isCancelled) throw cancelledError();
     });
   }
 
@@ -90,6 +92,7 @@ export class Election {
     const call = ++this.#calls;
     const written = this.#write(waiting, call, wanted, { signal: options.signal }).catch(() => false);
     await this.#place.acquire(acquisition, 'wait', options, async (stay, signal, waitSignal) => {
+      if (acquisition.isCancelled) throw cancelledError();
       if (stay.held !== undefined) await awaitWithTimeout(written, { signal });
       if (stay.held !== undefined && this.#lastWrittenCall >= call) return true;
       const expiredMessage = 'election: session is expired';

@@ -84,18 +84,16 @@ export class QueuePlace {
         if (mode === 'try' && isLocalLockTaken(session, key, stay)) await checkLocalHolder(session, key, { signal });
         if (mode === 'try' && isLocalLockTaken(session, key, stay)) return false;
         await acquireLocalLock(session, key, stay, wait.signal);
+        // From here on, a release ends this very stay. Calls that wait together share its hold until then.
+        if (acquisition.isCancelled) throw cancelledError();
         while (stay.active !== undefined) {
           if (mode === 'try' && stay.active.mode === 'wait' && stay.held === undefined) return false;
           await awaitWithTimeout(stay.active.ended, { signal });
         }
         wait.signal.throwIfAborted();
-        if (acquisition.isCancelled) throw cancelledError();
         const taken = this.#take(stay, takeTurn, wait.signal, signal).finally(() => (stay.active = undefined));
         stay.active = { mode, ended: taken.catch(() => undefined) };
-        const isHeld = await taken;
-        // A holder's repeated call may end while its release is under way.
-        if (acquisition.isCancelled) throw cancelledError();
-        return isHeld;
+        return await taken;
       } catch (error) {
         if (mode === 'try' && (acquisition.isCancelled || stay.withdrawn.signal.aborted) && !signal.aborted)
           return false;

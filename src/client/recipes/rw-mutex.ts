@@ -159,7 +159,7 @@ export class RWMutex {
     } catch (error) {
       await acquisition.leave();
       signal.throwIfAborted();
-      throw error;
+      throw acquisition.isCancelled ? cancelledError() : error;
     } finally {
       release();
     }

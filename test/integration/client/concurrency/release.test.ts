@@ -94,19 +94,22 @@ describe.each(Object.entries(queued))('the release of a %s', (kind, create) => {
     await holder.lock();
     const watch = vi.spyOn(client, 'watchRange');
     const settled = vi.fn<() => void>();
-    const waiting = waiter
-      .lock()
-      .catch((error) => error.name)
-      .finally(settled);
+    const waiting = waiter.lock().catch(String).finally(settled);
     const waitsInProcess = kind === 'Mutex' || kind === 'Election';
     await (waitsInProcess ? countKeys() : until('the waiter to watch', () => watch.mock.calls.length > 0));
     await waiter.unlock();
     expect(await countKeys()).toBe(1);
     expect(settled).not.toHaveBeenCalled();
     await holder.unlock();
-    expect(await waiting).toBe('LeaseExpiredError');
+    expect(await waiting).toMatch('LeaseExpiredError: the wait was cancelled');
     expect(await countKeys()).toBe(0);
   });
+});
+
+it.each(['Mutex', 'Semaphore'])('tasks that start together on one %s share its hold', async (kind) => {
+  const lock = queued[kind]();
+  await Promise.all([1, 2, 3].map(() => lock.lock().then(() => lock.unlock())));
+  expect(await countKeys()).toBe(0);
 });
 
 it('tasks that start together on one RWMutex each get their turn', async () => {
