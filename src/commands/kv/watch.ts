@@ -75,8 +75,8 @@ async function handleBatch({ printer, exec, env, asker, hasBacklog }: EventHandl
     if (/^(json|fields|protobuf)$/.test(printer.format)) printer.print('watch', response);
     return;
   }
-  // An event has several lines, which stay together in a shared pipe if they are queued as one item.
-  if (asker === undefined && hasBacklog && printer.format === 'simple')
+  // These formats have a record for each event, which stays whole in a shared pipe if it is queued as one item.
+  if (asker === undefined && hasBacklog && /^(simple|jsonl|csv)$/.test(printer.format))
     for (const event of batch.events) printer.print('watch', { ...response, events: [event] });
   else if (asker === undefined) printer.print('watch', response);
   else

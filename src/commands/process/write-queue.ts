@@ -7,7 +7,8 @@ import { Queue } from '../../base/queue.ts';
 const retryMs = 10;
 /**
  * Items are joined up to this size, since each write costs a round trip to a thread. Linux does not mix a write of up to
- * 4,096 bytes (PIPE_BUF) with those of other processes, so `records` keeps items, or else lines, whole in a shared pipe.
+ * 4,096 bytes (PIPE_BUF) with those of other processes, so `records` keeps items whole in a shared pipe. A larger item
+ * gets one write of its own, which stays whole while the pipe has room.
  */
 const joinedBytesMax = { bulk: 64 * 1024, records: 4096 } as const;
 export type WriteMode = keyof typeof joinedBytesMax;
@@ -62,7 +63,7 @@ export class WriteQueue {
   }
 
   #write(bytes: Uint8Array): void {
-    write(this.#fd, this.#mode === 'records' ? takeWholeLines(bytes) : bytes, (error, written) => {
+    write(this.#fd, bytes, (error, written) => {
       if (error?.code === 'EAGAIN') return void setTimeout(() => this.#write(bytes), retryMs);
       if (error === null) this.bytes -= written;
       else [this.bytes, this.#items] = [0, new Queue()];
@@ -76,11 +77,4 @@ export class WriteQueue {
   #notify(): void {
     for (const wake of this.#wake.splice(0)) wake();
   }
-}
-
-/** As many lines as fit in an atomic write, but at least one. */
-function takeWholeLines(bytes: Uint8Array): Uint8Array {
-  if (bytes.length <= joinedBytesMax.records) return bytes;
-  const end = bytes.lastIndexOf(10, joinedBytesMax.records - 1) + 1 || bytes.indexOf(10) + 1 || bytes.length;
-  return bytes.subarray(0, end);
 }

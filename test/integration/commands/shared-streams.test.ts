@@ -384,3 +384,17 @@ it.runIf(process.platform === 'linux')('`render --to` ends at SIGTERM while its 
   await until('its end', () => !job.kill('SIGTERM'));
   expect(job.signalCode).toBe('SIGTERM');
 });
+
+it.runIf(process.platform === 'linux').each(['simple', 'jsonl', 'csv'])(
+  'two `watch -w %s` commands keep their lines whole for a slow reader',
+  async (format) => {
+    const { header } = await client.put('start', '');
+    await Promise.all(Array.from({ length: 200 }, (_, i) => client.put(`a/${i}`, 'x'.repeat(1000))));
+    const watch = `"$@" watch a/ --prefix --rev=${header.revision} --count=200 -w ${format}`;
+    const script = `{ ${watch} & ${watch}; } | while read -r line; do echo "$line"; done | sort | uniq -u | cut -c-80`;
+    const job = work.start('sh', '-c', script, 'sh', ...command);
+    await job.exit;
+    // A line that appears only once is garbled.
+    expect(job.output()).toBe('');
+  },
+);

@@ -25,8 +25,8 @@ it('joins whole records only up to the size of an atomic pipe write', async () =
   expect(await measureWrites('records', records)).toEqual([1500, 3000, 3000]);
 });
 
-it('splits a large item between its lines', async () => {
-  expect(await measureWrites('records', [line(2048).repeat(3) + line(5000) + 'end'])).toEqual([4096, 2048, 5000, 3]);
+it('writes a large record of several lines at once', async () => {
+  expect(await measureWrites('records', [line(1), line(2000).repeat(3), line(2)])).toEqual([1, 6000, 2]);
 });
 
 it('joins bulk output into larger writes', async () => {
