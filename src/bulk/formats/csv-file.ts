@@ -247,13 +247,15 @@ function checkShiftedCells({ cells, quoted }: Row, shape: CsvLayout, where: stri
     if (quoted.includes(i)) continue;
     const describe = (): string =>
       `${where}: is ${quoteExcerpt(cell)} one cell? If so, put it in double quotes; otherwise separate the cells with ${JSON.stringify(shape.separator)}`;
-    if (isShort && cell.includes(mark)) throw invalidInputError(describe(), 'ambiguousCell');
+    // A value in the last of these cells may be a list, as in `zones, a,b`.
+    const mayBeList = i === last && i === shape.value;
+    if (isShort && cell.includes(mark) && !mayBeList) throw invalidInputError(describe(), 'ambiguousCell');
     if (/^\s+"[^"]*$/.test(cell) && cells.slice(i + 1).some((later) => later.trimEnd().endsWith('"')))
       throw invalidInputError(
         `${where}: a space before the opening quote splits the cell ${quoteExcerpt(cell)}: remove the space`,
         'ambiguousCell',
       );
-    if (i < last && (cell.includes(mark) || (isShort && /[,;\s]/.test(cell)))) warning ??= describe();
+    if (cell.includes(mark) ? isShort || i < last : isShort && i < last && /[,;\s]/.test(cell)) warning ??= describe();
   }
   return warning;
 }

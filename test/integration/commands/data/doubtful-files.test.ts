@@ -12,8 +12,6 @@ const file = join(scratch().dir, 'keys');
 
 it.each([
   'key, value, comment\nport,80, public',
-  'key, value, comment\nport, 80,public',
-  'key, value, comment\nport, 80,',
   'id; key; value; comment\n1;port; 80; public',
   'key,value,comment\nzones, "a,b"',
 ])('refuses the shifted row in %j', async (text) => {
@@ -35,6 +33,8 @@ it.each(['键,值\na,1', 'Ключ;Значение\na;1', 'Column1,Column2\na,1
 
 it.each([
   ['key, value, comment\nport,80, public, or not\na, 1', /^Warning: .*:2: is "port,80" one cell.*\n$/],
+  ['key, value, comment\nzones, a,b', /^Warning: .*:2: is "a,b" one cell.*\n$/],
+  ['key, value, comment\nport, 80,', /^Warning: .*:2: is "80," one cell.*\n$/],
   ['key,value,comment\nport;80,public', /^Warning: .*:2: is "port;80" one cell.*\n$/],
   ['[{"key": "YXBwL2hvc3Q=", "value": "ZGI="}]', /^Warning: .*key_base64.*\n$/],
   ['[{"key": "app/port", "value": "8080"}]', /^$/],
