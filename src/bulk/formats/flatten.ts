@@ -107,7 +107,9 @@ function listChildren(tree: DocumentTree, line: number): DocumentField[] {
 
 function conflictError(before: Leaf, { name, line, document }: Leaf, file: string): Error {
   const advice =
-    document === before.document ? '' : ': a document does not override another, so give each profile its own file';
+    document === before.document
+      ? ''
+      : ': a document does not override another, so give each profile its own file and prefix';
   return invalidInputError(
     `${file}:${line}: key ${quoteExcerpt(name)} is already defined in line ${before.line}${advice}`,
     'duplicateKeyInInput',

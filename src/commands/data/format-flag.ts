@@ -7,6 +7,8 @@ import { KV } from '../../api/gen/methods.ts';
 import type { StoredValues } from '../../bulk/formats/properties-as-env.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStderr } from '../process/output.ts';
+import { argumentToBytes } from '../../base/text/quote.ts';
+import type { targetPrefixFlag } from './target-prefix.ts';
 
 export const inputFormatFlag = {
   name: 'format',
@@ -39,7 +41,10 @@ export function parseInputFormat(
 }
 
 /** The values in the command's cluster, which decide how an ambiguous file is read without `--format`. */
-export const storedValues = (inv: CommandInvocation): StoredValues => ({
-  read: async (key) => (await inv.call(KV.range, { key })).kvs[0]?.value,
+export const storedValues = (inv: CommandInvocation<FlagsOf<[typeof targetPrefixFlag]>>): StoredValues => ({
+  async read(keyInFile) {
+    const key = Buffer.concat([argumentToBytes(inv.flags.string('to')), keyInFile]);
+    return (await inv.call(KV.range, { key })).kvs[0]?.value;
+  },
   warn: (text) => writeStderr(`Warning: ${text}\n`),
 });

@@ -71,7 +71,7 @@ describe.each(['import file', 'apply -f file'])('`%s`', (command) => {
 
   it.each([
     ['two paths to one key', 'a/b: 1\nc: 1\na:\n  b: 2', /file:4: .* in line 1\n/],
-    ['a profile that overrides a value', 'a: {b: 1}\n---\na: {b: 2}', /file:3: .* in line 1: .* own file/],
+    ['a profile that overrides a value', 'a: {b: 1}\n---\na: {b: 2}', /file:3: .* in line 1: .* own file and prefix/],
     ['a no-break space after a colon', 'a:\n  b:\u00a01', /file:2: .* no-break/],
     ['no-break spaces as indentation', 'a:\n\u00a0\u00a0b: 1', /file:2: .* no-break/],
     ['a merged text', 'a: {<<: b}', /file:1: << needs a map/],
@@ -90,6 +90,13 @@ describe.each(['import file', 'apply -f file'])('`%s`', (command) => {
       expect(await run(command, text)).toMatchObject({ code: 3, stderr: expect.stringContaining('--flatten') });
     },
   );
+
+  it('compares quoted properties with the keys under the target prefix', async () => {
+    await cli.put({ outside: 'x', 's/inside': 'x' });
+    writeFileSync(join(dir, 'file.properties'), 'outside="x"\ninside="x"\n');
+    expect(await run(`${command}.properties --to s/`, '')).toMatchObject({ code: 0 });
+    expect(await cli.pairs('s')).toEqual({ 's/outside': '"x"', 's/inside': 'x' });
+  });
 
   it('warns of a target prefix without its slash, and refuses an empty one', async () => {
     expect(await run(`${command} --to shop`, 'port=1')).toMatchObject({
