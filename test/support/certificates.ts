@@ -13,8 +13,8 @@ export class TestCA {
   readonly ca: string;
 
   /**
-   * Creates the authority's own certificate in `dir`: a root certificate, or one signed by `by`.
-   * `extensions`: additional lines for openssl.
+   * Creates the CA certificate in `dir`: a root certificate, or one signed by `by`.
+   * @param extensions  additional configuration lines for openssl
    */
   constructor(dir: string, name = 'test authority', by?: TestCA, extensions: readonly string[] = []) {
     mkdirSync(dir, { recursive: true });

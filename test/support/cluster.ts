@@ -12,7 +12,7 @@ export type ServerKind = 'tsetcd' | 'etcd';
 
 export interface ClusterOptions {
   readonly kinds: readonly ServerKind[];
-  /** Other server programs with their first arguments, by the member's index. */
+  /** Overrides the server program and its leading arguments, by member index. */
   readonly commands?: Readonly<Record<number, readonly string[]>>;
   readonly args?: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
@@ -110,7 +110,6 @@ export class ProcessCluster {
     return this.members[i] as MemberProcess;
   }
 
-  /** The running members. */
   get running(): MemberProcess[] {
     return this.members.filter((m) => m.child !== undefined);
   }
@@ -165,7 +164,7 @@ export class ProcessCluster {
     });
   }
 
-  /** Called at the end of the test file if not before. */
+  /** Kills the members and deletes their data. Runs at the end of the test file unless it was called earlier. */
   readonly remove = atFileEnd(async (): Promise<void> => {
     for (const c of this.#clients.values()) c.close();
     await Promise.all(this.members.map((m) => m.stop('SIGKILL')));

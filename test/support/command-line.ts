@@ -158,7 +158,7 @@ export function startCli(words: readonly string[], options: CliOptions = {}): Ru
     } finally {
       ended = true;
       restoreConnecting();
-      // In a separate process, the connections would end here.
+      // Close the command's connections, as the exit of a real process would.
       for (const client of clients) void client.close();
       streams.forEach((stream, i) => (stream.isTTY = wereTerminals[i] ?? false));
       process.chdir(folder);
@@ -219,7 +219,7 @@ export class CliFixture {
     return new CliFixture(await startMember({ listen: `http://127.0.0.1:${port}`, flags }));
   }
 
-  /** Called at the end of the test file if not before. */
+  /** Closes the member. Runs at the end of the test file unless it was called earlier. */
   readonly close = atFileEnd(() => this.member.close());
 
   start(words: readonly string[], options: CliOptions = {}): RunningCli {

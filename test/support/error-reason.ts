@@ -1,4 +1,4 @@
-/** For assertions on tsetcd's own errors, which check the reason and not the sentence. */
+/** Matchers for tsetcd's own errors. They check the `reason` code instead of the message's wording. */
 import assert from 'node:assert/strict';
 import { expect } from 'vitest';
 import type { RunResult } from './member.ts';

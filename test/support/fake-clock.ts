@@ -20,7 +20,7 @@ export class FakeClock implements Clock {
   wallOffsetMs: number;
   /** Time that passes with each call of `mono`, so that sliced work is interrupted often. */
   msPerRead = 0;
-  /** In the order in which they were set. */
+  /** The pending timers, in the order of their creation. */
   readonly timers = new Set<PendingTimer>();
   readonly #defer: (fn: () => void) => void;
   #deferred: (() => void)[] = [];
@@ -85,7 +85,7 @@ export class FakeClock implements Clock {
     return true;
   }
 
-  /** A turn if work is deferred, otherwise the next timer. Returns whether anything ran. */
+  /** Runs the deferred work, or the next timer if there is none. Returns whether anything ran. */
   step(withinMs = Infinity): boolean {
     return this.turn() || this.fire(withinMs);
   }
@@ -97,13 +97,13 @@ export class FakeClock implements Clock {
     this.now = end;
   }
 
-  /** Takes turns until nothing is deferred. Timers stay. */
+  /** Runs deferred work until none is left, without firing timers. */
   drain(turnsMax = 1_000_000): void {
     for (let i = 0; i < turnsMax; i++) if (!this.turn()) return;
     throw new Error('deferred work does not end');
   }
 
-  /** Takes steps until nothing is left or `until` holds. */
+  /** Runs deferred work and timers until none are left or `until` returns true. */
   settle(until: () => boolean = () => false, stepsMax = 1_000_000): void {
     for (let i = 0; i < stepsMax; i++) if (until() || !this.step()) return;
     throw new Error('timers or deferred work do not end');
@@ -122,7 +122,7 @@ export class FakeClock implements Clock {
   }
 }
 
-/** A view of `clock` whose callbacks are dropped once `isAlive` is false: the clock of one process, among several that follow each other. */
+/** Wraps `clock` so that its callbacks are dropped once `isAlive` is false, as when a simulated process has crashed. */
 export function whileAlive(clock: Clock, isAlive: () => boolean): Clock {
   const guard = (fn: () => void) => (): void => (isAlive() ? fn() : undefined);
   return {

@@ -1,6 +1,4 @@
-/**
- * Members that give prepared answers: gRPC and metrics on one port of 127.0.0.1, without a store.
- */
+/** Fake members with canned responses and no store. Each serves gRPC and metrics on one port of 127.0.0.1. */
 import type { Member, StatusResponse } from '../../src/api/gen/etcdserverpb.ts';
 import { Auth, Cluster, KV, Maintenance, type MethodDef } from '../../src/api/gen/methods.ts';
 import type { MessageInit } from '../../src/api/proto-io.ts';
@@ -18,9 +16,9 @@ export interface FakeMember {
   readonly member?: MessageInit<Member>;
   readonly clusterId?: bigint;
   readonly hash?: number;
-  /** Its metrics; a function is asked for each reading. */
+  /** The member's metrics. A function is called for each scrape. */
   readonly metrics?: readonly string[] | (() => readonly string[]);
-  /** How long it waits for the others before it answers a linearizable read. */
+  /** The delay of a linearizable read, which simulates waiting for a quorum. */
   readonly majorityMs?: number;
   /** How far the `Date` of its HTTP responses is ahead, ms. */
   readonly clockAheadMs?: number;

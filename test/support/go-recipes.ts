@@ -9,7 +9,7 @@ import { referenceProgram } from './member.ts';
 /** Undefined if `scripts/reference.mjs` has not built it. */
 export const goRecipes = referenceProgram('recipes');
 
-/** The program answers each command when it is done. */
+/** A running instance of the Go program, which replies to each command once it has completed. */
 export class GoRecipesProcess {
   readonly #child: ChildProcess;
   readonly #open = new Map<string, { resolve: (result: string) => void; reject: (error: Error) => void }>();

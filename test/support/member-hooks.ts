@@ -7,7 +7,7 @@ type Use = (member: EmbeddedMember) => unknown;
 /** Starts a member before each test, passes it to `use`, and closes it after the test. */
 export const memberForEach = (use: Use): void => start(beforeEach, afterEach, use);
 
-/** The same with one member for all tests. */
+/** Like `memberForEach`, but all tests share one member. */
 export const memberForAll = (use: Use, options?: StartMemberOptions): void => start(beforeAll, afterAll, use, options);
 
 function start(

@@ -1,6 +1,6 @@
 /**
- * Real processes for tests: tsetcd members and the reference etcd, on free ports of 127.0.0.1, in
- * scratch folders.
+ * Starts tsetcd members and the reference etcd as real processes, on free ports of 127.0.0.1 and in scratch
+ * directories.
  */
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { existsSync, statSync } from 'node:fs';
@@ -48,7 +48,7 @@ export interface MemberOptions {
   readonly kind?: 'tsetcd' | 'etcd';
   /** A link named `etcd` to the program. Called by that name, it needs no `server` argument. */
   readonly link?: string;
-  /** Another server program, with its first arguments. */
+  /** Overrides the server program and its leading arguments. */
   readonly command?: readonly string[];
   readonly dataDir: string;
   readonly clientPort: number;
@@ -113,7 +113,7 @@ export class MemberProcess extends ServerProcess {
     return response?.status === 200;
   }
 
-  /** Afterwards `child` is undefined, which tells a stopped member from one that crashed. */
+  /** Stops the process and clears `child`, which distinguishes a stopped member from a crashed one. */
   override async stop(signal: NodeJS.Signals = 'SIGTERM'): Promise<Exit> {
     if (this.exit === undefined) return { code: null, signal: null };
     const how = await super.stop(signal);
@@ -123,7 +123,9 @@ export class MemberProcess extends ServerProcess {
   }
 }
 
-/** One member in a scratch folder. `remove`, or the end of the test file, ends it and deletes the folder. */
+/**
+ * Starts one member in a scratch directory. `remove`, or the end of the test file, stops it and deletes the directory.
+ */
 export async function startSingleMember(
   options: Partial<MemberOptions> = {},
 ): Promise<MemberProcess & { remove(): Promise<void> }> {

@@ -32,7 +32,7 @@ export class PeerNet {
   readonly #cut = new Set<string>();
   /** How much later bytes arrive on a link `from>to`, ms. */
   readonly #delays = new Map<string, number>();
-  /** Links as `from>to` whose connections are ended. */
+  /** The links, as `from>to`, on which every connection is closed. */
   readonly #severed = new Set<string>();
 
   /** Opens the port that `name` advertises. The system chooses it if `port` is 0. */
@@ -53,7 +53,7 @@ export class PeerNet {
     await closed;
   }
 
-  /** Refuses new connections to `name` from now on; those that there are stay. */
+  /** Refuses new connections to `name`, but keeps existing ones open. */
   refuse(name: string): void {
     this.#doors.get(name)?.server.close();
   }
@@ -87,7 +87,7 @@ export class PeerNet {
     for (const link of this.#links) this.#apply(link);
   }
 
-  /** What `from` sends to `to` arrives later by this many ms from now on. */
+  /** Delays everything that `from` sends to `to` by `ms`. */
   delay(from: string, to: string, ms: number): void {
     this.#delays.set(`${from}>${to}`, ms);
   }
@@ -139,7 +139,7 @@ export class PeerNet {
           link.fromId = id;
           head = '';
           this.#apply(link);
-          // Only now is the sender of these bytes known.
+          // These bytes have just identified the sender. If its link is cut, hold them back too.
           if (client.isPaused()) {
             client.unshift(bytes);
             return;
@@ -161,7 +161,7 @@ export class PeerNet {
       dueMs = Math.max(dueMs, now + (this.#delays.get(way()) ?? 0));
       if (dueMs <= now && waiting.length === 0) return void socket.write(bytes);
       waiting.push(bytes);
-      // Timers may fire late, or in another order.
+      // Timers may fire late or out of order, so each writes the oldest queued bytes.
       setTimeout(() => socket.write(waiting.shift() as Buffer), dueMs - now);
     };
   }

@@ -506,9 +506,7 @@ function binary(op: string, bool: boolean, left: Value, right: Value): Value {
     if (compares && !bool) throw new Error('numbers are compared with bool');
     return apply(op, left, right);
   }
-  /**
-   * The elements of the left side that remain, or of the right side if the left one is a number.
-   */
+  /** Applies the operator to one element. `e` is from the left operand, or from the right if the left is a number. */
   const result = (e: Element, l: number, r: number): Element[] => {
     if (!compares) return [{ labels: nameless(e.labels), value: apply(op, l, r) }];
     const holds = apply(op, l, r);

@@ -76,7 +76,7 @@ export class ProxyProcess {
   }
 }
 
-/** Starts a proxy. `reference`: the one of the reference etcd. */
+/** Starts tsetcd's proxy, or etcd's if `options.reference` is set. */
 export async function startProxy(
   kind: ProxyKind,
   endpoints: readonly string[],

@@ -46,10 +46,7 @@ export class TrackingClock implements Clock {
 }
 
 export class TrackingDisk extends FaultyDisk {
-  /**
-   * While this is a list, the device of the write-ahead log does not answer, and its jobs wait
-   * here.
-   */
+  /** Set this to an array to stall the WAL's disk. Its jobs then queue here. */
   stalled: (() => void)[] | undefined;
   /** Open files and held locks by their path, and threads by their name. */
   readonly held = new Map<object, string>();
@@ -74,7 +71,7 @@ export class TrackingDisk extends FaultyDisk {
     return this.#hold(thread, `thread ${name}`, 'close');
   }
 
-  /** Lets the device answer again, and carry out the waiting jobs. */
+  /** Ends the stall, and runs the queued jobs. */
   resume(): void {
     const jobs = this.stalled ?? [];
     this.stalled = undefined;

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { atFileEnd } from './teardown.ts';
 
-/** A folder for tests. With TSETCD_KEEP it stays, otherwise the end of the test file removes it. */
+/** Creates a temporary directory. It is removed at the end of the test file, unless TSETCD_KEEP is set. */
 export function scratch(): { readonly dir: string; remove(): void } {
   const dir = mkdtempSync(join(tmpdir(), 'tsetcd-test-'));
   const remove = (): void => rmSync(dir, { recursive: true, force: true });

@@ -24,7 +24,7 @@ export class Terminal {
   constructor(words: readonly string[], options: TerminalOptions = {}) {
     const command = `stty rows ${options.rows ?? 24} cols 100; exec ${words.map(shellWord).join(' ')}`;
     const env: NodeJS.ProcessEnv = { ...process.env, TERM: 'xterm', SHELL: '/bin/sh', ...options.env };
-    // Remove variables that would make the program behave as if nobody looked at the terminal.
+    // Remove inherited variables that change the program's interactive behaviour.
     for (const name of ['CI', 'NO_COLOR', 'FORCE_COLOR', 'PAGER'])
       if (options.env?.[name] === undefined) delete env[name];
     this.#child = spawn('script', ['-qefc', command, '/dev/null'], {

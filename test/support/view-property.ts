@@ -9,11 +9,11 @@ import { random } from './random.ts';
 import { until } from './wait.mjs';
 
 export interface ViewFixture {
-  /** Writes, and reads the store. */
+  /** The client that makes the writes and reads the expected content. */
   readonly client: Client;
-  /** Each gets a view. */
+  /** The clients under test. A view is opened on each. */
   readonly readers: readonly Client[];
-  /** Each starts a fault of the member with this index, and returns how to end it. */
+  /** Each function injects a fault into the member with the given index, and returns a function that heals it. */
   readonly faults: readonly ((member: number) => Promise<() => Promise<unknown>>)[];
 }
 
@@ -57,7 +57,7 @@ export async function checkViews(
       below(15) === 0
         ? [op.delete('v/1', { prefix: true })]
         : [...keys].map((k) => (below(3) === 0 ? op.delete(k) : op.put(k, String(below(4)))));
-    // A write whose outcome is unknown is as good as any: the history comes from the store.
+    // Errors can be ignored, since the expected history is read back from the store.
     await client
       .txn()
       .then(...ops)

@@ -103,7 +103,7 @@ function applyFileRules(disk: RuledDisk, file: DiskFile, isWritable: boolean): v
     refuseIfLocked('write', position, bytes.length);
     write.call(file, bytes, position);
   };
-  // The product chooses the bytes to lock.
+  // Use the real Windows locking code, so that it chooses the byte range.
   file.lock = () => createWindowsFileLock(rangeLocks(disk, file))(0) && lock.call(file);
   file.close = () => {
     handle.isClosed = true;

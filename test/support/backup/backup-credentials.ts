@@ -14,12 +14,14 @@ import type { CallOptions, Channel } from '../../../src/wire/channel.ts';
 
 const temporaryKeyLifetimeMs = 3_600_000;
 
-/** A service accepts only the newest version. The job's source gets it a little later. */
+/**
+ * A password or key that is rotated. The service accepts only the newest version, which the job can load after a delay.
+ */
 export class RotatingSecret {
   version = 1;
   /** How often the job has loaded a new version. */
   reloads = 0;
-  /** From this time of the monotonic clock, the job's source has the newest version. */
+  /** The monotonic time from which the job can load the newest version. */
   publishedMs = 0;
   readonly #clock: Clock;
   readonly #isReadOnce: boolean;

@@ -19,7 +19,7 @@ import { keyLease, type ModelStore } from '../store/model-store.ts';
 import { OperationError } from '../../../src/base/operation-error.ts';
 import { describeStorageError } from '../../../src/backup/backup-error.ts';
 
-/** Failed bases are retried after up to ten minutes, and some fail by chance. */
+/** Failed base backups are retried after up to ten minutes, and some fail at random. */
 const recoverySecondsMax = 7200;
 /** A working recorder has stored every change and compaction after this long. */
 const storedWithinSeconds = 12;
@@ -54,7 +54,7 @@ export class ModelRecorder {
   readonly states: RecorderState[] = [];
   readonly password: RotatingSecret;
   readonly key: RotatingSecret;
-  /** The id of the chain that is being recorded, once it has a base. */
+  /** The id of the chain that is being recorded, once it has a base backup. */
   chain: string | undefined;
   readonly #options: ModelRecorderOptions;
   readonly #bucket: ModelBucket;
@@ -64,7 +64,7 @@ export class ModelRecorder {
   #isMakingBase = false;
   #result: boolean | undefined;
   #failure: unknown;
-  /** The storage has all changes until this time of the monotonic clock. */
+  /** The monotonic time up to which all changes are stored. */
   #storedUntilMs = -1;
 
   constructor(options: ModelRecorderOptions) {
@@ -107,13 +107,13 @@ export class ModelRecorder {
     );
   }
 
-  /** Lets time pass, and more until no base is being made. */
+  /** Advances the clock by `seconds`, and further until no base backup is in progress. */
   async advance(seconds: number): Promise<void> {
     const clock = this.#clock;
     const untilMs = clock.now + seconds * 1000;
     for (;;) {
       await this.#turn();
-      // Reading a base back takes turns of the event loop, but no time.
+      // Verifying a base backup takes turns of the event loop, but no simulated time.
       for (let turns = 0; this.#isMakingBase && turns < 4; turns++) await this.#turn();
       if (this.#failure !== undefined) throw this.#failure;
       if (!clock.fire(this.#isMakingBase ? Infinity : untilMs - clock.now)) break;
@@ -140,7 +140,7 @@ export class ModelRecorder {
     this.#watch?.stream.onEnd?.({ code: Code.Unavailable, message: 'the connection was lost' });
   }
 
-  /** After `ms` without changes, replaces the password and the key. The job's sources get them so many seconds later. */
+  /** Skips `ms`, then rotates the password and the key. The job can load each after its given delay. */
   rotateCredentials(ms: number, passwordSeconds: number, keySeconds: number): void {
     this.#clock.now += ms;
     this.password.rotate(passwordSeconds);
@@ -148,13 +148,13 @@ export class ModelRecorder {
     if (passwordSeconds % 2 === 1) this.disconnect();
   }
 
-  /** Without timers and a watch, the recorder never runs again. */
+  /** Simulates a kill: without its timers and watch events, the recorder never runs again. */
   kill(): void {
     this.#options.log('killed');
     this.#clock.clear();
   }
 
-  /** @returns whether it follows the cluster again, and has had the time to store everything */
+  /** @returns whether the recorder has resumed watching the cluster, and has had time to store all changes */
   async recover(secondsMax = recoverySecondsMax): Promise<boolean> {
     await this.advance(
       Math.max(0, this.password.publishedMs - this.#clock.now, this.key.publishedMs - this.#clock.now) / 1000,
@@ -195,7 +195,7 @@ export class ModelRecorder {
     };
   }
 
-  /** The same files, but without the failures that are meant for the process that makes a base. */
+  /** Returns a view of the storage without the failures that are injected into base backups. */
   #storage(): MemoryStorage {
     const { storage, written } = this.#options;
     const view = Object.create(storage, { silent: { value: false } }) as MemoryStorage;

@@ -37,7 +37,7 @@ import { describeStorageError, BackupError } from '../../../src/backup/backup-er
 
 const hourMs = 3_600_000;
 const silenceMs = 600_000;
-/** Without accidents, a recorder needs only a few retries. */
+/** Without injected faults, a recorder needs only a few retries. */
 const unattendedRecoverySecondsMax = 300;
 const heartbeatSeconds = 30;
 const stateShape = /state (\d+) after (\d+)\n$/;
@@ -61,8 +61,8 @@ interface State {
 }
 
 /**
- * Whether one store has all rows that the other one had. A restored store without new writes counts
- * as the store it was restored from.
+ * Whether `later` contains all rows of `of`. A restored store without new writes counts as the store it was restored
+ * from.
  */
 function contains(later: State, of: State): boolean {
   let earlier = of;
@@ -80,7 +80,7 @@ const hasLasting = ({ store }: State): boolean => {
 
 /** Reproduces former bugs, to check that the model finds them. */
 export interface InjectedBugs {
-  /** The functions with the bug. */
+  /** Buggy replacements for the real functions. */
   readonly functions?: Partial<
     Pick<typeof backups, 'planChainRetention' | 'expiredBackups' | 'readBackupCatalog' | 'filterRemovableBackups'>
   >;
@@ -127,12 +127,12 @@ export class BackupSimulation {
   readonly #places = ['a', 'b'].map((name) => new MemoryStorage(name, () => this.#nowMs));
   readonly #states: State[] = [];
   readonly #pace: number;
-  /** The line of each whole backup that has one, and the state at the end of each file of changes. */
+  /** The chain of each base backup, and the state at the end of each change segment. */
   readonly #lineOf = new Map<string, string>();
   readonly #endOf = new Map<string, State>();
-  /** The places in which a recorder has written changes of each chain. */
+  /** For each chain, the backup locations to which a recorder has written its changes. */
   readonly #recordedIn = new Map<string, ReadonlySet<MemoryStorage>>();
-  /** The states that must be restorable from each place. */
+  /** The states that must be restorable from each backup location. */
   readonly #due = new Map(this.#places.map((storage) => [storage, [] as State[]]));
   readonly log: string[] = [];
   readonly counts = {
@@ -147,7 +147,7 @@ export class BackupSimulation {
     ambiguousTimes: 0,
   };
 
-  /** @param pace  how much longer than usual a step takes */
+  /** @param pace  multiplies the simulated duration of each step */
   constructor(seed: number, faults: InjectedBugs = {}, pace = 1) {
     this.#pace = pace;
     this.#random = random(seed);
@@ -253,8 +253,7 @@ export class BackupSimulation {
   }
 
   /**
-   * Reads a snapshot file, which contains only the number of its state, and the revision up to
-   * which it has no rows.
+   * Reads a simulated backup file. It holds only the number of its state, and the revision after which its rows begin.
    */
   #read(file: DiskFile): { readonly state: State; readonly after: number } {
     const text = Buffer.alloc(file.size());
@@ -271,7 +270,7 @@ export class BackupSimulation {
     return { revision: state.store.rows.at(-1)?.main ?? 0 };
   };
 
-  /** @throws Lost when old backups cannot be removed because of an unrelated one */
+  /** Prunes old backups. @throws BackupLostError if pruning fails, for example because of an unrelated backup */
   async #clear(storage: MemoryStorage, rules: readonly string[], clusterId: string, made?: Manifest): Promise<void> {
     const tell = (line: string): void => {
       if (!line.startsWith('removed')) return;
@@ -377,7 +376,7 @@ export class BackupSimulation {
     recorder.rotateCredentials(afterMs, this.#below(8), this.#below(8));
   }
 
-  /** Whatever has happened, the recorder recovers by itself. Then neither a stop nor a kill loses anything. */
+  /** Checks that the recorder recovers by itself from any fault, and that a stop or kill then loses no changes. */
   async #finish(recorder: ModelRecorder, storage: MemoryStorage, cluster: Cluster): Promise<void> {
     if (!(await recorder.recover())) throw new BackupLostError(`the recorder of ${cluster.id} did not recover`);
     if (this.#below(2) === 0) recorder.kill();
@@ -391,7 +390,10 @@ export class BackupSimulation {
     this.#mustHave(storage, cluster.state());
   }
 
-  /** Restores the end of a recorder's chain, which must be the cluster as it is, with its last compaction. */
+  /**
+   * Restores the end of a recorder's chain. The result must equal the cluster's current state, including its last
+   * compaction.
+   */
   async #restoreNewest(
     { chain }: ModelRecorder,
     storage: MemoryStorage,
@@ -408,7 +410,10 @@ export class BackupSimulation {
       throw new BackupLostError(`the compaction to ${store.compacted} was restored as one to ${compacted}`);
   }
 
-  /** Restores the newest state, or an earlier time or revision. If that is refused, takes the advice. */
+  /**
+   * Restores the newest state, or an earlier time or revision. If refused, retries with the flags that the error
+   * suggests.
+   */
   async #restore(storage: MemoryStorage, { id: clusterId }: Cluster): Promise<void> {
     if (this.#faults.skipsRestores === true) return;
     const files = await storage.list();
@@ -448,7 +453,7 @@ export class BackupSimulation {
     });
   }
 
-  /** Selects and reads as `backup restore` does. */
+  /** Selects and opens a restore point as `backup restore` does. */
   #open(storage: MemoryStorage, target: RestoreTarget, backupName = ''): Promise<RestorePoint> {
     const context = {
       storage,
@@ -478,7 +483,7 @@ export class BackupSimulation {
     if (changes.revision > store.revision) this.counts.replays++;
   }
 
-  /** The last states to which changes lead from whole backups. */
+  /** Returns the newest state that each base backup and its change segments can restore. */
   #endsIn(storage: MemoryStorage): State[] {
     const lines = groupSegmentsByChain([...storage.files].map(([name]) => ({ name, bytes: 0, changedMs: 0 })));
     return [...storage.files].flatMap(([name, { bytes }]) => {
@@ -490,8 +495,8 @@ export class BackupSimulation {
   }
 
   /**
-   * @param line  that the backup is of
-   * @param everyMs  how old a whole backup may be that this one continues
+   * @param line  the chain for which this is a base backup
+   * @param everyMs  the maximum age of the full backup on which a differential backup may be based
    */
   async #run(
     storage: MemoryStorage,
@@ -499,7 +504,7 @@ export class BackupSimulation {
     line?: ChainBaseOptions,
     everyMs = this.#one([0, 12 * hourMs, 7 * 24 * hourMs]),
   ): Promise<Manifest | undefined> {
-    // A member that lags behind gives no backup from which the changes lead on.
+    // A base backup never comes from a lagging member, since the recorded changes would not connect to it.
     const state = line === undefined && this.#below(10) === 0 ? cluster.behind : cluster.state();
     const number = this.#states.push(state) - 1;
     if (this.#below(6) === 0) storage.changesLeft = this.#below(8);
@@ -508,7 +513,7 @@ export class BackupSimulation {
     this.#faults.clear?.(storage, this.#nowMs);
     let made: Manifest | undefined;
     let how = 'made';
-    // Sometimes another process prunes the place at the same moment, and relies on this backup.
+    // Sometimes another process prunes the location at the same moment, and relies on this backup.
     if (this.#below(12) === 0) storage.onListed = () => this.#clear(storage, this.#one(ruleSets), '');
     try {
       const { entry, markersServed: marksServed = [] } = await backups
@@ -522,7 +527,7 @@ export class BackupSimulation {
           take: async (write, _restart, mark, wholeOf) => {
             const since = await wholeOf(cluster.id);
             if (since !== undefined) write(encodeDifferentialHeader(since, 0, new RetainedRowSet()));
-            // Whole ones are larger.
+            // Pad full backups, so that they are larger than differential ones.
             write(
               Buffer.from(
                 `state ${number} after ${since?.revision ?? 0}\n`.padStart(since === undefined ? wholeBytes : 0),
@@ -561,7 +566,7 @@ export class BackupSimulation {
     this.log.push(
       `${storage.name}: ${cluster.id} revision ${state.store.revision}, ${new Date(timeMs).toISOString()}, keep ${rules.join()}: ${how} ${made?.name} ${made?.history}`,
     );
-    // A run that was killed while it removed old backups has already made its own.
+    // If the run was killed while pruning, its own backup is already complete.
     if (made !== undefined) this.#mustHave(storage, state);
     return made;
   }
@@ -574,7 +579,7 @@ export class BackupSimulation {
     }
   }
 
-  /** A difference is of use only if the store has everything that the whole backup had. */
+  /** Checks that a differential backup's full backup exists, and that `state` descends from it. */
   #checkContinued(storage: MemoryStorage, state: State, { name, since = '' }: Manifest): void {
     const whole = storage.files.get(since);
     if (whole === undefined) throw new BackupLostError(`${name} needs ${since}, which is gone`);
@@ -595,8 +600,7 @@ export class BackupSimulation {
   }
 
   /**
-   * Copies files to the other place: all in order until the copy is interrupted, or only the large
-   * ones.
+   * Copies all files, or only the `.db` files, to the other backup location in name order. The copy may be interrupted.
    */
   #copy(): void {
     const [from, to] = this.#below(2) === 0 ? this.#places : [...this.#places].reverse();
@@ -613,17 +617,16 @@ export class BackupSimulation {
     for (const name of copied) {
       const { bytes } = from.files.get(name) ?? { bytes: new Uint8Array() };
       to.put(name, bytes);
-      // Backups that a killed run left incomplete do not count, in either place.
+      // A backup that a killed run left incomplete need not be restorable from either location.
       const sign = name.replace(/db$/, 'run');
       if (name.endsWith('.db') && isRestorable(to, bytes) && !from.files.has(sign) && !to.files.has(sign))
         this.#mustHave(to, this.#states[numberIn(bytes)] as State);
     }
   }
 
-  /** Damages an entry: removes it, truncates it, or replaces its content by an unknown format. */
+  /** Corrupts a manifest: removes it, truncates it, or replaces its content with an unknown format. */
   #spoil(storage: MemoryStorage): void {
-    // A backup without an entry, but with the mark of a killed run, counts as that run's remains,
-    // so leave these entries alone.
+    // Skip backups with the `.run` file of a killed run: without a manifest, they would count as that run's leftovers.
     const isSigned = (name: string): boolean => {
       const sign = storage.files.get(name.replace(/json$/, 'run'));
       return sign !== undefined && Buffer.from(sign.bytes).toString() !== 'whole\n';
@@ -702,12 +705,12 @@ const numberIn = memoize((bytes) => Number(stateShape.exec(Buffer.from(bytes).to
 const chainInManifest = memoize((bytes) => /"line": ?"(\w+)"/.exec(Buffer.from(bytes).toString())?.[1]);
 const fullBackupOf = memoize((bytes) => DifferentialBackup.in(readOnlyFile(bytes, ''))?.since);
 
-/** Whether a backup is there, and the whole one that it may need. */
+/** Whether a backup exists and, if it is differential, its full backup exists too. */
 function isRestorable({ files }: MemoryStorage, bytes: Uint8Array | undefined): boolean {
   if (bytes === undefined) return false;
   const since = fullBackupOf(bytes);
   return since === undefined || files.has(since.name);
 }
 
-/** A backup that must exist is gone. */
+/** Thrown when a backup that the model requires is missing. */
 export class BackupLostError extends Error {}

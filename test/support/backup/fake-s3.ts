@@ -42,11 +42,11 @@ export class FakeS3Server {
   /** One line per request: method, key, names of the query parameters. */
   requests: string[] = [];
   /**
-   * Replaces an answer before the request is carried out; `cut` ends the connection. Undefined for
-   * the usual answer.
+   * Returns a response to send instead of executing the request, `cut` to close the connection, or undefined to
+   * proceed.
    */
   interceptRequest: (asked: FakeS3Request) => FakeS3Response | 'cut' | undefined = () => undefined;
-  /** Replaces an answer after the request was carried out. */
+  /** Replaces the response after the request was executed. */
   interceptResponse: (asked: FakeS3Request) => FakeS3Response | 'cut' | undefined = () => undefined;
   /** Whether names in answers are URL-encoded on request. Some services never do that. */
   encodes = true;

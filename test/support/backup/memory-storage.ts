@@ -27,10 +27,7 @@ export class MemoryStorage implements BackupStorage {
    * Files that cannot be read, because they were moved to slow storage or belong to another user.
    */
   readonly unreadable = new Set<string>();
-  /**
-   * Called when a backup was listed. From then on, the place does not answer requests for its
-   * files.
-   */
+  /** Called once, after the next manifest is written. From then on, the storage stops responding. */
   onListed: (() => Promise<void>) | undefined;
   silent = false;
   /** Number of changes after which the process that makes them is killed. */
@@ -112,7 +109,9 @@ export class MemoryStorage implements BackupStorage {
   }
 }
 
-/** Not a private method: tests also use objects that inherit from a place. */
+/**
+ * Throws if the storage is unresponsive. This is not a private method, since tests derive objects with `Object.create`.
+ */
 function answers({ name, silent }: MemoryStorage): void {
   if (silent) throw new BackupError(`${name} does not answer`);
 }

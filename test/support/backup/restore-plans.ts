@@ -9,7 +9,7 @@ import {
   type RestoreTarget,
 } from '../../../src/backup/restore/restore-planner.ts';
 
-/** The base of the best plan. */
+/** Returns the backup from which the best restore plan starts. */
 export const chooseBase = (
   { entries }: BackupCatalog,
   location: string,

@@ -1,7 +1,4 @@
-/**
- * Starts an S3 server (versitygw) on 127.0.0.1, with the folder `bucket` as its bucket. Also
- * returns the environment variables with which the program finds it.
- */
+/** Starts S3 servers on 127.0.0.1, and provides the environment variables that point the program at them. */
 import { spawn } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,13 +7,16 @@ import { until } from '../wait.mjs';
 
 export interface S3Server {
   readonly endpoint: string;
-  /** The folder with the bucket's files. */
+  /** The directory with the bucket's files. */
   readonly bucketDir: string;
   readonly env: Readonly<Record<string, string>>;
   remove(): Promise<void>;
 }
 
-/** Undefined if versitygw is not installed (`node scripts/reference.mjs` installs it). */
+/**
+ * Starts versitygw with a bucket named `bucket`. Returns undefined if it is not installed (`node
+ * scripts/reference.mjs`).
+ */
 export async function startS3Server(dir: string): Promise<S3Server | undefined> {
   const program = referenceProgram('versitygw');
   if (program === undefined) return undefined;

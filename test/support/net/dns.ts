@@ -27,7 +27,7 @@ export class DnsServer {
    */
   silentOnIpv6 = false;
   readonly late: (() => void)[] = [];
-  /** Number of queries that get no answer from now on. */
+  /** The number of upcoming queries to ignore. */
   silentFor = 0;
   /** Names that were queried. */
   readonly queries: string[] = [];

@@ -5,7 +5,7 @@ import { isExpiry } from './run.ts';
 export function barrierModel(run: Run): Model {
   const name = `${run.name}gate`;
   const barriers = run.actors.map(({ lib, client }) => new lib.Barrier(client, name));
-  /** The session of each actor's hold, until it has released that. */
+  /** The session with which each actor holds the barrier, until the actor releases it. */
   const heldWith = new Map<Actor, Actor['session'] | undefined>();
   let [begun, ended, waiters] = [0, 0, 0];
   /** An aborted write may be applied at any time. */
@@ -81,7 +81,7 @@ export function barrierModel(run: Run): Model {
   };
 }
 
-/** All actors take part, round after round. */
+/** Models a double barrier that all actors enter and leave repeatedly. */
 export function doubleBarrierModel(run: Run): Model {
   const { actors } = run;
   const parts = actors.map(({ lib, session }) => ({

@@ -1,7 +1,7 @@
 /** Models of transactions and of service discovery. */
 import type { Actor, Model, Run } from './run.ts';
 
-/** Counters: `left` and `right` are only raised together, and `single` on its own. */
+/** Models three counters. `left` and `right` are always incremented together, and `single` on its own. */
 export function counterModel(run: Run): Model {
   const keys = { left: `${run.name}left`, right: `${run.name}right`, single: `${run.name}single` };
   /** The increments that have succeeded, and those that have begun. */
@@ -34,7 +34,7 @@ export function counterModel(run: Run): Model {
     });
   }
 
-  /** Reads all counters in a transaction, beginning with the chosen one, and raises those in `raised`. */
+  /** Reads all counters in a transaction, beginning with the chosen one, and increments those in `raised`. */
   async function transact(actor: Actor, choice: number, raised: string[], signal: AbortSignal): Promise<number> {
     const seen = beginReads();
     const order = [0, 1, 2].map((i) => choose(choice + i));
@@ -47,7 +47,8 @@ export function counterModel(run: Run): Model {
       for (const counter of raised) view.put(keys[counter], String(Number(values[counter] ?? 0) + 1));
       return values;
     };
-    // Only the attempt that commits must be current. One whose cached key has changed reads at the cache's revision.
+    // Only the committed attempt must see current values. An attempt with a stale cached key reads at the cache's
+    // revision.
     const committed = await actor.lib.stm(actor.client, attempt, { signal });
     return order.map((counter) => seen(counter, committed[counter]))[0];
   }
@@ -89,7 +90,7 @@ export function counterModel(run: Run): Model {
 export function serviceModel(run: Run): Model {
   const name = `${run.name}web`;
   const registrations = new Map<string, { close(): Promise<void> } | 'changing'>();
-  /** What each follower of the service shows. */
+  /** For each watcher of the service, a function that returns its current endpoint list. */
   const followers = new Set<() => readonly { address: string }[] | undefined>();
   const format = (endpoints): string => endpoints?.map(({ address }) => address).join();
 

@@ -1,4 +1,4 @@
-/** Models of what has a limited number of holders. */
+/** Models of the recipes with a limited number of holders, such as locks, semaphores and elections. */
 import { type Actor, isExpiry, type Model, type Run } from './run.ts';
 
 interface LockKind {
@@ -8,7 +8,7 @@ interface LockKind {
   readonly methods: readonly string[];
 }
 
-/** One object. Each actor has two, which share its session. */
+/** The state of one lock object. Each actor has two, which share its session. */
 interface Slot {
   readonly object: object;
   readonly session: Actor['session'];
@@ -137,7 +137,7 @@ export const lockModel =
     };
   };
 
-/** A lock whose holder an observer sees. */
+/** Models an election as a lock, plus an observer that must see the current holder. */
 export function electionModel(run: Run): Model {
   const create: LockKind['create'] = ({ lib, session }, name) => new lib.Election(session, name);
   const model = lockModel({ limit: 1, methods: ['campaign'], create })(run);

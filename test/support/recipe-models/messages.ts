@@ -5,7 +5,7 @@ interface Item {
   readonly priority: number;
   /** `uncertain`: its write is in progress, or was aborted. `orphaned`: the session that took it has ended. */
   state: 'uncertain' | 'queued' | 'taken' | 'orphaned' | 'done';
-  /** When `enqueue` began and ended. An item that was delivered has no certain place. */
+  /** When `enqueue` began and ended. Once an item has been delivered, its position in the queue is uncertain. */
   readonly began: number;
   ended: number;
   isMoved?: boolean;

@@ -10,7 +10,7 @@ import { nextTurn, sleep, until } from '../wait.mjs';
 
 export type Lib = typeof Library;
 
-/** Stands for a process: a copy of the library, and a connection. */
+/** A simulated process, with its own copy of the library and its own connection. */
 export interface Host {
   readonly lib: Lib;
   readonly client: Library.Client;
@@ -25,16 +25,16 @@ export interface Actor extends Host {
 export interface Model {
   /** `choice` is a random number that selects an object, a key or a variant. */
   readonly steps: Readonly<Record<string, (actor: Actor, choice: number) => void>>;
-  /** Called while only waiting calls are open. Describes what differs from the model, such as a needless wait. */
+  /** Called when all pending calls are blocked. Describes any difference from the model, such as a needless wait. */
   readonly findProblem: () => string | false | undefined | Promise<string | false | undefined>;
-  /** Brings the recipe to its end, and checks what is left. */
+  /** Completes the recipe's outstanding work, and checks the final state. */
   readonly finish?: () => Promise<void>;
 }
 
 export interface Sequence {
   readonly actors: number;
   readonly wrapper: keyof typeof wrappers;
-  /** The seed of the delays of calls. */
+  /** Seeds the random delays of calls. */
   readonly timing: number;
   readonly steps: readonly { actor: number; step: number; choice: number; gap: (typeof gaps)[number] }[];
 }
@@ -55,7 +55,7 @@ export const wrappers = {
   all: (lib, client) => lib.withOrdering(lib.withLeasing(lib.withNamespace(client, 'space/'), 'owners/')),
 } satisfies Record<string, (lib: Lib, client: Library.Client) => Library.Client>;
 
-/** How long a call may take that the model lets continue, ms. */
+/** The timeout for a call that should not be blocked, according to the model. */
 const progressMs = 20_000;
 let runCount = 0;
 
@@ -89,7 +89,10 @@ export class Run {
     }
   }
 
-  /** Starts a call. It may fail only by an abort or a refused write. One that `waits` may outlast a pause. */
+  /**
+   * Starts a call, which may fail only by an abort or a refused write. With `waits`, it may stay pending during
+   * `pause`.
+   */
   start(actor: Actor, label: string, waits: boolean, work: (signal: AbortSignal) => Promise<unknown>): void {
     const call = { actor, label, waits, abort: new AbortController() };
     const { signal } = call.abort;
@@ -125,7 +128,7 @@ export class Run {
     });
   }
 
-  /** Waits until only those calls are open that the model lets wait. */
+  /** Waits until the only pending calls are those that the model expects to block. */
   async pause(model: Pick<Model, 'findProblem'>): Promise<void> {
     let problem: unknown;
     const findBusyCall = (): string | undefined => {

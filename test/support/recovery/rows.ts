@@ -1,6 +1,6 @@
 /**
- * The rows of the recovery table: everything that outlives a call. A row's label begins with the name of its export.
- * `mayFail` mirrors the table in docs/guides/client.md.
+ * The rows of the recovery table: one for each long-lived client object or command. A row's label begins with the name
+ * of its export. `mayFail` mirrors the table in docs/guides/client.md.
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -20,7 +20,7 @@ export interface Cell {
   readonly session: lib.Session;
   /** A client that the fault does not affect. */
   readonly admin: lib.Client;
-  /** A key, or with a slash a prefix, that only this cell uses. */
+  /** A key that only this cell uses. With a trailing slash, it is the cell's prefix. */
   readonly name: string;
   readonly ttlSeconds: number;
   /** Fires at the end of the test. */
@@ -35,7 +35,10 @@ type Verify = () => Promise<unknown>;
 export interface Row {
   /** The `reason` or `code` of the documented errors for each loss, separated by `|`. Otherwise the row must recover. */
   readonly mayFail?: Partial<Record<Loss, string>>;
-  /** Starts the object. After the fault, the result changes the store, and resolves when the object has reacted. */
+  /**
+   * Starts the object. The returned function runs after the fault: it changes the store and waits for the object to
+   * react.
+   */
   readonly start: (cell: Cell) => Promise<Verify>;
 }
 
@@ -62,7 +65,7 @@ async function addRival({ admin, name }: Cell, suffix = 'abc'): Promise<Verify> 
   return () => admin.delete(`${name}/${suffix}`);
 }
 
-/** A row for something that queues behind `rivals` holders. */
+/** Builds a row for a call that waits for a lock behind `rivals` other holders. */
 const waiter = (wait: (cell: Cell) => Promise<unknown>, mayFail: Row['mayFail'] = {}, rivals = 1): Row => ({
   mayFail,
   async start(cell) {
@@ -105,7 +108,7 @@ const watcher = (open: (cell: Cell) => lib.Watcher | Promise<lib.Watcher>): Row 
   },
 });
 
-/** A row for something that must come to show an instance that is registered after the fault. */
+/** Builds a row for service discovery, which must eventually list an instance registered after the fault. */
 const discovery = (open: (cell: Cell) => Promise<() => unknown>): Row => ({
   async start(cell) {
     const read = await open(cell);
@@ -289,7 +292,7 @@ export const rows: Readonly<Record<string, Row>> = {
   },
 };
 
-/** A row for a command that must pass on each value of the key `NAME/a`. `read` returns what it has passed on. */
+/** Builds a row for a command that must output each value of the key `NAME/a`. `read` returns that output. */
 const relay = (
   words: (cell: Cell) => string[],
   read: (cell: Cell, output: string) => unknown,

@@ -11,7 +11,7 @@ import { sleep, until } from '../wait.mjs';
 import { commandRows, type Cell, type Loss, type Row, rows } from './rows.ts';
 import type { Target, TargetOptions } from './target.ts';
 
-/** How long a cell may take to recover or fail, ms. It is generous, since a silent object never does either. */
+/** How long a cell may take to recover or fail. The limit can be generous, since a hung object never does either. */
 const limitMs = 40_000;
 const root = { username: 'root', password: 'secret' };
 
@@ -24,7 +24,7 @@ interface Stage {
 }
 
 interface Column extends Partial<TargetOptions> {
-  /** Other columns use authentication only where leases work with it. */
+  /** Forces authentication on. Otherwise it is enabled only if the target can renew leases with authentication. */
   readonly needsAuth?: boolean;
   readonly ttlSeconds?: number;
   /** What the fault destroys, which decides the errors that a row may report. */
@@ -73,7 +73,7 @@ export const columns: Readonly<Record<string, Column>> = {
   },
 };
 
-/** @returns the cells that stayed silent, or failed with an error that their row does not allow */
+/** @returns the cells that hung, or failed with an error that their row does not allow */
 export async function runColumn(
   title: string,
   startTarget: (options: TargetOptions) => Promise<Target>,
@@ -90,7 +90,9 @@ export async function runColumn(
   const clients = [admin];
   const failing = new Set<Client>();
 
-  /** Creates a cell's client and session. The result starts the row, and its result judges it. */
+  /**
+   * Creates a cell's client and session. Returns a function that starts the row and in turn returns the row's check.
+   */
   const prepare = async (
     label: string,
     row: Row,
@@ -142,7 +144,7 @@ export async function runColumn(
         table.map(([label, row]) => prepare(`${label}, started after the backup`, row, [...losses, 'keys'])),
       );
       snapshot = await downloadSnapshot(admin);
-      // More revisions than all cells write after the restore.
+      // Advance by more revisions than all cells will write after the restore.
       for (let i = 0; i < 10; i++) await advanceRevision(admin, 50);
       cells.push(...(await Promise.all(late.map((start) => start()))));
     }

@@ -1,4 +1,4 @@
-/** What the recovery table needs of a cluster. */
+/** The interface of a cluster against which the recovery tests run. */
 import type { Client, ClientOptions } from '../../../src/client/index.ts';
 
 export type LoginOptions = Pick<ClientOptions, 'username' | 'password' | 'reachTimeoutMs'>;

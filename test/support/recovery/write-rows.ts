@@ -1,10 +1,10 @@
-/** The rows of the recovery table for its columns about one response: every step of a recipe that writes. */
+/** The recovery table's rows for late and lost responses. They cover every recipe step that writes. */
 import assert from 'node:assert/strict';
 import * as lib from '../../../src/client/index.ts';
 import type { Cell } from './rows.ts';
 
 export interface WriteCell extends Pick<Cell, 'client' | 'session' | 'name'> {
-  /** Runs a step whose outcome the guide calls unknown after a lost response. It then returns undefined. */
+  /** Runs a step whose outcome after a lost response is documented as unknown. Returns undefined in that case. */
   readonly mayReject: <T>(step: () => Promise<T>) => Promise<T | undefined>;
 }
 

@@ -1,4 +1,4 @@
-/** The columns of the recovery table in which one response goes wrong. Each row runs once for each of its writes. */
+/** The recovery table's columns in which one response is late or lost. Each row runs once for each of its writes. */
 import { Code, RpcError } from '../../../src/api/status.ts';
 import { Client, Session } from '../../../src/client/index.ts';
 import { type ChannelFactory, parseEndpoint } from '../../../src/client/options.ts';
@@ -28,7 +28,7 @@ export async function runWriteColumn(fault: Fault, endpoint: string): Promise<st
           (error) => [`${label}, write ${nth}: ${error}`],
         ),
       );
-      // Only cells that mostly wait overlap.
+      // Only cells with a late response run concurrently, since they mostly wait.
       if (fault === 'lost') await cells.at(-1);
     }
   }
@@ -37,7 +37,7 @@ export async function runWriteColumn(fault: Fault, endpoint: string): Promise<st
 
 /** Runs a row over two connections to one member, with the fault at its `nth` write. @returns the number of writes */
 async function runCell(row: WriteRow, endpoint: string, fault: Fault, nth: number): Promise<number> {
-  // The session's lease does not count.
+  // Start at -1, so that granting the session's lease is not counted as a write.
   let writes = -1;
   const connect: ChannelFactory = (_, channelOptions) => {
     const channel = transports['grpc-js'](parseEndpoint(endpoint, false), channelOptions);
