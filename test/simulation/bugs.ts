@@ -32,10 +32,10 @@ import { type Fault, type FaultKind, type Knobs, extendPlan } from './knobs.ts';
 import { type Machine, Process } from './machine.ts';
 import type { WatchStream } from '../../src/server/mvcc/watcher.ts';
 
-/** Jobs of one thread are reported done when they are written, before they are synced. */
+/** A disk whose named threads report jobs as complete before they are synced. */
 class EarlyDisk extends DiskWrapper {
   readonly #names: readonly string[];
-  /** Synced later, or never. */
+  /** Whether the skipped syncs run afterwards. Otherwise they are dropped. */
   readonly #later: boolean;
 
   constructor(inner: DiskWrapper['inner'], names: readonly string[], later = true) {
@@ -65,7 +65,7 @@ class EarlyDisk extends DiskWrapper {
   }
 }
 
-/** A file of this name is never there for those who look for it. */
+/** A disk whose `stat` reports files of the given name as missing. */
 class ForgetfulDisk extends DiskWrapper {
   readonly #name: string;
 
@@ -79,7 +79,7 @@ class ForgetfulDisk extends DiskWrapper {
   }
 }
 
-/** Does not see what a segment of a later format is. */
+/** A disk that reads the header of a newer-format segment as zeros, so that the format is not recognized. */
 class ShortSightedDisk extends DiskWrapper {
   override open(path: string, options: FileOpenOptions): DiskFile {
     const file = super.open(path, options);
@@ -95,7 +95,7 @@ class ShortSightedDisk extends DiskWrapper {
   }
 }
 
-/** Whoever meets an error of this kind ends the member. */
+/** A disk that stops the member on any error with the given code. */
 class UnforgivingDisk extends DiskWrapper {
   readonly #machine: Machine;
   readonly #code: string;
@@ -149,13 +149,13 @@ function replace<T extends object, K extends keyof T>(prototype: T, name: K, mak
   };
 }
 
-/** Changes what each Ready says, on its way to the loop. */
+/** Transforms each raft Ready before the ready loop receives it. */
 function onReady(raft: RaftMachine, change: (ready: Ready) => Ready): void {
   const ready = raft.ready.bind(raft);
   raft.ready = () => change(ready());
 }
 
-/** Streams of a hub, changed as they are opened. */
+/** Calls `change` on each watch stream that the hub opens. */
 function onStream(hub: WatchHub, change: (stream: WatchStream) => void): void {
   const open = hub.open.bind(hub);
   hub.open = (deliver) => {
@@ -180,7 +180,7 @@ const withSnapshots = (knobs: Knobs): Knobs => ({
   sizes: { ...knobs.sizes, logCutEntries: 1 },
 });
 
-/** One kind of fault again and again, each time on another machine. */
+/** Schedules a fault of one kind every `ms`, each time on another machine. */
 const every =
   (kind: FaultKind, ms: number, dice: number | ((i: number) => number)) =>
   ({ durationMs }: Knobs): Fault[] =>
@@ -191,9 +191,9 @@ const every =
       ms: 50,
       dice: typeof dice === 'number' ? dice : dice(i),
     }));
-/** Has an operator add a member that is there already. */
+/** The `dice` value that makes the operator add an existing member again. */
 const addAgain = 1 << 20;
-/** Many versions that die, among some that stay: segments are rewritten here and there. */
+/** Makes many versions obsolete while some stay live, so that segments are rewritten. */
 const withRewrites = (knobs: Knobs): Knobs => ({
   ...knobs,
   clients: 6,
@@ -281,9 +281,9 @@ export const bugs: readonly Bug[] = [
   {
     name: 'read-without-a-quorum',
     rule: 'G-KV-9: a leader asks a quorum before it answers a read',
-    // The time in which two think that they lead is short: much is to happen in it.
+    // Two members believe that they lead only briefly, so the request rate must be high.
     knobs: (knobs) => ({ ...knobs, clients: 6, thinkMs: 10, reads: 0.6, members: Math.max(3, knobs.members) }),
-    // A leader alone, for as long as the others take to elect another: every now and then.
+    // Periodically isolate the leader for long enough that the others elect a new one.
     faults: ({ durationMs, tickMs, electionTicks }) => {
       const faults: Fault[] = [];
       const ms = 3 * tickMs * electionTicks;
@@ -316,9 +316,9 @@ export const bugs: readonly Bug[] = [
       network: { delayMinMs: 0, delayMeanMs: 0.2, loss: 0, duplicate: 0, inOrder: true },
     }),
     onServerBuilt(_process, { raft, member: { reads } }, { network }) {
-      // One member is far away, so that the others complete writes during its rounds.
+      // Add latency to one member, so that the others complete writes during its ReadIndex rounds.
       for (const from of [0, 1]) network.throttle(from, 2, { bytesPerMs: Infinity, extraDelayMs: 40 });
-      // Each response confirms the newest of the overlapping rounds.
+      // The bug: every ReadIndex response is attributed to the newest of the overlapping rounds.
       let context: Uint8Array = new Uint8Array(0);
       const readIndex = raft.readIndex.bind(raft);
       const readStates = reads.readStates.bind(reads);
@@ -338,7 +338,7 @@ export const bugs: readonly Bug[] = [
     rule: 'G-L-5: a revoke is checked against the term in which the end was decided',
     knobs: withLeases,
     onServerBuilt(process, { member }) {
-      // It keeps the ends it knew, and asks nobody.
+      // The bug: a former leader keeps its lease expiry times, and revokes leases without confirming its leadership.
       member.lessor.demote = () => undefined;
       process.clock.every(300, () => {
         for (const id of member.lessor.isPrimary ? member.lessor.due(500) : [])
@@ -461,7 +461,7 @@ export const bugs: readonly Bug[] = [
     knobs: withRewrites,
     faults: every('lostIndex', 700, 7),
     install: () => {
-      // Demands the row of each kill record, also if a rewrite has removed it.
+      // The bug: recovery requires the row of each kill record, even if a segment rewrite has removed it.
       let missing = 0;
       const undo = [
         replace(RevisionSet.prototype, 'add', (before) => {
@@ -518,7 +518,7 @@ export const bugs: readonly Bug[] = [
     rule: 'G-R-6: a store taken over from etcd counts nobody who was refused',
     faults: (knobs) => [...every('members', 400, addAgain)(knobs), ...every('takeOver', 900, 0)(knobs)],
     onServerBuilt(process, { raft }, cluster) {
-      // What the log says, without a look at what became of it.
+      // The bug: a configuration change is replayed from the log, although it was rejected when first applied.
       const [ghost] = cluster.oracle.refused;
       if (process.tookOver && ghost !== undefined)
         raft.applyConfChange({ id: 0n, type: 0, nodeId: ghost, context: new Uint8Array(0) });
@@ -558,7 +558,7 @@ export const bugs: readonly Bug[] = [
   {
     name: 'snapshot-above-the-log',
     rule: 'F-7: an own snapshot is recorded behind the commit index that covers it',
-    // One file of each kind is left when a machine goes down, after a purge and a rest.
+    // Keep only one WAL file and one snapshot, and run long enough for a purge before the crash.
     knobs: (knobs) => {
       const { flags, sizes, ...rest } = extendPlan({ seed: 0, knobs: withThree(knobs), faults: [] }).knobs;
       const few = flag({ ...knobs, flags: flag({ ...knobs, flags }, 'max-wals', 1) }, 'max-snapshots', 1);
@@ -580,7 +580,7 @@ export const bugs: readonly Bug[] = [
       };
       const save = replace(WAL.prototype, 'save', (before) => {
         return function (this: WAL, entries, state, mustSync, done, alone) {
-          // It waits for a batch that has entries.
+          // The bug: the commit index is not written until a batch has entries.
           if (entries.length === 0 && !mustSync) return done();
           if (state !== undefined) logged.set(here(), state.commit);
           before.call(this, entries, state, mustSync, done, alone);
@@ -604,7 +604,8 @@ export const bugs: readonly Bug[] = [
     name: 'change-answered-before-commit',
     rule: 'D-5: a configuration change is in the store before anybody is told',
     knobs: (knobs) => ({ ...withThree(knobs), flags: flag(knobs, 'backend-batch-interval', '1s') }),
-    // The leader goes last, says so, and the one that stays loses power then (`QuietFaults.removeAllButOne`).
+    // The leader is removed last. Once it responds, the remaining member loses power
+    // (`ExclusiveFaults.removeAllButOne`).
     faults: every('downToOne', 1500, 65_796),
     onServerBuilt(_process, { member }) {
       const { backend, changes } = member;
@@ -643,7 +644,7 @@ export const bugs: readonly Bug[] = [
         '100ms',
       );
       const { sizes, ...more } = withRewrites(knobs);
-      // Readers are given up while the compaction sleeps.
+      // Make readers expire while the compaction sleeps between batches.
       return { ...more, flags, sizes: { ...sizes, store: { ...sizes.store, heldMsMax: 40 } } };
     },
     install: () =>
@@ -665,7 +666,7 @@ export const bugs: readonly Bug[] = [
       return { ...more, valueBytesMax: 3000, sizes: { ...sizes, walSegmentBytes: 4096, prefersLog: false } };
     },
     faults: () => [{ at: 600, kind: 'refusesSnapshots', target: 0, ms: 500, dice: 0 }],
-    // Keeps the whole log during each attempt, and the pause after it.
+    // The bug: the whole log is retained during each snapshot attempt and the pause after it.
     install: () =>
       replace(CatchUpLogRetention.prototype, 'neededAfter', (before) => {
         return function (this: CatchUpLogRetention, nowMs, sinceBytes) {

@@ -14,20 +14,19 @@ import { toLatin1, type Model, textOf } from './model.ts';
 import type { World } from './world.ts';
 import type { ClusterMember } from '../../src/server/membership/member-json.ts';
 
-/** What a client waits for an answer. */
 const requestTimeoutMs = 8000;
-/** Rest after nobody was there. */
+/** The delay before the next request after a refused connection. */
 const refusedRestMs = 200;
-/** Numbers of clients on the network start here. */
+/** The first network node number for clients. */
 const clientBase = 32;
 
 export type Answer<T> = { readonly ok: T } | { readonly error: RpcError | undefined };
 
-/** What has been answered so far: what comes later must not be older. */
+/** The newest state that any client has observed. Later responses must not be older. */
 export class History {
-  /** The highest revision of an answer that some client has. */
+  /** The highest revision in any response so far. */
   floor = 1;
-  /** The same for compactions. */
+  /** The highest acknowledged compaction revision. */
   compactFloor = 0;
   readonly counts = {
     puts: 0,
@@ -44,7 +43,7 @@ export class History {
 
 export const bytes = (s: string): Uint8Array => Buffer.from(s, 'latin1');
 
-/** A caller with links of its own to each machine. */
+/** A client with its own network link to each machine. */
 export class Caller {
   readonly cluster: Cluster;
   readonly world: World;
@@ -60,7 +59,7 @@ export class Caller {
     this.random = this.world.random(`client ${number}`);
   }
 
-  /** `done` runs once; without an error when there was no answer, or the connection broke. */
+  /** Makes a unary call. `done` runs once; its `error` is undefined after a timeout or a broken connection. */
   call<Req, Res>(
     machine: Machine,
     method: MethodDef<Req, Res>,
@@ -81,7 +80,7 @@ export class Caller {
       const process = machine.process;
       const channel = process?.channel;
       if (process === undefined || channel === undefined) {
-        // Nobody listens: nothing has happened.
+        // The connection is refused, so the request certainly had no effect.
         network.send(machine.number, this.number, true, false, () =>
           finish({ error: new RpcError({ code: Code.Unavailable, message: 'refused' }, { unsent: true }) }),
         );
@@ -107,7 +106,10 @@ export class Caller {
     });
   }
 
-  /** Whom a machine knows as members, by its peer port, which answers before the machine serves clients and without a quorum; undefined: no answer. */
+  /**
+   * Fetches a machine's member list from its peer port, which responds without a quorum and before clients are served.
+   * `done` gets undefined if there is no response.
+   */
   peerMembers(machine: Machine, done: (members: readonly ClusterMember[] | undefined) => void): void {
     const { network } = this.cluster;
     let over = false;
@@ -128,7 +130,7 @@ export class Caller {
     });
   }
 
-  /** A stream: what either side sends arrives in order, until one of them ends it or the process dies. */
+  /** Opens a stream. Messages arrive in order until either side closes it or the process dies. */
   stream<Req, Res>(
     machine: Machine,
     method: MethodDef<Req, Res>,
@@ -189,7 +191,7 @@ export class Caller {
     return list[this.random.u32() % list.length] as T;
   }
 
-  /** Mostly one that serves, as a client finds it out; now and then whichever. */
+  /** Picks a machine: usually one that is serving, as a real client would, and sometimes any machine. */
   machine(): Machine | undefined {
     const live = this.cluster.live;
     const serving = this.random.u32() % 5 === 0 ? [] : live.filter((m) => m.process?.channel !== undefined);
@@ -200,21 +202,21 @@ export class Caller {
 export interface CallerStream<Req> {
   send(request: MessageInit<Req>): void;
   pause(paused: boolean): void;
-  /** No more comes of it. */
+  /** Cancels the stream. No further messages are delivered. */
   cancel(): void;
 }
 
-/** Puts, gets, deletes, txns, compactions. */
+/** A client that sends puts, gets, deletes, transactions and compactions. */
 export class KvClient {
   readonly #caller: Caller;
   readonly #history: History;
   readonly #model: Model;
   #stopped = false;
   #serial = 0;
-  /** Nobody was there. */
+  /** Whether the last connection was refused. */
   #refused = false;
   busy = false;
-  /** Revision of the last stale read, by life of a member. */
+  /** The revision of the last serializable read from each server process. */
   readonly #staleFloor = new Map<object, number>();
 
   constructor(caller: Caller, history: History) {
@@ -284,7 +286,7 @@ export class KvClient {
     }
   }
 
-  /** A write with an answer: it made a revision that nobody had before, or changed nothing. */
+  /** Checks an acknowledged write: it must have created a new revision, and its response must match the model. */
   #wrote(
     what: string,
     text: string,
@@ -309,7 +311,7 @@ export class KvClient {
     this.#history.floor = Math.max(this.#history.floor, rev);
   }
 
-  /** What did nothing, or only read, at `rev`. */
+  /** Checks the response to a read, or to a write that changed nothing, against the model at `rev`. */
   #saw(what: string, text: string, wanted: string | undefined, rev: number, floor: number): void {
     const { world } = this.#caller;
     this.#history.counts.checked++;
@@ -331,9 +333,9 @@ export class KvClient {
     if (code === undefined || code === Code.Unavailable || code === Code.DeadlineExceeded)
       this.#history.counts.unknown++;
     else this.#history.counts.refused++;
-    // etcd has no better code for a proposal that raft did not take.
+    // etcd reports a dropped raft proposal with the code Unknown.
     const dropped = code === Code.Unknown && error?.message.includes('raft proposal dropped') === true;
-    // A transaction takes effect although a row of its answer cannot be read.
+    // An injected read error can fail a transaction's response, even though the transaction took effect.
     const isUnread =
       error?.status.message === errors.damagedRow.message &&
       this.#caller.cluster.machines.some((m) => m.disk.faultCounts.readError > 0);
@@ -565,7 +567,7 @@ export function fullRange(r: Partial<RangeRequest>): RangeRequest {
   };
 }
 
-/** Values are unique, so a txn that puts anything is known by them. */
+/** Identifies a transaction by the values that it puts, which are unique. */
 function txnTag(txn: TxnRequest): string {
   return [...txn.success, ...txn.failure]
     .map((o) =>

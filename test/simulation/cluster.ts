@@ -13,24 +13,24 @@ import { SimCrash } from './sim-disk.ts';
 import type { Owner, World } from './world.ts';
 import type { RunningServer } from '../../src/server/server-types.ts';
 
-/** A known mistake, put on through seams that only a simulation has. */
+/** A known bug, injected through hooks that exist only in the simulation. */
 export interface Bug {
   readonly name: string;
   /** The rule it breaks. */
   readonly rule: string;
-  /** Replaces methods of classes for one run; returns the way back. */
+  /** Patches class methods for one run. Returns a function that restores them. */
   install?(cluster: Cluster): () => void;
-  /** Something around a machine's disk. */
+  /** Wraps a machine's disk. */
   disk?(disk: Disk, machine: Machine): Disk;
-  /** Before the member starts: public parts of it may be replaced. */
+  /** Called before the member starts, so that the bug can patch its public methods. */
   onServerBuilt?(process: Process, server: RunningServer, cluster: Cluster): void;
-  /** Knobs without which the mistake cannot show. */
+  /** Adjusts the settings so that the bug can occur. */
   knobs?(knobs: Knobs): Knobs;
-  /** Faults beside those of the plan, without which it seldom shows. */
+  /** Adds faults to the plan that make the bug more likely to occur. */
   faults?(knobs: Knobs): readonly Fault[];
 }
 
-/** How often members give up memory, ms. */
+/** The interval at which members release memory. */
 const releaseMs = 7000;
 
 export class Cluster {
@@ -71,11 +71,11 @@ export class Cluster {
     snapshotsTaken: 0,
     storesTaken: 0,
   };
-  /** Machines come back by themselves after this; undefined: a schedule says when. */
+  /** Called when a process dies by itself, to restart it. If unset, the caller must schedule restarts. */
   onDied: ((machine: Machine) => void) | undefined;
-  /** A machine was refused by the cluster it wants to join, or nobody answered. */
+  /** Called when a machine fails to join, because the cluster refused it or did not respond. */
   onFailedJoin: ((machine: Machine) => void) | undefined;
-  /** Chance of a crash at a named point; 0 off. */
+  /** The probability of a crash at each failpoint; 0 disables them. */
   crashPoint = 0;
   readonly #byId = new Map<MemberId, Machine>();
   readonly #points: SeededRandom;
@@ -136,7 +136,7 @@ export class Cluster {
     this.world.trace?.(
       `${process.machine.name} is ${formatIdAsHex(memberId)}, term ${server.raft.term}, applied ${server.member.appliedIndex}, log to ${server.raft.lastIndex}`,
     );
-    // Under load as well, where it has most to do.
+    // Release memory under load too, when there is most to release.
     process.clock.every(releaseMs, () => void server.releaseMemory());
     if (this.knobs.fencing !== true) this.oracle.onServerBuilt(process, server);
     this.bug?.onServerBuilt?.(process, server, this);
@@ -146,7 +146,7 @@ export class Cluster {
     this.oracle.onProcessEnded(process);
   }
 
-  /** A process ended without anybody's doing it. */
+  /** Reports that a process has exited by itself. */
   died(machine: Machine): void {
     this.onDied?.(machine);
   }
@@ -164,7 +164,7 @@ export class Cluster {
     this.oracle.forget(machine);
   }
 
-  /** The cluster has removed it; it may not have noticed. */
+  /** Retires a machine whose member was removed, even if the member has not noticed yet. */
   removed(machine: Machine): void {
     if (machine.retired) return;
     machine.retire();
@@ -192,7 +192,7 @@ export class Cluster {
     return this.machines.filter((m) => !m.retired && !m.waiting);
   }
 
-  /** Named points of the server's code, at which it may go down, or sleep. */
+  /** Failpoints that crash the current machine with the probability `crashPoint`. */
   get failpoints(): FailpointController {
     const hit = (name: string): undefined => {
       const owner = this.world.current?.process;
@@ -231,7 +231,7 @@ export class Cluster {
 
   #thrown(by: Owner | undefined, error: unknown): void {
     const owner = by?.process;
-    // Whoever throws it has taken the machine down.
+    // The code that throws SimCrash has already taken the machine down.
     if (error instanceof SimCrash) return;
     if (owner instanceof Process) {
       if (!owner.alive) return;

@@ -1,4 +1,4 @@
-/** A disk changes a stored row of a member that has others: it gets the row back, and no member has other data than the rest. */
+/** Tests that a member repairs a corrupt row from its peers, and that all members end with the same data. */
 import { expect, it } from 'vitest';
 import { KV, type MethodDef, Watch } from '../../src/api/gen/methods.ts';
 import type { WatchResponse } from '../../src/api/gen/etcdserverpb.ts';
@@ -13,7 +13,7 @@ const key = Buffer.from('bad');
 
 type Answer = { readonly reply: unknown } | { readonly error: Error };
 
-/** Stops a machine in order, changes a stored value, and starts it again. */
+/** Shuts a member down gracefully, corrupts a stored value, and restarts it. */
 async function damage(world: World, machine: Machine, wait: Wait): Promise<void> {
   const { process } = machine;
   let stopped = false;
@@ -33,7 +33,7 @@ async function damage(world: World, machine: Machine, wait: Wait): Promise<void>
   machine.start();
 }
 
-/** A cluster that was one machine and took a second, after which the first one's disk changed a row. */
+/** Grows a cluster from one member to two, then corrupts a row on the first member's disk. */
 async function setUp(world: World, cluster: Cluster, wait: Wait) {
   cluster.bootstrap(1);
   const [first] = cluster.machines as [Machine];

@@ -6,10 +6,10 @@ import type { Machine } from './machine.ts';
 import { Operator } from './operator.ts';
 import { TransientReadErrors } from './transient-read-errors.ts';
 
-/** A machine that went down by itself comes back after this. */
+/** The delay before a crashed machine is restarted. */
 const restartMs = 500;
 
-/** Mean time of an operation on the slowest of slow disks, and what hardly any takes. */
+/** The mean latency of the slowest disk, and a bound that almost no operation exceeds. */
 const slowestMeanMs = 1000;
 const slowestMs = 10 * slowestMeanMs;
 
@@ -79,7 +79,7 @@ export class FaultDriver {
         return;
       case 'pause':
         counts.pauses++;
-        // A shorter pause does not end a longer one: what waited for that would come after what waits for this.
+        // Never shorten a running pause, since that would reorder the events that wait for it.
         machine.pausedUntil = Math.max(machine.pausedUntil, world.now + fault.ms);
         return;
       case 'partition':
@@ -140,7 +140,7 @@ export class FaultDriver {
         return;
       case 'lostIndex':
         counts.lostIndexes++;
-        // Without an index and without room for another there is nothing to be done.
+        // Clear file faults first: a member cannot recover if it has no index and no space to rebuild it.
         machine.disk.failingFiles = undefined;
         if (fault.dice % 2 === 0) machine.powerOff();
         else machine.die('process');
@@ -162,7 +162,7 @@ export class FaultDriver {
         world.after(fault.ms * 3, () => (machine.disk.failingFiles = undefined));
         return;
       case 'refusesSnapshots':
-        // It falls behind first, so that it needs one.
+        // Take the member down first, so that it falls behind and needs a snapshot.
         machine.die('process');
         this.#restartIn(machine, fault.ms);
         machine.refusesSnapshots = true;
@@ -187,7 +187,7 @@ export class FaultDriver {
     }
   }
 
-  /** An orderly stop; `stopped` runs when the machine is down. */
+  /** Shuts a member down gracefully, then calls `stopped`. */
   #stop(machine: Machine, ms: number, stopped: () => void): void {
     const { process } = machine;
     if (process?.channel === undefined) return;
@@ -211,12 +211,12 @@ export class FaultDriver {
     world.after(ms, () => {
       undo();
       if (knobs.staysUp === true) {
-        // Who has met an error may still be on its way down.
+        // A process that hit a disk error may still be shutting down.
         world.after(restartMs, () => (machine.diskFaulty = false));
         machine.lateErrorsUntil = world.now + slowestMs;
         return;
       }
-      // What the failed syncs left in memory is not on the disk, whatever a reader sees.
+      // Drop the page cache: after a failed sync, it holds data that is readable but not on the disk.
       if (machine.process === undefined) machine.disk.crash();
       else machine.powerOff();
       machine.diskFaulty = false;
@@ -244,7 +244,7 @@ export class FaultDriver {
         for (const m of others) cut.push([m.number, machine.number]);
         break;
       case 4:
-        // `machine` sees both sides.
+        // A partial partition: `machine` stays connected to both sides.
         for (const a of others) for (const b of others) if (a.number < b.number && side(a) !== side(b)) both(a, b);
         break;
       default:
@@ -256,7 +256,7 @@ export class FaultDriver {
     });
   }
 
-  /** All machines up, links and disks good. A pause ends when it ends: what waits for it must stay in order. */
+  /** Restarts all machines, and repairs links and disks. Pauses run to their end, to keep delayed events in order. */
   heal(): void {
     const cluster = this.#cluster;
     const { network, world } = cluster;

@@ -1,9 +1,10 @@
-// Emptied, copied, restored and forced members. `npm run sim -- --fencing --seeds 10000` is the long form.
+// Tests the fencing of wiped, copied, restored and forced members. For a long run: `npm run sim -- --fencing --seeds
+// 10000`.
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { run, repoRoot } from '../support/member.ts';
 
-// In the bundle, since a start loads some modules only when it needs them, which takes real time here.
+// Run the bundled simulator: start-up imports some modules lazily, which would take real time under the test runner.
 it('every fencing scenario passes, and every row of the decision table is needed by one', async () => {
   const args = [join(repoRoot, 'scripts/test/sim.mjs'), '--fencing', '--rows'];
   const { code, stdout } = await run(process.execPath, args, { timeoutMs: 500_000 });

@@ -9,7 +9,7 @@ const fakes = [
   [performance, 'now'],
 ] as const;
 
-/** @returns the way to take it off. */
+/** @returns a function that removes the guard */
 export function guardGlobals(used: (what: string) => void): () => void {
   const undo: (() => void)[] = [];
   for (const [owner, name] of fakes) {
@@ -18,7 +18,7 @@ export function guardGlobals(used: (what: string) => void): () => void {
     const own = Object.prototype.hasOwnProperty.call(holder, name);
     holder[name] = (...args: unknown[]): unknown => {
       const stack = new Error().stack ?? '';
-      // Test runners and Node itself go on with their own affairs.
+      // Ignore calls from the test runner and from Node itself.
       if (/\/(src|test\/simulation)\//.test(stack.split('\n').slice(2, 4).join('\n'))) used(`${name}: ${stack}`);
       return before.apply(owner, args);
     };

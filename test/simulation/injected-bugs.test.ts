@@ -1,4 +1,4 @@
-// Tests the tester: known mistakes, each of which the simulator has to find. `npm run sim -- --bugs --seeds 2000` is the long form, from seed 1.
+// Tests that the simulator detects each injected bug. For a long run from seed 1: `npm run sim -- --bugs --seeds 2000`.
 import { expect, it } from 'vitest';
 import { findBug, bugs } from './bugs.ts';
 import { generatePlan } from './knobs.ts';

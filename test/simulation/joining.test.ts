@@ -1,4 +1,4 @@
-/** Machines that join while the cluster changes. */
+/** Tests members that join while the cluster's membership changes. */
 import { expect, it } from 'vitest';
 import { Cluster as ClusterRpc, KV } from '../../src/api/gen/methods.ts';
 import type { Cluster } from './cluster.ts';

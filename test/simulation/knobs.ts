@@ -11,16 +11,16 @@ export interface Knobs {
   members: number;
   tickMs: number;
   electionTicks: number;
-  /** Of the workload and the faults. */
+  /** How long the workload and the faults last. */
   durationMs: number;
   clients: number;
   keys: number;
   valueBytesMax: number;
-  /** Mean rest of a client between two requests. */
+  /** A client's mean delay between two requests. */
   thinkMs: number;
-  /** Chance of reading. */
+  /** The probability that a request is a read. */
   reads: number;
-  /** Chance that a client stays with its member. */
+  /** The number of watch clients. */
   watchers: number;
   leaseClients: number;
   compactions: boolean;
@@ -30,11 +30,13 @@ export interface Knobs {
   lookMs: number;
   flags: string[];
   sizes: StorageSizes;
-  /** After a failed sync the machine stays up, and with it what the system has in memory and the disk has not. Else it goes down as well. */
+  /**
+   * Whether a machine stays up after a failed sync, keeping unsynced data in its page cache. Otherwise it loses power.
+   */
   staysUp?: boolean;
-  /** Members send each other the files of the store. */
+  /** Whether snapshots are sent as the store's files. */
   storeFiles?: boolean;
-  /** Members check each other's history. There may be several histories then, so the oracle does not watch. */
+  /** Enables fencing. Members may then have different histories, so the oracle is disabled. */
   fencing?: boolean;
 }
 
@@ -64,7 +66,7 @@ export const faultKinds = [
   'refusesSnapshots',
   'readError',
 ] as const;
-/** How often each is drawn beside the others. */
+/** The relative frequency of each fault kind; 1 by default. */
 const weights: Partial<Record<FaultKind, number>> = {
   partition: 4,
   pause: 2,
@@ -76,7 +78,9 @@ const weights: Partial<Record<FaultKind, number>> = {
 };
 export type FaultKind = (typeof faultKinds)[number];
 
-/** Each of these in that share of the seeds, drawn from a stream of its own: a kind that is added changes no other plan. */
+/**
+ * The fraction of seeds that get each fault kind. Each has its own random stream, so a new kind changes no other plan.
+ */
 export type FaultProbabilities = Partial<Record<FaultKind, number>>;
 const rareKinds: FaultProbabilities = {
   lostIndex: 0.1,
@@ -89,14 +93,14 @@ const rareKinds: FaultProbabilities = {
   refusesSnapshots: 0.1,
   readError: 0.15,
 };
-/** Share of seeds that run for long enough that files are purged, with as few kept as can be. */
+/** The fraction of seeds that run long enough to purge old files, with minimal retention. */
 const longShare = 0.03;
 const longMs = 100_000;
 /** Share of seeds whose machines stay up after a failed sync. */
 const staysUpShare = 0.75;
-/** Share of seeds in which a store travels as files. */
+/** Share of seeds in which snapshots are sent as store files. */
 const storeFilesShare = 0.8;
-/** Of seeds in which members that are behind get entries from the write-ahead log, where it has them. */
+/** Share of seeds in which lagging members catch up from the leader's WAL, if it still has the entries. */
 const prefersLogShare = 0.5;
 /** Share of seeds whose index has several key trees, as that of a very large store. */
 const indexRunsShare = 0.25;
@@ -106,11 +110,11 @@ const unhashedShare = 0.4;
 export interface Fault {
   readonly at: number;
   readonly kind: FaultKind;
-  /** Which machine: an index among those there are, −1 the leader. */
+  /** The index of the affected machine, or −1 for the leader. */
   readonly target: number;
-  /** How long it lasts, or until the machine comes back. */
+  /** The duration of the fault, or the machine's downtime. */
   readonly ms: number;
-  /** What else there is to decide. */
+  /** Random bits that select the variant of the fault. */
   readonly dice: number;
 }
 
@@ -120,12 +124,12 @@ export interface Plan {
   readonly faults: readonly Fault[];
 }
 
-/** The first kinds: each seed picks among them. */
+/** The fault kinds from which every seed picks a subset. */
 const commonKinds = faultKinds.slice(0, faultKinds.indexOf('members') + 1);
 
 const pick = <T>(random: SeededRandom, list: readonly T[]): T => list[random.u32() % list.length] as T;
 
-/** @param also  other shares than a seed's own, for a run that is after something */
+/** @param also  overrides the probabilities of fault kinds, for a run that targets them */
 export function generatePlan(seed: number, also: FaultProbabilities = {}): Plan {
   const random = new Seeded(Math.imul(seed + 1, 0x2545f491) ^ 0x1b873593);
   const chance = (p: number): boolean => random.float() < p;
@@ -170,7 +174,7 @@ export function generatePlan(seed: number, also: FaultProbabilities = {}): Plan 
       '--corrupt-check-time=3s',
       '--compact-hash-check-time=2s',
       `--feature-gates=CompactHashCheck=true,InitialCorruptCheck=${chance(0.5)}`,
-      // Strict, a change needs five seconds in which everybody is connected.
+      // Usually off, since the strict check allows a change only after all members were connected for five seconds.
       `--strict-reconfig-check=${chance(0.2)}`,
     ],
     sizes: {
@@ -223,7 +227,7 @@ function withRareFaults(
   return [...faults, ...more].sort((a, b) => a.at - b.at);
 }
 
-/** The same plan, stretched over several purges. There is less of a workload in each second, and the log has small segments, so that some can go. */
+/** Stretches a plan over several file purges, with a lower request rate and small WAL segments that can be purged. */
 export function extendPlan(plan: Plan): Plan {
   const { knobs, seed } = plan;
   const stretch = longMs / knobs.durationMs;
@@ -249,7 +253,7 @@ export function extendPlan(plan: Plan): Plan {
   };
 }
 
-/** Each seed first picks which kinds there are at all. */
+/** Picks a subset of the fault kinds, then schedules random faults of those kinds. */
 function drawFaults(random: SeededRandom, knobs: Knobs): Fault[] {
   const none = random.float() < 0.05;
   const chosen = commonKinds.filter(() => random.float() < 0.45 && !none);
@@ -257,7 +261,7 @@ function drawFaults(random: SeededRandom, knobs: Knobs): Fault[] {
   const faults: Fault[] = [];
   if (kinds.length === 0) return faults;
   const meanGapMs = pick(random, [300, 700, 1500]);
-  // Long enough for another leader, or too short for it.
+  // Depending on the seed, faults are shorter or longer than an election timeout.
   const scaleMs = knobs.tickMs * knobs.electionTicks * pick(random, [0.5, 2, 6]);
   for (
     let at = 200 + random.float() * meanGapMs;

@@ -6,14 +6,14 @@ import type { Effect } from './model.ts';
 import type { World } from './world.ts';
 
 interface Held {
-  /** Nobody may end it before, in simulated ms. */
+  /** The simulated time before which the lease must not expire, in ms. */
   safeUntil: number;
   revokedAt: number | undefined;
-  /** A client wants it gone: it may go at any time. */
+  /** Whether a client has requested revocation, so that the lease may end at any time. */
   revoking: boolean;
 }
 
-/** Clocks differ by the knob's share; a millisecond is lost in rounding. */
+/** Checks that no lease expires early, allowing for clock drift and a millisecond of rounding. */
 export class LeaseChecker {
   readonly #world: World;
   readonly #slack: number;
@@ -25,7 +25,7 @@ export class LeaseChecker {
     this.#slack = 1 - drift * 1.2;
   }
 
-  /** A grant or renewal that was asked for at `calledAt` and has been answered. */
+  /** Records a successful grant or renewal that was sent at `calledAt`. */
   renewed(id: bigint, calledAt: number, ttlSeconds: number): void {
     const lease = this.#held.get(id) ?? { safeUntil: 0, revokedAt: undefined, revoking: false };
     this.#held.set(id, lease);
@@ -56,7 +56,7 @@ export class LeaseChecker {
   }
 }
 
-/** Grants, renews for a while, then lets go or revokes. */
+/** A client that grants a lease, renews it for a while, then revokes it or lets it expire. */
 export class LeaseClient {
   readonly #caller: Caller;
   readonly #rule: LeaseChecker;
@@ -98,7 +98,7 @@ export class LeaseClient {
       this.#letGo(id);
       return;
     }
-    // Often enough, or nearly too late.
+    // Renew after 20% to 90% of the TTL.
     world.after(ttl * 1000 * (0.2 + random.float() * 0.7), () => {
       this.#renew(id, (left) => {
         if (left === 0) this.#grant();

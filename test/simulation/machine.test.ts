@@ -1,10 +1,10 @@
-/** Machines themselves: what the faults of a plan rely on. */
+/** Tests the simulated machine's crash and restart, on which fault injection relies. */
 import { expect, it } from 'vitest';
 import { Cluster } from './cluster.ts';
 import { generatePlan } from './knobs.ts';
 import { World } from './world.ts';
 
-/** Both a first start and a later one have as many. */
+/** Both a first start and a restart perform at least this many disk operations. */
 const operationsMax = 15;
 
 it('a simulated machine can crash at any disk operation of start-up and serves after a restart', async () => {

@@ -22,22 +22,22 @@ import type { Cluster } from './cluster.ts';
 import { type ClockTraits, type Owner, SimClock, type World } from './world.ts';
 import type { RunningServer, StorageSizes } from '../../src/server/server-types.ts';
 
-/** One life of the server on a machine. */
+/** One run of the server on a machine, from start to exit. */
 export class Process implements Owner {
   readonly machine: Machine;
   readonly incarnation: number;
   readonly startedAt: number;
   alive = true;
-  /** From the moment it talks to others. */
+  /** Set once the server communicates with its peers. */
   server: RunningServer | undefined;
   builtAt = Infinity;
-  /** From the moment it serves clients. */
+  /** Set once the server serves clients. */
   channel: InProcessChannel | undefined;
   readonly clock: SimClock;
   readonly peers: SimPeers;
-  /** It began with a database file that somebody else had written to. */
+  /** Whether the process started from a database file that another program had modified. */
   tookOver = false;
-  /** Runs when it dies: connections break. */
+  /** Callbacks that break the process's connections when it dies. */
   readonly onDeath = new Set<() => void>();
 
   constructor(machine: Machine, incarnation: number) {
@@ -72,7 +72,7 @@ export interface MachineOptions {
   readonly cluster: Cluster;
   readonly number: number;
   readonly traits: ClockTraits;
-  /** Flags beside names and URLs. */
+  /** Server flags other than names and URLs. */
   readonly flags: readonly string[];
   readonly sizes: StorageSizes;
 }
@@ -85,33 +85,33 @@ export class Machine {
   readonly traits: ClockTraits;
   readonly disk: SimDisk;
   process: Process | undefined;
-  /** How the next start names the cluster. */
+  /** The value of `--initial-cluster` for the next start. */
   initialCluster = '';
-  /** Of the member whose data it holds, from its first life on. */
+  /** The id of the member whose data is on the disk. Set at the first start. */
   memberId: MemberId | undefined;
   joining = false;
-  /** Not part of the cluster yet. */
+  /** Whether the machine is still waiting to be added to the cluster. */
   waiting = false;
   pausedUntil = 0;
   spentUntil = 0;
-  /** Out of the cluster, for good. */
+  /** Whether the machine has permanently left the cluster. */
   retired = false;
   incarnations = 0;
-  /** Its disk was told to fail: a process that ends over it does as it should. */
+  /** Whether disk errors are being injected, in which case the process may exit because of them. */
   diskFaulty = false;
-  /** A slow disk may tell until then of an error that it has met before. */
+  /** Until this time, a slow disk may still report an error that was injected earlier. */
   lateErrorsUntil = 0;
-  /** Set: the process has to end by itself, and this runs when it has. */
+  /** If set, the process is expected to exit by itself, and this is called when it does. */
   stopsFor: ((process: Process, error: unknown) => void) | undefined;
-  /** It answers every snapshot as a member without disk space does. */
+  /** Whether the member rejects every snapshot, as if it had no disk space. */
   refusesSnapshots = false;
-  /** An orderly stop leaves etcd's database file. */
+  /** Whether a graceful shutdown writes an etcd database file. */
   leavesFile = false;
-  /** For the next starts. */
+  /** Additional flags for subsequent starts. */
   extraFlags: readonly string[] = [];
-  /** It skips fencing, and answers only what an etcd answers. */
+  /** Whether the member imitates etcd: it skips fencing, and serves only etcd's peer requests. */
   isEtcd = false;
-  /** It sends raft's messages, but does not list its members. */
+  /** Whether the member ignores requests for its member list, while still sending raft messages. */
   dropsRequests = false;
   readonly #flags: readonly string[];
   readonly #sizes: StorageSizes;
@@ -185,7 +185,7 @@ export class Machine {
     );
     const disk: Disk = cluster.bug?.disk?.(this.disk, this) ?? this.disk;
     const machine = this;
-    // Bound to this life: what a crash leaves behind in promises may still run for a moment.
+    // Bind the dependencies to this process, since its promise callbacks may still run briefly after a crash.
     const begin = (): Promise<RunningServer> =>
       startServer({
         config,
@@ -235,7 +235,7 @@ export class Machine {
     });
   }
 
-  /** The process ends by itself. */
+  /** Handles a process that exits by itself. */
   ended(process: Process, error: unknown): void {
     if (!process.alive) return;
     const { cluster } = this;
@@ -266,13 +266,13 @@ export class Machine {
     } else {
       cluster.refused(this, error, text);
     }
-    // After a failed sync the system shows what the disk does not have, for as long as the machine is up.
+    // After a failed sync, the page cache holds data that the disk lacks, until the machine loses power.
     if (error instanceof DiskError && error.code === 'EIO' && cluster.knobs.staysUp !== true) this.powerOff();
     else this.die('process');
     cluster.died(this);
   }
 
-  /** It learned that it is no member any more: while it ran, or at a start, from the store. */
+  /** Whether the error says that the member was removed, as detected at run time or from the store at start-up. */
   #saysRemoved(error: unknown): boolean {
     return (
       error instanceof MemberRemovedError ||
@@ -280,7 +280,7 @@ export class Machine {
     );
   }
 
-  /** `power`: what is not synced may be lost. */
+  /** Ends the process. With `power`, unsynced data may be lost. */
   die(how: 'power' | 'process'): void {
     const { process } = this;
     this.process = undefined;
@@ -301,14 +301,14 @@ export class Machine {
     this.die('power');
   }
 
-  /** Wiped: what comes next on it is another member. */
+  /** Stops the machine permanently. Its member never returns. */
   retire(): void {
     this.retired = true;
     this.die('process');
   }
 }
 
-/** Everything goes into the trace when one is kept; the text of a log is no part of the hash. */
+/** Creates a log that writes to the trace, if tracing is on. Log text does not affect the run's hash. */
 function simLog(machine: Machine): Log {
   const { world } = machine.cluster;
   const line = (level: string, message: string, fields?: Readonly<Record<string, unknown>>): void => {

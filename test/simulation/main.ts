@@ -1,19 +1,19 @@
 /**
- * `npm run sim`
+ * The command line of the cluster simulator: `npm run sim`
  *
  *   --seeds N --from S   run N seeds from S on (default 100 from 1)
  *   --for SECONDS        begin no seed after that time
- *   --json FILE          add the figures of this run to a file, as one line
+ *   --json FILE          append the metrics of this run to a file, as one line
  *   --plan FILE          run one plan, as printed for a failing seed, instead of seeds
  *   --no-shrink          print a failing seed as it is
  *   --trace              print every step of the seeds
- *   --hashes             print what each seed's run comes to: a change that changes no behaviour changes none of them
+ *   --hashes             print the hash of each run, which a pure refactoring must not change
  *   --twice              run each seed twice and compare
- *   --with KIND,KIND     faults of these kinds in every seed
- *   --long               every seed over several purges of old files
- *   --bug NAME           with a known mistake: stops at the first seed that finds it
- *   --bugs               each known mistake in turn
- *   --sound              with --bug: its knobs and faults without the mistake, which must break no rule
+ *   --with KIND,KIND     inject faults of these kinds in every seed
+ *   --long               extend every seed over several purges of old files
+ *   --bug NAME           inject a known bug, and stop at the first seed that detects it
+ *   --bugs               inject each known bug in turn
+ *   --sound              with --bug: use its settings and faults without the bug; the run must pass
  *   --liveness           permanent faults in a minority: the healthy majority must keep serving
  *   --all-slow           all disks or links are slow: the cluster must keep its leader and its leases
  *   --fencing            emptied, copied, restored and forced members instead of the usual faults
@@ -114,7 +114,7 @@ export async function main(argv: readonly string[]): Promise<number> {
   return failed === 0 ? 0 : 1;
 }
 
-/** The first seed that finds each. */
+/** Searches for the first seed that detects each bug. */
 async function huntAll(
   wanted: readonly Bug[],
   from: number,

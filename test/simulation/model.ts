@@ -44,7 +44,7 @@ export interface Effect {
   readonly compactRev: number;
   readonly leases: number;
   readonly error: string | undefined;
-  /** The answer without headers. */
+  /** The expected response as canonical text, without headers. */
   readonly text: string;
 }
 
@@ -67,12 +67,12 @@ export class Model {
   compactRev = 0;
   readonly leases = new Map<bigint, ModelLease>();
   readonly #rows = new Map<string, Row[]>();
-  /** Sorted. */
+  /** All keys, sorted. */
   readonly #keys: string[] = [];
-  /** By revision. */
+  /** The watch events, indexed by revision. */
   readonly events: (readonly ModelEvent[] | undefined)[] = [];
   readonly effects: (Effect | undefined)[] = [];
-  /** By revision: the entry that made it. */
+  /** The log entry that created each revision, indexed by revision. */
   readonly makers: (Effect | undefined)[] = [];
 
   apply(index: number, request: InternalRaftRequest): Effect {
@@ -143,7 +143,7 @@ export class Model {
     return rangeText(this.view(rev), request);
   }
 
-  /** A txn that writes nothing, run at `rev`: its answer, or undefined when it would write. */
+  /** Evaluates a transaction at `rev`. Returns its response, or undefined if it would write. */
   readOnlyTxn(request: TxnRequest, rev: number): string | undefined {
     const view = this.view(rev);
     const run = (txn: TxnRequest): string | undefined => {
@@ -165,7 +165,7 @@ export class Model {
     return run(request);
   }
 
-  /** @internal For the writer. */
+  /** @internal Used only by `Writer`. */
   add(row: Row): Row | undefined {
     let rows = this.#rows.get(row.key);
     if (rows === undefined) {
@@ -252,7 +252,7 @@ class Writer {
   }
 
   txn(txn: TxnRequest): string {
-    // All compares run before anything is written, inner ones too: decide first.
+    // Evaluate all comparisons, including nested ones, before any write.
     const plan = this.#decide(txn);
     return this.#run(txn, plan);
   }
@@ -342,7 +342,7 @@ function compareRow(row: Row | undefined, c: Compare): number {
   }
 }
 
-// Canonical texts, of the model's answers and of real ones.
+// The functions below format model responses and real responses as canonical text, for comparison.
 
 function rowText(row: Row): string {
   return `${row.key}=${row.value}@${row.create}/${row.mod}v${row.version}l${row.lease}`;
@@ -358,7 +358,7 @@ export function kvText(kv: KeyValue): string {
 }
 
 function rangeText(view: View, request: RangeRequest): string {
-  // Keys only: etcd 3.7 leaves out the lease as well.
+  // With `keysOnly`, etcd 3.7 omits the lease as well as the value.
   const rows = matching(view, request.key, request.rangeEnd);
   const shown = request.countOnly ? [] : request.limit > 0 ? rows.slice(0, request.limit) : rows;
   const texts = shown.map((r) => rowText(request.keysOnly ? { ...r, value: '', lease: 0n } : r));

@@ -4,7 +4,7 @@ import type { World } from './world.ts';
 
 export interface LinkFaults {
   readonly delayMinMs: number;
-  /** Exponential, on top of the least. */
+  /** The mean of an exponentially distributed delay that is added to `delayMinMs`. */
   readonly delayMeanMs: number;
   readonly loss: number;
   readonly duplicate: number;
@@ -16,10 +16,10 @@ interface Link {
   readonly random: SeededRandom;
   lastArrival: number;
   cut: boolean;
-  /** Since when it has not been cut. */
+  /** The time at which the link last came up. */
   upSince: number;
   clogUntil: number;
-  /** Goes up when everything under way is lost. */
+  /** Incremented to drop all messages in flight. */
   epoch: number;
   /** Latency in addition to that of all links. */
   extraDelayMs: number;
@@ -60,7 +60,8 @@ export class Network {
   }
 
   /**
-   * Has `arrive` run after the link's delay, or never. Of a reliable one a loss is a delay, as in a stream that sends again; but a cut takes it.
+   * Calls `arrive` after the link's delay, unless the message is lost. Packet loss only delays a `reliable` message, as
+   * with TCP retransmission, but a cut link drops it too.
    */
   send(from: number, to: number, reliable: boolean, repeatable: boolean, arrive: () => void, plain = false): void {
     const link = this.#link(from, to);
@@ -123,12 +124,12 @@ export class Network {
     link.cut = cut;
   }
 
-  /** What is sent until then arrives after it. */
+  /** Holds back messages on a link for the next `ms`. */
   clog(from: number, to: number, ms: number): void {
     this.#link(from, to).clogUntil = this.#world.now + ms;
   }
 
-  /** The connections between two machines break: what is under way is lost. */
+  /** Resets the connections between two machines, dropping all messages in flight. */
   reset(a: number, b: number): void {
     for (const link of [this.#link(a, b), this.#link(b, a)]) {
       link.epoch++;

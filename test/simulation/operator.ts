@@ -6,14 +6,14 @@ import type { Cluster } from './cluster.ts';
 import type { Machine } from './machine.ts';
 import type { ClusterMember } from '../../src/server/membership/member-json.ts';
 
-/** Machines of a run, the removed ones included: the ids of links are small. */
+/** The maximum number of machines in a run, including removed ones. Link ids require small machine numbers. */
 const machinesMax = 10;
 const membersMax = 5;
 const retryMs = 400;
-/** A machine that could not be added by then is given up. */
+/** The operator gives up adding a machine after this many attempts. */
 const attemptsMax = 40;
 
-/** As much of a member as a list tells, of whichever port. */
+/** The member fields that both the client port and the peer port list. */
 interface Listed {
   readonly name: string;
   readonly peerURLs: readonly string[];
@@ -24,9 +24,9 @@ export class Operator {
   readonly #caller: Caller;
   #busy = false;
   #stopped = false;
-  /** A removal was asked for and never answered. */
+  /** Whether a removal request had an unknown outcome. */
   #unsureRemoval = false;
-  /** Machines that are to join and have not started yet, or that are to be removed for good. */
+  /** The number of machines that are waiting to join or to be permanently removed. */
   #joining = 0;
 
   constructor(cluster: Cluster) {
@@ -34,7 +34,7 @@ export class Operator {
     this.#caller = new Caller(cluster, 30);
   }
 
-  /** No more changes of its own accord; what was begun is finished. */
+  /** Stops starting new changes. Changes in progress still complete. */
   stop(): void {
     this.#stopped = true;
   }
@@ -43,7 +43,7 @@ export class Operator {
     return this.#joining === 0;
   }
 
-  /** A request of its own is under way. If it removes a member, another one that loses its data meanwhile costs the quorum. */
+  /** Whether a request is in progress. If it is a removal, wiping another member meanwhile would lose the quorum. */
   get isBusy(): boolean {
     return this.#busy;
   }
@@ -89,12 +89,12 @@ export class Operator {
     }
   }
 
-  /** How the cluster is named to a machine that returns under its id. */
+  /** Returns `--initial-cluster` for a machine that rejoins with its old id. */
   clusterOf(via: Machine, machine: Machine): string {
     return clusterText(this.#cluster, machine, listedOf(via.process?.server?.member.cluster.members()));
   }
 
-  /** A machine whose data are lost is taken out of the cluster, for as long as that takes. */
+  /** Removes a member that has lost its data, retrying until that succeeds. */
   replace(machine: Machine, id: bigint): void {
     machine.waiting = true;
     this.#joining++;
@@ -126,7 +126,10 @@ export class Operator {
     this.#switchOff(id);
   }
 
-  /** Whoever was there learns of it by itself, or is switched off in the end: not while another one, which lost power meanwhile, still needs its vote. */
+  /**
+   * Switches off a removed member that has not stopped by itself. Waits while another member still lists it, since that
+   * member may need its vote after a power loss.
+   */
   #switchOff(id: bigint): void {
     this.#cluster.world.after(3000, () => {
       const gone = this.#cluster.machineOf(id);
@@ -137,10 +140,10 @@ export class Operator {
     });
   }
 
-  /** Somebody's second try: the address is there already, and the change is refused when it is applied. */
+  /** Adds an existing peer URL again. The change must be rejected when it is applied. */
   #addAgain(dice: number, done: () => void): void {
     const machine = this.#caller.machine();
-    // A removal that nobody has heard of may come through yet, and make room for the address.
+    // A removal with an unknown outcome may still be applied, which would free the URL.
     if (machine === undefined || this.#unsureRemoval) return done();
     this.#caller.call(machine, ClusterRpc.memberList, { linearizable: true }, (list) => {
       if (!('ok' in list)) return done();
@@ -151,7 +154,7 @@ export class Operator {
         ClusterRpc.memberAdd,
         { peerURLs: [...peerURLs], isLearner: (dice >>> 20) % 2 === 0 },
         (answer) => {
-          // Whoever had the address may have been removed meanwhile.
+          // The addition may succeed if the URL's owner was removed meanwhile, so check only for duplicates.
           const owners =
             'ok' in answer
               ? answer.ok.members.filter((m) => m.peerURLs.some((url) => peerURLs.includes(url))).length
@@ -179,8 +182,8 @@ export class Operator {
   }
 
   /**
-   * Looks first: of two voters none is removed while anything may happen (see `QuietFaults.removeAllButOne`). Of three, the two that are left are a
-   * majority of the three.
+   * Removes a member, unless it is one of only two voters: that is unsafe during other faults (see
+   * `ExclusiveFaults.removeAllButOne`). With three voters, the remaining two are a majority of the old configuration.
    */
   #remove(id: bigint, done: () => void): void {
     const machine = this.#caller.machine();
@@ -203,7 +206,7 @@ export class Operator {
     machine.waiting = true;
     this.#joining++;
     let attempts = 0;
-    /** An answer to the addition got lost: it may have come through. */
+    /** Whether a MemberAdd response was lost, so that the member may have been added. */
     let unsure = false;
     const finish = (): void => {
       this.#joining--;
@@ -211,7 +214,7 @@ export class Operator {
     };
     const later = (fn: () => void): void => {
       if (++attempts > attemptsMax) {
-        // Never asked for again: the cluster goes on without it.
+        // Stop retrying. The cluster continues without this machine.
         this.#cluster.giveUp(machine);
         finish();
       } else this.#cluster.world.after(retryMs, fn);
@@ -222,7 +225,7 @@ export class Operator {
       machine.start();
       finish();
     };
-    // Of two voters the new one is the second: until it runs nobody has a quorum, to tell for sure that it was added or to serve at all.
+    // Ask the peer port: after a second voter is added, there is no quorum to serve clients until that voter runs.
     const look = (via: Machine): void => {
       this.#caller.peerMembers(via, (members) => {
         const listed = listedOf(members);
@@ -233,7 +236,7 @@ export class Operator {
     const ask = (): void => {
       const via = this.#caller.machine();
       if (via === undefined || via === machine || via.waiting) return later(ask);
-      // Whether an earlier call has come through is told by the list.
+      // The member list shows whether an earlier attempt succeeded.
       this.#caller.call(via, ClusterRpc.memberList, { linearizable: true }, (answer) => {
         if (!('ok' in answer)) {
           if (unsure) look(via);
@@ -251,7 +254,7 @@ export class Operator {
             added.error?.status.code === Code.FailedPrecondition ||
             added.error?.message.includes('unhealthy') === true
           ) {
-            // Refused for good reasons: another time, another machine.
+            // The refusal is legitimate, so give up on this machine.
             attempts = attemptsMax;
             later(ask);
           } else {
@@ -264,17 +267,18 @@ export class Operator {
     ask();
   }
 
-  /** A start that failed as the cluster has changed meanwhile: once more, with its members of now. */
+  /** Retries a join that failed because the membership changed, with the current member list. */
   retryJoin(machine: Machine): void {
     const via = this.#caller.machine();
     const again = (): void => void this.#cluster.world.after(retryMs, () => this.retryJoin(machine));
     if (machine.retired || machine.process !== undefined) return;
     if (via === undefined || this.#cluster.live.every((m) => m.process?.channel === undefined)) {
-      // Nobody serves, perhaps as this machine's vote is missing: members tell each other of the cluster all the same.
+      // No member is serving, perhaps for lack of this machine's vote. Start anyway, since peer ports still list the
+      // members.
       machine.start();
       return;
     }
-    // Without a quorum there is no better list than one member's own: it is this machine's vote that may be missing.
+    // Use one member's local list, since the cluster may have no quorum without this machine.
     this.#caller.peerMembers(via, (members) => {
       if (machine.retired || machine.process !== undefined) return;
       if (members === undefined) return again();
@@ -286,7 +290,7 @@ export class Operator {
       }
       this.#caller.call(via, ClusterRpc.memberList, { linearizable: true }, (sure) => {
         if (machine.retired || machine.process !== undefined) return;
-        // Removed before it ever came.
+        // The member was removed before it ever started.
         if ('ok' in sure && !sure.ok.members.some((m) => m.peerURLs.includes(machine.url)))
           this.#cluster.giveUp(machine);
         else again();

@@ -18,10 +18,10 @@ import { type Effect, Model } from './model.ts';
 import type { World } from './world.ts';
 import type { RunningServer } from '../../src/server/server-types.ts';
 
-/** What a member has told others, and may not forget. */
+/** The raft state that a member has sent to its peers, and that must survive a crash. */
 interface Promised {
   term: number;
-  /** In `voteTerm`. */
+  /** The vote that the member cast in `voteTerm`. */
   vote: MemberId;
   voteTerm: number;
   /** Everything up to here was acknowledged to the leader of `ackTerm`. */
@@ -39,18 +39,21 @@ interface Watched {
   rev: number;
 }
 
-/** A request may wait that long for a leader, and a member that was not heard for less than an election timeout is not late. */
+/**
+ * How late a revision's recorded time may be. This allows for waiting for a leader, and for a member that is silent for
+ * less than an election timeout.
+ */
 const timeErrorMsMax = 20_000;
 
 export class Oracle {
   readonly model = new Model();
-  /** By index. */
+  /** The hash of each entry, by raft index. */
   readonly #entryHash: number[] = [];
   readonly #committedTerm: number[] = [];
-  /** The term in which it was committed: that of the leader, who is the first to know. */
+  /** The term in which each entry was committed, taken from the leader, which learns of the commit first. */
   readonly #committedIn: number[] = [];
   readonly #ids = new Set<bigint>();
-  /** By revision: when it was first there, and the time and user in its entry. */
+  /** For each revision, when it was first applied, and the time and user in its entry. */
   readonly #written: { readonly atMs: number; readonly time: number; readonly user: string }[] = [];
   readonly #leaderOf = new Map<number, Process>();
   readonly #promised = new Map<Machine, Promised>();
@@ -62,7 +65,7 @@ export class Oracle {
   checks = 0;
   /** Members that a committed change has removed. */
   readonly removed = new Set<MemberId>();
-  /** Who was to be added as a voter, and was refused when that was applied. */
+  /** The voters whose addition was rejected when it was applied. */
   readonly refused = new Set<MemberId>();
   /** The highest index that any member has applied. */
   applied = 0;
@@ -71,7 +74,7 @@ export class Oracle {
     this.#world = world;
   }
 
-  // A life begins: what was promised in the lives before must be there.
+  // When a process starts, check that it still has everything that it acknowledged before the restart.
 
   onServerBuilt(process: Process, server: RunningServer): void {
     const { raft, member } = server;
@@ -82,7 +85,7 @@ export class Oracle {
       if (raft.term < promised.term) this.#fail(`${name} forgot term ${promised.term}, it is back at ${raft.term}`);
       if (promised.vote !== 0n && raft.term === promised.voteTerm && status.vote !== promised.vote)
         this.#fail(`${name} forgot its vote in term ${promised.voteTerm}`);
-      // A later leader may have replaced what an earlier one was told of.
+      // Check only within the same term, since a later leader may have overwritten acknowledged entries.
       if (raft.term === promised.ackTerm && raft.lastIndex < promised.ackIndex)
         this.#fail(
           `${name} forgot entries it acknowledged: ${promised.ackIndex} in term ${promised.ackTerm}, the log ends at ${raft.lastIndex}`,
@@ -101,7 +104,7 @@ export class Oracle {
     this.#checkState(watched, 'starts');
     this.checkVoters(process);
 
-    // Seen before and after: the order of the log, its content, and its effect.
+    // Wrap the apply step to check each entry's order, content and effect.
     const applyNormal = member.applyNormal.bind(member);
     member.applyNormal = (entry, untilMs) => {
       this.#beforeApply(watched, entry);
@@ -109,7 +112,7 @@ export class Oracle {
       let effect = known;
       if (known === undefined && entry.Data.length > 0) {
         const request = InternalRaftRequest.decode(entry.Data);
-        // G-KV-16: nobody proposes anything twice.
+        // G-KV-16: no request is proposed twice.
         const id = request.header?.ID ?? request.ID;
         if (this.#ids.has(id)) this.#fail(`request ${id} took effect twice`);
         this.#ids.add(id);
@@ -148,7 +151,10 @@ export class Oracle {
     };
   }
 
-  /** G-R-6: those whose votes count are the members. To be asked when all that was committed is applied, or between two entries. */
+  /**
+   * G-R-6: raft's voters must equal the voting members. Call this between entries, or once all committed ones are
+   * applied.
+   */
   checkVoters({ machine, server }: Process): void {
     if (server === undefined) return;
     const { voters, votersOutgoing } = server.raft.status().confState;
@@ -160,7 +166,7 @@ export class Oracle {
       this.#fail(`${machine.name} counts the votes of ${counts.join(' ')}, and has members ${are.join(' ')}`);
   }
 
-  /** What a member remembers of when revisions were written is right, or it knows that it does not know. @returns how many it knows */
+  /** Checks that each revision time that a member reports is correct or unknown. @returns the number of known times */
   checkTimes({ machine, server }: Process): number {
     let known = 0;
     for (const [revision, written] of this.#written.entries()) {
@@ -180,7 +186,7 @@ export class Oracle {
     this.#watched.delete(process);
   }
 
-  /** Gone for good, with all it promised. */
+  /** Discards what a machine has acknowledged, after it was removed or lost its data. */
   forget(machine: Machine): void {
     this.#promised.delete(machine);
   }
@@ -199,7 +205,7 @@ export class Oracle {
     this.#world.mix(hash);
   }
 
-  // Messages.
+  // Checks on sent messages.
 
   sent(process: Process, m: Message): void {
     const { machine } = process;
@@ -231,7 +237,7 @@ export class Oracle {
     p.vote = candidate;
   }
 
-  // After each event.
+  // Checks that run after each event.
 
   step(process: Process): void {
     const watched = this.#watched.get(process);
@@ -256,12 +262,12 @@ export class Oracle {
       this.elections++;
       for (let i = raft.firstIndex; i < this.#committedTerm.length; i++) {
         const known = this.#committedTerm[i];
-        // Late votes may still elect somebody in a term that others have left.
+        // Delayed votes may elect a leader for an outdated term, so check only entries committed in earlier terms.
         if (known !== undefined && (this.#committedIn[i] as number) < term && raft.termAt(i) !== known)
           this.#fail(`leader completeness: ${name} leads term ${term} without committed entry ${i}`);
       }
     }
-    // G-R-4: a leader counts only for entries of its own term; those before come along.
+    // G-R-4: a leader commits only entries of its own term by counting replicas. Earlier entries commit with them.
     if (
       commit > w.commit &&
       state === StateType.Leader &&

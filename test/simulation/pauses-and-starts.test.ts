@@ -1,4 +1,4 @@
-/** A member that cannot know the state of its cluster yet does not act on it. */
+/** Tests that a member does not act on stale cluster state just after a pause or a start. */
 import { expect, it } from 'vitest';
 import { KV } from '../../src/api/gen/methods.ts';
 import type { Machine } from './machine.ts';
@@ -15,7 +15,7 @@ it(
         if (other !== former) cluster.network.cut(other.number, former.number, isCut);
     };
     former.pausedUntil = world.now + 3000;
-    // It learns of the new term a little after its pause.
+    // Keep the former leader partitioned, so that it learns of the new term only shortly after its pause.
     cut(true);
     world.after(3100, () => cut(false));
     const outcomes: string[] = [];

@@ -1,4 +1,4 @@
-/** The rule for a leader whose snapshots a follower refuses: it keeps its write-ahead log only from the last attempt on. */
+/** Checks that a leader whose snapshots a follower refuses retains its WAL only from the last attempt on. */
 import { listWalSegments } from '../../src/server/wal/replay.ts';
 import type { Process } from './machine.ts';
 
@@ -9,7 +9,10 @@ interface Refusal {
   readonly snapshotIndex: number;
 }
 
-/** Watches one process for as long as it has sent snapshots to one member only, and all were refused. Others may rightly hold the log. */
+/**
+ * Checks one process, as long as all its snapshots went to one member and were refused. Other receivers may need the
+ * log.
+ */
 export class RefusedSnapshots {
   readonly #process: Process;
   readonly #refusals: Refusal[] = [];
@@ -18,7 +21,7 @@ export class RefusedSnapshots {
 
   constructor(process: Process) {
     this.#process = process;
-    // Entries from the log are sent without a snapshot that could be seen here.
+    // Skip the check if followers catch up from the WAL, since those transfers are not visible here.
     this.#applies = process.machine.cluster.knobs.sizes.prefersLog !== true;
   }
 
@@ -30,7 +33,7 @@ export class RefusedSnapshots {
     const { applied, snapshotIndex } = server.member.loop;
     const [beforeLast, last] = [this.#refusals.at(-2), this.#refusals.at(-1)];
     this.#refusals.push({ applied, snapshotIndex });
-    // The log is released only with the member's own snapshots.
+    // The WAL is released only when the member takes a local raft snapshot.
     if (beforeLast === undefined || last === undefined || snapshotIndex === last.snapshotIndex) return;
     const neededAfter = Math.min(beforeLast.applied, snapshotIndex);
     const [, second] = listWalSegments(machine.disk, walDir).filter(({ name }) =>

@@ -1,4 +1,4 @@
-// Plans that once broke a rule, as small as they were made. Each stays here, with the behaviour that it checks.
+// Replays shrunk simulation plans that once violated an invariant. Each is listed with the behaviour that it checks.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';

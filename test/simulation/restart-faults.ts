@@ -18,26 +18,29 @@ import type { DiskImage, FailingFiles, SimDisk } from './sim-disk.ts';
 
 const paths = resolveDataDirPaths({ dataDir: 'data', walDir: '' });
 const { snapDir } = paths;
-/** Between two looks whether the cluster has come to rest, and how often to look. */
+/** The polling interval and the maximum number of polls while waiting for a stable cluster. */
 const lookMs = 100;
 const looksMax = 100;
-/** A machine is back no sooner after it lost power. */
+/** The minimum downtime after a power loss. */
 const bootMs = 10;
-/** A supervisor's rest. */
+/** The service manager's restart delay. */
 const restartMs = 100;
-/** So long takes the removal of a member, from the request to the durable store. */
+/** How long a member's removal takes, from the request until the change is durable. */
 const removalMs = 60;
-/** Election timeouts in which a member must have noticed that it lacks what it acknowledged: each heartbeat tells it. */
+/** A member must detect lost entries within this many election timeouts, since every heartbeat reveals the loss. */
 const noticeElections = 6;
 
-/** Files of the store without which a member can serve: what the background makes, and the index that is there now, which can be made anew beside it. */
+/**
+ * Matches the store files that a member can serve without: temporary files, and the current index, which can be
+ * rebuilt.
+ */
 export function nonEssentialFiles(disk: SimDisk): FailingFiles['matches'] {
   const dir = storeOf(disk);
   const index = new Set(dir === undefined ? [] : disk.list(dir).filter((name) => name.startsWith('index')));
   return (path, op) => {
     if (dir === undefined || !path.startsWith(`${dir}/`)) return false;
     const name = path.slice(dir.length + 1);
-    // Made anew it lies elsewhere on the disk.
+    // A recreated file occupies other sectors, so it no longer fails.
     if (op === 'create') index.delete(name);
     return name.endsWith('.tmp') || index.has(name);
   };
@@ -48,7 +51,7 @@ function storeOf(disk: SimDisk): string | undefined {
   return disk.stat(paths.backendDir) === undefined ? undefined : paths.backendDir;
 }
 
-/** Takes a part of the index, or all of it, or flips a bit in it. The machine is down. */
+/** Deletes some or all index files, or flips a bit in one. The machine must be down. */
 export function loseIndex(disk: SimDisk, dice: number): void {
   const dir = storeOf(disk);
   if (dir === undefined) return;
@@ -60,12 +63,12 @@ export function loseIndex(disk: SimDisk, dice: number): void {
   else for (const name of dice % 4 === 1 ? [one] : files) disk.unlink(`${dir}/${name}`);
 }
 
-/** Where a segment's header has its version, and the checksum over both. */
+/** The offsets of the checksum and the format version in a segment's header. */
 const [checksumAt, versionAt] = [0, recordHeaderBytes + 8];
 
 /**
- * The machine had a newer program for a while, which wrote a segment in its own format. This one must say so and touch nothing: then the newer one comes
- * back, here with all it had written in today's format. The machine is down; `restart` starts it.
+ * Marks a segment as written in a newer format. The member must report that and change nothing. The mark is then
+ * removed, to simulate the return of the newer release. The machine must be down; `restart` starts it.
  */
 export function injectNewerFormat(machine: Machine, dice: number, restart: () => void): void {
   const { disk, cluster } = machine;
@@ -91,15 +94,15 @@ export function injectNewerFormat(machine: Machine, dice: number, restart: () =>
   restart();
 }
 
-/** After an orderly stop: the database file is not the one that was left, as after `etcdutl defrag` or some time under an etcd. */
+/** After a graceful shutdown, makes the database file look externally modified, as by `etcdutl defrag` or etcd. */
 export function touchDatabase(disk: SimDisk): void {
   const mark = `${snapDir}/db.exported`;
   if (disk.stat(mark) !== undefined) disk.flipBit(mark, 100, 0);
 }
 
 /**
- * What a start does first with such a file. The server does the same by itself, but loads the code for it only then, which takes as long as it takes:
- * no two runs would be alike.
+ * Converts an externally modified database file before the server starts. The server would do this itself, but it
+ * imports the code lazily, which takes real time and would make runs nondeterministic.
  */
 export async function adoptDatabaseBeforeStart(process: Process, disk: Disk, log: Log): Promise<void> {
   if (disk.stat(snapDir) === undefined || reconcileDatabaseFile(disk, snapDir) !== 'changed') return;
@@ -110,13 +113,16 @@ export async function adoptDatabaseBeforeStart(process: Process, disk: Disk, log
   process.tookOver = true;
 }
 
-/** What is only told from a mistake when nothing else happens meanwhile: it waits until the cluster is well, and no fault strikes until it is over. */
+/**
+ * Faults whose effects can be distinguished from bugs only in isolation. Each waits for a healthy cluster, and blocks
+ * other faults until it is over.
+ */
 export class ExclusiveFaults {
   readonly #cluster: Cluster;
   readonly #operator: Operator;
-  /** Images of disks, as somebody keeps them: of each machine the first that was taken. */
+  /** The first disk image taken of each machine, kept as an operator's old copy. */
   readonly #images = new Map<Machine, DiskImage>();
-  /** One is under way, or waits. */
+  /** Whether an exclusive fault is running or waiting to run. */
   busy = false;
 
   constructor(cluster: Cluster, operator: Operator) {
@@ -128,14 +134,15 @@ export class ExclusiveFaults {
     for (const m of this.#cluster.live) if (!this.#images.has(m) && m.up) this.#images.set(m, m.disk.image());
   }
 
-  /** `older`: with an image of its disk, else with nothing. */
+  /** Restarts a member with an old image of its disk if `older` is set, or else with an empty disk. */
   forget(dice: number, older: boolean): void {
     this.#whenSteady((leader) => this.#send(leader, dice, older));
   }
 
   /**
-   * All members but one are removed, the leader last, and the one that stays goes down as soon as that is done: it has to be a cluster by itself then. When the
-   * leader said so, the other may not have heard of it, and comes back with two voters: the one that goes has to be there still.
+   * Removes all members but one, the leader last, then crashes the survivor, which must restart as a single-member
+   * cluster. If the leader acknowledged the removal, the survivor may not know of it yet and restart with two voters,
+   * so the removed member must still be reachable.
    */
   removeAllButOne(dice: number): void {
     this.#whenSteady((leader) => {
@@ -150,7 +157,7 @@ export class ExclusiveFaults {
         const isLast = go.length === 0;
         const cutShort = isLast && (dice >>> 8) % 3 === 0;
         if (cutShort) {
-          // Somewhere between the request and the moment at which all is durable.
+          // Cut the power at a random time between the request and the moment when the change is durable.
           world.after((dice >>> 18) % removalMs, () => {
             if (!stays.up) return;
             stays.powerOff();
@@ -172,7 +179,7 @@ export class ExclusiveFaults {
     });
   }
 
-  /** Until it knows, nobody may take the machine away whose vote it may need. */
+  /** Waits until `machine` knows that it is the only member. Until then, it may need the removed member's vote. */
   #whenAlone(machine: Machine, then: () => void): void {
     let looks = 0;
     const look = (): void => {
@@ -182,7 +189,7 @@ export class ExclusiveFaults {
     look();
   }
 
-  /** Runs `act` when all are well, if they are soon enough. It has to say when it is over. */
+  /** Runs `act` once the cluster is stable, or gives up after a timeout. `act` must clear `busy` when it is done. */
   #whenSteady(act: (leader: Machine) => void): void {
     if (this.busy) return;
     this.busy = true;
@@ -196,7 +203,10 @@ export class ExclusiveFaults {
     look();
   }
 
-  /** One leader whom all follow, with all that it has committed: what the one that goes forgets is on every other machine. */
+  /**
+   * Returns the leader if all members follow it and have all committed entries, so that wiping one member loses no
+   * data.
+   */
   #steadyLeader(): Machine | undefined {
     const { live, network } = this.#cluster;
     const leader = this.#cluster.leader();
@@ -248,7 +258,7 @@ export class ExclusiveFaults {
     };
     machine.stopsFor = () => {
       counts.forgottenStops++;
-      // Whoever starts it again has not heard why it stopped: it may not say a word any more.
+      // Restart the member, as a service manager would. It must stop again without contacting its peers.
       machine.stopsFor = ({ server: built }) => {
         over();
         if (built !== undefined)
@@ -262,10 +272,10 @@ export class ExclusiveFaults {
     const notice = (): void => {
       if (machine.stopsFor === undefined) return;
       const { process } = machine;
-      // It has to be there for that long.
+      // Give the member `noticeMs` of uptime to detect the loss.
       if (process?.server === undefined || world.now - process.builtAt < noticeMs)
         return void world.after(noticeMs, notice);
-      // Another leader finds out what there is, and sends the rest.
+      // The member must stop only under the same leader. A new leader probes its log, and sends the missing entries.
       const same = leader.process?.server === server && server.member.isLeader && server.raft.term === term;
       if (same && (isLost() || !older)) world.fail(`${machine.name} lacks entries that it acknowledged, and goes on`);
       over();

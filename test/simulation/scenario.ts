@@ -1,4 +1,4 @@
-/** Small clusters for single scenarios: a good network and good disks, and no schedule of faults. */
+/** Sets up small simulated clusters for scripted tests, with a reliable network and disks, and no scheduled faults. */
 import { expect } from 'vitest';
 import { Cluster as ClusterRpc } from '../../src/api/gen/methods.ts';
 import { Cluster } from './cluster.ts';
@@ -20,7 +20,7 @@ export function withCluster(check: (world: World, cluster: Cluster, wait: Wait) 
     flags.push('--heartbeat-interval=50', '--election-timeout=500');
     const network = { ...knobs.network, loss: 0, duplicate: 0 };
     const cluster = new Cluster(world, { ...knobs, flags, network, disk: {} }, undefined);
-    // Whom it asks may not have learnt of it yet.
+    // Retry a failed join, since the contacted member may not have applied the addition yet.
     cluster.onFailedJoin = (machine) => void world.after(500, () => machine.start());
     cluster.begin();
     try {

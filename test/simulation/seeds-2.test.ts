@@ -1,4 +1,4 @@
-// A whole cluster in one thread, seed by seed: the second half.
+// Runs the cluster simulation with the second half of the fixed seeds.
 import { testSeeds } from './seeds.ts';
 
 testSeeds(1);

@@ -8,7 +8,7 @@ import { runSimulation } from './simulation.ts';
 
 const total = process.env['TSETCD_FULL'] === '1' ? 200 : 100;
 const first = Number(process.env['TSETCD_SEED'] ?? 1);
-/** Seeds of one test: a report now and then. */
+/** The number of seeds per test, kept small so that the runner shows progress. */
 const each = 25;
 /** One seed in this many runs twice, to check determinism. */
 const replayedEvery = process.env['TSETCD_FULL'] === '1' ? 1 : 5;

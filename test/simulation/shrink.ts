@@ -3,7 +3,7 @@ import type { Bug } from './cluster.ts';
 import { type Fault, faultKinds, type Knobs, type Plan } from './knobs.ts';
 import { runSimulation } from './simulation.ts';
 
-/** Runs that shrinking may take. */
+/** The maximum number of simulation runs spent on shrinking. */
 const runsMax = 80;
 
 export interface ShrinkResult {
@@ -26,7 +26,7 @@ export async function shrink(plan: Plan, failure: string, bug?: Bug): Promise<Sh
     return true;
   };
 
-  // What comes after the failure has no part in it.
+  // First drop everything after the time of the failure.
   const at = Number(/\(at ([\d.]+) s\)$/.exec(failure)?.[1] ?? Infinity) * 1000;
   if (at < plan.knobs.durationMs)
     await attempt({
@@ -66,7 +66,7 @@ export async function shrink(plan: Plan, failure: string, bug?: Bug): Promise<Sh
   return { plan: best, failure: text, runs };
 }
 
-/** For people; `JSON.stringify(plan)` is for `--plan`. */
+/** Formats a plan for reading. `--plan` takes `JSON.stringify(plan)` instead. */
 export function formatPlan(plan: Plan): string {
   const { knobs } = plan;
   const { flags, ...rest } = knobs;

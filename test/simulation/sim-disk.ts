@@ -1,9 +1,11 @@
 /**
- * The simulated disk: every file has a durable part and pending changes, every folder too. A sync makes a file's pending changes durable,
- * `syncDir` a folder's names. At a crash each pending change is kept, lost, or (a write) torn: any subset of its 512-byte sectors stays, so
- * that later writes may survive earlier ones; sectors that did not stay hold what was there before, or zeros.
+ * The simulated disk. Every file and directory has a durable state and pending changes. A sync makes a file's changes
+ * durable, and `syncDir` a directory's entries. In a crash, each pending change is kept, lost or torn. A torn write
+ * keeps any subset of its 512-byte sectors, and the others hold their old content or zeros. A later write may survive
+ * while an earlier one is lost.
  *
- * Faults come from one seeded stream, drawn in the order of operations. A crash at the k-th changing operation: `crashAt = k`.
+ * Faults are drawn from one seeded stream, in operation order. Set `crashAt = k` to crash at the k-th mutating
+ * operation.
  */
 import { copyBytes } from '../../src/base/bytes.ts';
 import type { Clock } from '../../src/base/clock.ts';
@@ -25,26 +27,29 @@ import { SparseBytes } from '../../src/base/sparse-bytes.ts';
 const sectorBytes = 512;
 const blockBytes = 4096;
 
-/** Knobs; probabilities are per operation. All off by default. */
+/** Fault settings, all off by default. Probabilities are per operation. */
 export interface DiskFaults {
   /** Added to each sync of a thread: at least `latencyMinMs`, plus an exponential with mean `latencyMeanMs`. */
   latencyMinMs: number;
   latencyMeanMs: number;
-  /** A sync of a thread that takes between `stallMinMs` and `stallMaxMs`. */
+  /** The probability that a disk thread's sync stalls for `stallMinMs` to `stallMaxMs`. */
   stall: number;
   stallMinMs: number;
   stallMaxMs: number;
-  /** EIO with no effect. */
+  /** The probability that a write fails with EIO and changes nothing. */
   writeError: number;
-  /** EIO, after which the pending pages count as clean: they are read back until the crash, and never become durable. */
+  /**
+   * The probability that a sync fails with EIO. The pending pages stay readable until a crash, but never become
+   * durable.
+   */
   syncError: number;
-  /** One flipped bit in what a read returns. */
+  /** The probability that a read returns one flipped bit. */
   readFlip: number;
-  /** A write that lands elsewhere in the same file, a multiple of 4096 bytes away. */
+  /** The probability that a write lands elsewhere in the same file, a multiple of 4096 bytes away. */
   misdirect: number;
-  /** Syncs do nothing. Only for showing that the checker notices. */
+  /** Makes syncs do nothing. Used only to prove that the checker detects the data loss. */
   lyingSync: boolean;
-  /** Bytes that may still be taken before ENOSPC. */
+  /** The bytes that can still be allocated before ENOSPC. */
   freeBytes: number;
   /** What becomes of pending changes at a crash. */
   crashKeeps: 'random' | 'all' | 'nothing';
@@ -52,11 +57,11 @@ export interface DiskFaults {
 
 export type FailingOp = 'create' | 'write' | 'sync' | 'read';
 
-/** Some files fail while all others work: a bad sector, or a quota that only what grows in the background meets. */
+/** Makes only some files fail, as with a bad sector, or a quota that only background work exceeds. */
 export interface FailingFiles {
-  /** Asked for each operation on a file. */
+  /** Called for each file operation. Returns whether the fault applies to it. */
   readonly matches: (path: string, op: FailingOp) => boolean;
-  /** `ENOSPC`: nothing can be made or written. `EIO`: nothing can be read or synced either. */
+  /** With `ENOSPC`, creating and writing fail. With `EIO`, reading and syncing fail too. */
   readonly code: 'ENOSPC' | 'EIO';
 }
 
@@ -75,7 +80,9 @@ export const noFaults: Readonly<DiskFaults> = {
   crashKeeps: 'random',
 };
 
-/** Thrown by the operation at which the machine went down, and by every use of handles from before it. */
+/**
+ * Thrown by the operation during which the machine crashes, and by any later use of a handle opened before the crash.
+ */
 export class SimCrash extends Error {
   constructor() {
     super('simulated crash');
@@ -88,12 +95,12 @@ type Pending =
 
 class SimInode {
   readonly mode: number;
-  /** What programs see. */
+  /** The content that reads return, including unsynced writes. */
   current = new SparseBytes();
   durable = new SparseBytes();
   pending: Pending[] = [];
   lockedBy: object | undefined;
-  /** 4096-byte blocks that were paid for. */
+  /** The allocated 4096-byte blocks, which count against `freeBytes`. */
   readonly blocks = new Set<number>();
 
   constructor(mode: number) {
@@ -113,7 +120,7 @@ class SimDir {
 
 type SimNode = SimInode | SimDir;
 
-/** All of a disk at one moment, as an image of it is. */
+/** A point-in-time copy of a whole disk. */
 export class DiskImage {
   /** @internal */
   readonly root: SimDir;
@@ -124,7 +131,7 @@ export class DiskImage {
   }
 }
 
-/** A change of names, atomic: durable as a whole once one of its folders is synced. */
+/** An atomic change of directory entries. It becomes durable once any of its directories is synced. */
 interface NameChange {
   readonly removed: readonly { readonly dir: SimDir; readonly name: string }[];
   readonly added: readonly { readonly dir: SimDir; readonly name: string; readonly node: SimNode }[];
@@ -145,15 +152,15 @@ export class SimDisk implements Disk {
   failsRead: ((path: string) => boolean) | undefined;
   #root = new SimDir(0o755);
   #changes: NameChange[] = [];
-  /** Changing operations so far: creations, writes, truncations, syncs, renames, unlinks. */
+  /** The number of mutating operations so far: creations, writes, truncations, syncs, renames and unlinks. */
   operations = 0;
-  /** The operation with this number does not complete: the machine goes down in it. */
+  /** The number of the operation during which the machine crashes. */
   crashAt: number | undefined;
-  /** Called when an operation brings the machine down, before `SimCrash` is thrown: whoever catches that, the machine is off. */
+  /** Called before `SimCrash` is thrown, so that the machine goes down even if the server catches the error. */
   onCrash: (() => void) | undefined;
-  /** Goes up with every crash; handles of an earlier one are dead. */
+  /** Incremented by every crash, which invalidates all open handles. */
   epoch = 0;
-  /** How often each fault struck. */
+  /** How often each fault was injected. */
   readonly faultCounts = {
     writeError: 0,
     syncError: 0,
@@ -174,9 +181,12 @@ export class SimDisk implements Disk {
     this.faults = { ...noFaults, ...options.faults };
   }
 
-  // Power.
+  // Crashes and disk images.
 
-  /** The machine goes down now: what is pending is kept, lost or torn, all handles die, all locks are free. The disk can be used at once. */
+  /**
+   * Simulates a power loss: pending changes are kept, lost or torn, and handles and locks are dropped. The disk stays
+   * usable.
+   */
   crash(): void {
     this.epoch++;
     this.crashAt = undefined;
@@ -195,7 +205,9 @@ export class SimDisk implements Disk {
     settle(this.#root);
   }
 
-  /** The process is killed and the machine stays up: handles die and locks are free; what was written is still read, and still not durable. */
+  /**
+   * Simulates a process kill: handles and locks are dropped. Unsynced writes stay readable, but are still not durable.
+   */
   kill(): void {
     this.epoch++;
     this.crashAt = undefined;
@@ -208,7 +220,7 @@ export class SimDisk implements Disk {
     unlock(this.#root);
   }
 
-  /** Makes everything durable: the state before a test's scenario. */
+  /** Makes all pending changes durable, to set up a test's initial state. */
   settle(): void {
     for (const change of this.#changes) applyChange(change, 'durable');
     this.#changes = [];
@@ -224,12 +236,12 @@ export class SimDisk implements Disk {
     walk(this.#root);
   }
 
-  /** What is durable now, pending changes left out: what a copy finds on a machine that was taken down. */
+  /** Copies the durable state, without pending changes. */
   image(): DiskImage {
     return new DiskImage(copyOf(this.#root));
   }
 
-  /** All that was here is gone, and an image in its place; without one the disk is empty. The machine must be down. */
+  /** Replaces the disk's content with an image, or erases it if there is none. The machine must be down. */
   replaceWith(image: DiskImage | undefined): void {
     this.epoch++;
     this.#changes = [];
@@ -248,7 +260,7 @@ export class SimDisk implements Disk {
     }
   }
 
-  /** What a crash that loses everything pending would leave of a file; undefined when its name is not durable. */
+  /** Returns a file's durable content, or undefined if its directory entry is not durable. */
   durableBytes(path: string): Uint8Array | undefined {
     let node: SimNode | undefined = this.#root;
     for (const name of partsOf(path)) node = node instanceof SimDir ? node.durable.get(name) : undefined;
@@ -263,7 +275,7 @@ export class SimDisk implements Disk {
     return node instanceof SimInode && node.lockedBy !== undefined;
   }
 
-  // The seam.
+  // The `Disk` interface.
 
   mkdir(path: string, mode: number): void {
     let dir = this.#root;
@@ -333,7 +345,7 @@ export class SimDisk implements Disk {
   removeTree(path: string): void {
     const node = this.#find(path);
     if (node === undefined) return;
-    // One change per name, as the system does it: a crash may leave some.
+    // Remove each entry separately, as a real file system does, so that a crash may leave some behind.
     if (node instanceof SimDir) for (const name of [...node.current.keys()]) this.removeTree(`${path}/${name}`);
     this.#change({ removed: [this.#parent(path, 'remove')], added: [] });
     if (node instanceof SimInode) this.#giveBack(node);
@@ -365,9 +377,9 @@ export class SimDisk implements Disk {
     return new SimThread(this, name);
   }
 
-  // For files and threads.
+  // Methods used by the simulated files and threads.
 
-  /** Counts a changing operation whose effect, if any, is pending by now. Throws when the machine goes down in it. */
+  /** Counts a mutating operation after its effect became pending. Crashes and throws if it is operation `crashAt`. */
   count(): void {
     this.operations++;
     if (this.operations !== this.crashAt) return;
@@ -387,7 +399,7 @@ export class SimDisk implements Disk {
       at = Math.max(0, position + (this.random.u32() % 2 === 0 ? -1 : 1) * blockBytes * (1 + (this.random.u32() % 8)));
     this.allocateBlocks(node, path, at, at + bytes.length);
     node.current.write(bytes, at);
-    // A Buffer's own `slice` would share memory that the writer uses again.
+    // Copy the bytes: `Buffer.slice` would share memory that the caller reuses.
     node.pending.push({ kind: 'write', position: at, bytes: copyBytes(bytes) });
     this.count();
   }
@@ -425,7 +437,7 @@ export class SimDisk implements Disk {
     return n;
   }
 
-  /** Takes blocks for [from, to). */
+  /** Allocates blocks for the bytes [from, to). */
   allocateBlocks(node: SimInode, path: string, from: number, to: number): void {
     const fresh: number[] = [];
     for (let block = Math.floor(from / blockBytes); block * blockBytes < to; block++)
@@ -481,7 +493,8 @@ export class SimDisk implements Disk {
 
   #settleFile(node: SimInode): void {
     node.lockedBy = undefined;
-    // Whole files often fare alike; mixed fates are the harder case.
+    // Either keep or lose all of a file's changes, which is common, or decide for each change, which is the harder
+    // case.
     const fate = this.faults.crashKeeps === 'random' ? this.random.u32() % 4 : this.faults.crashKeeps === 'all' ? 0 : 1;
     for (const p of node.pending) {
       const outcome = fate < 2 ? fate : this.random.u32() % 3;
@@ -645,7 +658,7 @@ class SimThread implements DiskThread {
     this.#finish(undefined, syncMs);
   }
 
-  /** False when the job ends here. */
+  /** Runs one operation. Returns false if the job cannot continue. */
   #run(op: DiskOp): boolean {
     if (this.#epoch !== this.#disk.epoch) return false;
     try {
@@ -675,7 +688,7 @@ function applyPending(content: SparseBytes, p: Pending): void {
   else content.truncate(p.bytes);
 }
 
-/** As it is durable. */
+/** Copies the durable state of a directory tree. */
 function copyOf(dir: SimDir): SimDir {
   const copy = new SimDir(dir.mode);
   for (const [name, node] of dir.durable) {

@@ -38,12 +38,12 @@ import type { ClusterMember } from '../../src/server/membership/member-json.ts';
 import type { RunningServer } from '../../src/server/server-types.ts';
 
 const snapDir = 'data/member/snap';
-/** As the sender of the peer room. */
+/** The same timeout as in the real snapshot sender. */
 const snapshotTimeoutMs = 60_000;
-/** What a cut takes out of a connection is sent again after this, as by TCP. */
+/** The delay before data dropped by a cut link is retransmitted, as with TCP. */
 const resendMs = 1000;
 const questionTimeoutMs = 7000;
-/** Between two dials of a stream that a peer has closed. The peer room's own is shorter, which nothing here depends on. */
+/** The interval for redialling a stream that a peer has closed. The real one is shorter, which does not matter here. */
 const redialMs = 500;
 /** Pause after a member has refused a snapshot for lack of space. The real one is 5 s, as long as a whole run. */
 const refusedRetryMs = 300;
@@ -51,7 +51,7 @@ const refusedRetryMs = 300;
 export class SimPeers implements PeerTransport, RemoteClusterSource {
   readonly #process: Process;
   readonly #known = new Map<MemberId, readonly string[]>();
-  /** Those to which streams are held open: more is known of the others. */
+  /** The peers with open streams. `#known` also includes remotes, which have none. */
   readonly #streams = new Set<MemberId>();
   #redial: Timer | undefined;
   #server: RunningServer | undefined;
@@ -78,7 +78,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
     };
   }
 
-  /** To whom streams are held open. */
+  /** The peers with open streams. */
   get peers(): ReadonlySet<MemberId> {
     return this.#streams;
   }
@@ -95,7 +95,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
     return this.#known.get(id) ?? [];
   }
 
-  // Raft.
+  // Raft messages.
 
   send(messages: readonly Message[]): void {
     if (this.#stopped || !this.#process.alive) return;
@@ -111,13 +111,13 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
     const from = this.#process.machine;
     const to = this.machineOf(m.to);
     if (to === undefined || to.process?.alive !== true) {
-      // Refused at once, unless the way there is cut.
+      // The peer is down, so the connection is refused at once, unless the link is cut.
       if (to !== undefined && cluster.network.isCut(from.number, to.number)) return;
       this.#later(() => this.#server?.member.loop.reportUnreachable(m.to));
       return;
     }
     const bytes = MessageCodec.encode(m);
-    // A stream neither repeats a proposal nor does anybody else.
+    // The real transport never duplicates a proposal.
     const repeatable = m.type !== MessageType.MsgProp;
     const arrive = (): void => void to.process?.peers.receive(MessageCodec.decode(bytes), this.#process);
     const send = (): void => cluster.network.send(from.number, to.number, false, repeatable, arrive, true);
@@ -126,21 +126,21 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
     else send();
   }
 
-  /** A message that came in. @returns why it was not taken. */
+  /** Handles an incoming message. @returns the reason if it is rejected */
   receive(m: Message, from: Process): string | undefined {
     const process = this.#process;
     const server = this.#server;
     if (server === undefined || !process.alive || this.#stopped || !this.isStarted) return 'raft is not running';
     const { member } = server;
     if (member.cluster.isDurablyRemoved(m.from)) {
-      // The sender's stream is answered: gone. Not that of a member that only passes on what the removed one asked.
+      // Notify the sender of its removal, unless it is only forwarding a removed member's message.
       if (from.server?.member.memberId !== m.from) return 'cannot process message from removed member';
       this.#cluster.network.send(process.number, from.number, true, false, () => {
         if (from.alive) from.machine.ended(from, new MemberRemovedError('a peer says so'));
       });
       return 'cannot process message from removed member';
     }
-    // Every connection names its maker and where that is to be found: one that the own log does not tell of yet is answered all the same.
+    // Real connections carry the sender's id and URL, so a member can reply to a peer that is not in its log yet.
     this.addRemote(m.from, [from.machine.url]);
     if (m.to !== member.memberId) return 'cannot process message to mismatch member';
     this.#cluster.world.mix(m.type * 7919 + m.index);
@@ -152,7 +152,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
     this.#process.clock.after(1, fn);
   }
 
-  // The database with a raft snapshot.
+  // Snapshot transfers.
 
   sendSnapshot(message: Message, view: BackendView): void {
     if (!this.#reaches(message.to)) {
@@ -174,7 +174,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
     this.#deliver(message, { kind: 'rows', write, close: () => snapshot.close() });
   }
 
-  /** Some machines have an older release, which does not know the question. */
+  /** Sends the store as files. Some machines simulate an older release, and get it as rows instead. */
   sendStore(to: MemberId, source: SnapshotTransferSource): void {
     const target = this.machineOf(to);
     const isRefused = target?.refusesSnapshots === true && this.#reaches(to);
@@ -271,7 +271,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
       },
       (error: unknown) => {
         if (!process.alive) return;
-        // As the peer room does: raft hears that it failed, and tries again.
+        // Like the real transport, report expected failures to raft, which retries.
         const isExpected =
           error instanceof SnapshotExpiredError ||
           error instanceof StoreClosedError ||
@@ -282,7 +282,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
     );
   }
 
-  /** What arrives of a store; lasts as long as the process. */
+  /** The receiver of store transfers. There is one per process. */
   get inbox(): StoreTransferInbox {
     const { machine, clock } = this.#process;
     const disk = this.#cluster.bug?.disk?.(machine.disk, machine) ?? machine.disk;
@@ -309,7 +309,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
     return request;
   }
 
-  /** The receiving side: the peer room's own code, fed piece by piece. */
+  /** Receives a snapshot by feeding chunks to the real transport's handler. */
   takeSnapshot(from: Process, answer: (ok: boolean) => void): FakeRequest {
     const process = this.#process;
     const { disk } = process.machine;
@@ -334,7 +334,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
     return request;
   }
 
-  // Who is there.
+  // Peer membership.
 
   addPeer(id: MemberId, peerUrls: readonly string[]): void {
     this.#known.set(id, peerUrls);
@@ -343,8 +343,9 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
   }
 
   /**
-   * A member that has removed this one closes its streams, and answers each that is dialled then: gone. That is how a member learns of it that was not
-   * there when it happened, and sends nothing of its own accord. Other answers change nothing: messages find their way without streams here.
+   * Simulates redialling the peers' streams. A peer that has removed this member responds with Gone, which is how an
+   * idle member learns of a removal that it missed. Other responses are ignored, since simulated messages need no
+   * streams.
    */
   protected dialStreams(): void {
     const process = this.#process;
@@ -381,9 +382,9 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
     return 1000 + Math.max(since, to.process.startedAt, this.#process.startedAt) * machine.traits.rate;
   }
 
-  // Questions.
+  // Requests to peers.
 
-  /** Has `handle` run over there; `done` gets its answer, or undefined when there is none in time. */
+  /** Runs `handle` on the machine `to`. `done` gets the response, or undefined after a timeout. */
   protected request<T>(
     to: Machine | undefined,
     timeoutMs: number,
@@ -527,7 +528,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
     );
   }
 
-  // Of a cluster to be joined.
+  // Requests to a cluster that this member is joining.
 
   async #first<T>(
     urls: readonly string[],
@@ -573,7 +574,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
   }
 }
 
-/** A body on its way, one piece an arrival. */
+/** A request body in transit, sent as one chunk per network message. */
 class Upload {
   readonly #from: Process;
   readonly #to: Machine;
@@ -582,7 +583,7 @@ class Upload {
   readonly #done: (ok: boolean) => void;
   #receiver: Process | undefined;
   #request: FakeRequest | undefined;
-  /** Pieces that have arrived. */
+  /** The number of chunks that have arrived. */
   #at = 0;
   #resend: Timer | undefined;
   #over = false;

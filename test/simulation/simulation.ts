@@ -22,15 +22,17 @@ export interface RunResult {
 }
 
 /**
- * Time in which a healed cluster has a leader and all members agree. A snapshot that was under way to a machine that went off is given up after a
- * minute only, and until then its leader sends that member nothing else (seed 216); then it has to publish itself.
+ * How long a healed cluster may take to converge. A snapshot to a crashed machine times out only after a minute, during
+ * which the leader sends that member nothing else (seed 216). The member must then still publish its attributes.
  */
 const agreeMs = 90_000;
 
-/** A machine is back no sooner than this after it lost power: the request ids of two lives begin at two milliseconds of the wall clock, as etcd's. */
+/**
+ * The minimum downtime after a power loss. As in etcd, request ids derive from the start time in ms, which must differ.
+ */
 const bootMs = 10;
 
-/** The longest TTL, what a new leader adds, and time for the revokes. */
+/** Covers the longest TTL, its extension by a new leader, and the revocations. */
 const leasesEndMs = 20_000;
 
 export interface RunOptions {
@@ -112,7 +114,7 @@ export async function runSimulation(plan: Plan, options: RunOptions = {}): Promi
   };
 }
 
-/** One leader, and everybody has applied all of it. */
+/** Whether there is a leader, and every member has applied its whole log. */
 function agreed(cluster: Cluster): boolean {
   const leader = cluster.leader()?.process?.server;
   if (leader === undefined) return false;
@@ -138,7 +140,7 @@ function stateOf(cluster: Cluster): string {
     .join('; ');
 }
 
-/** Hashes at a revision that all have, while everything goes on. */
+/** Periodically compares the members' hashes at a common revision while the workload runs. */
 function compareNowAndThen(cluster: Cluster): void {
   const { world } = cluster;
   world.after(2000, () => {
@@ -172,7 +174,7 @@ function compareNowAndThen(cluster: Cluster): void {
   });
 }
 
-/** Nobody renews any more: every lease ends (G-L-2). */
+/** Checks that every lease expires once renewals have stopped (G-L-2). */
 async function leasesEnd(cluster: Cluster): Promise<void> {
   const { leases } = cluster.oracle.model;
   await cluster.world.runTo(cluster.world.now + leasesEndMs, () => leases.size === 0);
@@ -180,7 +182,7 @@ async function leasesEnd(cluster: Cluster): Promise<void> {
     cluster.world.fail(`${leases.size} leases are still there ${leasesEndMs / 1000} s after their last renewal`);
 }
 
-/** The power goes everywhere at once, and nothing that was not synced is left. */
+/** Cuts the power to all machines at once, dropping all unsynced data, and restarts them. */
 async function restartAll(cluster: Cluster): Promise<void> {
   const { world } = cluster;
   for (const m of cluster.live) {
@@ -203,7 +205,7 @@ async function compareHashes(cluster: Cluster): Promise<void> {
     if (machine.process === undefined || member === undefined) continue;
     oracle.checkVoters(machine.process);
     checkRowCount(cluster, machine.name, member.backend);
-    // Clocks that are set forth and back make any time right.
+    // Revision times cannot be checked if a wall clock has jumped.
     if (cluster.counts.wallJumps === 0) cluster.counts.timesKnown += oracle.checkTimes(machine.process);
     if (member.kv.currentRev !== model.rev)
       world.fail(`${machine.name} ends at revision ${member.kv.currentRev}, not at ${model.rev}`);
@@ -218,7 +220,7 @@ async function compareHashes(cluster: Cluster): Promise<void> {
   for (const h of hashes.values()) world.mix(h);
 }
 
-/** A snapshot fails unless a view has as many rows as it counts. */
+/** Checks that a view's reported row count matches its rows. A mismatch would make snapshots fail. */
 function checkRowCount({ world }: Cluster, name: string, backend: Backend): void {
   const view = backend.view();
   const rows = view.rows();

@@ -1,12 +1,12 @@
 /**
- * Read errors that go away, as on a network disk: a segment of the store cannot be read during one event, and is intact afterwards.
- *
- * Each file fails once. A place that is still unreadable when a peer's copy arrives is overwritten, which makes it a bad sector.
+ * Injects transient read errors, as on a network disk: a store segment is unreadable during one event, and intact
+ * afterwards. Each file fails only once, since data that is still unreadable when a peer's copy arrives is overwritten
+ * like a bad sector.
  */
 import type { Backend } from '../../src/store/backend.ts';
 import type { Machine } from './machine.ts';
 
-/** Chance that a read begins the error of its file. */
+/** The probability that a read triggers its file's error. */
 const chance = 0.3;
 
 export class TransientReadErrors {
@@ -16,8 +16,9 @@ export class TransientReadErrors {
   #isDeleting = false;
 
   /**
-   * Lets files of a machine fail within the next `ms`.
-   * @param onlyCompactions  errors begin only with reads of a compaction that deletes a row. Otherwise clients nearly always come first
+   * Injects read errors into a machine's files during the next `ms`.
+   * @param onlyCompactions  triggers errors only when a compaction deletes a row. Otherwise client reads nearly always
+   * come first
    */
   begin(machine: Machine, ms: number, onlyCompactions: boolean): void {
     const backend = machine.process?.server?.member.backend;
@@ -49,7 +50,10 @@ export class TransientReadErrors {
   }
 }
 
-/** A member without peers raises an alarm, and one that is opening a store exits. Both are right, but fail the run. */
+/**
+ * Excludes a member without peers, which would raise an alarm, and one that is opening a store, which would exit. Both
+ * reactions are correct, but would fail the run.
+ */
 function canRecover({ process }: Machine): boolean {
   const member = process?.channel === undefined ? undefined : process.server?.member;
   return member !== undefined && member.cluster.members().length > 1 && member.loop.installing === 0;

@@ -8,7 +8,7 @@ import { Watch } from '../../src/api/gen/methods.ts';
 import { bytes, type Caller, type CallerStream } from './clients.ts';
 import { eventText, inRange, kvText, toLatin1, type Model } from './model.ts';
 
-/** Mean time until a watcher moves on: another range, another member. */
+/** The mean time until a watcher switches to another range or member. */
 const lifeMs = 3000;
 
 interface Wish {
@@ -25,12 +25,12 @@ export class WatchClient {
   readonly #model: Model;
   #stream: CallerStream<WatchRequest> | undefined;
   #wish: Wish | undefined;
-  /** All matching events below this have come; 0 until the server has said where it begins. */
+  /** The next expected revision; 0 until the server has reported where the watch starts. */
   #next = 0;
-  /** Asked for; 0 = from now on. */
+  /** The requested start revision; 0 means the current one. */
   #from = 0;
   #created = false;
-  /** Fragments of a revision that is not whole yet. */
+  /** The events received so far of a fragmented response. */
   #parts: Event[] = [];
   #turn = 0;
   #stopped = false;
@@ -46,12 +46,12 @@ export class WatchClient {
     world.after(random.float() * 1000, () => this.#fresh());
   }
 
-  /** No more wishes: what is watched is watched to the end. */
+  /** Stops switching ranges. The current watch continues until the run ends. */
   stop(): void {
     this.#stopped = true;
   }
 
-  /** Everything that there is to see has come. */
+  /** Whether all expected events have arrived. */
   get caughtUp(): boolean {
     return (
       this.#wish === undefined ||
@@ -96,7 +96,7 @@ export class WatchClient {
     const again = (): void => {
       if (turn !== this.#turn) return;
       this.#created = false;
-      // What was seen is the place to go on from.
+      // Resume after the last revision received.
       world.after(50 + random.float() * 200, () => {
         if (turn !== this.#turn) return;
         this.counts.resumed++;
@@ -129,14 +129,14 @@ export class WatchClient {
       world.after(rest / 3, () => stream.send({ progressRequest: {} }));
     }
     if (random.u32() % 4 === 0) {
-      // Reads nothing for a while.
+      // Simulate a slow consumer by pausing the stream.
       world.after(rest / 4, () => stream.pause(true));
       world.after(rest / 2, () => stream.pause(false));
     }
     world.after(rest, () => {
       if (turn !== this.#turn || this.#stopped) return;
       stream.cancel();
-      // On with the same on another member, or with something else.
+      // Either resume the same watch on another member, or start a new watch.
       if (random.u32() % 3 !== 0 && this.#created) this.#open(this.#next);
       else this.#fresh();
     });
@@ -175,12 +175,12 @@ export class WatchClient {
         this.#fail(`was told of a compaction to ${m.compactRevision}, it went to ${this.#model.compactRev}`);
       this.#stream?.cancel();
       this.#turn++;
-      // Whatever was there is gone; on from where the store begins.
+      // The missed events are compacted, so resume from the compaction revision.
       world.after(20, () => this.#open(m.compactRevision));
       return;
     }
     if (m.events.length === 0) {
-      // A mark: nothing up to `rev` is still to come.
+      // This is a progress notification, so all events up to `rev` must have arrived.
       this.counts.progress++;
       const left = this.#matching(this.#next, rev, wish);
       if (left.length > 0) this.#fail(`a mark at ${rev} came before the event ${left[0]?.text ?? ''}`);
@@ -202,7 +202,7 @@ export class WatchClient {
     this.#next = last + 1;
   }
 
-  /** The former state may be missing when a compaction has taken it. */
+  /** Compares an event with the expected one. The previous value may be missing if it was compacted. */
   #same(e: Event, wanted: Wanted): boolean {
     const text = gotText(e, true);
     return text === wanted.text || (text === wanted.bare && wanted.rev - 1 < this.#model.compactRev);
@@ -222,7 +222,7 @@ export class WatchClient {
 
 interface Wanted {
   readonly text: string;
-  /** Without the former state, which a compaction may have taken. */
+  /** The event's text without the previous value, which may have been compacted. */
   readonly bare: string;
   readonly rev: number;
 }

@@ -1,8 +1,8 @@
 /**
- * Simulated time: one heap of events, run one after the other in one thread. After each event the promises that it settled run to their end, so
- * that an event is what a turn of the event loop is in a process.
+ * Simulated time: a heap of events that run sequentially in one thread. Promise callbacks run to completion after each
+ * event, so an event corresponds to one turn of a real event loop.
  *
- * A machine has a clock of its own (offset, drift, pauses); a process on it is the owner of its events, which die with it.
+ * Each machine has its own clock (offset, drift, pauses). A process owns its events, which are dropped when it dies.
  */
 import type { Clock, Timer } from '../../src/base/clock.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
@@ -10,26 +10,26 @@ import { SeededRandom } from '../support/seeded-random.ts';
 /** Who an event belongs to. A dead owner's events never run; a paused one's wait. */
 export interface Owner {
   readonly alive: boolean;
-  /** No event of this owner runs before. */
+  /** The owner's events are delayed until this time. */
   readonly busyUntil: number;
-  /** For the trace. */
+  /** Identifies the owner in the trace. */
   readonly number: number;
-  /** The process in whose name it acts: itself, or the one that waits for a machine's disk. */
+  /** The process to which the events are attributed: the owner itself, or for a disk, the process that uses it. */
   readonly process: unknown;
 }
 
 interface Entry {
   time: number;
-  /** When it was to run at first: what waits for its owner keeps its order, however often it is put off. */
+  /** The originally scheduled time. It keeps events in order when a busy owner postpones them. */
   readonly due: number;
   readonly sequence: number;
   readonly owner: Owner | undefined;
-  /** Settles no promise: the turn needs no end of its own. */
+  /** Whether the event settles no promise, so that there is no need to wait for promise callbacks after it. */
   readonly plain: boolean;
   run: (() => void) | undefined;
 }
 
-// Taken before anything forbids them.
+// Captured before `guardGlobals` replaces it.
 const immediate = setImmediate;
 const turnEnd = (): Promise<void> => new Promise((resolve) => immediate(resolve));
 
@@ -40,13 +40,13 @@ export class World {
   readonly seed: number;
   now = 0;
   events = 0;
-  /** The first broken rule. */
+  /** The first invariant violation. */
   failure: string | undefined;
   /** Runs after each event of an owner. */
   afterEvent: ((owner: Owner | undefined) => void) | undefined;
   /** Runs when the code of an owner throws. */
   onThrow: ((owner: Owner | undefined, error: unknown) => void) | undefined;
-  /** Whose event runs now. */
+  /** The owner of the running event. */
   current: Owner | undefined;
   trace: ((line: string) => void) | undefined;
   readonly #heap: Entry[] = [];
@@ -58,7 +58,7 @@ export class World {
     this.seed = seed;
   }
 
-  /** A stream of its own for each use, so that a draw more in one does not shift the others. */
+  /** Returns a separate random stream for each name, so that an extra draw from one does not affect the others. */
   random(name: string): SeededRandom {
     let h = this.seed ^ 0x5bd1e995;
     for (let i = 0; i < name.length; i++) h = Math.imul(h ^ name.charCodeAt(i), 0x01000193) ^ (h >>> 15);
@@ -71,7 +71,7 @@ export class World {
     this.trace?.(`FAILURE ${what}`);
   }
 
-  /** Takes part in the hash that two runs of one seed must share. */
+  /** Adds a value to the hash that checks that two runs of a seed are identical. */
   mix(value: number): void {
     this.#hashA = Math.imul(this.#hashA ^ (value | 0), 0x01000193);
     this.#hashB = (Math.imul(this.#hashB, 31) + (value | 0)) | 0;
@@ -101,7 +101,10 @@ export class World {
     return this.at(this.now + ms, undefined, run);
   }
 
-  /** Runs `run` for an owner, inside an event that is nobody's: now, or when the owner can. Dead owners do nothing. */
+  /**
+   * Runs `run` on behalf of `owner`: at once if the current event has no owner and `owner` is free, or else as a new
+   * event. Does nothing if `owner` is dead.
+   */
   as(owner: Owner, run: () => void): void {
     if (!owner.alive) return;
     if (owner.busyUntil > this.now || this.current !== undefined) {
@@ -118,7 +121,7 @@ export class World {
     this.current = undefined;
   }
 
-  /** Runs events up to `time`, until one breaks a rule or `done` says so. */
+  /** Runs events up to `time`. Stops early at a violation, or when `done` returns true. */
   async runTo(time: number, done?: () => boolean): Promise<void> {
     while (this.failure === undefined) {
       const next = this.#heap[0];
@@ -192,11 +195,11 @@ function isBefore(a: Entry, b: Entry): boolean {
 }
 
 export interface ClockTraits {
-  /** 1 = as the world's; monotonic time runs so much faster. */
+  /** The speed of the monotonic clock relative to simulated time; 1 means no drift. */
   readonly rate: number;
   /** Added to the wall clock; may change. */
   wallOffsetMs: number;
-  /** Virtual time that each look at the clock costs: a machine whose turns take long. */
+  /** The simulated time that each clock read consumes, to model a slow machine. */
   readonly lookMs: number;
 }
 
@@ -206,7 +209,7 @@ export class SimClock implements Clock {
   readonly #owner: Owner;
   readonly #traits: ClockTraits;
   readonly #random: SeededRandom;
-  /** Told of the time that a turn has taken. */
+  /** Called with the time that an event has consumed. */
   readonly #spend: ((ms: number) => void) | undefined;
   #turn = -1;
   #spent = 0;
@@ -246,7 +249,7 @@ export class SimClock implements Clock {
     let timer: Timer;
     let over = false;
     const tick = (): void => {
-      // A late tick is not made up for.
+      // Missed ticks are skipped.
       due = Math.max(due + period, this.#world.now + period / 2);
       timer = this.#world.at(due, this.#owner, tick);
       fn();
@@ -262,7 +265,7 @@ export class SimClock implements Clock {
   }
 
   defer(fn: () => void): void {
-    // Deferred calls of one process keep their order; those of others get in between.
+    // Deferred calls of one process stay in order, but may interleave with those of other processes.
     const at = Math.max(this.#lastDefer, this.#world.now + this.#random.float() * turnMsMax);
     this.#lastDefer = at;
     this.#world.at(at, this.#owner, fn);

@@ -38,7 +38,7 @@ export class FencedPeers extends SimPeers implements FencingTransport {
     return this.#process.machine.cluster.network.isCut(this.#process.number, to.number);
   }
 
-  /** The server at a machine, if it lets a raft connection of this process in. */
+  /** Returns the server on `to`, if it accepts a raft connection from this process. */
   #connect(to: Machine | undefined): RunningServer | undefined {
     const [own, there] = [this.#process.server?.member, to?.process?.server];
     if (own === undefined || to?.process?.peers.isStarted !== true || this.#isCut(to)) return undefined;

@@ -18,9 +18,11 @@ import type { Machine } from '../machine.ts';
 import { SimClock, World } from '../world.ts';
 
 const pollMs = 100;
-/** Time for anything that must happen. */
+/** The timeout for each awaited condition, in simulated time. */
 const limitMs = 90_000;
-/** Twice what the longest accident needs. Members with different histories may reject each other's entries without end. */
+/**
+ * Twice the events of the longest scenario. Members with different histories may reject each other's entries forever.
+ */
 const eventsMax = 100_000;
 
 export class FencingHarness {
@@ -68,7 +70,9 @@ export class FencingHarness {
     return [a, b, c];
   }
 
-  /** Counts after each event, since duplicated rejections multiply while almost no time passes. */
+  /**
+   * Runs for `ms`. Checks the event limit after every event, since duplicated rejections multiply in almost no time.
+   */
   #runFor(ms: number, isDone?: () => boolean): Promise<void> {
     return this.world.runTo(this.world.now + ms, () => {
       if (this.world.events > eventsMax) this.world.fail('the members exchange messages without end');
@@ -76,7 +80,7 @@ export class FencingHarness {
     });
   }
 
-  /** Lets at least this time pass. */
+  /** Advances simulated time by at least `ms`. */
   async advance(ms: number): Promise<void> {
     await this.#runFor(ms * (1 + this.random.float() / 4));
     if (this.world.failure !== undefined) throw new Error(this.world.failure);
@@ -96,7 +100,7 @@ export class FencingHarness {
     return result;
   }
 
-  /** Calls a member, again and again while it has no leader. */
+  /** Calls a member, and retries while it has no leader. */
   async #call<T>(m: Machine, call: (channel: InProcessChannel) => Promise<T>): Promise<T> {
     for (const endMs = this.world.now + limitMs; ; await this.advance(pollMs)) {
       await this.until(`${m.name} to serve`, () => m.process?.channel !== undefined);
@@ -114,7 +118,7 @@ export class FencingHarness {
         const isRefusal = [BootstrapError, UnusableDataError, WalError, MemberRemovedError].some(
           (e) => error instanceof e,
         );
-        // An etcd may panic when it meets another history.
+        // etcd may panic when a peer has a different history.
         if ((isRefusal || m.isEtcd) && (this.fenced.has(m) || this.mayStop.has(m))) return;
         this.world.fail(`${m.name} must run, but stopped: ${String(error)}`);
       };
@@ -131,7 +135,7 @@ export class FencingHarness {
   async serve(...machines: Machine[]): Promise<void> {
     this.start(...machines);
     await this.until('the members to serve', () => machines.every((m) => m.process?.channel !== undefined));
-    // Until all know that they have.
+    // Wait until every member knows that the others have served.
     await this.advance(2000);
   }
 
@@ -163,7 +167,7 @@ export class FencingHarness {
     this.cluster.network.healAll();
   }
 
-  /** Like an etcd, it checks nothing, and reports neither rows nor partitions. */
+  /** Makes a machine behave like etcd: it skips fencing checks, and reports neither rows nor partitions. */
   runAsEtcd(m: Machine): void {
     m.isEtcd = true;
   }
@@ -209,7 +213,7 @@ export class FencingHarness {
     });
   }
 
-  /** With the token and members of the first day, and so with the same ids. */
+  /** Restores a backup with the original cluster token and members, so that all ids stay the same. */
   async restore(backup: Uint8Array, ...machines: Machine[]): Promise<void> {
     this.wipe(...machines);
     for (const m of machines) {
@@ -250,7 +254,7 @@ export class FencingHarness {
     while ((m.process?.server?.member.kv.currentRev ?? revision) < revision) await this.put(m, key, 1);
   }
 
-  /** Also defragments: until then, compacted rows can still be read from the disk. */
+  /** Compacts and defragments. Without defragmentation, compacted rows could still be read from the disk. */
   async compact(m: Machine): Promise<void> {
     const revision = m.process?.server?.member.kv.currentRev ?? 0;
     await this.#call(m, (channel) => channel.unary(KV.compact, { revision, physical: true }).catch(() => undefined));

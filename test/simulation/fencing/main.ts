@@ -43,10 +43,10 @@ const failingSeeds: Record<RowName, number> = {
   'minority-restored': 17,
   'other-backup': 18,
 };
-/** How many seeds of the same accident are tried, since a change to the server may change what a seed does. */
+/** How many seeds of the same scenario are tried, since a change to the server may change what a seed does. */
 const seedsPerRowMax = 4;
 
-/** @returns the first broken rule */
+/** @returns the first violation, if any */
 async function runAccident(seed: number, trace?: Trace): Promise<string | undefined> {
   const harness = new FencingHarness(seed);
   const { world } = harness;
@@ -74,8 +74,8 @@ export async function runFencingScenarios(from: number, seeds: number, trace: Tr
 }
 
 /**
- * Runs each accident. Then switches off each row in turn, and looks for a seed that passes with it and fails without.
- *
+ * Runs each scenario. Then disables each row of the decision table in turn, and looks for a seed that fails only
+ * without it.
  * @returns the number of failed seeds and of rows without such a seed
  */
 export async function disableEachRow(): Promise<number> {
@@ -89,7 +89,7 @@ export async function disableEachRow(): Promise<number> {
       row.when = () => false;
       const failure = await runAccident(seed);
       row.when = when;
-      // The first seed of each accident has run above.
+      // The first seed of each scenario has already run above, with all rows enabled.
       if (failure !== undefined && (seed <= names.length || (await runAccident(seed)) === undefined))
         found = `seed ${seed} (${accidentOf(seed)}): ${failure.slice(0, 100)}`;
     }

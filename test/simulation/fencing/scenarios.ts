@@ -3,7 +3,7 @@ import type { Machine } from '../machine.ts';
 import type { FencingHarness } from './harness.ts';
 
 type Three = [Machine, Machine, Machine];
-/** Longer than any member waits for a leader before it believes a notice. */
+/** Longer than any member waits for a leader before it acts on a peer's fencing notice. */
 const longOutageMs = 11 * 60_000;
 const backupRevision = 10;
 
@@ -18,7 +18,7 @@ async function loseAcknowledgement(s: FencingHarness): Promise<Three> {
   return [a, b, c];
 }
 
-/** The votes of b and c must not have elected c before a is back. */
+/** Checks that no write is lost: b and c must not elect c while a is down. */
 async function expectNoLoss(s: FencingHarness, [a, , c]: Three): Promise<void> {
   s.fenced.add(c);
   await s.advance(35_000);
@@ -49,7 +49,7 @@ async function returnWithoutLeader(s: FencingHarness, [a, b, c]: Three, downMs: 
   await s.expectKeys([a, b], 'new');
 }
 
-/** c is cut off and forced, and a and b continue. */
+/** Partitions c and forces a new cluster on it, while a and b keep running. */
 async function forceApart(s: FencingHarness, { asEtcd = false } = {}): Promise<Three> {
   const [a, b, c] = await s.bootstrap();
   if (asEtcd) s.runAsEtcd(c);
@@ -60,7 +60,7 @@ async function forceApart(s: FencingHarness, { asEtcd = false } = {}): Promise<T
   return [a, b, c];
 }
 
-/** c is forced so soon after a and b have started without it that their absence logs do not list it. */
+/** Forces a new cluster on c so soon after a and b have started that they have not yet logged it as absent. */
 async function forceAfterStart(s: FencingHarness): Promise<Three> {
   const [a, b, c] = await s.bootstrap();
   s.kill(a, b, c);
@@ -180,7 +180,7 @@ export const fencingScenarios = {
     for (const m of all) s.mayStop.add(m);
     for (const m of all) {
       await s.restore(backup, m);
-      // Their supervisors start those that have stopped.
+      // Restart the members that have stopped, as a service manager would.
       for (let i = s.random.u32() % 3; i >= 0; i--) await s.launch(...all).then(() => s.advance(3000));
     }
     s.mayStop.clear();
@@ -235,7 +235,7 @@ export const fencingScenarios = {
     const [a, , c, backup] = await loseAll(s);
     await s.restore(backup, c);
     s.runAsEtcd(a);
-    // So that c becomes the leader.
+    // Give a the longer election timeout, so that c becomes the leader.
     a.extraFlags = ['--election-timeout=10000'];
     await s.launch(a);
     await s.startFenced(c);
@@ -304,7 +304,7 @@ export const fencingScenarios = {
   async 'forced: while cut off, and the majority restarts'(s) {
     const [a, b] = await forceApart(s);
     s.kill(a, b);
-    // They may have no absence log: an older release ran there.
+    // Sometimes delete the log of absent members, which older releases did not write.
     if (s.random.float() < 0.5) for (const m of [a, b]) m.disk.unlink('data/member/gone-on-without');
     s.heal();
     await s.serve(a, b);
@@ -342,7 +342,7 @@ export const fencingScenarios = {
     await s.expectKeys([a, b], 'old', 'new');
   },
 
-  // New accidents go last, so that the first seed of each stays the same.
+  // Add new scenarios at the end, so that the first seed of each stays the same.
   async 'emptied: the majority, which grows again without the third member'(s) {
     const [a, b, c] = await s.bootstrap({ grown: true });
     await s.put(c, 'old', 12);

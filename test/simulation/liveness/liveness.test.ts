@@ -1,4 +1,5 @@
-// `npm run sim -- --liveness` and `--all-slow` are the long forms of the first two tests.
+// Tests availability during lasting faults. For long runs of the first two tests: `npm run sim -- --liveness` or
+// `--all-slow`.
 import { expect, it, onTestFinished } from 'vitest';
 import { KV } from '../../../src/api/gen/methods.ts';
 import { bytes, Caller } from '../clients.ts';
