@@ -1,4 +1,4 @@
-// What the build makes of the sources: bundles that are read as Latin-1.
+// Tests the built bundles. They must be ASCII, since they are loaded as Latin-1.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -17,7 +17,7 @@ describe('the bundles', () => {
     expect(programs.filter((file) => /[^\0-\x7f]/.test(readFileSync(file, 'latin1')))).toEqual([]);
   });
 
-  // The caches fit only the Node that built them.
+  // V8 code caches are valid only for the Node version that built them.
   const built = existsSync(join(repoRoot, 'dist', `member-${process.version}-${process.arch}.cache`));
   it.runIf(built)('ship with code caches that V8 accepts', () => {
     const check = `const { cacheFile, compile } = require('./bin/load.cjs');
@@ -64,11 +64,11 @@ linkChunks((name) => ((text += fs.readFileSync('dist/' + name)), bundle(name))).
   });
 });
 
-// Whoever requires the package, or has it in a bundle of their own: without the files beside it.
+// Users may require the package or bundle it themselves, in which case its other files are absent.
 describe('the built library', () => {
   it('has no destructuring assignments in shared chunks, which break under Next.js', () => {
     const chunks = join(repoRoot, 'dist/chunks');
-    // Chunks of earlier builds stay for a day.
+    // Skip the chunks of earlier builds, which stay in dist/ for a day.
     const former = readFileSync(join(repoRoot, 'dist/.npmignore'), 'utf8').split('\n');
     const current = readdirSync(chunks).filter((name) => !former.includes(`/chunks/${name}`));
     const texts = current.map((name) => readFileSync(join(chunks, name), 'utf8'));
@@ -119,7 +119,7 @@ import { rpc } from ${JSON.stringify(join(repoRoot, 'dist/client.js'))};`,
       );
       const outfile = join(temp.dir, `bundle.${extension}`);
       await build({ entryPoints: [source], bundle: true, platform: 'node', format, outfile, logLevel: 'error' });
-      // Elsewhere: nothing of this project is beside it but what it is run in.
+      // The bundle is in a temporary directory, with none of the project's files next to it.
       expect(run(outfile)).toBe('added\n');
     },
   );
@@ -135,7 +135,7 @@ describe('the files of one program', () => {
     ...['client', 'server', 'testing'].map((name) => name + extension),
     ...list('chunks', extension),
   ];
-  // Other classes may share their name with one in a package.
+  // Check only error classes, since other classes may share a name with one in a dependency.
   const errorClasses = readdirSync(join(repoRoot, 'src'), { recursive: true, encoding: 'utf8' })
     .filter((file) => file.endsWith('.ts'))
     .flatMap((file) => read('src', file).match(/(?<=^export class )\w*Error\w*/gm) ?? []);

@@ -1,4 +1,5 @@
-// Generated codecs agree with protobufjs on every message type, for random contents, both ways; and survive what a client may send.
+// Compares the generated codecs with protobufjs on random messages of every type, in both directions, and tests
+// malformed input.
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -78,7 +79,7 @@ function randomMessage(name: string, random: SeededRandom, depth: number): AnyMe
   return out;
 }
 
-/** Both sides' messages as plain data with exact integers. */
+/** Converts a message of either library to plain data with exact integers, for comparison. */
 function plain(name: string, message: AnyMessage, wireNames: boolean): AnyMessage {
   const out: AnyMessage = {};
   for (const [, wire, key, kind, type, repeated] of messageFields[name]!) {

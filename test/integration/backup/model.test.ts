@@ -1,4 +1,5 @@
-// Backups at random against a model of what must be restorable. TSETCD_FULL=1 takes 10 to 20 CPU minutes; TSETCD_SEED repeats one world.
+// Checks random backup operations against a model of what must be restorable. TSETCD_FULL=1 takes 10 to 20 CPU minutes;
+// TSETCD_SEED repeats one simulation.
 // @module-tag long
 import { expect, it } from 'vitest';
 import { manifestFileName, parseBackupFileName, readBackupCatalog } from '../../../src/backup/catalog.ts';
@@ -10,7 +11,7 @@ import { BackupSimulation, type InjectedBugs, BackupLostError } from '../../supp
 
 const steps = process.env['TSETCD_FULL'] === '1' ? 100_000 : 1000;
 const stepsEach = 250;
-/** At this pace, a world lasts more than a year. */
+/** At this pace, one simulation covers more than a year. */
 const yearPace = 16;
 const seed = Number(process.env['TSETCD_SEED'] ?? 1);
 
@@ -36,7 +37,7 @@ it(`backups lose no restorable state in ${steps} random steps`, { timeout: 30_00
     if (world % 4 === 0) expect(backups.days).toBeGreaterThan(365);
   }
   if (process.env['TSETCD_FULL'] === '1') process.stdout.write(`${JSON.stringify(counts)}\n`);
-  // A model in which nothing happens finds nothing.
+  // Check that each kind of event occurred often enough for the test to be meaningful.
   expect(counts.runs).toBeGreaterThan(steps / 10);
   expect(counts.segments).toBeGreaterThan(steps / 50);
   expect(Math.min(counts.passwordReloads, counts.keyReloads)).toBeGreaterThan(steps / 100);
@@ -69,7 +70,7 @@ it.each(['password', 'key'] as const)(
   },
 );
 
-/** Each of these has cost somebody's backups. */
+/** Bugs that are known to lose backups. The model must detect each. */
 const faults: Readonly<Record<string, InjectedBugs>> = {
   'retention orders backups by timestamp only': {
     mayPruneNewBackup: true,

@@ -1,4 +1,4 @@
-// From which member a backup comes, and that a snapshot which is not whole is not taken for one.
+// Tests which member a backup is taken from, and that incomplete snapshots are rejected.
 import { createHash } from 'node:crypto';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { StatusResponse } from '../../../src/api/gen/etcdserverpb.ts';
@@ -34,7 +34,7 @@ afterEach(async () => {
   await Promise.all(open.map((m) => m.close()));
 });
 
-/** A member whose snapshot comes in these pieces, and then breaks off unless it is whole. */
+/** Starts a fake member that streams its snapshot in these chunks. With `breaksOff`, the stream then fails. */
 async function member(
   status: MessageInit<StatusResponse>,
   pieces: readonly Uint8Array[],
@@ -53,7 +53,7 @@ const header = (memberId: number, revision = 5000, clusterId = 0xcn) => ({
   header: { clusterId, memberId: BigInt(memberId), revision },
 });
 
-/** A whole backup that may be continued. */
+/** A full backup on which a differential backup can be based. */
 const since: Manifest = {
   ...{
     format: 1,
@@ -104,7 +104,7 @@ it('backup prefers an up-to-date follower, then the leader, then lagging members
   const follower = await member(header(2, 4000), [], true);
   const { taken, written } = await take(learner, behind, leader, follower);
   const order = [follower, leader, learner, behind].map((m) => m.endpoint);
-  // The last one has the last word.
+  // Each failure is logged as a warning, except the last, which becomes the command's error.
   expect(said.err.split('\n')).toEqual([
     ...order.slice(0, -1).map((e) => `${e}: etcdserver: corrupt cluster; trying another member`),
     '',
@@ -185,14 +185,14 @@ it('a differential backup falls back to a full snapshot if the member cannot sen
   });
   const { taken, written } = await takeSince(since, new1);
   expect([taken, written.length, written[1], asked]).toEqual([expect.objectContaining({ since }), 2, '1056', [7]]);
-  // A compaction meanwhile: once more, and then all of it.
+  // If compactions keep aborting the differential backup, it is retried and then replaced by a full one.
   const busy = (await member(header(3), [whole])).onStream(Backup.changes, ({ revision }) => {
     asked.push(revision);
     return changes({ code: Code.Aborted, message: 'compacted' });
   });
   expect((await takeSince(since, busy)).written).toEqual(['1056']);
   expect(asked).toEqual([7, 7, 7, 7]);
-  // One that breaks off in the middle: the next member begins anew.
+  // If the stream fails midway, the backup restarts from the next member.
   const broken = (await member(header(4, 5001), [])).onStream(Backup.changes, () =>
     changes(errors.stopped, whole.subarray(0, 100)),
   );
@@ -225,7 +225,7 @@ it('backup rejects endpoints of different clusters, and skips a member whose Sta
   one.on(Maintenance.status, () => {
     throw new RpcError(errors.corrupt);
   });
-  // Who does not answer is passed over.
+  // The member whose Status call fails is skipped.
   expect((await take(one, other)).taken).toMatchObject({ clusterId: 'd', memberId: '1', version: '3.7.1' });
   expect((await take(one)).taken).toEqual([1, 'etcdserver: corrupt cluster']);
 });

@@ -1,4 +1,4 @@
-// Backups that earlier versions wrote open, whole.
+// Tests that backups written by earlier versions can still be read completely.
 import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';

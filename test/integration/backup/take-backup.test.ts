@@ -1,4 +1,4 @@
-// One backup, cut off at every step that changes the place; and runs beside one another.
+// Tests backups that are killed at each storage operation, and backups that run concurrently.
 import fs, { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -80,7 +80,7 @@ it('DirectoryStorage allows two concurrent writes of the same file', async () =>
 
 class Killed extends Error {}
 
-/** The place as a process sees it that is killed before its n-th change: from then on nothing reaches it. */
+/** Wraps a storage to simulate a killed process: after `changes` modifications, all further ones fail. */
 function dying(storage: BackupStorage, changes: number): { storage: BackupStorage; dead(): boolean } {
   let left = changes;
   const step = <T>(change: () => Promise<T>): Promise<T> => (left-- > 0 ? change() : Promise.reject(new Killed()));
@@ -101,7 +101,7 @@ function dying(storage: BackupStorage, changes: number): { storage: BackupStorag
   return { storage: seen, dead: () => left < 0 };
 }
 
-/** The place an hour after what is there now was written. */
+/** Wraps a storage so that its existing files appear an hour old. */
 function anHourLater(storage: BackupStorage, dir: string): BackupStorage {
   const before = new Set(readdirSync(dir));
   return {
@@ -210,7 +210,7 @@ describe('makeBackup', () => {
       for (const e of before.entries)
         expect(await hashBackupFile(await storage.open(e.name))).toMatchObject({ sha256: e.sha256 });
       const { markersServed: marksServed } = await makeBackup(options(anHourLater(storage, dir)));
-      // The cluster does not keep the lease of a backup that came to nothing.
+      // If the killed run left no backup, the next run reports its marker lease for revocation.
       expect(marksServed).toEqual(before.entries.length === 0 ? left : []);
       expect((await readBackupCatalog(storage)).entries).toHaveLength(before.entries.length + 1);
       expect(readdirSync(dir).sort(), `killed before change ${changes}`).toHaveLength(2 * (before.entries.length + 1));
@@ -254,7 +254,10 @@ describe('makeBackup', () => {
 });
 
 describe('makeBackup after writing the manifest', () => {
-  /** Somebody removes what came before it at once; then the place does not answer any more, or the run is stopped. */
+  /**
+   * Wraps a storage so that the selected calls fail once a manifest is written. By then, another process may have
+   * pruned older backups.
+   */
   const withFaults = (
     storage: BackupStorage,
     fails: (call: 'write' | 'stat' | 'list', name: string) => boolean,

@@ -1,3 +1,4 @@
+// Tests the verification of certificate chains.
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
@@ -38,7 +39,7 @@ describe('certificate chain verification', () => {
     expect(fault(leaf, [middle])).toBe(unknown);
     expect(fault(leaf, [middle], { sent: [low] })).toBeUndefined();
     expect(fault(leaf, [root], { sent: [low] })).toBe(unknown);
-    // In any order, and with what is of no use.
+    // The peer may send its chain in any order, and include unneeded certificates.
     expect(fault(leaf, [root], { sent: [root, middle, low] })).toBeUndefined();
     expect(fault(leaf, [])).toBe(unknown);
     const itself = new TrustedCertificates([read(leaf.cert)]);

@@ -1,4 +1,5 @@
-// How long a way to a trusted certificate may be, how many signatures are looked at on it, and which kinds of them are believed.
+// Tests the limits of certificate chain verification: chain length, number of signature checks, and signature
+// algorithms.
 import { execFileSync } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';

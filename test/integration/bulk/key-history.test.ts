@@ -1,4 +1,4 @@
-// The changes of one key, as far back as compaction has left them.
+// Tests reading a key's history, back to the last compaction.
 import { expect, it, vi } from 'vitest';
 import { WatchResponse, type WatchRequest } from '../../../src/api/gen/etcdserverpb.ts';
 import { Client, rpc } from '../../../src/client/index.ts';
@@ -9,7 +9,10 @@ import { memberForAll } from '../../support/member-hooks.ts';
 let client: Client;
 const key = Buffer.from('k');
 
-/** Revisions 2 to 11: values 0 … 4 of the key, each behind a change of another one; 12 deletes it, 13 makes it anew. */
+/**
+ * Revisions 2 to 11 alternate between another key and the values 0 to 4 of `key`. Revision 12 deletes it, and 13
+ * recreates it.
+ */
 memberForAll(async (member) => {
   client = member.client;
   for (let i = 0; i < 5; i++) {
@@ -50,7 +53,7 @@ it('readKeyHistory starts with the version that survived a compaction', async ()
   await client.call(rpc.KV.compact, { revision: 8 });
   const left = '7 2, 9 3, 11 4, 12 deleted, 13 new';
   expect(await history()).toEqual([left, 8, false]);
-  // It is no change, and does not count as one.
+  // The version that survived the compaction does not count towards the limit.
   expect(await history({ limit: 4 })).toEqual([left, 8, false]);
   expect(await history({ limit: 3 })).toEqual(['11 4, 12 deleted, 13 new', 8, true]);
   expect(await history({ fromRevision: 9 })).toEqual(['9 3, 11 4, 12 deleted, 13 new', 0, false]);

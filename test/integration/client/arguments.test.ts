@@ -1,4 +1,5 @@
-// What plain JavaScript gives by mistake is refused by name, and a call ends when nobody can be reached.
+// Tests that the client rejects invalid arguments with an error that names them, and that calls fail if no member is
+// reachable.
 // @module-tag builtin-transport
 import { afterEach, expect, it } from 'vitest';
 import * as library from '../../../src/client/index.ts';

@@ -1,4 +1,4 @@
-// What is given up goes at once, however early, over both channels: streams at the member, then the connection.
+// Tests that cancelling a call or closing a client promptly frees its streams and connections, on both transports.
 import { type AddressInfo, createConnection, createServer } from 'node:net';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { rpc } from '../../../src/client/index.ts';
@@ -19,7 +19,7 @@ beforeAll(async () => {
 });
 afterAll(() => member.close());
 
-/** Calls that the member has begun and not ended. */
+/** Returns the number of gRPC calls in progress on the member. */
 function openCalls(): number {
   let open = 0;
   for (const [, what, count] of member.metrics().matchAll(/^grpc_server_(started|handled)_total\{.*\} (\d+)$/gm))
@@ -112,7 +112,7 @@ describe.each([
     const holder = await Session.create(member.client);
     await new Mutex(holder, 'taken').lock();
     const session = await Session.create(client);
-    // These streams stay: the renewals of both sessions, and the holder's watch of its key.
+    // Three streams stay open: the keepalives of both sessions, and the lock holder's watch on its key.
     await until('the session is renewed', () => Promise.resolve(openCalls() >= 3));
     const before = openCalls();
     for (let after = 0; after < 12; after++) await use(client, session, after);
@@ -124,7 +124,7 @@ describe.each([
   });
 
   it('a client closed while connecting stops dialing', async () => {
-    // It takes connections and says nothing.
+    // This server accepts connections, but never responds.
     const ports: (number | undefined)[] = [];
     const server = createServer((socket) => {
       ports.push(socket.remotePort);
@@ -138,7 +138,7 @@ describe.each([
     client.close();
     expect(await call).toBe('clientClosed');
     for (let i = 0; i < 50; i++) await new Promise((resolve) => setImmediate(resolve));
-    // Connections are taken in their order: another one of the client would have come before this.
+    // Connections are accepted in order, so any further dial by the client would arrive before this one.
     const last = createConnection(port, '127.0.0.1');
     await until('the last connection', () => ports.includes(last.localPort));
     expect(ports.length).toBe(2);

@@ -1,4 +1,4 @@
-// update, updateJson, pages, listJson, op.putJson, discoverService and the diagnostics channels.
+// Tests the client's update, updateJson, pages, listJson, op.putJson, discoverService and diagnostics channels.
 // @module-tag builtin-transport
 import { subscribe, tracingChannel, unsubscribe } from 'node:diagnostics_channel';
 import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest';

@@ -23,7 +23,7 @@ interface Copy {
   readonly log: unknown[];
 }
 
-/** Each resolves once its copy has seen the example work. */
+/** One function per example. It runs the example, and resolves once it has observed the expected result. */
 const uses: Record<string, (example, copy: Copy) => Promise<unknown>> = {
   async 'balancing-client'({ balancedFetch }, { client, id, signal }) {
     const server = createServer((_, response) => response.end(String(id))).listen({
@@ -150,6 +150,6 @@ it('two copies of every example work together on one cluster', async () => {
   );
   expect(failures).toEqual([]);
   expect(warn.mock.calls.filter(([, options]) => options?.code?.startsWith('TSETCD'))).toEqual([]);
-  // An election that a key without a lease blocks would fail only at its next change of leader.
+  // Check for keys without a lease: they would block the election, but only at the next change of leader.
   expect((await clients[0].list('reports/')).filter(({ lease }) => lease === 0n)).toEqual([]);
 });

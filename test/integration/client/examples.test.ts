@@ -24,7 +24,7 @@ describe('examples', () => {
     await until('the second instance', () => addressOf('b') === '10.0.0.2:80');
     await a.close();
     await until('the first to be gone', () => addressOf('a') === undefined);
-    // A lease that is lost: the instance comes back by itself.
+    // After its lease is revoked, the instance must register again by itself.
     const [lease] = await client.leases();
     await client.revokeLease(lease ?? 0n);
     await until('the second to be gone', () => addressOf('b') === undefined);

@@ -1,4 +1,4 @@
-// The manual's three programs, each with its leader cut off.
+// Runs the manual's three failover examples while the cluster's leader is partitioned.
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';

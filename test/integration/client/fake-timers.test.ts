@@ -1,4 +1,4 @@
-// The built library in a test that fakes timers: connections and embedded members go on, during that time and after it.
+// Tests that the built library's connections and embedded members keep working during and after fake timers.
 // @module-tag builtin-transport
 import { join } from 'node:path';
 import { afterEach, expect, it, vi } from 'vitest';

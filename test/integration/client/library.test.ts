@@ -1,4 +1,4 @@
-// What programs are promised: nothing is missed, nobody shares a lock, and mistakes are told by name.
+// Tests the library's guarantees: watches miss no events, locks are exclusive, and errors name the mistake.
 // @module-tag builtin-transport
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import {
@@ -55,7 +55,7 @@ describe('a watch', () => {
   it.each(['put', 'delete', 'txn', 'get'] as const)(
     "misses no event after the client's own %s when its stream opens late",
     async (call) => {
-      // Streams that open late, as with a member that is far away; calls go at once.
+      // Delay the opening of streams, as with a distant member, but not unary calls.
       const channel = member.channel();
       const late = new Client({ endpoints: ['late'], connect: () => channel });
       const { stream } = late.connection;
@@ -96,7 +96,7 @@ describe('within one Session', () => {
     expect([second, (await client.get('shared/', { prefix: true })).count]).toEqual([false, 1]);
     await a.unlock();
     await waiting;
-    // Whoever lost the lock holds nobody up, also without having given it back.
+    // A holder whose key was deleted does not block the next waiter, even without calling unlock().
     const third = c.lock();
     await client.delete(b.key);
     await third;

@@ -1,4 +1,5 @@
-// Places in line that are given up while no member answers: their keys go as soon as one does, so that nobody waits for them.
+// Tests locks that are abandoned during an outage. Their keys must be deleted afterwards, so that they block no other
+// waiter.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { Client } from '../../../src/client/client.ts';
 import { Election, Mutex, observe, Queue, runPeriodically, RWMutex, Session } from '../../../src/client/index.ts';
@@ -8,14 +9,14 @@ import { errors, RpcError, type Status } from '../../../src/api/status.ts';
 import { type EmbeddedMember, startMember } from '../../../src/server/embed.ts';
 import { until } from '../../support/wait.mjs';
 
-/** Calls fail while `away`; renewals and watches go on, as when only the leader is away. */
+/** Fails unary calls while `away` is set. Keepalives and watches continue, as when only the leader is down. */
 class Line extends PassThroughLayer {
   away = false;
   status: Status = errors.noLeader;
-  /** The next write goes to a member that hangs, and is carried out when the test calls this. */
+  /** With `hangs`, the next write is held back. Calling `late` applies it. */
   late: (() => Promise<unknown>) | undefined;
   hangs = false;
-  /** No call is answered. */
+  /** Whether all calls hang. */
   silent = false;
   override call: PassThroughLayer['call'] = (method, request, options) => {
     if (this.away) return Promise.reject(new RpcError(this.status));
@@ -87,7 +88,7 @@ describe.each(kinds)('%s', (_kind, placeOf) => {
     await waiting;
     line.away = false;
     await keysAre(1);
-    // The same place can be had again at once.
+    // The same object can queue again immediately.
     const again = place.enter();
     await keysAre(2);
     await holder.leave();

@@ -1,4 +1,5 @@
-// What a Node program expects of a library: errors with their reason, signals that end calls, loops that can be left, values by choice.
+// Tests that the library follows Node conventions: error causes, abort signals, early exit from iterators, and text or
+// byte values.
 // @module-tag builtin-transport
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import {
@@ -163,7 +164,7 @@ describe('Client', () => {
     await client.put('c', Uint8Array.from([0xfe, 1]));
     await stm(client, async (view) => view.put('copy', (await view.get('b')) ?? ''));
     expect(await client.getBytes('copy')).toEqual(Buffer.from([0xff, 1]));
-    // Two that look alike as text cannot be told apart.
+    // These two values decode to the same text, so stm cannot know which bytes to write.
     const both = stm(client, async (view) => {
       await view.get('c');
       view.put('copy', (await view.get('b')) ?? '');

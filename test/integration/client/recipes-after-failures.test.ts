@@ -1,4 +1,4 @@
-// Locks and recipes after ordinary accidents: keys that are deleted or restored, and a cluster that is down for a while.
+// Tests locks and recipes after their keys are deleted or restored, and during a cluster outage.
 import { describe, expect, it } from 'vitest';
 import { Lock } from '../../../src/api/gen/methods.ts';
 import { errors } from '../../../src/api/status.ts';
@@ -86,7 +86,7 @@ it('registerService recreates its deleted key until the registration is closed',
 });
 
 describe('during a cluster outage', () => {
-  /** Fails the next calls as a connection does that has reached no member. */
+  /** Fails the next `failures` calls as if no member were reachable. */
   class Outage extends PassThroughLayer {
     failures = 0;
     override call: PassThroughLayer['call'] = (method, request, options) =>

@@ -1,4 +1,4 @@
-// The recovery table (`test/support/recovery`) against members in memory.
+// Runs the client recovery tests of `test/support/recovery` against in-memory members.
 import { expect, it } from 'vitest';
 import * as library from '../../../src/client/index.ts';
 import { startMember } from '../../../src/server/embed.ts';
@@ -37,7 +37,8 @@ it.each(Object.entries(writeColumns))('every recipe writes once when %s', async 
   expect(await runWriteColumn(fault, member.endpoints[0]).finally(() => member.close())).toEqual([]);
 });
 
-// The columns mostly wait, so they overlap. Several members run alone, since a busy event loop would cause elections.
+// Single-member tests mostly wait, so they run concurrently. The others run alone, since a busy event loop causes
+// elections.
 const bySize = Object.entries(columns).sort(([, a], [, b]) => (a.members ?? 1) - (b.members ?? 1));
 for (const [column, { members = 1 }] of bySize)
   it(

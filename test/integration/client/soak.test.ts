@@ -1,5 +1,5 @@
-// Every function that the library exports is used and given up at a random moment, again and again, over connections that break: streams, sockets,
-// timers and memory are back where they were. `TSETCD_FULL=1` for the long form, TSETCD_SEED repeats a run.
+// Tests the library for leaked streams, sockets, timers and memory. Every exported function is called repeatedly and
+// aborted at random, over connections that break. TSETCD_FULL=1 runs longer; TSETCD_SEED repeats a run.
 // @module-tag builtin-transport
 // @module-tag long
 import { connect as dial, createServer, type AddressInfo, type Socket } from 'node:net';
@@ -27,18 +27,18 @@ const {
   Topic,
 } = library;
 const rounds = process.env['TSETCD_FULL'] === '1' ? 1000 : 8;
-/** Uses that are under way at a time. */
+/** The number of concurrent operations. */
 const atOnce = 16;
 
 interface Use {
   readonly client: library.Client;
   readonly session: library.Session;
-  /** Fires when the use is given up. */
+  /** Aborts the operation. */
   readonly signal: AbortSignal;
-  /** Of this use alone. */
+  /** A name that is unique to this operation. */
   readonly name: string;
 }
-/** A first piece of what comes, unless it is given up before; then the loop is left. */
+/** Waits for an iterator's first item, then leaves the loop. */
 const first = async (pieces: AsyncIterable<unknown>): Promise<void> => {
   for await (const _ of pieces) return;
 };
@@ -56,7 +56,7 @@ const held = async (
   await lock.unlock();
 };
 
-/** How each is used; names as `exported` has them. Several may stand together. */
+/** A sample use of each export. Each key lists one or more names from `exported`. */
 const uses: Readonly<Record<string, (use: Use) => unknown>> = {
   connect: async ({ client, signal }) => {
     const own = connect({ endpoints: client.endpoints });
@@ -237,10 +237,12 @@ const uses: Readonly<Record<string, (use: Use) => unknown>> = {
     await own.close();
   },
 };
-/** They open nothing. `registerGrpcResolver` is a matter of the caller's copy of grpc-js: test/unit/client/recipes. */
+/**
+ * These exports open no resources. `registerGrpcResolver` uses the caller's grpc-js, and is tested with the recipes.
+ */
 const idle = new Set(['prefixEnd', 'utf8Text', 'registerGrpcResolver']);
 
-/** Functions, and methods of classes that are no errors. */
+/** Lists the exported functions, and the methods of exported classes other than errors. */
 function exported(): string[] {
   const names: string[] = [];
   for (const [name, value] of Object.entries({ ...library, ...embedded } as Record<string, unknown>)) {
@@ -260,7 +262,7 @@ function exported(): string[] {
 
 let member: embedded.EmbeddedMember;
 const sockets = new Set<Socket>();
-/** Before the member; what runs through it breaks now and then. */
+/** A TCP proxy in front of the member, whose connections the test breaks at random. */
 const relay = createServer((near) => {
   const far = dial(Number(new URL(member.endpoints[0] ?? '').port), '127.0.0.1');
   for (const [a, b] of [
@@ -291,7 +293,7 @@ function openCalls(): number {
     open += Number(count) * (what === 'started' ? 1 : -1);
   return open;
 }
-/** Sockets and timers that hold the process open: those of the test's runner come and go, too. */
+/** Counts the sockets and timers that keep the process alive. This includes the test runner's own, which vary. */
 const resources = (): Record<string, number> => {
   const counts = { TCPSocketWrap: 0, Timeout: 0 };
   for (const kind of process.getActiveResourcesInfo()) if (kind in counts) counts[kind as keyof typeof counts]++;
@@ -325,7 +327,7 @@ it(
       const later = random() < 0.5 ? 0 : Math.floor(random() * 40);
       if (random() < 0.3) queueMicrotask(() => left.abort());
       else setTimeout(() => left.abort(), later);
-      // Whatever it ends with: it ends.
+      // The operation may succeed or fail, but it must not hang.
       await Promise.resolve(use({ client, session, signal: left.signal, name: `u${count++}` })).catch(() => undefined);
     };
     for (let round = 0; round < rounds; round++) {
@@ -351,7 +353,7 @@ it(
     await until('sockets and timers to be gone', () => left().length === 0, 5000).catch(() => undefined);
     expect(left()).toEqual([]);
     expect(sockets.size).toBe(0);
-    // The member in this process keeps the keys; the rest has to go.
+    // Allow some heap growth per round, since the in-process member stores the keys.
     expect((await heapBytes()) - heapBefore).toBeLessThan(8_000_000 + rounds * 50_000);
   },
   60_000 + rounds * 5_000,

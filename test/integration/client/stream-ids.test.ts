@@ -1,4 +1,5 @@
-// Every connection starts near its last HTTP/2 stream id, as if it had served a billion calls.
+// Tests the exhaustion of HTTP/2 stream ids. Every connection starts near its last id, as if it had served a billion
+// calls.
 import http2 from 'node:http2';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Client, Session, Syncer } from '../../../src/client/index.ts';

@@ -1,4 +1,4 @@
-// One set of network faults for both transports, against small HTTP/2 servers.
+// Tests that both transports recover from the same network faults, using small HTTP/2 servers.
 import dns from 'node:dns';
 import { once } from 'node:events';
 import { constants, createServer, type ServerHttp2Stream } from 'node:http2';

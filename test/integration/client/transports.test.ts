@@ -1,3 +1,4 @@
+// Tests the client's `transport` option, which selects grpc-js or the builtin transport.
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer } from 'node:http2';

@@ -1,4 +1,4 @@
-// Namespace, ordering, leasing and mirror over a member in this process, or over answers made up.
+// Tests the namespace, ordering, leasing and mirror wrappers, against an in-process member or canned responses.
 import { describe, expect, it } from 'vitest';
 import * as rpc from '../../../src/api/gen/methods.ts';
 import { utf8Text } from '../../../src/base/bytes.ts';
@@ -78,7 +78,7 @@ describe('withNamespace', () => {
 });
 
 describe('withOrdering', () => {
-  /** A layer whose reads answer with these revisions, one after the other, the last for ever. */
+  /** Creates a layer whose reads return these revisions in order, then repeat the last one. */
   function scripted(revisions: number[]): { layer: OrderingLayer; calls: () => number } {
     let calls = 0;
     const below = {
@@ -232,7 +232,7 @@ describe('mirror Syncer', () => {
     const found: string[] = [];
     let pages = 0;
     for await (const page of syncer.base()) {
-      // A change while the base is read belongs to the updates.
+      // A write during the initial scan must appear in the updates, and not in the scan.
       if (pages++ === 0) await client.put('m/99999', 'late');
       found.push(...keys(page.kvs));
     }
@@ -264,7 +264,7 @@ describe('mirror Syncer', () => {
   });
 });
 
-/** The same client, with the names of its calls. */
+/** Wraps a client to record the method name of each call. */
 function counter(client: Client): { counting: Client; calls: () => number; seen: string[] } {
   const seen: string[] = [];
   class Counting extends PassThroughLayer {

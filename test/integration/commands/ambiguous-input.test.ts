@@ -1,3 +1,4 @@
+// Tests input that commands could interpret in more than one way.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';

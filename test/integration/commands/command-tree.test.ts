@@ -1,4 +1,4 @@
-// The tree of commands as a whole: what etcd's own tools have of it, its manual pages, its help, and the faces that are no commands.
+// Tests the whole command tree: compatibility with etcd's tools, man pages, help, and auxiliary commands.
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -14,7 +14,7 @@ import { runCli } from '../../support/command-line.ts';
 import { repoRoot } from '../../support/member.ts';
 import { exitsWith, parseFailure, jsonErrors } from '../../support/error-reason.ts';
 
-/** Each command that does something, with its flags; `-w` is short for one, and a star marks those that stand alone. */
+/** Lists each runnable command with its flags, as `name,short`. A star marks a boolean flag. */
 function linesOf(spec: CommandSpec, name = '', above: readonly FlagSpec[] = []): string[] {
   const flags = [...above, ...(spec.persistentFlags ?? [])];
   if (spec.commands !== undefined)
@@ -156,7 +156,7 @@ describe('manual pages', () => {
   });
 });
 
-/** Without line ends and what lines are filled up with. */
+/** Collapses line breaks and padding into single spaces. */
 const wordsOf = (text: string): string => text.split(/\s+/).join(' ').trim();
 
 describe('help', () => {
@@ -189,7 +189,7 @@ describe('help', () => {
       ].join(' '),
     );
     expect(Math.max(...stdout.split('\n').map((line) => line.length))).toBeLessThanOrEqual(100);
-    // One below the other, whether they have a short name or not.
+    // Long flag names are aligned, with or without a short name.
     expect(stdout).toMatch(/\n {6}--ttl .*\n[^]*\n {2}-h, --help /);
   });
 

@@ -38,7 +38,7 @@ const commands = [...listCommands(clientRootCommand, '', false), ...listCommands
 const groups = commands.filter(({ spec }) => spec.commands !== undefined);
 const leaves = commands.filter(({ spec }) => spec.commands === undefined);
 
-/** Arguments with which a command does its job through the cluster. The rows run in this order. */
+/** Valid arguments for each command that needs a cluster. The commands run in this order. */
 const online: Record<string, string> = {
   apply: '-f app.yaml --prune app/',
   copy: 'app/ copy/',
@@ -59,7 +59,7 @@ const online: Record<string, string> = {
   'backup run': '--to backups',
   'cluster replace': '$MEMBER --name next --peer-urls http://$FREE --for 0s --fewer-may-fail',
 };
-/** The same for commands that need no cluster. */
+/** Valid arguments for each command that needs no cluster. */
 const offline: Record<string, string> = {
   'backup list': '--from backups',
   'backup show': 'app/ --from backups',
@@ -201,7 +201,7 @@ describe('-w json', () => {
         `${name} ${args} ${flag} -w json`,
         name in offline ? placeholders['FREE'] : undefined,
       );
-      // These two report their findings in the status.
+      // `diff` and `doctor` exit with status 1 when they have findings.
       expect(name === 'diff' || name === 'doctor' ? [0, 1] : [0], stderr).toContain(code);
       for (const line of stdout.trimEnd().split('\n')) expect(JSON.parse(line)).toBeTypeOf('object');
     }
@@ -259,7 +259,10 @@ describe('the exit status', () => {
   });
 });
 
-/** An endpoint that leads to the member, or never answers. `isUsed` once a client has got that far. */
+/**
+ * Opens an endpoint that either forwards to the member or never responds. `isUsed` reports whether a client has reached
+ * it.
+ */
 async function openEndpoint(answers: boolean): Promise<{ address: string; isUsed: () => boolean }> {
   const sockets: Socket[] = [];
   const track = (socket: Socket): Socket => {

@@ -1,3 +1,4 @@
+// Tests column headings on a terminal, and the opening of --help.
 import { beforeAll, expect, it } from 'vitest';
 import { CliFixture } from '../../support/command-line.ts';
 import { scratch } from '../../support/scratch.ts';

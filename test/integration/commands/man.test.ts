@@ -1,4 +1,4 @@
-// The manual pages in man/ are those that the tree of commands gives, and groff has nothing to complain about in them.
+// Tests that the pages in man/ match the command tree, and render without warnings.
 import { spawnSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -12,7 +12,7 @@ it('the man pages and the command reference are up to date (npm run docs)', asyn
     expect(readdirSync(join(repoRoot, dir)).sort()).toEqual([...files.keys()].sort());
     for (const [name, text] of files) expect(readFileSync(join(repoRoot, dir, name), 'utf8'), name).toBe(text);
   }
-  // npm installs those that are listed.
+  // npm installs only the man pages that package.json lists.
   const { man } = JSON.parse(readFileSync(join(repoRoot, 'package.json'), 'utf8')) as { man: string[] };
   expect(man).toEqual([...pages.man.keys()].sort().map((name) => `man/${name}`));
 });
@@ -32,7 +32,7 @@ it.runIf(mandoc)("mandoc's lint reports no warnings for the man pages", () => {
   const dir = join(repoRoot, 'man');
   const files = readdirSync(dir).map((f) => join(dir, f));
   const { stdout } = spawnSync('mandoc', ['-T', 'lint', '-W', 'warning', ...files], { encoding: 'utf8' });
-  // Pages that are made anew from the same sources are the same: they bear no date.
+  // The pages deliberately have no date, so that generating them is reproducible.
   expect(stdout.split('\n').filter((line) => line !== '' && !line.includes('missing date'))).toEqual([]);
 });
 

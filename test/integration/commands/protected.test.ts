@@ -1,5 +1,5 @@
-// On a protected cluster, with nobody to ask, no command changes members, users, roles or versions, or drops history or leases: the examples of every
-// command are run, so that a new command that forgets `confirmationFlags` or `mayProceed` fails here.
+// Tests that no command changes a protected cluster's members, users, roles or version, or drops its history or leases,
+// without confirmation. Every command's examples are run, to catch a missing `confirmationFlags` or `mayProceed`.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -11,10 +11,10 @@ import { freePorts } from '../../support/member.ts';
 import { installSocketGuard, type SocketGuard } from '../../support/socket-guard.ts';
 import { exitsWith } from '../../support/error-reason.ts';
 
-/** Calls that need a yes. */
+/** The RPCs that require confirmation. */
 const guarded =
   /^(MemberAdd|MemberRemove|MemberUpdate|MemberPromote|Compact|LeaseRevoke|Downgrade|Auth(Enable|Disable)|(User|Role)(Add|Delete|ChangePassword|Grant\w+|Revoke\w+))$/;
-/** These do not end by themselves, start servers, or look at no cluster. */
+/** These commands are skipped, since they run until stopped, start servers, or use no cluster. */
 const apart = new Set([
   'watch',
   'elect',
@@ -39,7 +39,9 @@ const apart = new Set([
   'cert',
   '__complete',
 ]);
-/** Ask the cluster, and change nothing; a backup takes back the lease without keys that an earlier one left as its mark. */
+/**
+ * These commands use guarded RPCs harmlessly: one only validates, and a backup only revokes an earlier marker lease.
+ */
 const harmless = new Set(['downgrade validate', 'backup run']);
 
 interface Found {
@@ -66,7 +68,7 @@ const wordsOf = (command: string): string[] =>
       .matchAll(/'([^']*)'|"([^"]*)"|(\S+)/g),
   ].map((m) => m[1] ?? m[2] ?? m[3] ?? '');
 
-/** They name buckets or clusters of their own. */
+/** Whether an example names its own bucket or cluster. */
 const isElsewhere = (command: string): boolean => /s3:|--endpoints|--discovery|--dest|--context/.test(command);
 
 let nowhere: string;
@@ -87,7 +89,7 @@ afterAll(async () => {
   rmSync(home, { recursive: true });
 });
 
-/** Guarded calls that the member has got so far. */
+/** Counts the guarded RPCs that the member has received, by method. */
 const calls = (): Map<string, number> =>
   new Map(
     [...cli.member.metrics().matchAll(/^grpc_server_started_total\{.*grpc_method="(\w+)".*\} (\d+)$/gm)]
@@ -124,7 +126,7 @@ it.each(commands.filter((c) => !harmless.has(c.path)).map((c) => [c.path, c.spec
 
 describe('commands that change the cluster', () => {
   it.each<[line: string, call: string, dryRun?: RegExp]>([
-    // A dry run refuses what the cluster would.
+    // A dry run reports the same error that the cluster would return.
     ['member promote 1', 'MemberPromote', /member not found/],
     ['member update 1 --peer-urls=http://b:1', 'MemberUpdate', /member not found/],
     ['member remove 1', 'MemberRemove', /member not found/],
@@ -137,7 +139,7 @@ describe('commands that change the cluster', () => {
     ['user grant-role alice r', 'UserGrantRole'],
     ['user revoke-role alice r', 'UserRevokeRole'],
     ['role revoke-permission r a', 'RoleRevokePermission'],
-    // The last one, as it ends all writes.
+    // This row must be last, since adding a voter that never starts loses the quorum.
     ['member add b --peer-urls=http://b:1', 'MemberAdd'],
   ])('`%s` requires --yes on a protected cluster, and supports --dry-run', async (line, call, dryRun = /^would /) => {
     const words = wordsOf(line);

@@ -15,9 +15,9 @@ const methods = [KV, Watch, Lease, Cluster, Maintenance, Auth, Backup, History].
 const unknown = ({ name }: MethodDef): Status => ({ code: Code.Unimplemented, message: `unknown method ${name}` });
 
 export class ScriptedMember {
-  /** What came, in order: the name of each call, and the path of each other request. */
+  /** The received requests in order: method names for gRPC, and paths for HTTP. */
   readonly requests: string[] = [];
-  /** Pages by their paths; nothing else is found. */
+  /** HTTP response bodies by path. All other paths are not found. */
   readonly pages: Record<string, () => string> = {};
   readonly #answers = new Map<string, (request: unknown) => Uint8Array>();
   readonly #held = new Set<string>();
@@ -70,19 +70,22 @@ export class ScriptedMember {
     return `http://${this.endpoint}`;
   }
 
-  /** Answers a method from now on; an `RpcError` that is thrown refuses the call. */
+  /** Sets the handler of a unary method. It can throw an `RpcError` to fail the call. */
   on<Req, Res>(method: MethodDef<Req, Res>, answer: (request: Req) => MessageInit<Res>): this {
     this.#answers.set(method.path, (request) => method.response.encode(answer(request as Req)));
     return this;
   }
 
-  /** Takes calls of a method from now on, and never answers them. */
+  /** Makes all further calls of a method hang. */
   hold(method: Pick<MethodDef, 'path'>): this {
     this.#held.add(method.path);
     return this;
   }
 
-  /** Answers a method that streams with these messages, and then with an end: OK unless another one is given. */
+  /**
+   * Sets the handler of a streaming method. It returns the messages to send and the final status, which is OK by
+   * default.
+   */
   onStream<Req, Res>(
     method: MethodDef<Req, Res>,
     answer: (request: Req) => { readonly messages: readonly MessageInit<Res>[]; readonly end?: Status },

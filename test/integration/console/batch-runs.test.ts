@@ -1,4 +1,4 @@
-// Changes of the same keys that are asked for at the same time, in several tabs or behind a dead connection.
+// Tests concurrent batch operations on the same keys, from several tabs or after a dropped connection.
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { KV, type MethodDef } from '../../../src/api/gen/methods.ts';
 import type { MessageInit } from '../../../src/api/proto-io.ts';
@@ -35,7 +35,7 @@ const fill = async (): Promise<BatchPlan> => {
 const left = async (): Promise<number> =>
   (await consoleClient.member.client.get('d/', { prefix: true, countOnly: true })).count;
 
-/** A cluster that holds transactions back, from the `first` one on, until it is told to go on. */
+/** A cluster that holds transactions back, starting with number `first`, until `goOn` is called. */
 class SlowCluster {
   readonly isReached: Promise<void>;
   goOn: () => void = () => undefined;
@@ -66,7 +66,7 @@ class SlowCluster {
     this.authorization = `Bearer ${consoleClient.served.invite({ ...consoleClient.access, client: slow })}`;
   }
 
-  /** Resolves to all lines. The last one is an error if the change was refused or stopped. */
+  /** Runs a batch and returns all response lines. The last is an error if the batch was refused or stopped. */
   async carryOut(
     ask: ConsoleParams<'carryOut'>,
   ): Promise<readonly (Partial<BatchProgressMessage> & { readonly error?: string })[]> {

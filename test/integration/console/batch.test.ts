@@ -1,4 +1,4 @@
-// Many keys at once: what was planned is done, and nothing that somebody else wrote meanwhile is lost.
+// Tests that the console's batch operations follow their plan, and never overwrite concurrent writes.
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../../src/client/client.ts';
 import { op } from '../../../src/client/txn.ts';
@@ -30,7 +30,7 @@ const carryOut = async (
   revision: number,
   back = false,
 ): Promise<BatchProgressMessage | undefined> => whole(await consoleClient.lines('carryOut', { batch, revision, back }));
-/** The last line, with the keys that all lines have named. */
+/** Returns the last progress message, with the `lostKeys` of all messages combined. */
 const whole = (lines: readonly BatchProgressMessage[]): BatchProgressMessage | undefined => {
   const last = lines.at(-1);
   return last === undefined ? undefined : { ...last, lostKeys: lines.flatMap(({ lostKeys }) => lostKeys) };
@@ -152,7 +152,7 @@ describe('a batch copy or move', () => {
     const batch: KeyBatchOperation = { what, ...folders, overwrite: true };
     const { revision } = await plan(batch);
     const { client } = consoleClient.member;
-    // What is done when the page goes.
+    // Recreate the partial result that a closed tab would leave.
     const half = client.txn().then(op.put('b/1', 'one', { lease: ID }), op.put('b/2', 'two'));
     await half.commit();
     if (what === 'move') for (const key of ['a/1', 'a/2']) await client.delete(key);
@@ -251,7 +251,7 @@ it('a user can delete, restore, copy and move only the keys that their role allo
     expect(await asAnn('plan', { what: 'delete', ranges: [{ start: 'theirs', single: true }] })).toMatchObject({
       reason: 'denied',
     });
-    // What was deleted before a refusal is said, since it can be undone.
+    // Deletions made before a permission error are reported, so that they can be undone.
     for (let i = 0; i < 15; i++) await asAnn('save', { key: `own/${i}`, value: '', expected: 0 });
     const both: KeyBatchOperation = { what: 'delete', ranges: [own, seen] };
     const all = (await asAnn('plan', both))?.total ?? 0;

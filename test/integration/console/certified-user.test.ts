@@ -1,4 +1,4 @@
-// A console that reaches the cluster with a token or a certificate shows what their user may see, not all keys.
+// Tests that a console authenticated by a token or certificate shows only the keys that its user may read.
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { Client } from '../../../src/client/client.ts';

@@ -1,4 +1,5 @@
-// Recent changes, restores, imports and comparisons: each preview is what is written, and each job can be undone.
+// Tests the console's recent changes, restores, imports and comparisons. Each job must match its preview, and be
+// undoable.
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { utf8Text } from '../../../src/base/bytes.ts';
 import type {
@@ -18,7 +19,7 @@ beforeAll(async () => {
 afterEach(() => consoleClient.member.client.delete('', { prefix: true }));
 afterAll(() => consoleClient.close());
 
-/** Resolves to the last revision. */
+/** Writes the keys, and returns the last revision. */
 async function put(pairs: Readonly<Record<string, string>>): Promise<number> {
   let revision = 0;
   for (const [key, value] of Object.entries(pairs))

@@ -1,4 +1,4 @@
-// Whether the console still reaches the store that a page shows: no false alarm, whatever is written, deleted or compacted meanwhile.
+// Tests that the console detects a replaced store, with no false alarms after writes, deletes or compactions.
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { RangeRequest, RangeResponse } from '../../../src/api/gen/etcdserverpb.ts';
 import { errors, RpcError } from '../../../src/api/status.ts';
@@ -44,7 +44,10 @@ describe('createStoreIdentityProof', () => {
   const fill = async (from: number, to: number, value: string): Promise<void> => {
     for (let i = from; i < to; i++) await one.member.client.put(`key/${i}`, value);
   };
-  /** Returns the newest proof, the bytes of all values that later looks read, and the keys that they counted. */
+  /**
+   * Returns the newest identity proof, and how many value bytes and keys the checks after the first one read and
+   * counted.
+   */
   const look = async (
     before: string,
   ): Promise<{ readonly proof: string; readonly bytes: number; readonly counted: number }> => {

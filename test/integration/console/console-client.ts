@@ -80,7 +80,7 @@ export interface ConsoleTestClient {
   readonly token: string;
   post(method: string, question: unknown, headers?: Readonly<Record<string, string>>): Promise<Reply>;
   params<M extends ConsoleMethodName>(method: M, question: ConsoleParams<M>): Promise<ConsoleResponse<M>>;
-  /** All lines of a stream. */
+  /** Calls a streaming method, and returns all its responses. */
   lines<M extends ConsoleMethodName>(method: M, question: ConsoleParams<M>): Promise<ConsoleResponse<M>[]>;
   close(): Promise<void>;
 }

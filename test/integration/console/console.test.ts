@@ -1,4 +1,4 @@
-// Who is let in, and what a request must have: the console faces a browser that carries other pages too.
+// Tests the console's access control and request validation, including protection against other sites in the browser.
 import { Duplex } from 'node:stream';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { errors, RpcError } from '../../../src/api/status.ts';

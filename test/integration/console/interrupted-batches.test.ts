@@ -1,4 +1,4 @@
-// Changes of many keys whose page goes while they are under way: its user can finish or undo them later.
+// Tests that a batch operation interrupted by a closed tab can later be completed or undone.
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { Auth, KV } from '../../../src/api/gen/methods.ts';
 import { errors, RpcError } from '../../../src/api/status.ts';
@@ -34,7 +34,7 @@ beforeAll(async () => {
 afterEach(() => consoleClient.member.client.delete('', { prefix: true }));
 afterAll(() => consoleClient.close());
 
-/** One console, and the pages before it. */
+/** The server-side state of one console, shared by all its tabs. */
 class Served {
   readonly runs = new BatchRunScheduler();
   readonly access: ClusterAccess;
@@ -60,7 +60,7 @@ class Served {
     };
   }
 
-  /** Carries a change out, for a page that is gone when so many keys are done. Resolves to the last line. */
+  /** Runs a batch, and simulates closing the tab after `goneAt` keys. Returns the last progress message. */
   async carryOut(ask: ConsoleParams<'carryOut'>, goneAt = Infinity): Promise<BatchProgressMessage | undefined> {
     const page = new AbortController();
     let last: BatchProgressMessage | undefined;
@@ -83,7 +83,7 @@ class Served {
     return (await handlePlanBatch(this.question<'plan'>(batch, this.access))).revision;
   }
 
-  /** Deletes a part of the keys, and returns what the next page is offered. */
+  /** Interrupts a batch delete midway, and returns the unfinished job that a new tab is shown. */
   async deleteHalf(): Promise<KeyBatchJobSummary> {
     const revision = await this.plan(deletion);
     await this.carryOut({ batch: deletion, revision, id: 'mine' }, 300);
@@ -268,7 +268,7 @@ it.each(['copy', 'move'] as const)(
     const revision = await served.plan(batch);
     await served.carryOut({ batch, revision }, 300);
     for (const key of [before, within, beyond]) await client.put(key, 'x');
-    // With another program, somebody finishes the copy of this key.
+    // Simulate another client completing the move of this key.
     if (what === 'move') await client.delete(beyond.replace('b/', 'a/'));
     expect(await served.carryOut({ batch, revision, back: true })).toMatchObject({ done: 298, lost: 2, end: true });
     expect(

@@ -1,4 +1,4 @@
-// The rows of a prefix's table.
+// Tests the console's table of the keys under a prefix.
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
 import { openConsole, type ConsoleTestClient } from './console-client.ts';
 

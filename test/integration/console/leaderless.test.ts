@@ -1,4 +1,4 @@
-// A console whose cluster has no leader, or has lost members, says at once what it knows.
+// Tests that the console responds promptly when the cluster has no leader or has lost members.
 import { createServer } from 'node:net';
 import type { AddressInfo } from 'node:net';
 import { describe, expect, it } from 'vitest';
@@ -119,7 +119,7 @@ it('an export without a leader is refused before it begins if a key has a lease'
         { serializable, keysOnly }: { readonly serializable?: boolean; readonly keysOnly?: boolean },
       ) {
         if (serializable !== true) return new Promise(() => undefined);
-        // As etcd 3.7 does.
+        // Like etcd 3.7, omit leases from a keys-only response.
         const found = keysOnly === true ? kvs.map((kv) => ({ ...kv, lease: 0n })) : kvs;
         return Promise.resolve({ kvs: found, more: false, count: kvs.length });
       },
@@ -178,7 +178,7 @@ it('Status of a member that refuses connections fails before the timeout', async
   const url = `http://127.0.0.1:${port}`;
   const access = new NetworkClusterAccess({ endpoints: [url], connect: connectHttp2 });
   try {
-    // The error would say that the time is over.
+    // If the call waited for its timeout, it would fail with a deadline error instead.
     await expect(access.member([url]).status({ timeoutMs: 5_000 })).rejects.toThrow(withReason('unreachable'));
   } finally {
     access.close();
@@ -223,7 +223,7 @@ describe('console failover to advertised client URLs', () => {
     clusters.delete(given);
     expect(await look(access)).toBeUndefined();
     expect(access.client.endpoints).toEqual([given, 'other:1']);
-    // The given address leads to another cluster when it is there again.
+    // The configured address comes back, but now belongs to another cluster.
     clusters.set(given, 2n);
     await look(access);
     expect(access.client.endpoints).toEqual([given]);

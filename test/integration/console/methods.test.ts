@@ -1,4 +1,4 @@
-// What the console's methods answer, beside what the cluster holds.
+// Compares the responses of the console's API methods with the cluster's contents.
 import fc from 'fast-check';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { RWMutex, Semaphore, Session } from '../../../src/client/index.ts';
@@ -18,7 +18,7 @@ import { RealClock } from '../../../src/host/real-clock.ts';
 import { request, openConsole, type ConsoleTestClient } from './console-client.ts';
 
 let consoleClient: ConsoleTestClient;
-/** What a question has beside its visitor. */
+/** The parts of a request's context that do not depend on the user. */
 const alone = {
   clock: new RealClock(),
   runs: new BatchRunScheduler(),
@@ -42,7 +42,7 @@ it('toJsonBytes and parseJsonBytes round-trip arbitrary bytes', () => {
 });
 
 describe('console prefix listing', () => {
-  /** As one would do it with all keys at hand. */
+  /** A simple reference implementation of the listing, which has all keys in memory. */
   function expected(keys: readonly string[], prefix: string, separator: string): PrefixListEntry[] {
     const seen = new Set<string>();
     const entries: PrefixListEntry[] = [];
@@ -378,7 +378,7 @@ it('a download ticket is refused for a missing key or an unknown member', async 
 it('export reads all prefixes at one revision despite concurrent writes', async () => {
   const { client } = consoleClient.member;
   for (const key of ['a/x', 'b/x']) await client.put(key, 'old');
-  // Somebody writes while the first folder is read.
+  // Write to the second prefix while the first is being read.
   const call: typeof client.call = async (method, question, options) => {
     const answer = await client.call(method, question, options);
     await client.put('b/x', 'new');
@@ -434,7 +434,7 @@ it('history returns the size of a large value but omits its content', async () =
 
 it('a resumed change feed repeats no event and does not block history on an idle cluster', async () => {
   await consoleClient.member.client.put('quiet', '1');
-  // The end of its history is then no change of the key: the member has to say how far it is.
+  // Make the newest revision belong to another key, so that reading the history needs a progress notification.
   await consoleClient.member.client.put('other', '1');
   const { revision } = await consoleClient.params('key', { key: 'quiet' });
   const stop = new AbortController();
@@ -461,6 +461,6 @@ it("the change feed reports a replaced store when the page's revision is in the 
   const seen = (header?.revision ?? 0) + 1_000;
   const lines = await consoleClient.lines('feed', { ranges: [{ start: '' }], seen });
   expect(lines.at(-1)?.replaced).toBe(true);
-  // A watch that goes on at such a revision would stay silent as long.
+  // The same applies to `since`: a watch from a future revision would stay silent until the store reached it.
   expect((await consoleClient.lines('feed', { ranges: [{ start: '' }], since: seen })).at(-1)?.replaced).toBe(true);
 });

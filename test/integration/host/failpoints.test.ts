@@ -1,3 +1,4 @@
+// Tests parsing and triggering failpoints.
 import { request } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';

@@ -1,3 +1,4 @@
+// Tests how a member releases heap memory.
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -65,7 +66,7 @@ describe('collectGarbageWhenIdle', () => {
   });
 
   it('reduces the memory use of the real V8 heap', async () => {
-    // Objects that live on make the young generation grow.
+    // Retain objects to make V8's young generation grow.
     const kept: object[] = [];
     while (realHeapControl.youngBytes() < 4 * 2 ** 20) for (let i = 0; i < 10_000; i++) kept.push({ i });
     const used = (): number =>

@@ -1,4 +1,4 @@
-// The way to another address, as the kernel's routes have it; to ports of this test, and nothing is sent.
+// Tests finding the local address that routes to a destination. It uses only this test's ports, and sends nothing.
 import { createSocket } from 'node:dgram';
 import { promises as dns } from 'node:dns';
 import { syncBuiltinESMExports } from 'node:module';

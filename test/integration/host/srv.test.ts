@@ -1,4 +1,4 @@
-// Members and clients that are found by DNS: the order of the records, and what is said when there are none.
+// Tests DNS SRV discovery: the order of records, and the errors when there are none.
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -38,7 +38,7 @@ it('lookupSrv orders records by priority, then randomly by weight', async () => 
     first.set(target, (first.get(target) ?? 0) + 1);
   }
   spy.mockRestore();
-  // 180 and 20 are expected.
+  // The weights give expected counts of 180 and 20.
   expect(first.get('often.test')).toBeGreaterThan(160);
   expect(first.get('seldom.test')).toBeGreaterThan(10);
 });

@@ -1,4 +1,4 @@
-// What a thread of its own builds: a store from a bbolt file, and the index of a store that has none.
+// Tests the worker threads that convert a bbolt file to a store, and that rebuild a missing index.
 import { existsSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Worker } from 'node:worker_threads';

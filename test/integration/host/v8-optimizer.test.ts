@@ -1,3 +1,4 @@
+// Tests deferring V8's optimizing compiler.
 import { spawnSync } from 'node:child_process';
 import { describe, expect, it } from 'vitest';
 import { deferV8Optimisation } from '../../../src/host/v8-optimizer.ts';

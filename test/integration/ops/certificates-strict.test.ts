@@ -1,4 +1,4 @@
-// Certificates as OpenSSL's strict mode judges them, which Python 3.13 uses by default.
+// Tests that issued certificates pass OpenSSL's strict mode, which Python 3.13 uses by default.
 import { spawnSync } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';

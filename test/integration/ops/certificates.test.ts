@@ -1,4 +1,4 @@
-// Certificates that people make, and what is said about bad ones.
+// Tests issuing certificates, and the diagnostics for invalid ones.
 import { X509Certificate } from 'node:crypto';
 import { chmodSync, copyFileSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -132,7 +132,7 @@ describe('certificate tools', () => {
         (f) => f.level === 'error',
       ),
     ).toEqual([]);
-    // By Go's rules as well, which compare names byte by byte.
+    // The certificate must also pass Go's rules, which compare issuer names byte by byte.
     const trusted = new TrustedCertificates([new X509Certificate(readFileSync(foreign.ca))]);
     expect(
       trusted.verify(new X509Certificate(readFileSync(at('bob.crt'))), [], { usage: 'client', nowMs: Date.now() }),

@@ -1,4 +1,5 @@
-// Commands that change members, given endpoints of which one is cut off from the others: it holds what needs a majority.
+// Tests listing members for a membership change when one endpoint is partitioned, and hangs on requests that need a
+// quorum.
 import { expect, it } from 'vitest';
 import { Cluster } from '../../../src/api/gen/methods.ts';
 import { runCli } from '../../support/command-line.ts';

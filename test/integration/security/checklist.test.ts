@@ -1,4 +1,4 @@
-// Every row of the security checklist has a test that is named by it, or a reason in SECURITY.md why it has none.
+// Checks that each rule of the security checklist is named in a test title, or has an exemption in SECURITY.md.
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';

@@ -1,4 +1,5 @@
-// Rows of the security checklist (test/data/security/checklist.tsv) that small parts show. Each test is named by its rows.
+// Tests the security rules (test/data/security/checklist.tsv) that single components enforce. Each title names its
+// rules.
 import { setMaxListeners } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -61,7 +62,7 @@ describe('request validation', () => {
       }));
       const user = new UserPermissions(grants);
       const asked = { key: b(pick(['', ...all])), rangeEnd: b(pick(ends)) };
-      // A watch reads its key as the watcher will.
+      // Watches interpret a key range differently from reads, so test both conversions.
       const range =
         r.u32() % 2 === 0 ? toStoreKeyRange(asked.key, asked.rangeEnd) : toWatchKeyRange(asked.key, asked.rangeEnd);
       if (!user.allows(range.key, asked.rangeEnd, false)) continue;
@@ -88,15 +89,15 @@ describe('request validation', () => {
 });
 
 describe('login security', () => {
-  /** A hasher with one thread that takes 60 ms a password, behind the line that is tested. */
+  /** Simulates logins that pass through LoginBackoff to a single-threaded hasher, which takes 60 ms per password. */
   class Door {
     readonly clock = new FakeClock({ startMs: 1000, defer: setImmediate });
     readonly line = new LoginBackoff(this.clock, new SeededRandom(1));
-    /** Milliseconds that attempts took, by their names. */
+    /** The durations of login attempts in ms, by label. */
     readonly took = new Map<string, number[]>();
     compared = 0;
     #busyUntil = 0;
-    /** When the comparison of a password under way ends: equal ones share it. */
+    /** When each running password comparison ends. Identical attempts share one comparison. */
     readonly #endsMs = new Map<string, number>();
 
     try(name: string, from: string, user: string, password: string, waitsMs = 5000): boolean {
@@ -132,7 +133,7 @@ describe('login security', () => {
       const door = new Door();
       let guesses = 0;
       for (let ms = 0; ms < 60_000; ms += 10) {
-        // Four connections that guess as soon as they have their answer.
+        // Four connections each send another guess as soon as they get a response.
         if (door.line.waiting < 4)
           door.try('guess', `10.0.0.1:${1 + (guesses % 4)}`, userOf(guesses), `no${guesses++}`);
         if (ms % 1000 === 0 && ms >= 10_000)
@@ -143,7 +144,7 @@ describe('login security', () => {
       expect(door.took.get('right')?.length).toBe(50);
       expect(Math.max(...(door.took.get('right') ?? []))).toBeLessThan(loginDelayMsMax + 500);
       expect(Math.max(...(door.took.get('elsewhere') ?? []))).toBeLessThan(loginDelayMsMax);
-      // Without pauses it would be a thousand.
+      // Without backoff, 1,000 guesses would fit into the minute.
       expect(door.took.get('guess')?.length).toBeLessThan(500);
     },
   );
@@ -321,7 +322,8 @@ describe('abuse protection', () => {
     expect(typeof ServiceContext).toBe('function');
     const { channel } = server({ watchersPerStreamMax: 1, watchersMax: 1, leasesMax: 1 });
     channel.close();
-    // Handlers are registered through the context, which asks the table, or are listed in it.
+    // A handler must either be registered through the context, which applies the rule table, or be listed in that
+    // table.
     const direct = readdirSync(join(top, 'src'), { recursive: true, encoding: 'utf8' })
       .filter((f) => f.endsWith('.ts') && !f.startsWith('wire/') && !f.startsWith('server/proxy/'))
       .filter((f) => /table\.add(Unary|Stream)[<(]/.test(readFileSync(join(top, 'src', f), 'utf8')));
@@ -402,7 +404,7 @@ describe('untrusted input and dependencies', () => {
     expect(all.filter(([, p]) => p.link !== true && p.integrity === undefined).map(([path]) => path)).toEqual([]);
     expect(all.filter(([, p]) => p.dev !== true).length).toBeLessThan(120);
     expect(readFileSync(join(top, '.ci/setup'), 'utf8')).toContain('npm ci --ignore-scripts');
-    // The runtime: lines with the fixes for floods of CONTINUATION and RST_STREAM.
+    // These Node versions have the fixes for HTTP/2 CONTINUATION and RST_STREAM floods.
     const { engines } = JSON.parse(readFileSync(join(top, 'package.json'), 'utf8')) as { engines: { node: string } };
     expect(engines.node).toBe('^20.19 || >=22.12');
   });

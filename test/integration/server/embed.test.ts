@@ -1,4 +1,4 @@
-// A member inside this process: no sockets unless asked for, nothing left behind.
+// Tests embedded members, which must open no sockets unless asked to, and leak no resources.
 import { mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -53,7 +53,7 @@ describe('startMember', () => {
     const { members } = await member.client.call(Cluster.memberList, {});
     expect(members).toMatchObject([{ name: 'mine', clientURLs: [url], ID: member.memberId }]);
     await member.close();
-    // As Node's own servers take it.
+    // `listen` also accepts a port number, as Node's own servers do.
     expect((await start({ listen: Number(port) })).endpoints).toEqual([url]);
     for (const wrong of [65_536, -1, 1.5, null, {}])
       await expect(startMember({ listen: wrong as never })).rejects.toThrow(/^listen must be/);
@@ -112,7 +112,7 @@ describe('startMember', () => {
     const { key } = await former.call(Lock.lock, { name });
     const second = former.call(Lock.lock, { name });
     await until('the second in the line', () => member.metrics().includes('etcd_debugging_mvcc_watcher_total 1'));
-    // This ends the tokens of the old password.
+    // Changing the password invalidates existing tokens.
     await former.call(Auth.userChangePassword, { name: 'root', password: 'new' });
     await expect(former.get('k')).rejects.toThrow('invalid auth token');
     const now = await login('new');
@@ -145,7 +145,7 @@ describe('startMember', () => {
       const first = await start({ dataDir });
       await expect(start({ dataDir: `${dataDir}/.` })).rejects.toThrow(withReason('dataDirOpenInProcess', 'close()'));
       await first.close();
-      // Somebody else may have it now.
+      // Take the released lock, as another process would.
       const other = new RealDisk().lock(`${dataDir}/member/lock`);
       await expect(start({ dataDir })).rejects.toThrow(withReason('dataDirInUse'));
       other?.release();
@@ -165,7 +165,9 @@ describe('startMember', () => {
 
   it('keeps the process alive until the member is closed or fails to start', async () => {
     const [begun, ended] = [vi.spyOn(globalThis, 'setInterval'), vi.spyOn(globalThis, 'clearInterval')];
-    /** Of those that hold a process open: the seconds between two wake-ups, and whether it is over. */
+    /**
+     * For each interval that keeps the process alive: whether its period exceeds an hour, and whether it was cleared.
+     */
     const timers = (): unknown[] =>
       begun.mock.results.flatMap(({ value }, i) => {
         const timer = value as NodeJS.Timeout;
@@ -179,7 +181,7 @@ describe('startMember', () => {
       expect(timers()).toEqual([[true, true]]);
       const member = await startMember();
       expect(timers()[1]).toEqual([true, false]);
-      // A second close is the first.
+      // close() is idempotent.
       await Promise.all([member.close(), member.close()]);
       expect(timers()[1]).toEqual([true, true]);
     } finally {
@@ -201,7 +203,7 @@ describe('startMember', () => {
     await member.close();
     await expect(member.client.put('k', 'v')).rejects.toThrow();
     void watch;
-    // Sockets say a little later that they are gone.
+    // Sockets close asynchronously, so poll.
     await until(`only ${before.join()}`, () => kinds().join() === before.join());
   });
 });

@@ -1,4 +1,4 @@
-// A member with ports, as clients, browsers, scrapers and other members find it, and what a stop leaves of it.
+// Tests what a member's ports serve to clients, browsers, scrapers and peers, and that shutdown releases everything.
 import { get as httpGet, type IncomingHttpHeaders, request as httpRequest } from 'node:http';
 import { connect as connectPlain, createServer } from 'node:http2';
 import { Agent, get as httpsGet } from 'node:https';
@@ -45,7 +45,7 @@ const statusOf = async (url: string, pair?: CertKeyPair): Promise<number | strin
     () => 'refused',
   );
 
-/** The status line that answers a request to become a WebSocket. */
+/** Requests a WebSocket upgrade, and returns the HTTP status code. */
 const upgrade = (url: string, headers: Readonly<Record<string, string>> = {}): Promise<number> =>
   new Promise((resolve, reject) => {
     const key = Buffer.alloc(16).toString('base64');
@@ -79,7 +79,7 @@ const stopAll = async (): Promise<void> => {
   for (const m of open.splice(0)) await m.stop();
 };
 
-/** Whether gRPC is answered there. */
+/** Whether `url` serves gRPC. */
 const speaksGrpc = async (url: string): Promise<boolean> => {
   const client = connect({ endpoints: [url] });
   try {
@@ -92,7 +92,7 @@ const speaksGrpc = async (url: string): Promise<boolean> => {
   }
 };
 
-/** Whether HTTP/2 is spoken there without TLS. */
+/** Whether `url` serves HTTP/2 without TLS. */
 const speaksHttp2 = (url: string): Promise<boolean> =>
   new Promise((resolve) => {
     const session = connectPlain(url);
@@ -244,7 +244,7 @@ describe('TLS listeners', () => {
     expect(await statusOf(`https://127.0.0.1:${plain}/`, here)).toBe(refused);
     expect(await statusOf(`http://127.0.0.1:${plain}/`)).toBe(404);
     await stopAll();
-    // Whoever reads the log sees which port is open to all.
+    // The log must show which ports serve without TLS.
     const told = (text: string): unknown[] =>
       lines.filter((l) => l.message.startsWith(text)).map((l) => l.fields['address']);
     const [plainAt, bothAt, httpAt] = [plain, both, http].map((port) => `127.0.0.1:${port}`);
@@ -273,7 +273,7 @@ describe('graceful shutdown', () => {
       '--auto-compaction-retention=1h',
       '--corrupt-check-time=1h',
       '--snapshot-count=2',
-      // A compaction that is still under way.
+      // These two flags keep a compaction running until the shutdown.
       '--compaction-batch-limit=1',
       '--compaction-sleep-interval=1h',
       '--listen-metrics-urls=http://127.0.0.1:0',
@@ -293,7 +293,7 @@ describe('graceful shutdown', () => {
     expect([...clock.timers.values()]).toEqual([]);
     const urls = [...clientUrls, ...peerUrls, ...metricsUrls, `http://127.0.0.1:${console}`];
     expect(await Promise.all(urls.map((url) => statusOf(url)))).toEqual(urls.map(() => 'refused'));
-    // Who still holds a way inside is told that nothing was sent.
+    // An in-process channel that is still open rejects calls as unsent.
     await expect(channel.unary(KV.range, { key: Buffer.from('k') })).rejects.toMatchObject({ unsent: true });
   });
 
@@ -305,7 +305,7 @@ describe('graceful shutdown', () => {
     await new Promise<void>((resolve) => {
       watcher.onCreated = () => resolve();
     });
-    // No time passes.
+    // Freeze the clock, so that the shutdown cannot rely on a timeout.
     clock.stopped = clock.mono();
     await member.stop();
     client.close();

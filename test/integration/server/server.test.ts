@@ -1,4 +1,4 @@
-// A whole member from outside: what its stop and its failures leave for others.
+// Tests complete members from the outside: shutdown, catching up, periodic tasks and fatal errors.
 import { afterEach, describe, expect, it } from 'vitest';
 import type { MemoryDisk } from '../../../src/base/memory-disk.ts';
 import { Client } from '../../../src/client/index.ts';
@@ -53,10 +53,10 @@ describe('a member that is far behind after downtime', () => {
     const received = (): string[] =>
       (cluster.disks.get(name) as MemoryDisk).list(`${name}/member/snap`).filter((f) => f.endsWith('.snap.db'));
     await until('its file to go', () => received().length === 0);
-    // It goes on with what comes.
+    // After the snapshot, the member applies new entries normally.
     await client.put('k', 'v');
     await until('the next entry', () => member.kv.currentRev === 32);
-    // And it knows when all of it was written.
+    // The member also knows the write time of every revision.
     const { times } = cluster.servers.get(name) as RunningServer;
     await until('the times', () => Array.from({ length: 31 }, (_, i) => times.of(i + 2)).every(({ time }) => time > 0));
     client.close();
@@ -122,7 +122,7 @@ describe('a start that fails', () => {
   });
 });
 
-/** A cluster of one whose peer, if there is any, has another content. */
+/** A transport that reports one peer whose store hash differs. */
 const differing: PeerTransport = {
   ...nullPeerTransport,
   hashes: (rev, done) => done(new Map([[9n, { hash: 1, hashRevision: rev, compactRevision: -1, revision: rev }]])),
@@ -173,7 +173,7 @@ describe('InitialCorruptCheck feature gate', () => {
 
 it.each([
   [[], []],
-  // Whether the store is full; what may be compacted, ten times in that time; whether the members hold the same.
+  // The tasks are the free space check, auto-compaction (ten times per retention period), and the corruption check.
   [['--auto-free-space'], [5_000]],
   [['--auto-compaction-retention=1m'], [6_000]],
   [['--corrupt-check-time=7s'], [7_000]],
@@ -259,7 +259,7 @@ describe('a member whose disk fails', () => {
     let failing = true;
     const written: string[] = [];
     disk.fault = (op, path) => {
-      // Its first segment keeps the name under which it was made.
+      // No trailing slash: the first WAL segment keeps the temporary path under which it was created.
       const isLog = path.includes('/member/wal');
       if (op === 'write' || op === 'rename') written.push(path);
       return failing && isLog && (op === 'write' || op === 'sync') ? 'EIO' : undefined;
@@ -270,7 +270,7 @@ describe('a member whose disk fails', () => {
     );
     await until('the end to be told', () => fatal.length > 0);
     expect(fatal).toMatchObject([{ code: 'EIO' }]);
-    // The disk is well again: too late, for what it has is not known.
+    // Even if the disk recovers, the member must not write again, since the WAL's state is unknown.
     failing = false;
     written.length = 0;
     await member.stop();

@@ -1,4 +1,5 @@
-// Stores that released versions wrote are opened by this one, whole: as they are, and with an index that is lost, damaged or of another layout.
+// Tests that stores written by released versions open with all their data, even if the index is missing, corrupt or of
+// another layout.
 import { createHash } from 'node:crypto';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -31,7 +32,7 @@ function show(b: Uint8Array): string {
     : `${b.length}:${createHash('sha256').update(b).digest('hex').slice(0, 16)}`;
 }
 
-/** The store's files alone, on a disk in memory. */
+/** Copies only the sample's store files to an in-memory disk. */
 function place(name: StoreSample, clock: FakeClock): FaultyDisk {
   const disk = new FaultyDisk(clock);
   disk.mkdir(dir, 0o700);
@@ -45,7 +46,7 @@ function place(name: StoreSample, clock: FakeClock): FaultyDisk {
   return disk;
 }
 
-/** All that the store can tell, in the words of the stored content. */
+/** Reads the store's whole content, in the format of the sample's expected content. */
 function contentNow(backend: Backend): SampleContent['store'] {
   const rows: string[] = [];
   const scan = backend.scan(0, Infinity);
@@ -61,7 +62,7 @@ function contentNow(backend: Backend): SampleContent['store'] {
   };
 }
 
-/** The index against the rows: each key at each of its revisions, what leases hold, counts. */
+/** Checks the index against the rows: every version of every key, the keys of leases, and the counts. */
 function compareIndex(backend: Backend): void {
   const keys = new Map<string, { main: number; tombstone: boolean; lease: bigint }[]>();
   const scan = backend.scan(0, Infinity);
@@ -102,7 +103,7 @@ function cut(disk: MemoryDisk, path: string, share: number): void {
   file.close();
 }
 
-/** What may have happened to derived files. */
+/** Ways to delete or corrupt the files that the store can rebuild. */
 const harms: Readonly<Record<string, (disk: FaultyDisk) => void>> = {
   'as it was left': () => undefined,
   'without a checkpoint of the index': (disk) => disk.unlink(`${dir}/index.ckpt`),

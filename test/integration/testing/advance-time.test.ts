@@ -1,4 +1,4 @@
-// What clients do while a test cluster skips time.
+// Tests sessions and periodic tasks while a test cluster skips time with `advanceTime`.
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { rpc, runPeriodically, Session } from '../../../src/client/index.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts';

@@ -1,4 +1,4 @@
-// The built library, loaded after fake timers were installed.
+// Tests importing the built library after fake timers were installed.
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';

@@ -1,3 +1,4 @@
+// Tests the test cluster that the library provides for users' own tests.
 import { afterEach, expect, it, onTestFinished } from 'vitest';
 import { connect, rpc, Session, withNamespace } from '../../../src/client/index.ts';
 import { type ClusterOptions, startCluster, type TestCluster } from '../../../src/testing/index.ts';

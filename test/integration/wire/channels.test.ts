@@ -1,4 +1,5 @@
-// Both client channels, our own and that on @grpc/grpc-js, before servers of node:http2, and frame by frame where the place of a byte matters.
+// Tests the builtin and grpc-js client channels against node:http2 servers, and against raw frames where exact bytes
+// matter.
 import { getEventListeners } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { createSecureServer, type ServerHttp2Stream } from 'node:http2';
@@ -44,7 +45,9 @@ describe.each([
   ['connectGrpcJs', connectGrpcJs],
 ])('%s', (_name, connect) => {
   const isOurs = connect !== connectGrpcJs;
-  /** For what @grpc/grpc-js decides by itself, and does not tell. */
+  /**
+   * Runs a test only for the builtin channel, where grpc-js handles the behaviour internally and does not expose it.
+   */
   const ours = it.skipIf(!isOurs);
 
   const options: ChannelOptions = {
@@ -65,7 +68,7 @@ describe.each([
     ends.push(() => listener.close());
     return listener;
   }
-  /** A server of node:http2 and a channel to it. */
+  /** Starts a node:http2 server, and creates a channel to it. */
   async function served(
     answer?: (stream: ServerHttp2Stream, n: number) => void,
     more?: Partial<ChannelOptions>,
@@ -74,7 +77,7 @@ describe.each([
     const listener = await openListener(peer.accept);
     return { peer, listener, channel: channelTo(listener.address, more) };
   }
-  /** A server of frames and a channel to it, which is connected. */
+  /** Starts a server that sends raw HTTP/2 frames, and connects a channel to it. */
   async function framed(
     more?: Partial<ChannelOptions>,
   ): Promise<{ readonly peer: FramePeer; readonly listener: ScriptedListener; readonly channel: Channel }> {
@@ -103,7 +106,7 @@ describe.each([
     await until(() => (channel.bytesRead ?? NaN) >= before + 50_000);
   });
 
-  /** How a call failed: its status, and whether it is sure that nothing was sent. */
+  /** Returns a failed call's status, and whether its request was certainly not sent. */
   async function failure(call: Promise<unknown>): Promise<Status & { readonly unsent: boolean }> {
     const error = await call.then(
       () => undefined,
@@ -112,7 +115,7 @@ describe.each([
     if (!(error instanceof RpcError)) throw new Error(`not refused: ${String(error)}`);
     return { ...error.status, unsent: error.unsent };
   }
-  /** A request of which all has come. */
+  /** Waits until the server has received a complete request. */
   const requested = (peer: FramePeer): Promise<true> =>
     until(() => peer.take().some((f) => f.type === Http2FrameType.data && (f.flags & Http2Flag.endStream) !== 0));
 
@@ -193,7 +196,7 @@ describe.each([
     });
 
     it('is sent up to sendBytesMax and fails with ResourceExhausted above it', async () => {
-      // Two bytes of tag and length.
+      // The protobuf tag and length add two bytes, so a 98-byte key makes a 100-byte message.
       const { peer, channel } = await served(answerThree, { sendBytesMax: 100 });
       await channel.unary(KV.range, { key: Buffer.alloc(98) });
       const tooLarge = {
@@ -288,7 +291,7 @@ describe.each([
     const bodies = [1, 2, 3].map((count) => KV.rangeStream.response.encode({ rangeResponse: { count } }));
     const all = Buffer.concat(bodies.map(message));
 
-    /** Asks for a stream of answers; its end has come as well. */
+    /** Starts a server-streaming call, and waits until the server has received the whole request. */
     const askAll = async (channel: Channel, peer: FramePeer): Promise<Heard<RangeStreamResponse>> => {
       const stream = channel.stream(KV.rangeStream);
       const heard = hear(stream);
@@ -306,7 +309,7 @@ describe.each([
     });
 
     it.each<[string, Uint8Array, string, Status, number]>([
-      // @grpc/grpc-js takes the server's word that all is well.
+      // grpc-js trusts the OK status, even though the last message is truncated.
       [
         'ends within a message',
         all.subarray(0, -1),
@@ -343,7 +346,8 @@ describe.each([
       const { peer, channel } = await framed();
       const heard = await askAll(channel, peer);
       const broken = count === 3;
-      // An answer that is broken off has not ended yet: newer versions of Node reset no stream that has.
+      // Omit the trailers where the client must reset the stream, since newer Node versions do not reset an ended
+      // stream.
       peer.send(responseHeaders(1), dataFrames(1, body), ...(broken ? [] : [trailers(1, ['grpc-status', code])]));
       await until(() => heard.ends > 0);
       expect([heard.messages.length, heard.status, heard.ends]).toEqual([count, status, 1]);
@@ -370,7 +374,7 @@ describe.each([
 
     it('is accepted up to receiveBytesMax and fails with ResourceExhausted above it', async () => {
       const { peer, channel } = await framed({ receiveBytesMax: 100 });
-      // Twice two bytes of tag and length.
+      // The two nested protobuf fields each add two bytes for tag and length.
       const answer = (bytes: number): Buffer =>
         message(KV.range.response.encode({ kvs: [{ key: Buffer.alloc(bytes - 4) }] }));
       const exact = channel.unary(KV.range, {});
@@ -397,7 +401,7 @@ describe.each([
         heard.messages.push(m);
         stream.pause();
       };
-      // Before there is a connection.
+      // Pause before the connection is established.
       stream.pause();
       await until(() => peer.take().some((f) => f.type === Http2FrameType.headers));
       const large = message(
@@ -412,7 +416,7 @@ describe.each([
       expect(await state()).toEqual([1, []]);
       stream.resume();
       expect(await state()).toEqual([2, []]);
-      // Now that all is read there is room again for as much.
+      // Once both messages are consumed, the client restores the flow-control window by their size.
       stream.resume();
       expect(await state()).toEqual([2, [[1, 2 * large.length]]]);
       stream.resume();
@@ -446,7 +450,7 @@ describe.each([
         seen.push([status, message.replace('stream terminated by RST_STREAM with error code: ', ''), unsent]);
       }
       expect(seen).toEqual([
-        // @grpc/grpc-js says the same of a connection that broke.
+        // grpc-js reports this case as a broken connection.
         isOurs
           ? [Code.Internal, 'server closed the stream without sending trailers', false]
           : [cut.code, cut.message, false],
@@ -500,7 +504,7 @@ describe.each([
       stream.send(watchOf('late'));
       await until(() => peer.requests.every(isReset));
       expect(heard).toEqual({ messages: [], status: cancelled, ends: 1 });
-      // What is aborted already is not begun.
+      // A call with an already aborted signal is never sent.
       expect(await failure(channel.unary(KV.range, {}, { signal: abort.signal }))).toEqual({
         ...cancelled,
         unsent: true,
@@ -566,7 +570,7 @@ describe.each([
       old.send(responseHeaders(1), dataFrames(1, message(counted(3))), trailers(1, ['grpc-status', '0']));
       await first;
       await until(() => listener.closed === 1);
-      // The old connection takes nothing of the new one along.
+      // Closing the old connection must not affect the new one.
       expect(channel.ready).toBe(true);
       await three(channel);
       expect([listener.sockets.length, next.requests.length]).toEqual([2, 2]);
@@ -628,7 +632,7 @@ describe.each([
       );
       await three(channelTo(address, { tls: { ca, serverName: 'other.test', insecureSkipVerify: true } }));
       expect(seen).toEqual([
-        // @grpc/grpc-js cannot leave the name out.
+        // grpc-js cannot omit the SNI name.
         ['https', 'h2', isOurs ? false : 'localhost'],
         ['https', 'h2', 'm.test'],
         ['https', 'h2', 'other.test'],

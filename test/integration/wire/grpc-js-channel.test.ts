@@ -1,4 +1,4 @@
-// What the channel of the client library tells a server about itself.
+// Tests the HTTP/2 settings that the grpc-js channel advertises.
 import { createServer } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { expect, it } from 'vitest';

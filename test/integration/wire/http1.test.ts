@@ -1,4 +1,4 @@
-// HTTP/1.1 on sockets that a test hands over: what each connection is owed, in which order, and how it ends.
+// Tests the HTTP/1.1 server over raw sockets: request parsing, response order, and closing connections.
 import type { Duplex } from 'node:stream';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { HttpRequest, HttpResponse } from '../../../src/wire/http.ts';
@@ -21,7 +21,7 @@ let binding: Http1Binding;
 let listener: ScriptedListener;
 const clients: RawClient[] = [];
 
-/** Requests wait for the test to answer them. */
+/** Starts a server that records requests, and leaves them for the test to answer. */
 async function start(more: Partial<Http1Options> = {}): Promise<void> {
   binding = new Http1Binding({
     limits: { ...defaultWireLimits, headerCountMax: 5, headerListBytesMax: 2_000 },
@@ -54,7 +54,7 @@ function dial(...requests: readonly string[]): RawClient {
   clients.push(client);
   return client;
 }
-/** The request of this number, once it is handled. */
+/** Waits for the n-th request to reach the handler, and returns it. */
 async function nth(n: number): Promise<Handled> {
   await until(() => handled.length >= n);
   return handled[n - 1] as Handled;
@@ -180,7 +180,7 @@ describe('Http1Binding response', () => {
     let drains = 0;
     response.onDrain = () => drains++;
     const piece = Buffer.alloc(1_000_000);
-    // The system takes some megabytes by itself.
+    // The kernel buffers several megabytes, so keep writing until there is backpressure.
     while (response.write(piece)) await flushSockets();
     expect([response.bufferedBytes > 0, drains]).toEqual([true, 0]);
     socket.resume();
@@ -222,7 +222,7 @@ describe('Http1Binding streaming response', () => {
     const said = client.received.slice(from);
     const chunks = said.split('\r\n').filter((_, line) => line % 2 === 1);
     expect(said).toBe(chunks.map((chunk) => `${chunk.length.toString(16)}\r\n${chunk}\r\n`).join(''));
-    // Newer versions of Node join the pieces that they send later.
+    // Newer Node versions merge the later chunks, so compare those joined.
     expect([chunks[0], chunks[1], chunks.slice(2).join('')]).toEqual([
       'one',
       'sixteen bytes ..',
@@ -364,7 +364,7 @@ describe('Http1Binding shutdown', () => {
     expect(binding.busy).toBe(true);
     first.response.write('begun');
     expect(binding.busy).toBe(false);
-    // Behind it somebody waits for an answer of the usual kind.
+    // An ordinary request pipelined behind the streaming response makes the server busy.
     socket.write(get('/b'));
     await until(() => binding.busy);
     first.response.end();

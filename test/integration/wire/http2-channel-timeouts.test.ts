@@ -1,4 +1,4 @@
-// Attempts to connect, deadlines and pings of the lean client channel, by a clock that the test moves.
+// Tests the builtin client channel's connection retries, deadlines and keepalive pings, with fake timers.
 import { readFileSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { createServer as createTlsServer } from 'node:tls';
@@ -58,7 +58,7 @@ async function open(
 }
 const answering = (): Http2Peer => new Http2Peer((stream) => reply(stream, KV.range.response.encode({ count: 3 })));
 
-/** How something failed, once it has. */
+/** Returns an object whose `error` is set when `call` fails. */
 function outcome(call: Promise<unknown>): { error: RpcError | undefined } {
   const result: { error: RpcError | undefined } = { error: undefined };
   call.then(
@@ -84,7 +84,7 @@ describe('connectHttp2 with an unreachable server', () => {
     expect(listener.acceptedAtMs).toEqual([0, 50, 150, 350, 750, 1550, 2550, 3550, 4550]);
     expect(failed.error).toMatchObject({ code: Code.Unavailable, message: dialing(garbageError), unsent: true });
     expect(vi.getTimerCount()).toBe(0);
-    // That was asked for by itself. For a call the attempts end with it.
+    // Unlike those of an explicit connect(), the retries for a call stop when the call is cancelled.
     const call = channel.stream(Watch.watch);
     await until(() => listener.closed === 10);
     vi.advanceTimersByTime(50);
@@ -142,7 +142,7 @@ describe('connectHttp2 with an unreachable server', () => {
     vi.advanceTimersByTime(950);
     await until(() => first.error !== undefined);
     expect(first.error?.message).toBe(dialing(garbageError));
-    // What was wrong before a connection that was good is of no interest any more.
+    // A successful connection clears the remembered error.
     await channel.connect();
     listener.sockets[2]?.destroy();
     await until(() => !channel.ready);
@@ -202,7 +202,7 @@ describe('connectHttp2 with an unreachable server', () => {
       socket.on('error', () => {});
       socket.resume();
     });
-    // The handshake goes on when the test says so.
+    // Pause the socket, so that the test controls when the handshake continues.
     const kept: Socket[] = [];
     const { listener, channel } = await open([(socket) => void kept.push(socket.pause()), neverRespond], {
       tls: { ca: readFileSync(ca.ca) },
@@ -297,7 +297,7 @@ describe('connectHttp2 keepalive', () => {
       (await peer.flushAndTake()).filter((f) => f.type === Http2FrameType.ping).length;
     return { peer, channel, pings };
   }
-  /** How many pings come in so many ms. */
+  /** Advances the clock by `ms`, and returns the number of pings received. */
   const within = (ms: number, pings: () => Promise<number>): Promise<number> => {
     vi.advanceTimersByTime(ms);
     return pings();
@@ -313,19 +313,19 @@ describe('connectHttp2 keepalive', () => {
     expect(await within(1, pings)).toBe(1);
     peer.send(pong);
     await peer.flushAndTake();
-    // Answered in time, so that nothing happens when it is up.
+    // The ping was answered in time, so its timeout has no effect.
     expect(await within(9_999, pings)).toBe(0);
     expect(await within(1, pings)).toBe(1);
     expect(await within(2_999, pings)).toBe(0);
     expect([channel.ready, status]).toEqual([true, undefined]);
-    // The server answered the test's own question meanwhile, so it has another three seconds.
+    // Counting pings made the server send a frame, which extended the timeout by three seconds.
     vi.advanceTimersByTime(3_001);
     await until(() => status !== undefined);
     expect([channel.ready, status]).toEqual([
       false,
       { code: Code.Unavailable, message: 'error reading from server: EOF' },
     ]);
-    // There is nobody left to ping.
+    // The ping timer stops after the disconnect.
     vi.advanceTimersByTime(10_000);
     expect(vi.getTimerCount()).toBe(0);
   });

@@ -1,4 +1,4 @@
-// Connections of one port: how many there may be, how long they may take to say what they are, who serves them, and what a stop makes of them.
+// Tests ClientListener's connection limits, handshake timeouts, protocol dispatch and shutdown.
 import { readFileSync } from 'node:fs';
 import { connect as connectTls, type ConnectionOptions, type TLSSocket } from 'node:tls';
 import type { Duplex } from 'node:stream';
@@ -38,7 +38,7 @@ afterEach(async () => {
   for (const end of ends.splice(0).reverse()) await end();
 });
 
-/** `/wait…` is left to the test; anything else is answered with its path. */
+/** Starts a listener that responds with the request's path. Requests for `/wait…` are left for the test to answer. */
 async function listen(
   limits: Partial<WireLimits> = {},
   more: Partial<ClientListenerOptions> = {},
@@ -67,7 +67,7 @@ function dial(text = '', from?: string): RawClient {
   ends.push(() => client.socket.destroy());
   return client;
 }
-/** Whether a new client is answered; one that is not is cut without a word. */
+/** Whether a new client gets a response. A rejected client must be disconnected without receiving any data. */
 async function isServed(from?: string): Promise<boolean> {
   const client = dial(get('/a', 'Connection: close'), from);
   await until(() => client.ended);
@@ -139,7 +139,7 @@ describe('ClientListener', () => {
       await answered(client);
       expect(await isServed()).toBe(true);
     }
-    // Those that have spoken do not count any more, and were counted once.
+    // Both completed handshakes freed exactly one slot each, so the limit is two again.
     dial();
     await until(() => listener.connections === 3);
     expect(await isServed()).toBe(true);
@@ -199,7 +199,7 @@ describe('ClientListener protocol detection', () => {
 
   it('closes the connection on a TLS ClientHello to a plain-text port', async () => {
     await listen();
-    // The beginning of a greeting with a line feed among its random bytes, as most have one.
+    // This is the start of a ClientHello. Like most, it has a line feed among its random bytes.
     const client = dial('\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03ab\ncd');
     await until(() => client.ended);
     expect(await isServed()).toBe(true);
@@ -244,7 +244,7 @@ it('ClientListener answers 500 when a handler throws and keeps serving the conne
 });
 
 describe('ClientListener shutdown', () => {
-  /** Lets time pass as the stop looks at it. */
+  /** Advances the clock in 10 ms steps, letting socket events run between them. */
   const pass = async (ms: number): Promise<void> => {
     for (let t = 0; t < ms; t += 10) {
       clock.advance(10);
@@ -316,7 +316,7 @@ describe('socketPeerInfo', () => {
     ],
     ['a Unix socket', {}, { address: 'unix', local: '' }],
     ['a certificate', certificate({ CN: 'a' }), { address: '10.0.0.1:5', commonName: 'a' }],
-    // As in Go the last one counts.
+    // As in Go, the last common name is used.
     ['a certificate that has two common names', certificate({ CN: ['a', 'b'] }), { commonName: 'b' }],
     ['a certificate that has no common name', certificate({ O: 'a' }), { commonName: '' }],
     ['an unverified certificate', { ...certificate({ CN: 'a' }), authorized: false }, { commonName: undefined }],
@@ -387,7 +387,7 @@ describe('ClientListener with TLS', () => {
     expect([client.said.endsWith('/a is here'), asked.length, reported]).toEqual(
       good ? [true, 1, []] : [false, 0, ['why']],
     );
-    // Nobody but the judge knows this certificate.
+    // The common name is available, although only the `verify` callback trusts this certificate.
     if (good) expect(asked[0]?.request.peer.commonName).toBe('stranger');
   });
 

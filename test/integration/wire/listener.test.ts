@@ -1,4 +1,5 @@
-// One port: what tells TLS from plain text, what becomes of an offered upgrade, and how either side of a TLS connection says that it refuses the other.
+// Tests TLS detection on a shared port, protocol upgrades, and the alerts that either side sends to reject a
+// certificate.
 import { readFileSync } from 'node:fs';
 import { connect as connectPlain } from 'node:net';
 import { connect as connectTls, type ConnectionOptions } from 'node:tls';
@@ -65,7 +66,7 @@ async function listen(options: Partial<ClientListenerOptions>): Promise<ClientLi
   return listener;
 }
 
-/** What members with these certificates answer each other, asked twice. */
+/** Sends two peer requests between members with these certificates, and returns the outcomes. */
 async function ask(
   server: CertKeyPair,
   from: CertKeyPair,
@@ -91,7 +92,7 @@ async function ask(
   return answers;
 }
 
-/** Everything that is read until the end, or the error's code. */
+/** Sends `text`, and returns everything received until the connection closes, or the error code. */
 function exchange(socket: ReturnType<typeof connectPlain>, text: string): Promise<string> {
   return new Promise((resolve) => {
     let seen = '';
@@ -179,7 +180,7 @@ describe('TLS certificate verification', () => {
     const other = testCA.issue('other');
     for (const ciphers of ['TLS_AES_128_GCM_SHA256', 'TLS_AES_256_GCM_SHA384', 'TLS_CHACHA20_POLY1305_SHA256'])
       expect(await exchange(client(port, other, { ciphers }), get()), ciphers).toMatch(/_ALERT_BAD_CERTIFICATE$/);
-    // Without TLS 1.3 the connection just ends.
+    // With TLS 1.2, the connection closes without an alert.
     expect(await exchange(client(port, other, { maxVersion: 'TLSv1.2' }), '')).toMatch(/^$|ECONNRESET/);
     expect(await exchange(client(port, own), get())).toContain('GET /a');
   });
@@ -218,7 +219,7 @@ describe('TLS certificate verification', () => {
   });
 
   it('checks the signature of a certificate that has the same subject as its CA', async () => {
-    // Neither says by key ids who signed it: OpenSSL takes such a certificate for one that signed itself, Go looks at the signature.
+    // Without key identifiers, OpenSSL treats such a certificate as self-signed, whereas Go checks its signature.
     const twin = (by: TestCA, san = 'IP:127.0.0.1', usage = 'serverAuth,clientAuth'): CertKeyPair =>
       by.issue(`twin${twins++}`, { cn: 'test authority', san, usage, keyIds: false });
     let twins = 0;
@@ -266,7 +267,7 @@ describe('TLS certificate verification', () => {
   });
 });
 
-/** A connection of the command line's client; rejects with why there is none. */
+/** Connects with the command line's HTTP/2 client. Rejects with the connection error. */
 async function connected(port: number, tls: ChannelTls): Promise<void> {
   const address = `127.0.0.1:${port}`;
   const channel = connectHttp2(

@@ -5,17 +5,17 @@ import { Http2Flag, Http2FrameType } from '../../../src/wire/h2/frames.ts';
 import { headerBlock, frame, type Frame, message, parseFrames, preface } from '../../conformance/wire/raw-http2.ts';
 import { until } from '../../support/wait.mjs';
 
-/** What is on its way between sockets of this process has come. */
+/** Yields to the event loop, so that data in flight between this process's sockets arrives. */
 export async function flushSockets(): Promise<void> {
   for (let i = 0; i < 20; i++) await new Promise((resolve) => setImmediate(resolve));
 }
 
-/** A client that speaks by hand, and ends its side when it is told to. */
+/** A raw TCP client, whose side stays open until the test closes it. */
 export interface RawClient {
   readonly socket: Socket;
-  /** All that came, a character for a byte. */
+  /** All received bytes, as Latin-1. */
   received: string;
-  /** The server has ended its side. */
+  /** Whether the server has closed its side. */
   ended: boolean;
 }
 export function dial(port: number, text = '', localAddress = '127.0.0.1'): RawClient {
@@ -30,15 +30,14 @@ export function dial(port: number, text = '', localAddress = '127.0.0.1'): RawCl
 export const get = (target: string, ...headers: readonly string[]): string =>
   `GET ${target} HTTP/1.1\r\n${['Host: x', ...headers].join('\r\n')}\r\n\r\n`;
 
-/** What becomes of a connection that was accepted. */
 export type ConnectionHandler = (socket: Socket) => void;
 
-/** A port, or a unix socket, where a test decides about each connection. */
+/** A TCP or Unix socket listener for which the test supplies a handler per connection. */
 export class ScriptedListener {
   /** When each connection came, in ms since the port was opened. */
   readonly acceptedAtMs: number[] = [];
   readonly sockets: Socket[] = [];
-  /** Connections that are over. */
+  /** The number of closed connections. */
   closed = 0;
   readonly address: string;
   readonly port: number;
@@ -50,7 +49,7 @@ export class ScriptedListener {
     this.port = Number(address.split(':')[1]);
   }
 
-  /** Greets connections one after the other as told, and all further ones like the last. */
+  /** Handles the n-th connection with the n-th handler, and all further ones with the last. */
   static async open(greetings: readonly ConnectionHandler[], path?: string): Promise<ScriptedListener> {
     const server = createServer();
     await new Promise<void>((resolve) =>
@@ -74,23 +73,22 @@ export class ScriptedListener {
   }
 }
 
-/** Takes the connection and says nothing. */
+/** Accepts the connection, but never sends anything. */
 export const neverRespond: ConnectionHandler = (socket) => void socket.resume();
-/** Speaks, but no HTTP/2: a client gives the connection up with a reason that is always the same. */
+/** Responds with HTTP/1.1, which makes an HTTP/2 client fail with `garbageError`. */
 export const sendGarbage: ConnectionHandler = (socket) =>
   void socket.once('data', () => socket.write('HTTP/1.1 400 Bad Request\r\n\r\n'));
 export const garbageError = 'protocol error: frame too large';
 
-/** A request that a server has seen. */
 export interface RecordedRequest {
   readonly stream: ServerHttp2Stream;
   readonly headers: Readonly<Record<string, unknown>>;
   body: Buffer;
-  /** All of the body is here. */
+  /** Whether the whole body has arrived. */
   complete: boolean;
 }
 
-/** Node's own HTTP/2 server. Without an answer requests stay open. */
+/** A node:http2 server that records requests. They stay open unless `answer` responds. */
 export class Http2Peer {
   readonly requests: RecordedRequest[] = [];
   readonly sessions: ServerHttp2Session[] = [];
@@ -110,20 +108,20 @@ export class Http2Peer {
       stream.on('data', (d: Buffer) => (asked.body = Buffer.concat([asked.body, d])));
       stream.on('end', () => (asked.complete = true));
       const n = this.requests.push(asked);
-      // One that was given up at once is not answered.
+      // Do not answer a stream that the client has already cancelled.
       if (!stream.closed && !stream.destroyed) answer(stream, n);
     });
   }
 }
 
-/** One message, and the status in trailers. */
+/** Sends a successful gRPC response with one message. */
 export function reply(stream: ServerHttp2Stream, body: Uint8Array): void {
   stream.respond({ ':status': 200, 'content-type': 'application/grpc' }, { waitForTrailers: true });
   stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': '0' }));
   stream.end(message(body));
 }
 
-/** A server that says what a test says, of one connection at a time. */
+/** An HTTP/2 server that sends raw frames supplied by the test, on one connection at a time. */
 export class FramePeer {
   #socket: Socket | undefined;
   #rest: Buffer = Buffer.alloc(0);
@@ -146,14 +144,14 @@ export class FramePeer {
     this.#socket?.write(Buffer.concat(frames));
   }
 
-  /** What has come since the last look; SETTINGS and what concerns the whole connection's window are left out. */
+  /** Returns the frames received since the last call, except SETTINGS and connection-level WINDOW_UPDATE. */
   take(): Frame[] {
     const ours = (f: Frame): boolean =>
       f.type !== Http2FrameType.settings && !(f.type === Http2FrameType.windowUpdate && f.id === 0);
     return this.#frames.splice(0).filter(ours);
   }
 
-  /** The same, once the client has read all that was said. */
+  /** Like `take`, but first pings the client to ensure that it has read all sent frames. */
   async flushAndTake(): Promise<Frame[]> {
     const asked = ++this.#asks;
     this.send(frame(Http2FrameType.ping, 0, 0, probe));
@@ -179,7 +177,7 @@ export class FramePeer {
 
 const probe = Buffer.from('are here');
 
-/** Headers that stand before messages. */
+/** Builds the HEADERS frame that starts a gRPC response. */
 export const responseHeaders = (id: number): Buffer =>
   frame(
     Http2FrameType.headers,
@@ -190,10 +188,10 @@ export const responseHeaders = (id: number): Buffer =>
       ['content-type', 'application/grpc'],
     ]),
   );
-/** What ends an answer. */
+/** Builds the HEADERS frame that ends a gRPC response. */
 export const trailers = (id: number, ...fields: readonly (readonly [string, string])[]): Buffer =>
   frame(Http2FrameType.headers, Http2Flag.endHeaders | Http2Flag.endStream, id, headerBlock(fields));
-/** Bytes of a body, in frames of at most so many. */
+/** Splits a body into DATA frames of at most `most` bytes. */
 export function dataFrames(id: number, bytes: Uint8Array, most = 16_384): Buffer {
   const frames: Buffer[] = [];
   for (let at = 0; at < bytes.length; at += most)

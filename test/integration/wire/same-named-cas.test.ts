@@ -1,4 +1,5 @@
-// Without key identifiers, OpenSSL tries only one of several CAs that share a name. Go tries each.
+// Tests trusting several CAs with the same name. Without key identifiers, OpenSSL tries only one of them, while Go
+// tries each.
 import { readFileSync } from 'node:fs';
 import { once } from 'node:events';
 import { createSecureServer } from 'node:http2';

@@ -1,4 +1,4 @@
-// A socket that is read at intervals, over TCP and TLS: everything arrives, in order, and in few pieces.
+// Tests batched socket reads over TCP and TLS. All data must arrive in order, and in few chunks.
 import { readFileSync } from 'node:fs';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { connect as connectTls, createServer as createTlsServer, type ConnectionOptions } from 'node:tls';
@@ -34,7 +34,7 @@ describe.each(['TCP', 'TLS'])('SocketReadBatcher over %s', (kind) => {
     const to = { host: '127.0.0.1', port: (server.address() as AddressInfo).port, onread: reads.onread };
     const socket = kind === 'TCP' ? connect(to) : connectTls({ ...to, ...tls });
     ends.push(() => socket.destroy());
-    // What arrives before `begin` is kept.
+    // Data that arrives before `begin` is called must not be lost.
     if (kind === 'TLS') await new Promise((resolve) => socket.once('secureConnect', resolve));
     const pieces: Buffer[] = [];
     reads.begin(socket, (bytes) => pieces.push(bytes));

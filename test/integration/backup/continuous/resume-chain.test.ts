@@ -1,4 +1,4 @@
-// Which line a run goes on with, as far as the place tells.
+// Tests which backup chain a continuous backup resumes, given the files in the backup location.
 import { expect, it } from 'vitest';
 import type { Client } from '../../../../src/client/client.ts';
 import { AgeEncryption } from '../../../../src/backup/crypto/age-file.ts';

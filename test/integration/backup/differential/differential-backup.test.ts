@@ -1,4 +1,5 @@
-// Backups that continue a whole one have all rows that a snapshot of the same moment has, whatever was written, deleted and compacted between.
+// Tests differential backups. With its full backup, each must equal a snapshot, after any writes, deletes and
+// compactions.
 import { createHash } from 'node:crypto';
 import { copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -55,7 +56,7 @@ async function run(...words: string[]): Promise<Made> {
   return JSON.parse(stdout) as Made;
 }
 
-/** All rows, and the entries that do not change with each request. */
+/** Returns all rows of a store, and the metadata entries that do not change with each request. */
 function contentOf(store: StoreContent): { rows: string[]; entries: string[] } {
   const rows: string[] = [];
   const scan = store.rows();
@@ -182,7 +183,7 @@ describe('a differential backup taken after a delete and a compaction', () => {
       jsonErrors,
     ]);
     expect(parseFailure(refused)).toEqual(exitsWith(1, 'fullBackupUnavailable', later.name, whole.name, 'missing'));
-    // Another file of that name is no better.
+    // A truncated file under the full backup's name is rejected too.
     writeFileSync(join(folder, whole.name), readFileSync(aside).subarray(512));
     expect((await runCli(['backup', 'verify', from()])).stdout).toContain('bytes long instead of');
     copyFileSync(aside, join(folder, whole.name));
@@ -218,7 +219,7 @@ describe('a differential backup taken after a delete and a compaction', () => {
         .filter((name) => name.endsWith('.db'))
         .sort(),
     ).toEqual([whole.name, later.name].sort());
-    // A new whole one needs neither.
+    // A new full backup depends on neither earlier backup, so both are pruned.
     expect((await run('--whole-every=1ms', '--keep=1h')).since).toBeUndefined();
     expect(readdirSync(folder).filter((name) => name.endsWith('.db'))).toHaveLength(1);
   });
@@ -235,15 +236,15 @@ it('restore reports a corrupt full backup and suggests a backup that does not de
   const bytes = readFileSync(file);
   const restored = (): ReturnType<typeof runCli> =>
     runCli(['backup', 'restore', `--from=${folder}`, `--data-dir=${folder}.etcd`, jsonErrors]);
-  // Of the right length, it looks sound until it is read.
+  // Flip one bit. The length stays correct, so the corruption is detected only when the file is read.
   writeFileSync(file, Buffer.concat([bytes.subarray(0, -1), Buffer.from([(bytes.at(-1) as number) ^ 1])]));
   const failure = parseFailure(await restored());
   expect(failure).toEqual(exitsWith(1, 'backupNotRestorable', later.name, whole.name));
-  // Without `--revision`: that backup is the nearest, and does not give the same state.
+  // The suggestion omits `--revision`, since the earlier backup cannot reach the same state.
   expect(failure.message.split(' ').at(-1)).toBe(`--backup=${before.name}`);
   const verified = await runCli(['backup', 'verify', `--from=${folder}`]);
   expect(verified.stdout).toContain(`${later.name}: it needs ${whole.name}, which is corrupt: `);
-  // Cut short, it is left out with all that need it, and replaces no sound one.
+  // A truncated full backup and its dependants are ignored, so they cause no intact backup to be pruned.
   writeFileSync(file, bytes.subarray(512));
   const pruned = await runCli(['backup', 'prune', `--from=${folder}`, '--keep=1h', '--yes']);
   expect(pruned).toMatchObject({ code: 0, stdout: 'removed 0 backups\n' });
@@ -266,7 +267,7 @@ it('a differential backup fails with a checksum mismatch if its full backup was 
   const shown = await runCli(['backup', 'show', 'stays', `--from=${folder}`]);
   expect(shown).toMatchObject({ code: 1, stdout: '', stderr: expect.stringContaining(why) as string });
   expect((await runCli(['backup', 'verify', `--from=${folder}`])).stdout).toContain(`${later.name}: ${why}`);
-  // Changes behind it would give a mixture, too, and so would a history from several backups.
+  // `backup show` and `history` must refuse the swapped file too, since they could mix data from different backups.
   for (const words of [
     ['backup', 'show', 'stays', `--backup=${whole.name}`],
     ['history', 'stays'],
@@ -295,7 +296,7 @@ it('`history` reads a full backup once for all of its differential backups', asy
       .split('\n')
       .map((line) => line.slice(-1)),
   ]).toEqual([0, ['1', '2', '3']]);
-  // Once as a backup of its own.
+  // The full backup is read once for itself, and once for all its differential backups.
   expect(names.filter((name) => name === whole.name)).toHaveLength(2);
 });
 
@@ -325,7 +326,7 @@ it('an encrypted backup is differential only if it uses the same key as the full
   expect(readFileSync(join(folder, later.name)).includes('do not tell')).toBe(false);
   const shown = await runCli(['backup', 'show', 'secret', `--from=${folder}`, `--encryption-key-file=${one}`]);
   expect(shown.stdout).toBe('secret\ndo not tell either\n');
-  // The same key opens another backup in place of the whole one, which must not be taken for it.
+  // A changed full backup must be detected, since the key alone would also decrypt another backup under that name.
   const [file, before] = [join(folder, whole.name), readFileSync(join(folder, whole.name))];
   writeFileSync(file, Buffer.concat([before.subarray(0, -1), Buffer.from([1])]));
   const mixed = await runCli([
@@ -361,7 +362,7 @@ it("the next backup is full when the cluster no longer has the last backup's mar
   const whole = await run();
   const { leases } = await cli.member.client.call(Lease.leaseLeases, {});
   for (const { ID } of leases) await cli.member.client.call(Lease.leaseRevoke, { ID });
-  // Without the mark of the last backup nothing proves that all of it is still there.
+  // Without the marker lease, nothing proves that the cluster still has the last backup's history.
   const next = await run();
   expect([next.since, next.name === whole.name]).toEqual([undefined, false]);
 });

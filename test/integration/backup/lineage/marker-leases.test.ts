@@ -1,4 +1,4 @@
-// The lease that a backup leaves in the cluster, and what must not happen to the leases of others.
+// Tests granting and revoking the marker lease that a backup leaves in the cluster. Other leases must stay untouched.
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { Lease } from '../../../../src/api/gen/methods.ts';
 import { errors, RpcError } from '../../../../src/api/status.ts';
@@ -69,7 +69,7 @@ it('granting a marker lease returns false instead of throwing when the member ha
 it('hasQuotaForMarkerLease is false when the database is near or over its quota', () => {
   const room = (dbSize: number, dbSizeQuota: number): boolean => hasQuotaForMarkerLease({ dbSize, dbSizeQuota });
   expect([room(2e9 - 1000, 2e9), room(3e9, 2e9), room(1e9, 2e9)]).toEqual([false, false, true]);
-  // No limit, and a version that does not tell it.
+  // A quota of -1 means no limit, and 0 means that the server's version does not report one.
   expect([room(3e9, -1), room(3e9, 0)]).toEqual([true, true]);
 });
 
@@ -84,6 +84,6 @@ it('revoking marker leases skips leases that have keys or a different TTL', asyn
   const began = performance.now();
   await revokeMarkerLeases(clusterAccess(invocation(away.endpoint, member.endpoint)), [1n, 2n, 3n, 4n]);
   expect(revoked).toEqual([1n, 4n]);
-  // An endpoint that does not answer within the command's timeout of 5 s holds nothing up.
+  // The unresponsive endpoint must not delay the revocation until the 5 s command timeout.
   expect(performance.now() - began).toBeLessThan(4000);
 });

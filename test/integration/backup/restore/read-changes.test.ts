@@ -1,4 +1,5 @@
-// Which changes lead to a moment, when a clock was wrong, and when files of changes are damaged or missing.
+// Tests which changes a restore replays to reach its target, including with wrong clocks and corrupt or missing
+// segments.
 import { readdirSync, rmSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, onTestFinished, vi, expect, it } from 'vitest';
@@ -41,7 +42,7 @@ import { withReason } from '../../../support/error-reason.ts';
 const line = '0a1b2c3d';
 const start = Date.UTC(2026, 5, 1);
 const minute = 60_000;
-/** The backup has revision 10, of minute 0. */
+/** The base backup, taken at revision 10 and minute 0. */
 const base = { name: 'etcd-base.db', line, revision: 10, timeMs: start } as unknown as Manifest;
 const { disk } = createOfflineToolContext(0);
 const there = scratch();
@@ -56,10 +57,10 @@ beforeEach(() => {
   for (const name of readdirSync(there.dir)) rmSync(join(there.dir, name));
 });
 
-/** Writes revisions from one on, each with the minute in which it arrived. */
+/** Writes a change segment with consecutive revisions starting at `from`, one for each timestamp in `minutes`. */
 const piece = (from: number, ...minutes: number[]): Promise<string> => pieceAfter(undefined, from, ...minutes);
 
-/** @param gap  nobody followed the cluster from this minute on, when it made changes up to a revision */
+/** @param gap  an outage of the recorder that began at minute `since`, and covered the revisions up to `until` */
 async function pieceAfter(
   gap: { since: number; until: number } | undefined,
   from: number,
@@ -321,7 +322,7 @@ it('restore rejects a time that occurred twice, and names the candidate revision
   await expect(at(2)).rejects.toThrow(ambiguous(12, 14));
 });
 
-/** What a restore says about the clocks, without the flags that it suggests. */
+/** Returns a summary of each clock warning of a restore to the given minute. */
 async function doubts(minutes: number): Promise<string[]> {
   const scratchFiles = new SegmentScratchFile(disk);
   const [files, atMs] = [await storage.list(), start + minutes * minute];
@@ -374,10 +375,10 @@ it('restore by time warns and names the alternative revision when recorded clock
   await piece(17, 11, 12);
   await piece(17, 6, 7, 8);
   expect([await at(8), await doubts(8)]).toEqual([19, ['revision 17 --revision=16']]);
-  // The machine that went further has the later times.
+  // Now the segment that reaches the higher revision has the later timestamps.
   await piece(17, 21, 22, 23, 24);
   expect([await at(9), await doubts(9)]).toEqual([16, ['revision 19 --revision=19']]);
-  // Nobody knows when these changes were made, only that they came after the backup.
+  // This change is dated before the base backup that it follows, so its real time is unknown.
   await piece(21, -500);
   await expect(at(30)).rejects.toThrow(ambiguous(20, 21));
 });
@@ -401,7 +402,7 @@ it('restore by revision selects a usable backup, or suggests one from another hi
   expect(() => found(corrupt, made('another', 15, { trace, clusterId: 'another' }))).toThrow(
     withReason('ambiguousCluster', 2, 12, '--cluster-id=another '),
   );
-  // Only the cluster that leads to the revision is offered.
+  // The error suggests only the cluster whose backups reach the revision.
   const oneIsBehind = (): unknown => found(later, made('behind', 5, { clusterId: 'another' }));
   expect(oneIsBehind).toThrow(withReason('ambiguousCluster', 2, 12, '--cluster-id=', '(later '));
   expect(oneIsBehind).not.toThrow('--cluster-id=another');
@@ -440,7 +441,7 @@ it('an earlier backup that reaches the same revision is found as fallback for a 
   expect((await otherWay(second, 13))?.name).toBe(first.name);
   expect(await otherWay(first, 10)).toBeUndefined();
   expect(await otherWay(third, 20)).toBeUndefined();
-  // One that needs the damaged whole backup is no way.
+  // A backup that depends on the corrupt full backup cannot be the fallback.
   const last = await listed(13, second.name);
   expect((await otherWay(last, 13))?.name).toBe(second.name);
   expect((await otherWay(last, 13, second.name))?.name).toBe(first.name);

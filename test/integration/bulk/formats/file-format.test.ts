@@ -1,4 +1,5 @@
-// A file is read in its own format or refused with its line; comments and titles are never data; size costs linear time.
+// Tests that an import file is parsed in its own format or rejected with a line number, that comments and column
+// headers are never imported, and that parsing takes linear time.
 import { truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -117,7 +118,7 @@ it.each<readonly [string, string | Uint8Array, number]>([
   await expect(read(name, content)).rejects.toMatchObject(refusedAt(name, line));
 });
 
-// With quadratic time, each of these takes minutes.
+// Each of these files would take minutes if parsing were quadratic.
 describe('a large import file', () => {
   it.each([
     ['f.yaml', `a: &a text\n${Array.from({ length: 10_000 }, (_, i) => `k${i}: *a\n`).join('')}`, 10_001],

@@ -1,3 +1,4 @@
+// Tests how errors in import files are reported.
 import { expect, it } from 'vitest';
 import { withReason } from '../../../support/error-reason.ts';
 import { readPairs } from './read-pairs.ts';

@@ -1,4 +1,4 @@
-// Files that `import` and `apply` read: what is a pair in them, on which line, and what is refused.
+// Tests the input files of `import` and `apply`: the parsed key-value pairs, their line numbers, and invalid input.
 import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';

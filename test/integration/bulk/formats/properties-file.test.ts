@@ -1,3 +1,4 @@
+// Tests the parser for Java .properties files.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';

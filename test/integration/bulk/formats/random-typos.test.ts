@@ -1,4 +1,5 @@
-// One slip in a valid file must not silently drop or empty an entry. TSETCD_SEED chooses other files and slips.
+// Tests that one typo in a valid file never silently drops or empties an entry. TSETCD_SEED selects other files and
+// typos.
 import { expect, it } from 'vitest';
 import { stringify } from 'yaml';
 import { OperationError } from '../../../../src/base/operation-error.ts';
@@ -76,7 +77,7 @@ const shift =
 const fieldNames =
   /\b(keys?|value|flags|kvs|header|items|kind|apiVersion|(meta|binary|string)?data|export|prefix|revision|end)\b/gi;
 const slips: readonly ((text: string, pick: Pick) => string)[] = [
-  // The indentation of a line, and of a line with all that is nested in it.
+  // Change the indentation of one line, or of a line and its nested block.
   (text, pick) => replaceOne(text, /^.+/gm, pick, shift(pick)),
   (text, pick) => replaceOne(text, new RegExp(`^( {${pick([0, 2, 4])}})\\S.*(\\n\\1 .*)*`, 'gm'), pick, shift(pick)),
   (text, pick) =>

@@ -1,4 +1,4 @@
-// Elections: who leads, what it proclaims, and what observers see of it.
+// Tests leader election: campaigning, proclaiming, resigning and observing.
 import { expect, it } from 'vitest';
 import { type Client, Election, LeaseExpiredError, Session } from '../../../../src/client/index.ts';
 import { memberForEach } from '../../../support/member-hooks.ts';
@@ -113,7 +113,7 @@ it('observe() does not yield a leader that resigned before it started', async ()
   await a.resign();
   const seen = b.observe();
   const next = seen.next();
-  // An answer behind the one that says that nobody leads.
+  // This round trip ensures that the observer's initial read, which finds no leader, has completed.
   await client.get('e/');
   await b.campaign('new');
   expect(String((await next).value?.value)).toBe('new');

@@ -1,4 +1,5 @@
-// Locks and elections of one session take turns, and nobody is held up by an owner that is gone or by another name.
+// Tests that locks and elections sharing a session exclude each other, and are not blocked by former owners or other
+// names.
 import { beforeEach, expect, it } from 'vitest';
 import { type Client, Election, LeaseExpiredError, Mutex, Session } from '../../../../src/client/index.ts';
 import { memberForAll } from '../../../support/member-hooks.ts';

@@ -1,4 +1,4 @@
-// Locks by the rule that the oldest key owns: who gets one, who keeps it, and what is left of those who gave up.
+// Tests Mutex, whose oldest key holds the lock: acquisition order, ownership, and cleanup after cancelled waits.
 import { describe, expect, it } from 'vitest';
 import { type Client, LeaseExpiredError, Mutex, Session } from '../../../../src/client/index.ts';
 import { memberForEach } from '../../../support/member-hooks.ts';
@@ -41,7 +41,7 @@ describe('Mutex', () => {
   it('tryLock succeeds only if the lock is free or already owned, and never queues', async () => {
     const [a, b] = locks as [Mutex, Mutex];
     expect([await a.tryLock(), await b.tryLock(), await waiting()]).toEqual([true, false, 1]);
-    // Whose it is may ask again.
+    // The owner can lock again, which changes nothing.
     const { revision, lost } = a;
     expect(await a.tryLock()).toBe(true);
     await a.lock();
@@ -92,7 +92,7 @@ describe('Session', () => {
     expect((await client.leases()).includes(session.lease)).toBe(true);
     await session.close();
     expect((await client.leases()).includes(session.lease)).toBe(false);
-    // What it wanted has come about.
+    // A second close() succeeds, although the lease is already revoked.
     await session.close();
   });
 

@@ -1,4 +1,4 @@
-// Transactional memory that many clients run on one key: each waits a while before it tries again, so that they do not keep one another from it.
+// Tests that STM transactions back off when many of them conflict on one key.
 import { expect, it } from 'vitest';
 import { stm } from '../../../../src/client/index.ts';
 import { startMember } from '../../../../src/server/embed.ts';
@@ -15,7 +15,7 @@ it('stm backs off so that 40 concurrent increments of one key take under 600 att
       });
     await Promise.all(Array.from({ length: count }, increment));
     expect(await member.client.getText('n')).toBe(String(count));
-    // Without a pause each round lets one through and all others run in vain, which makes 820 runs.
+    // Without backoff, only one transaction would commit per round: 40 + 39 + … + 1 = 820 attempts.
     expect(runs).toBeLessThan(600);
   } finally {
     await member.close();

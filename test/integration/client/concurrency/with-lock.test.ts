@@ -1,4 +1,4 @@
-// withLock, Semaphore, and the warning about a key that blocks a queue.
+// Tests withLock, Semaphore, and the warning about a key that blocks a lock's waiters.
 import { afterEach, beforeEach, expect, expectTypeOf, it, onTestFinished, vi } from 'vitest';
 import { isLockKey } from '../../../../src/bulk/lock-key.ts';
 import {
@@ -29,7 +29,7 @@ it.each([false, true])(
   'withLock fails if synchronous work outlasts the TTL (unlocks afterwards: %s)',
   async (unlocks) => {
     const work = (lock: Mutex): unknown => {
-      // Time passes without any timer running.
+      // Advance the lease clock without firing timers, as if the process had been suspended.
       Object.assign(client.connection.leaseClock!, { skippedMs: 11_000 });
       return unlocks && lock.unlock();
     };

@@ -1,4 +1,4 @@
-// In which order a cluster's members are looked for, when some of them do not answer.
+// Tests the order in which checkCluster probes members when some do not respond.
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { expect, it } from 'vitest';
@@ -19,7 +19,7 @@ it("checkCluster probes a member's peer URL while its client URL is still unresp
   const [client, peer] = [await mute(sockets), await mute([])];
   const members = [{ ID: 1n, name: 'm1', peerURLs: [peer.url], clientURLs: [client.url], isLearner: false }];
   const tried = once(peer.server, 'connection');
-  // It would wait for a minute.
+  // The client URL would time out only after a minute, so the peer URL must be probed concurrently.
   const found = checkCluster({ connect: connectHttp2, endpoints: [client.url] }, { members, timeoutMs: 60_000 });
   await tried;
   client.server.close();

@@ -1,4 +1,4 @@
-// What `doctor` finds at an endpoint that does not serve it: each reason by itself, with servers that have just this fault.
+// Tests how `doctor` diagnoses an unusable endpoint, using servers that each have one specific fault.
 import { readFileSync } from 'node:fs';
 import { createServer as createHttp, type Server as HttpServer } from 'node:http';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
@@ -147,7 +147,7 @@ describe('probeEndpoint failures', () => {
     expect(await reason(await listening(page('{"peerURLs":[]}', /^\/members$/)))).toBe(
       'peer-port: this is the peer port',
     );
-    // Of several members, the one that is known by this URL.
+    // If several members are listed, the suggestion comes from the one with this peer URL.
     const asked = createHttp(({ url, headers }, response) => {
       response.statusCode = url === '/members' ? 200 : 404;
       response.end(
@@ -201,7 +201,7 @@ describe('clock offset estimation', () => {
       probeTimeoutMs: 3000,
     });
     expect(code).toBe(200);
-    // The time that the answer took, and the parts of a second that a date leaves out, are not certain.
+    // Allow for the response time and the Date header's one-second resolution.
     expect(Math.abs(clockAheadMs - atLeast)).toBeLessThanOrEqual(aheadMs === 0 ? 0 : 1500);
   });
 });

@@ -1,4 +1,4 @@
-// Who is asked for the list of members when the first endpoint does not answer.
+// Tests which endpoint is asked for the member list when the first one fails.
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { Cluster, Maintenance } from '../../../../src/api/gen/methods.ts';
 import { errors, RpcError } from '../../../../src/api/status.ts';
@@ -58,7 +58,7 @@ it('members are listed again from an endpoint with a leader when another has non
   };
   expect(await now(0n)).toEqual(['m2']);
   expect(await now(2n)).toBeUndefined();
-  // The endpoint of another cluster lists that one's members.
+  // An endpoint of another cluster is ignored, since it would list the wrong members.
   expect(await now(0n, 8n)).toBeUndefined();
 });
 

@@ -1,4 +1,4 @@
-// Keys whose reads are answered here: always what the members would say, for as long as nobody else writes them.
+// Tests the client-side cache of withLeasing. Cached reads must always match what the cluster would return.
 import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { onHang, type RoutedCallOptions } from '../../../../src/client/balancer.ts';
 import { type CallLayer, PassThroughLayer } from '../../../../src/client/layers/layer.ts';
@@ -10,10 +10,10 @@ import type { ClientStream } from '../../../../src/wire/channel.ts';
 import { memberForAll } from '../../../support/member-hooks.ts';
 import { until } from '../../../support/wait.mjs';
 
-/** What goes to the members; a test may hold a call up before it is sent, or its answer. */
+/** Records the calls sent to the cluster. A test can delay a request or its response. */
 class Spy extends PassThroughLayer {
   readonly calls: string[] = [];
-  /** The streams on which the session is renewed, and keys that are owned are watched. */
+  /** The session's keepalive stream, and the stream that watches the cached keys. */
   renewals: ClientStream<unknown, LeaseKeepAliveResponse> | undefined;
   watches: ClientStream<unknown, unknown> | undefined;
   override stream: CallLayer['stream'] = async (method, options) => {
@@ -45,7 +45,7 @@ let plain: Client;
 let spy: Spy;
 let client: ReturnType<typeof withLeasing>;
 let round = 0;
-/** A key of this test alone, and the prefix of its leases. */
+/** A key that is unique to the current test, and the prefix of its ownership keys. */
 let k: string;
 let prefix: string;
 
@@ -57,14 +57,14 @@ beforeEach(() => {
 });
 
 const leases = async (): Promise<number> => (await plain.get(prefix, { prefix: true, countOnly: true })).count;
-/** The calls that went to the members since the last look. */
+/** Returns and clears the recorded calls to the cluster. */
 const asked = (): string[] => spy.calls.splice(0);
 async function own(...keys: string[]): Promise<void> {
   for (const key of keys) await client.get(key);
   expect(client.connection.ownedKeys).toBe(keys.length);
   asked();
 }
-/** The pair is told from memory, and is what the members have. */
+/** Asserts that the key is served from the cache, and matches the cluster's value. */
 async function remembers(key = k): Promise<void> {
   const wanted = await plain.getOne(key);
   asked();
@@ -78,7 +78,7 @@ describe('a key cached by withLeasing', () => {
     async (options) => {
       await plain.put(k, 'v');
       for (const key of [k, `${k}none`]) {
-        // The first answer comes from a member, the second does not.
+        // The first read goes to the cluster, and the second is served from the cache.
         const first = await client.get(key, options);
         asked();
         const second = await client.get(key, options);
@@ -240,7 +240,7 @@ describe('withLeasing with requests in flight', () => {
   it("does not cache a read that the client's own write overtook", async () => {
     await plain.put(k, '1');
     const held = gate();
-    // The session comes first.
+    // Cache another key first, so that the session already exists.
     await own(`${k}other`);
     spy.after = held.wait;
     const first = client.getText(k);
@@ -292,7 +292,7 @@ describe('withLeasing with requests in flight', () => {
 
 describe('withLeasing with other clients', () => {
   it('does not cache a key for two seconds after another client writes it', async () => {
-    // A hundredth as fast: a machine that stands still for a while must not end the rest.
+    // Slow the clock 100-fold, so that a stalled test machine does not use up the two seconds.
     const now = performance.now.bind(performance);
     const began = now();
     let ahead = 0;
@@ -318,7 +318,7 @@ describe('withLeasing with other clients', () => {
     await plain.put(`${prefix}${k}`, '', { lease });
     const put = client.put(k, '1');
     await until('the question', async () => (await plain.getText(`${prefix}${k}`)) === 'REVOKE');
-    // It goes with its owner all the same.
+    // The ownership key keeps its lease, so it still expires with its owner's session.
     expect((await plain.getOne(`${prefix}${k}`))?.lease).toBe(lease);
     expect(await plain.getText(k)).toBeUndefined();
     await plain.delete(`${prefix}${k}`);
@@ -353,7 +353,7 @@ describe('a range delete through withLeasing', () => {
     ['with fromKey', { fromKey: true }, 'c', ['a', 'b']],
     ['one key', {}, 'b', ['a', 'b', 'c', 'd']],
   ])('evicts only the cached keys in the range (%s)', async (_, span, from, kept) => {
-    // The others of this file have keys behind these.
+    // The `z` prefix keeps the other tests' keys out of the deleted range.
     const own4 = keys.map((x) => `z${k}${x}`);
     for (const key of own4) await plain.put(key, 'v');
     await own(...own4);
@@ -409,13 +409,13 @@ describe('the session of withLeasing', () => {
     const lost = await leaseOf();
     await plain.revokeLease(lost);
     await until('the keys to be forgotten', () => client.connection.ownedKeys === 0);
-    // The session does not know yet: reads go on without it.
+    // Until the session notices the lost lease, reads succeed but are not cached.
     expect([await client.getText(k), client.connection.ownedKeys]).toEqual([undefined, 0]);
     spy.renewals?.onMessage?.({ header: undefined, ID: lost, TTL: 0 });
     await client.get(k);
     expect(client.connection.ownedKeys).toBe(1);
     expect(await leaseOf()).not.toBe(lost);
-    // One that is lost takes the keys along, though nobody has deleted their leases.
+    // Losing the session evicts all cached keys, even if their ownership keys still exist.
     spy.renewals?.onMessage?.({ header: undefined, ID: await leaseOf(), TTL: 0 });
     expect(client.connection.ownedKeys).toBe(0);
   });
@@ -502,7 +502,7 @@ describe('withLeasing ownership', () => {
   });
 
   it('is released by a range delete, and not reacquired for two seconds', async () => {
-    // A hundredth as fast, as above.
+    // Slow the clock 100-fold, so that a stalled test machine does not use up the two seconds.
     const now = performance.now.bind(performance);
     const began = now();
     let ahead = 0;

@@ -1,4 +1,4 @@
-// Barriers and read-write locks: who waits for whom, and what becomes of it when somebody dies or gives up.
+// Tests barriers and read-write locks, including participants that die or cancel.
 import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { AlarmRequest_AlarmAction, AlarmType } from '../../../../src/api/gen/etcdserverpb.ts';
 import { Maintenance } from '../../../../src/api/gen/methods.ts';
@@ -118,7 +118,7 @@ describe('DoubleBarrier edge cases', () => {
     let entered = false;
     const first = a!.enter().then(() => (entered = true));
     await until('one to wait', async () => (await count('d/waiters/')) === 1);
-    // A linearizable answer that came after the one in which it looked.
+    // This round trip ensures that the waiter's own read has completed.
     await client.get('d/ready');
     expect(entered).toBe(false);
     await Promise.all([first, b!.enter()]);

@@ -1,4 +1,4 @@
-// The resolver inside real grpc-js.
+// Tests the gRPC name resolver with the real grpc-js library.
 import * as grpc from '@grpc/grpc-js';
 import { expect, it, onTestFinished } from 'vitest';
 import { registerGrpcResolver, registerService } from '../../../../src/client/index.ts';

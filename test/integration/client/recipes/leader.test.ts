@@ -1,3 +1,4 @@
+// Tests runAsLeader: losing and regaining leadership, and rerunning the job.
 import { once } from 'node:events';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { errors, RpcError, runAsLeader, runPeriodically } from '../../../../src/client/index.ts';
@@ -31,7 +32,7 @@ it('runAsLeader leads again after the cluster was down for longer than its TTL',
   await cluster.advanceTime(11_000);
   expect(signals[0]?.aborted).toBe(true);
   for (const member of cluster.members) await cluster.start(member);
-  // A new leader grants the former session its whole TTL again.
+  // The new raft leader resets the old session's TTL, so wait for that to expire.
   await cluster.advanceTime(12_000);
   await until(() => signals.length === 2);
   cluster.client.close();

@@ -1,4 +1,4 @@
-// A session lives for months, and its signal with it: what was held by it and is over has left nothing there.
+// Tests that recipes leak no abort listeners on a session's signal, which may live for months.
 import { getEventListeners } from 'node:events';
 import { expect, it } from 'vitest';
 import { type Client, DoubleBarrier, Election, Mutex, Queue, RWMutex, Session } from '../../../../src/client/index.ts';

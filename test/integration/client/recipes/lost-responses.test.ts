@@ -1,4 +1,4 @@
-// Members that carry a write out and go away before they have answered: nothing hangs on a session that nobody knows of, and nothing is skipped.
+// Tests recipes when a write is applied but its response is lost. No item may be skipped or stay claimed unnoticed.
 import { expect, it } from 'vitest';
 import type { MethodDef } from '../../../../src/api/gen/methods.ts';
 import type { MessageInit } from '../../../../src/api/proto-io.ts';
@@ -18,7 +18,7 @@ import { isWriteRequest } from '../../../../src/client/retry.ts';
 import type { CallOptions } from '../../../../src/wire/channel.ts';
 import { memberForEach } from '../../../support/member-hooks.ts';
 
-/** Loses the answer to the next transaction that writes such a key. */
+/** Drops the response to the next transaction that writes a key matching `lose`. */
 class Lossy extends PassThroughLayer {
   lose: RegExp | undefined;
   lost = 0;

@@ -24,7 +24,7 @@ const entryPoint = join(realpathSync(program), '../../src/client/index.ts');
 const { dir } = scratch();
 const libs: Lib[] = [];
 
-// In one copy, the library's in-process locks would hide what happens between processes.
+// Give each actor its own copy of the library. With a shared one, in-process locks would hide races between processes.
 beforeAll(async () => {
   const outfile = join(dir, 'library.cjs');
   await build({ entryPoints: [entryPoint], bundle: true, platform: 'node', outfile, logLevel: 'error' });
@@ -71,7 +71,8 @@ describe.each(isFull && referenceProgram('etcd') ? ['tsetcd', 'etcd'] : ['tsetcd
           .map((wrapper, i) =>
             fc.check(
               fc.asyncProperty(sequences(wrapper), (sequence) => Run.play(hosts, sequence, recipeModels[recipe])),
-              // A sequence does not fix the order of its overlapping calls, so the trace says more than a shrunk one would.
+              // Skip shrinking: overlapping calls do not replay in the same order, so the original trace is more
+              // useful.
               { seed: runSeed + i, numRuns: sequencesPerWrapper, endOnFailure: true },
             ),
           )

@@ -1,4 +1,4 @@
-// When a periodic task is due, by what the last runner has left: neither twice in a period, nor never again.
+// Tests scheduling a periodic task from its stored last run. It must neither run twice in a period nor stop running.
 import { expect, it } from 'vitest';
 import { type Client, runPeriodically } from '../../../../src/client/index.ts';
 import { memberForEach } from '../../../support/member-hooks.ts';
@@ -12,7 +12,7 @@ interface Run {
   readonly ran: number;
 }
 
-/** The first run when the one before was due at `last`. */
+/** Stores `last` as the previous due time, starts the task, and returns its first run. */
 async function firstRun(last: string | undefined, everyMs: number): Promise<Run> {
   if (last !== undefined) await client.put('task', last);
   const stop = new AbortController();

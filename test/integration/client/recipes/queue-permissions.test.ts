@@ -1,3 +1,4 @@
+// Tests the permissions that a queue's consumer needs.
 // @module-tag builtin-transport
 import { expect, it, onTestFinished } from 'vitest';
 import {

@@ -1,4 +1,5 @@
-// Queues: order, several readers, readers that die or give up, and keys as etcd's Go recipes have them.
+// Tests queues: ordering, concurrent consumers, consumers that die or cancel, and key compatibility with etcd's Go
+// recipes.
 import { describe, expect, it } from 'vitest';
 import {
   LeaseExpiredError,
@@ -19,7 +20,7 @@ const keys = async (prefix: string): Promise<string[]> =>
 describe('Queue', () => {
   it('delivers each item to exactly one consumer, and blocks while empty', async () => {
     const queue = new Queue(client, 'q');
-    // Items of another queue whose name begins alike are no items of this one.
+    // Queue `q` must not deliver the items of `q2`, although their names share a prefix.
     await new Queue(client, 'q2').enqueue('elsewhere');
     const early = queue.dequeue();
     await queue.enqueue('0');

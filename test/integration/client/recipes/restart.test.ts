@@ -1,4 +1,4 @@
-// Waits outlive a member that is started anew, and a compaction that took the revisions they watched from.
+// Tests that waiting recipes survive a member restart, and a compaction of the revisions that they watch from.
 // @module-tag builtin-transport
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,4 +1,4 @@
-// Topics and periodic tasks: positions that outlive their subscribers, compactions in between, runners that take over.
+// Tests topics and periodic tasks: stored subscriber positions, compactions, and failover between runners.
 import { describe, expect, it, vi } from 'vitest';
 import { runPeriodically, SupersededError, Topic, type Client } from '../../../../src/client/index.ts';
 import { memberForEach } from '../../../support/member-hooks.ts';
@@ -8,7 +8,7 @@ let client: Client;
 memberForEach((member) => (client = member.client));
 
 describe('Topic', () => {
-  /** Reads so many messages; the last is dealt with when `all`. */
+  /** Reads `n` messages. The last one is marked as processed only if `all` is set. */
   async function read(topic: Topic, name: string, n: number, all = true): Promise<string[]> {
     const got: string[] = [];
     const abort = new AbortController();
@@ -31,7 +31,7 @@ describe('Topic', () => {
     expect((await first).value?.text).toBe('1');
     await none.return();
     for (const m of ['2', '3', '4']) await topic.publish(m);
-    // Nobody has said that 1 is dealt with.
+    // Message 1 was never marked as processed, so it is delivered again.
     expect(await read(topic, 's', 2, false)).toEqual(['1', '2']);
     const { header } = await client.put('x', '1');
     await client.compact(header?.revision ?? 0, { physical: true });
@@ -62,7 +62,7 @@ describe('Topic', () => {
 
   it('trim() deletes nothing while a subscriber is still processing the first message', async () => {
     const topic = new Topic(client, 't');
-    // The first write there is: revision 2.
+    // This is the store's first write, so it gets revision 2.
     await topic.publish('1');
     const slow = topic.subscribe('slow', { from: 'oldest' });
     expect((await slow.next()).value?.revision).toBe(2);
@@ -104,7 +104,7 @@ describe('runPeriodically', () => {
     const parts = stops.map((stop, i) =>
       runPeriodically(client, 'task', { everyMs: 20, signal: stop.signal }, async ({ due }) => {
         running++;
-        // A lock that is taken away in the middle of a run is the other's at once.
+        // Runs may overlap after the simulated death, since the other process gets the lock immediately.
         if (!died) expect(running).toBe(1);
         runs.push([i, due.getTime()]);
         await sleep(5);

@@ -1,4 +1,5 @@
-// Longer: TSETCD_FULL=1 TSETCD_SEED=2 npm test view-property
+// Tests that a view matches the store under random faults. For a long run: TSETCD_FULL=1 TSETCD_SEED=2 npm test
+// view-property
 // @module-tag long
 import { it, onTestFinished } from 'vitest';
 import { startCluster } from '../../../../src/testing/index.ts';

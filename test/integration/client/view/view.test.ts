@@ -1,3 +1,4 @@
+// Tests views, which keep a live local copy of a prefix.
 import { type } from 'arktype';
 import * as v from 'valibot';
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';

@@ -1,4 +1,4 @@
-// Settings under names: what is kept, which of them a command line takes, and what a protected cluster asks for.
+// Tests named contexts: how they are stored and selected, and the confirmations that a protected cluster requires.
 import {
   chmodSync,
   lstatSync,
@@ -231,7 +231,7 @@ describe('a protected cluster', () => {
   it('requires --yes or interactive confirmation to delete a prefix, but not a single key', async () => {
     const refused = exitsWith(1, 'confirmationRequired', 'prod', '--yes');
     expect(parseFailure(await line([jsonErrors, 'del', 'p/', '--prefix']))).toEqual(refused);
-    // Also who names its endpoints by hand, in whatever way.
+    // The protection also applies when the cluster's endpoint is given explicitly, in any spelling.
     const [endpoint = ''] = cli.member.endpoints;
     for (const given of [
       endpoint,

@@ -45,7 +45,10 @@ const applying: Record<string, [args: string, output?: string]> = {
   wait: ['app/key'],
   watch: ['app/key --rev 1', 'inside'],
 };
-/** These apply it too, but are load tests of a minute, or a server with its own tests. */
+/**
+ * These commands also apply the namespace, but are skipped: two are one-minute load tests, and the proxy has its own
+ * tests.
+ */
 const notRun = ['check datascale', 'check perf', 'grpc-proxy start'];
 const untilStopped = ['elect', 'watch'];
 

@@ -1,4 +1,5 @@
-// A cluster with JWTs, on which the user `shop` may write `shop/` and read `config/`.
+// Tests commands with limited permissions, on a cluster with JWTs where the user `shop` may write `shop/` and read
+// `config/`.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';

@@ -1,4 +1,4 @@
-// Users and roles: what is asked of the cluster for each line, what is said, and what only would happen.
+// Tests the user and role commands: their requests, their output, and dry runs.
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { Auth, KV } from '../../../../src/api/gen/methods.ts';
 import { errors, RpcError } from '../../../../src/api/status.ts';
@@ -52,7 +52,7 @@ describe('--dry-run and --confirm', () => {
     expect(requests).toEqual([]);
     expect((await line([...words, '--confirm'], { terminal: true, stdin: 'yes\n' })).code).toBe(0);
     expect(requests).toHaveLength(1);
-    // Who says yes, or has nobody to ask, is not asked.
+    // With --yes there is no prompt, with or without a terminal.
     for (const options of [{ terminal: true }, {}]) expect((await line([...words, '--yes'], options)).stderr).toBe('');
     expect(requests).toHaveLength(3);
   });
@@ -223,7 +223,7 @@ describe('auth enable', () => {
       code: 1,
       stderr: `Error: ${errors.rootUserNotExist.message}\n`,
     });
-    // Another reason than that there is one already.
+    // Creating the root role now fails for a reason other than "already exists".
     member.on(Auth.authEnable, () => {
       throw new RpcError(errors.rootRoleNotExist);
     });

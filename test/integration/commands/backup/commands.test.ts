@@ -1,4 +1,4 @@
-// `backup` as one uses it: made, listed, looked at, fetched and cleared, in a folder.
+// Tests creating, listing, inspecting, fetching and pruning backups in a directory.
 import { generateIdentity, identityToRecipient } from 'age-encryption';
 import {
   copyFileSync,
@@ -43,7 +43,10 @@ interface Entry {
   readonly bytes: number;
   readonly time: string;
 }
-/** What `run` says of a new folder: each test has one of its own, for the same cluster. */
+/**
+ * The warning of `backup run` about an empty location. It is expected, since each test backs up one cluster to a new
+ * directory.
+ */
 const newPlace = (folder: string): string =>
   `${at(folder)} contained no backup, although this cluster was backed up before: if you expected earlier backups there, check that its disk is mounted and its name is correct\n`;
 const made = async (folder: string, ...words: string[]): Promise<Entry> => {
@@ -245,7 +248,7 @@ describe('backups encrypted for an age recipient', () => {
     });
     expect(await backup(['fetch', at('age.db'), from, identity()])).toMatchObject({ code: 0 });
     expect(readFileSync(at('age.db')).includes('do not tell')).toBe(true);
-    // Its entry is lost, and made anew with the secret key.
+    // Delete the manifest. Rebuilding it requires the private key.
     rmSync(join(at('age'), first.name.replace(/db$/, 'json')));
     expect(await backup(['relist', from])).toMatchObject({ code: 1 });
     expect(await backup(['relist', from, identity()])).toMatchObject({ code: 0 });
@@ -362,7 +365,7 @@ describe('backup relist', () => {
     }
     const relisted = await backup(['relist', from]);
     expect(relisted.code).toBe(0);
-    // By name, which tells the second only.
+    // Sort the lines: they are ordered by backup name, whose timestamp has only one-second resolution.
     expect(relisted.stdout.split('\n').sort()).toEqual(
       ['', ...[first, second].map((e) => `${e.name}: manifest rebuilt, revision ${e.revision}`)].sort(),
     );
@@ -442,7 +445,7 @@ describe('backup run', () => {
     mkdirSync(at('every'));
     const running = cli.start(['backup', 'run', `--to=${at('every')}`, '--every=1s']);
     await expect.poll(() => namesIn('every').length, { timeout: 30_000 }).toBeGreaterThan(1);
-    // As when its disk is not mounted any more.
+    // Simulate an unmounted backup disk.
     renameSync(at('every'), at('elsewhere'));
     await sleep(2500);
     running.interrupt();

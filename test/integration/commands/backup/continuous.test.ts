@@ -1,3 +1,4 @@
+// Tests how a continuous backup handles failures and stop signals.
 import { once } from 'node:events';
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
 import { errors, RpcError } from '../../../../src/api/status.ts';
@@ -103,7 +104,7 @@ describe('runContinuousBackup', () => {
   const clock = new RealClock();
   clock.after = (ms, fn) => new RealClock().after(ms < 10_000 ? Math.min(ms, 20) : ms, fn);
 
-  /** A base backup that lasts until the signal, which may have come before it began. */
+  /** Simulates a base backup that runs until `stop` is aborted, which may already have happened. */
   async function failOnStop(stop: AbortSignal): Promise<never> {
     if (!stop.aborted) await once(stop, 'abort');
     throw stop.reason;
@@ -116,7 +117,7 @@ describe('runContinuousBackup', () => {
       key: undefined,
       stop: stop.signal,
       everyMs: 60_000,
-      // A real one gives up at once, too, in the middle of its work.
+      // Like a real base backup, this one fails as soon as it is stopped.
       makeBase: () => {
         stop.abort();
         return Promise.reject(stop.signal.reason as Error);

@@ -1,4 +1,4 @@
-// A restore for one member must not silently start with the flags of a larger cluster.
+// Tests that data restored for a single member does not silently start with the flags of a larger cluster.
 import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';

@@ -1,4 +1,5 @@
-// Keys and passphrases as people save them, and recipients whose backups could not be restored.
+// Tests key and passphrase files in various encodings, and the rejection of recipients whose backups could not be
+// restored.
 import { generateHybridIdentity, generateX25519Identity, identityToRecipient } from 'age-encryption';
 import { mkdtempSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-// What tells an operator that backups work: usage errors, /readyz and metrics, `verify --max-age` and `verify --restore`.
+// Tests backup monitoring: usage errors, /readyz and metrics, `verify --max-age` and `verify --restore`.
 import { mkdtempSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeAll, beforeEach, expect, it, vi } from 'vitest';

@@ -1,4 +1,4 @@
-// Old backups go as `--keep` says, and none goes without proof that a later one contains it.
+// Tests that pruning follows `--keep`, and removes a backup only if a later one provably contains its history.
 import { beforeEach, expect, it } from 'vitest';
 import * as backups from '../../../../src/backup/backups.ts';
 import { chainStateFileName, buildChainState } from '../../../../src/backup/continuous/chain-state.ts';
@@ -16,7 +16,7 @@ let storage: MemoryStorage;
 let snapshots: ModelStore[];
 let reported: string[];
 beforeEach(() => {
-  // A Monday.
+  // Start on a Monday.
   nowMs = Date.UTC(2026, 0, 5);
   storage = new MemoryStorage('place', () => nowMs);
   snapshots = [];
@@ -31,7 +31,7 @@ const check: MakeBackupOptions['check'] = async (file, tracer) => {
   return { revision: snapshot.rows.at(-1)?.main ?? 0 };
 };
 
-/** What `backup run --keep` does. @returns the name of the backup */
+/** Takes a backup and prunes, as `backup run --keep` does. @returns the name of the backup */
 async function run(store: ModelStore, keep: string, takesMarks = true, corrupt = false): Promise<string> {
   const {
     entry,
@@ -60,7 +60,7 @@ async function run(store: ModelStore, keep: string, takesMarks = true, corrupt =
   return entry.name;
 }
 
-/** Some hours of a program that writes few keys again and again. A compaction leaves nothing of what was there before. */
+/** Overwrites a few keys repeatedly, then compacts away their earlier versions. */
 function use(store: ModelStore, word = 'x'): void {
   for (let i = 0; i < 20; i++) store.put(`counter/${i % 3}`, `${word} ${i}`);
   store.compact();
@@ -83,17 +83,17 @@ it(
         day: time.toISOString().slice(0, 10),
         weekday: time.getUTCDay(),
       });
-      // `run` took one.
+      // `run` has already advanced the clock by one hour.
       nowMs += 2 * hourMs;
     }
     const lastOfDay = made.filter(({ day }, i) => made[i + 1]?.day !== day);
-    // The current week is not over.
+    // The current week has no Sunday backup yet, so its newest backup is kept.
     const lastOfWeek = [...lastOfDay.filter(({ weekday }) => weekday === 0), made.at(-1)];
     const stay = new Set([...made.slice(-24), ...lastOfDay.slice(-7), ...lastOfWeek.slice(-4)].map((one) => one?.name));
     expect(names()).toEqual([...stay].sort());
     expect(stay.size).toBe(24 + 4 + 2);
     expect(reported.filter((line) => !line.startsWith('removed'))).toEqual([]);
-    // The marks do not pile up in the cluster.
+    // Marker leases must not accumulate in the cluster.
     expect(store.leases).toHaveLength(1);
   },
 );
@@ -111,7 +111,7 @@ it('pruning keeps a backup with writes that were lost when a lagging member took
   const next = await run(behind, '1h');
   expect(names()).toEqual([last, next]);
   expect(reported.at(-1)).toContain(`continues the history of ${last}, `);
-  // It goes on being so.
+  // Later runs keep that backup too.
   use(behind);
   expect([await run(behind, '1h')].concat(last).sort()).toEqual(names());
 });
@@ -169,7 +169,7 @@ it('pruning removes old backups of an out-of-space cluster with large values', a
   store.delete('large/1');
   const last = await run(store, '1h', false);
   expect(names()).toEqual([last]);
-  // They differ behind what the notes on single rows cover.
+  // This store's values differ only in a last byte, beyond the part that per-row fingerprints cover.
   const other = new ModelStore();
   for (let i = 0; i < 5; i++) other.put(`large/${i}`, `${String(i).repeat(99_999)}${i === 3 ? 'x' : i}`);
   other.delete('large/1');
@@ -252,7 +252,7 @@ it('pruning applies --keep separately to backups written by early versions', asy
       contains: _contains,
       ...rest
     } = JSON.parse(Buffer.from((await storage.read(file)) ?? []).toString()) as Record<string, unknown>;
-    // Those versions recognized one history without proof.
+    // Early versions assigned backups to one history without proof.
     await storage.write(file, Buffer.from(JSON.stringify({ ...rest, history: 'early' })));
   }
   const made: string[] = [];
@@ -314,7 +314,7 @@ it('rebuildManifest marks a backup as corrupt again if its member had a CORRUPT 
     report: (line) => reported.push(line),
   });
   expect(names()).toEqual([intact, corrupt]);
-  // The alarm of a member that is gone says nothing.
+  // An alarm for a removed member does not mark the backup as corrupt.
   differs.alarms = [0xffn];
   storage.files.delete(corrupt.replace(/db$/, 'json'));
   snapshots[1] = differs;
@@ -327,7 +327,7 @@ it('cleanup keeps a backup that lost its manifest in storage that had refused de
   use(store);
   const first = await run(store, '1y');
   use(store);
-  // This one may not be removed either.
+  // The storage refuses this run's deletions too.
   await run(store, '1y');
   storage.files.delete(first.replace(/db$/, 'json'));
   const problem = `${first} has no ${first.replace(/db$/, 'json')}; \`backup relist\` rebuilds it`;
@@ -336,7 +336,7 @@ it('cleanup keeps a backup that lost its manifest in storage that had refused de
   await run(new ModelStore(), '1y');
   expect(names()).toContain(first);
   expect(await backups.findBackupsWithoutManifest(storage, await storage.list())).toEqual([first]);
-  // The signs are gone.
+  // The leftover `.run` files have been cleaned up.
   expect([...storage.files.keys()].filter((name) => name.endsWith('.run'))).toEqual([]);
 });
 

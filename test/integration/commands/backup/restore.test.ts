@@ -1,4 +1,4 @@
-// `backup restore`: which backup is taken, what is said of it, and the data directory that comes of it.
+// Tests `backup restore`: the choice of backup, the output, and the resulting data directory.
 import { copyFileSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
@@ -17,7 +17,7 @@ const key = `--encryption-key-file=${at('key')}`;
 let cli: CliFixture;
 let first: Manifest;
 let further: Manifest;
-/** Without the advice on size and revisions, which `new-cluster.test.ts` covers. */
+/** Runs `backup restore`, and strips the advice on size and revisions, which `restored-cluster.test.ts` covers. */
 async function restore(...words: string[]): Promise<CliResult> {
   const result = await cli.run(['backup', 'restore', `--from=${backups}`, ...words]);
   return { ...result, stderr: result.stderr.replace(/^(the restored store has|.*restart those clients).*\n/gm, '') };
@@ -32,7 +32,7 @@ beforeAll(async () => {
   first = await made();
   await cli.put({ b: '2' });
   further = await made(key);
-  // Its machine's clock was a day behind.
+  // Backdate this backup, as if its machine's clock had been a day behind.
   const time = new Date(Date.parse(first.time) - 86_400_000).toISOString();
   const file = join(backups, further.name.replace(/db$/, 'json'));
   writeFileSync(file, readFileSync(file, 'utf8').replace(further.time, time));
@@ -50,7 +50,7 @@ it('`backup restore` creates a data directory, names the backup, and refuses to 
       `${further.name} is older (${further.time} by the clock of ${hostname()}), but reaches the later revision ${further.revision}; --backup selects it\n`,
   });
   expect([existsSync(join(dir, 'member/wal')), existsSync(join(dir, 'member/snap/db'))]).toEqual([true, true]);
-  // What is there is not written over.
+  // An existing data directory is not overwritten.
   expect(await restore(`--data-dir=${dir}`, `--at=${first.time}`)).toMatchObject({ code: 1, stdout: '' });
 });
 
@@ -78,7 +78,7 @@ it("`backup restore` takes a replacement cluster's newest backup, and mentions t
   copyFileSync(join(backups, first.name), files[0]);
   writeFileSync(
     files[1],
-    // Without the right `sum`, the entry counts as edited, so its checksum of the file is not trusted.
+    // Without a valid `sum`, the manifest counts as edited, so its file checksum is not trusted.
     JSON.stringify({
       ...first,
       format: 1,
@@ -139,7 +139,7 @@ it('`backup restore` skips a future-dated backup when another reaches a later re
   const file = join(backups, first.name.replace(/db$/, 'json'));
   const text = readFileSync(file, 'utf8');
   const time = new Date(Date.now() + 86_400_000).toISOString();
-  // Nothing proves that the other one contains it.
+  // Also change the checksum, so that the other backup cannot be proven to contain this one.
   writeFileSync(file, text.replace(first.time, time).replace(/"sha256": "[^"]*"/, `"sha256": "${'0'.repeat(64)}"`));
   try {
     expect(await restore(`--data-dir=${at('come')}`, key)).toMatchObject({
@@ -182,7 +182,7 @@ it("`backup restore` derives a multi-member cluster's token from the backup unle
   };
   expect(await token(...cluster, `--backup=${first.name}`)).toEqual([0, first.name, true]);
   expect(await token(...cluster, `--backup=${further.name}`)).toEqual([0, further.name, true]);
-  // Other revisions are other data.
+  // Bumping the revision changes the data, so it must change the token too.
   const bumped = ['--bump-revision=5', '--mark-compacted'];
   expect(await token(...cluster, ...bumped, `--backup=${first.name}`)).toEqual([0, `${first.name}+5`, true]);
   expect(await token(...cluster, '--initial-cluster-token=own')).toEqual([0, 'own', true]);
@@ -209,7 +209,7 @@ it('`backup fetch` leaves no partial result when another process writes the same
   const fetched = (): Promise<CliResult> =>
     cli.run(['backup', 'fetch', file, `--from=${backups}`, `--backup=${first.name}`]);
   vi.spyOn(offline, 'checkSnapshotRestorable').mockImplementationOnce(async () => {
-    // Somebody else begins with it.
+    // Simulate another process that starts writing the same file.
     rmSync(`${file}.part`);
     writeFileSync(`${file}.part`, 'half');
     return { revision: 0, rows: 0 };

@@ -1,4 +1,5 @@
-// A restore gives a cluster that works: no larger than the lost one, the same on all members, and with warnings for what it cannot know.
+// Tests that a restored store is no larger than the original and identical on all members, and that uncertainties cause
+// warnings.
 import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';
@@ -18,7 +19,7 @@ const at = (name: string): string => join(temp.dir, name);
 const backups = at('backups');
 let cli: CliFixture;
 let base: Manifest;
-/** Revisions: of the last write before the compaction, and of the very last one. */
+/** The revisions of the last write before the compaction, and of the final write. */
 let [compacted, last] = [0, 0];
 const restore = (dir: string, ...words: string[]): Promise<CliResult> =>
   cli.run(['backup', 'restore', `--from=${backups}`, `--data-dir=${at(dir)}`, ...words]);

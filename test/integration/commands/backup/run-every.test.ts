@@ -1,4 +1,4 @@
-// `backup run`, once and every so often: what is told, and how long it waits, when a backup is made and when none is.
+// Tests the output and timing of `backup run`, with and without `--every`, after successes and failures.
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { BackupError } from '../../../../src/backup/backup-error.ts';
@@ -57,7 +57,7 @@ it('`backup run --every` keeps its interval, and backs off from one minute after
   const opened = vi.spyOn(log, 'openLogSink');
   const [added, removed] = [vi.spyOn(stop.signal, 'addEventListener'), vi.spyOn(stop.signal, 'removeEventListener')];
   const { code, stdout, stderr } = await run('--every=200s', '--silence=20s');
-  // A service would pile them up.
+  // Every abort listener must be removed, or a long-running service would leak them.
   expect([added.mock.calls.length, removed.mock.calls.length]).toEqual([7, 7]);
   expect(opened.mock.calls.length).toBeLessThanOrEqual(1);
   expect(waits).toEqual([60_000, 120_000, 200_000, 200_000, 170_000, 60_000, 0]);
@@ -76,7 +76,7 @@ it('`backup run --keep` distinguishes a pruning failure from a failed backup', a
   expect([parseFailure(once), once.stdout]).toEqual([exitsWith(1, 'pruneFailed', entry.name, 'SlowDown'), line]);
   const why = `Error: ${parseFailure(once).message}\n`;
   vi.spyOn(globalThis, 'setTimeout').mockImplementation(((go: () => void, ms: number) => {
-    // The next one comes when it is due, not after the pause of a failure.
+    // After a pruning failure, the next backup waits for the normal interval, not the shorter retry delay.
     if (ms > 100_000) stop.abort();
     setImmediate(go);
   }) as never);
@@ -125,7 +125,7 @@ it('`backup run --keep` prunes old backups and retries once on ENOSPC', async ()
     return true;
   });
   const why = 'Error: write x.part: no space left on device\n';
-  // Other clusters, and those who gave no rules, keep what they have.
+  // Nothing is pruned without --keep, or if the backups belong to another cluster.
   expect(await run()).toMatchObject({ code: 6, stderr: why });
   vi.spyOn(members, 'fetchClusterIdHex').mockResolvedValueOnce('c2');
   expect(await run('--keep=1d')).toMatchObject({ code: 6, stderr: why });
@@ -133,7 +133,7 @@ it('`backup run --keep` prunes old backups and retries once on ENOSPC', async ()
   make.mockRejectedValueOnce(full).mockResolvedValueOnce({ entry, cleared: 0 });
   expect(await run('--keep=1d')).toMatchObject({ code: 0, stdout: line, stderr: 'removed 1 old backup\n' });
   expect(entries.map(({ name }) => name)).toEqual([entry.name]);
-  // Nothing is left that could go.
+  // With nothing left to prune, there is no retry.
   expect(await run('--keep=1d')).toMatchObject({ code: 6, stderr: why });
   expect(make).toHaveBeenCalledTimes(5);
 });

@@ -1,4 +1,4 @@
-// `cert` on the command line: what it prints, and with which code it ends.
+// Tests the output and exit status of the `cert` commands.
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';

@@ -1,4 +1,4 @@
-// From global flags to a connection: limits, certificates, logins.
+// Tests how global flags become connection options: limits, certificates and credentials.
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';

@@ -1,3 +1,4 @@
+// Tests decoding values with --proto-file and --proto-path.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';

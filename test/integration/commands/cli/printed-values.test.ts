@@ -1,4 +1,4 @@
-// What all commands that print data have in common: the output flags, and no control characters on a terminal.
+// Tests that all commands that print data support the output flags, and send no control characters to a terminal.
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
@@ -84,7 +84,7 @@ describe('a command that prints values', () => {
   });
 });
 
-/** The names of all commands below one that do something. */
+/** Returns the full names of all runnable commands below `spec`. */
 function commandNames(spec: CommandSpec, above = ''): string[] {
   return (spec.commands ?? []).flatMap((command) => {
     const { commands } = above + command.name === 'util' ? etcdutlRootCommand : command;
@@ -116,11 +116,11 @@ describe('control characters in terminal output', () => {
     words: readonly string[],
   ): Promise<{ readonly text: string; readonly code: number | null }> {
     const line = cli.start(words, { terminal: true, env, stdin: `\nget evil/ --prefix\n\n\n` });
-    // These two hold their key until they are interrupted.
+    // `elect` and `lock` run until they are interrupted.
     if (/^(elect|lock)$/.test(words[0] ?? '')) await line.waitForOutput('\n').then(() => line.interrupt());
     const { out, err, code } = await line.done;
     const all = Buffer.concat([out, err]);
-    // A stray byte of the C1 range is not valid UTF-8.
+    // Also search the raw bytes, since a lone C1 control byte does not survive UTF-8 decoding.
     expect(
       all.toString('latin1').includes('\x9b2J') || /[^\P{Cc}\n\t]/u.test(all.toString()),
       JSON.stringify([words, String(all)]),
@@ -129,7 +129,7 @@ describe('control characters in terminal output', () => {
   }
 
   type Line = readonly [command: string, ...args: string[]];
-  /** Run in every format. Their output must contain the data. */
+  /** These commands run in every output format. Their output must contain the data. */
   const listing: readonly Line[] = [
     ['get', 'evil/', '--prefix'],
     ['get', 'evil/', '--prefix', '--decode=auto'],
@@ -158,7 +158,7 @@ describe('control characters in terminal output', () => {
     ['role get', evil],
     ['backup show', 'evil/', from],
   ];
-  /** Run once, in this order. Some are refused, but none for its arguments. */
+  /** These commands run once, in this order. Some fail, but none with a usage error. */
   const others: readonly Line[] = [
     ['edit', key, '--decode=json'],
     ['wait', key],

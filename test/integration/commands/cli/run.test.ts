@@ -1,4 +1,4 @@
-// What a command line that cannot be run is told, and what a person is told beside.
+// Tests the errors and hints for invalid command lines.
 import { beforeAll, describe, expect, it } from 'vitest';
 import { runCli, CliFixture } from '../../../support/command-line.ts';
 import { unreachableEndpoint } from '../../../support/unreachable-endpoint.ts';

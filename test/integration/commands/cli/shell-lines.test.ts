@@ -1,4 +1,4 @@
-// What lines of a shell have from the shell, and what they give for themselves: connections, logins, formats.
+// Tests how commands in `tsetcd shell` inherit or override the shell's connection, login and output format.
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
@@ -16,7 +16,7 @@ beforeAll(() => {
 
 let a: ScriptedMember;
 let b: ScriptedMember;
-/** Logins and reads, as `WHO:PASSWORD@a` and `KEY@a`. */
+/** The recorded logins and reads, as `USER:PASSWORD@MEMBER` and `KEY@MEMBER`. */
 let seen: string[];
 beforeEach(async () => {
   [a, b] = [await ScriptedMember.start(), await ScriptedMember.start()];
@@ -94,14 +94,14 @@ describe('authentication', () => {
     const line = (...words: string[]): Promise<CliResult> =>
       runCli(words, { env: { XDG_CONFIG_HOME: dir, XDG_CACHE_HOME: dir } });
     const context = ['context', 'add', 'c', `--endpoints=${a.endpoint}`, '--user=u', `--password-file=${password}`];
-    // The token lies in the cache folder of this process.
+    // The token cache's directory comes from this process's own environment.
     const before = process.env['XDG_CACHE_HOME'];
     process.env['XDG_CACHE_HOME'] = dir;
     try {
       expect((await line(...context)).code).toBe(0);
       for (const _ of [1, 2]) expect((await line('get', 'k')).code).toBe(0);
       expect(seen).toEqual(['u:filed@a', 'k@a', 'k@a']);
-      // Who gives another place has neither the user nor his token.
+      // With other --endpoints, the cached token is never sent, and the context's user applies only with --context.
       seen = [];
       await line('get', 'k', `--endpoints=${b.endpoint}`);
       await line('get', 'k', '--context=c', `--endpoints=${b.endpoint}`);

@@ -1,4 +1,5 @@
-// Empty and negative values, as unset variables and wrong calculations produce them, and the errors of tsetcd's own flags.
+// Tests empty and negative flag values, as produced by unset variables or wrong calculations, and errors in tsetcd's
+// own flags.
 import { copyFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';

@@ -1,4 +1,4 @@
-// Mistakes that people make on the command line: what happens, and who gets a hint.
+// Tests common command-line mistakes, and when they get a hint.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';

@@ -1,4 +1,4 @@
-// Commands on members: doctor, top, replace, snapshot save, defrag, and the lines that start a member.
+// Tests doctor, top, replace, snapshot save, defrag, and the printed commands that start a member.
 import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
@@ -226,7 +226,7 @@ describe('adding or replacing a member', () => {
       `--initial-cluster 'm1=http://10.0.0.1:2380,m2=http://10.0.0.2:2380,new one'\\''s=http://10.0.0.3:2380'`,
     );
     expect(formatMemberStartCommands('m2', ['http://10.0.0.2:2380'], [member('m1', 1)])).toContain('data directory:\n');
-    // With an authority for clients the member would want certificates that no client of the others needs.
+    // --trusted-ca-file must be omitted, or the new member would require client certificates while the others do not.
     const how = { user: 'root', certificate: false };
     const plain = formatMemberStartCommands('m2', ['https://10.0.0.2:2380'], [member('m1', 1, 'https')], how);
     expect(plain).toContain(
@@ -240,7 +240,7 @@ describe('adding or replacing a member', () => {
     ).toContain(
       '--listen-client-urls https://10.0.0.2:1234 --cert-file server.crt --key-file server.key --trusted-ca-file ca.crt --peer-cert-file',
     );
-    // etcd's default, which leads each machine to itself.
+    // etcd's default client URLs are loopback addresses, which another machine cannot use for --join.
     const shy = { ...member('m1', 1), clientURLs: ['http://localhost:2379', 'http://[::1]:2379'] };
     expect(formatMemberStartCommands('m2', ['http://10.0.0.2:2380'], [shy])).toContain('--join http://10.0.0.1:2379 ');
     expect(
@@ -324,7 +324,7 @@ describe('adding or replacing a member', () => {
     completeMemberRemovalRecord(removal, env, { ...noted, endpoints: ['http://a:2'] });
     expect(readMemberRemovalRecord(removal, env)).toBeUndefined();
     expect(readRemovalRecordEndpoints(removal, ['e:1'], env)).toEqual(['http://a:2']);
-    // Notes of earlier versions do not say what was given.
+    // Records written by earlier versions lack the endpoints that the user gave.
     writeFileSync(join(dir, 'tsetcd/replacing/done-c1-m%2F1'), 'http://a:1\nhttp://b:1\n\nab\nhttp://c:1');
     expect(readRemovalRecordEndpoints(removal, ['g:1'], env)).toEqual(['http://c:1']);
     saveMemberRemovalRecord(removal, noted, {});

@@ -1,4 +1,4 @@
-// Commands that ask endpoints one by one, or change members: exact lines and exit codes, before members that say what a test wants.
+// Tests the exact output and exit status of per-endpoint and membership commands, against scripted members.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import {
   AlarmRequest_AlarmAction as AlarmAction,
@@ -42,7 +42,7 @@ afterEach(() => Promise.all([a.close(), b.close()]));
 
 const line = (words: readonly string[], options: CliOptions = {}): Promise<CliResult> =>
   runCli(words, { ...options, env: { ETCDCTL_ENDPOINTS: `${a.endpoint},${b.endpoint}`, ...options.env } });
-/** Times differ from run to run. */
+/** Replaces durations, which differ between runs, with T. */
 const timeless = (text: string): string =>
   text.replace(/took( =)? [\d.]+(ns|µs|ms|s)/g, 'took$1 T').replace(/"took":"[^"]*"/g, '"took":"T"');
 
@@ -182,13 +182,13 @@ describe('defrag', () => {
       expect.stringContaining(`nothing was done at ${b.endpoint}`),
     ]);
     expect(b.requests).toEqual([]);
-    // One that answers nothing has not begun.
+    // A member that does not even answer Status has not started defragmenting, so the next one may start.
     a.hold(Maintenance.status);
     expect(await line(['defrag', '--command-timeout=300ms'])).toMatchObject({
       code: 1,
       stdout: expect.stringContaining(b.endpoint) as string,
     });
-    // An etcd that is still at an earlier defrag answers no call, but shows its metrics.
+    // An etcd that is still busy with an earlier defrag answers no gRPC call, but serves its metrics.
     a.pages['/metrics'] = () => 'etcd_server_has_leader 1\n';
     expect(await line(['defrag', '--command-timeout=300ms'])).toMatchObject({
       code: 1,
@@ -197,7 +197,7 @@ describe('defrag', () => {
         /^hint: the member is running, and may still be busy with an earlier defrag.*; nothing was done at /m,
       ) as string,
     });
-    // It would wait for a minute.
+    // Empty endpoints must fail immediately, instead of after the 60 s timeout.
     const empty = await line(['defrag', '--command-timeout=60s'], { env: { ETCDCTL_ENDPOINTS: ',' } });
     expect([empty.code, empty.stderr.match(/^hint: an endpoint is empty/gm)?.length]).toEqual([1, 2]);
   });
@@ -388,7 +388,7 @@ describe('member', () => {
     const would = async (id: string): Promise<string> => words('remove', id, '--dry-run');
     expect([await would('1'), await would('2')]).toEqual([
       'would remove member 1, called m1, from a cluster of 2\n  http://10.0.0.1:2380\n  0 of 2 voters may fail now, nothing can be written afterwards: no quorum among 1 voters\n',
-      // There is no such member.
+      // Member 2 does not exist, so its dry run prints nothing.
       '',
     ]);
     expect(await words('list')).toBe(

@@ -1,4 +1,4 @@
-// `member add` of a voter: what it costs the cluster until the new member runs is said before it happens.
+// Tests that `member add` warns in advance about the availability lost until a new voter starts.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { Cluster } from '../../../../src/api/gen/methods.ts';
 import { CliFixture } from '../../../support/command-line.ts';
@@ -9,7 +9,7 @@ describe('member commands on a single-member cluster', () => {
   let add: string[];
   beforeEach(async () => {
     cli = await CliFixture.open();
-    // Nobody listens there.
+    // Use a peer URL on which nothing listens.
     const [port] = await freePorts(1);
     add = ['member', 'add', 'b', `--peer-urls=http://127.0.0.1:${port}`];
   });

@@ -1,4 +1,4 @@
-// `member promote` of a learner that is not ready: the refusal says what to do, and nobody is asked but members that tell an address.
+// Tests that `member promote` refuses an unready learner with advice, and contacts only advertised addresses.
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { expect, it } from 'vitest';
@@ -115,7 +115,7 @@ it('`member promote` refuses a stopped learner, except as etcdctl', async () => 
       expect([code, stderr]).toEqual([1, expect.stringContaining('nothing was done: m8 is not running (')]);
     }
     expect(one.requests).not.toContain('MemberPromote');
-    // etcdctl asks nobody.
+    // When invoked as etcdctl, the command does not check the learner.
     expect((await promote({ program: 'etcdctl' })).code).toBe(0);
   } finally {
     await one.close();

@@ -1,4 +1,4 @@
-// `member remove` of a voter that the others need, where the cluster's own check would let it pass.
+// Tests `member remove` of a voter that the quorum needs, in cases that the server's own check would allow.
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { Cluster, Maintenance } from '../../../../src/api/gen/methods.ts';
 import { runCli, type CliOptions, type CliResult } from '../../../support/command-line.ts';
@@ -9,7 +9,7 @@ import { exitsWith, parseFailure, jsonErrors } from '../../../support/error-reas
 let three: ScriptedMember[];
 let removed: bigint[];
 
-/** Of three voters, the third knows no leader. */
+/** Starts three voters, of which the third has no leader. */
 beforeEach(async () => {
   three = [await ScriptedMember.start(), await ScriptedMember.start(), await ScriptedMember.start()];
   removed = [];
@@ -57,7 +57,7 @@ it('`member remove` does nothing when MemberList times out, unless --writes-may-
 
 it('`member remove` avoids sending the request to a partitioned endpoint', async () => {
   three[2]?.hold(Cluster.memberRemove);
-  // Calls take turns at the endpoints, beginning with the one that connects first.
+  // Try both orders: calls rotate over the endpoints, starting with the first to connect.
   for (const order of [
     [0, 2],
     [2, 0],

@@ -1,4 +1,4 @@
-// `cluster replace` step by step: what is asked of whom in which order, what is said, and how an interrupted one goes on.
+// Tests `cluster replace`: the order of its requests, its output, and resuming after an interruption.
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -18,20 +18,20 @@ const [first = 0, second = 0, third = 0, fourth = 0] = await freePorts(4);
 const peerUrls = [first, second, third, fourth].map((port) => `http://127.0.0.1:${port}`);
 const newUrl = peerUrls[3] ?? '';
 let dir: string;
-/** A member that serves, and the one that is to go: the third is only known. */
+/** A healthy member, and the member to replace. The third member is listed, but has no server. */
 let one: ScriptedMember;
 let old: ScriptedMember;
 let members: Member[];
-/** What a member is refused with that is to be added, one answer after the other. */
+/** The errors that successive MemberAdd calls return. */
 let refusals: Status[];
-/** The name with which a new member starts at once. */
+/** The name under which an added member immediately appears as started. */
 let startsAs: string;
-/** Whether it goes on running. */
+/** Whether the added member keeps running. */
 let runs: boolean;
-/** Where new members listen for others. */
+/** The peer listeners of added members. */
 let doors: Server[];
 const openDoor = (url: string): void => void doors.push(createServer().listen(Number(new URL(url).port), '127.0.0.1'));
-/** Of the members that are asked. */
+/** The leader that the scripted members report. */
 let leader: bigint;
 let movedTo: bigint | undefined;
 
@@ -86,7 +86,7 @@ const replace = (...words: string[]): Promise<CliResult> =>
   runCli(['cluster', 'replace', 'm2', '--name=m4', `--peer-urls=${newUrl}`, ...words], {
     env: { ETCDCTL_ENDPOINTS: one.endpoint, XDG_CACHE_HOME: dir },
   });
-/** The member that is to go has stopped. */
+/** Stops the member that is being replaced. */
 const away = (): Promise<void> => old.close();
 const may = (now: number, then = now): string => `${now} of 3 voters may fail now, ${then} of 3 afterwards\n`;
 const notes = (): string[] => readdirSync(join(dir, 'tsetcd/replacing'));
@@ -263,13 +263,13 @@ it.each(['is running', 'is down'])(
 
 describe('cluster replace', () => {
   it('retries MemberAdd after transient errors', async () => {
-    // The last one is what an etcd answers that stops just then.
+    // etcd returns the last of these errors while it is shutting down.
     refusals = [
       errors.tooManyLearners,
       errors.memberNotEnoughStarted,
       { code: Code.Canceled, message: 'stream terminated' },
     ];
-    // This is what a follower makes of its leader's trouble.
+    // A follower returns this error when its leader fails the forwarded request.
     const unknown = {
       code: Code.Unknown,
       message: 'member promote: unknown error({"message":"Internal Server Error"})',
@@ -287,7 +287,7 @@ describe('cluster replace', () => {
     expect(result.stdout).toContain(
       `  tsetcd server --name m4 --data-dir /var/lib/m4.etcd --join ${one.url},${old.url} --listen-peer-urls ${newUrl} `,
     );
-    // It was added already, and has started meanwhile.
+    // Before the rerun, the added member has started.
     members = members.map((m) => (m.ID === 4n ? { ...m, name: 'm4' } : m));
     expect(await replace()).toMatchObject({
       code: 0,
@@ -373,7 +373,7 @@ describe('`cluster replace` safety checks', () => {
       runCli(['cluster', 'replace', 'm2', '--name=m4', `--peer-urls=${newUrl}`, jsonErrors], {
         env: { ETCDCTL_ENDPOINTS: endpoints.join(), XDG_CACHE_HOME: dir },
       });
-    // Whichever of both answers first.
+    // The result must not depend on which endpoint responds first.
     for (const endpoints of [
       [one.endpoint, old.endpoint],
       [old.endpoint, one.endpoint],
@@ -412,7 +412,7 @@ describe('`cluster replace` with a stale record of an earlier run', () => {
     const words = ['cluster', 'replace', 'm2', '--name=m2', `--peer-urls=${peerUrls[1]}`];
     [startsAs, runs] = ['', false];
     expect((await runCli([...words, '--for=0s'], { env: env() })).code).toBe(0);
-    // It was started with --join, got its vote by itself, and is gone again.
+    // The successor was started with --join, promoted itself, and then failed.
     members = members.map((m) => (m.ID === 4n ? { ...m, name: 'm2', isLearner: false } : m));
     one.requests.length = 0;
     [startsAs, runs] = ['m2', true];
@@ -424,7 +424,7 @@ describe('`cluster replace` with a stale record of an earlier run', () => {
   it('replaces a different member that reuses the old name', async () => {
     [startsAs, runs] = ['', false];
     expect((await replace('--for=0s')).code).toBe(0);
-    // m4 got its vote and was replaced by a new m2 in its turn.
+    // Meanwhile, m4 was promoted and then itself replaced by a new m2.
     members = [named(1n, 'm1', [one.url]), named(3n, 'm3', []), { ...named(2n, 'm2', [old.url]), ID: 5n }];
     [startsAs, runs] = ['m4', true];
     expect(await replace()).toMatchObject({ code: 0, stdout: 'm4 has replaced m2\n' });

@@ -1,5 +1,5 @@
-// `cluster rescue`: what it says of the logs that are left, whom it asks before, and what it does after a yes. Reading and writing of directories has
-// its own tests.
+// Tests `cluster rescue`: its report on the surviving logs, its safety checks, and its actions once confirmed. Access
+// to data directories is mocked here, and tested separately.
 import { resolve } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { Cluster, Maintenance } from '../../../../src/api/gen/methods.ts';
@@ -26,7 +26,7 @@ const member = (id: bigint, name: string, more: Partial<Members[number]> = {}): 
 const served = [`http://${unreachableEndpoint}`, `https://${unreachableEndpoint}`];
 const three: Members = [member(1n, 'm1', { clientUrls: served }), member(2n, 'm2'), member(3n, 'm3')];
 
-/** What lies in `/mN`: a log with entries of these terms. */
+/** Describes the data directory of member `id`, whose log has entries with these terms. */
 const log = (id: bigint, terms: readonly number[], more: Partial<SurvivingMember> = {}): SurvivingMember => ({
   dataDir: `/m${id}`,
   memberId: id,
@@ -174,7 +174,7 @@ Once it is serving, start each of the other members with an empty data directory
 
 ${otherSettingsHint}
 `);
-    // A cluster with users takes no member without a login.
+    // With authentication enabled, the printed join command needs credentials.
     expect((await rescue(['/m1', '--yes', '--user=root:secret'])).stdout).toMatch(
       / --join-user root --join-password-file password\.txt$/m,
     );
@@ -258,7 +258,7 @@ describe('`cluster rescue` safety checks', () => {
       expect(await refusal('/m1')).toEqual(
         exitsWith(1, 'clusterHasLeader', `m3 at ${running.url}`, 'tsetcd cluster replace'),
       );
-      // After a rescue of m3 the old data could still make up a second cluster.
+      // If m3 was already rescued, rescuing m1 would create a second cluster.
       running.on(Cluster.memberList, () => ({ members: [{ ID: 3n, name: 'm3' }] }));
       expect(await refusal('/m1')).toEqual(withReason('clusterRunsWithoutSurvivor', 'm1'));
       // A gRPC proxy lists itself: that does not mean that m1 was removed.
@@ -267,7 +267,7 @@ describe('`cluster rescue` safety checks', () => {
       running.on(Maintenance.status, () => ({ leader: 0n }));
       expect(await refusal('/m1')).toEqual(exitsWith(1, 'memberStillRunning', `m3 at ${running.url}`));
       expect(made).toEqual([]);
-      // A refusal is an answer, and so is an open port.
+      // An authentication error or an open port also shows that the member is running.
       for (const status of [errors.userEmpty, errors.permissionDenied]) {
         running.on(Maintenance.status, () => {
           throw new RpcError(status);
@@ -308,7 +308,7 @@ describe('`cluster rescue` safety checks', () => {
         running.on(Maintenance.status, () => ({ header: { clusterId: 0xcn, memberId: 3n }, leader: 3n, raftIndex }));
       };
       const said = (): Promise<Failure> => refusal('/m1', '--end-other-members');
-      // It has more entries, and does not know that m1 has served.
+      // The running cluster has a longer log, but lists m1 as never started.
       leads(90);
       running.on(Cluster.memberList, () => ({
         members: [
@@ -317,7 +317,7 @@ describe('`cluster rescue` safety checks', () => {
         ],
       }));
       expect(await said()).toEqual(withReason('clusterBootstrappedAgain', '/m1', 'm1: tsetcd cluster replace'));
-      // m1 was removed there meanwhile, on the advice of a member that knows no better.
+      // Now m1 has been removed from the running cluster, as a member unaware of m1's data would advise.
       running.on(Cluster.memberList, () => ({ members: [{ ID: 3n, name: 'm3' }] }));
       expect(await said()).toEqual(withReason('clusterRunsWithoutSurvivor', 'm1'));
       leads(2);
@@ -337,7 +337,7 @@ describe('`cluster rescue` safety checks', () => {
       running.on(Cluster.memberList, () => ({ members: [{ ID: 9n, name: 'm1' }, third] }));
       logs = [log(1n, [1, 1, 1], { removed: new Set([9n]) })];
       expect(await said()).toEqual(withReason('clusterBootstrappedAgain', '/m1'));
-      // Nothing tells whether a cluster that does not list m1 has its data.
+      // If the running cluster does not list m1, it is unknown whether it has m1's data.
       running.on(Cluster.memberList, () => ({ members: [third] }));
       expect(await said()).toEqual(withReason('clusterRunsWithoutSurvivor', ' m1', '/m1'));
       logs = [log(1n, [1, 1, 1], { members: three.slice(0, 1), removed: new Set([2n, 3n]) })];
@@ -362,7 +362,7 @@ describe('`cluster rescue` safety checks', () => {
       const said = (): Promise<Failure> => refusal('/m1', `--endpoints=${running.endpoint}`);
       logs = [log(1n, [1, 1], { rescuedFrom: '/m1.before-rescue.2' })];
       expect(await said()).toEqual(withReason('survivorLeftCluster', ' m1', '/m1:', '/m1.before-rescue.2'));
-      // With writes of its own, its log may be longer than that of the others.
+      // The survivor may have accepted writes of its own, so try both a shorter and a longer log.
       for (const terms of [[1], [1, 1, 2, 2]]) {
         logs = [log(1n, terms, { members: three.slice(0, 1), removed: new Set([2n, 3n]) })];
         expect(await said()).toEqual(withReason('survivorLeftCluster', ' m1', '/m1:', 'writes that the other lacks'));
@@ -389,7 +389,7 @@ describe('`cluster rescue` safety checks', () => {
         withReason('membersMayBeRunning', `${running.endpoint}: ${errors.userEmpty.message}`),
       );
       expect(made).toEqual([]);
-      // A member of another cluster says nothing about this one.
+      // A running member of another cluster does not block the rescue.
       running.on(Maintenance.status, () => ({ header: { clusterId: 0xdn, memberId: 2n }, leader: 2n }));
       expect((await rescue(['/m1', '--yes', named])).code).toBe(0);
     } finally {

@@ -1,4 +1,4 @@
-// What `top` makes of two readings of the members, and how it goes on at a terminal.
+// Tests the metrics that `top` derives from two samples, and its interactive display.
 import { processClock } from '../../../../src/host/process-clock.ts';
 import { EventEmitter } from 'node:events';
 import fs from 'node:fs';
@@ -48,7 +48,7 @@ describe('`top` metrics', () => {
 
   beforeEach(async () => {
     [one, two] = [await ScriptedMember.start(), await ScriptedMember.start()];
-    // Another address than it tells of itself leads to it from here.
+    // m1 advertises an unreachable URL, so it must be reached through the given endpoint.
     members = [member(2n, 'm2', two.url), member(1n, 'm1', `http://${unreachableEndpoint}`), member(3n, 'm3')];
     samples = {
       process_start_time_seconds: 5,

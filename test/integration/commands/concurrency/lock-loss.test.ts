@@ -1,4 +1,4 @@
-// `lock` and `elect` when the lease under them ends, or whoever waits is interrupted.
+// Tests `lock` and `elect` when their lease is lost, or when they are interrupted while waiting.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeAll, expect, it, vi } from 'vitest';
@@ -16,7 +16,7 @@ beforeAll(async () => {
 });
 afterEach(() => void vi.restoreAllMocks());
 
-/** The lease of the first key there. */
+/** Returns the lease of the first key under `prefix`. */
 const leaseAt = async (prefix: string): Promise<bigint> =>
   (await cli.member.client.get(prefix, { prefix: true })).kvs[0]?.lease ?? 0n;
 const grantedTo = async (ID: bigint): Promise<number> =>
@@ -79,7 +79,7 @@ it('`lock --try` and `--timeout` do not run the command while the lock is held',
   await held.waitForOutput('l/');
   const { kvs } = await cli.member.client.get('l/', { prefix: true });
   const command = ['--', 'sh', '-c', 'echo ran'];
-  // One line at a time: the one that holds the lock goes on by itself.
+  // Only one command can run in this process at a time, so stop the holder and recreate its key directly.
   held.interrupt();
   await held.done;
   const { ID } = await cli.member.client.grantLease(600);

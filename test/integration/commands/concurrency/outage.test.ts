@@ -1,4 +1,4 @@
-// Commands that wait, while the cluster is down.
+// Tests that waiting commands survive a cluster outage.
 import { expect, it, onTestFinished } from 'vitest';
 import { startCluster } from '../../../../src/testing/index.ts';
 import { runCli, startCli } from '../../../support/command-line.ts';

@@ -1,4 +1,4 @@
-// Commands on many keys against a member: export, import, apply, copy, rename, rollback, undelete, diff, history, du, find, edit.
+// Tests export, import, apply, copy, rename, rollback, undelete, diff, history, du, find and edit against a member.
 import {
   closeSync,
   existsSync,
@@ -130,7 +130,7 @@ describe('export', () => {
   it('-o fails when another export starts writing the same file', async () => {
     await cli.put({ a: '1' });
     const file = at('both.jsonl');
-    // The other one begins when this one has opened its file, and is still writing when it ends.
+    // Simulate a second export that starts after this one has opened its file, and outlasts it.
     let other = 0;
     const call = CommandInvocation.prototype.client;
     vi.spyOn(CommandInvocation.prototype, 'client').mockImplementation(async function (this: CommandInvocation) {
@@ -210,7 +210,7 @@ describe('import', () => {
         expect(await one.ok(['import'], { stdin: lines(pairs) })).toContain('created 205, changed 0\n');
         expect(await one.pairs('n/')).toEqual(pairs);
       }
-      // Each transaction is a revision: 100 pairs at a time.
+      // Each transaction writes up to 100 keys and creates one revision.
       const { kvs } = await cli.member.client.get('n/', { prefix: true });
       expect(new Set(kvs.map((kv) => kv.modRevision)).size).toBe(3);
     } finally {
@@ -483,7 +483,7 @@ describe('copy and rename', () => {
       const moved = await cli.run([jsonErrors, 'rename', 'a/', 'b/', '--user=u:u']);
       expect(moved).toMatchObject({ code: 1, stdout: 'moved 2\n' });
       expect(parseFailure(moved)).toEqual(skipped);
-      // Without the right to write the new keys, nothing is left out: the command fails.
+      // Without write permission for the destination, the command fails instead of skipping keys.
       expect((await cli.run(['copy', 'a/', 'c/', '--user=u:u'])).stderr).toContain('permission denied');
     });
     expect(await cli.pairs('')).toEqual({ 'a/1': '1', 'b/2': '2', 'b/3': '3', other: '1' });
@@ -511,7 +511,7 @@ describe('copy and rename', () => {
     expect(await cli.ok(['rename', 'a/', 'b/'])).toBe('moved 101\n');
     expect(await cli.pairs('')).toEqual(many(101, 'b/'));
     const { kvs } = await cli.member.client.get('b/', { prefix: true });
-    // Two operations each, a hundred in one transaction.
+    // Each key takes a put and a delete, and a transaction holds 100 operations.
     expect(new Set(kvs.map((kv) => kv.modRevision)).size).toBe(3);
   });
 });
@@ -740,7 +740,7 @@ describe('history, du and find', () => {
     ]);
     await cli.member.client.compact(last, { physical: true });
     expect(await json()).toMatchObject({ total: { bytes: 25, historyBytes: 25 } });
-    // What compaction kept of a key is there, too, when the key has been replaced since.
+    // The version that survived the compaction still counts as history after the key is overwritten.
     await cli.put({ 'd/a/1': '123' });
     expect(await json()).toMatchObject({
       total: { bytes: 27, historyBytes: 27 + 6 },
@@ -766,7 +766,7 @@ describe('history, du and find', () => {
     expect(await found('t/', '--value=80')).toEqual(['t/c/port']);
     expect(await found('s/', '--name=s/b/*')).toEqual(['s/b/host', 's/b/port']);
     expect(await found('t/', '--name=s/*/port')).toEqual([]);
-    // Without a slash, the last part of a name is enough.
+    // A pattern without a slash matches the key's last segment.
     expect(await found('--name=por?')).toEqual(['s/a/port', 's/b/port', 't/c/port']);
     expect(await found('s/', '--name=h*')).toEqual(['s/b/host']);
     expect(await found('--name=b*')).toEqual(['big']);
@@ -803,7 +803,7 @@ describe('edit', () => {
 
   it('preserves whether the value ends with a newline', async () => {
     const { client } = cli.member;
-    /** As vim and nano save: each line has an end. */
+    /** Builds an editor command that, like vim and nano, always saves a final newline. */
     const saving = (change: string): string => `sed -i -e "${change}" -e "\\$a\\\\" "$1"`;
     for (const [value, changed] of [
       ['8080', '9090'],

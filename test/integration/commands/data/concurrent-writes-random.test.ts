@@ -1,4 +1,4 @@
-// Bulk commands beside random concurrent writes.
+// Tests bulk commands during random concurrent writes.
 // @module-tag long
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -19,7 +19,7 @@ const names = Array.from({ length: keys }, (_, i) => String(10 + i));
 
 let cli: CliFixture;
 beforeAll(async () => {
-  // Few operations at once: more moments for others to write.
+  // Small transactions give the concurrent writer more chances to interleave.
   cli = await CliFixture.open({ 'max-txn-ops': 5 });
 });
 
@@ -28,7 +28,7 @@ type Pairs = Readonly<Record<string, string>>;
 interface Job {
   readonly words: readonly string[];
   readonly env?: NodeJS.ProcessEnv;
-  /** What the keys are when all is done as it was planned, made from what they are before. */
+  /** Computes the expected keys after an undisturbed run from the keys before it. */
   readonly result: (before: Pairs) => Pairs;
 }
 
@@ -65,10 +65,10 @@ const jobs: Readonly<
   }),
   undelete: () => ({ words: ['undelete', 'a/10'], result: (b) => b }),
 };
-/** Commands that write one key, once: whatever others do to it while they run comes after they have looked. */
+/** Commands that write a single key once. Any concurrent write to it comes after they have read it. */
 const ofOneKey: readonly string[] = ['edit', 'undelete'];
 
-/** Writes, deletes and counts as somebody else does. */
+/** A concurrent client that makes random puts and deletes, and records their revisions. */
 class Others {
   readonly revisions = new Set<number>();
   readonly #next: ReturnType<typeof random>;
@@ -81,7 +81,7 @@ class Others {
   async write(): Promise<void> {
     const { client } = cli.member;
     const key = `${this.#next() < 0.5 ? 'a/' : 'b/'}${names[Math.floor(this.#next() * keys)] ?? ''}`;
-    // A deletion of what is not there would be no revision of its own.
+    // Delete only existing keys, since deleting a missing key creates no revision.
     const deletes = this.#next() < 0.3 && (await client.getOne(key)) !== undefined;
     const { header } = await (deletes ? client.delete(key) : client.put(key, `theirs ${++this.#values}`));
     this.revisions.add(header?.revision ?? 0);
@@ -106,7 +106,7 @@ it.each(Object.keys(jobs).flatMap((name) => Array.from({ length: rounds }, (_, i
     if (job === undefined) throw new Error(name);
 
     const there = await cli.pairs('');
-    /** Keys that the plan may have found missing. */
+    /** The keys that may have been absent when the command made its plan. */
     const absent = new Set(
       ['a/', 'b/'].flatMap((prefix) => names.map((n) => prefix + n)).filter((key) => !Object.hasOwn(there, key)),
     );
@@ -137,7 +137,7 @@ it.each(Object.keys(jobs).flatMap((name) => Array.from({ length: rounds }, (_, i
         began = Math.min(began, change.kv.modRevision);
         ours.add(key);
         const before = last.get(key);
-        // A key that was not there for the plan, and is not there again, is as the plan has seen it.
+        // A key that was absent at planning time, then created and deleted, may be written without losing anything.
         const isLost = before !== undefined && before.kv.modRevision > began && !(before.deleted && absent.has(key));
         expect(isLost, `what somebody else did to ${key} after the plan was made is lost`).toBe(false);
       }
@@ -146,7 +146,7 @@ it.each(Object.keys(jobs).flatMap((name) => Array.from({ length: rounds }, (_, i
     const all = new Uint8Array(1);
     if (to >= from)
       await forEachHistoryEvent(client, { key: all, rangeEnd: all }, { from, to, timeoutMs: 10_000 }, see);
-    // Whatever the command did not do it tells.
+    // The command must report every key that it skipped.
     const named = [...result.stderr.matchAll(/^ {2}(\S+)$/gm)].map(([, key = '']) => key);
     expect(result.code, result.stderr).toBe(result.stderr === '' || result.stderr === 'nothing was changed\n' ? 0 : 1);
     for (const key of named) expect(ours.has(key), `${key} was left alone`).toBe(false);
@@ -156,7 +156,7 @@ it.each(Object.keys(jobs).flatMap((name) => Array.from({ length: rounds }, (_, i
         rmSync(join(/^Your text is in (.*)$/m.exec(result.stderr)?.[1] ?? '', '..'), { recursive: true });
       return;
     }
-    // Nobody is there any more: what is left is done now, and then there is nothing to do.
+    // Without concurrent writes, a second run completes the job, and a third has nothing to do.
     const before = await cli.pairs('');
     expect(await cli.run(job.words)).toMatchObject({ code: 0, stderr: '' });
     expect(await cli.pairs('')).toEqual(job.result(before));

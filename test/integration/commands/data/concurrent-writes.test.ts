@@ -1,4 +1,4 @@
-// Commands on many keys while somebody else writes, compacts or ends leases: what is left alone, and what is said of it.
+// Tests what bulk commands skip and report when another client writes, compacts or revokes leases concurrently.
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
@@ -23,7 +23,7 @@ afterEach(() => {
   vi.restoreAllMocks();
 });
 
-/** Does something right before each transaction of commands that fits. */
+/** Runs `act` just before each matching transaction that a command sends. */
 function before(fits: (txn: MessageInit<TxnRequest>) => boolean, act: () => Promise<unknown>): void {
   const call = CommandInvocation.prototype.call;
   vi.spyOn(CommandInvocation.prototype, 'call').mockImplementation(async function (
@@ -37,7 +37,7 @@ function before(fits: (txn: MessageInit<TxnRequest>) => boolean, act: () => Prom
   } as typeof call);
 }
 const writes = ({ compare }: MessageInit<TxnRequest>): boolean => (compare?.length ?? 0) > 0;
-/** The first of them only. */
+/** Wraps a predicate so that it matches only once. */
 const once = (fits: (txn: MessageInit<TxnRequest>) => boolean): ((txn: MessageInit<TxnRequest>) => boolean) => {
   let done = false;
   return (txn) => !done && (done = fits(txn));
@@ -109,7 +109,9 @@ describe('a key written concurrently by another client', () => {
 });
 
 describe('an import', () => {
-  /** More than one look-up takes; the last keys are looked up behind somebody else's writes, at whose revision all before is compacted. */
+  /**
+   * Generates `n` keys. The tests use more than one lookup covers, so that they can write and compact between lookups.
+   */
   const many = (n: number): Record<string, string> =>
     Object.fromEntries(Array.from({ length: n }, (_, i) => [`k${100 + i}`, 'new']));
   const atSecondLook = (act: () => Promise<number>): void => {

@@ -1,4 +1,4 @@
-// Where sizes and folders end for `find` and `apply`.
+// Tests the size and directory depth limits of `find` and `apply`.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';

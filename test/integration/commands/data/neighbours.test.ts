@@ -1,4 +1,4 @@
-// A prefix without its final slash also matches its neighbours: `app` matches `app-dev/host`.
+// Tests the warning for a prefix without a final slash that also matches other keys, as `app` matches `app-dev/host`.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';

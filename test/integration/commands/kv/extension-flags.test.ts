@@ -1,4 +1,5 @@
-// What our own names add to put, get, del and watch, and `wait`: conditions, leases, chosen output, an end of a watch.
+// Tests `wait`, and tsetcd's extra flags for put, get, del and watch: conditions, leases, output selection and watch
+// limits.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
@@ -128,13 +129,13 @@ describe('get', () => {
     expect(await cli.fails(['get', 'a', '--at=2026-02-31'])).toMatchObject({ code: 128 });
     expect(await cli.failure(['get', 'a', '--at=2999-01-01'])).toEqual(exitsWith(128, 'timeInFuture', '"2999-01-01"'));
     expect(await cli.fails(['get', 'a', '--at=1m', '--rev=2'])).toMatchObject({ code: 128 });
-    // How finely it remembers is the member's matter.
+    // The resolution of recorded times depends on the member, so check only that these succeed.
     for (const time of ['0s', '1ns'])
       expect(JSON.parse(await cli.ok(['get', 'a', `--at=${time}`, '-w', 'json']))).toHaveProperty('header');
     for (const time of ['1000h', '2001-01-01', '1960-01-01T00:00:00Z']) {
       const failure = await cli.failure(['get', 'a', `--at=${time}`]);
       expect(failure).toEqual(exitsWith(1, 'timeNotRecorded'));
-      // The given time, then the oldest recorded one.
+      // The message names the requested time, then the oldest recorded one.
       expect(failure.message).toMatch(/(1000h|(2001|1960)-01-01T).* \d{4}-\d\d-/);
     }
   });

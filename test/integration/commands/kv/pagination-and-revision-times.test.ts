@@ -1,4 +1,4 @@
-// Long ranges from members that cannot stream them, revisions by time, and watches that are typed line by line.
+// Tests paginated reads from members without RangeStream, revision lookup by time, and interactive watches.
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { PassThrough } from 'node:stream';
 import { afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
@@ -78,7 +78,7 @@ describe('paginated range reads', () => {
     }));
     expect(await read()).toEqual(keys.map(String));
     expect(requests.map((r) => String(r.key))).toEqual(['k', 'k0199\0', 'k0327\0']);
-    // All that was wanted had come before the stream broke off.
+    // No further request is sent if the limit was reached before the stream failed.
     requests = [];
     expect(await read(200)).toHaveLength(200);
     expect(requests).toHaveLength(1);
@@ -242,7 +242,7 @@ it('watch --times does not wait at each event for members that do not answer', a
   ];
   const { stdout } = await runCli(words);
   expect(String(stdout).match(/^# .*$/gm)).toEqual([2, 3, 4].map((revision) => `# revision ${revision}, time unknown`));
-  // The connected member each time, and all of them once.
+  // Expect one lookup per event on the connected member, plus a single lookup on every member.
   expect(members.flatMap(({ requests }) => requests.filter((name) => name === 'Written'))).toHaveLength(5);
   await Promise.all(members.map((member) => member.close()));
 });

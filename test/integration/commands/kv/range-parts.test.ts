@@ -1,4 +1,4 @@
-// A long range comes whole and as of one revision, in whichever way it is read.
+// Tests that a large range is returned completely and at one revision, however it is read.
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { op, type Client } from '../../../../src/client/index.ts';
 import { readRangeInParts, type RangeReadOptions } from '../../../../src/commands/kv/range-parts.ts';
@@ -18,7 +18,7 @@ beforeAll(async () => {
       .commit();
 });
 afterAll(async () => {
-  // Reading by parts has standard output written later, in whatever else this process runs as well.
+  // Chunked reads defer writes to stdout for the whole process, so flush them.
   await drainStdout();
   await member.close();
 });

@@ -1,4 +1,4 @@
-// Leases from the command line: made, looked at, renewed and ended.
+// Tests the `lease` commands: granting, inspecting, renewing and revoking.
 import { beforeAll, expect, it } from 'vitest';
 import { Lease } from '../../../../src/api/gen/methods.ts';
 import { CliFixture } from '../../../support/command-line.ts';

@@ -1,4 +1,4 @@
-// When a text goes through a pager, and through which.
+// Tests when output goes through a pager, and which pager is used.
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-// Files that appear under their name only when they are whole, also when two write the same one.
+// Tests that a file appears under its final name only once complete, even with two concurrent writers.
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,4 +1,5 @@
-// The small parts around a command: signals, children, passwords, addresses, file names, and arguments that are no UTF-8.
+// Tests the commands' process helpers: signals, child processes, password prompts, addresses, file names and non-UTF-8
+// arguments.
 import { execFileSync } from 'node:child_process';
 import { EventEmitter } from 'node:events';
 import fs, { mkdirSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -33,7 +34,7 @@ afterEach(() => {
   vi.restoreAllMocks();
 });
 const path = { PATH: process.env['PATH'] };
-/** Signals that are sent from here on, to whom; none of them arrives. */
+/** Mocks `process.kill`, and returns the list in which each pid and signal is recorded. */
 function sent(): unknown[] {
   const all: unknown[] = [];
   vi.spyOn(process, 'kill').mockImplementation((pid, signal) => {
@@ -72,7 +73,7 @@ describe('stop signal handlers', () => {
     listeners[1]?.('SIGTERM');
     expect([killed, own().length]).toEqual([[], 2]);
     busy = false;
-    // The same signal, sent to the process and to its group.
+    // An immediate repeat is ignored, since one signal may be sent to both the process and its group.
     listeners[1]?.('SIGTERM');
     expect(killed).toEqual([]);
     now += 1000;
@@ -133,7 +134,7 @@ describe('child processes', () => {
   it('readRawEnv leaves valid UTF-8 and non-inherited variables unchanged', () => {
     const env = { A: 'ü', B: undefined };
     expect(readRawEnv(env)).toBe(env);
-    // Not one that this process was started with: nothing better is known of it.
+    // The process did not inherit this variable, so its raw bytes are unavailable.
     expect(readRawEnv({ TSETCD_NO_SUCH: 'a\ufffd', A: '1' })).toEqual({ TSETCD_NO_SUCH: 'a\ufffd', A: '1' });
   });
 });
@@ -162,7 +163,7 @@ describe('askPassword', () => {
   const standIn = (terminal: boolean, input = ''): void => {
     shown = '';
     let left = Buffer.from(input);
-    // A test may do this again: what it then replaces must be the real thing.
+    // A test may call this twice, so remove the earlier stubs first.
     restore();
     const { openSync, readSync, writeSync } = fs;
     const undo = [
@@ -208,7 +209,7 @@ describe('askPassword', () => {
     const answer = asked('x', 3, 13);
     await vi.waitFor(() => expect(killed).toEqual([[process.pid, 'SIGINT']]));
     expect([Keyboard.last.raw, shown]).toEqual([[true, false], 'Password: \n']);
-    // Here nobody ends the process, so it goes on.
+    // `process.kill` is mocked, so the prompt is still waiting. Press Enter to finish it.
     Keyboard.last.type(13);
     await answer;
   });

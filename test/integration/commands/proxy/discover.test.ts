@@ -1,4 +1,4 @@
-// Endpoints out of DNS: which of them are taken.
+// Tests which endpoints from DNS SRV records the proxies accept.
 import { readFileSync } from 'node:fs';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
@@ -16,7 +16,7 @@ import { unreachableEndpoint } from '../../../support/unreachable-endpoint.ts';
 const temp = scratch();
 const servers: Server[] = [];
 let ca: string;
-/** With a certificate for the domain, with one for another, with none, and nobody. */
+/** Four endpoints: one certified for the domain, one certified for another, one without TLS, and one unreachable. */
 let urls: string[];
 let found: srv.DiscoveredEndpoint[];
 const at = (url: string): srv.DiscoveredEndpoint => {
@@ -52,7 +52,7 @@ it('discoverProxyEndpoints keeps only endpoints certified for the domain, unless
   const asked = vi.spyOn(srv, 'discoverClients').mockResolvedValue(found);
   const flags = { domain: 'cluster.test', serviceName: 'of', insecure: false, caFile: ca };
   expect(await discoverProxyEndpoints(flags, silentLog)).toEqual([found[0]]);
-  // The system's authorities do not know of it.
+  // Without a CA file, the system CAs apply, and they do not trust the test certificate.
   expect(await discoverProxyEndpoints({ ...flags, caFile: '' }, silentLog)).toEqual([]);
   expect(await discoverProxyEndpoints({ ...flags, insecure: true }, silentLog)).toEqual(found);
   expect(asked.mock.calls).toEqual(Array(3).fill(['cluster.test', 'of']));

@@ -1,4 +1,4 @@
-// The gateway and the gRPC proxy from their flags on: what goes through them, and why one does not start.
+// Tests starting the gateway and the gRPC proxy from their flags: forwarding, and start-up errors.
 import { join } from 'node:path';
 import { afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
@@ -23,7 +23,7 @@ beforeAll(async () => {
   cli = await CliFixture.open();
 });
 
-/** How what was started is stopped, as a signal would. */
+/** The shutdown handlers of the started proxies, which a signal would normally call. */
 let stops: (() => Promise<void>)[];
 let said: CapturedOutput;
 beforeEach(() => {
@@ -50,7 +50,7 @@ const invocation = ({ commands }: typeof gatewayCommand, words: readonly string[
   return { flags } as CommandInvocation;
 };
 const own = (): string => new URL(cli.member.endpoints[0] ?? '').host;
-/** Puts and reads a key there. */
+/** Asserts that a key can be written and read through `endpoint`. */
 async function serves(endpoint: string): Promise<void> {
   const client = new Client({ endpoints: [endpoint], connect: connectHttp2 });
   try {

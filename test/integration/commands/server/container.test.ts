@@ -1,3 +1,4 @@
+// Tests the server's defaults for containers.
 import { randomUUID } from 'node:crypto';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';

@@ -1,4 +1,4 @@
-// How members find each other by a token: who is in, in which order, and who comes too late.
+// Tests discovery by token: which members form the cluster, in which order, and what happens to late ones.
 import { beforeAll, beforeEach, expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
 import { discoverCluster, DiscoveryError } from '../../../../src/ops/join/discovery.ts';
@@ -63,7 +63,7 @@ it('discovery forms the cluster from the first members to register, up to its si
   const cluster = [['one', ['http://127.0.0.1:1']], ['two', ['http://127.0.0.1:2']], me];
   expect(await found()).toEqual(cluster);
   expect(await cli.pairs(ownKey)).toEqual({ [ownKey]: 'me=http://127.0.0.1:3,me=http://127.0.0.1:4' });
-  // Later ones change nothing, also for one that starts again.
+  // A late registration does not change the result, even for a member that restarts.
   await cli.put({ [`${registry}/members/b`]: 'late=http://127.0.0.1:9' });
   expect(await found()).toEqual(cluster);
 });

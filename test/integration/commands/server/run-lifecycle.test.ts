@@ -1,4 +1,5 @@
-// The process around a member that starts: what the member is given, and what becomes of the process when it fails, ends or is stopped.
+// Tests the server command: the options that it passes to the member, and how it handles failure, exit and stop
+// signals.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
@@ -94,7 +95,7 @@ afterEach(() => {
   for (const one of process.listeners('SIGUSR2')) if (!listeners.includes(one)) process.removeListener('SIGUSR2', one);
 });
 
-/** Until the member serves, or the process ends. */
+/** Runs the server command until the member serves or the process exits. */
 async function ran(words: readonly string[] = [], env: NodeJS.ProcessEnv = {}): Promise<void> {
   try {
     await runServer('tsetcd server', [`--data-dir=${dir}`, '--log-format=json', ...words], env);
@@ -298,7 +299,7 @@ describe('a member process', () => {
 });
 
 describe('cluster bootstrap', () => {
-  /** What it asked for them, and what it then is. */
+  /** The mocked join steps that were called. Those that return a configuration also put their label in its `name`. */
   let asked: string[];
   beforeEach(() => {
     asked = [];

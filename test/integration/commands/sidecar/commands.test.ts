@@ -1,3 +1,4 @@
+// Tests the commands that run alongside an application, such as `register`.
 import { spawnSync } from 'node:child_process';
 import {
   chmodSync,

@@ -1,5 +1,5 @@
-// One table over the commands that supervise a process, and what `lock` and `render` add to it.
-// With TSETCD_FULL=1, the tools that they are modelled on run the same scripts.
+// Tests the behaviour shared by all commands that supervise a process, and the specifics of `lock` and `render`. With
+// TSETCD_FULL=1, the tools that they are modelled on run the same scripts.
 // @module-tag long
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -66,7 +66,8 @@ describe.each([...models, 'lock a --on-lost warn', 'register a h:1 --drain 0s', 
     ];
 
     it.each(['full', 'closed'])('keeps its command running when the log is %s', async (log) => {
-      // exec warns of this key, register logs its registration, and lock its loss.
+      // Make each command log something: `exec` warns about this key, `register` logs its start, and `lock` its lost
+      // lock.
       if (line.startsWith('exec')) await client.put('a/path', '');
       const job = startWithLog(log, words('echo ready; sleep 1; exit 7'));
       await job.waitForOutput('ready');

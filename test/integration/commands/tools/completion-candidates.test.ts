@@ -1,4 +1,5 @@
-// What completes a command line: commands, flags, their values, and what a member has.
+// Tests shell completion of commands, flags, flag values and names from the cluster. Also tests `tree` and `shell`
+// scripts.
 import { beforeAll, expect, it } from 'vitest';
 import { runCli, CliFixture } from '../../../support/command-line.ts';
 import { unreachableEndpoint } from '../../../support/unreachable-endpoint.ts';
@@ -109,6 +110,6 @@ it('`shell` stops at the first failing line of a script, or at `exit`', async ()
   ).toMatchObject({
     code: 1,
   });
-  // Flags of the shell hold for its lines.
+  // Flags given to `shell` apply to every command in it.
   expect((await cli.run(['shell', '-w', 'fields'], { stdin: 'get s/a\n' })).stdout).toContain('"Value" : "1 2"');
 });

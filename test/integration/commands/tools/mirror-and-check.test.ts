@@ -1,4 +1,4 @@
-// Copies to another cluster that go on, and loads with what is said of them.
+// Tests `make-mirror`, and the output of the `check` load tests.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -13,13 +13,13 @@ import { CliFixture, type RunningCli } from '../../../support/command-line.ts';
 import { exitsWith } from '../../../support/error-reason.ts';
 import { unreachableEndpoint } from '../../../support/unreachable-endpoint.ts';
 
-/** How long may pass on a machine that is busy otherwise. */
+/** A polling timeout that is long enough for a busy machine. */
 const soon = { timeout: 15_000 };
 let from: CliFixture;
 let to: CliFixture;
 beforeAll(async () => {
   from = await CliFixture.open();
-  // Members in memory have the same name and place: the token makes another cluster of this one.
+  // In-memory members share a name and URL, so this one needs another token to get its own cluster id.
   to = await CliFixture.open({ 'initial-cluster-token': 'other' });
 });
 beforeEach(async () => {

@@ -1,7 +1,7 @@
-// The shell at a prompt, and the checks that put a load on a cluster.
+// Tests the interactive shell and the `check` load tests.
 import { PassThrough } from 'node:stream';
 import { afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
-// Loaded now, and not while a test waits for the prompt.
+// Imported in advance, so that loading does not delay the prompt during a test.
 import '../../../../src/commands/cli/line-editor.ts';
 import * as load from '../../../../src/ops/write-load.ts';
 import { CliFixture, type RunningCli } from '../../../support/command-line.ts';
@@ -37,7 +37,7 @@ describe('the interactive shell', () => {
       Object.defineProperty(process, name, descriptor as PropertyDescriptor);
   });
   const prompts = (): number => shown.split('tsetcd> ').length - 1;
-  /** Types a line once the prompt is there for the n-th time. */
+  /** Waits for the n-th prompt, then types `text`. */
   const at = async (n: number, text: string): Promise<void> => {
     await vi.waitFor(() => expect(prompts()).toBeGreaterThanOrEqual(n), { timeout: 10_000 });
     typed.write(text);
@@ -54,7 +54,7 @@ describe('the interactive shell', () => {
     await line.waitForOutput('s\n1\n');
     await at(4, 'quit\n');
     expect(await line.done).toMatchObject({ code: 0, stdout: 'OK\ns\n1\n' });
-    // Each command has the terminal as it was; the prompt takes it back.
+    // The terminal is in raw mode at the prompt, and in normal mode while a command runs.
     expect(raw.slice(0, 3)).toEqual([true, false, true]);
   });
 

@@ -1,4 +1,5 @@
-// A standby on the command line: two clusters with the same id, and bulk commands beside the mirror's keys.
+// Tests the commands for a standby cluster, including clusters with the same id, and bulk commands near the mirror's
+// own keys.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
@@ -121,7 +122,7 @@ describe('the advice of a refusal', { timeout: 60_000 }, () => {
     await to.put({ 'a/1': 'failed over' });
     await from.run(mirror('--demote'));
     expect(await sync(from)).toMatch(/never reached the source: 1\s+~ a\/1/);
-    // "Mirror in the other direction", which in turn asks for the promotion.
+    // Follow the error's advice to mirror in the other direction, which then asks for --promote.
     expect(await sync(to)).toContain('--promote the source');
     await from.run(mirror('--promote'));
     expect(await sync(to)).toBeUndefined();

@@ -1,4 +1,4 @@
-// `ui`: where it serves its page and for whom, and what it refuses before it listens.
+// Tests the `ui` command: its listen address, its access control, and its start-up errors.
 import { join } from 'node:path';
 import { copyFileSync, writeFileSync } from 'node:fs';
 import { connect as connectTls } from 'node:tls';

@@ -1,4 +1,4 @@
-// What the offline tools are told by their flags, and how their findings are printed. What they do has its own tests.
+// Tests the flags and output of the offline `util` commands. The underlying operations are tested separately.
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { BoltFormatError } from '../../../../src/store/bbolt/bolt-reader.ts';
 import * as offline from '../../../../src/commands/util/offline.ts';
@@ -45,7 +45,7 @@ describe('`util` output', () => {
       '4: Error: protobuf not supported as output format\n',
     );
     status.mockClear();
-    // Before anything is read; a missing file comes first, as in etcdutl.
+    // An invalid format is rejected before the file is read. As in etcdutl, a missing file is reported first.
     expect(await said('snapshot', 'status', import.meta.filename, '-w=xml')).toBe(
       '4: Error: unsupported output format\n',
     );
@@ -55,7 +55,7 @@ describe('`util` output', () => {
       '128: Error: snapshot status requires exactly one argument\n',
     );
     expect(status).not.toHaveBeenCalled();
-    // Under the name that it had in older releases.
+    // The command also works without `util`, as in older releases.
     expect((await runCli(['snapshot', 'status', 'x.db', '-w=json'])).stdout).toMatch(/^\{"hash":2748,/);
   });
 

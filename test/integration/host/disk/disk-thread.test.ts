@@ -1,4 +1,4 @@
-// The event loop's side of a disk thread, over a worker that runs when the test lets it: what is under way, what waits, and what is told.
+// Tests how SharedDiskThread queues and completes jobs, using a fake worker that the test runs step by step.
 import { EventEmitter } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -19,7 +19,7 @@ import { nextTurn } from '../../../support/wait.mjs';
 
 class FakeWorker extends EventEmitter {
   readonly buffers = new Set<SharedArrayBuffer>();
-  /** Whether the process waits for it. */
+  /** Whether the worker keeps the process alive. */
   held = true;
   ended = false;
   readonly #control: Int32Array;
@@ -41,7 +41,7 @@ class FakeWorker extends EventEmitter {
     if (message.buffer !== undefined) this.buffers.add(message.buffer);
     this.#port.port1.postMessage(message);
   }
-  /** Runs what is in the ring, and nothing that comes meanwhile. @returns how many messages it took */
+  /** Runs only the operations that are already in the ring buffer. @returns the number of messages received */
   run(): number {
     const upTo = this.#control[submittedCounterIndex];
     while (!this.ended && this.#control[completedCounterIndex] !== upTo) this.ended = !this.#worker.runPart();
@@ -50,7 +50,7 @@ class FakeWorker extends EventEmitter {
     for (let i = 0; i < messages; i++) this.emit('message');
     return messages;
   }
-  /** Runs on until nothing is left. */
+  /** Runs until no jobs are left. */
   runAll(): void {
     while (this.run() > 0);
   }
@@ -81,7 +81,7 @@ const make = (options: Partial<SharedDiskThreadOptions> = {}): void => {
     ...options,
   });
   handle = shared.handle();
-  // The worker starts with the first job that is not brief.
+  // Submit an empty job to start the worker. Only jobs not marked as brief start it.
   handle.submit([], () => undefined);
   worker.emit('online');
   worker.runAll();
@@ -168,7 +168,7 @@ describe('SharedDiskThread with a large job', () => {
     submit('next', [write('x', 0)]);
     let runs = 0;
     while (worker.run() > 0) runs++;
-    // 255 at a time: one slot is kept for the end.
+    // Each batch has 255 operations, since one slot is reserved for the exit operation.
     expect([reported, runs, text()]).toEqual([['long', 'next'], 3, `x${'0123456789'.repeat(60).slice(1)}`]);
   });
 
@@ -237,9 +237,9 @@ it('SharedDiskThread completes a queued write after its file is closed', () => {
 
 describe('SharedDiskThread with brief jobs', () => {
   const brief = (): DiskOp[] => [write('b'), { kind: 'sync', file }];
-  /** What each sync takes, ms. */
+  /** The simulated duration of each sync. */
   let syncMs: number;
-  /** Whether a brief job was run at once. */
+  /** Submits a brief job, and returns whether it ran on the main thread. */
   const inPlace = async (): Promise<boolean> => {
     reported = [];
     submit('brief', brief(), true);
@@ -262,7 +262,7 @@ describe('SharedDiskThread with brief jobs', () => {
     await nextTurn();
     syncMs = 0.25;
     let [now, calls] = [0, 0];
-    // Each sync asks twice.
+    // Each sync reads the clock twice: before and after.
     vi.spyOn(performance, 'now').mockImplementation(() => (now += ++calls % 2 === 0 ? syncMs : 1));
   });
 
@@ -274,7 +274,7 @@ describe('SharedDiskThread with brief jobs', () => {
     syncMs = 1;
     const were: boolean[] = [];
     for (let i = 0; i < 40; i++) were.push(await inPlace());
-    // An average over 32 passes half of what each takes after 22.
+    // The moving average, with weight 1/32, passes half of the sync time after 22 syncs.
     expect(were).toEqual(were.map((_, i) => i < 22));
   });
 

@@ -1,4 +1,5 @@
-// What a disk thread makes of the ring, run here to its end: the operations in order, their outcomes, and what is left out after a failure.
+// Tests how DiskWorker executes its ring buffer: the order of operations, their results, and what it skips after a
+// failure.
 import { closeSync, existsSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
@@ -55,7 +56,7 @@ const share = (text: string, slot: number, generation: number): void => {
   new Uint8Array(buffer).set(Buffer.from(text));
   tell({ buffer, slot, generation });
 };
-/** Runs all, and the end behind them. @returns how each ended */
+/** Appends an exit operation and runs the worker. @returns the result of each submitted operation */
 function run(): number[] {
   const count = submitted;
   submit({ code: ring.diskOpCode.exit });

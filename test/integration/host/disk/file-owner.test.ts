@@ -1,4 +1,4 @@
-// What root creates in a member's data directory has to be usable for the member's own user.
+// Tests that files created by root in a data directory stay accessible to the user that runs the member.
 import { chownSync, linkSync, mkdirSync, mkdtempSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

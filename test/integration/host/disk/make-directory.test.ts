@@ -1,4 +1,4 @@
-// Why a directory cannot be made, in the system's words.
+// Tests that makeDirectory reports the operating system's real error.
 import fs, { statSync } from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';

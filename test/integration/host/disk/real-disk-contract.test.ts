@@ -1,4 +1,4 @@
-// The file system, by the contract of all disks.
+// Runs the shared `Disk` contract tests against the real file system.
 import { mkdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';

@@ -1,4 +1,5 @@
-// What only the real disk can show: locks between processes, errors of the kernel, independence of libuv's pool, and the life of its threads.
+// Tests what is specific to RealDisk: locks between processes, kernel errors, independence from libuv's pool, and
+// thread lifetime.
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { build } from 'esbuild';
 import { closeSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -18,7 +19,7 @@ let childModule: string;
 
 beforeAll(async () => {
   top = mkdtempSync(join(tmpdir(), 'real-disk-'));
-  // Beside the built workers, so that it finds them as a bundle does.
+  // Write the module to dist/, so that it finds the built workers as a real bundle does.
   childModule = join(source, '../dist', `real-disk-test-${process.pid}.mjs`);
   await build({
     stdin: {
@@ -89,7 +90,7 @@ describe('RealDisk.lock', () => {
     await exited(first);
     const mine = new RealDisk().lock(path);
     expect(mine).toBeDefined();
-    // A second member of the same process, with a disk of its own.
+    // A second RealDisk in the same process cannot take the lock either.
     expect(new RealDisk().lock(path)).toBeUndefined();
     mine?.release();
   });
@@ -175,7 +176,7 @@ describe.each([
     });
     const jobs: DiskOp[][] = [
       [write(1, 9_000_001, 0)],
-      // More operations than the ring takes.
+      // This job has more operations than fit in the ring buffer.
       Array.from({ length: 1000 }, (_, i) => write(2, 10, 5 + 10 * i)),
       [write(3, 0, 0), write(3, 3_000_000, 20_000), write(4, 6_000_000, 2_000_000), { kind: 'sync', file }],
       [write(5, 7, 0)],
@@ -314,7 +315,7 @@ describe('RealDisk.thread', () => {
         wal.save([{ Type: 0, Term: 1, Index: index, Data: Buffer.alloc(300) }], undefined, true, () => resolve()),
       );
     await save(1);
-    // Four opens of a pipe that nobody writes to: each holds one of the pool's four threads until a writer comes.
+    // Block all four pool threads by opening a FIFO that has no writer.
     const pipe = join(top, 'pipe');
     execFileSync('mkfifo', [pipe]);
     const opens = [1, 2, 3, 4].map(() => open(pipe, 'r'));
@@ -370,7 +371,7 @@ describe('RealDisk.thread', () => {
     const jobs = [write(32, true)];
     if (inPlace) expect(file.size()).toBe(33);
     expect([order.length, thread.pending]).toEqual([32, 1]);
-    // Behind one that is under way it has to wait.
+    // A brief job must still wait for an earlier job that is in progress.
     jobs.push(write(33, false), write(34, true));
     expect(await Promise.all(jobs)).toEqual([undefined, undefined, undefined]);
     expect(order).toEqual(Array.from({ length: 35 }, (_, n) => n));
@@ -393,7 +394,7 @@ test('RealDisk creates files and directories that only their owner can access', 
   disk.open(`${dir}/f`, { write: true, create: true }).close();
   expect(disk.stat(`${dir}/f`)?.mode).toBe(0o600);
   expect(disk.stat(join(top, 'rights'))?.mode).toBe(0o700);
-  // No following of a link that somebody laid where a temporary file goes.
+  // Exclusive creation refuses an existing path, which protects temporary files against planted links.
   writeFileSync(join(top, 'target'), 'precious');
   expect(() => disk.open(join(top, 'target'), { write: true, create: true, exclusive: true })).toThrow('EEXIST');
 });

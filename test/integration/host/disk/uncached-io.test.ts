@@ -20,7 +20,7 @@ const dir = mkdtempSync(join(tmpdir(), 'uncached-'));
 const disk = new RealDisk();
 const mebibyte = 1024 * 1024;
 const isLinux = process.platform === 'linux';
-/** ext4 and XFS: others may have no device, or ignore the request. */
+/** True on ext4 and XFS. Other file systems may have no block device, or ignore the hint. */
 const hasDevice = isLinux && [0xef53, 0x58465342].includes(statfsSync(dir).type);
 const uncached = true;
 

@@ -1,4 +1,4 @@
-// The audit log's last lines reach its file when the process ends; and what a single executable carries in itself.
+// Tests that the audit log is flushed at exit, and that a single executable can read its embedded assets.
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, it, vi } from 'vitest';

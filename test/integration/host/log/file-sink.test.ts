@@ -1,4 +1,5 @@
-// A log file on a disk that is full for a while: every row stays one line, and what is missing is counted there and told at once.
+// Tests logging to a temporarily full disk. Lines must stay intact, and dropped lines must be counted and reported
+// promptly.
 import fs, { appendFileSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
@@ -11,9 +12,9 @@ import { mentioning } from '../../../support/error-reason.ts';
 
 const temp = scratch();
 
-/** Bytes that the disk still takes. */
+/** The free space on the simulated disk, in bytes. */
 let room = Infinity;
-/** Writes that the file has not answered yet. */
+/** The number of writes that have not completed. */
 let inFlight = 0;
 let said: unknown[];
 const losses = {
@@ -83,7 +84,7 @@ it.each([
   await until('the lines after it', () => readFileSync(path, 'utf8').includes(line(7)));
   const there = numbers(path);
   const missing = 7 - there.length;
-  // The line that was begun is whole, and the count stands where the gap is.
+  // A partly written line is completed, and the count of dropped lines is logged in their place.
   expect(there).toEqual([...Array.from({ length: 5 - missing }, (_, i) => i + 1), 6, 7]);
   expect(missing).toBe(bytes === 0 ? 5 : 3);
   expect(rows(path)[5 - missing]).toMatchObject({
@@ -102,7 +103,7 @@ it('a log file counts dropped lines exactly if the disk fills again while report
   room = 0;
   await put(sink, 1);
   await put(sink, 2, 3);
-  // Enough for a part of the line that tells the loss, which is completed later.
+  // Leave space for only part of the line that reports the loss. It is completed later.
   room = 20;
   await put(sink, 4);
   room = 0;
@@ -136,7 +137,7 @@ it.each([false, true])(
     rmSync(path);
     await put(sink, 2, 3);
     expect([numbers(path), said]).toEqual([[2, 3], ['deleted']]);
-    // With its folder, and at the end of the process.
+    // The file is also recreated if its directory was deleted and the sink is closing.
     rmSync(dir, { recursive: true });
     sink.write(line(4));
     sink.close();

@@ -1,4 +1,5 @@
-// Where lines go: pipes that are full or closed, sockets with a queue, files that are slow. What is lost is counted, and said.
+// Tests log sinks for full or closed pipes, congested sockets and slow files. Dropped lines must be counted and
+// reported.
 import { execFileSync } from 'node:child_process';
 import {
   closeSync,
@@ -47,18 +48,18 @@ describe('PipeLogSink', () => {
     sink = new PipeLogSink(writer, true);
   });
 
-  /** What is in the pipe now. */
+  /** Reads everything that is currently in the pipe. */
   function read(): string {
     const into = Buffer.alloc(MiB);
     let text = '';
     try {
       for (let n = readSync(reader, into); n > 0; n = readSync(reader, into)) text += into.toString('latin1', 0, n);
     } catch {
-      // Empty, and not closed.
+      // The non-blocking read throws when the pipe is empty but still open.
     }
     return text;
   }
-  /** Reads on while the sink goes on writing. */
+  /** Drains the pipe, advancing timers so that the sink can flush its buffer. */
   function readAll(): string {
     let text = '';
     for (let part = read(); part !== ''; part = read()) {
@@ -99,7 +100,7 @@ describe('PipeLogSink', () => {
     const text = readAll();
     const { length } = numbers(text);
     expect(numbers(text)).toEqual(upTo(length));
-    // With what the pipe itself takes.
+    // The total is the sink's 1 MiB plus the pipe's own buffer of up to 64 KiB.
     expect([length * 1000 > MiB + 50_000, length * 1000 <= MiB + 65_536 + 1000]).toEqual([true, true]);
     expect(lossOf(text)).toMatchObject({
       level: 'warn',
@@ -146,7 +147,7 @@ describe('PipeLogSink', () => {
 });
 
 describe('SocketLogSink', () => {
-  /** A process's stream as far as it is used here. */
+  /** A minimal fake of a process's output stream. */
   const stream = {
     writableLength: 0,
     lines: [] as string[],
@@ -234,7 +235,7 @@ describe('openLogSink with a file', () => {
   it('buffers lines for a slow disk up to a limit and reports the dropped ones', async () => {
     const path = join(temp.dir, 'slow');
     const sink = openLogSink(path, undefined, 100);
-    // The first is on its way at once; ten more are held.
+    // The first line is written immediately, and ten more fit in the buffer.
     for (const n of upTo(30)) sink.write(line(n, 10));
     await until('all to be written', () => readFileSync(path, 'utf8').includes('dropped'));
     const text = readFileSync(path, 'utf8');
@@ -245,7 +246,7 @@ describe('openLogSink with a file', () => {
     sink.write('next\n');
     await until('the next', () => readFileSync(path, 'utf8').endsWith('next\n'));
     expect(readFileSync(path, 'utf8').match(/dropped":/g)?.length).toBe(1);
-    // As many as fit although the one before may not be done.
+    // Ten lines fit in the buffer, even if the previous write is still in progress.
     for (const n of upTo(10)) sink.write(line(n, 10));
     sink.flush();
     expect(numbers(readFileSync(path, 'utf8'))).toEqual([...upTo(11), ...upTo(10)]);
@@ -265,7 +266,7 @@ describe('openLogSink with a file', () => {
         .reverse()
         .map((name) => readFileSync(join(dir, name), 'utf8'));
     await until('all lines', () => numbers(all().join('')).length === wanted.length);
-    // The newest has the name; those before it are in order of their time.
+    // The current file keeps the plain name, and rotated files sort by their timestamps.
     const [newest = '', ...old] = all().reverse();
     expect([...old, newest].map((text) => numbers(text))).toEqual([[0, 1, 2], [3, 4], [5], [6], [7, 8]]);
     sink.close();

@@ -1,4 +1,4 @@
-// The shape that other programs parse, and that a reader who does not read holds nobody up.
+// Tests the log formats that other programs parse, and that a stalled reader never blocks logging.
 import { execFileSync, spawn } from 'node:child_process';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

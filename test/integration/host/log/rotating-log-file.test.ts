@@ -1,4 +1,4 @@
-// Old log files: what they are called, which are kept, and what is nobody's but the user's.
+// Tests log rotation: the names of rotated files, their retention, and that unrelated files are left alone.
 import {
   closeSync,
   existsSync,
@@ -62,7 +62,7 @@ describe('RotatingLogFile.replace', () => {
     const file = new RotatingLogFile(join(dir, 'm.log'), rotation);
     rmSync(dir, { recursive: true });
     expect(file.replace()).toBeUndefined();
-    // The next attempt finds a place, but no file to move.
+    // On the next attempt, the directory exists again, but there is no file to rename.
     mkdirSync(dir);
     closeSync(file.replace() ?? -1);
     expect(names()).toEqual(['m.log']);
@@ -89,7 +89,7 @@ describe('RotatingLogFile retention', () => {
   it('keeps the newest files when the clock is set back', async () => {
     const clock = vi.spyOn(Date, 'now');
     const file = new RotatingLogFile(join(dir, 'm.log'), { ...rotation, filesMax: 3 });
-    // Half past two, an hour earlier, and half past two again.
+    // The clock is set back from 02:30 to 01:30, and then reaches 02:30 again.
     for (const [text, minutes] of [
       ['a', 150],
       ['b', 90],

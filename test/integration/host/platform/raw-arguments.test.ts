@@ -1,4 +1,4 @@
-// Keys and values that are no UTF-8 reach a command as they were typed: Node alone would lose them.
+// Tests that arguments that are not valid UTF-8 keep their bytes, which `process.argv` would lose.
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { build } from 'esbuild';
@@ -29,7 +29,7 @@ console.log(readRawArguments(process.argv.slice(2)).map((a) => Buffer.from(argum
       format: 'esm',
       logLevel: 'error',
     });
-    // The shell hands the bytes on as they are.
+    // Use a shell, since it passes arbitrary bytes unchanged.
     const line = `exec "$0" "$1" put "$(printf 'a\\377b')" '' "$(printf '\\303\\244')"`;
     const printed = execFileSync('sh', ['-c', line, process.execPath, outfile], { encoding: 'utf8', timeout: 30_000 });
     expect(printed.trimEnd().split(' ')).toEqual(

@@ -1,3 +1,4 @@
+// Tests loading the operating system's CA certificates.
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -28,7 +29,7 @@ it('loadSystemCAs finds CA certificates in the same locations as Go', () => {
     `${both}\n${block('three')}\n${block('four')}`,
   );
   expect(of({ SSL_CERT_FILE: one, NODE_EXTRA_CA_CERTS: extra })).toBe(`${both}\n${block('extra')}`);
-  // Node's own are used, which have the extra ones by themselves.
+  // Without system CAs, Node's defaults apply, and they already include NODE_EXTRA_CA_CERTS.
   expect(of({ SSL_CERT_FILE: '/nowhere', NODE_EXTRA_CA_CERTS: extra })).toBeUndefined();
   const bundle = '/etc/ssl/certs/ca-certificates.crt';
   let installed: string | undefined;

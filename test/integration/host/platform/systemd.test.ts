@@ -1,4 +1,5 @@
-// Node has no datagram sockets of the unix kind: python listens in systemd's place, and says which process has sent a message.
+// Tests systemd notifications. Node has no Unix datagram sockets, so a Python script receives them and reports the
+// sending process.
 import { spawn, spawnSync } from 'node:child_process';
 import { mkdirSync, readdirSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';

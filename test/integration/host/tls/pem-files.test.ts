@@ -1,4 +1,4 @@
-// PEM files as people paste and join them, given to a member, the commands and the library.
+// Tests that the server, the commands and the library accept pasted and concatenated PEM files.
 import { generateKeyPairSync, X509Certificate } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-// Files that have been still for a while are told from changed ones by their times; and what each side of a connection shows.
+// Tests detecting changed TLS files by their timestamps, and the certificates that each side of a connection presents.
 import { copyFileSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { X509Certificate } from 'node:crypto';
 import type { TLSSocket } from 'node:tls';
@@ -26,7 +26,7 @@ beforeEach(() => {
   reported.length = 0;
   copyFileSync(a.cert, certFile);
   copyFileSync(a.key, keyFile);
-  // A second later, at which nothing of a file is fresh any more.
+  // Move the clock a second ahead, so that no file counts as just modified.
   now = Date.now() + 1000;
   vi.spyOn(Date, 'now').mockImplementation(() => now);
 });
@@ -51,7 +51,7 @@ const filesOf = (over: Partial<TlsFilesOptions> = {}): TlsFiles =>
     ...over,
   });
 
-/** Writes a file anew, so that its times differ from those it had. */
+/** Rewrites a file until its ctime has changed. */
 function change(path: string, bytes: Uint8Array | string): void {
   const before = statSync(path, { throwIfNoEntry: false })?.ctimeMs;
   do writeFileSync(path, bytes);
@@ -66,7 +66,7 @@ describe('TlsFiles reloading', () => {
     change(certFile, readFileSync(b.cert));
     change(keyFile, readFileSync(b.key));
     expect(listener.refresh()?.cert).toEqual(readFileSync(b.cert));
-    // The same content under a new time is nothing new.
+    // Rewriting the same content does not trigger a reload.
     change(keyFile, readFileSync(b.key));
     expect([listener.refresh(), reported]).toEqual([undefined, ['reloaded TLS files']]);
   });
@@ -91,7 +91,7 @@ describe('TlsFiles reloading', () => {
 
   it('reloads a changed CRL and rejects connections while it is malformed', () => {
     const serial = (path: string): string => new X509Certificate(readFileSync(path)).serialNumber;
-    /** Node gives each certificate with the one that signed it. */
+    /** Fakes a TLS socket. As in Node, its peer certificate links to the issuer's certificate. */
     const peer = (path: string, signedBy?: string): TLSSocket => {
       const issuerCertificate =
         signedBy === undefined ? undefined : { serialNumber: serial(signedBy), issuerCertificate: undefined };

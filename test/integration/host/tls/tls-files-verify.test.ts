@@ -1,4 +1,4 @@
-// Who is let in after a handshake, and which server is believed, told from what Node says of the connection.
+// Tests the verification of clients and servers after the TLS handshake, using fake sockets.
 import { X509Certificate } from 'node:crypto';
 import { promises as dns } from 'node:dns';
 import { copyFileSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
@@ -42,7 +42,7 @@ interface Peer {
   readonly cn?: string | string[] | undefined;
   readonly from?: string | undefined;
 }
-/** A connection as Node has it after the handshake; `error`: why OpenSSL has refused the other side. */
+/** Fakes a TLS socket after its handshake. `error` is OpenSSL's verification error. */
 function socket(pair: CertKeyPair | undefined, { error, cn, from = '127.0.0.1' }: Peer = {}): TLSSocket {
   const certificate = pair === undefined ? undefined : new X509Certificate(readFileSync(pair.cert));
   return {
@@ -95,7 +95,7 @@ describe('TlsFiles client verification', () => {
     [{ allowedCommonNames: ['a', 'b'] }, 'b', undefined],
     [{ allowedCommonNames: ['a'] }, 'b', refused],
     [{ allowedCommonNames: ['a'] }, undefined, refused],
-    // The last one counts, as with Go.
+    // As in Go, only the last of several common names counts.
     [{ allowedCommonNames: ['a'] }, ['b', 'a'], undefined],
     [{ allowedCommonNames: ['a'] }, ['a', 'b'], refused],
     [{ allowedHostnames: ['other.test', 'host.test'] }, 'b', undefined],
@@ -153,7 +153,7 @@ describe('TlsFiles peer SAN verification', () => {
     expect(await from(own, '::ffff:127.0.0.1')).toBeUndefined();
     expect(await from(own, '10.0.0.9')).toBe('x509: certificate is valid for 127.0.0.1, not 10.0.0.9');
     expect(await from(own, undefined)).toContain('because the remote address');
-    // One without names comes from anywhere.
+    // A certificate without SANs is accepted from any address.
     expect(await from(plain, '10.0.0.9')).toBeUndefined();
   });
 
@@ -184,7 +184,7 @@ describe('TlsFiles server verification', () => {
     expect(verify({}, socket(undefined, { error: 'x' }), 'host.test')).toBe(
       'tls: failed to verify certificate: tls: no certificate',
     );
-    // Where the caller has Node look after both, and where any certificate is taken.
+    // Both checks are skipped if the caller leaves them to Node by giving no host name, or with `selfSigned`.
     expect(verify({}, socket(named, { error: 'CERT_SIGNATURE_FAILURE' }))).toBeUndefined();
     expect(
       verify({ selfSigned: true }, socket(named, { error: 'CERT_SIGNATURE_FAILURE' }), 'other.test'),

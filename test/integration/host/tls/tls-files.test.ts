@@ -1,3 +1,4 @@
+// Tests loading and reloading certificates, keys and revocation lists.
 import { copyFileSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { constants, createPrivateKey, X509Certificate } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
@@ -98,7 +99,7 @@ describe('TlsFiles', () => {
     rmSync(keyFile);
     expect(first.refresh()).toBeUndefined();
     copyFileSync(b.key, keyFile);
-    // Each listener is told once.
+    // Each listener receives the new certificate exactly once.
     expect(first.refresh()?.cert).toEqual(readFileSync(b.cert));
     expect(first.refresh()).toBeUndefined();
     expect(second.refresh()?.cert).toEqual(readFileSync(b.cert));

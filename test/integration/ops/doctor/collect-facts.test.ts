@@ -1,4 +1,4 @@
-// What `doctor` finds out about clusters that do not know all that it asks.
+// Tests how `doctor` collects facts from clusters that cannot answer all its requests.
 import { once } from 'node:events';
 import { createServer as createHttpServer } from 'node:http';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
@@ -27,7 +27,7 @@ async function serving(table: GrpcHandlerTable): Promise<ClientListener> {
   return listener;
 }
 
-/** A member of 3.4, which has no method that tells whether there is authentication. */
+/** Fakes an etcd 3.4 member, which lacks the AuthStatus RPC. */
 function old(authEnabled: boolean): Promise<ClientListener> {
   const table = new GrpcHandlerTable();
   table.addUnary(Maintenance.status, (call) =>
@@ -111,7 +111,7 @@ it.each([
     call.replyEncoded([Cluster.memberList.response.encode({ members: [] })]),
   );
   table.addUnary(Auth.authStatus, (call) => call.replyEncoded([Auth.authStatus.response.encode({ enabled: true })]));
-  // It waits for a majority.
+  // The Alarm RPC hangs, as it does without a quorum.
   table.addUnary(Maintenance.alarm, () => undefined);
   const member = await serving(table);
   try {
@@ -206,7 +206,7 @@ it('doctor retries through a load balancer and reports a hung member behind it',
   const balancer = createServer((socket) => {
     held.add(socket);
     socket.on('error', () => undefined);
-    // What is asked first leads to the one that hangs, until doctor gives it up.
+    // Route connections to a hung backend until doctor closes one.
     if (hangs) return void socket.on('close', () => (hangs = false)).resume();
     const to = connect(member.port, '127.0.0.1');
     held.add(to);
@@ -353,7 +353,7 @@ it('collectFacts retries a MemberList call that hangs behind a load balancer', a
 });
 
 it('collectFacts re-reads the applied index so that concurrent writes do not look like lag', async () => {
-  // Thousands of writes between two answers.
+  // The applied index advances by thousands between two Status responses.
   const entries = [[1000, 9000], [9000]] as const;
   const members = await Promise.all(
     entries.map((left, i) => {

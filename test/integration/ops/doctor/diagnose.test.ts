@@ -1,4 +1,5 @@
-// What `doctor` makes of clusters that no test can have on one machine: addresses elsewhere, and names that no resolver knows.
+// Tests the findings of `doctor` for clusters that cannot be set up locally, with remote addresses or unresolvable
+// names.
 import { describe, expect, it } from 'vitest';
 import { Cluster, Maintenance } from '../../../../src/api/gen/methods.ts';
 import type { Member } from '../../../../src/api/gen/etcdserverpb.ts';

@@ -1,3 +1,4 @@
+// Tests the files that `cluster init` generates.
 import { X509Certificate } from 'node:crypto';
 import {
   appendFileSync,

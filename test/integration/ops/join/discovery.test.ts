@@ -1,4 +1,4 @@
-// What a new member makes of SRV records: which URLs count, under which names, and what it says when none do.
+// Tests how a new member derives peer URLs and names from SRV records, and its errors when no record is usable.
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
 import { type Log, silentLog } from '../../../../src/base/log.ts';
 import type { ServerConfig } from '../../../../src/server/config/config.ts';

@@ -1,4 +1,4 @@
-// `tsetcd server --join` before a cluster that takes the member, now or after a while, or never.
+// Tests `tsetcd server --join` against a cluster that accepts the member immediately, after retries, or never.
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
@@ -19,7 +19,7 @@ import { mentioning, withReason } from '../../../support/error-reason.ts';
 let member: ScriptedMember;
 let peer: Server;
 let members: Member[];
-/** With what the cluster refuses another member, one answer after the other. */
+/** The errors that successive MemberAdd calls return. */
 let refusals: Status[];
 let added: unknown[];
 let reported: unknown[];
@@ -90,7 +90,7 @@ describe('joinCluster', () => {
   it('adds the member as a learner only once and returns the full membership', async () => {
     expect(await join()).toEqual(cluster());
     expect(added).toEqual([{ peerURLs: [own], isLearner: true }]);
-    // An earlier attempt was ended behind that: it is not added twice.
+    // Joining again, as after an interrupted start, does not add the member twice.
     expect(await join()).toEqual(cluster());
     expect(added).toHaveLength(1);
   });
@@ -125,7 +125,7 @@ describe('joinCluster', () => {
       isLearner: true,
     });
     const alone = members;
-    // It is away, comes back, and is taken out.
+    // The other learner is first unreachable, then reachable, then removed.
     const phases = [[...alone, learner(`http://${unreachableEndpoint}`)], [...alone, learner(peerUrl)], alone];
     member.on(Cluster.memberList, () => {
       members = phases.shift() ?? members;
@@ -171,7 +171,7 @@ it('fetchCurrentMembership reads the member list without adding a member', async
     ['m1', [peerUrl]],
     ['ab', ['http://b:1', 'http://b:2']],
   ]);
-  // Data of another cluster, or of the member that answers, is refused later.
+  // Start-up later uses `found` to reject data that belongs to another cluster, or to the responding member.
   expect(asked?.found).toMatchObject({ clusterId: 7n });
   member.on(Cluster.memberList, () => {
     throw new RpcError(errors.userEmpty);

@@ -1,4 +1,5 @@
-// What keeps `tsetcd server --join` from adding itself, and what it starts with when nothing does.
+// Tests the checks before `tsetcd server --join` adds a member, the resulting configuration, and the promotion to
+// voter.
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
@@ -32,7 +33,7 @@ afterEach(async () => {
   for (const one of open.splice(0)) await one.close();
 });
 
-/** What the members tell each other, and this one, at their peer URLs. */
+/** Starts a fake peer endpoint that reports the given members, cluster version and cluster id. */
 async function peers(
   answer: () => { readonly members: readonly object[]; readonly cluster?: string; readonly id?: string },
 ): Promise<string> {
@@ -49,7 +50,7 @@ async function peers(
 }
 
 interface Known {
-  /** Beside the member that answers. */
+  /** The listed members other than the responding one. */
   readonly others?: (own: string) => readonly MessageInit<Member>[];
   readonly cluster?: string;
   readonly id?: string;
@@ -58,7 +59,7 @@ interface Known {
   readonly clock?: JoinOptions['clock'];
 }
 
-/** Joins a cluster of one that knows this. */
+/** Joins through a fake member that reports the given cluster state. */
 async function join({
   others = () => [],
   cluster,
@@ -173,7 +174,7 @@ it('joinCluster rejects a gRPC proxy endpoint, and fetchCurrentMembership ignore
 });
 
 describe('requestPromotionToVoter', () => {
-  /** Answers of the leader, one for each time that it is asked. */
+  /** Requests promotion from a fake leader, which returns `answers` in order. */
   function asked(
     isLearner: boolean,
     ...answers: (Status | undefined)[]
@@ -250,7 +251,7 @@ describe('requestPromotionToVoter', () => {
     expect([performance.now() - began > 1200, reported.at(-2)]).toEqual([true, 'promotedToVoter']);
     const third = askedIn([voter(1n), learner(5n), learner(6n)], true, undefined);
     await expect.poll(() => third.reported.at(-1)).toBe('promotedToVoter');
-    // One that never started, or has failed since, is no third member.
+    // A learner that never started, or has since failed, does not count as a third member.
     expect(askedIn([voter(1n), learner(5n), learner(absent)], true, undefined).times()).toBe(0);
   });
 

@@ -1,4 +1,4 @@
-// What `tsetcd server --join` finds out before it adds itself to a cluster.
+// Tests the version check that `tsetcd server --join` makes before adding a member.
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect, it } from 'vitest';
@@ -13,7 +13,7 @@ import { processClock } from '../../../../src/host/process-clock.ts';
 import { withReason } from '../../../support/error-reason.ts';
 
 it('joinCluster refuses an etcd 3.4 cluster as too old', async () => {
-  // As an etcd 3.4 answers its peers.
+  // Imitate the peer endpoint of etcd 3.4.
   const peer = createServer((request, response) => {
     response.setHeader('X-Etcd-Cluster-Id', '7');
     if (request.url === '/members')

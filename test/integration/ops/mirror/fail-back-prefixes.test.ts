@@ -1,4 +1,4 @@
-// A fail-back whose prefixes are wider or narrower than those of the usual mirrors, between two model clusters.
+// Tests failing back between two model clusters with wider or narrower prefixes than the original mirrors used.
 import { setImmediate } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { previewSync, setPromoted } from '../../../../src/commands/tools/sync-mirror.ts';

@@ -1,7 +1,7 @@
-// The real mirror between two model clusters, through seeded histories of ordinary events and accidents.
-// No value that a primary acknowledged may be discarded without --force, and no ordinary event may cause a refusal.
-// Where the two look alike, `refusal.test.ts` has the choice: the source is never empty here, for example. The mirror
-// has a second to replace its marker lease before the source is lost.
+// Runs the real mirror between two model clusters, through seeded sequences of normal events and data loss. No value
+// that a primary acknowledged may be discarded without --force, and no normal event may cause a refusal. Ambiguous
+// cases, such as an empty source, are left to `refusal.test.ts`. The mirror always gets a second to replace its marker
+// lease before the source is lost.
 // @module-tag long
 import { setImmediate } from 'node:timers/promises';
 import { expect, it } from 'vitest';
@@ -159,7 +159,7 @@ class History {
     await this.#expectKept(good);
   }
 
-  /** The source loses a single key, and has all others again. */
+  /** Simulates a data loss after which the source regains all keys but one. */
   async #losePart(backup: ModelState): Promise<void> {
     const lost = `app/${this.#serial}`;
     this.#write([[lost, `${this.#serial++}`]]);
@@ -175,7 +175,7 @@ class History {
     for (let i = this.#pick([0, 60]); i > 0; i--) this.#primary.write([['elsewhere', '']]);
     if (this.#mirror === undefined) this.#start();
     await this.#settle();
-    // A refusal must leave nothing behind that lets the next start pass.
+    // Restart the mirror: it must refuse again, and leave the standby unchanged.
     this.#acceptRefusal();
     this.#start();
     await this.#settle();
@@ -201,7 +201,7 @@ class History {
     [this.#primary, this.#standby, this.#backups, this.#standbyBackups] = [this.#standby, this.#primary, [], []];
   }
 
-  /** A client's write at a primary. */
+  /** Writes to a primary as a client would, and tracks the acknowledged values. */
   #write(writes: readonly Write[], cluster = this.#primary): void {
     const before = cluster.contents();
     for (const [name, value] of writes) {
@@ -222,7 +222,7 @@ class History {
     this.#write([...this.#primary.contents().keys()].map((name) => [name, `${this.#serial++}`]));
   }
 
-  /** As in a queue, no key remains. */
+  /** Replaces all keys with new ones, as a queue workload does. */
   #replaceKeys(): void {
     const old = [...this.#primary.contents().keys()];
     this.#write(Array.from({ length: this.#keyCount }, () => [`app/${this.#serial}`, `${this.#serial++}`]));
@@ -262,7 +262,7 @@ class History {
     expect(Object.fromEntries(this.#standby.contents())).toEqual(Object.fromEntries(this.#primary.contents()));
   }
 
-  /** Lets every pause of the mirror end, a few times over. */
+  /** Advances the clock and fires all the mirror's timers, several times. */
   async #settle(): Promise<void> {
     for (let turn = 0; turn < 4; turn++) {
       this.#nowMs += 5000;

@@ -1,4 +1,7 @@
-/** The part of a cluster and its client that a mirror uses. It has no timers, so a history takes milliseconds. */
+/**
+ * A fake cluster and client with only the features that a mirror uses. It has no timers, so a simulation takes
+ * milliseconds.
+ */
 import type { Compare, RangeRequest, RequestOp, TxnRequest } from '../../../../src/api/gen/etcdserverpb.ts';
 import type { KeyValue } from '../../../../src/api/gen/mvccpb.ts';
 import { Code, errors, RpcError, type Status } from '../../../../src/api/status.ts';
@@ -85,7 +88,7 @@ export class ModelCluster {
     return copyState(this.#state);
   }
 
-  /** Also ends all watches, and lets the short leases of running mirrors expire. */
+  /** Restores a backup, closes all watches, and expires the short leases of running mirrors. */
   restore(backup: ModelState, bumpRevision = 0): void {
     this.#state = { ...copyState(backup), revision: backup.revision + bumpRevision };
     for (const [id, ttl] of this.#state.leases) if (ttl < 60) this.#state.leases.delete(id);

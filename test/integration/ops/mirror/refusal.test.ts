@@ -1,4 +1,4 @@
-// The cases in which an ordinary history and an accident look alike.
+// Tests whether the mirror refuses to sync in cases where normal changes and data loss look alike.
 import { expect, it } from 'vitest';
 import { decideRefusal, type Effect, type MirrorFacts } from '../../../../src/ops/mirror/refusal.ts';
 

@@ -229,7 +229,7 @@ describe.concurrent('make-mirror --sync', { timeout: 120_000 }, () => {
     'ordinary case: accepts a seeded standby whose keys were since %s',
     async (change, context) => {
       const { source, destination, mirror, converged } = await setUp(context);
-      // The same revisions as after a restore.
+      // Give both clusters the same revisions, as if the standby had been restored from the source's backup.
       await Promise.all([fill(source, 'a/', 100), fill(destination, 'b/', 100)]);
       if (change === 'replaced') await source.client.call(KV.deleteRange, deleteAll);
       await fill(source, 'a/', 100, 'newer');

@@ -1,4 +1,4 @@
-// The machine goes down at every write, sync, rename and truncation of a stop and of a start: what was acknowledged is there, and the directory starts.
+// Crashes a member at every disk operation of shutdown and start-up. It must restart with all acknowledged writes.
 // @module-tag windows-disk
 import { describe, expect, it } from 'vitest';
 import { SimMember } from '../../../unit/server/bootstrap/sim-member.ts';
@@ -13,7 +13,7 @@ async function living(seed: number): Promise<SimMember> {
   return member;
 }
 
-/** Starts until it serves, with all that was acknowledged, and then goes on. */
+/** Asserts that the member starts, has all acknowledged keys, and accepts a new write. */
 async function expectWhole(member: SimMember, where: string): Promise<void> {
   expect(await member.start(), where).toBe(true);
   for (let i = 0; i < 4; i++) expect(await member.get(`k${i}`), where).toBe(`v${i}`);
@@ -24,7 +24,7 @@ async function expectWhole(member: SimMember, where: string): Promise<void> {
 }
 
 interface Case {
-  /** Leaves the member down, or alive before its stop. */
+  /** Sets up the case. The member is left stopped, or running if the case tests shutdown. */
   readonly prepare: (member: SimMember) => Promise<void>;
   readonly run: (member: SimMember) => Promise<boolean>;
 }
@@ -45,7 +45,7 @@ const cases: Readonly<Record<string, Case>> = {
   'the import of an externally modified bbolt file': {
     async prepare(member) {
       await member.stop();
-      // The file's head is not what this program wrote.
+      // Change the recorded file header, so that the database file looks externally modified.
       const mark = member.disk.open(`${snapDir}/db.exported`, { write: true });
       mark.write(Buffer.from('changed'), 4000);
       mark.close();
@@ -118,7 +118,7 @@ describe('data directory crash recovery', () => {
           expect(done).toBe(true);
           member.disk.kill();
         }
-        // Only an unreadable file leaves its place before the placeholder is there.
+        // A file must exist at `db` at all times, unless it was unreadable and moved to `db.damaged`.
         if (hadFile && member.disk.stat(`${snapDir}/db.damaged`) === undefined)
           expect(member.disk.stat(`${snapDir}/db`)?.isDirectory, `${name}, operation ${k}`).toBe(false);
         await expectWhole(member, `${name}, operation ${k}`);

@@ -1,4 +1,5 @@
-// Three members on one event loop: leader and follower paths, forwarding, membership, lost leaders.
+// Tests three members in one process: requests to leaders and followers, forwarding, membership changes and leader
+// loss.
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { KV, Lease } from '../../../../src/api/gen/methods.ts';
 import { errors } from '../../../../src/api/status.ts';
@@ -20,7 +21,7 @@ const get = async (s: RunningServer, key: string, serializable = false): Promise
 
 it('raises the cluster version as soon as a late member of a new cluster has started', async () => {
   const cluster = new TestCluster(['a', 'b', 'c']);
-  // Without the periodic check of the versions.
+  // Disable the periodic version check, which runs every 4 s.
   const { every } = RealClock.prototype;
   const timers = vi.spyOn(RealClock.prototype, 'every').mockImplementation(function (this: RealClock, ms, fn) {
     return every.call(this, ms, ms === 4000 ? () => {} : fn);
@@ -103,7 +104,7 @@ describe('a three-member cluster', () => {
     await until('it to have all', () => follower.member.appliedIndex >= cluster.leader!.member.appliedIndex);
     await cluster.stopOne(name);
     cluster.disks.set(name, new MemoryDisk({ defer: (fn) => void setImmediate(fn) }));
-    // It never gets so far as to serve.
+    // Do not await the start, since the member stops before it serves.
     cluster.startOne(name).catch(() => {});
     await until('its end', () => cluster.fatal.length > 0);
     expect(cluster.fatal.splice(0)).toMatchObject([{ code: 'lost' }]);

@@ -1,5 +1,6 @@
-// A follower with its real loop, log and snapshot files goes down at every disk operation of a life with segment cuts, own snapshots, received ones and
-// purges that keep next to nothing; what it acknowledged must be there when it comes back, and the start must find a way to it.
+// Crashes a follower, with its real ready loop, WAL and snapshot files, at every disk operation. The workload includes
+// segment rotation, local and received snapshots, and aggressive purging. The follower must restart with all
+// acknowledged entries.
 // @module-tag windows-disk
 import { expect, test } from 'vitest';
 import type { Clock } from '../../../../src/base/clock.ts';
@@ -24,15 +25,15 @@ const walDir = 'data/wal';
 const snapDir = 'data/snap';
 const storePath = 'data/store';
 const confState = voters(1, 2, 3);
-/** Longer than any life: the leader does not fall silent. */
+/** Longer than any run, so that the follower never starts an election. */
 const electionTicks = 100_000;
 
-/** The leader's side of things, which outlives every crash of the follower. */
+/** A simulated leader, whose state survives the follower's crashes. */
 class Leader {
   readonly log: Entry[] = [];
   term = 1;
   commit = 0;
-  /** Acknowledged by the follower in this term, and ever: none of that may be missing. */
+  /** The highest index that the follower has acknowledged in this term. No entry up to it may be lost. */
   match = 0;
   next = 1;
 
@@ -45,7 +46,7 @@ class Leader {
       this.log.push({ Type: 0, Term: this.term, Index: this.log.length + 1, Data: random.bytes(random.u32() % 400) });
   }
 
-  /** Another member leads: what was not committed is replaced. */
+  /** Simulates a leader change, which overwrites uncommitted entries. */
   succeed(): void {
     this.term++;
     this.log.length = Math.max(this.commit, this.log.length - 2);
@@ -76,7 +77,7 @@ class Leader {
     else {
       this.match = Math.max(this.match, m.index);
       this.next = this.match + 1;
-      // The leader and this one are a majority.
+      // The leader and this follower form a quorum.
       if (this.termAt(this.match) === this.term) this.commit = Math.max(this.commit, this.match);
     }
   }
@@ -109,13 +110,13 @@ class Follower {
     this.disk.settle();
   }
 
-  /** Whatever a former life had under way is gone with it. */
+  /** Returns a clock for a new process. Callbacks of earlier processes are dropped. */
   #clockOfLife(): Clock {
     const life = ++this.#life;
     return whileAlive(this.#clock, () => life === this.#life);
   }
 
-  /** A start as `bootstrap` makes it. */
+  /** Starts the follower with the same steps as `bootstrap`. */
   start(): void {
     const { disk, leader } = this;
     const clock = this.#clockOfLife();
@@ -137,7 +138,7 @@ class Follower {
     }
     this.#snapshotter = snapshotter;
     const store = this.#readStore();
-    // The revision log sees to itself after a failed sync; here all of it is written anew.
+    // The real store recovers from a failed sync by itself. This fake one is simply rewritten.
     this.#runNow(storeOps(disk, store));
     const position = recovered?.snapshot?.metadata;
     const snapshotIndex = position?.index ?? 0;
@@ -167,7 +168,7 @@ class Follower {
       }),
     );
     this.#run(clock, raft, store, snapshotIndex);
-    // A leader finds out anew how far it can go on.
+    // After a restart, the leader probes the follower's log again from the end.
     leader.next = leader.log.length + 1;
   }
 
@@ -270,7 +271,7 @@ class Follower {
     this.loop.start();
   }
 
-  /** One thing that happens to a member, and a little time for what follows from it. */
+  /** Performs one random event, then runs a few clock steps. */
   act(): void {
     const { leader, random } = this;
     const loop = this.loop as ReadyLoop;
@@ -288,7 +289,7 @@ class Follower {
     } else this.#sendSnapshot(loop);
     for (let i = random.u32() % 24; i > 0; i--) {
       this.#clock.step();
-      // Its timer knows nothing of what is under way.
+      // Purge at random moments, since the real purge timer is independent of work in progress.
       if (random.u32() % 6 === 0) this.#purge();
     }
   }
@@ -298,7 +299,7 @@ class Follower {
       (this.#snapshotter as Snapshotter).purge(this.keep).length + (this.#wal as WAL).purge(this.keep).length;
   }
 
-  /** The others went on without this one: what it lacks is committed, and comes as a database. */
+  /** Commits entries without the follower, then sends it a snapshot. */
   #sendSnapshot(loop: ReadyLoop): void {
     const { leader, disk, random } = this;
     leader.append(1 + (random.u32() % 12), random);
@@ -334,13 +335,16 @@ class Follower {
     return { index: view.getFloat64(0), term: view.getFloat64(8) };
   }
 
-  /** The process ends by itself, the machine goes on. */
+  /** Simulates a process exit without a power loss. */
   #end(error: DiskError): void {
     this.#life++;
     throw error;
   }
 
-  /** Some syncs fail until the process ends of it, or `acts` are over; what the system has in memory is there for the next one. */
+  /**
+   * Runs up to `acts` events with random sync failures, which end the process. The page cache survives for the next
+   * start.
+   */
   liveWithErrors(acts: number): void {
     const { disk } = this;
     disk.faults.syncError = 0.03;
@@ -357,7 +361,7 @@ class Follower {
     disk.kill();
   }
 
-  /** Goes through `acts`; true when the machine went down, in the `crashIn`-th disk operation. */
+  /** Runs `acts` events with a crash at disk operation `crashIn`. Returns whether the crash occurred. */
   live(acts: number, crashIn: number): boolean {
     const { disk } = this;
     const { epoch } = disk;
@@ -402,7 +406,7 @@ test.each(['nothing', 'all', 'random'] as const)(
       for (let k = 1; ; k++) {
         const member = new Follower(7 + keep, keep, crashKeeps);
         const crashed = member.live(60, k);
-        // Twice, as a start writes too.
+        // Restart twice, since recovery itself writes to the disk.
         member.live(3, Infinity);
         member.live(3, Infinity);
         ownSnapshots += member.seen.ownSnapshots;

@@ -1,4 +1,5 @@
-// What a member does when its place in the cluster is in doubt: before it has heard of the others, when its raft stands still, as the last one left.
+// Tests a member in uncertain cluster states: before it hears from its peers, while raft is stalled, and as the last
+// member.
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { Metadata } from '../../../../src/api/gen/etcdserverpb.ts';
 import { Lease } from '../../../../src/api/gen/methods.ts';
@@ -21,17 +22,17 @@ it('a joined member that restarts with nothing applied waits for peers without s
   for (const dir of ['a', 'a/member', 'a/member/snap']) disk.mkdir(dir, 0o700);
   const options = { disk, dir: 'a/member/wal', log: silentLog, clock: new RealClock(), onFatal: () => {} };
   const wal = WAL.create(options, Metadata.encode({ NodeID: 7n, ClusterID: 8n }));
-  // It has heard of a leader, and was sent nothing.
+  // The member has seen a leader's term, but has received no entries.
   await new Promise<void>((resolve) => wal.save([], { term: 2, vote: 0n, commit: 0 }, true, resolve));
   await wal.close();
   const defer = vi.spyOn(RealClock.prototype, 'defer');
-  // It is ready when it has published itself: never.
+  // Do not await the start: without peers, the member never becomes ready.
   void cluster.startOne('a');
   await until('the member', () => cluster.servers.has('a'));
   const { member } = cluster.servers.get('a')!;
   defer.mockClear();
   await sleep(200);
-  // A few for each of some ten ticks.
+  // About ten ticks have passed, and each may defer a few calls.
   expect(defer.mock.calls.length).toBeLessThan(100);
   expect(member.isLeader).toBe(false);
   await cluster.stop();
@@ -46,7 +47,7 @@ describe('the leader of a two-member cluster', () => {
     await cluster.start();
     await until('a leader', () => cluster.leader !== undefined);
     const { member } = cluster.leader!;
-    // The other hears no more, so that nothing is committed.
+    // Partition the members, so that nothing can be committed.
     for (const name of cluster.servers.keys()) cluster.cut.add(name);
     const ended: string[] = [];
     const note =
@@ -73,7 +74,7 @@ describe('the leader of a two-member cluster', () => {
 
   it('persists a configuration change before responding', async () => {
     cluster = new TestCluster(['a', 'b']);
-    // The store commits what it is asked to commit, and nothing else.
+    // The long batch interval means that the store commits only when explicitly asked to.
     await cluster.start(['--backend-batch-interval=1h', '--strict-reconfig-check=false']);
     await until('a leader', () => cluster.leader !== undefined);
     const leader = cluster.leader!.member;
@@ -115,7 +116,7 @@ describe('the leader of a two-member cluster', () => {
       },
     });
     await until('both to be held', () => held.length === 2);
-    // Longer than three heartbeats of 20 ms.
+    // Wait longer than three heartbeat intervals of 20 ms.
     const since = Date.now();
     await until('three heartbeats', () => Date.now() > since + 100);
     answers.length = 0;

@@ -1,4 +1,4 @@
-// Ports of this machine that are taken before anything is served on them.
+// Tests ReservedPort, which binds a port before the server is ready to serve on it.
 import { expect, it } from 'vitest';
 import { formatListenAddress, ReservedPort } from '../../../../src/server/http/addresses.ts';
 import { scratch } from '../../../support/member.ts';

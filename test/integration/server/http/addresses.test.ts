@@ -1,4 +1,4 @@
-// Which addresses a listen URL stands for. Nothing is bound here: an address for all interfaces would be open to the network.
+// Tests how listen URLs map to bind addresses. Nothing is bound, since a wildcard address would be open to the network.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -6,7 +6,7 @@ import { parseListenAddress } from '../../../../src/server/http/addresses.ts';
 import { scratch } from '../../../support/member.ts';
 
 it.each([
-  // No host: Node listens on both families, as Go does for either family's address of all interfaces.
+  // With an empty host, Node listens on IPv4 and IPv6, as Go does for either wildcard address.
   ['http://0.0.0.0:2379', { host: '', port: 2379 }],
   ['https://[::]:2379', { host: '', port: 2379 }],
   ['http://localhost:2379', { host: '127.0.0.1', port: 2379 }],

@@ -51,7 +51,7 @@ const kv = {
 let member: Member;
 beforeAll(async () => {
   member = await startOn(new FaultyDisk(memberClock));
-  // More than the kernel's socket buffers hold.
+  // Store more data than the kernel's socket buffers hold.
   for (let i = 0; i < 16; i++) await member.client.put(`large/${i}`, 'v'.repeat(1e6));
   await member.client.put('small/a', 'v');
   return () => member.stop();
@@ -167,7 +167,7 @@ describe.each([
     const { upload, response } = begin(request);
     for (let at = 0; at < request.body.length; at += progressBytes) {
       await new Promise((written) => upload.write(request.body.subarray(at, at + progressBytes), written));
-      // A round trip, during which the member reads that part.
+      // Make a round trip, so that the member reads this chunk before the clock advances.
       await succeeds(list('small'));
       clock.advance(defaultWireLimits.bodyMs / 3);
     }
@@ -201,7 +201,7 @@ describe.each([
 
   it.each([
     { count: 100, bytes: 1e6, limits: {} },
-    // More than the limit within the streams' first windows.
+    // Here, the streams' initial flow-control windows together exceed `heldBytesMax`.
     { count: 200, bytes: 100_000, limits: { heldBytesMax: 8e6 } },
   ])('slows $count concurrent uploads of $bytes bytes, and resets none', async ({ count, bytes, limits }) => {
     await listen(limits);

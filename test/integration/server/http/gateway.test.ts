@@ -1,4 +1,4 @@
-// The JSON gateway of a whole member: bodies in pieces, refusals, WebSocket.
+// Tests a member's JSON gateway: chunked bodies, error responses and WebSockets.
 import { createHash, randomBytes } from 'node:crypto';
 import http from 'node:http';
 import net from 'node:net';
@@ -101,7 +101,7 @@ describe('JSON gateway', () => {
       request.write('{"ID":"7"}');
     });
     expect(lines[0]).toContain('"result"');
-    // What follows cannot be understood: the stream ends there.
+    // The stream ends at the malformed input, so there is no second line.
     expect(lines).toHaveLength(1);
     expect((await post('/v3/kv/put', ['\xff'])).status).toBe(400);
   });
@@ -134,7 +134,7 @@ describe('JSON gateway', () => {
     const silent = await WebSocketClient.open(port, '/v3/watch');
     silent.send('{"create_request":{"key":"d3M="}}');
     expect(await silent.next()).toMatchObject({ result: { created: true } });
-    // Only its half of the connection, without a word: the member ends the other half.
+    // If the client half-closes without a close frame, the member closes its side too.
     silent.leave();
     await silent.closed;
 
@@ -144,7 +144,7 @@ describe('JSON gateway', () => {
     expect(await WebSocketClient.refused(port, '/nope')).toContain('404');
     expect(await WebSocketClient.refused(port, '/v3/watch', 8)).toContain('400');
 
-    // Of a call that takes one request a second one is left alone.
+    // A unary call ignores a second request on the same WebSocket.
     const twice = await WebSocketClient.open(port, '/v3/kv/put');
     const before = (await member.client.get('ws2')).header!.revision;
     twice.send('{"key":"d3My"}');
@@ -154,7 +154,7 @@ describe('JSON gateway', () => {
   });
 });
 
-/** As much of a WebSocket client as the test needs. */
+/** A minimal WebSocket client. */
 class WebSocketClient {
   readonly closed: Promise<void>;
   readonly #socket: net.Socket;

@@ -1,3 +1,4 @@
+// Tests the HTTP API under /kv.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';

@@ -1,4 +1,4 @@
-// One damaged row of a member that is alone costs one row: its value is changed in the files, and everything else goes on.
+// Tests that a corrupt row on a single member affects only that row, while everything else keeps working.
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -25,7 +25,10 @@ afterEach(() => {
 
 const damageValue = (bytes: Buffer): void => void (bytes[bytes.indexOf('DAMAGE-ME')] = 0x21);
 
-/** A data directory in which the newest value of `bad` is damaged, or what `damage` does to the log; 200 other keys are sound. */
+/**
+ * Creates a data directory with 200 intact keys, and applies `damage`, which by default corrupts the newest value of
+ * `bad`.
+ */
 async function withDamage(damage = damageValue): Promise<string> {
   const dataDir = join(mkdtempSync(join(tmpdir(), 'tsetcd-damaged-')), 'data');
   places.push(join(dataDir, '..'));
@@ -77,7 +80,7 @@ describe('a single member with a corrupt record', () => {
         100,
       );
       await corruptRaised(member);
-      // Raised, and still served: it stands for this row alone.
+      // The member keeps serving despite the CORRUPT alarm, since it concerns only this row.
       await client.put('a/07', '7');
       const { header } = await client.call(rpc.KV.range, { key: Buffer.from('a/07') });
       await client.call(rpc.KV.compact, { revision: header?.revision ?? 0, physical: true });
@@ -164,7 +167,7 @@ describe('a single member with a corrupt record', () => {
     const { client } = member;
     await expect(client.getText('bad')).rejects.toThrow(damaged);
     await corruptRaised(member);
-    // A member that replays the log refuses this write, since the alarm is on.
+    // A new member replaying the log would reject this write because of the alarm, and so diverge.
     await client.put('bad', 'good');
     for (const isLearner of [true, false])
       await expect(client.call(rpc.Cluster.memberAdd, { peerURLs: ['http://127.0.0.1:1'], isLearner })).rejects.toThrow(

@@ -1,4 +1,5 @@
-// Random operations give what the list of versions gives, at every revision that is not compacted, while compactions and sliced reads run.
+// Compares the MVCC store with a model at every uncompacted revision, under random operations, compactions and sliced
+// reads.
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import type { RangeQuery, RangeResult } from '../../../../src/server/mvcc/types.ts';

@@ -1,4 +1,5 @@
-// The rows that a compaction left, listed from a real index: from its file, or key by key where that cannot be done.
+// Tests listing the rows that survive a compaction: from the index file, or by walking the index where that is not
+// possible.
 import { describe, expect, it } from 'vitest';
 import { ProtoReader } from '../../../../src/api/proto-io.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
@@ -23,7 +24,7 @@ class World {
   readonly #history = new Map<string, { main: number; sub: number; isPut: boolean }[]>();
   /** How often the index was walked key by key. */
   walks = 0;
-  /** In how many steps, between which other work may run. */
+  /** The number of steps that those walks took. Other work may run between steps. */
   walkSteps = 0;
 
   constructor(indexRunBytes?: number) {
@@ -102,7 +103,7 @@ class World {
     return rows.sort();
   }
 
-  /** Like `settle`, without leaping to the end of the time for which a list is held. */
+  /** Like `settle`, but advances in 10 ms steps, so that the clock does not jump to the listing's expiry. */
   async #soon<T>(promise: Promise<T>): Promise<T> {
     const tick = this.clock.every(10, () => undefined);
     return settle(this.clock, promise).finally(() => tick.cancel());

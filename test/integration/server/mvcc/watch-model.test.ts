@@ -1,5 +1,6 @@
-// Watches under random schedules: slow receivers, compactions, cancels, snapshots installed. Every watch is ordered, unique, reliable, atomic,
-// resumable, bookmarkable, filtered rightly, and its former values are right (G-W-1 … G-W-10).
+// Tests the watch guarantees G-W-1 to G-W-10 with random slow receivers, compactions, cancellations and snapshots.
+// Every watch must be ordered, unique, reliable, atomic, resumable and bookmarkable, with correct filters and previous
+// values.
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import type { WatchOptions } from '../../../../src/server/mvcc/types.ts';
@@ -10,14 +11,14 @@ import { ListModel, type ModelVersion } from '../../../unit/server/mvcc/list-mod
 
 const bufferBytes = 2000;
 
-/** One watch and the rules it has to keep. */
+/** Checks the events of one watch against the model. */
 class Watch {
-  /** Events received, one string each: comparing them is most of the run. */
+  /** The received events, kept as strings because comparing them dominates the run time. */
   readonly seen: string[] = [];
   readonly options: WatchOptions;
   readonly from: string;
   readonly end: string | undefined;
-  /** First revision wanted. */
+  /** The first revision that the watch must deliver. */
   readonly start: number;
   watcher: Watcher | undefined;
   cancelled = false;
@@ -34,7 +35,7 @@ class Watch {
     this.start = options.startRev === 0 ? storeRev + 1 : options.startRev;
   }
 
-  /** Events that should come, up to a revision. */
+  /** Returns the expected events up to revision `upTo`. */
   expected(upTo: number): string[] {
     return this.#model.log.filter((v) => v.main >= this.start && v.main <= upTo && this.#matches(v)).map(seenOf);
   }
@@ -53,16 +54,16 @@ class Watch {
       this.compactRev = d.compactRev;
       return;
     }
-    // Nothing for a watch of the future (G-W-7).
+    // Nothing may be delivered before the watch's start revision (G-W-7).
     expect(d.rev).toBeGreaterThanOrEqual(this.options.startRev);
     expect(d.rev).toBeLessThanOrEqual(storeRev);
     if (d.events.length === 0) {
-      // Everything up to here was sent (G-W-6).
+      // A progress notification means that all events up to its revision were sent (G-W-6).
       expectSame(this.seen, this.expected(d.rev));
       this.#bookmark = d.rev;
       return;
     }
-    // Whole revisions: a new delivery begins behind the last one (G-W-1, G-W-2, G-W-4).
+    // Revisions are never split, so each delivery starts after the previous one's revision (G-W-1, G-W-2, G-W-4).
     expect(d.events[0]?.modRev).toBeGreaterThan(Math.max(this.#last, this.#bookmark));
     for (const e of d.events) {
       const kv = decodeKv(e.kv);
@@ -77,13 +78,13 @@ class Watch {
         expect(this.options.prevKv && !created).toBe(true);
         expect(decodeKv(e.prevKv)).toEqual(previous);
       } else if (this.options.prevKv && !created && previous !== undefined) {
-        // Left out only when compacted.
+        // The previous value may be omitted only if it was compacted.
         expect(e.modRev - 1).toBeLessThan(compactRev);
       }
     }
   }
 
-  /** At the end: nothing is missing, or what is missing is compacted. */
+  /** Asserts that the watch received every event, unless it was compacted or cancelled. */
   finish(storeRev: number): void {
     if (this.compactRev === 0 && !this.cancelled) {
       expectSame(this.seen, this.expected(storeRev));
@@ -252,13 +253,13 @@ describe.each([1, 2, 3, 4])('watches under a random schedule (seed %d)', (seed) 
           h.clock.settle(() => !h.store.watchers.owesEvents);
           h.backend = leader.backend.copy({ clock: h.clock, journal: true });
           h.store.restore(h.backend);
-          // As apply does: nothing is written until all watchers are in their new groups.
+          // Like the real apply loop, write nothing until all watchers are regrouped after the snapshot.
           h.clock.settle(() => !h.store.watchers.owesEvents);
           expect(h.store.currentRev).toBe(model.rev);
           expect(h.store.compactRev).toBe(model.compactRev);
         } else if (leader !== undefined && behind === 0 && pick(200) === 0) behind = 1 + pick(150);
         for (const { stream } of streams) {
-          // One delivery may be larger than the limit, alone.
+          // A single delivery may exceed the buffer limit, so check only streams with several blocked watchers.
           const s = stream as WatchStream;
           if (s.victims.size > 1) expect(s.keptBytes).toBeLessThanOrEqual(bufferBytes + 6 * 600);
         }
@@ -278,11 +279,11 @@ describe.each([1, 2, 3, 4])('watches under a random schedule (seed %d)', (seed) 
       expect(h.store.watchers.pendingEvents).toBe(0);
       expect(h.store.watchers.watcherCount).toBe(watches.filter((w) => !w.cancelled && w.compactRev === 0).length);
       expect(h.backend.openScans).toBe(0);
-      // The run met what it is about.
+      // Check that each situation occurred often enough for the test to be meaningful.
       expect(compactions).toBeGreaterThan(10);
       expect(compacted).toBeGreaterThan(5);
       expect(refusals).toBeGreaterThan(50);
-      // Watchers that a compaction ended keep their stream from one until they are cancelled.
+      // Progress notifications are rare, since a compacted watcher blocks them on its stream until it is cancelled.
       expect(bookmarks).toBeGreaterThan(4);
       expect(watches.length).toBeGreaterThan(200);
       expect(watches.reduce((n, w) => n + w.seen.length, 0)).toBeGreaterThan(5000);

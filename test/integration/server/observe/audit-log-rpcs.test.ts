@@ -1,4 +1,5 @@
-// Each RPC that changes something leaves a line that says who did what, by gRPC and by the JSON gateway. A new RPC fails here until it is listed.
+// Tests that each mutating RPC is audited with its user, over gRPC and the JSON gateway. A new RPC fails here until it
+// is listed.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -26,10 +27,10 @@ import { until } from '../../../support/wait.mjs';
 type Entry = Readonly<Record<string, unknown>>;
 interface Deed {
   readonly method: { readonly path: string };
-  /** `n` makes names of its own for each way to the member. */
+  /** Builds the request. `n` differs between gRPC and the gateway, to keep names unique. */
   readonly request: (n: string) => object;
   readonly says: (n: string) => Entry;
-  /** It cannot be done by a member alone; the line has to say who tried. */
+  /** Set if the RPC fails on a single member. The attempt must still be audited. */
   readonly fails?: true;
 }
 
@@ -37,7 +38,7 @@ const hex = /^[1-9a-f][0-9a-f]*$/;
 const revision = { 'at-revision': expect.any(Number) as number };
 const someLease = expect.stringMatching(hex) as string;
 
-/** Nobody listens there. */
+/** Unused ports for the peer URLs of added members. */
 let ports: readonly number[];
 const peerUrl = (n: string): string => `http://127.0.0.1:${ports[n === 'grpc' ? 0 : 1]}`;
 
@@ -134,7 +135,7 @@ const deeds: readonly Deed[] = [
     says: () => ({ version: '2.0' }),
     fails: true,
   },
-  // It changes nothing, and carries everything away.
+  // Snapshot changes nothing, but is audited because it exports all data.
   { method: Maintenance.snapshot, request: () => ({}), says: () => ({}) },
   {
     method: Auth.userAdd,
@@ -207,7 +208,7 @@ beforeAll(async () => {
   await member.client.call(Auth.userGrantRole, { user: 'root', role: 'root' });
   for (const key of ['a', 'b', 'c']) await member.client.put(key, 'secret');
   await enableAuth();
-  // Lines are written in the background, and a test must not take one of these for its own.
+  // The log is written asynchronously. Wait for the set-up's lines, so that no test mistakes them for its own.
   await until('the lines of the set-up', () => entries().some((e) => e['call'] === 'Auth/AuthEnable'));
 });
 afterAll(async () => {
@@ -305,7 +306,7 @@ it('the audit log records a lease expiry without a user or address', async () =>
 it('the audit log names the user of a rejected unary or streaming call', async () => {
   const nobody = connect({ endpoints: member.endpoints, username: 'nobody', password: 'secret' });
   await expect(snapshotOf(nobody)).rejects.toThrow('permission denied');
-  // Refused for its shape, before anybody asks for rights.
+  // This request fails validation before permissions are checked.
   await expect(nobody.call(KV.put, { key: utf8Bytes('') })).rejects.toThrow('key is not provided');
   await nobody.close();
   for (const call of ['Maintenance/Snapshot', 'KV/Put'])

@@ -1,4 +1,4 @@
-// Tracing as a member starts it: spans of its calls reach the collector, the last ones when it stops.
+// Tests that a member's tracing spans reach the collector, and are flushed at shutdown.
 import { type AddressInfo, createServer } from 'node:net';
 import { expect, it } from 'vitest';
 import { TraceService } from '../../../../src/api/gen/otlp-collector.ts';

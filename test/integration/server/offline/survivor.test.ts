@@ -1,4 +1,4 @@
-// What is left of a cluster that has lost its majority: how far each log goes, and one member that goes on alone.
+// Tests recovery from quorum loss: inspecting the surviving logs, and forcing a single-member cluster.
 import { beforeEach, describe, expect, it } from 'vitest';
 import { InternalRaftRequest, PutRequest } from '../../../../src/api/gen/etcdserverpb.ts';
 import { ConfChangeCodec } from '../../../../src/api/gen/raftpb.ts';
@@ -39,7 +39,9 @@ const initialCluster = ['m1', 'm2', 'm3'].map((name) => `${name}=${url(name)}`).
 let disk: MemoryDisk;
 let tool: OfflineToolContext;
 
-/** The data directory of one of three members, whose log goes on behind the restore (index 3, term 1) with entries of these terms. */
+/**
+ * Restores one of three members (index 3, term 1), appends entries with these terms, and returns its data directory.
+ */
 async function member(name: string, terms: readonly number[], commit = 3, walDir = ''): Promise<string> {
   const dataDir = `/${name}`;
   await restoreSnapshot(tool, {
@@ -68,7 +70,7 @@ async function member(name: string, terms: readonly number[], commit = 3, walDir
   return dataDir;
 }
 
-/** Puts a write on its log. */
+/** Appends a write to the member's WAL, as if it had served a client. */
 async function serve(dataDir: string): Promise<void> {
   const { wal, hardState } = WAL.open(
     { disk, clock: new RealClock(), dir: `${dataDir}/member/wal`, log: silentLog, onFatal: () => undefined },
@@ -82,7 +84,7 @@ async function serve(dataDir: string): Promise<void> {
   await wal.close();
 }
 
-/** What is in a directory but its lock. */
+/** Returns the hash of each file in a directory, except the lock file. */
 const contentOf = (dir: string): Record<string, string> =>
   Object.fromEntries(
     Object.entries(readTree(disk, dir)).flatMap(([name, hash]) =>
@@ -108,7 +110,7 @@ describe('readSurvivingMember', () => {
     );
     expect(seen.members.find((m) => m.id === seen.memberId)?.peerUrls).toEqual([url('m1')]);
     expect(contentOf(dir)).toEqual(before);
-    // Nobody is kept out afterwards.
+    // A second read succeeds, so the first has released its lock.
     await readSurvivingMember(tool, dir, '');
   });
 
@@ -233,10 +235,10 @@ describe('forceSingleMemberCluster', () => {
       new Set(members.map((m) => m.id).filter((id) => id !== memberId)),
     );
     expect(contentOf('/copy')).toEqual(before);
-    // Its log cannot be compared any more with those that it left behind.
+    // The rescued log lists the others as removed, so it is no longer comparable with their logs.
     expect((await readSurvivingMember(tool, '/m1', '')).removed).toEqual(new Set(changes.map((c) => c.nodeId)));
     expect((await readSurvivingMember(tool, '/copy', '')).removed).toEqual(new Set());
-    // Nobody holds it any more.
+    // The directory's lock has been released.
     await readSurvivingMember(tool, '/m1', '');
   });
 
@@ -251,7 +253,7 @@ describe('forceSingleMemberCluster', () => {
     expect(() => throwIfWalLostEntries(disk, dir)).not.toThrow();
     expect(disk.stat('/m1/member/sole-by-choice')).toBeDefined();
     expect(disk.stat('/m1/member/others-ran')).toBeUndefined();
-    // The copy is as the directory was.
+    // The backup copy keeps the lost-entries marker.
     expect(() => throwIfWalLostEntries(disk, '/copy/member/wal')).toThrow('its disk was set back');
   });
 
@@ -291,7 +293,7 @@ describe('forceSingleMemberCluster', () => {
     expect(await forceSingleMemberCluster(tool, rescue)).toBe('/m1/before-rescue.2');
     expect(disk.list('/m1/before-rescue.2')).toEqual(['member']);
     expect(disk.list('/')).toEqual(['m1', 's.db']);
-    // The volume is full.
+    // If the volume is full, the copy goes next to the directory instead.
     await serve('/m1');
     const own = volume.fault;
     volume.fault = (op, path, ...range) =>
@@ -310,7 +312,7 @@ describe('forceSingleMemberCluster', () => {
     const since = contentOf('/m1');
     expect(await forceSingleMemberCluster(tool, options)).toBe('/copy.2');
     expect([contentOf('/copy'), contentOf('/copy.2')]).toEqual([before, since]);
-    // A start tells people to take the one with the highest number.
+    // Numbers are not reused, since start-up advises using the copy with the highest number.
     disk.removeTree('/copy');
     await serve('/m1');
     expect(await forceSingleMemberCluster(tool, options)).toBe('/copy.3');
@@ -320,7 +322,7 @@ describe('forceSingleMemberCluster', () => {
     await member('m1', [1, 2], 3);
     await forceSingleMemberCluster(tool, options);
     disk.removeTree('/m1');
-    // Like that copy, and a later leader has begun.
+    // Recreate the original log, plus an entry from a later leader's term.
     await member('m1', [1, 2, 4], 3);
     expect(await forceSingleMemberCluster(tool, options)).toBe('/copy.2');
   });
@@ -339,7 +341,7 @@ describe('forceSingleMemberCluster', () => {
       );
       await expect(readSurvivingMember(tool, '/m1', '')).rejects.toThrow(outdatedDataCopyMessage('/m1'));
       expect(await readSurvivingMember(tool, '/m1.before-rescue', '')).toMatchObject({ lastIndex: 3 + terms.length });
-      // Each has writes of its own now.
+      // After this write, the directory and its copy have diverged, so the directory no longer counts as outdated.
       await serve('/m1');
       expect(await readSurvivingMember(tool, '/m1', '')).toMatchObject({ lastIndex: 8 });
     },

@@ -1,4 +1,4 @@
-// Requests to a peer by TLS: its server is looked at first, and nothing is sent to one that is refused.
+// Tests that PeerClient verifies a TLS server before it sends any request.
 import { readFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:https';
 import { type AddressInfo, createServer as createNetServer } from 'node:net';
@@ -11,7 +11,7 @@ import { until } from '../../../support/wait.mjs';
 
 const temp = scratch();
 let server: Server;
-/** What was asked of the server, by how many connections. */
+/** The paths that the server received, and its counts of opened and closed connections. */
 let paths: string[];
 let connections: number;
 let ended: number;
@@ -60,7 +60,7 @@ it('PeerClient reuses its TLS connection to a verified server', async () => {
   const client = clientThat(undefined);
   for (let i = 0; i < 2; i++) expect(String((await ask(client)).answer?.body)).toBe('here');
   expect([paths, connections]).toEqual([['/version', '/version'], 1]);
-  // An answer may be as long as is allowed.
+  // A response exactly at the size limit is accepted.
   expect((await ask(client, 4)).error).toBeUndefined();
   expect((await ask(client, 3)).error).toContain('the response is too large');
   expect((await ask(client)).error).toBeUndefined();

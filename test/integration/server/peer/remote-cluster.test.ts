@@ -1,4 +1,4 @@
-// What a cluster says to somebody who is not part of it yet: the first of its members that has an answer counts.
+// Tests how a joining member queries an existing cluster. The first member with a usable response wins.
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
@@ -10,7 +10,7 @@ import { RemoteClusterClient } from '../../../../src/server/peer/remote-cluster.
 type Answers = Readonly<Record<string, string>>;
 
 const timeoutMs = 60_000;
-/** Two members; the first has no answer to what is not in `first`. */
+/** Two fake members, which serve the paths in `first` and `second`, and return 500 for all others. */
 let servers: Server[];
 let urls: string[];
 let [first, second]: Answers[] = [];
@@ -84,7 +84,7 @@ it('isStartingAt is true only for a member that is starting with data', async ()
     true,
     false,
   ]);
-  // Nothing depends on a member without data, which may start again and again.
+  // A member without data does not count: nothing depends on it, and it may be in a restart loop.
   for (const answers of [{}, { '/members/own-id': peerStartingEmptyMessage }]) {
     second = answers;
     expect(await remote.isStartingAt(urls, timeoutMs)).toBe(false);

@@ -1,4 +1,5 @@
-// How long the second family of addresses is waited for: a moment when there are some of the first, else until its answer is there.
+// Tests how long a DNS lookup waits for IPv6 addresses: briefly if there is an IPv4 address, and otherwise until the
+// answer.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
@@ -41,7 +42,7 @@ it('the peer DNS lookup waits for a late IPv6 answer when there is no IPv4 addre
   const found = find('six.');
   while (dns.late.length === 0) await new Promise((resolve) => setImmediate(resolve));
   dns.silentOnIpv6 = false;
-  // These answers come behind the one that says that there is none of the first family.
+  // This second lookup ensures that the first has already received its empty IPv4 answer.
   expect(await find('both.')).toBe('127.0.0.5 fd00::6');
   vi.advanceTimersByTime(1000);
   for (const send of dns.late.splice(0)) send();

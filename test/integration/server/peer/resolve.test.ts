@@ -1,4 +1,4 @@
-// Names as the machine resolves them: the search list of resolv.conf, /etc/hosts, several addresses and families.
+// Tests peer name resolution: the search list of resolv.conf, /etc/hosts, multiple addresses, and IPv4 and IPv6.
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
@@ -93,7 +93,7 @@ describe('createPeerDnsLookup', () => {
 
   it('retries when the name server does not answer the first two attempts', async () => {
     dns.addresses.set('slow', ['127.0.0.5']);
-    // One question for each family.
+    // Each attempt sends two queries, for IPv4 and IPv6.
     dns.silentFor = 4;
     const answer = await find(
       createPeerDnsLookup(() => 0, files),
@@ -142,7 +142,7 @@ describe('createPeerDnsLookup', () => {
     expect(await find(lookup, 'bare.')).toBe('lookup bare.: no such host');
     writeFileSync(files.resolv, 'nameserver 127.0.0.1:1\n');
     expect(await find(lookup, 'bare.')).toBe('lookup bare.: no name server answers');
-    // Without servers in the file the system's own are asked: names of the hosts file need none.
+    // Without resolv.conf, the system's name servers would be used, but a name in the hosts file needs no query.
     rmSync(files.resolv);
     expect(await find(lookup, 'two')).toBe('127.0.0.9 ::9');
   });
@@ -169,7 +169,7 @@ describe('createPeerDnsLookup', () => {
 
   it('merges concurrent lookups, caches the result and reloads a changed resolv.conf', async () => {
     let now = 0;
-    // An earlier test's question may still be repeated.
+    // Count only this test's queries, since an earlier test's may still be retried.
     const asked = (): number => dns.queries.filter((name) => name.startsWith('m.')).length;
     const lookup = createPeerDnsLookup(() => now, files);
     dns.addresses.set('m.default.svc.cluster.local', ['127.0.0.7']);

@@ -1,4 +1,4 @@
-// A stream on which nothing comes any more, or which nobody read for long, against a peer of the test's own.
+// Tests PeerStreamReader against a fake peer, when the stream goes silent or the reading process is paused.
 import { createServer, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo, LookupFunction } from 'node:net';
 import { expect, it } from 'vitest';
@@ -13,7 +13,9 @@ import { until } from '../../../support/wait.mjs';
 
 const readTimeoutMs = 1000;
 
-/** Time that passes only while this process runs: a busy machine is not taken for one that stood still. */
+/**
+ * A clock that advances only while this process runs, so that a busy test machine does not look like a paused process.
+ */
 class RunningTime extends RealClock {
   #ms = 0;
   readonly #timer = setInterval(() => (this.#ms += 10), 10);
@@ -81,7 +83,7 @@ it('PeerStreamReader keeps a silent stream open until its replacement is connect
     await until('a dial that nobody answers', () => dials.some((d) => !d.answered));
     expect(downs[0]).toBe('read stream Message: i/o timeout');
     const live = dials.findLast((d) => d.answered);
-    // The peer must not learn of it, or it would take another way for what it has to say.
+    // The old stream must stay open, or the peer would switch to another route for its messages.
     expect(live?.closed).toBe(false);
     await until(
       'another one',
@@ -111,7 +113,7 @@ it('PeerStreamReader drops messages that were buffered while the process was pau
     encoder.message({ ...MessageCodec.create(), type: MessageType.MsgHeartbeat, to: 1n, from: 2n, term });
     const stream = streams.at(-1);
     stream?.write(encoder.take());
-    // Now, not when this turn is over.
+    // Flush now, instead of at the end of this event loop turn.
     stream?.socket?.uncork();
   };
   const terms: number[] = [];

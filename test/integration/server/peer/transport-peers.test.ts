@@ -1,4 +1,4 @@
-// What the transport does with members that it knows, over the peer port of one that this test serves.
+// Tests how HttpTransport tracks peers and sends them messages and snapshots, against a fake peer.
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
@@ -32,7 +32,7 @@ beforeEach(async () => {
   answer = (_request, response) => void response.writeHead(204).end();
   server = createServer((request, response) => {
     const path = request.url ?? '';
-    // Unless a test opens the streams, everything goes by post.
+    // Leave stream requests unanswered, so that messages use POST unless a test opens the streams.
     if (path.startsWith('/raft/stream/')) return void streams.push(response);
     request.resume();
     request.on('end', () => {
@@ -82,7 +82,7 @@ it('HttpTransport marks a peer active again when stream data arrives after a fai
   await until('the streams', () => transport.linkWith(other).reaches);
   posts[0]!.writeHead(500).end();
   await until('the failure', () => transport.activeSince(other) === undefined);
-  // The first byte of a heartbeat.
+  // Send only the first byte of a heartbeat.
   streams[0]!.write(Buffer.of(0));
   await expect.poll(() => transport.activeSince(other), { timeout: 10_000 }).toBeDefined();
 });
@@ -90,7 +90,7 @@ it('HttpTransport marks a peer active again when stream data arrives after a fai
 describe('HttpTransport.sendSnapshot', () => {
   const message = { ...newRaftMessage(MessageType.MsgSnap, other), from: self };
   let released: number;
-  /** Of a store without rows. */
+  /** Returns a view of an empty store. */
   const view = (): BackendView =>
     ({
       rows: () => ({ next: () => undefined, close: () => undefined }),
@@ -131,7 +131,7 @@ describe('HttpTransport.sendSnapshot', () => {
     };
     for (let i = 0; i < 16; i++) transport.sendSnapshot(message, view());
     await until('all to wait for their answer', () => waiting === 16);
-    // Each view was let go of with its last row.
+    // Each view is released after its last row is sent, before the response arrives.
     expect([released, events]).toEqual([16, []]);
     transport.sendSnapshot(message, view());
     expect(released).toBe(17);
@@ -230,7 +230,7 @@ describe('HttpTransport', () => {
     transport.addPeer(third, urls);
     send(third);
     await until('the message', () => asked.length === 1);
-    // One that nobody knows does not move.
+    // Updating an unknown peer does not add it.
     transport.updatePeer(77n, urls);
     expect(transport.knows(77n)).toBe(false);
   });

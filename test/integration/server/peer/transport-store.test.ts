@@ -1,4 +1,4 @@
-// How a leader decides in which form a member gets the store: files only where they are understood and wanted.
+// Tests that a leader sends a snapshot as store files only to members that accept them, and otherwise as rows.
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterEach, beforeEach, expect, it } from 'vitest';
@@ -19,7 +19,7 @@ let asked: string[];
 let events: string[];
 let transport: HttpTransport;
 let leader: Leader;
-/** Time passes as fast as the test wants it to. */
+/** A real clock whose timers the tests can shorten. */
 const clock = new RealClock();
 const after = clock.after.bind(clock);
 
@@ -64,7 +64,7 @@ afterEach(() => {
   server.close();
 });
 
-/** Sends the store, and returns when raft has heard of it or the store goes as rows. */
+/** Sends the store, and waits until the result is reported to raft or the transfer falls back to rows. */
 async function send(): Promise<string | undefined> {
   const known = events.length;
   transport.sendStore(other, {
@@ -77,14 +77,14 @@ async function send(): Promise<string | undefined> {
     asRows: () => events.push('as rows'),
   });
   await until('an outcome', () => {
-    // Disk threads of the leader.
+    // Run the pending jobs of the leader's disk threads.
     while (leader.clock.step(0));
     return events.slice(known).some((e) => e !== 'released');
   });
   return events.slice(known).join(', ');
 }
 
-/** Answers the question with `text`, and the store with what it takes. */
+/** Builds a fake member that answers the initial GET with `text`, and the upload with `status` and the body `taken`. */
 const member =
   (text: string, status: number, taken: string) =>
   ({ method }: IncomingMessage, response: ServerResponse): void =>

@@ -1,4 +1,4 @@
-// What the transport sends on streams, and that a removal or a stop leaves nothing open.
+// Tests what HttpTransport sends on streams, and that removing a peer or stopping closes all connections.
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
@@ -17,7 +17,7 @@ import { until } from '../../../support/wait.mjs';
 
 const [self, other, third, stranger] = [1n, 2n, 3n, 4n];
 
-/** A stream that a peer has asked for: what each write to it has, messages by type and index. */
+/** A fake outgoing stream that records the type and index of the messages in each write. */
 class Stream {
   bufferedBytes = 0;
   aborted = false;
@@ -39,10 +39,10 @@ class Stream {
 }
 
 let clock: FakeClock;
-/** A peer port that answers nothing: what is open stays so until this side ends it. */
+/** A peer that never responds, so that connections stay open until the transport closes them. */
 let server: Server;
 let urls: string[];
-/** Paths that were asked for, and receivers of messages that came by post. */
+/** The requested paths, and the recipients of the messages sent by POST. */
 let paths: string[];
 let posted: bigint[];
 /** Paths of requests whose connection has ended. */
@@ -51,7 +51,7 @@ let transport: HttpTransport;
 
 beforeEach(async () => {
   clock = new FakeClock();
-  // What is cut after a test is heard of late, and is nothing of the next one.
+  // Capture this test's lists, so that late close events are not recorded in the next test's.
   const [asked, got, over]: [string[], bigint[], string[]] = [[], [], []];
   [paths, posted, ended] = [asked, got, over];
   server = createServer((request) => {

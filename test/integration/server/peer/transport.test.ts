@@ -1,4 +1,4 @@
-// What the transport sends and takes: acknowledgements that newer ones outdo, removed members, messages for others.
+// Tests HttpTransport's merging of acknowledgements, and its handling of removed members and misaddressed messages.
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
@@ -18,10 +18,10 @@ import { until } from '../../../support/wait.mjs';
 const [self, other, gone] = [1n, 2n, 3n];
 let server: Server;
 let transport: HttpTransport;
-/** Type, index and reject of what the other member got. */
+/** The type, index and reject flag of each message that the peer received. */
 let got: string[];
 let stepped: Message[];
-/** What became of snapshots. */
+/** The snapshot results that were reported to raft. */
 let reported: unknown[][];
 
 beforeEach(async () => {
@@ -86,7 +86,7 @@ it('HttpTransport merges consecutive acknowledgements in a batch but sends every
   ]);
   const expected = ['6', '7 rejected', '8', '9', '14'].map((t) => `${MsgAppResp} ${t}`);
   expected.push(`${MsgHeartbeatResp} 10`, `${MsgHeartbeatResp} 11`);
-  // Posts go beside one another: they may come in another order.
+  // POST requests run concurrently, so they may arrive in any order.
   await until(() => got.length >= expected.length);
   expect(got.sort()).toEqual(expected.sort());
 });
@@ -123,13 +123,13 @@ describe('HttpTransport membership', () => {
   it('keeps at most 16 non-peer remotes and evicts the oldest', async () => {
     const { port } = server.address() as AddressInfo;
     const here = [`http://127.0.0.1:${port}`];
-    // Two are there already.
+    // Two remotes already exist, so 14 more reach the limit.
     for (let id = 10n; id < 24n; id++) transport.addRemote(id, here);
     const send = (to: bigint, index: number): void => transport.send([message(MsgHeartbeatResp, to, { index })]);
     send(other, 1);
     await until(() => got.length === 1);
     transport.addRemote(24n, here);
-    // One that is known already takes nobody's place.
+    // Adding a known remote again evicts no other.
     transport.addRemote(24n, here);
     send(other, 2);
     send(10n, 3);

@@ -1,4 +1,4 @@
-// The proxy before a member, all in this process: what is shared, what is not, and that nothing is lost.
+// Tests the gRPC proxy in front of an in-process member: what it shares between clients, and that no events are lost.
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import * as rpc from '../../../../src/api/gen/methods.ts';
 import type { WatchRequest, WatchResponse } from '../../../../src/api/gen/etcdserverpb.ts';
@@ -207,7 +207,7 @@ describe('gRPC proxy Watch', () => {
       await member.client.put('slow', value);
     }
     await until('the other client to have them all', () => other.length === n);
-    // It has lost its place among the shared watches.
+    // The proxy detaches the stalled client from the shared upstream watch.
     await until('the slow one to be left out', () => proxy.metric('etcd_grpc_proxy_watchers_coalescing_total') === 0);
     stream.resume();
     await until('the slow client to catch up', () => got.length >= n);
@@ -216,7 +216,7 @@ describe('gRPC proxy Watch', () => {
   });
 });
 
-/** Messages one after the other. */
+/** Returns a function that waits for the stream's next message. */
 function reader(stream: ClientStream<WatchRequest, WatchResponse>): () => Promise<WatchResponse> {
   const queue: WatchResponse[] = [];
   let wake: (() => void) | undefined;
@@ -376,7 +376,7 @@ describe('gRPC proxy MemberList', () => {
   });
 
   it('registers the proxy again after its lease is revoked', async () => {
-    // A second is soon over here.
+    // Run timers 50 times faster.
     const real = new RealClock();
     const clock: Clock = Object.assign(Object.create(real) as Clock, {
       mono: () => real.mono(),

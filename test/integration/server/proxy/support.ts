@@ -15,11 +15,11 @@ export interface ProxyUnderTest {
   readonly member: EmbeddedMember;
   readonly proxy: GrpcProxy;
   readonly endpoint: string;
-  /** A client through the proxy; closed with it. */
+  /** Creates a client of the proxy, which is closed with the proxy. */
   client(options?: Partial<ClientOptions>): Client;
-  /** The proxy's sample of a metric, 0 without one. */
+  /** Returns the value of one of the proxy's metrics, or 0 if it is absent. */
   metric(name: string): number;
-  /** The member's. */
+  /** Like `metric`, but reads the member's metrics. */
   memberMetric(name: string): number;
   close(): Promise<void>;
 }

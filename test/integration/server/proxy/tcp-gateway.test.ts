@@ -1,4 +1,4 @@
-// The gateway's choice of members, and what goes through it.
+// Tests how the TCP gateway selects members and forwards data.
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import type { Random } from '../../../../src/base/random.ts';
@@ -16,7 +16,7 @@ afterEach(async () => {
   for (const end of ends.splice(0).reverse()) await end();
 });
 
-/** A server that says its name, then echoes until the client's end, then says goodbye. */
+/** Starts a server that sends its name, echoes until the client half-closes, and then sends a goodbye. */
 async function member(
   name: string,
   port = 0,
@@ -59,7 +59,10 @@ async function gatewayTo(
   return gateway;
 }
 
-/** Everything that comes back for what is sent, until the other side ends. Empty when the connection is refused or cut. */
+/**
+ * Sends `text`, and returns everything received until the server closes. Returns '' if the connection is refused or
+ * reset.
+ */
 function talk(port: number, text: string): Promise<string> {
   return new Promise((resolve) => {
     let got = '';

@@ -1,4 +1,4 @@
-// Auth calls on their way into the log, and logins that start over when users change under them.
+// Tests how Auth RPCs become raft proposals, and that a login is retried if users change meanwhile.
 import { describe, expect, it, vi } from 'vitest';
 import type { InternalRaftRequest } from '../../../../src/api/gen/etcdserverpb.ts';
 import { Auth, type MethodDef } from '../../../../src/api/gen/methods.ts';
@@ -101,7 +101,7 @@ describe('Authenticate', () => {
     refused = errors.authFailed;
     expect(await rejectionStatus(login())).toEqual(refused);
     expect(context.logins.remembered).toBe(3);
-    // One that is right clears its connection.
+    // A successful login clears the failures recorded for its connection.
     store.prepare = (_request, done) => done(undefined, proposal);
     member.propose = (_request, _auth, completion) => completion.complete(undefined, result);
     await login();
@@ -140,11 +140,11 @@ describe('Authenticate', () => {
     const leave = vi.spyOn(context.logins, 'left');
     await login();
     expect(looked).toBe(2);
-    // It has left the line the first time.
+    // The login leaves the backoff queue only once, despite the retry.
     expect(leave).toHaveBeenCalledTimes(1);
     changes = Infinity;
     looked = 0;
-    // The password may be an old one.
+    // The login must fail, since the checked password may be outdated.
     expect(await rejectionStatus(login())).toEqual(errors.authOldRevision);
     expect(looked).toBe(10);
     expect(context.logins.waiting).toBe(0);

@@ -1,4 +1,4 @@
-// The table of rules decides before any handler runs: what a handler forgets cannot be forgotten.
+// Tests that the auth rule table is applied before any handler runs, so that no handler can omit the check.
 import { afterEach, describe, expect, it } from 'vitest';
 import { KV, Lease, Maintenance, methods, Watch, type MethodDef } from '../../../../src/api/gen/methods.ts';
 import { errors } from '../../../../src/api/status.ts';
@@ -9,7 +9,7 @@ import { GrpcHandlerTable } from '../../../../src/wire/call.ts';
 import { InProcessChannel } from '../../../../src/wire/in-process.ts';
 import { RaftlessMember } from '../../../unit/server/services/raftless-member.ts';
 
-/** Auth on, every caller unknown. */
+/** A fake auth store with authentication enabled, which recognizes no caller. */
 const strict = {
   enabled: true,
   revision: 3,

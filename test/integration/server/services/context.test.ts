@@ -1,4 +1,4 @@
-// What calls have in common: their headers, tokens that are younger than the member, and answers put together from parts.
+// Tests behaviour shared by all RPCs: response headers, tokens newer than the applied index, and assembling responses.
 import { expect, it } from 'vitest';
 import { ResponseHeader } from '../../../../src/api/gen/etcdserverpb.ts';
 import { Cluster, KV, Maintenance, Watch } from '../../../../src/api/gen/methods.ts';
@@ -100,7 +100,7 @@ it('a unary call waits for the member to catch up if its token is ahead of the a
   const fails = rejectionStatus(channel.unary(Maintenance.status, {}));
   answer?.(errors.noLeader);
   expect(await fails).toEqual(errors.noLeader);
-  // Who has gone meanwhile is not looked after.
+  // If the call is cancelled while it waits, its handler never runs.
   const abort = new AbortController();
   let served = 0;
   Object.defineProperty(member.cluster, 'members', { value: () => (served++, []) });

@@ -1,4 +1,5 @@
-// Lease calls beside what recordings show: ids, limits, rights that change, and the flow of a keepalive stream.
+// Tests the Lease RPC behaviour that recordings of etcd do not cover: ids, limits, permission changes and keepalive
+// flow control.
 import { describe, expect, it } from 'vitest';
 import { Lease } from '../../../../src/api/gen/methods.ts';
 import { errors, type Status } from '../../../../src/api/status.ts';
@@ -74,7 +75,7 @@ describe('LeaseTimeToLive', () => {
     const { channel, member } = new ServicesFixture({ auth });
     member.lessor.grant(5n, 60);
     const ask = member.leaseTimeToLive.bind(member);
-    // A key out of reach is attached while the leader is asked.
+    // Simulate a forbidden key being attached to the lease while the leader is queried.
     member.leaseTimeToLive = (id, keys, done) => {
       denied = errors.permissionDenied;
       ask(id, keys, done);
@@ -149,7 +150,7 @@ describe('LeaseKeepAlive stream', () => {
     const { renewals, said, call } = keepAlive();
     call.room = false;
     for (let ID = 0n; ID < 128n + 1025n; ID++) call.onMessage?.({ ID });
-    // 128 are in progress, and 1025 wait.
+    // 128 renewals are in progress, and 1,025 are queued.
     expect(said).toEqual(['pause']);
     renewals[0]?.done(undefined, 1);
     expect([said.length, renewals.length]).toEqual([2, 128]);

@@ -1,4 +1,4 @@
-// Requests that wait for something else: renewals for the leader, reads for the read index, while roles change.
+// Tests renewals that wait for the leader, and reads that wait for ReadIndex while roles change.
 import { expect, it } from 'vitest';
 import { KV, Lease } from '../../../../src/api/gen/methods.ts';
 import { errors, type Status } from '../../../../src/api/status.ts';

@@ -1,4 +1,4 @@
-// Server reflection through a channel: what grpcurl asks for, and what it gets when there is no such thing.
+// Tests gRPC server reflection with the requests that grpcurl makes, including those for unknown names.
 import protobuf, { type Method } from 'protobufjs';
 import descriptor from 'protobufjs/ext/descriptor.js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -24,7 +24,7 @@ afterAll(() => member.close());
 const v1 = ServerReflection.serverReflectionInfo;
 const v1alpha = { ...v1, path: v1.path.replace('.v1.', '.v1alpha.') };
 
-/** One stream with these questions; the answers, and how the stream ended. */
+/** Sends these requests on one stream. Returns the responses and the final status. */
 function ask(
   questions: readonly MessageInit<ServerReflectionRequest>[],
   method: typeof v1 = v1,

@@ -1,4 +1,4 @@
-// Streams end once, whoever ends them, and let go of what they have taken.
+// Tests that a stream ends exactly once and releases its resources, whichever side ends it.
 import { beforeEach, expect, it } from 'vitest';
 import { Lease } from '../../../../src/api/gen/methods.ts';
 import { errors, type Status } from '../../../../src/api/status.ts';
@@ -59,7 +59,7 @@ it.each<[string, (o: ReturnType<typeof open>) => void, unknown[]]>([
   ])
     again();
   expect(said).toEqual(wanted);
-  // What is taken by one that is over is let go at once.
+  // A cleanup callback registered after the stream has ended runs immediately.
   opened.scope.onStreamEnd(() => said.push('late'));
   expect(said.at(-1)).toBe('late');
 });

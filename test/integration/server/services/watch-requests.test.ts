@@ -1,4 +1,4 @@
-// What a watch stream answers to each request, which events its watchers see, and when it tells of progress.
+// Tests the Watch service: responses to each request, event delivery and progress notifications.
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { WatchRequest, WatchResponse } from '../../../../src/api/gen/etcdserverpb.ts';
 import { Watch } from '../../../../src/api/gen/methods.ts';
@@ -26,7 +26,7 @@ beforeEach(() => {
   w = services.stream(Watch.watch);
 });
 
-/** Sends a request, and gives the next message. */
+/** Sends a request, and returns the next response. */
 async function ask(request: MessageInit<WatchRequest>, of: Stream = w): Promise<WatchResponse> {
   const before = of.received.length;
   of.stream.send(request);
@@ -39,7 +39,7 @@ const events = (m: WatchResponse | undefined): string[] =>
     (e) =>
       `${e.type === 1 ? 'delete' : 'put'} ${bytesToLatin1(e.kv!.key)}${e.prevKv === undefined ? '' : ` was ${bytesToLatin1(e.prevKv.value)}`}`,
   );
-/** What is told of a change: so many events, each with its watcher. */
+/** Runs `change`, waits for `count` events, and returns them with their watch ids. */
 async function eventsOf(change: () => void, count: number): Promise<string[]> {
   const before = w.received.length;
   change();
@@ -98,7 +98,7 @@ describe('a watcher', () => {
       });
       expect(await create('a', { watchId })).toMatchObject({ watchId, created: true, canceled: false });
     }
-    // An id that nobody has is not answered.
+    // Cancelling an unknown watch id gets no response.
     w.stream.send({ cancelRequest: { watchId: 99 } });
     w.stream.send({ cancelRequest: { watchId: -99 } });
     expect((await create('b')).watchId).toBe(0);
@@ -143,12 +143,12 @@ it.each([true, false])(
     write((txn) => txn.put(utf8Bytes('k'), utf8Bytes('later'), 0n));
     w.stream.send({ createRequest: { key: utf8Bytes('x') } });
     if (reads) await until(() => w.received.length > 1);
-    // Long enough for all that goes on without the client.
+    // Give the server time to do everything that it can while the client is not reading.
     else for (let i = 0; i < 20; i++) await new Promise((resolve) => setImmediate(resolve));
     expect(w.received.length > 1).toBe(reads);
     w.stream.resume();
     await until(() => w.received.length === 4);
-    // The answer for another watcher may come before them.
+    // Ignore the other watcher's `created` response, which may arrive before the events.
     const reported = w.received.slice(1).filter((m) => !m.created);
     expect(reported.map((m) => m.events.length)).toEqual([1100, 1]);
     expect(events(reported[1]!)).toEqual(['put k']);
@@ -161,7 +161,7 @@ it.each([true, false])(
 
 it('Watch records send durations separately for control, progress and event responses', async () => {
   const reported: string[] = [];
-  /** Between nothing and what the few looks at the clock take. */
+  /** Returns '' for a plausible duration (between 0 and 1 s), and otherwise text that fails the comparison. */
   const sound = (seconds: number): string => (seconds > 0 && seconds < 1 ? '' : ` ${seconds} s`);
   const kind = (name: string) => ({ observe: (seconds: number) => reported.push(name + sound(seconds)) });
   const watchTimes = {
@@ -279,7 +279,7 @@ describe('Watch create request', () => {
     const channel = new InProcessChannel({ table, clock: member.clock });
     for (const value of ['1', '2']) write((txn) => txn.put(utf8Bytes('a'), utf8Bytes(value), 0n));
     await new Promise((resolve) => member.kv.compact(3, resolve));
-    // The second stream gets the room that the first one had.
+    // Run twice, to check that the first stream frees its share of the watcher limit.
     for (let streams = 0; streams < 2; streams++) {
       w = new RecordedStream(channel.stream(Watch.watch));
       for (const watchId of [7, -7]) {
@@ -306,7 +306,7 @@ describe('a watch progress notification', () => {
       events: [],
       header: { revision: 1 },
     });
-    // One that waits for a revision to come has not got that far.
+    // A watcher with a future start revision suppresses the progress notification.
     await create('a', { startRevision: 9 });
     w.stream.send({ progressRequest: {} });
     expect((await create('a')).created).toBe(true);
@@ -351,7 +351,7 @@ describe('a watch progress notification', () => {
       return w.received.slice(before).map((m) => m.watchId);
     };
     expect(await told(9999)).toEqual([]);
-    // Streams are spread over a tenth of the interval.
+    // The interval has up to 10% jitter.
     expect(await told(1001)).toEqual([0, 1]);
     write((txn) => txn.put(utf8Bytes('a'), utf8Bytes('1'), 0n));
     await until(() => w.received.at(-1)?.events.length === 1);

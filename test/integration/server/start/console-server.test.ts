@@ -1,4 +1,4 @@
-// The console on a member's own URLs: whom it lets in, and how it asks this member and the others.
+// Tests the console that a member serves: its access control, and how it calls this member and the others.
 import { readFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:https';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -155,7 +155,7 @@ describe('member console with auth enabled', () => {
       expect(await statusOf('root', 'top')).toEqual(['root', 200]);
       expect(await statusOf('ann', 'low')).toEqual(['ann', 403]);
       expect((await ask(console, 'key', { key: 'secret' })).status).toBe(401);
-      // Without users every name may do everything: a login that was one of several does not become that of an administrator.
+      // Disabling auth must not turn a restricted user's existing session into one with full access.
       const { token } = JSON.parse((await ask(console, 'login', { name: 'ann', password: 'low' })).text) as {
         token: string;
       };

@@ -1,4 +1,4 @@
-// Ports that a member takes before it touches any data, and how many clients they let in.
+// Tests binding a member's ports before its data is opened, and the ports' connection limits.
 import { type AddressInfo, connect, createServer, type Server } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
@@ -28,7 +28,7 @@ afterEach(async () => {
 });
 
 const base = parsedConfig();
-/** Listens on nothing else. */
+/** Returns a configuration with no listen URLs other than those in `changes`. */
 const configOf = (changes: Partial<ServerConfig>): ServerConfig => ({
   ...base,
   listenPeerUrls: [],
@@ -39,7 +39,7 @@ const configOf = (changes: Partial<ServerConfig>): ServerConfig => ({
   ...changes,
 });
 
-/** A port that somebody else holds. */
+/** Binds a port, so that it is already in use. */
 async function takenPort(): Promise<number> {
   const server = createServer();
   others.push(server);
@@ -129,7 +129,7 @@ describe('reservePorts', () => {
       undo,
     );
     expect(client.map((p) => [p.url, p.plainToo])).toEqual([[`https://${at}`, true]]);
-    // Two that the system picks are two.
+    // Two URLs with port 0 get separate ports.
     const picked = await reservePorts(
       configOf({ listenClientUrls: ['http://127.0.0.1:0', 'https://127.0.0.1:0'] }),
       silentLog,
@@ -230,7 +230,7 @@ describe('wireLimitsFromConfig', () => {
   it.each([
     [[], 7_200_000, 20_000],
     [['--grpc-keepalive-interval=1ms', '--grpc-keepalive-timeout=2ms'], 1, 2],
-    // Off.
+    // Zero disables keepalive.
     [['--grpc-keepalive-interval=0', '--grpc-keepalive-timeout=0'], Infinity, Infinity],
   ])(
     'maps flags %j to a keepalive interval of %d ms and a timeout of %d ms',

@@ -68,7 +68,7 @@ class Machine {
     if (end === 'kill') this.reset(killed);
   }
 
-  /** Leaves what etcd would: a newer bbolt file, WAL and raft snapshots beside the old store. */
+  /** Simulates a run of etcd, which leaves a newer bbolt file, WAL and raft snapshots beside the old store. */
   async runAsEtcd(writes: number): Promise<void> {
     await this.run(0);
     const own = [...this.files()].filter(([path]) => path.startsWith(`${db}.`));
@@ -77,7 +77,10 @@ class Machine {
     this.unpack(new Map(own));
   }
 
-  /** Starts with a fault. Returns the refusal, which has changed nothing; undefined if the member had all its data. */
+  /**
+   * Starts with an injected fault. Returns the error after checking that no file changed, or undefined if no data was
+   * lost.
+   */
   async tryStart({ unreadable = '', code = 'EACCES', args = [] as string[] } = {}): Promise<unknown> {
     const before = this.checksums();
     let isReplaced = false;

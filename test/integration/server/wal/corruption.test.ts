@@ -1,4 +1,5 @@
-// What a crash or rot can do to the bytes of a log, tried exhaustively: the log is whole, cut at a torn tail, or refused; never other content.
+// Exhaustively tests torn writes and bit rot in the WAL. It must open intact, drop a torn tail, or fail, but never
+// return wrong data.
 import { beforeAll, describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { WalError } from '../../../../src/server/wal/errors.ts';
@@ -24,7 +25,7 @@ import {
 const firstName = '0000000000000000-0000000000000000.wal';
 const first = `${dir}/${firstName}`;
 
-/** A machine with these segments and nothing else. */
+/** Creates a simulated machine whose disk has only these WAL segments. */
 function withSegments(files: Readonly<Record<string, Uint8Array>>, segmentBytes = 16_384): Machine {
   const m = createMachine({ segmentBytes });
   m.disk.mkdir(dir, 0o700);
@@ -50,7 +51,7 @@ function offsetsOf(bytes: Uint8Array): number[] {
   return offsets;
 }
 
-/** Content with the last `n` records missing. */
+/** Creates a WAL, fills it with `write`, and returns its files by name. */
 async function build(
   write: (m: Machine, wal: WAL) => Promise<void>,
   segmentBytes = 16_384,
@@ -84,7 +85,7 @@ describe('opening a WAL with a torn tail', () => {
       expect(opened.lastIndex).toBe(4);
       expect(opened.hardState.commit).toBe(2);
       expect(opened.repair?.bytesRemoved).toBe(cut === start ? undefined : lastNonZero(bytes, cut) - start);
-      // The log goes on, and a reader finds what was written then.
+      // The repaired WAL accepts new entries, which can be read back.
       await saveAndWait(m, opened.wal, [entry(5, 2, Buffer.alloc(700, 1)), entry(6, 2)], state(2, 6));
       await closeAndWait(m, opened.wal);
       if (cut !== start) expect(m.disk.list(dir)).toEqual([firstName, `${firstName}.broken`]);
@@ -99,7 +100,7 @@ describe('opening a WAL with a torn tail', () => {
   });
 
   test('repairs it with a warning when there is no space for a backup copy', async () => {
-    // As the write leaves it that filled the disk.
+    // Truncate the last record, as a write that ran out of space would.
     const m = withSegments({ [firstName]: bytes.slice(0, (offsets[offsets.length - 1] as number) - 100) });
     m.disk.faults.freeBytes = 0;
     const opened = open(m);
@@ -115,7 +116,7 @@ describe('opening a WAL with a torn tail', () => {
     const end = offsets[offsets.length - 1] as number;
     const sectors: number[] = [];
     for (let s = Math.floor(start / 512) * 512; s < end; s += 512) sectors.push(s);
-    // Each subset of the sectors that the record lies in, the first cut at the record's start as the rest of it was there before.
+    // Zero each subset of the record's sectors. Bytes before the record were written earlier, so they stay intact.
     for (let subset = 1; subset < 1 << sectors.length; subset++) {
       const torn = bytes.slice();
       for (const [i, s] of sectors.entries())
@@ -152,7 +153,7 @@ describe('opening a WAL with a torn tail', () => {
     const zeroTail = second.slice();
     zeroTail.fill(0, 3584);
     expect((open(withSegments({ ...files, [names[1] as string]: zeroTail }, 4096)) as WalError).code).toBe('corrupt');
-    // A closed segment that ends early at a record's border: its successor's checksum tells.
+    // A closed segment truncated at a record boundary is detected by the next segment's checksum.
     const whole = second.slice();
     whole.fill(0, offsetsIn(files, names[1] as string).at(-2));
     expect((open(withSegments({ ...files, [names[1] as string]: whole }, 4096)) as WalError).code).toBe('corrupt');
@@ -166,15 +167,16 @@ describe('opening a WAL with a torn tail', () => {
     });
     const all = files[firstName] as Uint8Array;
     const at = offsetsOf(all);
-    // The big entry alone is rotten to zeros, in a sector of its own; the state behind it is intact but can no longer be read.
+    // Zero one sector inside the large entry. The HardState after it is intact, but becomes unreachable.
     const torn = all.slice();
     const entryAt = at[at.length - 4] as number;
     const sector = Math.ceil((entryAt + 8) / 512) * 512;
     torn.fill(0, sector, sector + 512);
     const opened = open(withSegments({ [firstName]: torn }));
-    // What remains says commit 2, so nothing contradicts it here: the store's consistent index has to. (The known limit of F-4.)
+    // The remaining commit index is 2, so only the store's consistent index can reveal the loss (the known limit of
+    // F-4).
     expect((opened as OpenedWal).lastIndex).toBe(4);
-    // But where the commit index came first, it tells.
+    // If the commit index was written before the lost entries, the WAL itself detects the loss.
     const early = await build(async (m, wal) => {
       await saveAndWait(m, wal, entries(1, 4), state(1, 2));
       wal.save([], state(1, 6), false, () => {});
@@ -206,7 +208,8 @@ describe('opening a WAL with a torn tail', () => {
   });
 
   test('zeroes the remains of an incomplete write after the last record', async () => {
-    // Two records under way at a crash; the sector with the first's length was lost, the rest was not.
+    // Simulate a crash during two writes: the sector with the first record's length was lost, but later sectors were
+    // written.
     const torn = bytes.slice();
     const end = offsets[offsets.length - 1] as number;
     const from = Math.ceil(end / 512) * 512 + 512;
@@ -259,7 +262,7 @@ describe('opening a WAL with bit rot', () => {
       }
     }
     expect(refused).toBeGreaterThan(10_000);
-    // Only padding and what lies behind the end may change unseen.
+    // Only flips in padding or after the last record may go undetected.
     expect(same).toBeLessThan(refused / 5);
   });
 

@@ -1,4 +1,4 @@
-// The machine goes down at every disk operation of a script, with unsynced changes kept, lost, torn or reordered, and comes up again.
+// Tests WAL recovery after a crash at every disk operation, with unsynced changes kept, lost, torn or reordered.
 // @module-tag windows-disk
 import { describe, expect, test } from 'vitest';
 import type { Entry, HardState } from '../../../../src/raft/types.ts';
@@ -17,10 +17,10 @@ import {
   type Machine,
 } from '../../../unit/server/wal/harness.ts';
 
-/** What a member was promised, and what it has asked for. */
+/** Tracks what was submitted to the WAL, and what the WAL has acknowledged as durable. */
 interface Ledger {
   created: boolean;
-  /** As of the newest `done` that was synced. */
+  /** The state as of the last completed, synced save. */
   ackedEntries: Map<number, Entry>;
   ackedState: HardState;
   ackedLast: number;
@@ -63,7 +63,7 @@ function open(m: Machine, ledger: Ledger): WAL {
     ledger,
   );
   ledger.created = true;
-  // What was found is what counts from now on: it was read, and is acted upon.
+  // Treat the recovered state as acknowledged, since a member would act on it.
   ledger.lastAsked = ledger.ackedLast = opened.lastIndex;
   ledger.ackedEntries = new Map(opened.entries.map((e) => [e.Index, e]));
   ledger.ackedState = opened.hardState;
@@ -82,20 +82,20 @@ function check(
   for (const e of entries) {
     const acked = ledger.ackedEntries.get(e.Index);
     if (acked === undefined || e.Index > ledger.ackedLast) continue;
-    // An acknowledged entry is as it was, or a later term was asked to replace it.
+    // An acknowledged entry must be unchanged, or replaced by one from a later term.
     if (acked.Term === e.Term) expect(Buffer.from(e.Data).equals(Buffer.from(acked.Data))).toBe(true);
     else expect(e.Term).toBeGreaterThan(acked.Term);
   }
   expect(hardState.term).toBeGreaterThanOrEqual(ledger.ackedState.term);
   if (hardState.term === ledger.ackedState.term) expect(hardState.vote).toBe(ledger.ackedState.vote);
   for (const s of ledger.ackedSnapshots) expect(snapshots).toContain(s);
-  // Nothing is there that was never asked for.
+  // The WAL must contain nothing that was never submitted.
   for (const e of entries)
     expect(ledger.asked.has(`${e.Index}/${e.Term}/${Buffer.from(e.Data).toString('base64')}`)).toBe(true);
   expect(hardState.commit).toBeLessThanOrEqual(ledger.commitAsked);
 }
 
-/** One life of the member: opens, then saves a few batches, some while others are under way. Ends when done or when the machine goes down. */
+/** Opens the WAL and saves random batches, some concurrently, until `steps` are done or the machine crashes. */
 function live(m: Machine, ledger: Ledger, random: SeededRandom, steps: number): void {
   const wal = open(m, ledger);
   let term = ++ledger.termAsked;
@@ -104,7 +104,7 @@ function live(m: Machine, ledger: Ledger, random: SeededRandom, steps: number): 
     const kind = random.u32() % 10;
     if (kind === 0 && ledger.commitAsked > 0) {
       const index = 1 + (random.u32() % ledger.commitAsked);
-      // A snapshot of what is in this log has its entry's term.
+      // A snapshot has the term of the entry at its index.
       const snapshot = { index, term: ledger.ackedEntries.get(index)?.Term ?? 0, confState };
       wal.saveSnapshot(snapshot, () => ledger.ackedSnapshots.push(index));
     } else if (kind === 1) {
@@ -122,12 +122,12 @@ function live(m: Machine, ledger: Ledger, random: SeededRandom, steps: number): 
         list.push(entry(from + n, term, random.bytes(random.u32() % 700)));
       for (const e of list) ledger.asked.add(`${e.Index}/${e.Term}/${Buffer.from(e.Data).toString('base64')}`);
       ledger.lastAsked = from + list.length - 1;
-      // A replacement that is under way takes the promise back from what it replaces, acknowledged or about to be.
+      // Pending saves no longer guarantee the entries that this batch overwrites.
       for (const p of promises) p.last = Math.min(p.last, from - 1);
       const promise = { last: ledger.lastAsked };
       promises.push(promise);
       const hardState = state(term, ledger.commitAsked, BigInt(term));
-      // From here on the entries it replaces are no longer promised.
+      // Overwritten entries that were already acknowledged need not survive either.
       for (const index of [...ledger.ackedEntries.keys()]) if (index >= from) ledger.ackedEntries.delete(index);
       ledger.ackedLast = Math.min(ledger.ackedLast, from - 1);
       wal.save(list, hardState, true, () => {
@@ -144,7 +144,7 @@ function live(m: Machine, ledger: Ledger, random: SeededRandom, steps: number): 
 
 const epochOf = new WeakMap<Machine, number>();
 
-/** Runs a life with a crash at operation `k`. True when the crash came. */
+/** Runs `live` with a crash at disk operation `k`. Returns whether the crash occurred. */
 function crashAt(m: Machine, ledger: Ledger, random: SeededRandom, k: number, steps: number): boolean {
   epochOf.set(m, m.disk.epoch);
   m.disk.crashAt = m.disk.operations + k;
@@ -170,7 +170,7 @@ describe('WAL crash recovery', () => {
           const ledger = newLedger();
           try {
             const more = crashAt(m, ledger, new SeededRandom(seed), k, 24);
-            // A second life, of other content, with a crash of its own, then a last look.
+            // Run and crash again with different entries, then reopen for a final check.
             crashAt(m, ledger, new SeededRandom(seed + 77), 1 + ((k * 7) % 40), 8);
             epochOf.set(m, m.disk.epoch);
             open(m, ledger);
@@ -236,7 +236,7 @@ describe('WAL on a failing disk', () => {
       try {
         live(m, ledger, new SeededRandom(seed), 24);
       } catch (error) {
-        // Opening is synchronous and throws.
+        // A disk error during `open` is thrown, since opening is synchronous.
         expect((error as { code: string }).code).toBe('EIO');
       }
       m.disk.faults[fault] = 0;
@@ -259,7 +259,8 @@ describe('WAL on a failing disk', () => {
       open(m, ledger);
       m.disk.settle();
       const random = new SeededRandom(seed);
-      // Several lives without a power failure, with and without errors; some of the errors strike while a log is opened.
+      // Restart several times without a power loss, with and without sync errors. Some errors occur while the WAL is
+      // opened.
       for (let life = 0; life < 4; life++) {
         m.disk.kill();
         epochOf.set(m, m.disk.epoch);

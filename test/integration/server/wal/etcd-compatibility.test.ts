@@ -1,4 +1,5 @@
-// Logs of a real etcd: a recorded one, and, where its binary is at hand, fresh ones in both directions.
+// Tests WAL compatibility with etcd: with recorded files, and in both directions with the real binary if it is
+// installed.
 import { spawn, type ChildProcess } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -42,7 +43,7 @@ function optionsFor(dir: string): WalOptions {
   };
 }
 
-/** The records of a folder's segments as etcd framed them, decoded without our reader. */
+/** Decodes the records of a directory's WAL segments independently of tsetcd's reader. */
 function rawRecords(dir: string): { type: number; data: Uint8Array; segment: number }[] {
   const records: { type: number; data: Uint8Array; segment: number }[] = [];
   for (const [segment, name] of readdirSync(dir)
@@ -160,7 +161,7 @@ if (existsSync(etcd)) {
         const before = readWal(disk, walDir(), noSnapshot);
         expect(before.entries.length).toBe(before.lastIndex);
 
-        // Opened for writing and closed by us: nothing changes for it.
+        // etcd must still start after tsetcd has opened its WAL for writing and closed it.
         const opened = WAL.open(optionsFor(walDir()), noSnapshot);
         expect(opened.lastIndex).toBe(before.lastIndex);
         await opened.wal.close();
@@ -169,7 +170,7 @@ if (existsSync(etcd)) {
         await put('after', Buffer.from('ours').toString('base64'));
         await stop(member);
 
-        // The same content, written by our log with our own cuts.
+        // Rewrite the same content with tsetcd's WAL, which chooses its own segment boundaries.
         const content = readWal(disk, walDir(), noSnapshot);
         const ours = join(top, 'ours/wal');
         mkdirSync(join(top, 'ours'));

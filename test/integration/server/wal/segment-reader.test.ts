@@ -1,4 +1,4 @@
-// Where the records of a segment end, when much lies behind them.
+// Tests how WalSegmentReader distinguishes a clean end from a torn write in the space after the last record.
 import { describe, expect, it } from 'vitest';
 import { RealDisk } from '../../../../src/host/disk/real-disk.ts';
 import { WalRecordWriter } from '../../../../src/server/wal/record-writer.ts';
@@ -9,7 +9,9 @@ import { withReason } from '../../../support/error-reason.ts';
 
 const megabyte = 1 << 20;
 
-/** Reads three records out of a file of `bytes` with something else in it. */
+/**
+ * Builds a segment of size `bytes` with three records and a stray byte at `at`. Returns the result of a fourth read.
+ */
 function outcomeOf(bytes: number, at: number | undefined, isLast = true): unknown {
   const m = createMachine();
   const w = new WalRecordWriter(4096);
@@ -65,7 +67,7 @@ describe('WalSegmentReader after the last record', () => {
     [2 * megabyte + 5000, 2 * megabyte + 4999],
   ])('reports a torn write in a file of %d bytes with a non-zero byte at %d', (bytes, at) => {
     expect(outcomeOf(bytes, at)).toBe('torn');
-    // Only the last segment may have one.
+    // A torn write is allowed only in the last segment.
     expect(() => outcomeOf(bytes, at, false)).toThrow(withReason('walZerosBeforeEnd'));
   });
 

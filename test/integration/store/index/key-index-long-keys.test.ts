@@ -1,4 +1,5 @@
-// Versions of one long key share its overflow pages: what a version costs does not grow with the key, and the pages go with the last version.
+// Tests that the versions of a long key share its overflow pages, so that their size does not depend on the key's
+// length, and that the pages are freed with the last version.
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
@@ -96,7 +97,7 @@ function compare(index: KeyIndex, store: IndexPageStore, model: Model): void {
   }
 }
 
-/** Keys around each limit, with beginnings in common that end around each limit as well. */
+/** Generates keys whose lengths and common prefix lengths are close to each of the index's size limits. */
 function drawKeys(random: SeededRandom): string[] {
   const names = new Set<string>();
   const lengths = [1, 59, 60, 61, 64, 65, 399, 400, 401, 402, 465, 4079, 4080, 4081, 8160, 12_000];
@@ -147,11 +148,11 @@ describe('KeyIndex with keys of 1 to 12,000 bytes', () => {
           expect(index.kill(key, { main: versions[at]!.main, sub: 0 })).toHaveLength(1);
           model.set(name, versions.toSpliced(at, 1));
         } else if (dice < 94 && versions.at(-1)?.tombstone === true) {
-          // The death of a newest tombstone takes all that is older along.
+          // Removing the newest tombstone also removes all older versions.
           expect(index.kill(key, { main: versions.at(-1)!.main, sub: 0 })).toHaveLength(versions.length);
           model.set(name, []);
         } else if (versions.length > 0) {
-          // As a replay of the log does it: any version, the newest included.
+          // Remove any version, even the newest, as a log replay may.
           const at = random.u32() % 2 === 0 ? versions.length - 1 : random.u32() % versions.length;
           expect(index.forget(key, { main: versions[at]!.main, sub: 0 })?.main).toBe(versions[at]!.main);
           model.set(name, versions.toSpliced(at, 1));
@@ -176,7 +177,7 @@ describe('KeyIndex with keys of 1 to 12,000 bytes', () => {
           for (let i = random.u32() % 100; i > 0; i--) change();
         } else if (durable === undefined || random.u32() % 2 === 0) store.abandonCheckpoint(false);
         if (store.checkpointing || (durable !== undefined && random.u32() % 4 === 0)) {
-          // The process ends here: what the last durable checkpoint refers to is still there.
+          // Simulate a crash. All pages of the last durable checkpoint must still be intact.
           store.close();
           store = IndexPageStore.open({ disk, path, cacheBytes, table: durable!.table });
           index = new KeyIndex(store, durable!.roots, runBytes);
@@ -188,7 +189,7 @@ describe('KeyIndex with keys of 1 to 12,000 bytes', () => {
       for (const [name, versions] of model)
         for (const v of versions)
           expect(index.forget(Buffer.from(name, 'latin1'), { main: v.main, sub: 0 })?.main).toBe(v.main);
-      // Three roots are left.
+      // Only the root pages of the three trees remain.
       expect(store.livePages).toBe(3);
       index.verify();
     },

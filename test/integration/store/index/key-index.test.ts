@@ -1,4 +1,4 @@
-// The index against sorted arrays: versions, counts, leases, buckets, with keys of every length and pages that come and go.
+// Compares KeyIndex with sorted arrays: versions, counts, leases and buckets, with all key lengths and page reuse.
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
@@ -38,7 +38,7 @@ describe('KeyIndex', () => {
       for (let i = 0; i < total; i++) {
         const key = keyAt(i);
         main++;
-        // What was looked at before leaves the place somewhere: at this key, at another, in the middle of a range.
+        // Vary the preceding lookup, which leaves the index positioned at this key, at another, or inside a range.
         const before = random.u32() % 5;
         if (before === 0) index.latest(key);
         else if (before === 1) index.latest(keyAt(i + 1));
@@ -51,7 +51,7 @@ describe('KeyIndex', () => {
         const name = key.latin1Slice();
         model.set(name, [...(model.get(name) ?? []), main]);
         if (i % 3 === 2) {
-          // An old version goes.
+          // Remove the oldest version of a random key.
           const names = [...model.keys()];
           const victim = names[random.u32() % Math.min(names.length, 500)] as string;
           const list = model.get(victim) as number[];
@@ -78,7 +78,7 @@ describe('KeyIndex', () => {
         for (const rev of list) expect(index.visible(a, rev)?.main).toBe(rev);
         expect(index.visible(a, (list[0] as number) - 1)).toBeUndefined();
       }
-      // Everything goes: a tombstone, then the tombstone's death, which takes the older versions along.
+      // Delete every key: add a tombstone, then remove it, which also removes the older versions.
       const order: Buffer[] = [...sorted];
       for (let i = order.length - 1; i > 0; i--) {
         const j = random.u32() % (i + 1);
@@ -94,7 +94,7 @@ describe('KeyIndex', () => {
       }
       index.verify();
       expect(index.countLatest(all)).toBe(0);
-      // Three roots are left.
+      // Only the root pages of the three trees remain.
       expect(store.livePages).toBe(3);
     });
 
@@ -135,7 +135,7 @@ describe('KeyIndex', () => {
       const lease = BigInt(i) - 50_000n;
       expect(index.leaseKeys(lease).map(String)).toEqual(lease === 0n ? [] : [`key/${i}`]);
     }
-    // All keys to one lease, then none.
+    // Move 2,000 keys to one lease, which leaves their old leases without keys.
     for (let i = 0; i < 2000; i++) index.append(Buffer.from(`key/${i}`), n + i + 2, 0, false, 1, i, 40, 5n);
     expect(index.leaseKeys(5n)).toHaveLength(2001);
     expect(index.leaseKeys(-50_000n)).toEqual([]);
@@ -159,7 +159,7 @@ describe('KeyIndex', () => {
           seen.push(Buffer.from(cursor.key).toString());
         } else {
           cursor.fill(list, max);
-          // What is listed is named by where it was written.
+          // The list has no key names, so derive each from its row's position.
           for (let i = 0; i < list.count; i++) seen.push(`k${String(list.position[i]).padStart(4, '0')}`);
           if (list.count < max) break;
           expect(Buffer.from(cursor.key).toString()).toBe(seen.at(-1));
@@ -222,7 +222,7 @@ describe('KeyIndex', () => {
         const key = Buffer.from(`k${String(i).padStart(3, '0')}`);
         const value = Buffer.from(`v${random.u32() % 3}`);
         if (random.u32() % 4 === 0) index.set(bucket, key, random.u32() % 2 === 0 ? undefined : value);
-        // Mostly the same as what is there, sometimes missing, changed or new.
+        // Most entries of the image equal the current ones, and some are missing, changed or new.
         const present = index.get(bucketNames[bucket] as BucketName, key);
         const choice = random.u32() % 10;
         if (choice === 0 || (present === undefined && choice < 5)) continue;

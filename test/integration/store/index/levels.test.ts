@@ -1,5 +1,5 @@
-// An index with many small runs against sorted lists: versions that come and go in any order, cursors that are held meanwhile, merges in every state,
-// checkpoints, and processes that end.
+// Compares an index of many small sorted runs with a model, under random inserts and removals, open cursors, partial
+// merges, checkpoints and crashes.
 // @module-tag long
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
@@ -32,14 +32,14 @@ type Model = ReadonlyMap<string, readonly ModelVersion[]>;
 const bytesOf = (name: string): Buffer => Buffer.from(name, 'latin1');
 const nameOf = (key: Uint8Array): string => Buffer.from(key).toString('latin1');
 
-/** Names of keys. What neighbours have in common decides how trees compare them, and longer keys than 400 bytes lie in pages of their own. */
+/** Key generators. Common prefixes affect how trees compare keys, and keys over 400 bytes use overflow pages. */
 const keyNames = {
   plain: (n) => `key/${n}`,
-  /** Each is the beginning of others. */
+  /** Keys that are prefixes of each other. */
   nested: (n) => 'a'.repeat(1 + (n % 70)) + '\0'.repeat(n % 3) + (n % 5 === 0 ? '' : String.fromCharCode(n % 251)),
-  /** They differ near the 64th byte, up to which common bytes are counted. */
+  /** Keys that differ near byte 64, the longest common prefix that the index tracks. */
   alike: (n) => 'p'.repeat(60 + (n % 7)) + n.toString(7),
-  /** Some lie in pages of their own, and some of these differ only there. */
+  /** Long keys, some of which differ only within their overflow pages. */
   long: (n) => 'l'.repeat([3, 63, 64, 65, 396, 400, 401, 1000, 5000][n % 9] as number) + n.toString(36),
 } satisfies Record<string, (n: number) => string>;
 type KeyNames = keyof typeof keyNames;
@@ -47,7 +47,7 @@ type KeyNames = keyof typeof keyNames;
 const at = (versions: readonly ModelVersion[] | undefined, rev: number): ModelVersion | undefined =>
   versions?.findLast((v) => v.main <= rev);
 
-/** A cursor that was opened earlier: whatever was written since then, it goes on as if nothing had been. */
+/** An open cursor, whose results must not be affected by later writes. */
 interface Held {
   readonly cursor: VersionCursor;
   readonly expected: readonly [string, number][];
@@ -148,10 +148,10 @@ class Trial {
   main = 1;
   #held: Held[] = [];
   #durable: { table: IndexPageTable; roots: IndexRoots; model: Model } | undefined;
-  /** How many key trees there were at most, and whether a merge was seen under way at a checkpoint. */
+  /** The peak number of key trees, and how often a checkpoint found a merge in progress. */
   runsMax = 1;
   merging = 0;
-  /** How many parts a filter had at most. */
+  /** The peak number of partitions in a key filter. */
   partsMax = 1;
 
   constructor(seed: number, options: TrialOptions) {
@@ -171,7 +171,7 @@ class Trial {
     const key = bytesOf(name);
     const versions = model.get(name) ?? [];
     const dice = random.u32() % 100;
-    // The index remembers what was looked up last.
+    // Sometimes look the key up first, since the index caches its last lookup.
     if (random.u32() % 3 === 0) index.latest(key);
     if (dice < 70 || versions.length === 0) {
       // A transaction may write a key twice.
@@ -188,7 +188,7 @@ class Trial {
       const victim = random.u32() % (versions.length - 1);
       expect(index.kill(key, versions[victim] as ModelVersion)).toHaveLength(1);
       model.set(name, versions.toSpliced(victim, 1));
-      // A compaction waits for the cursors that would miss the version.
+      // Drop the open cursors, since a real compaction waits for those that need this version.
       this.#held = [];
     } else if (versions.at(-1)?.tombstone === true) {
       const killed = index.kill(key, versions.at(-1) as ModelVersion);
@@ -208,7 +208,7 @@ class Trial {
     this.partsMax = Math.max(this.partsMax, ...runs.map(({ filter }) => 1 + (filter?.bounds.length ?? 0)));
   }
 
-  /** Changes that a reader at the newest revision does not notice, with cursors held across them. */
+  /** Opens and advances cursors that stay open across writes, which they must not see. */
   read(): void {
     const { random, index, model } = this;
     if (this.#held.length < 3) {
@@ -248,7 +248,7 @@ class Trial {
     if (store.checkpointing || (this.#durable !== undefined && random.u32() % 3 === 0)) this.#reopen();
   }
 
-  /** The process ends, and the next one begins with the last durable checkpoint. */
+  /** Simulates a crash, and reopens the index from the last durable checkpoint. */
   #reopen(): void {
     const durable = this.#durable as { table: IndexPageTable; roots: IndexRoots; model: Model };
     this.store.close();
@@ -263,7 +263,7 @@ class Trial {
     this.#held = [];
   }
 
-  /** The index is lost, and built from the rows in their order, some at a time. */
+  /** Discards the index, and rebuilds it from the rows in order, in batches. */
   rebuild(): void {
     const { random, model } = this;
     this.store.close();
@@ -382,7 +382,7 @@ it('KeyIndex keeps the number of dirty pages bounded while merging large runs', 
     store.giveBack(buffers);
     store.endCheckpoint();
   }
-  // The filter of the largest run has more pages than that.
+  // This bound is below the page count of the largest run's filter.
   expect(dirtyMax).toBeLessThan(80);
 });
 
@@ -424,7 +424,7 @@ describe('a pausable KeyIndex cursor', () => {
           if (found.length > 0 && (isPaused || list.count === (isFilled ? max : 1)))
             expect(nameOf(cursor.key)).toBe(nameAt(old[found.length - 1] as number));
           if (isPaused) pauses++;
-          // Changes in between do not matter.
+          // Writes between the cursor's steps must not affect its results.
           if (pauses % 3 === 1) index.append(Buffer.from(nameAt(pauses)), ++main, 0, pauses % 2 === 0, 1, 1, 40, 0n);
           more = isPaused || list.count > 0;
         }

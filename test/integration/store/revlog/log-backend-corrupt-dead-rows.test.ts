@@ -1,4 +1,4 @@
-// A damaged row brings no deleted key back, hides no intact row, and does no harm once it is dead.
+// Tests that a corrupt row never resurrects a deleted key or hides an intact row, and is harmless once compacted.
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { StoreCorruptError } from '../../../../src/store/backend.ts';
@@ -17,10 +17,10 @@ const options = {
 };
 const keyOf = (main: number): Buffer => Buffer.from(`key/${main}`);
 const tombstoneBytesCount = 38;
-/** Each put has this size, so that one more bit in a length leads to the start of another row. */
+/** Each put has this size, so that one flipped bit in a length field points to the start of another row. */
 const putBytes = 64;
 
-/** Has the keys 10 to 59, each written at its own number. Revision 40 deletes key 20 instead. */
+/** A store in which revision N writes key N, for N from 10 to 59, except that revision 40 deletes key 20. */
 class Store {
   readonly clock = new FakeClock();
   readonly disk = new MemoryDisk(this.clock);
@@ -74,7 +74,7 @@ class Store {
     await settle(this.clock, new Promise<void>((resolve) => this.backend.commit(resolve)));
   }
 
-  /** @throws StoreCorruptError, like a snapshot */
+  /** Returns the revisions of all rows. @throws StoreCorruptError at a corrupt row, as taking a snapshot would */
   scan(): number[] {
     const scan = this.backend.scan(0, Infinity);
     const mains: number[] = [];
@@ -103,7 +103,7 @@ describe.each([
   it('keeps a key deleted when the index is rebuilt from its corrupt tombstone', async () => {
     for (const [at, mask] of tombstoneFlips) {
       const store = await Store.make(isRewritten);
-      // Without a later commit, damage looks like a torn tail.
+      // Commit once more, or the corruption would look like a torn write at the end of the log.
       store.start().setConsistentIndex(60, 1);
       await settle(store.clock, store.backend.close());
       store.damage(40, flip(at, mask));

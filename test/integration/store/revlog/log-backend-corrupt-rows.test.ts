@@ -1,4 +1,4 @@
-// One damaged row costs one row: a scan that is told to goes on behind it, and says which it was.
+// Tests that a corrupt row affects no other row. A scan with `onCorrupt` reports it and continues.
 import { describe, expect, it } from 'vitest';
 import type { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
@@ -11,7 +11,7 @@ import { kvBytes, open, settle, runTurns } from '../../../unit/store/revlog/harn
 const dir = '/data/snap/db';
 const last = 600;
 
-/** Rows of many sizes, some larger than what is read at once, over several segments. */
+/** Creates a store of several segments, with rows of many sizes, some larger than the read buffer. */
 async function make(): Promise<{
   clock: FakeClock;
   disk: FaultyDisk;
@@ -73,7 +73,7 @@ function write(disk: MemoryDisk, path: string, b: Buffer): void {
   file.close();
 }
 
-/** Of the row whose record begins there. */
+/** Returns the key of the row whose record begins at `offset`. */
 function keyAt(segment: Buffer, offset: number): Buffer {
   return Buffer.from(readKeyValueFields(rowValue(segment, offset)).key);
 }
@@ -110,7 +110,7 @@ describe('LogBackend with a corrupt row', () => {
         ...Array.from({ length: 60 }, () => 2 + (random.u32() % (last - 1))),
       ]) {
         const { path, offset, size } = places.get(main) as { path: string; offset: number; size: number };
-        // In the value, in the length, in the type, in the checksum.
+        // Corrupt the value, the length, the type and the checksum in turn.
         for (const at of [size - 1, 4, 5, 8, 0]) {
           flip(disk, path, offset + at, 1);
           const errors: StoreCorruptError[] = [];
@@ -214,7 +214,7 @@ it.each(['in its original segment', 'in a rewritten segment'])(
     flip(disk, path, offset + size - 1, 0);
     replace(20, last + 2);
     await settle(clock, new Promise<void>((resolve) => backend.commit(resolve)));
-    // Killed: the next start replays the death of a row that it cannot read.
+    // Simulate a kill, so that the next start must replay the removal of an unreadable row.
     backend.abandon();
     clock.clear();
     backend = open(disk, clock, options);
@@ -231,7 +231,7 @@ describe('LogBackend index rebuild with toleratesCorruption', () => {
 
   it('indexes every version and fails only reads of the corrupt rows', async () => {
     const { clock, disk, places } = await make();
-    // In a finished segment, and the newest but one of the last.
+    // Corrupt one row in a closed segment, and the second-to-last row of the active one.
     const damaged = [97, last - 1];
     for (const main of damaged) {
       const { path, offset, size } = places.get(main) as { path: string; offset: number; size: number };
@@ -259,7 +259,7 @@ describe('LogBackend index rebuild with toleratesCorruption', () => {
       const random = new SeededRandom(seed);
       const { clock, disk, places } = await make();
       if (seed % 2 === 0) {
-        // A rewritten segment among them.
+        // Even seeds also include a rewritten segment.
         const backend = open(disk, clock, options);
         const key = Buffer.from('key/10');
         backend.append({
@@ -287,7 +287,8 @@ describe('LogBackend index rebuild with toleratesCorruption', () => {
         for (const name of disk.list(dir)) disk.unlink(`${dir}/${name}`);
         for (const [path, b] of files) write(disk, path, b);
         const [path, b] = [...files][random.u32() % files.size] as [string, Buffer];
-        // The last two commits were not known to be durable: damage there is a torn tail, and the WAL has what it held.
+        // Spare the last two commits. They are not known to be durable, so corruption there is a torn tail, which the
+        // WAL covers.
         const end = path === [...files.keys()].at(-1) ? b.length - 600 : b.length;
         const bytes = [1, 16, 700, 4096][round % 4] as number;
         const from = round < 2 ? 0 : random.u32() % Math.max(1, end - bytes);
@@ -310,7 +311,7 @@ describe('LogBackend index rebuild with toleratesCorruption', () => {
         }
         const hit = [...places.values()].some((p) => p.path === path && p.offset < to && p.offset + p.size > from);
         if (hit && !copy.equals(b)) expect(backend.corruptAtOpen.length, what).toBeGreaterThan(0);
-        // It goes on being written and opened.
+        // The store must still accept writes and reopen.
         const key = Buffer.from('new');
         const main = backend.lastMain + 1;
         backend.append({ main, sub: 0, tombstone: false, key, kv: kvBytes(key, main, Buffer.alloc(9), 0n), lease: 0n });
@@ -329,7 +330,7 @@ describe('LogBackend index rebuild with toleratesCorruption', () => {
 describe('LogBackend with a corrupt metadata record', () => {
   const options = { verify: false, segmentBytes: 1 << 20 };
 
-  /** @returns the log's only segment, and where a text lies in it */
+  /** @returns the log's only segment, and a function that finds the offset of a text in it */
   async function with100Leases(): Promise<{
     clock: FakeClock;
     disk: MemoryDisk;
@@ -417,7 +418,7 @@ describe('LogBackend with an unreadable sector', () => {
       op === 'read' && where === path && from <= offset && to > offset ? 'EIO' : undefined;
     expect(() => open(disk, clock)).toThrow(/EIO|checksum/);
     expect(disk.stat(path)?.bytes).toBe(bytes);
-    // Where nothing tells that it was durable it may have been all that was acknowledged.
+    // An unreadable tail is never truncated: it may hold acknowledged writes, even with no later commit to prove that.
     const tail = `${dir}/${disk.list(dir).findLast((name) => name.endsWith('.seg')) as string}`;
     const end = disk.stat(tail)?.bytes as number;
     disk.fault = (op, where, _from, to) => (op === 'read' && where === tail && to > end - 10 ? 'EIO' : undefined);
@@ -437,7 +438,7 @@ describe('LogBackend.view', () => {
     let main = last;
     for (let row = rows.next(); row !== undefined; row = rows.next()) {
       if (++count % 20 !== 0) continue;
-      // A commit, at which readers are looked at.
+      // Advance the clock and commit, since reader expiry is checked at each commit.
       clock.now += 20 * 60 * 1000;
       main++;
       const key = Buffer.from('busy');
@@ -458,7 +459,7 @@ it('an index rebuild does not invent a key from a row with a corrupt key length'
   // The value of this row has one byte.
   const { path, offset } = places.get(73) as { path: string; offset: number };
   flip(disk, path, offset + recordHeaderBytes + 17 + 1, 6);
-  // The checksum would tell a single wrong byte.
+  // Also corrupt the checksum, which could otherwise identify the single wrong byte.
   flip(disk, path, offset, 0);
   disk.unlink(`${dir}/index.ckpt`);
   const backend = open(disk, clock, { segmentBytes: 400_000, toleratesCorruption: true, verify: false });

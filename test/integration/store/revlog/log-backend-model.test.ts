@@ -1,5 +1,5 @@
-// Random scripts against a model, with clean and unclean stops, compactions, defragmentation, memory given up, views held across all of it, and an index that
-// is lost or damaged while the store is closed or open.
+// Compares LogBackend with a model under random operations: shutdowns, crashes, compactions, defragmentation, memory
+// release, long-lived views, and index loss or corruption while the store is closed or open.
 // @module-tag long
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
@@ -20,7 +20,7 @@ import { FakeClock } from '../../../support/fake-clock.ts';
 
 const dir = '/data/snap/db';
 
-/** Takes the index away, or changes a byte of each page: whatever the log went through, it alone must be enough. */
+/** Deletes the index, or corrupts each of its pages. The log alone must always be enough to rebuild it. */
 function harmIndex(disk: MemoryDisk, random: SeededRandom): void {
   const pages = disk.list(dir).filter((name) => name.endsWith('.pages'));
   const how = random.u32() % 3;
@@ -87,7 +87,7 @@ async function run(
       backend = open(disk, clock, openOptions);
       compare(backend, model, random);
     } else {
-      // Stopped without a word: nothing pending on this disk is lost, but what was not committed is.
+      // Simulate a process kill: everything written to the disk survives, but uncommitted changes are lost.
       const durable = backend.durableIndex;
       backend.abandon();
       clock.clear();

@@ -1,4 +1,4 @@
-// Rows copied by WebAssembly equal rows copied in TypeScript, and what is not sound is refused.
+// Tests that the WebAssembly row copier matches the TypeScript one, and rejects corrupt records.
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -11,7 +11,7 @@ const top = join(import.meta.dirname, '../../../..');
 const random = new SeededRandom(7);
 const copier = WasmRowCopier.make() as WasmRowCopier;
 
-/** Puts a record into the copier's input. @returns its bytes */
+/** Writes a record into the copier's input. @returns its size in bytes */
 function enter(at: number, main: number, tombstone: boolean, kv: Uint8Array): number {
   const size = rowRecordBytes(tombstone, kv.length);
   encodeRowRecord(copier.input, at, size, main, 3, tombstone, kv);

@@ -1,4 +1,4 @@
-// Segments are numbered for the life of a store. However many there were, each row is read from where it lies.
+// Tests reading rows from segments with very large numbers, since segment numbers grow for the life of a store.
 import { expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { encodeSegmentHeader, formatSegmentName } from '../../../../src/store/revlog/format.ts';
@@ -13,7 +13,7 @@ const key = (i: number): Buffer => Buffer.from(`key${String(i).padStart(4, '0')}
 const row = (i: number): Uint8Array => kvBytes(key(i), i, Buffer.alloc(30 + (i % 7), i), 0n);
 const rows = 600;
 
-/** What a rewrite left of all segments before `first`, none of whose rows live, and that segment. */
+/** Creates a store whose active segment is number `first`. One empty, rewritten segment stands for all earlier ones. */
 function storeThatBeginsAt(first: number, clock: FakeClock): MemoryDisk {
   const disk = new MemoryDisk(clock);
   disk.mkdir(dir, 0o700);
@@ -69,7 +69,7 @@ it.each([2, 2 ** 21 - 3, 2 ** 21 + 5, 2 ** 31 - 2, 2 ** 32 - 40])(
   async (first) => {
     const clock = new FakeClock();
     const disk = storeThatBeginsAt(first, clock);
-    // Segments of 4 KiB: the rows lie in several of them.
+    // Use 4 KiB segments, so that the rows span several of them.
     const sizes = { segmentBytes: 4096 };
     let backend = open(disk, clock, sizes);
     for (let i = 2; i < rows; i++) {

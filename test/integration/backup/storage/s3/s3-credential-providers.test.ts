@@ -1,4 +1,4 @@
-// Web identity and container credentials, from a stand-in on 127.0.0.1.
+// Tests S3 web identity and container credentials against a fake service on 127.0.0.1.
 import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';

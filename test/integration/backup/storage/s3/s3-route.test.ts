@@ -1,4 +1,4 @@
-// Proxies and authorities on the way to a bucket. Every request goes to a service and a proxy of this file.
+// Tests HTTP proxies and trusted CAs for S3 connections. All requests go to servers that this file starts.
 import { readFileSync } from 'node:fs';
 import { createServer, request, type Server } from 'node:http';
 import { type AddressInfo, connect } from 'node:net';
@@ -19,7 +19,7 @@ let pair: CertKeyPair;
 let secure: FakeS3Server;
 let plain: FakeS3Server;
 let proxy: Server;
-/** What the proxy was asked for, and with which login. */
+/** The requests that the proxy received, with their credentials. */
 let passed: string[];
 
 beforeAll(async () => {
@@ -66,7 +66,7 @@ const status = async (http: S3HttpClient, endpoint: string): Promise<number | st
 
 it('S3HttpClient closes an idle connection even if the server keeps it alive', async () => {
   const server = createServer({ keepAliveTimeout: 0 }, (asked, answer) => {
-    // Waiting for an answer is no idleness.
+    // Delay the response: a connection that is waiting for one must not count as idle.
     asked.resume().on('end', () => setTimeout(() => answer.end(), 100));
   });
   const closed = new Promise<void>((resolve) =>
@@ -108,7 +108,7 @@ describe('the HTTP proxy for S3', () => {
 
   it('forwards plain requests and tunnels TLS requests', async () => {
     const ca = readFileSync(testCA.ca, 'latin1');
-    // Unsigned: the service has seen them.
+    // The requests are unsigned, so a 403 proves that they reached the service.
     expect(await status(new S3HttpClient({ ca: undefined, proxy: at('me:p%40ss@') }), plain.endpoint)).toBe(403);
     expect(await status(new S3HttpClient({ ca, proxy: at('me:p%40ss@') }), secure.endpoint)).toBe(403);
     expect(passed).toEqual([`PUT ${plain.endpoint}/bkt/a ${basic}`, `CONNECT 127.0.0.1:${secure.port} ${basic}`]);
@@ -167,12 +167,12 @@ describe('a private CA for S3', () => {
     expect(await ask(testCA.ca)).toBe(403);
     expect(await ask('', { SSL_CERT_FILE: testCA.ca })).toBe(403);
     expect(await ask('', { NODE_EXTRA_CA_CERTS: testCA.ca })).toBe(403);
-    // Also on a machine that has no authorities.
+    // NODE_EXTRA_CA_CERTS also works on a machine without system CAs.
     expect(await ask('', { SSL_CERT_FILE: '/none', NODE_EXTRA_CA_CERTS: testCA.ca })).toBe(403);
     const other = new TestCA(join(tmp.dir, 'other')).ca;
     expect(await ask(other)).toMatch(/certificate/);
     expect(await ask(other, { SSL_CERT_FILE: testCA.ca })).toBe(403);
-    // The server's own certificate, named as an authority.
+    // The server's own certificate works as the CA bundle.
     expect(await ask(pair.cert)).toBe(403);
   });
 

@@ -1,3 +1,4 @@
+// Tests how S3 settings are resolved from flags, environment variables and AWS configuration files.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -73,7 +74,7 @@ describe('resolveS3Settings: bucket URL', () => {
       writeFileSync(files.AWS_CONFIG_FILE, config);
       expect(() => urlOf('s3://bkt', '', env), config).toThrow(text);
     }
-    // What the command line and the variables say is enough.
+    // A malformed config file is ignored if flags and environment variables supply the settings.
     writeFileSync(files.AWS_CONFIG_FILE, 'nonsense');
     expect(urlOf('s3://bkt', 'http://a:1')).toBe('http://a:1/bkt');
     writeFileSync(files.AWS_CONFIG_FILE, '');

@@ -1,4 +1,4 @@
-// Backups in a bucket, before a service that answers as Amazon's does and can be told to fail.
+// Tests S3 backup storage against a fake S3 service with injected failures.
 import { type AddressInfo, createServer } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { BackupError } from '../../../../../src/backup/backup-error.ts';
@@ -18,7 +18,7 @@ import { withReason } from '../../../../support/error-reason.ts';
 
 const piece = 16 * 1024 * 1024;
 let service: FakeS3Server;
-/** Pauses before another attempt, ms; none of them is waited for. */
+/** The requested retry delays, in ms. They are recorded instead of awaited. */
 let pauses: number[];
 let nowMs: () => number;
 
@@ -68,7 +68,7 @@ describe('S3 storage: small files', () => {
     expect(await b.stat('etcd-1')).toEqual({ name: 'etcd-1', bytes: 9, changedMs: writtenMs });
     expect(Buffer.from((await b.read('etcd-1')) ?? []).toString()).toBe('of etcd-1');
     await b.remove('etcd-1');
-    // A second time it is no more there, and that is as good.
+    // Removing a missing object succeeds.
     await b.remove('etcd-1');
     expect([await b.stat('etcd-1'), await b.read('etcd-1')]).toEqual([undefined, undefined]);
   });
@@ -315,7 +315,7 @@ describe('S3 storage: transient errors', () => {
     if (how !== 'none') await staged.abandon();
     return how;
   };
-  /** The answer to the first request that fits, then none. */
+  /** Returns an interceptor that replaces the response to the first matching request only. */
   const once = (
     fits: (asked: FakeS3Request) => boolean,
     answer: FakeS3Response | 'cut',
@@ -364,7 +364,7 @@ describe('S3 storage: transient errors', () => {
     expect([service.requests.length, service.files.size]).toEqual([3, 2]);
   });
 
-  /** Each load issues the next token. */
+  /** Creates a storage that calls `token` for a session token each time it loads credentials. */
   const withSessions = (token: () => string): S3Storage => {
     const loadCredentials = async (): Promise<S3Credentials> => ({
       accessKeyId: 'id',

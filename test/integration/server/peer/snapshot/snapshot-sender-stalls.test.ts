@@ -1,4 +1,4 @@
-// A database on its way to a slow peer: it is given up when nothing was taken for a minute, counted anew from each piece; and what is read of a refusal.
+// Tests that a snapshot upload times out after a minute without progress, and how much of an error response is read.
 import { createServer, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterEach, beforeEach, expect, it } from 'vitest';
@@ -13,12 +13,12 @@ import { until } from '../../../../support/wait.mjs';
 let clock: FakeClock;
 let server: Server;
 let client: PeerClient;
-/** What is answered when all has come; nothing when there is none. */
+/** Responds once the whole body has arrived. If undefined, the server never responds. */
 let answer: ((response: ServerResponse) => void) | undefined;
 let outcomes: unknown[];
-/** Hands over the piece that is asked for. */
+/** Supplies the chunk that the sender is waiting for. */
 let give: ((piece: Uint8Array | undefined) => void) | undefined;
-/** Ends the counting of the rows. */
+/** Resolves the pending computation of the snapshot's size. */
 let counted: () => void;
 
 beforeEach(async () => {
@@ -40,7 +40,7 @@ afterEach(() => {
 });
 
 function send(more: Partial<Message> = {}): void {
-  // What is cut after a test is heard of late, and is no outcome of the next one.
+  // Capture this test's list, so that a late abort is not recorded in the next test's.
   const mine = outcomes;
   const snapshot = {
     totalBytes: () => new Promise<number>((resolve) => (counted = () => resolve(1))),
@@ -54,7 +54,7 @@ function send(more: Partial<Message> = {}): void {
     mine.push(error?.message ?? answered),
   );
 }
-/** Looks are fifteen seconds apart. */
+/** Runs the sender's stall check `count` times. The checks are 15 s apart. */
 const looks = (count: number): void => {
   for (let i = 0; i < count; i++) clock.step();
 };
@@ -78,7 +78,7 @@ it.each([100, 300_000])(
 );
 
 it('sendSnapshot starts its stall timeout only once the database size is computed', async () => {
-  // More than the connection takes before it is there.
+  // This message is larger than the socket can buffer before it has connected.
   send({ snapshot: { data: Buffer.alloc(200_000), metadata: { index: 5, term: 2, confState: undefined } } });
   looks(8);
   counted();

@@ -1,4 +1,4 @@
-// A database on its way to another member: what is sent, when it is given up, and that its view is let go of in any case.
+// Tests sending a snapshot to a peer: the request body, aborts, and that the store's view is always released.
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';
 import { afterEach, beforeEach, expect, it } from 'vitest';
@@ -25,7 +25,7 @@ let received: { readonly request: IncomingMessage; body: Buffer }[];
 let outcomes: Outcome[];
 let connections: Set<Socket>;
 let opened: number;
-/** Pieces of the database that are lent out, and how often it was closed. */
+/** The number of chunks that the sender has not yet returned, and how often it closed the snapshot. */
 let lent: number;
 let closed: number;
 
@@ -90,7 +90,7 @@ it('sendSnapshot sends the length-prefixed raft message, then the database', asy
   expect(body.readBigUInt64BE(0)).toBe(BigInt(encoded.length));
   expect(body.subarray(8).equals(Buffer.concat([encoded, database]))).toBe(true);
   await until('all pieces to come back', () => lent === 0);
-  // Nothing looks after it any more.
+  // The snapshot was closed once, and no timer is left.
   expect([closed, clock.step()]).toEqual([1, false]);
 });
 

@@ -1,4 +1,4 @@
-// A long body on its way to a peer that takes no more of it.
+// Tests cancelling a large upload to a peer that has stopped reading.
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect, it } from 'vitest';
@@ -15,7 +15,7 @@ it('cancelling uploadToPeer lets a body that is blocked by backpressure clean up
   let [isWaiting, isClosed] = [false, false];
   const body = async (to: UploadBodyWriter): Promise<void> => {
     try {
-      // More than the system takes for a peer that does not read.
+      // Write more than the kernel's socket buffers hold, so that the write blocks.
       isWaiting = true;
       await to.write(Buffer.alloc(32 * 1024 * 1024));
     } finally {

@@ -1,4 +1,4 @@
-// Answers of long ranges, which leave in parts while they are read.
+// Tests large Range responses, which are sent in chunks while the store is being read.
 import { beforeEach, describe, expect, it } from 'vitest';
 import { RangeRequest, RangeResponse } from '../../../../../src/api/gen/etcdserverpb.ts';
 import { KV } from '../../../../../src/api/gen/methods.ts';
@@ -21,9 +21,9 @@ class Call {
   cancelled = false;
   onCancel: (() => void) | undefined = undefined;
   onDrain: (() => void) | undefined = undefined;
-  /** Whether the client takes what is sent. */
+  /** Whether the client is reading. False simulates backpressure. */
   flows = true;
-  /** An answer of more bytes is refused. */
+  /** The maximum response size. */
   bytesMax = Infinity;
   announced = -1;
   readonly sent: Uint8Array[] = [];
@@ -81,14 +81,14 @@ describe('a chunked Range response', { timeout: 60_000 }, () => {
     services.table.unary.get(KV.range.path)?.handler(call as unknown as UnaryCall<unknown, unknown>);
     return call;
   }
-  /** A call whose first part has gone and whose client takes nothing more. */
+  /** Starts a call that is blocked by backpressure after its first chunk. */
   async function parked(): Promise<Call> {
     const call = ask(everything, false);
     await until(() => call.bytes > 0);
     expect(call.over).toBe(false);
     return call;
   }
-  /** Whether a compaction at the current revision removes all that it may. */
+  /** Starts a compaction at the current revision. Returns a function that reports whether it has finished. */
   function compacted(): () => boolean {
     let done = false;
     services.member.kv.compact(services.member.kv.currentRev, () => (done = true));
@@ -126,7 +126,7 @@ describe('a chunked Range response', { timeout: 60_000 }, () => {
     for (let turn = 0; !call.over; turn++) {
       await services.put(`k${String(rows - 1 - (turn % 100)).padStart(5, '0')}`, 'written since');
       const before = call.bytes;
-      // What is not awaited does nothing of its own accord.
+      // The sender must send nothing more until `onDrain` is called.
       await sleep(2);
       expect(call.bytes).toBe(before);
       call.onDrain?.();

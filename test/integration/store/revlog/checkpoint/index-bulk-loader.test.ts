@@ -1,4 +1,4 @@
-// Added in the order of keys, the index is what it is when each row is added as it comes.
+// Tests that bulk loading in key order builds the same index as appending each row in revision order.
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../../support/seeded-random.ts';
@@ -21,7 +21,7 @@ function append(index: KeyIndex, row: KeyIndexEntry): void {
   index.append(key, main, sub, tombstone, segment, offset, size, lease, version, createRevision);
 }
 
-/** All that the key tree and the lease tree hold. */
+/** Returns the full content of the key tree and the lease tree. */
 function contentOf(index: KeyIndex, leases: number): unknown {
   const versions: unknown[] = [];
   index.verify((key, version) => versions.push([Buffer.from(key).toString('hex'), version]));
@@ -85,13 +85,13 @@ describe('IndexBulkLoader', () => {
           const key = Buffer.from(row.key);
           append(one, row);
           load.add({ ...row, key });
-          // Lent: the load has its own copy.
+          // Overwrite the key, to check that the loader has copied it.
           key.fill(0);
         }
         expect(load.finish()).toBe(rows.length);
         expect(contentOf(many, 7)).toEqual(contentOf(one, 7));
         expect(disk.list('/'), 'no temporary file is left').toEqual([]);
-        // It takes new versions as any other.
+        // The bulk-loaded index must accept new versions like a normal one.
         const main = (rows.at(-1)?.main ?? 0) + 1;
         for (const index of [one, many]) index.append(Buffer.from('new'), main, 0, false, 9, 9, 40, 3n);
         expect(contentOf(many, 7)).toEqual(contentOf(one, 7));

@@ -1,4 +1,4 @@
-// A large log gives hundreds of sorted files, and file descriptors are limited.
+// Tests that the index sorter closes its files. A large log produces hundreds, and file descriptors are limited.
 import { expect, it, vi } from 'vitest';
 import { RealDisk } from '../../../../../src/host/disk/real-disk.ts';
 import { IndexEntrySorter } from '../../../../../src/store/revlog/recovery/row-sort.ts';
