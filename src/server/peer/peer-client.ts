@@ -71,6 +71,7 @@ export interface PeerHttpResponse {
 }
 
 interface ForwardedRequest {
+  /** Starts the request. If it is waiting for a handshake, starts it again, on an idle connection. */
   send(): void;
   fail(error: Error): void;
 }
@@ -174,7 +175,12 @@ export class PeerClient {
   readonly #plain: Agent;
   readonly #secure: TlsAgent;
   readonly #dialling = new Set<TLSSocket>();
-  readonly #forwarded = { sent: new Set<ForwardedRequest>(), waiting: new Set<ForwardedRequest>() };
+  readonly #forwarded = {
+    sent: new Set<ForwardedRequest>(),
+    waiting: new Set<ForwardedRequest>(),
+    /** Those of `sent` that wait for the handshake of a new connection, so the peer has received nothing yet. */
+    dialling: new Set<ForwardedRequest>(),
+  };
 
   constructor(options: PeerClientOptions) {
     this.#options = options;
@@ -189,7 +195,8 @@ export class PeerClient {
         const socket = dial(how as ConnectionOptions, tls, { dialMs, handshakeMs }, (error, dialled) => {
           this.#dialling.delete(socket);
           done?.(error, dialled as TLSSocket);
-          this.#sendForwarded();
+          // By then, the request has got its socket.
+          process.nextTick(() => this.#sendForwarded());
         });
         this.#dialling.add(socket);
         return undefined;
@@ -263,11 +270,24 @@ export class PeerClient {
     const url = this.url;
     let over = false;
     let req: ClientRequest | undefined;
-    const forwarded: ForwardedRequest = { send: () => attempt(), fail: (error) => finish(error, undefined) };
+    const forwarded: ForwardedRequest = {
+      send: () => {
+        const dials = this.#dialling.size;
+        const isRestart = req !== undefined;
+        // The agent keeps the abandoned request's connection for later ones.
+        req?.destroy();
+        attempt();
+        if (over || isRestart || this.#dialling.size <= dials) return;
+        this.#forwarded.dialling.add(forwarded);
+        req?.once('socket', () => this.#forwarded.dialling.delete(forwarded));
+      },
+      fail: (error) => finish(error, undefined),
+    };
     const end = (): void => {
       over = true;
       timer?.cancel();
       this.#forwarded.waiting.delete(forwarded);
+      this.#forwarded.dialling.delete(forwarded);
       // The agent frees the connection only after this callback.
       if (this.#forwarded.sent.delete(forwarded)) process.nextTick(() => this.#sendForwarded());
     };
@@ -297,6 +317,7 @@ export class PeerClient {
       const current = req;
       let answered = false;
       current.on('error', (error: NodeJS.ErrnoException) => {
+        if (current !== req) return;
         const idle = current.reusedSocket && error.code === 'ECONNRESET';
         if (!over && !answered && idle && options.method === 'GET') attempt();
         else finish(error, undefined);
@@ -339,7 +360,13 @@ export class PeerClient {
 
   /** Sends the forwarded requests that have waited longest, as far as the limits allow. */
   #sendForwarded(): void {
-    const { sent, waiting } = this.#forwarded;
+    const { sent, waiting, dialling } = this.#forwarded;
+    // Otherwise later requests would keep the peer busy on the open connections, while these time out.
+    for (const next of [...dialling]) {
+      if (this.#isClosed || !this.#hasIdleTlsConnection()) break;
+      dialling.delete(next);
+      next.send();
+    }
     for (const next of waiting) {
       if (this.#isClosed) {
         next.fail(new Error('the connections to the peer were closed'));
@@ -354,7 +381,7 @@ export class PeerClient {
   }
 
   #hasIdleTlsConnection(): boolean {
-    return Object.values(this.#secure.freeSockets).some((sockets) => (sockets?.length ?? 0) > 0);
+    return Object.values(this.#secure.freeSockets).some((sockets) => sockets?.some((socket) => !socket.destroyed));
   }
 
   close(): void {

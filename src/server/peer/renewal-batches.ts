@@ -25,6 +25,11 @@ const unresolved = -2;
 export const batchWaitMs = 10;
 /** A leader without batches may be upgraded, so they are tried again after this many ms. */
 export const batchProbeIntervalMs = 60_000;
+/**
+ * For each this many unanswered batches, the next one collects renewals for 1 ms longer. A slow leader thus gets larger
+ * batches instead of more connections.
+ */
+const batchesPerDelayMs = 4;
 
 interface Renewal {
   readonly id: bigint;
@@ -37,6 +42,7 @@ export class RenewalBatcher {
   readonly #clock: Clock;
   readonly #timeoutMs: number;
   #pending: Renewal[] = [];
+  #batchesInFlight = 0;
   #unsupportedUntilMs = -Infinity;
 
   constructor(client: PeerClient, clock: Clock, timeoutMs: number) {
@@ -48,8 +54,11 @@ export class RenewalBatcher {
   renew(id: bigint, done: Renewal['done']): void {
     if (this.#clock.mono() < this.#unsupportedUntilMs) return this.#sendSingly({ id, done });
     const count = this.#pending.push({ id, done });
-    if (count === 1) this.#clock.defer(() => this.#flush());
-    else if (count === batchRenewalsMax) this.#flush();
+    if (count === batchRenewalsMax) return this.#flush();
+    if (count > 1) return;
+    const delayMs = Math.floor(this.#batchesInFlight / batchesPerDelayMs);
+    if (delayMs === 0) this.#clock.defer(() => this.#flush());
+    else this.#clock.after(delayMs, () => this.#flush());
   }
 
   #sendSingly({ id, done }: Renewal): void {
@@ -59,7 +68,17 @@ export class RenewalBatcher {
   #flush(): void {
     const batch = this.#pending;
     this.#pending = [];
-    if (batch.length <= 1) return batch.forEach((renewal) => this.#sendSingly(renewal));
+    const [first] = batch;
+    if (first === undefined) return;
+    this.#batchesInFlight++;
+    if (batch.length === 1)
+      return this.#sendSingly({
+        id: first.id,
+        done: (error, ttl) => {
+          this.#batchesInFlight--;
+          first.done(error, ttl);
+        },
+      });
     const body = Buffer.alloc(batch.length * fieldBytes);
     batch.forEach(({ id }, i) => body.writeBigInt64BE(id, i * fieldBytes));
     this.#client.request(
@@ -76,6 +95,7 @@ export class RenewalBatcher {
   }
 
   #complete(batch: readonly Renewal[], response: PeerHttpResponse | undefined): void {
+    this.#batchesInFlight--;
     if (response === undefined || response.status >= 500) return batch.forEach(({ done }) => done(errors.noLeader, 0));
     const isSupported = response.status === 200 && response.body.length === batch.length * fieldBytes;
     if (!isSupported) this.#unsupportedUntilMs = this.#clock.mono() + batchProbeIntervalMs;

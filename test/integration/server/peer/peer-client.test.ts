@@ -1,7 +1,7 @@
 // Tests that PeerClient verifies a TLS server before it sends any request.
 import { readFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:https';
-import { type AddressInfo, createServer as createNetServer } from 'node:net';
+import { type AddressInfo, createServer as createNetServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
 import { type PeerHttpResponse, PeerClient } from '../../../../src/server/peer/peer-client.ts';
@@ -80,6 +80,31 @@ it('PeerClient lets a TLS handshake take longer than the dial timeout', async ()
   } finally {
     client.close();
     slow.close();
+  }
+});
+
+it('PeerClient moves forwarded requests from unfinished handshakes to an idle connection', async () => {
+  const sockets: Socket[] = [];
+  const busy = createNetServer({ pauseOnConnect: true }, (socket) => {
+    if (sockets.push(socket) === 1) server.emit('connection', socket);
+  });
+  await new Promise<void>((resolve) => busy.listen(0, '127.0.0.1', resolve));
+  const client = clientThat(undefined, { port: (busy.address() as AddressInfo).port });
+  const forward = (path: string): Promise<unknown> =>
+    new Promise((resolve) =>
+      client.request({ method: 'POST', path, bytesMax: 1000, isForwarded: true }, (error, answer) =>
+        resolve(error ?? answer?.status),
+      ),
+    );
+  try {
+    expect(await Promise.all(['/a', '/b', '/c'].map(forward))).toEqual([200, 200, 200]);
+    for (const socket of sockets.slice(1)) server.emit('connection', socket);
+    await until('the late handshakes', () => connections === 3);
+    await forward('/d');
+    expect(paths.sort()).toEqual(['/a', '/b', '/c', '/d']);
+  } finally {
+    client.close();
+    busy.close();
   }
 });
 
