@@ -1,7 +1,9 @@
-// `node test/bench/backup.mjs [--kind etcd|tsetcd] [--members 3] [--rate 2000] [--bytes 256] [--seconds 60] [--tls] [--kills] [--moments N]`: follows a cluster
-// under load with `backup run --continuous`. Says for how long acknowledged writes were not yet in the backup, and what it costs beside a member. With --kills,
-// every ten seconds a member or the backup is killed, or the place is away for three seconds. With --moments, so many random revisions are restored in the end,
-// and their hashes compared with a member's.
+// `node test/bench/backup.mjs [--kind etcd|tsetcd] [--members 3] [--rate 2000] [--bytes 256] [--seconds 60] [--tls]
+// [--kills] [--moments N]`
+// Runs `backup run --continuous` against a cluster under load. Reports how long acknowledged writes take to reach the
+// backup, and the backup's cost compared with a member's.
+// --kills: every ten seconds, kills a member or the backup, or makes the backup location unavailable for three seconds.
+// --moments N: finally restores N random revisions, and compares their hashes with a member's.
 import { execFile, spawn } from 'node:child_process';
 import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -44,7 +46,7 @@ function follow() {
 }
 
 async function write(client) {
-  // Text, since the backup compresses what it writes.
+  // The backup compresses its data, so use real text to get a realistic compression ratio.
   const text = readFileSync(join(top, 'ARCHITECTURE.md'), 'latin1');
   const value = () =>
     text.slice((at = Math.floor(Math.random() * (text.length - Number(flags.bytes)))), at + Number(flags.bytes));
@@ -62,7 +64,7 @@ async function write(client) {
   }
 }
 
-/** The last revision in the place; undefined while it is away. */
+/** Returns the last revision in the backup location, or undefined while the location is unavailable. */
 function reached() {
   try {
     return readdirSync(place).reduce(

@@ -4,7 +4,7 @@ const Type = { data: 0, headers: 1, settings: 4, ping: 6, windowUpdate: 8 };
 const Flag = { endStream: 1, ack: 1, endHeaders: 4 };
 const prefaceBytes = 24;
 const frameHeaderBytes = 9;
-/** In HPACK: `:status` 200 and `content-type`; `grpc-status` 0. */
+/** HPACK-encoded: the headers are `:status` 200 and `content-type`, and the trailer is `grpc-status` 0. */
 const responseHeaders = Buffer.from('\x88\x0f\x10\x10application/grpc', 'latin1');
 const trailers = Buffer.from('\x00\x0bgrpc-status\x010', 'latin1');
 const emptyMessage = Buffer.alloc(5);
@@ -61,7 +61,7 @@ export function serveGrpc(socket, { onCall, onStream }) {
       return;
     }
     send(Type.settings, 0, 0, Buffer.alloc(0));
-    // Almost 2 GiB, which no workload uses up.
+    // Grant a connection window of almost 2 GiB, which no workload uses up.
     send(Type.windowUpdate, 0, 0, Buffer.from([0x7f, 0, 0, 0]));
     socket.on('data', onData);
     onData(first.subarray(prefaceBytes));

@@ -1,5 +1,6 @@
-// Members that catch up while the leader of three takes 2,000 puts a second: `npm run bench -- catch-up`. `s` is the time from the start of the
-// process until it is less than half a second of puts behind the leader; `put` is the p99 of the puts meanwhile, in ms.
+// `npm run bench -- catch-up`: measures how fast one of three members catches up while the leader handles 2,000 puts/s.
+// `s` is the time from process start until the member lags by less than half a second of puts. `put` is the p99 put
+// latency during that time, in ms.
 import { createConnection } from 'node:net';
 import { join } from 'node:path';
 import { buildSync } from 'esbuild';
@@ -10,7 +11,7 @@ import { top } from './members.mjs';
 const putsPerSecond = 2000;
 const keysPut = 10_000;
 const connections = 8;
-/** Time for the puts before the measurement. Members also take no new one in their first five seconds. */
+/** How long the load runs before the measurement. A cluster also refuses to add members in its first five seconds. */
 const settleMs = 10_000;
 const lookMs = 20;
 const catchUpMsMax = 180_000;
@@ -28,7 +29,7 @@ const puts = (member, total) =>
 
 let connectHttp2;
 
-/** Loads the control tool's connections. With those of grpc-js, the puts would take a whole processor. */
+/** Loads the CLI's HTTP/2 transport. With grpc-js, generating the puts would use a whole CPU core. */
 async function loadConnections() {
   const entryPoints = [join(top, 'src/wire/http2-channel.ts')];
   const [{ text }] = buildSync({
@@ -84,7 +85,7 @@ class SteadyPuts {
     await Promise.all(this.#clients.map((client) => client.close()));
   }
 
-  /** Of the puts that began at this time or later. @throws if one has failed */
+  /** Returns the p99 latency of the puts that started at `from` or later. @throws if any put has failed */
   p99Since(from) {
     if (this.#failure !== undefined) throw this.#failure;
     const times = this.#done.filter(({ at }) => at >= from).map(({ ms }) => ms);
@@ -106,7 +107,7 @@ async function untilCaughtUp(member, leader) {
     if (!member.alive || performance.now() > end) throw new Error(`${member.name} did not catch up`);
     await sleep(lookMs);
   };
-  // A client that was refused would wait before it tries again.
+  // Wait for the port first: a client whose connection is refused backs off, which would distort the measurement.
   while (!(await listens(member))) await look();
   const clients = [clientOf(member), clientOf(leader)];
   try {
@@ -135,7 +136,7 @@ async function besidePuts(leader, begin, prepare) {
   return { s, put: load.p99Since(begun) };
 }
 
-/** A workload of three members. `run` gets the leader and one of the others. */
+/** Defines a three-member workload. `run` receives the leader and one follower (`away`). */
 const ofThree = (run) => ({
   members: 3,
   async run(m, options) {
@@ -152,7 +153,7 @@ export const catchUp = (count) => ({
     await puts(leader, count(50_000));
     return besidePuts(leader, () => m.spawnOne(away));
   }),
-  // The same without a start: the process was paused, and has compiled its code before.
+  // Like catch-up-behind, but the follower is paused instead of restarted, so its code is already JIT-compiled.
   'catch-up-paused': ofThree(async ({ leader, away }) => {
     await puts(leader, count(50_000));
     away.child.kill('SIGSTOP');
@@ -162,7 +163,7 @@ export const catchUp = (count) => ({
       return away;
     });
   }),
-  // What the start alone takes under that load: the member has missed nothing when its process begins.
+  // Measures start-up alone under the same load: the follower restarts at once, so it has no backlog.
   'catch-up-start-alone': ofThree(({ m, leader, away }) =>
     besidePuts(
       leader,
@@ -172,7 +173,7 @@ export const catchUp = (count) => ({
   ),
   'catch-up-empty': ofThree(async ({ m, leader, keys }) => {
     await tool('load', ['-endpoints', leader.endpoint, 'fill', '-keys', String(keys)]);
-    // Past the last raft snapshot that the fill has made.
+    // Advance the log beyond the last raft snapshot that the fill triggered.
     await puts(leader, count(20_000));
     return besidePuts(leader, async () => (await m.addLearner()).learner);
   }),

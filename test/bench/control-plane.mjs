@@ -129,7 +129,7 @@ async function schedulePods(members, pods) {
         metadata: { name: `node${node}` },
         status: { allocatable: { cpu: 64, memory: '256Gi', pods: podsPerNode + 10 } },
       });
-    // The controllers and the scheduler have started once these are scheduled.
+    // Schedule two pods first, to be sure that the controllers and the scheduler have started.
     await plane.deploy('first', 2);
     const [startMs, cpuBefore] = [performance.now(), members.cpu()];
     await plane.deploy('measured', pods);
@@ -143,7 +143,7 @@ async function schedulePods(members, pods) {
   }
 }
 
-/** @param count  scales a number of operations */
+/** @param count  scales an operation count down for quick runs */
 export const controlPlane = (count) => ({
   'control-plane': { members: 3, tls: true, run: (members) => schedulePods(members, count(2000)) },
 });

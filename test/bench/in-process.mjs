@@ -1,6 +1,6 @@
-// Puts into a member inside this process, through the in-process binding: real WAL, real fdatasync, no network. Figures as JSON on standard output.
-//   node test/bench/in-process.mjs DATA_DIR TOTAL CALLERS
-// The process under `npm run bench -- in-process`; its CPU time is that of all its threads, the callers' part included.
+// `node test/bench/in-process.mjs DATA_DIR TOTAL CALLERS`, the child process of `npm run bench -- in-process`.
+// Sends puts to a member in this process, with a real WAL and fdatasync but no network, and prints the results as JSON.
+// The CPU time covers all threads, and includes the callers.
 import { rpc } from '../../dist/client.js';
 import { startMember } from '../../dist/server.js';
 

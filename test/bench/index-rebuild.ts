@@ -1,9 +1,9 @@
 /**
- * What a start costs that has to build the index again: its checkpoint is lost, or of another layout.
- * `npm run bench -- index-rebuild [--keys N]` runs it.
+ * `npm run bench -- index-rebuild [--keys N]`: measures a start that must rebuild the index, because the checkpoint is
+ * missing or has another format.
  *
- * A store of so many keys of 32 bytes with values of 32, written in random order, is built in a process of its own; then its index is removed and the store
- * opened. CPU times do not count what neighbours on the machine take.
+ * A separate process builds a store of N keys in random order (keys and values have 32 bytes). The index is then
+ * deleted and the store opened. CPU times exclude other processes on the machine.
  */
 import { spawnSync } from 'node:child_process';
 import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
@@ -19,7 +19,7 @@ const keys = Number(keysText);
 const dir = join(top, 'db');
 const clock = new RealClock();
 
-/** A permutation of 32-bit numbers: every key is another one, and neighbours in time are none in order. */
+/** Writes key number `i` into the buffer. A 32-bit permutation keeps the keys unique but scatters their order. */
 function keyOf(i: number, into: Buffer): void {
   into.latin1Write(((Math.imul(i, 2654435761) >>> 0) + 4294967296).toString(16).slice(1), 18);
 }
@@ -27,7 +27,7 @@ function keyOf(i: number, into: Buffer): void {
 async function build(): Promise<void> {
   const builder = buildBackend({ ...defaultBackendOptions, disk: new RealDisk(), dir, clock, log: silentLog });
   for (let i = 0; i < keys; i++) {
-    // key, create and mod revision (any), version, value
+    // An encoded KeyValue with key, version and value. The create and mod revisions do not matter here.
     const value = Buffer.concat([
       Buffer.from([0x0a, 32]),
       Buffer.alloc(32, '/registry/pods/ns/'),

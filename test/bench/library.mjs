@@ -12,7 +12,10 @@ async function heapMb() {
   return (heapUsed + arrayBuffers) / 2 ** 20;
 }
 
-/** Three-member test clusters, each used once. Every tenth listens. Exits with status 1 if a timer or socket stays. */
+/**
+ * Repeatedly starts, uses and closes a three-member test cluster. Every tenth cluster also listens on TCP. Exits with
+ * status 1 if a timer or socket leaks.
+ */
 async function cluster(starts) {
   const importedAt = performance.now();
   const { startCluster } = await import('../../dist/testing.js');

@@ -20,7 +20,7 @@ export class LightClient {
   async start(everyMs = 500) {
     const { ID } = await this.#client.grantLease(ttlSeconds);
     this.#client.keepLease(ID, ttlSeconds).onLost = () => this.#leasesLost++;
-    // A watch that fails shows as a gap.
+    // The error can be ignored, because a failed watch appears in the results as a gap between events.
     this.#watch().catch(() => {});
     this.#startMs = performance.now();
     this.#timer = setInterval(() => {

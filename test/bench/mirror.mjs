@@ -33,7 +33,7 @@ async function measure(source, work) {
     mirror = spawn(program, [...words, ...source.toolFlags, `127.0.0.1:${relay.address().port}`], { stdio: 'ignore' });
     const load = await work();
     const startMs = performance.now();
-    // Ours also stores its record.
+    // tsetcd's mirror stores its own state in one extra key.
     const wanted = (await countKeys(source)) + Number(isOurs);
     while ((await countKeys(destination)) < wanted && performance.now() - startMs < waitMsMax[source.kind])
       await sleep(20);

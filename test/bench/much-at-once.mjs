@@ -1,4 +1,4 @@
-// Single requests and watchers that make a member work a lot at once.
+// Workloads in which one request, or a group of watchers, gives a member a large amount of work at once.
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -7,13 +7,13 @@ import { etcdctl, last, tool } from './loads.mjs';
 import { top } from './members.mjs';
 
 const fill = (members, keys) => tool('load', [...members.toolFlags, 'fill', '-keys', String(keys)]);
-/** Grows with each election. */
+/** Returns the highest raft term among the members. An increase shows that an election took place. */
 async function term(members) {
   const { out } = await etcdctl(members, 'endpoint', 'status', '-w', 'json');
   return Math.max(...JSON.parse(out).map((member) => member.Status.raftTerm));
 }
 
-/** So many watchers of one key on one stream, each of which has missed one event: until all have it. */
+/** Opens many watchers of one key on one stream, each one event behind, and measures the time until all catch up. */
 async function watchersBehind(members, watchers) {
   const { out } = await tool('load', [...members.toolFlags, 'watchers-behind', '-total', String(watchers)]);
   return { seconds: last(/seconds ([\d.]+)/, out) };
@@ -34,7 +34,7 @@ export const muchAtOnce = (count) => ({
       return { seconds, elections: (await term(m)) - before };
     },
   },
-  // One answer with 1,000,000 keys, and five in all.
+  // Reads 1,000,000 keys in a single response, five times.
   'one-answer': {
     once: true,
     async run(m) {
@@ -44,14 +44,15 @@ export const muchAtOnce = (count) => ({
     },
   },
   'watchers-behind': { warm: (m) => watchersBehind(m, count(50_000)), run: (m) => watchersBehind(m, count(100_000)) },
-  // A start that has to build the index again, by CPU time and by the clock. `--keys 10000000` for ten times as many.
+  // Measures the CPU and wall-clock time of a start that rebuilds the index. `--keys 10000000` uses ten times the
+  // default number of keys.
   'index-rebuild': {
     bare: true,
     once: true,
     only: 'tsetcd',
     async run(m, { keys }) {
       const place = mkdtempSync(join(m.dir, 'rebuild-'));
-      // Beside the workers that it starts.
+      // The bundle must be in dist/ to find its worker scripts.
       const outfile = join(top, 'dist/index-rebuild.mjs');
       try {
         await build({

@@ -6,7 +6,7 @@ const loadFlags = '--clients=1000 --conns=100 --key-size=16 --val-size=256 --seq
 /** A line of `--trace-gc`: the heap before and after a collection, and its pause. */
 const collectionLine = /(?<beforeMB>[\d.]+) \(\S+\) -> (?<afterMB>[\d.]+) \(\S+\) MB,.*? (?<pauseMs>[\d.]+) \//g;
 
-/** @param count  scales a number of operations */
+/** @param count  scales an operation count down for quick runs */
 export const putCost = (count) => ({
   members: 3,
   nodeFlags: ['--trace-gc'],

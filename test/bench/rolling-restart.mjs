@@ -1,5 +1,7 @@
-// `node test/bench/rolling-restart.mjs [--clients 1000] [--pause 1000] [--rounds 1] [--kind etcd|tsetcd] [--client go|own]`: three members are restarted in turn,
-// in order, under writing clients. Says how many writes were done and how many left their caller in doubt, for etcd and tsetcd, by etcd's Go client and by ours.
+// `node test/bench/rolling-restart.mjs [--clients 1000] [--pause 1000] [--rounds 1] [--kind etcd|tsetcd] [--client
+// go|own]`
+// Gracefully restarts three members, one at a time, while clients write. Reports how many writes succeeded and how many
+// had an unknown outcome, for etcd and tsetcd, with etcd's Go client and with ours.
 import { spawn } from 'node:child_process';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -16,10 +18,10 @@ const { values: flags } = parseArgs({
     client: { type: 'string' },
   },
 });
-/** Between two restarts, ms. */
+/** The pause between two restarts. */
 const calmMs = 3_000;
 
-/** A load that writes until `end`, which gives its figures. */
+/** Starts clients that keep writing. The returned `end` stops them and returns their results. */
 async function startWriters(by, endpoints) {
   const words =
     by === 'go'

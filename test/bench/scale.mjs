@@ -1,5 +1,7 @@
-// How the cost of each kind of work grows with the store: `npm run bench -- scale --keys 15000000`. Values have 1 KiB. Beside each phase one client puts and another
-// gets every 50 ms; their latencies are given as `put` and `get`, the 99th percentile in ms; `MB` is the member's most memory (RssAnon). Each phase is printed as it ends. `--seconds 1800` makes the phase with updates longer.
+// `npm run bench -- scale --keys 15000000`: measures how the cost of each operation grows with the store. Values have 1
+// KiB. During each phase, one client puts and another gets every 50 ms. `put` and `get` are their p99 latencies in ms,
+// and `MB` is the member's peak memory (RssAnon). Each phase is printed when it ends. `--seconds 1800` lengthens the
+// update phase.
 import { execFile } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { mkdirSync, readdirSync, rmSync } from 'node:fs';
@@ -14,20 +16,20 @@ const value = randomBytes(512).toString('hex');
 const keysPerTxn = 100;
 const writers = 8;
 const probeMs = 50;
-/** Time between two looks at the member's memory. */
+/** The interval at which the member's memory use is sampled. */
 const memoryMs = 500;
 const updatesPerSecond = 2000;
 /** The phase with updates has this many compactions. */
 const compactions = 6;
 /** The store is filled in this many parts, whose rates tell whether writes slow down. */
 const parts = 15;
-/** Number of turns in which the member and an empty one write a part. */
+/** While writing a part, the load alternates this many times between the measured member and an empty one. */
 const turns = 10;
-/** Of the keys, one in this many is updated again and again. */
+/** The update phase repeatedly writes one key out of this many. */
 const hotEvery = 15;
 const deadRows = 30_000;
 
-/** Any number below 2^32 gives another one: neighbours in time are none in order. */
+/** Permutes the 32-bit numbers, so that consecutively written keys are far apart in key order. */
 const scattered = (i) => (Math.imul(i, 2654435761) >>> 0).toString(16).padStart(8, '0');
 const inOrder = (i) => i.toString(16).padStart(8, '0');
 const nameOf = (folder, i, order) => `/registry/${folder}/namespace/${order(i)}`;
@@ -89,7 +91,10 @@ async function compact(client, physical = true) {
   await client.compact(header.revision, { physical });
 }
 
-/** Updates of old keys at a fixed rate, with compactions meanwhile. @returns by how much the files have grown, and grew in the last third */
+/**
+ * Updates existing keys at a fixed rate, with periodic compactions.
+ * @returns the put rate, and the growth of the files over the whole phase and over its last third
+ */
 async function update(m, client, { keys, seconds }) {
   const before = m.diskMB();
   const end = performance.now() + seconds * 1000;
@@ -114,7 +119,7 @@ async function update(m, client, { keys, seconds }) {
   };
 }
 
-/** A backup of all, changes of one key in a hundred and a compaction, and a backup of what is new. */
+/** Measures a full backup, changes 1% of the keys, compacts, and then measures a differential backup. */
 async function backups({ m, client, keys, phase }) {
   if (m.kind !== 'tsetcd') return;
   const place = join(m.dir, 'backups');
@@ -134,7 +139,7 @@ async function backups({ m, client, keys, phase }) {
   rmSync(place, { recursive: true, force: true });
 }
 
-/** The work with a running member, in this order. */
+/** The steps that need a running member, in execution order. */
 export const steps = {
   async fill({ m, client, keys, phase }) {
     const upTo = (part) => Math.round((keys * part) / parts);
@@ -179,7 +184,7 @@ export async function starts(m) {
   return { ...figures, 'start without index s': (await m.start()) / 1000 };
 }
 
-/** @returns a function that does a piece of work beside the probes, prints its figures, and adds them to `figures` */
+/** @returns a function that runs one phase while probing latency, prints its results, and adds them to `figures` */
 export const phasesOf = (m, client, figures) => async (name, work) => {
   let mostMB = 0;
   const watch = setInterval(() => (mostMB = Math.max(mostMB, m.memory().rssAnonMB)), memoryMs);

@@ -7,7 +7,7 @@ import { sleep } from '../support/wait.mjs';
 import { Link } from './outages/link.mjs';
 import { frame, openSession, rawCall } from './raw-grpc.mjs';
 
-/** etcdctl's default. */
+/** The same as etcdctl's default command timeout. */
 const smallDeadlineMs = 5000;
 const largeDeadlineMs = 60_000;
 const times = (count, make) => Array.from({ length: count }, (_, i) => make(i));
@@ -67,7 +67,7 @@ class Scenario {
     return sessions;
   }
 
-  /** Counts a call as the light client's. */
+  /** Sends a small request, and records its outcome in the light client's results. */
   callSmall(session, method = 'KV/Put', body = smallPut) {
     const call = rawCall(session, method, body, smallDeadlineMs);
     this.#smallCalls.push(call);
@@ -120,7 +120,7 @@ const burst = (connections, via) => async (scenario) => {
   return { largeServed: countOk(results) };
 };
 
-/** 50 callers put 1 MB after 1 MB for six seconds. */
+/** 50 callers put 1 MB values back to back for six seconds. */
 const bulk =
   ({ connections, roundTripMs, hasLightClient }) =>
   async (scenario) => {

@@ -1,9 +1,10 @@
-// Puts at a fixed rate, by Node's own HTTP/2. The client library would take half a processor for 2,000 a second, and delay the probes in its process.
+// Sends puts at a fixed rate through node:http2. At 2,000/s, the client library would use half a CPU core and delay the
+// latency probes in the same process.
 import { connect } from 'node:http2';
 import { sleep } from '../support/wait.mjs';
 
 const tickMs = 5;
-/** Puts that wait for their answers. A member that leaves more gets fewer a second, which the result shows. */
+/** The limit on puts in flight. A member that is too slow therefore gets a lower rate, which the result shows. */
 const waitingMax = 200;
 const headers = {
   ':method': 'POST',
@@ -12,7 +13,7 @@ const headers = {
   te: 'trailers',
 };
 
-/** A field of bytes, up to 16 KiB. */
+/** Encodes a protobuf bytes field of up to 16 KiB. */
 function field(tag, text) {
   const { length } = text;
   return Buffer.concat([

@@ -1,5 +1,5 @@
 /**
- * Figures of the storage engine on a real disk.
+ * Benchmarks the storage engine on a real disk.
  *
  *   npx esbuild test/bench/storage-bench.ts --bundle --platform=node --format=esm --outfile=dist/storage-bench.mjs && node dist/storage-bench.mjs [rows] [dir]
  *
@@ -64,7 +64,7 @@ function memory(): string {
   return `${kb('RssAnon')}, ${kb('VmRSS')} (heap ${(m.heapTotal / 1e6).toFixed(0)}, external ${(m.external / 1e6).toFixed(0)}, buffers ${(m.arrayBuffers / 1e6).toFixed(0)})`;
 }
 
-/** CPU of this process so far, ms: unlike the clock, it does not count what neighbours on the machine take. */
+/** The CPU time that this process has used. Unlike wall-clock time, it excludes other processes. */
 const cpuMs = (): number => {
   const u = process.cpuUsage();
   return (u.user + u.system) / 1000;
@@ -74,7 +74,7 @@ const cpuMs = (): number => {
 const loopMs = (): number =>
   Number(readFileSync(`/proc/self/task/${process.pid}/schedstat`, 'latin1').split(' ')[0]) / 1e6;
 
-/** The longest turn: by the clock, and by the CPU that its thread used. */
+/** The longest event loop iteration so far, in wall-clock time and in CPU time. */
 let slowest = 0;
 let slowestCpu = 0;
 let last = performance.now();
@@ -238,7 +238,7 @@ async function churn(dir: string): Promise<void> {
   console.log(
     `defrag    ${(performance.now() - t).toFixed(0)} ms, ${longest()}; disk ${(b.diskBytes / 1e6).toFixed(0)} MB; ${memory()}`,
   );
-  // Up to just before the next checkpoint: the worst case for a restart.
+  // Stop writing just before the next checkpoint, which is the worst case for a restart.
   console.log(`update    ${await run(95_000, false)}; unwritten ${b.unwrittenBytes}`);
   process.kill(process.pid, 'SIGKILL');
 }

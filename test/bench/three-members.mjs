@@ -7,7 +7,7 @@ const read = (members, total) => fromTenClients(members, total, 'range', 'key');
 const putKilobyte = (members, total) =>
   fromTenClients(members, total, 'put', '--key-size=16', '--val-size=1000', '--key-space-size=100000');
 
-/** @param count  scales a number of operations */
+/** @param count  scales an operation count down for quick runs */
 export function threeMembers(count) {
   const workloads = {
     'three-range-10': {

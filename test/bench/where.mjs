@@ -1,5 +1,6 @@
-// Where the CPU time of a member goes: `node test/bench/where.mjs put|range|txn|watch [--total N]`. One tsetcd member under the load of `npm run bench`,
-// with V8's profiler on its main thread; the samples are summed up by the room of the source they fall into, and given in µs a call.
+// `node test/bench/where.mjs put|range|txn|watch [--total N]`: shows where a member spends its CPU time.
+// Profiles the main thread of one tsetcd member with V8 under a workload of `npm run bench`. Samples are summed by
+// source module, and reported in µs per call.
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -19,7 +20,7 @@ const [name, usual] = loads[positionals[0] ?? 'put'];
 const total = Number(values.total ?? usual);
 const { [name]: workload } = workloadsFor((n) => Math.round((n * total) / usual));
 
-/** Line of the bundle → its source, from the comments that the bundler leaves. */
+/** Maps each line of the bundle to its source file, using the comments that the bundler inserts. */
 function sourcesOf(bundle) {
   const lines = readFileSync(bundle, 'utf8').split('\n');
   const sources = [];
@@ -91,7 +92,8 @@ try {
   console.log(
     `${name}: ${Math.round(figures.rate)}/s; server CPU a call ${all.toFixed(1)} µs, of which the main thread ${(user + system).toFixed(1)} µs`,
   );
-  // The profile is of the whole run, start included: its shares are laid on the main thread's time of the second, warm load.
+  // The profile covers the whole run, including start-up. Its percentages are applied to the main thread's CPU time
+  // during the second, warm load.
   for (const [room, us] of [...sums].sort((a, b) => b[1] - a[1]))
     if (us / busy > 0.005)
       console.log(

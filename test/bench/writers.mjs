@@ -1,4 +1,5 @@
-// `node test/bench/writers.mjs ENDPOINTS CLIENTS PAUSE_MS`: what `load writers` (test/reference/load) does, by our own client library.
+// `node test/bench/writers.mjs ENDPOINTS CLIENTS PAUSE_MS`: generates the same write load as the Go tool's `load
+// writers` (test/reference/load), using our client library.
 import { connect, EtcdError } from '../../dist/client.js';
 import { sleep } from '../support/wait.mjs';
 

@@ -1,4 +1,4 @@
-// ZooKeeper beside etcd and tsetcd: one server of its own, started as a `Cluster` starts its members.
+// Runs a single ZooKeeper server as a `Cluster` member, so that benchmarks can compare it with etcd and tsetcd.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import net from 'node:net';
 import { join } from 'node:path';
@@ -21,7 +21,7 @@ export class ZooKeeperMember extends Member {
     };
     const lines = Object.entries(settings).map(([name, value]) => `${name}=${value}\n`);
     writeFileSync(config, lines.join(''));
-    // The heap that ZooKeeper's own start script gives.
+    // Use the same heap limit as ZooKeeper's start script.
     await this.run([
       'java',
       '-Xmx1000m',

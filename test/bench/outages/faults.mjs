@@ -32,7 +32,7 @@ async function resetUnderLargeWrites({ links, members }) {
 /** `inject` may return metrics of its own. A fault lasts until it has returned, and at least `seconds` (default: 20). */
 export const faults = {
   'slow-leader-disk': { inject: (c) => c.delaySyncs([0], 400) },
-  // Just too fast for a leadership transfer.
+  // This sync delay is just below the threshold that triggers a leadership transfer.
   'slower-leader-disk': { inject: (c) => c.delaySyncs([0], 700) },
   'hung-leader-disk': { inject: (c) => c.delaySyncs([0], hangMs) },
   'hung-follower-disk': { inject: (c) => c.delaySyncs([2], hangMs) },

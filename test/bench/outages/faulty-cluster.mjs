@@ -24,7 +24,7 @@ export async function runIsolated(script, args) {
 }
 
 export class FaultyCluster {
-  /** `links[from][to]` */
+  /** `links[from][to]` carries the peer traffic from one member to another. */
   links = [0, 1, 2].map(() => [new Link(), new Link(), new Link()]);
   #syncMs;
 
@@ -32,7 +32,7 @@ export class FaultyCluster {
   constructor(kind, dir, syncMs = [0, 0, 0]) {
     this.#syncMs = syncMs;
     if (process.pid !== 1) throw new Error('a FaultyCluster needs namespaces of its own: use runIsolated');
-    // In memory, a sync takes only the time that is injected.
+    // Use tmpfs, so that a sync takes only the injected delay.
     for (const path of [dir, '/run']) execFileSync('mount', ['-t', 'tmpfs', 'none', path]);
     syncMs.forEach((ms, i) => this.delaySyncs([i], ms));
     execFileSync('cc', ['-o', slowSync, fileURLToPath(new URL('slow-sync.c', import.meta.url))]);

@@ -7,7 +7,7 @@ export class Link {
   delayMs = 0;
   mbitPerSecond = Infinity;
   #busyUntilMs = 0;
-  /** While the link is cut: the relays that wait for it. */
+  /** The relays that are waiting for a cut link to heal. Undefined while the link is up. */
   #blocked;
   #generation = 0;
   #sockets = new Set();
@@ -82,7 +82,7 @@ function sleepUntil(dueMs) {
 
 const neverNotified = new Int32Array(new SharedArrayBuffer(4));
 
-/** Timers count whole milliseconds, so the last one passes in short blocking waits. */
+/** Timers have a resolution of 1 ms, so this spends the last millisecond in short blocking waits. */
 async function sleepExactlyUntil(dueMs) {
   await sleepUntil(dueMs - 1.5);
   while (performance.now() < dueMs) {

@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Only names what the benchmark beside other programs runs: mvn dependency:copy-dependencies -->
+<!-- Lists the jars for the ZooKeeper benchmark. Fetch them with: mvn dependency:copy-dependencies -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>tsetcd.test</groupId>
@@ -11,7 +11,7 @@
       <artifactId>zookeeper</artifactId>
       <version>3.9.6</version>
     </dependency>
-    <!-- The server's metrics want both, and name them as provided. -->
+    <!-- ZooKeeper's metrics need these two libraries, but declare them with the scope "provided". -->
     <dependency>
       <groupId>io.dropwizard.metrics</groupId>
       <artifactId>metrics-core</artifactId>
