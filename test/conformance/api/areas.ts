@@ -7,7 +7,7 @@ import { startServer } from './targets.ts';
 /** Names a scenario (or part of one) to run alone. */
 const only = process.env['TSETCD_ONLY'] ?? '';
 
-/** @param options.waits  scenarios spend their time waiting, so that several at once are faster; not for what counts seconds while it works */
+/** @param options.waits  the scenarios mostly wait, so run them concurrently; unsuitable for timing-sensitive ones */
 export function replayArea(name: string, options: { readonly waits: boolean }): void {
   const area = loadArea(name);
   const group = options.waits ? describe.concurrent : describe;

@@ -1,4 +1,4 @@
-// Recorded auth scenarios: the admin RPCs, and what each right allows.
+// Replays the recorded auth scenarios: the admin RPCs, and what each permission allows.
 import { replayArea } from './areas.ts';
 
 for (const area of ['auth-admin', 'auth-permissions']) replayArea(area, { waits: false });

@@ -71,7 +71,7 @@ export interface Method {
   readonly responseStream: boolean;
 }
 
-/** `package.Service/Method`; undefined when the schema has no such method. */
+/** Looks up a method by `package.Service/Method`. Returns undefined if the schema has no such method. */
 export function findMethod(call: string): Method | undefined {
   const [serviceName = '', name = ''] = call.split('/');
   const service = root.lookup(serviceName);
@@ -91,7 +91,7 @@ export function findMethod(call: string): Method | undefined {
 export const isObject = (v: Json | undefined): v is JsonObject =>
   typeof v === 'object' && v !== null && !Array.isArray(v);
 
-/** Puts variables in the place of `$name`, at any depth. */
+/** Recursively replaces each `$name` with the value of that variable. */
 export function substitute(v: Json, variables: Variables): Json {
   if (typeof v === 'string' && v.length > 1 && v.startsWith('$')) {
     const value = variables.get(v.slice(1));
@@ -148,7 +148,9 @@ function fieldIn(field: protobuf.Field, v: Json): unknown {
   return v;
 }
 
-/** A message in the corpus's form: defaults left out, 64-bit numbers as strings, bytes as text where they are. */
+/**
+ * Decodes a message into the recordings' format: no default values, 64-bit numbers as strings, printable bytes as text.
+ */
 export function decodeMessage(type: protobuf.Type, body: Uint8Array): JsonObject {
   return fromMessage(type, type.decode(body) as unknown as Record<string, unknown>);
 }
@@ -179,7 +181,7 @@ function fieldOut(field: protobuf.Field, v: unknown): Json {
 
 function isDefault(field: protobuf.Field, v: unknown): boolean {
   if (field.resolvedType instanceof protobuf.Type) return false;
-  // A set member of a oneof is told even when it is zero only if the recording tells it; recordings leave defaults out.
+  // Recordings omit default values, so a zero value is omitted even if it is the selected field of a oneof.
   if (field.type === 'bytes' || field.type === 'string') return (v as { length: number }).length === 0;
   return String(v as object) === '0' || v === false;
 }
@@ -189,12 +191,12 @@ export function bytesToJson(b: Buffer): Json {
   return plain(text) && Buffer.from(text, 'utf8').equals(b) ? compressed(text) : { b64: b.toString('base64') };
 }
 
-/** Printable, and not to be mistaken for a marker. */
+/** Whether the text is printable and does not start with one of the recordings' marker characters ($, * or ~). */
 const plain = (s: string): boolean => /^[\P{C}\n\t]*$/u.test(s) && !/^[$*~]/.test(s);
 const compressed = (s: string): Json =>
   s.length > 64 && s === s.charAt(0).repeat(s.length) ? { repeat: s.charAt(0), times: s.length } : s;
 
-/** Lists without a promised order. */
+/** Sorts the lists whose order the API does not guarantee. */
 function inCanonicalOrder(type: protobuf.Type, o: JsonObject): JsonObject {
   const sortBy = (list: Json | undefined, key: (v: Json) => string): void => {
     if (Array.isArray(list)) list.sort((a, b) => (key(a) < key(b) ? -1 : key(a) > key(b) ? 1 : 0));

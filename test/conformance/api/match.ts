@@ -7,8 +7,8 @@ const show = (v: Json | undefined): string => {
 };
 
 /**
- * The first difference, or undefined. Markers: see FORMAT.md.
- * @param elapsedSeconds  how long the scenario has run: on a slow machine a remaining TTL may have fallen by that much more than recorded.
+ * Returns the first difference, or undefined if there is none. FORMAT.md describes the markers in `expected`.
+ * @param elapsedSeconds  the scenario's run time so far; a remaining TTL may be this much lower than recorded
  */
 export function findDifference(
   expected: Json,

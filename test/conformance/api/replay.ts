@@ -418,7 +418,7 @@ class Player {
   }
 }
 
-/** All chunks joined. Header, more and count may stand in the last one only. */
+/** Merges the chunks of a RangeStream response. Only the last chunk may contain `header`, `more` and `count`. */
 function joinedRange(chunks: readonly JsonObject[]): JsonObject {
   const kvs: Json[] = [];
   const joined: JsonObject = {};

@@ -1,12 +1,12 @@
-// Servers to replay against, a new one for each scenario: a member inside this process on a disk in memory (default), `bin/tsetcd server`, or
-// a real etcd.
+// Starts a new server for each replayed scenario: an in-process member with an in-memory disk (the default),
+// `bin/tsetcd server`, or a real etcd.
 import { join } from 'node:path';
 import { startMember } from '../../../src/server/embed.ts';
 import { command as program, freePorts, MemberProcess, scratch } from '../../support/member.ts';
 import type { Address } from './replay.ts';
 
 export interface RunningServer extends Address {
-  /** Ends it at once and removes its files. */
+  /** Stops the server immediately and deletes its files. */
   stop(): Promise<void>;
   /** The last lines of its log, for a failed test. */
   logTail(): string;
@@ -17,7 +17,7 @@ const reference = process.env['TSETCD_REFERENCE'] ?? '';
 const command =
   reference !== '' ? [reference] : process.env['TSETCD_SPAWN'] === '1' ? [...program, 'server'] : undefined;
 
-/** The least there is: hashing is not what is tested here. */
+/** The minimum bcrypt cost, because these tests are not about password hashing. */
 const bcryptCost = 4;
 
 /** @param args  further flags, as `--name=value` */

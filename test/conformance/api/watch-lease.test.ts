@@ -1,4 +1,4 @@
-// Recorded watch and lease scenarios, and the services that stand on them.
+// Replays the recorded watch, lease, lock and election scenarios.
 import { replayArea } from './areas.ts';
 
 for (const area of ['watch', 'lease', 'lock', 'election']) replayArea(area, { waits: true });

@@ -88,7 +88,7 @@ export function loadAreas(): Area[] {
     .map((f) => JSON.parse(readFileSync(join(corpusDir, f), 'utf8')) as Area);
 }
 
-/** Those that mostly wait: for a member that is not there, a warning of two seconds, a cluster that settles. */
+/** Scenarios that mostly wait: for an unreachable member, a two-second warning, or a cluster to stabilize. */
 const patient = new Set(['unreachable', 'one-of-two', 'range-warning', 'strict-reconfiguration', 'interactive-errors']);
 
 /** Whether `recorded.test.ts` can replay the scenario without starting processes. */
@@ -98,7 +98,7 @@ export const runsInProcess = ({ name, slow, server, steps }: Scenario): boolean 
   (server === undefined ||
     server === false ||
     (server.tls ?? server.members ?? server.second ?? server.spare) === undefined) &&
-  // A restore writes by the disk threads of the built program.
+  // `restore` is excluded because it needs the disk worker threads of the built program.
   steps.every(
     (s) =>
       s.file !== undefined ||

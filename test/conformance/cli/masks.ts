@@ -16,7 +16,7 @@ const replacements: readonly Replace[] = [
   [/"raft_term":\d+/g, '"raft_term":"<term>"'],
   [/^"RaftTerm" : \d+$/gm, '"RaftTerm" : <term>'],
   [/^( *1: <id>\n *2: <id>\n(?: *3: \d+\n)? *4: )\d+$/gm, '$1<term>'],
-  // Ids.
+  // Member and lease IDs.
   [/"(ID|id|lease|memberID|leader)":\d{10,20}/g, '"$1":"<id>"'],
   [/"ID":"[0-9a-f]{10,16}"/g, '"ID":"<id:hex>"'],
   [/\blease [0-9a-f]{16}\b/g, 'lease <lease>'],
@@ -33,7 +33,7 @@ const replacements: readonly Replace[] = [
   [/memberID:<member> +alarm:/g, 'memberID:<member> alarm:'],
   [new RegExp(`([A-Za-z0-9._-]+)/${id}(?=$|[\\s"\\\\])`, 'gm'), '$1/<lease>'],
   [/\bremaining\(\d+s\)/g, 'remaining(<n>s)'],
-  // Sets have no order.
+  // Sort the lists whose order is unspecified.
   [/^ETCD_INITIAL_CLUSTER="(.*)"$/gm, (_m, list) => `ETCD_INITIAL_CLUSTER="${sortedList(list, ',')}"`],
   [/attached keys\(\[(.+)\]\)/g, (_m, list) => `attached keys([${sortedList(list, ' ')}])`],
   [/"keys":\[("[^\]]*")\]/g, (_m, list) => `"keys":[${sortedList(list, ',')}]`],
@@ -86,7 +86,7 @@ const fieldIds: Readonly<Record<string, string>> = {
   Leader: 'id',
 };
 
-/** @param hex whether ids were asked for in hexadecimal: sixteen digits may be either. */
+/** @param hex  whether the command requested hexadecimal IDs; a 16-digit ID alone could be decimal or hexadecimal */
 export function maskOutput(text: string, hex: boolean): string {
   let out = text.replace(
     /^"(ClusterID|MemberID|ID|Lease|PrevLease|Leader)" : ([0-9a-f]{10,20})$/gm,
@@ -115,7 +115,7 @@ const cellMasks: Readonly<Record<string, readonly [RegExp, string]>> = {
   HASH: [/^[0-9a-f]{1,10}$/, '<hash>'],
 };
 
-/** A table as etcd's tools draw it: header centred, cells to the right, nothing to spare. */
+/** Draws a table like etcd's tools: centred header, right-aligned cells, minimal column widths. */
 export function drawTable(header: readonly string[], rows: readonly (readonly string[])[]): string[] {
   const widths = header.map((h, i) => Math.max(h.length, ...rows.map((r) => [...(r[i] ?? '')].length)));
   const rule = (left: string, middle: string, right: string): string =>
@@ -136,7 +136,9 @@ export function drawTable(header: readonly string[], rows: readonly (readonly st
   ];
 }
 
-/** Masks the cells of tables and draws them again; a table that was not drawn as it should be stays, and so differs. */
+/**
+ * Masks table cells and redraws the tables. A badly formatted table is left unchanged, so that the comparison fails.
+ */
 export function maskTables(text: string, cell: (text: string) => string, sorted: boolean): string {
   return text.replace(/^┌[^]*?^└.*$/gm, (block) => {
     const [header, ...rows] = block
@@ -171,7 +173,7 @@ interface Field {
   readonly value: bigint | Buffer;
 }
 
-/** Fields of a protobuf body with varints and lengths only; undefined when it is none. */
+/** Parses a protobuf message of varint and length-delimited fields. Returns undefined for any other input. */
 function fieldsOf(body: Buffer): Field[] | undefined {
   const out: Field[] = [];
   let at = 0;
@@ -199,7 +201,7 @@ function fieldsOf(body: Buffer): Field[] | undefined {
   return out;
 }
 
-/** A protobuf body as text, by field number; undefined when it is none. */
+/** Formats a protobuf message as text, by field number. Returns undefined if it cannot be parsed. */
 export function protobufText(body: Buffer, indent = ''): string | undefined {
   const fields = fieldsOf(body);
   if (fields === undefined) return undefined;
@@ -224,14 +226,14 @@ export function protobufText(body: Buffer, indent = ''): string | undefined {
 }
 
 const logLine = [
-  // Our own way to say who could not be reached, which etcdctl says in a log line.
+  // tsetcd names an unreachable endpoint in a hint, where etcdctl uses a log line.
   /^hint: /,
   /^\{"level":"[a-z]+".*\}$/,
   /^\d{4}-\d\d-\d\dT\S+\t(debug|info|warn|error|dpanic|panic|fatal)\t/i,
   /^\d{4}[-/]\d\d[-/]\d\d \d\d:\d\d:\d\d(\.\d+)? /,
 ];
 
-/** Standard error without log lines (and the stack traces behind them), usage and hints; a repeated error counts once. */
+/** Removes log lines, their stack traces, usage text, hints and repeated errors from standard error. */
 export function normalizeStderr(text: string): string {
   let inTrace = false;
   const kept = text.split('\n').filter((line) => {

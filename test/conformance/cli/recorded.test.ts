@@ -1,4 +1,5 @@
-// What etcd's own tools said to recorded command lines, and what ours say in one process: all scenarios in which one thing happens at a time.
+// Replays recorded command lines in process, and compares our output with that of etcd's tools. Covers the scenarios
+// that run one command at a time.
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { PasswordWorker } from '../../../src/host/password-worker.ts';
 import { startMember } from '../../../src/server/embed.ts';
@@ -35,7 +36,7 @@ const programs = (merged: boolean): Programs => ({
   },
 });
 
-// A bcrypt hash takes the thread of the built program, and time.
+// Mock bcrypt, which is slow and needs a worker thread from the built program.
 const passwords = new Map<string, string>();
 beforeAll(() => {
   vi.spyOn(PasswordWorker.prototype, 'hash').mockImplementation((password, _cost, done) => {

@@ -24,15 +24,15 @@ export interface Programs {
   readonly control: readonly string[];
   readonly util: readonly string[];
   readonly server: readonly string[];
-  /** One program plays control and util: `split` steps are left out. */
+  /** Whether one program acts as both etcdctl and etcdutl. If so, steps marked `split` are skipped. */
   readonly merged: boolean;
-  /** In place of processes, for scenarios in which one thing happens at a time. */
+  /** If set, nothing is spawned. This works only for scenarios that run one command at a time. */
   readonly inProcess?: InProcessPrograms;
 }
 
-/** Members and command lines within the process of the test. */
+/** Runs members and commands inside the test process. */
 export interface InProcessPrograms {
-  /** Starts a member with the flags of `server`; resolves with what ends it. */
+  /** Starts a member with these `server` flags. Resolves with a function that stops it. */
   start(flags: readonly string[]): Promise<() => Promise<void>>;
   run(
     tool: 'control' | 'util',
@@ -48,7 +48,7 @@ export interface Difference {
   readonly got: unknown;
 }
 
-/** What a step said, masked: what a recording holds. */
+/** A step's output with variable values masked, as stored in a recording. */
 export type StepOutput = Partial<Record<'stdout' | 'stderr', string>> & { readonly exit?: number | string };
 
 const stepMs = 30_000;
@@ -56,7 +56,7 @@ const exitOfSignal: Readonly<Record<string, number>> = { SIGHUP: 129, SIGINT: 13
 
 type Vars = Record<string, string>;
 
-/** Certificates of one run: an authority, another one, a server's, and those of the users alice and root. */
+/** Creates two CAs, a server certificate, and client certificates for the users alice and root. */
 export function makeCertificates(dir: string): Vars {
   const openssl = (...args: string[]): void => void execFileSync('openssl', args, { cwd: dir, stdio: 'ignore' });
   const key = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes'];
@@ -88,7 +88,7 @@ function fill(text: string, vars: Vars): string {
   return text.replace(/\{([A-Za-z][A-Za-z0-9_.]*)\}/g, (whole, name: string) => vars[name] ?? whole);
 }
 
-/** A running command with what it has said. */
+/** A running command and its output so far. */
 class Command {
   readonly child: ChildProcess;
   out = Buffer.alloc(0);
@@ -124,13 +124,13 @@ class Command {
     if (!options.keepOpen) stdin?.end();
   }
 
-  /** Ends the command and what it has started. */
+  /** Kills the command and its child processes. */
   end(): void {
     if (this.done || this.child.pid === undefined) return;
     try {
       process.kill(-this.child.pid, 'SIGKILL');
     } catch {
-      // Gone in between.
+      // The process has already exited.
     }
   }
 
@@ -196,7 +196,7 @@ export class ScenarioRun {
       for (const step of this.#scenario.steps) {
         const before = this.#differences.length;
         await this.#step(step);
-        // What follows depends on what was captured here.
+        // Stop after a failed step that later steps depend on.
         if (this.#differences.length > before && (step.capture !== undefined || step.must === true)) break;
       }
     } catch (error) {
@@ -269,7 +269,7 @@ export class ScenarioRun {
   #flags(s: Server, extra: readonly string[]): string[] {
     const { tls, args } = this.#spec;
     const flags = [
-      // The cost of a password hash is not part of what is recorded, and etcdctl's five seconds are.
+      // Use cheap password hashes to stay within etcdctl's five-second timeout. The cost does not affect the output.
       ...[
         '--bcrypt-cost=4',
         '--name',
@@ -476,7 +476,7 @@ export class ScenarioRun {
     return out;
   }
 
-  /** This run's values become the names that the recording has for them. */
+  /** Replaces the values specific to this run with the recording's `{name}` placeholders. */
   #unfilled(text: string): string {
     const pairs: [string, string][] = [];
     for (const [name, value] of Object.entries(this.#captures)) {
@@ -575,7 +575,7 @@ export class ScenarioRun {
 
   async #endStep(step: Step, command: Command): Promise<void> {
     if (step.kill !== undefined && !command.done) {
-      // On a busy machine a command may say its first word later than when it was recorded.
+      // On a busy machine the command may be slower than in the recording, so wait for its output before killing it.
       const isSilent = (): boolean => command.out.length === command.seenOut && !command.done;
       for (const end = Date.now() + stepMs; (step.stdout ?? '') !== '' && isSilent() && Date.now() < end;)
         await sleep(10);

@@ -1,5 +1,5 @@
-// Every row of etcd's flag table: known here with the same default, variable and key in the config file, and built, or refused for a reason
-// that docs/reference/configuration.md gives.
+// Checks that each etcd flag has the same default, environment variable and configuration key in tsetcd, and is either
+// implemented or rejected for a reason given in docs/reference/configuration.md.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -11,7 +11,7 @@ import { surfaceTable } from './surface-table.ts';
 const rows = surfaceTable('etcd-flags');
 const reasons = readFileSync(join(repoRoot, 'docs/reference/configuration.md'), 'utf8');
 
-/** What the table calls a default, as the flag would be given. */
+/** Converts a row's default value to the form used on the command line. */
 function asGiven(row: Readonly<Record<string, string>>): string {
   const text = row['default'] ?? '';
   if (text.startsWith('(empty')) return '';

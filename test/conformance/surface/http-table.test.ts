@@ -1,10 +1,10 @@
-// Every row of etcd's HTTP table for the client and metrics ports: asked of a member, or with a reason where another test asks.
+// Requests each HTTP path of etcd's client and metrics ports from a member, unless another named test covers it.
 import { request } from 'node:http';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { freePorts, type MemberProcess, startSingleMember } from '../../support/member.ts';
 import { surfaceTable } from './surface-table.ts';
 
-/** Rows that need a state of their own, and where they are tested. */
+/** Rows that need a special set-up, each with the test that covers it. */
 const elsewhere: readonly (readonly [(row: Readonly<Record<string, string>>) => boolean, string])[] = [
   [
     (r) => r['listener'] === 'peer',
@@ -37,7 +37,7 @@ function ask(
       const done = (): void => resolve({ status: response.statusCode ?? 0, headers: response.headers, body: text });
       response.setEncoding('utf8').on('data', (d: string) => {
         text += d;
-        // A stream that goes on: the first line is enough.
+        // A streaming response may never end, so stop after its first line.
         if (path.startsWith('/v3/') && text.includes('\n')) {
           done();
           r.destroy();
@@ -52,7 +52,7 @@ function ask(
   });
 }
 
-/** Bodies of calls that would wait, or change what other rows see. */
+/** Request bodies for calls that would otherwise block, or change state that other rows depend on. */
 const bodies: Readonly<Record<string, string>> = {
   '/v3/watch': '{"create_request":{"key":"YQ=="}}',
   '/v3/lease/keepalive': '{"ID":1}',
@@ -102,11 +102,11 @@ describe('HTTP paths', () => {
         const body = method === 'POST' && plain.startsWith('/v3') ? (bodies[plain] ?? '{}') : undefined;
         const answer = await ask(url, method, plain, body);
         if (plain.startsWith('/debug/pprof/')) {
-          // Kinds that V8 has not say why.
+          // Profile types that V8 does not support return 404 with an explanation.
           expect([200, 404]).toContain(answer.status);
           if (answer.status === 404) expect(answer.body).toContain('in Node');
         } else if (plain.startsWith('/v3/') || plain.startsWith('/v3beta/')) {
-          // The path leads to its call: what that says of an empty request is its own matter.
+          // Check only that the path is routed to an RPC. The RPC itself may reject the empty request.
           expect(answer.headers['content-type'] ?? 'application/json').toContain('application/json');
           expect(answer.body).not.toContain('"message":"Not Found"');
           expect(answer.status).not.toBe(501);

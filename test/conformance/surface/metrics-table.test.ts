@@ -1,4 +1,5 @@
-// Every row of etcd's metrics table: the same type, labels and buckets here, or a reason why not. And what etcd's dashboards and alerts select.
+// Checks that each etcd metric has the same type, labels and buckets in tsetcd, unless it is listed as an exception.
+// Also evaluates etcd's dashboards and alert rules against our metrics.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
@@ -15,7 +16,7 @@ import { surfaceTable } from './surface-table.ts';
 
 const rows = surfaceTable('metrics');
 
-/** Names that need not be shown, and why. */
+/** Metrics that may be absent, each with the reason. */
 const reasons: readonly (readonly [RegExp, string])[] = [
   [/^etcd_debugging_store_(reads|writes)/, 'of the v2 store, which is not there'],
   [/^etcd_server_learner_promote_failures$/, 'shown once a promotion failed'],
@@ -23,7 +24,7 @@ const reasons: readonly (readonly [RegExp, string])[] = [
 ];
 const reasonOf = (name: string): string | undefined => reasons.find(([pattern]) => pattern.test(name))?.[1];
 
-/** Of etcd's alert rules and dashboards; Grafana's variables filled in as it does. */
+/** The PromQL expressions of etcd's alert rules and dashboards, with Grafana's variables substituted. */
 const expressions = readFileSync(join(import.meta.dirname, '../../data/surface/expressions.tsv'), 'utf8')
   .split('\n')
   .filter((l) => l !== '')
@@ -32,7 +33,7 @@ const expressions = readFileSync(join(import.meta.dirname, '../../data/surface/e
     return { kind, name, text: text.replaceAll('$cluster', 'etcd').replaceAll('$__rate_interval', '5m') };
   });
 
-/** Alerts about how long something takes: on a machine as slow as they say they are right. */
+/** Latency alerts, which may legitimately fire on a slow test machine. */
 const timed = new Set([
   'etcdGRPCRequestsSlow',
   'etcdMemberCommunicationSlow',
@@ -45,13 +46,13 @@ const set =
   (name: string, value: (before: number, at: number) => number): Change =>
   (labels, p) =>
     labels['__name__'] === name ? value(p.value, p.at) : p.value;
-/** All that is measured falls into the last bucket. */
+/** Simulates high latency by moving all of a histogram's observations into its +Inf bucket. */
 const slow =
   (name: string): Change =>
   (labels, p) =>
     labels['__name__'] === `${name}_bucket` && labels['le'] !== '+Inf' ? 0 : p.value;
 
-/** What a scrape would show for each alert to be raised. */
+/** For each alert, a change to the scraped samples that must make it fire. */
 const troubles: Readonly<Record<string, Change>> = {
   etcdMembersDown: set('up', () => 0),
   etcdInsufficientMembers: set('up', () => 0),
@@ -147,7 +148,7 @@ describe('metrics', () => {
 
     beforeAll(async () => {
       table = new SeriesTable();
-      // A minute apart for the rules, whatever time has passed here: what they look back on is longer than a test.
+      // Timestamp the scrapes one minute apart, because the rules' time ranges are longer than this test runs.
       const scrapeAll = async (): Promise<void> => {
         now += 60;
         for (const m of cluster.members) {
@@ -170,14 +171,14 @@ describe('metrics', () => {
         await scrapeAll();
         await load();
         await scrapeAll();
-        // Round trips are told twice a minute: all that there are count as of after the first scrape.
+        // Peer round-trip times update only every 30 s. Zero them in the first scrape, so that they show an increase.
         table = table.changed((labels, p) =>
           p.at === 60 && (labels['__name__'] ?? '').startsWith('etcd_network_peer_round_trip_time_seconds')
             ? 0
             : p.value,
         );
       };
-      // Elections and lost connections of a machine that is busy with other tests are behind us some time.
+      // A busy machine can cause elections and lost connections, so repeat until a sample has none.
       await until(
         'alerts to be quiet',
         async () => {
@@ -190,7 +191,7 @@ describe('metrics', () => {
 
     it.each(expressions)('$kind $name selects only exported metrics: $text', ({ text }) => {
       for (const selector of extractSelectors(text)) {
-        // Shown once something could not be sent.
+        // This metric appears only after a send has failed.
         if (selector.startsWith('etcd_network_peer_sent_failures_total')) continue;
         const found = scrapes.flatMap((s) => select(s, selector));
         expect(found.length, selector).toBeGreaterThan(0);
@@ -202,7 +203,7 @@ describe('metrics', () => {
       'a dashboard panel evaluates to plausible values: $text',
       ({ text }) => {
         const found = evaluate(text, table, now);
-        // One value, or one of each member, or of each pair of them.
+        // A panel has either one aggregate value or three values (per member or per pair of members).
         const each = /^(sum|histogram_quantile\(0\.99, sum)/.test(text) ? /by \(instance/.test(text) : true;
         expect(found.length).toBe(each ? 3 : 1);
         for (const { value } of found) expect(value).toBeGreaterThanOrEqual(0);
@@ -216,11 +217,12 @@ describe('metrics', () => {
     it.each(expressions.filter((e) => e.kind === 'alert'))(
       'alert $name evaluates on a healthy cluster: $text',
       ({ name, text }) => {
-        // What it compares has values; and the alert is quiet, if that does not hang on the machine's speed.
+        // Without its threshold, the expression must yield values. The alert must not fire, unless it is a latency
+        // alert.
         const measured = evaluate(text.replace(/( < 0\.5 and .*| (>=|>|<|==) [^()<>]*)$/, ''), table, now);
         if (!/^sum\(up/.test(text))
           expect(measured.length).toBeGreaterThan(name === 'etcdHighNumberOfFailedGRPCRequests' ? -1 : 0);
-        // NaN: of what nobody asked for in that time.
+        // NaN is allowed: it results from methods that were not called in the time range.
         for (const { value } of measured) expect(value < 0).toBe(false);
         if (!timed.has(name)) expect(evaluate(text, table, now)).toEqual([]);
       },

@@ -1,8 +1,9 @@
-// The little PromQL that reads alert rules and dashboards here, against results worked out by hand from Prometheus' documentation.
+// Tests the small PromQL evaluator that other tests use for alert rules and dashboards. The expected results were
+// calculated by hand from the Prometheus documentation.
 import { describe, expect, it } from 'vitest';
 import { evaluate, SeriesTable } from '../../support/promql.ts';
 
-/** Each text: `name{label="x"} value@time value@time …`. */
+/** Builds a table from series written as `name{label="x"} value@time value@time …`. */
 function table(...texts: readonly string[]): SeriesTable {
   const t = new SeriesTable();
   for (const text of texts) {
@@ -59,10 +60,10 @@ describe('PromQL test evaluator: instant queries', () => {
 });
 
 describe('PromQL test evaluator: functions', () => {
-  // Ten a minute, with a reset in the middle.
+  // A counter that grows by ten per minute, and is reset once.
   const t = table('c{i="1"} 100@0 110@60 120@120 5@180 15@240');
   it('rate and increase extrapolate to the range boundaries and handle counter resets', () => {
-    // 20 + 5 + 10 in 240 s; half a minute more at either end of the range would be stretched in: the range ends with the last sample.
+    // The range excludes the sample at 0 s. The others grow by 10 + 5 + 10 in 180 s, which is extrapolated to 240 s.
     expect(values('increase(c[4m])', t, 240)[0]).toBeCloseTo((25 * 240) / 180, 9);
     expect(values('rate(c[4m])', t, 240)[0]).toBeCloseTo(25 / 180, 9);
     expect(values('rate(c[30s])', t, 240)).toEqual([]);

@@ -31,7 +31,10 @@ export function parseScrape(text: string): Scrape {
   return { types, samples };
 }
 
-/** `name{label="x",other=~"a|b"}`: matchers as Prometheus has them; `job` and `instance` are the scraper's own and match always. */
+/**
+ * Returns the samples that match a selector such as `name{label="x",other=~"a|b"}`. Matchers on `job` and `instance`
+ * always match, because Prometheus adds these labels itself.
+ */
 export function select(scrape: Scrape, selector: string): Sample[] {
   const m = /^([a-zA-Z_:][a-zA-Z0-9_:]*)(?:\{(.*)\})?$/.exec(selector);
   if (m === null) throw new Error(`not a selector: ${selector}`);
@@ -59,7 +62,7 @@ export function extractSelectors(expression: string): string[] {
   return (
     [...expression.matchAll(/\b(?:etcd|grpc|process)_[a-zA-Z0-9_]+(?:\{[^}]*\})?/g)]
       .map((m) => m[0])
-      // Labels that results are grouped by.
+      // These are label names in grouping clauses, not metric names.
       .filter((s) => !/^grpc_(type|code|method|service)$/.test(s))
   );
 }

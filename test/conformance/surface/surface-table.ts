@@ -1,4 +1,6 @@
-/** A table of etcd's surface (test/data/surface): tab separated, first row the header. */
+/**
+ * Reads a tab-separated table of etcd's flags, paths or metrics from test/data/surface. The first row is the header.
+ */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 

@@ -1,4 +1,4 @@
-// Calls of every kind, over each client channel: the same cases for all of them.
+// Runs the same unary and streaming gRPC tests over each client channel implementation.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { KV, Lease, Maintenance, Watch } from '../../../src/api/gen/methods.ts';
 import { RpcError, type Status } from '../../../src/api/status.ts';
@@ -19,7 +19,7 @@ async function failure(promise: Promise<unknown>): Promise<Status> {
   throw new Error('did not fail');
 }
 
-/** Gathers what comes on a stream. */
+/** Collects a stream's messages and its final status. */
 class Reader<Req, Res> {
   readonly messages: Res[] = [];
   status: Status | undefined;
@@ -148,7 +148,7 @@ describe.each(channels)('%s channel', (kind) => {
   });
 
   it('fails calls and streams with DeadlineExceeded at their deadline', async () => {
-    // Connected first: a deadline that passes before there is a connection never reaches the handler.
+    // Connect first. If the deadline expired while connecting, the call would never reach the handler.
     await channel.unary(KV.range, range('warm'));
     expect(await failure(channel.unary(KV.range, range('hang:d'), { timeoutMs: 300 }))).toEqual({
       code: 4,

@@ -22,22 +22,30 @@ import { GrpcServer } from '../../../src/wire/server-call.ts';
 
 export const clock = new RealClock();
 
-/** What the handlers saw, for the tests to look at. */
+/** Records what the handlers received, for assertions. */
 export interface HandlerLog {
   cancels: string[];
   calls: (UnaryCall | StreamCall)[];
   halfCloses: number;
   streams: StreamCall[];
   received: number;
-  /** Times a handler was told to wait for its client. */
+  /** How many times a handler had to wait because of back-pressure. */
   waits: number;
 }
 
 /**
- * Range: the key says what happens. `hang` never answers; `fail:TEXT` fails; `throw` throws; `meta` answers with the metadata it saw; `big:N`
- * answers N bytes; `parts:N` the same, encoded, in parts; `flow:N` the same, announced and sent in pieces; `later` answers in a later turn; anything else is echoed as the count of its bytes.
- * Put: answers the value's length as revision. Txn: without operations, its answer is short. RangeStream: key `n:COUNT:BYTES` sends so many messages with back-pressure. Watch: echoes each
- * create request's key as an event, `end` ends, `fail` fails. LeaseKeepAlive: pauses its input until the test resumes it.
+ * Creates handlers whose behaviour the request selects.
+ *
+ * Range, by key:
+ * - `hang` never responds, `fail:TEXT` fails, `throw` throws, and `later` responds asynchronously.
+ * - `meta` returns the request's metadata.
+ * - `big:N` returns N bytes, `parts:N` does so as pre-encoded parts, and `flow:N` in chunks after the length.
+ * - Any other key returns its length as the count.
+ *
+ * Put returns the value's length as the revision. A Txn without operations has a short response.
+ * RangeStream with the key `n:COUNT:BYTES` sends COUNT messages, respecting back-pressure.
+ * Watch echoes each create request's key as an event. The key `end` ends the stream, and `fail` fails it.
+ * LeaseKeepAlive pauses its input until the test resumes it.
  */
 export function createHandlers(seen: HandlerLog): GrpcHandlerTable {
   const table = new GrpcHandlerTable();
@@ -79,7 +87,8 @@ export function createHandlers(seen: HandlerLog): GrpcHandlerTable {
         call.replyEncoded([whole.subarray(0, cut), new Uint8Array(0), whole.subarray(cut)]);
         return;
       }
-      // The same in pieces as the client takes them; `held` keeps the last one back, `broken` fails instead of it, `replaced` so that it may be asked again.
+      // `flow` sends the response in chunks, respecting back-pressure. The others never send the last chunk: `held`
+      // hangs, `broken` fails, and `replaced` fails with a retryable error.
       case 'flow':
       case 'held':
       case 'broken':
@@ -286,7 +295,7 @@ export function createHandlerLog(): HandlerLog {
   return { cancels: [], calls: [], halfCloses: 0, streams: [], received: 0, waits: 0 };
 }
 
-/** Answers what it was asked, as text. */
+/** An HTTP handler that echoes the request as text. */
 const echoHttp: HttpHandler = (request, response) => {
   if (request.path === '/stream') {
     response.head(200, { 'content-type': 'text/plain' });

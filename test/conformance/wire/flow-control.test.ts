@@ -14,7 +14,7 @@ import { headerBlock, FakeSocket, frame, grpcFields, message, preface, u32, type
 const cases = process.env['TSETCD_FULL'] === '1' ? 1_000_000 : 3_000;
 const seed0 = Number(process.env.TSETCD_SEED ?? 1);
 
-/** Small windows, so that a few frames fill them; floods have tests of their own. */
+/** Small windows, which a few frames can fill. Flood protection is tested elsewhere. */
 const limits = {
   ...defaultWireLimits,
   streamWindowBytes: 1_000,
@@ -30,7 +30,9 @@ const ErrorCode = { none: 0, protocol: 1, flowControl: 3, streamClosed: 5, cance
 const turn = (): Promise<void> => new Promise((resolve) => process.nextTick(resolve));
 const round = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-/** `/soon/N` answers N bytes at once, `/end/N` at the end of the request, `/flow/N` in pieces as the client takes them. */
+/**
+ * Responds with N bytes: `/soon/N` immediately, `/end/N` when the request ends, `/flow/N` in flow-controlled chunks.
+ */
 const http: HttpHandler = (request, response) => {
   const [, how, count] = request.path.split('/');
   const bytes = Number(count);
@@ -51,16 +53,16 @@ const http: HttpHandler = (request, response) => {
   }
 };
 
-/** A stream as its client knows it. */
+/** The client's view of a stream's state. */
 interface Stream {
   readonly id: number;
   readonly grpc: boolean;
-  /** Bytes of the answer's body; of gRPC undefined: whole messages and a status. */
+  /** The expected size of the response body. Undefined for gRPC, where complete messages and a status are expected. */
   readonly answerBytes: number | undefined;
-  /** What the server may send, by us; what we may send, by the server. */
+  /** `sendWindow` is how many bytes the server may still send, and `recvWindow` how many it still accepts. */
   sendWindow: number;
   recvWindow: number;
-  /** Of the request's body, not yet sent. */
+  /** The part of the request body that has not been sent yet. */
   body: Buffer;
   sentEnd: boolean;
   gotEnd: boolean;
@@ -69,14 +71,14 @@ interface Stream {
   gotBytes: number;
 }
 
-/** The client's side of one connection: what it may do, and what it must see. */
+/** Models the client of one connection: builds legal frames, and validates the server's frames. */
 class Client {
   readonly socket = new FakeSocket();
   readonly streams: Stream[] = [];
   sendWindow = 65_535;
   recvWindow = 65_535;
   initialWindow = 65_535;
-  /** SETTINGS that were not acknowledged: the server goes by the old window until then. */
+  /** Initial window sizes from unacknowledged SETTINGS frames. The server uses the old size until it acknowledges. */
   readonly #initials: number[] = [];
   readonly #ends = new Map<number, number>();
   readonly #cut: Stream[] = [];
@@ -96,13 +98,13 @@ class Client {
     return this.#ends.get(stream.id);
   }
 
-  /** Looks at all that came, frame by frame. */
+  /** Validates every frame received since the last call. */
   read(): void {
     for (const f of this.socket.take()) this.#frame(f);
     for (const stream of this.#cut.splice(0)) stream.reset = true;
   }
 
-  /** Frames may have left before our reset was read, and none after. */
+  /** Records that the client reset a stream. Frames already in flight are accepted during the next `read` only. */
   cut(stream: Stream): void {
     stream.sentEnd = true;
     stream.body = Buffer.alloc(0);
@@ -184,7 +186,7 @@ class Client {
     return frame(Type.headers, sentEnd ? 5 : 4, id, headerBlock(fields));
   }
 
-  /** Some of a request's body, as far as the server's windows go, or its end. */
+  /** Returns the request's next DATA frame, limited by the server's windows, or undefined if nothing can be sent. */
   more(stream: Stream, bytesMax: number): Buffer | undefined {
     if (stream.sentEnd || stream.reset) return undefined;
     const n = Math.min(stream.body.length, bytesMax, stream.recvWindow, this.recvWindow);
@@ -204,7 +206,7 @@ class Client {
   }
 }
 
-/** One legal step, as one or no frame. */
+/** Picks a random legal client action, and returns its frame, if any. */
 function step(r: SeededRandom, client: Client, clock: FakeClock): Buffer | undefined {
   const stream = client.streams[r.u32() % Math.max(1, client.streams.length)];
   switch (r.u32() % 10) {
@@ -218,13 +220,13 @@ function step(r: SeededRandom, client: Client, clock: FakeClock): Buffer | undef
     case 5:
       return client.settings(r.float() < 0.4 ? 0 : r.u32() % (r.float() < 0.5 ? 100 : 70_000));
     case 6:
-      // Of a stream that has ended too: the server may not have known that we knew.
+      // WINDOW_UPDATE is legal even on a closed stream, since the server cannot know whether the client saw it close.
       return stream === undefined ? undefined : client.update(stream, 1 + (r.u32() % 1_000));
     case 7:
       return client.update(undefined, 1 + (r.u32() % 20_000));
     case 8:
       clock.advance(r.u32() % 300);
-      // Without open calls more of them are too many.
+      // Send at most two pings. Without open calls, the server would treat more as a ping flood.
       return client.pings++ < 2 ? frame(Type.ping, 0, 0, Buffer.alloc(8)) : undefined;
     default:
       if (r.float() < 0.7 || stream === undefined || stream.reset) return undefined;
@@ -234,7 +236,7 @@ function step(r: SeededRandom, client: Client, clock: FakeClock): Buffer | undef
   }
 }
 
-/** One thing that no client may do; what must come of it is looked at at once. */
+/** Commits one random protocol violation, and checks that the server responds with the right error. */
 async function misstep(r: SeededRandom, client: Client): Promise<void> {
   const open = client.streams.find((s) => !s.reset && !(s.sentEnd && s.gotEnd));
   const connectionError = async (bytes: Buffer, code: number): Promise<void> => {
@@ -252,7 +254,7 @@ async function misstep(r: SeededRandom, client: Client): Promise<void> {
   };
   switch (open === undefined ? r.u32() % 4 : r.u32() % 8) {
     case 0:
-      // One alone may just fit.
+      // Send two maximal increments, because one alone might not overflow the window.
       return connectionError(
         Buffer.concat([0, 0].map((id) => frame(Type.windowUpdate, 0, id, u32(windowMax)))),
         ErrorCode.flowControl,
@@ -269,7 +271,7 @@ async function misstep(r: SeededRandom, client: Client): Promise<void> {
     case 4:
     case 5: {
       const stream = open as Stream;
-      // A negative window takes more than the greatest increment.
+      // If the window is negative, one maximal increment does not overflow it, so send two.
       const twice = [
         frame(Type.windowUpdate, 0, stream.id, u32(windowMax)),
         frame(Type.windowUpdate, 0, stream.id, u32(windowMax)),
@@ -289,7 +291,7 @@ async function misstep(r: SeededRandom, client: Client): Promise<void> {
   }
 }
 
-/** Opens every window and ends every request: what was asked for must come whole. */
+/** Opens all windows, ends all requests, and checks that every response arrives complete. */
 async function finish(client: Client, clock: FakeClock): Promise<void> {
   const answered = (s: Stream): boolean => s.reset || (s.sentEnd && s.gotEnd);
   client.send(client.settings(200_000), client.update(undefined, 2_000_000));
@@ -306,7 +308,7 @@ async function finish(client: Client, clock: FakeClock): Promise<void> {
   holds(client.goaway === undefined, 'no error of the connection');
   for (const stream of client.streams) {
     const { id } = stream;
-    // Cut by us, or its request was not wanted any more; never for an error.
+    // The client may reset a stream, and so may the server if it needs no more input, but never with an error code.
     holds((client.resetCode(stream) ?? ErrorCode.none) === ErrorCode.none, `stream ${id} without an error`);
     if (!stream.gotEnd) holds(stream.reset, `stream ${id} is answered`);
     else if (stream.grpc) {
@@ -319,7 +321,7 @@ async function finish(client: Client, clock: FakeClock): Promise<void> {
   }
 }
 
-/** As `expect`, which costs more than the frames that it would look at. */
+/** A cheap assertion. Calling `expect` for every frame would dominate the run time. */
 function holds(condition: boolean, what: string): void {
   if (!condition) throw new Error(`does not hold: ${what}`);
 }
@@ -349,7 +351,7 @@ describe('HTTP/2 flow control', () => {
     fields.splice(4, 2);
     client.send(frame(Type.headers, 4, 1, headerBlock(fields)));
     await turn();
-    // The answer is out, its end waits for the request's; now its window is 19 below nothing.
+    // The body has been sent, and END_STREAM waits for the request to end. This makes the stream's window -19.
     client.send(frame(Type.settings, 0, 0, Buffer.concat([Buffer.from([0, 4]), u32(0)])));
     client.send(frame(Type.data, 1, 1));
     await turn();
@@ -458,7 +460,7 @@ describe('HTTP/2 flow control', () => {
           whole += client.streams.length;
         } else await misstep(r, client);
         client.socket.destroy();
-        // The handlers of the test keep what they saw.
+        // Clear the handlers' log, which would otherwise grow with every case.
         seen.calls.length = seen.streams.length = seen.cancels.length = 0;
         if (grpc.openCalls !== 0 || grpc.openStreams !== 0 || grpc.queuedBytes !== 0 || binding.connections !== 0)
           throw new Error('something is left');

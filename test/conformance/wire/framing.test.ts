@@ -1,4 +1,4 @@
-// Messages lie anywhere in DATA frames: proxies merge and split them as they like. A client reads all of them, then the status.
+// Tests that clients read every gRPC message and then the status, however a proxy splits or merges the DATA frames.
 import { constants, createServer, type Http2Server, type ServerHttp2Stream } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
@@ -15,7 +15,7 @@ import { message } from './raw-http2.ts';
 let server: Http2Server | undefined;
 afterEach(() => server?.close());
 
-/** A server that answers each stream as told. */
+/** Starts an HTTP/2 server that handles each stream with `answer`, and returns its address. */
 async function serve(answer: (stream: ServerHttp2Stream) => void): Promise<string> {
   const created = createServer();
   server = created;
@@ -28,7 +28,7 @@ async function serve(answer: (stream: ServerHttp2Stream) => void): Promise<strin
   return `127.0.0.1:${(created.address() as AddressInfo).port}`;
 }
 
-/** Reads a stream to its end, with a pause after so many messages; a message behind the end is an error. */
+/** Reads a whole stream, pausing after every `pauseEvery` messages. A message delivered after the end is an error. */
 function readAll(
   address: string,
   open: typeof connectHttp2,
@@ -44,12 +44,12 @@ function readAll(
       keys.push(utf8Text(m.rangeResponse?.kvs[0]?.key ?? new Uint8Array(0)));
       if (keys.length % pauseEvery !== 0) return;
       stream.pause();
-      // Long enough for all of the answer to have come.
+      // Stay paused long enough for the rest of the response to arrive.
       setTimeout(() => stream.resume(), 5);
     };
     stream.onEnd = (status) => {
       ended = true;
-      // What would come too late has its chance.
+      // Wait briefly, to catch any message that is wrongly delivered after the end.
       setTimeout(() => {
         channel.close();
         resolve({ keys, status });
@@ -118,7 +118,7 @@ describe('a client over either channel', () => {
     const address = await serve((stream) => {
       const n = streams++;
       if (n === 0) stream.close(constants.NGHTTP2_REFUSED_STREAM);
-      // The last stream that counts is the one before.
+      // GOAWAY names the previous stream as the last one processed, so this call is safe to retry.
       else if (n === 1) stream.session?.goaway(constants.NGHTTP2_NO_ERROR, (stream.id ?? 0) - 2);
       else {
         respond(stream, () => stream.sendTrailers({ 'grpc-status': '0' }));
@@ -137,7 +137,7 @@ describe('a client over either channel', () => {
       stream.end(message(new Uint8Array(0)));
     });
     const before = process.env[name];
-    // Nobody listens there.
+    // Nothing listens on this port, so the put would fail if it used the proxy.
     process.env[name] = 'http://127.0.0.1:1';
     const client = new Client({ endpoints: [address], connect: connectGrpcJs });
     try {

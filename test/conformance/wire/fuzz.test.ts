@@ -1,4 +1,4 @@
-// Random and mutated frame sequences and header blocks.
+// Fuzzes the HTTP/2 server with random and mutated frame sequences and header blocks.
 // @module-tag long
 import { createServer, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
 import { Duplex } from 'node:stream';
@@ -29,7 +29,7 @@ import {
 const cases = process.env['TSETCD_FULL'] === '1' ? 1_000_000 : 20_000;
 const seed0 = Number(process.env.TSETCD_SEED ?? 1);
 
-/** Mutations of one valid sequence. */
+/** The number of mutated cases derived from each valid frame sequence. */
 const mutations = 16;
 
 /** A client's HPACK encoder that uses every way to write a field. */
@@ -99,7 +99,7 @@ function validFrames(r: SeededRandom, plainHttp: boolean): Buffer[] {
       ...(r.float() < 0.3 ? [['x-bin', Buffer.from(r.bytes(r.u32() % 20)).toString('base64')] as const] : []),
       ...(r.float() < 0.2 ? [['x-many', 'one'] as const, ['x-many', 'two'] as const] : []),
     ]);
-    // Requests of no known kind reach the HTTP handler as they are.
+    // Without the gRPC content type, a request reaches the HTTP handler unchanged.
     if (plainHttp) fields.splice(4, 1, ['content-type', 'text/plain']);
     else if (path === '/health') fields.splice(4, 2);
     const headerBytes = encoder.encode(fields);
@@ -117,7 +117,7 @@ function validFrames(r: SeededRandom, plainHttp: boolean): Buffer[] {
       ),
     );
     const line: Buffer[] = [];
-    // HEADERS, padded or with priority, alone or with CONTINUATION: these stay together.
+    // Build HEADERS with optional padding, priority and CONTINUATION. No other frame may come between the two frames.
     const priority = r.float() < 0.2 ? Buffer.from([0, 0, 0, 0, 15]) : Buffer.alloc(0);
     const padding = r.float() < 0.2 ? r.u32() % 20 : -1;
     const cut = r.float() < 0.3 ? r.u32() % headerBytes.length : headerBytes.length;
@@ -168,7 +168,7 @@ function validFrames(r: SeededRandom, plainHttp: boolean): Buffer[] {
   return out;
 }
 
-/** Breaks something. */
+/** Corrupts a copy of the frames with one to three random mutations. */
 function mutate(r: SeededRandom, frames: readonly Buffer[]): Buffer {
   const list: Buffer[] = frames.map((f) => Buffer.from(f));
   for (let n = 1 + (r.u32() % 3); n > 0; n--) {
@@ -227,7 +227,7 @@ describe('HTTP/2 server under fuzzing', () => {
     let growth = 0;
     let base: Buffer[] = [];
     for (let i = 0; i < cases; i++) {
-      // Making calls costs more than breaking them: each set is broken in many ways.
+      // Generating valid frames is slower than mutating them, so reuse each sequence for several cases.
       if (i % mutations === 0) base = validFrames(new SeededRandom(seed0 + i), false);
       const r = new SeededRandom(seed0 + i + 0x5eed);
       const bytes = Buffer.concat([preface, mutate(r, base)]);
@@ -246,7 +246,7 @@ describe('HTTP/2 server under fuzzing', () => {
       }
       if (performance.now() - started > 2_000)
         throw new Error(`seed ${seed0 + i} took ${performance.now() - started} ms`);
-      // What we write is whole frames, whatever came.
+      // The server's output must parse as frames, whatever the input was. Count the cases that end in GOAWAY.
       if (!socket.blocked && socket.take().some((f) => f.type === 7)) goaways++;
       calls += seen.calls.length;
       seen.calls.length = 0;
@@ -300,7 +300,7 @@ interface Request {
   readonly ended: boolean;
 }
 
-/** What `node:http2` makes of the bytes. */
+/** Returns the requests that a `node:http2` server parses from the bytes. */
 async function asNodeSees(bytes: Buffer): Promise<Request[]> {
   const requests = new Map<number, { path: string; metadata: string; body: Buffer[]; ended: boolean }>();
   const server = createServer({ settings: { initialWindowSize: defaultWireLimits.streamWindowBytes } });
@@ -333,7 +333,7 @@ async function asNodeSees(bytes: Buffer): Promise<Request[]> {
       out = Buffer.concat([out, chunk]);
       const { frames, rest } = parseFrames(out);
       out = Buffer.from(rest);
-      // The last frame of the stream of bytes is a marked PING: its answer says that all before it was read.
+      // The input ends with a recognizable PING. Its acknowledgement shows that the server has read everything.
       if (frames.some((f) => f.type === 6 && f.flags === 1 && f.payload.toString() === 'the end!')) answered = true;
       done();
     },
@@ -349,10 +349,10 @@ async function asNodeSees(bytes: Buffer): Promise<Request[]> {
     .map(([, q]) => ({ ...q, body: Buffer.concat(q.body).toString('hex') }));
 }
 
-/** What ours makes of them: every request shown as a plain HTTP one, so that nothing is judged. */
+/** Returns the requests that our server parses from the bytes. They are plain HTTP, so gRPC validation rejects none. */
 function asWeSee(bytes: Buffer, r: SeededRandom): Request[] {
   const requests: { path: string; metadata: string; body: Buffer[]; ended: boolean }[] = [];
-  // node:http2 does not police pings.
+  // Disable the ping rate limit, since node:http2 has none.
   const grpc = new GrpcServer({
     table: createHandlers(createHandlerLog()),
     limits: { ...defaultWireLimits, keepaliveMinMs: 0 },
@@ -396,7 +396,7 @@ describe('HTTP/2 server compared with node:http2', () => {
   }, 3_600_000);
 });
 
-/** Repeated headers as one line, in the order of their first. */
+/** Merges repeated headers into one line, at the position of their first occurrence. */
 function joined(q: Request): Request {
   const values = new Map<string, string[]>();
   for (const line of q.metadata.split('\n')) {

@@ -1,4 +1,4 @@
-// What a gRPC server says to odd requests, word for word as etcd 3.7.1 said it to the same bytes.
+// Tests the gRPC server's responses to unusual requests. The expected texts are those of etcd 3.7.1 for the same bytes.
 import { connect as connectHttp2, type ClientHttp2Session } from 'node:http2';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';

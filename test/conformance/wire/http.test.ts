@@ -1,4 +1,4 @@
-// HTTP beside gRPC on one port: HTTP/1.1 and HTTP/2, plain and TLS, TCP and unix sockets.
+// Tests serving HTTP and gRPC on one port: HTTP/1.1 and HTTP/2, with and without TLS, over TCP and unix sockets.
 import { createHash } from 'node:crypto';
 import { get as getHttp, request as requestHttp, type IncomingMessage } from 'node:http';
 import { connect as connectHttp2, type ClientHttp2Session } from 'node:http2';
@@ -119,7 +119,7 @@ describe('a client port', () => {
       expect((await get('/big')).body.length).toBe(64 * 65_536);
       expect(await get('/head', { method: 'HEAD' })).toMatchObject({ status: 200, body: '' });
     }
-    // gRPC goes on beside it.
+    // The same port still serves gRPC.
     const channel = connect('grpc-js', server);
     expect((await channel.unary(KV.range, { key: utf8Bytes('abc') })).count).toBe(3);
     channel.close();
@@ -218,7 +218,7 @@ describe('a client port', () => {
     const channel = connect(kind, server);
     expect((await channel.unary(KV.range, { key: utf8Bytes('abc') })).count).toBe(3);
     channel.close();
-    // Calls name the last part of the path, as those of etcd's client.
+    // As with etcd's client, `:authority` is the socket's file name.
     expect(server.seen.calls.at(-1)?.metadata.get(':authority')).toEqual([basename(server.listener.address)]);
     const answer = await new Promise<Answer>((resolve, reject) => {
       getHttp({ socketPath: server.listener.address, path: '/v', agent: false }, (res) => resolve(collect(res))).on(
@@ -340,7 +340,7 @@ describe('a client port', () => {
       socket.resume();
       sockets.push(socket);
     }
-    // Above the cap of one address they are closed at once, below it by the time limit.
+    // Connections over the per-address limit are closed immediately, and the others when the handshake times out.
     await until(() => sockets.filter((s) => s.closed).length >= 30);
     await until(() => sockets.every((s) => s.closed), 4_000);
     const channel = connect('http2', server, { insecureSkipVerify: true });

@@ -1,4 +1,4 @@
-// HTTP/1.1 as Go's server gives it to plain clients: what scripts, old proxies and probes send by hand.
+// Tests that the HTTP/1.1 server treats raw requests from scripts, old proxies and probes as Go's server does.
 import { connect, type Socket } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import type { HttpHandler, HttpResponse } from '../../../src/wire/http.ts';
@@ -6,7 +6,7 @@ import { defaultWireLimits } from '../../../src/wire/limits.ts';
 import { sleep, until } from '../../support/wait.mjs';
 import { TestServer } from './fixture.ts';
 
-/** Requests in the order in which they were handled, and answers to be given by the test. */
+/** `seen` lists the requests in handling order. `open` holds the responses that the test has yet to complete. */
 let seen: string[] = [];
 let open: Map<string, HttpResponse> = new Map();
 let aborted: string[] = [];
@@ -27,7 +27,7 @@ afterEach(async () => {
   await server.stop();
 });
 
-/** Connects to a new server and gathers what it says. */
+/** Starts a server, connects a raw socket, and collects the server's output. */
 async function client(): Promise<{ socket: Socket; said: () => string; closed: () => boolean }> {
   seen = [];
   open = new Map();
@@ -67,11 +67,11 @@ describe('HTTP/1.1 server', () => {
   it('stops reading the socket while many pipelined requests are queued', async () => {
     const { socket, said } = await client();
     const more = 4_000;
-    // Linux keeps up to 4 MiB that is to be sent and 32 MiB that nobody has read.
+    // Linux buffers up to 4 MiB on the sending side and 32 MiB on the receiving side.
     const heldByKernelMax = 40_000_000;
     socket.write(get('/wait1') + get('/a', `x: ${'a'.repeat(heldByKernelMax / more)}\r\n`).repeat(more));
     await until(() => open.has('/wait1'));
-    // What has not left after a while waits for the server.
+    // Data that is still unsent after this pause shows that the server has stopped reading.
     await sleep(300);
     expect(socket.writableLength).toBeGreaterThan(0);
     open.get('/wait1')?.end('first');

@@ -1,4 +1,5 @@
-// Frames by hand against our own HTTP/2: states, floods, times, back-pressure. The codes are those of RFC 9113.
+// Sends raw frames to our HTTP/2 server to test stream states, floods, timeouts and back-pressure. Error codes are from
+// RFC 9113.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { KV, Watch } from '../../../src/api/gen/methods.ts';
 import { defaultWireLimits, type WireLimits } from '../../../src/wire/limits.ts';
@@ -24,7 +25,7 @@ const CALM = 11;
 
 const range = grpcFields(KV.range.path);
 
-/** A header list of one field more than is taken. */
+/** A header list with more fields than the server accepts. */
 const tooMany = grpcFields(
   KV.range.path,
   Array.from({ length: defaultWireLimits.headerCountMax }, () => ['x', 'y'] as const),
@@ -85,7 +86,7 @@ describe('HTTP/2 server connection', () => {
       [HEADERS, END_HEADERS | END_STREAM, 1],
     ]);
     send(call(3, 'abc'));
-    // Header blocks of the second answer are indexes only.
+    // The second response's header blocks are tiny, because they contain only HPACK table indexes.
     expect(socket.take().map((f) => f.payload.length)).toEqual([2, 7, 1]);
   });
 
@@ -107,7 +108,7 @@ describe('HTTP/2 server connection', () => {
     send(frame(SETTINGS, 0, 0, Buffer.concat([Buffer.from([0, 1]), u32(0)])), call(1, 'abc'), call(3, 'abc'));
     const blocks = socket.take().filter((f) => f.type === HEADERS);
     expect(blocks[0]?.payload[0]).toBe(0x20);
-    // No indexed fields but the static status.
+    // Only `:status` is still indexed, because it is in the static table.
     expect(blocks[2]?.payload[0]).toBe(0x88);
     expect(blocks[2]?.payload.length).toBe(blocks[0]!.payload.length - 1);
   });
@@ -122,7 +123,7 @@ describe('HTTP/2 server connection', () => {
     send(frame(WINDOW, 0, 1, u32(500)));
     frames = socket.take();
     expect([dataBytes(frames, 1), dataBytes(frames, 3)]).toEqual([500, 0]);
-    // A smaller initial window makes the rest negative.
+    // Lowering the initial window size makes the open streams' windows negative.
     send(frame(SETTINGS, 0, 0, Buffer.concat([Buffer.from([0, 4]), u32(0)])), frame(WINDOW, 0, 3, u32(999)));
     expect(dataBytes(socket.take(), 3)).toBe(0);
     send(frame(WINDOW, 0, 3, u32(6_000)), frame(WINDOW, 0, 1, u32(10_000)));
@@ -131,7 +132,7 @@ describe('HTTP/2 server connection', () => {
     expect([dataBytes(frames, 1), dataBytes(frames, 3)].map((n) => n > 3_000)).toEqual([true, true]);
     sent += dataBytes(frames, 1) + dataBytes(frames, 3);
     expect(seen.calls.length).toBe(2);
-    // The connection's window: 64 KiB in all before any update.
+    // With large stream windows, the limit is the connection window: 64 KiB until the first WINDOW_UPDATE.
     send(frame(SETTINGS, 0, 0, Buffer.concat([Buffer.from([0, 4]), u32(1_000_000)])), call(5, 'big:200000'));
     frames = socket.take();
     expect(dataBytes(frames, 5)).toBe(65_535 - sent);
@@ -291,7 +292,7 @@ describe('HTTP/2 server connection', () => {
     expect(reset(frames, 1)).toBe(5);
     expect(frames.filter((f) => f.id === 1).length).toBe(1);
     expect(frames.filter((f) => f.id === 3).length).toBe(3);
-    // One RST_STREAM for each DATA frame that was on its way.
+    // Netty sends one RST_STREAM for each DATA frame that was in flight.
     for (let i = 0; i < 9_000; i++) send(frame(RST, 0, 1, u32(5)));
     send(call(5, 'abc'));
     expect(socket.take().filter((f) => f.id === 5).length).toBe(3);
@@ -314,7 +315,7 @@ describe('HTTP/2 server connection', () => {
     other.take();
     for (let id = 1; id <= 13; id += 2) send(headers(id, END_HEADERS));
     expect(socket.take().map((f) => [f.type, f.id])).toEqual([[RST, 13]]);
-    // What one holds shuts nobody out; it may try again later, by REFUSED_STREAM.
+    // Another connection can still open a few streams. Beyond that it gets REFUSED_STREAM, which allows a retry.
     fromOther(call(1, 'hang:1'), call(3, 'abc'), call(5, 'hang:5'), call(7, 'hang:7'));
     const frames = other.take();
     expect(frames.filter((f) => f.id === 3).length).toBe(3);
@@ -339,7 +340,7 @@ describe('HTTP/2 server connection', () => {
       [HEADERS, 1],
       [HEADERS, 3],
     ]);
-    // One that never comes is not waited for.
+    // A stream whose body never arrives is reset after a timeout.
     send(headers(5, END_HEADERS));
     for (let i = 0; i < 62; i++) clock.advance(1_000);
     await nextTurn();
@@ -397,7 +398,7 @@ describe('HTTP/2 server connection', () => {
     send(...ids.map((id) => frame(RST, 0, id, u32(8))));
     expect(goaway(socket.take())).toBeUndefined();
     open();
-    // A program has ended that waited for locks, without a deadline.
+    // Simulate a client that exits while it has many lock calls waiting without a deadline.
     send(
       ...ids.flatMap((id) => [
         headers(id, END_HEADERS, grpcFields(KV.range.path)),
@@ -518,7 +519,7 @@ describe('HTTP/2 server connection', () => {
   });
 
   it('S-061: keeps memory bounded under an HPACK bomb', () => {
-    // One entry of 4 KB, named a thousand times in one block.
+    // The header block adds one 4 KB table entry, and then references it a thousand times.
     const bomb = Buffer.concat([
       headerBlock(range),
       Buffer.from([0x40]),
@@ -578,7 +579,7 @@ describe('HTTP/2 server connection', () => {
     const ping = frame(PING, 0, 0, Buffer.from('12345678'));
     send(ping);
     expect(socket.take()[0]).toMatchObject({ type: PING, flags: 1, payload: Buffer.from('12345678') });
-    // With calls open, one in five seconds is fine; without traffic in between more is not.
+    // While a call is open, one ping every five seconds is allowed. Faster pings without other traffic are not.
     send(call(1, 'hang:p'));
     for (let i = 0; i < 10; i++) {
       clock.advance(5_001);
@@ -620,7 +621,7 @@ describe('HTTP/2 server connection', () => {
     clock.advance(5);
     await nextTurn();
     expect(acknowledged()).toEqual(['behind 3']);
-    // One that nothing was sent before, and a second one, are answered at once.
+    // The ack is immediate if no response preceded the PING, or if another ack is already being delayed.
     send(ping('in quiet'));
     expect(acknowledged()).toEqual(['in quiet']);
     send(call(5, 'abc'), ping('together'));
@@ -631,7 +632,7 @@ describe('HTTP/2 server connection', () => {
     expect(acknowledged()).toEqual([]);
     send(ping('a second'));
     expect(acknowledged()).toEqual(['a second', 'a first.']);
-    // The time of each runs from its own arrival.
+    // The 5 ms delay is counted separately from each PING's arrival.
     clock.advance(5);
     send(call(9, 'abc'), ping('behind 9'));
     clock.advance(4);
@@ -643,7 +644,7 @@ describe('HTTP/2 server connection', () => {
     clock.advance(4);
     await nextTurn();
     expect(acknowledged()).toEqual(['behind11']);
-    // The line may go meanwhile.
+    // The connection may close while an ack is delayed.
     send(call(13, 'abc'));
     socket.take();
     clock.advance(5);
@@ -751,7 +752,7 @@ describe('HTTP/2 server connection', () => {
     expect(seen.received).toBe(5);
     expect(seen.streams.length).toBe(1);
     socket.take();
-    // Only what the client's window keeps back is left to wait for.
+    // The put has been handled, so its response needs only more connection window.
     send(frame(WINDOW, 0, 0, u32(1_000_000)));
     await nextTurn();
     expect(socket.take().some((f) => f.id === 5 && f.flags === (END_HEADERS | END_STREAM))).toBe(true);
@@ -818,7 +819,7 @@ describe('HTTP/2 server connection', () => {
     send(headers(1, END_HEADERS, grpcFields(Watch.watch.path)));
     socket.blocked = true;
     for (let i = 0; i < 200_000 && !socket.paused && !socket.ended; i++) {
-      // Answered, so that pings are forgiven.
+      // Send a response before each ping, so that the pings do not count as a flood.
       seen.streams[0]?.send({ ...Watch.watch.response.create() });
       send(frame(PING, 0, 0, Buffer.alloc(8)));
     }
@@ -852,7 +853,7 @@ describe('HTTP/2 server connection', () => {
     socket.destroy();
     expect(seen.cancels).toEqual(['hang:x', 'watch']);
     expect(binding.connections).toBe(0);
-    // Late answers go nowhere.
+    // Responses sent after the socket has closed are discarded.
     (seen.calls[0] as { reply(r: unknown): void }).reply(KV.range.response.create());
     expect(seen.streams[0]?.send({})).toBe(false);
   });

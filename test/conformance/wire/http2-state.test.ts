@@ -1,4 +1,4 @@
-// State of our own HTTP/2 that lasts from one frame to a later one: the header table, and the peer's initial window.
+// Tests the state that our HTTP/2 server keeps between frames: the HPACK table and the peer's initial window size.
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { KV } from '../../../src/api/gen/methods.ts';
 import { defaultWireLimits } from '../../../src/wire/limits.ts';
@@ -47,7 +47,7 @@ const initialWindow = (bytes: number): Buffer => {
 };
 const ask = message(KV.range.request.encode({ key: Buffer.from('a') }));
 
-/** A call with this header block; the bytes of data that come back. */
+/** Makes a call with this header block, and returns the number of DATA bytes in the response. */
 async function call(id: number, head: Buffer): Promise<number> {
   send(frame(headers, endHeaders, id, head), frame(data, endStream, id, ask));
   return answered(id);
@@ -67,15 +67,15 @@ it('the server decodes an identical header block again after the HPACK table cha
   const others = headerBlock(
     grpcFields(KV.range.path).filter(([name]) => !name.startsWith(':') || name === ':authority'),
   );
-  // POST and http by their static numbers, then the path.
+  // 0x83 and 0x86 are the static table's `:method: POST` and `:scheme: http`.
   const withPath = (path: Buffer): Buffer => Buffer.concat([Buffer.from([0x83, 0x86]), path, others]);
-  // A path that enters the table as its newest entry, and a reference to the newest entry.
+  // `entering` adds its path to the dynamic table. `newest` uses the table's newest entry as its path.
   const entering = (path: string): Buffer => withPath(Buffer.concat([Buffer.from([0x44]), hpackString(path)]));
   const newest = withPath(Buffer.from([0xbe]));
   expect(await call(1, entering(KV.range.path))).toBeGreaterThan(0);
   expect(await call(3, newest)).toBeGreaterThan(0);
   expect(await call(5, entering('/etcdserverpb.KV/Nope'))).toBe(0);
-  // A method that does not exist has a status and no message.
+  // The same bytes now refer to an unknown method, so the response has a status but no data.
   expect(await call(7, newest)).toBe(0);
 });
 
@@ -89,7 +89,7 @@ it("request trailers update the server's HPACK dynamic table", async () => {
     frame(headers, endHeaders, 1, withPath(Buffer.concat([Buffer.from([0x44]), hpackString(KV.range.path)]))),
     frame(data, 0, 1, ask),
   );
-  // A new entry in front of the path.
+  // The trailer adds a table entry, which moves the path's index from 0xbe to 0xbf.
   const trailer = Buffer.concat([Buffer.from([0x40]), hpackString('x-sum'), hpackString('1')]);
   send(frame(headers, endHeaders | endStream, 1, trailer));
   expect(await answered(1)).toBeGreaterThan(0);

@@ -1,4 +1,4 @@
-// What metrics see of calls, over a connection and in process.
+// Tests the call observer that feeds the gRPC metrics, over a connection and in process.
 import { fileURLToPath } from 'node:url';
 import { execFileSync } from 'node:child_process';
 import { describe, expect, it } from 'vitest';

@@ -28,7 +28,7 @@ export function u32(...values: number[]): Buffer {
   return out;
 }
 
-/** Whole frames at the start of `bytes`, and what is left. */
+/** Parses the complete frames at the start of `bytes`, and returns them with the remaining bytes. */
 export function parseFrames(bytes: Buffer): { frames: Frame[]; rest: Buffer } {
   const frames: Frame[] = [];
   let p = 0;
@@ -87,7 +87,7 @@ export function hpackString(text: string, coded = false): Buffer {
   return Buffer.concat([hpackInteger(coded ? 0x80 : 0, 7, body.length), body]);
 }
 
-/** Plain literals, in no table. */
+/** Encodes header fields as HPACK literals, without indexing. */
 export function headerBlock(fields: readonly (readonly [string, string])[]): Buffer {
   return Buffer.concat(fields.flatMap(([name, value]) => [Buffer.from([0]), hpackString(name), hpackString(value)]));
 }
@@ -114,10 +114,12 @@ export function message(body: Uint8Array): Buffer {
   return out;
 }
 
-/** Far more than a connection needs for what one event brings. */
+/** The limit on reads of `writableLength` per socket event. Only an endless loop reaches it. */
 const looksMax = 100_000;
 
-/** What a connection uses of a socket. Takes every write at once, unless `blocked`. */
+/**
+ * An in-memory socket with the methods that a connection uses. Writes complete immediately, unless `blocked` is set.
+ */
 export class FakeSocket extends EventEmitter {
   destroyed = false;
   ended = false;
@@ -128,7 +130,7 @@ export class FakeSocket extends EventEmitter {
   #waiting = 0;
   #looks = 0;
 
-  /** A loop that writes looks here at each turn: one that goes on and on without an event from outside is ended by an error, not by the runner. */
+  /** Write loops read this on every iteration, so counting the reads turns an endless loop into an error. */
   get writableLength(): number {
     if (++this.#looks > looksMax) throw new Error('a write loop goes on without end');
     return this.#waiting;
@@ -141,7 +143,7 @@ export class FakeSocket extends EventEmitter {
 
   write(chunk: Buffer): boolean {
     if (this.destroyed) return false;
-    // The buffer is the connection's again after the call.
+    // Copy the chunk, because the connection may reuse its buffer after this call.
     this.#chunks.push(Buffer.from(chunk));
     this.bytesWritten += chunk.length;
     if (this.blocked) this.#waiting += chunk.length;
