@@ -11,7 +11,7 @@ const kind = process.argv[3] ?? '';
 const top = mkdtempSync(join(tmpdir(), 'samples-'));
 const program = join(top, 'program.mjs');
 const room = existsSync(join(checkout, 'src/store')) ? 'store' : 'server/storage';
-// Other stores have several key trees only when they are large.
+// Use a tiny run size, so that this small store gets several key trees, as a large one would.
 const more = parseInt(kind) >= 5 ? '{ indexRunBytes: 2000 }' : '{}';
 const workload = `
 import { MemoryDisk } from 'program/base/memory-disk.ts';

@@ -1,6 +1,7 @@
 // Writes the stored samples: node test/data/stores/make.mjs CHECKOUT
-// CHECKOUT is a built checkout of the commit whose stores are to be kept (npm ci, npm run build). Its own server runs the workload, with small
-// segments, so that little data is rewritten, killed and imaged as much data would be; its own store says what each directory holds.
+// CHECKOUT is a built checkout (npm ci, npm run build) of the commit whose storage format is to be preserved. Its
+// server runs the workload with small segments, so that a small store goes through the same rewrites, crashes and
+// images as a large one. Its storage code then dumps the expected contents of each directory.
 import { build } from 'esbuild';
 import { execFileSync, spawnSync } from 'node:child_process';
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -10,7 +11,7 @@ import { join, resolve } from 'node:path';
 const checkout = resolve(process.argv[2] ?? '');
 const here = import.meta.dirname;
 const commit = execFileSync('git', ['-C', checkout, 'rev-parse', '--short=7', 'HEAD'], { encoding: 'utf8' }).trim();
-// The bundle lies where the program looks for its workers.
+// The bundle must be in dist/ to find its worker scripts.
 const program = join(checkout, 'dist/stored-samples.mjs');
 await build({
   entryPoints: [join(here, 'workload.mjs')],
@@ -28,7 +29,7 @@ try {
     const data = join(top, 'data');
     const run = spawnSync(process.execPath, [program, 'run', data, end], { stdio: ['ignore', 'pipe', 'inherit'], encoding: 'utf8' });
     if (end === 'stopped' ? run.status !== 0 : run.signal !== 'SIGKILL') throw new Error(`the member ended with ${run.status ?? run.signal}`);
-    // Opening a store changes it: a copy is asked.
+    // Opening a store modifies it, so dump a copy.
     cpSync(data, join(top, 'copy'), { recursive: true });
     const store = execFileSync(process.execPath, [program, 'dump', join(top, 'copy')], { encoding: 'utf8', maxBuffer: 1 << 28 });
     const name = join(here, `format-1-${end}`);

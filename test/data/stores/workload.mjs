@@ -1,5 +1,5 @@
 // The workload behind the stored samples, bundled by make.mjs with the sources of the commit that writes them (`program`).
-//   run DIR stopped|killed   a member that is written to, then stopped in order or killed; prints what its clients see
+//   run DIR stopped|killed   writes to a member, then shuts it down or kills it; prints what its clients see
 //   dump DIR                 prints what the store of a data directory holds
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
@@ -25,14 +25,14 @@ const clock = new RealClock();
 const disk = new RealDisk({ unsafeNoFsync: false });
 
 const digest = (b) => createHash('sha256').update(b).digest('hex').slice(0, 16);
-/** Short bytes as they are, long ones by digest. */
+/** Formats short values as base64, and long ones as their length and digest. */
 const show = (b) => (b.length <= 48 ? Buffer.from(b).toString('base64') : `${b.length}:${digest(b)}`);
 
 if (what === 'dump') dump();
 else await run();
 
 function dump() {
-  // An orderly stop leaves etcd's file in the place of the store, and the store beside it.
+  // After a graceful shutdown, `db` is a file in etcd's format, and our store is in `db.store`.
   const beside = join(dir, 'member/snap/db.store');
   const backend = openBackend({ disk, dir: existsSync(beside) ? beside : join(dir, 'member/snap/db'), clock, log: silentLog, ...defaultBackendOptions, verify: true });
   const rows = [];
@@ -66,7 +66,7 @@ async function run() {
   for (let i = 1; i <= 4; i++) await client.grantLease(9_000_000 + i, BigInt(i) << 40n);
   const value = (i, bytes) => `${i} `.padEnd(bytes, 'v');
 
-  // A segment that stays, because most of it lives, with a few keys that will be deleted.
+  // Fill a segment that is mostly live and so is never rewritten. A few of its keys are deleted later.
   for (let i = 0; i < 60; i++) {
     await client.put(`stays/${i}`, value(i, 200), { lease: i % 5 === 0 ? BigInt(1 + (i % 4)) << 40n : 0n });
     if (i % 10 === 3) await client.put(`doomed/${i}`, value(i, 20), { lease: i === 13 ? 1n << 40n : 0n });
@@ -74,7 +74,7 @@ async function run() {
   await client.put(`${'long/'.repeat(100)}a`, 'in overflow pages');
   await client.put(`${'long/'.repeat(2000)}b`, 'in several');
   await client.put(Buffer.from([0, 255, 1, 254]), Buffer.from([0, 1, 2, 255]));
-  // Segments that are rewritten, because most of them is dead: with them go the tombstones of those keys.
+  // Fill segments that are mostly garbage and so get rewritten, which drops the tombstones of the `doomed/` keys.
   for (let i = 0; i < 260; i++) {
     if (i % 40 === 20) await client.delete(`doomed/${(i / 40 + 0.5) * 10 - 7}`);
     await client.put(`turns/${i % 7}`, value(i, 150));
@@ -84,7 +84,8 @@ async function run() {
   await client.compact(await revision(), { physical: true });
   await settled();
   await settled();
-  // After the compaction: versions, a key that comes back, tombstones that stay, a compaction of a part, users, a lease that is revoked.
+  // After the compaction, add new versions, a recreated key, retained tombstones, a partial compaction, users and a
+  // revoked lease.
   for (let i = 0; i < 90; i++) {
     await client.put(`turns/${i % 7}`, value(i, 60));
     if (i % 20 === 0) await client.put(`later/${i}`, value(i, 30), { lease: 2n << 40n });
