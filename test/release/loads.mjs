@@ -1,6 +1,6 @@
-// What ordinary clients do, on three members of which member 0 leads. A load passes to `measure` the requests whose
-// failures and latency count, and to `measureLock` those that wait for a lock. It may use only what the library of every
-// compared release has.
+// Ordinary client workloads for three members, with member 0 as the leader. A load wraps requests in `measure` to
+// record their failures and latency, or in `measureLock` if they wait for a lock. It may use only library features that
+// every compared release has.
 import { sleep } from '../support/wait.mjs';
 
 const megabyte = Buffer.alloc(1e6);
@@ -57,7 +57,7 @@ export const loads = {
     );
   },
 
-  /** 1,500 leases beside a slow leader. A lost lease counts as a failed request. */
+  /** Keeps 1,500 leases alive while the leader is slow. A lost lease counts as a failed request. */
   async 'many-leases'({ cluster, connect, measure, countFailure }) {
     const client = connect(0, 1, 2);
     await inParallel(30, async () => {

@@ -23,7 +23,7 @@ const publicTests =
 const clientTests =
   /^test\/system\/(cli\/(key-commands|extensions|import|output)|etcd\/client\/(view|history)|robustness\/(failover|recipes|stalled-disk))\.test/;
 const setupTests = /^test\/system\/package\/setups\.test/;
-/** What the candidate contributes. Tests that run commands or the library in their own process load `src`. */
+/** The paths copied from the candidate. `src` is needed by tests that run commands or the library in process. */
 const product = ['src', 'bin', 'dist', 'proto', 'man', 'docs/commands', 'deploy', 'scripts', 'package.json'];
 
 export function runPreviousTests({ previous, candidate, only }) {
@@ -43,7 +43,7 @@ export function crossClients({ previous, candidate, only }) {
   return { unchanged: results[0].unchanged + results[1].unchanged, differences: results.flatMap((r) => r.differences) };
 }
 
-/** This checkout's table holds the set-ups of all releases. */
+/** Runs this checkout's project set-up tests, which include the set-ups of all earlier releases. */
 export function runSetups({ candidate, only }) {
   const env = { TSETCD_FULL: '1', TSETCD_PROGRAM: join(candidate, 'bin/tsetcd') };
   const { passed, failures } = runVitest('setups', top, findTests(top, setupTests, only), env);

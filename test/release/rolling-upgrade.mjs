@@ -39,7 +39,7 @@ export async function runRollingUpgrade({ previous, candidate }) {
   }
 }
 
-/** Each key is its own value. All have one lease, so that its loss would show. */
+/** Writes keys whose value equals their name. They share one lease, so losing the lease would delete them. */
 async function startLoad(client) {
   const [acknowledged, watched] = [[], new Set()];
   const { ID: lease } = await client.grantLease(10);

@@ -1,5 +1,5 @@
 // `npm run test:release [-- --previous COMMIT] [--candidate COMMIT] [--part NAME …] [--only RE] [--rounds N]`
-// Lets the previous release judge this checkout, or the commit --candidate. Builds are kept in .cache/releases.
+// Compares this checkout, or the commit --candidate, with the previous release. Builds are kept in .cache/releases.
 // Exits with status 1 for any difference that test/release/accepted.yaml does not explain, or an unused entry there.
 // The parts:
 //   surface  exported types, flags, routes, metric names and chart values
@@ -76,7 +76,7 @@ for (const part of flags.part)
 console.log(`\n${passed} passed, ${failed} failed`);
 process.exit(failed > 0 || passed === 0 ? 1 : 0);
 
-/** The table of set-ups needs no second run, since it holds those of all releases. */
+/** Returns the releases that a part is compared with. `setups` needs only one run, since it covers all releases. */
 function listReleases(part) {
   return part === 'loads' ? [lastRelease, loadBaseline] : [lastRelease];
 }
