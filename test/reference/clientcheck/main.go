@@ -1,6 +1,6 @@
-// Clientcheck drives a member through etcd's own Go client and reports one line for each check, "ok NAME" or "fail NAME: why".
-// Where a check needs the member killed and started again it prints "restart" and waits for a line on standard input; "restart in order"
-// where the member is to end as by SIGTERM.
+// Clientcheck tests a member through etcd's Go client, and prints "ok NAME" or "fail NAME: why" for each check. To
+// have the member killed and restarted, it prints "restart" and waits for a line on standard input. "restart in order"
+// requests a graceful shutdown (SIGTERM) instead.
 package main
 
 import (
@@ -92,7 +92,7 @@ func main() {
 	}
 }
 
-// login writes and reads what the user may, many at once, and sees a token that it did not have to ask for twice.
+// login checks that the logged-in user can concurrently write its permitted keys, and then read and watch them.
 func login(c *clientv3.Client) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 60*time.Second)
 	defer cancel()
@@ -583,7 +583,7 @@ func resume(ctx context.Context, c *clientv3.Client) error {
 	return errors.New("watch ended")
 }
 
-// wire is grpc-go itself, without clientv3's retries and balancing.
+// wire opens a plain grpc-go connection, without clientv3's retries and load balancing.
 func wire(c *clientv3.Client, options ...grpc.CallOption) (*grpc.ClientConn, error) {
 	return grpc.NewClient(c.Endpoints()[0], grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithDefaultCallOptions(append(options, grpc.MaxCallRecvMsgSize(64<<20))...))
@@ -623,7 +623,7 @@ func deadlines(ctx context.Context, c *clientv3.Client) error {
 	defer conn.Close()
 	short, cancel := context.WithTimeout(ctx, 300*time.Millisecond)
 	defer cancel()
-	// The lock service waits on the server, for as long as the deadline in grpc-timeout lets it.
+	// The Lock call blocks on the server until the deadline in the grpc-timeout header expires.
 	err = conn.Invoke(short, "/v3lockpb.Lock/Lock", &pb.PutRequest{Key: []byte("g-deadline")}, &pb.LeaseGrantResponse{})
 	if status.Code(err) != codes.DeadlineExceeded {
 		return fmt.Errorf("deadline: %v", err)
@@ -658,7 +658,7 @@ func cancellation(ctx context.Context, c *clientv3.Client) error {
 	if err := queueOf(ctx, c, "g-cancel", 1); err != nil {
 		return err
 	}
-	// Calls broken off in the middle of large answers leave the connection in order.
+	// Cancelling calls in the middle of large responses must leave the connection usable.
 	for i := 0; i < 8; i++ {
 		if _, err := c.Put(ctx, fmt.Sprintf("cut/%d", i), strings.Repeat("v", 1000*1000)); err != nil {
 			return err
@@ -720,7 +720,7 @@ func compression(ctx context.Context, c *clientv3.Client) error {
 	return want(len(m.Events) == 1 && string(m.Events[0].Kv.Value) == "again", "event %v", m)
 }
 
-// heads sends much metadata and looks at what comes back: an error is trailers alone.
+// heads sends large metadata, and checks that an error comes back as a trailers-only response.
 func heads(ctx context.Context, c *clientv3.Client) error {
 	conn, err := wire(c)
 	if err != nil {
@@ -748,7 +748,8 @@ func heads(ctx context.Context, c *clientv3.Client) error {
 	return nil
 }
 
-// goaway writes while the member ends in good order and comes back: nothing but Unavailable, and nothing acknowledged is lost.
+// goaway writes during a graceful restart. The only error allowed is Unavailable, and no acknowledged write may be
+// lost.
 func goaway(ctx context.Context, c *clientv3.Client) error {
 	conn, err := wire(c)
 	if err != nil {

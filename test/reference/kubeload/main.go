@@ -1,6 +1,6 @@
-// Kubeload uses a member as a Kubernetes control plane does: nodes that keep leases alive, pods created by transactions that want the key
-// absent, watchers that list by RangeStream and watch on from there with bookmarks, updates that compare the revision, compaction behind.
-// Every watcher must end with exactly the state of the store. Prints one JSON object of figures, or fails.
+// Kubeload simulates a Kubernetes control plane: nodes renew leases, transactions create pods and update them by
+// revision, watchers list with RangeStream and then watch with bookmarks, and old revisions are compacted. Every
+// watcher must end with exactly the store's state. It prints its results as one JSON object, or fails.
 package main
 
 import (
@@ -76,7 +76,7 @@ func body() string {
 	return string(b)
 }
 
-// watcher is what an informer keeps: the revision of every pod.
+// watcher models an informer's cache, which holds the revision of every pod.
 type watcher struct {
 	c     *clientv3.Client
 	state map[string]int64
@@ -112,7 +112,7 @@ func (w *watcher) list(ctx context.Context, took *times) error {
 	return nil
 }
 
-// run lists, then follows until the context ends; a revision that is compacted away makes it list again.
+// run lists the pods, then watches them until the context ends. It lists again if its revision is compacted.
 func (w *watcher) run(ctx context.Context, lists, lag *times, events, bookmarks *atomic.Int64) error {
 	for {
 		if err := w.list(ctx, lists); err != nil {
@@ -173,7 +173,7 @@ func (w *watcher) run(ctx context.Context, lists, lag *times, events, bookmarks 
 	}
 }
 
-// parallel gives the numbers below n to the workers; its result is the rate per second.
+// parallel distributes do(0) to do(n-1) over the workers, and returns the calls per second.
 func parallel(n int, do func(i int) error) (float64, error) {
 	began := time.Now()
 	var next atomic.Int64
@@ -218,7 +218,7 @@ func load() (map[string]any, error) {
 	c := clients[0]
 	out := map[string]any{"pods": *pods, "watchers": *watchers, "nodes": *nodes}
 
-	// Nodes.
+	// Register the nodes, each of which keeps a lease alive.
 	var kept atomic.Int64
 	if _, err := parallel(*nodes, func(i int) error {
 		c := clients[i%len(clients)]
@@ -242,7 +242,7 @@ func load() (map[string]any, error) {
 		return nil, err
 	}
 
-	// Compaction follows the store at a distance.
+	// Compact periodically, some way behind the newest revision.
 	var newest, compactions atomic.Int64
 	done := make(chan error, 1)
 	stop := make(chan struct{})
@@ -277,7 +277,7 @@ func load() (map[string]any, error) {
 		}
 	}
 
-	// Half of the pods are there before the watchers are.
+	// Create half of the pods before the watchers start.
 	var creates, updates, lists, lag times
 	revisions := make([]atomic.Int64, *pods)
 	create := func(i int) error {
@@ -309,13 +309,13 @@ func load() (map[string]any, error) {
 		all[i] = &watcher{c: clients[i%len(clients)]}
 		go func() { failed <- all[i].run(wctx, &lists, &lag, &events, &bookmarks) }()
 	}
-	// The other half while they list.
+	// Create the other half while the watchers are listing.
 	if _, err := parallel(*pods-*pods/2, func(i int) error { return create(*pods/2 + i) }); err != nil {
 		return nil, err
 	}
 	out["createP99Ms"] = creates.at(0.99)
 
-	// Updates compare the revision; one in ten is tried with a stale one and reads in its else branch.
+	// Updates compare the mod revision. One in ten uses a stale revision, and reads the pod in its else branch.
 	var conflicts atomic.Int64
 	rate, err = parallel(*pods**rounds, func(n int) error {
 		i := n % *pods
@@ -354,7 +354,7 @@ func load() (map[string]any, error) {
 		return nil, err
 	}
 
-	// Everyone arrives: by events, or by a bookmark where the last revision was not a pod's.
+	// Every watcher must reach the final revision. That needs a bookmark, since this last write is not to a pod.
 	if _, err := c.Put(ctx, "/registry/other", "x"); err != nil {
 		return nil, err
 	}

@@ -12,16 +12,16 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// Store is what etcd and ZooKeeper have in common.
+// store is the set of operations that both etcd and ZooKeeper support.
 type store interface {
 	create(key string, value []byte) error
 	put(key string, value []byte) error
-	// Get may answer from one member, without asking the others.
+	// get may be served locally by one member, and so may be stale.
 	get(key string) error
 	getLatest(key string) error
 }
 
-// Calls creates keys, or writes and reads random ones that are there already.
+// calls creates keys, or writes or reads random existing ones, depending on op.
 func calls(op string, total, clients int, conns []store, keys, valSize int) {
 	value := make([]byte, valSize)
 	rand.New(rand.NewSource(1)).Read(value)
@@ -115,7 +115,7 @@ func (z zooKeeper) get(key string) error {
 	return err
 }
 
-// GetLatest asks the leader first how far the member must be.
+// getLatest syncs the server with the leader before reading.
 func (z zooKeeper) getLatest(key string) error {
 	if _, err := z.conn.Sync(key); err != nil {
 		return err

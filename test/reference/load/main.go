@@ -1,4 +1,5 @@
-// Load makes the loads that etcd's benchmark tool has not: filling a store, paging through it, an acknowledged-write journal, big ranges.
+// Load generates workloads that etcd's benchmark tool lacks: filling a store, paging through it, journalling
+// acknowledged writes, and reading large ranges.
 //
 //	load -endpoints E fill  -keys N -key-size 32 -val-size 256 -leases N
 //	load -endpoints E page  -limit 500
@@ -11,7 +12,7 @@
 //	load -endpoints E watchers-behind -total N            N watchers on one stream, each of which has missed one event, until all have it
 //	load -endpoints E watch-latency -total N -rate R      one client's puts, from the call to the event at a watcher on another connection
 //
-// With -cacert FILE over TLS.
+// Pass -cacert FILE to connect over TLS.
 package main
 
 import (
@@ -242,7 +243,8 @@ func journal(clients int) {
 	wg.Wait()
 }
 
-// Writers puts once and again from many clients. Every error of a put leaves its caller in doubt: clientv3 sends again what surely was not processed.
+// writers puts repeatedly from many clients. Every error means an unknown outcome, because clientv3 itself retries
+// requests that were definitely not processed.
 func writers(clients int, pause time.Duration) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var mu sync.Mutex
@@ -278,7 +280,7 @@ func writers(clients int, pause time.Duration) {
 			time.Sleep(pause * time.Duration(w) / time.Duration(clients))
 			for i := 0; ctx.Err() == nil; i++ {
 				begun := time.Now()
-				// Not the context that ends the load: a put that is under way is seen through.
+				// Use a separate context, so that a put in flight can finish when the load is stopped.
 				pctx, done := context.WithTimeout(context.Background(), 30*time.Second)
 				_, err := c.Put(pctx, fmt.Sprintf("writers/%d", w), fmt.Sprint(i))
 				done()
@@ -315,7 +317,7 @@ func txns(total, clients, conns int) {
 	})
 }
 
-// Together makes calls of many clients at once, each waiting for its answer, and reports them.
+// together runs concurrent clients that each make one call at a time, and reports the results.
 func together(total, clients int, call func(client, i int) error) {
 	var next atomic.Int64
 	var wg sync.WaitGroup
@@ -353,7 +355,8 @@ func report(latencies [][]float64, took float64, clients int) {
 	fmt.Printf("Requests/sec: %.1f\nAverage: %.6f\n50%% in %.6f secs.\n99%% in %.6f secs.\n", n/took, took/n*float64(clients), all[len(all)/2], all[len(all)*99/100])
 }
 
-// WatchersBehind speaks to the stream itself: a client library takes longer for so many watchers than a member. It returns when the first was asked for.
+// watchersBehind uses the raw watch stream, because with this many watchers the client library is slower than the
+// member. It returns the time of the first watch request.
 func watchersBehind(total int) time.Time {
 	c := dial(1)[0]
 	var revision int64

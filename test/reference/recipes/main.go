@@ -1,5 +1,6 @@
-// Recipes does what it is told with etcd's own recipes and service names, so that a test can share a queue, barrier, lock or service with it.
-// It reads lines "ID COMMAND ARGUMENTS…" and answers each when it is done with "ID ok RESULT" or "ID error WHY"; commands run side by side.
+// Recipes runs etcd's Go recipes and name resolver on command, so that a test can share a queue, barrier, lock or
+// service with them. It reads lines of "ID COMMAND ARGUMENTS…", runs them concurrently, and answers each with "ID ok
+// RESULT" or "ID error WHY".
 package main
 
 import (
@@ -142,7 +143,7 @@ func (s *side) run(command string, args []string) (string, error) {
 	return "", fmt.Errorf("unknown command %q", command)
 }
 
-// serve registers a gRPC server of its own that answers health checks.
+// serve starts a gRPC health server, and registers it under the service name.
 func (s *side) serve(ctx context.Context, name string) (string, error) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -160,7 +161,7 @@ func (s *side) serve(ctx context.Context, name string) (string, error) {
 	return address, manager.AddEndpoint(ctx, name+"/"+address, endpoint, clientv3.WithLease(s.session.Lease()))
 }
 
-// call checks the health of whoever serves the name.
+// call resolves the service name, and sends a health check to it.
 func (s *side) call(ctx context.Context, name string) (string, error) {
 	builder, err := resolver.NewBuilder(s.client)
 	if err != nil {
