@@ -16,7 +16,7 @@ public class ReadProperties {
         properties.load(new StringReader(new String(Base64.getDecoder().decode(line), StandardCharsets.UTF_8)));
         var pairs = new TreeSet<String>();
         properties.forEach((key, value) -> pairs.add(encode(key) + ":" + encode(value)));
-        // etcd has no empty key.
+        // etcd does not allow an empty key.
         System.out.println(properties.containsKey("") ? "invalid" : String.join(" ", pairs));
       } catch (IllegalArgumentException error) {
         System.out.println("invalid");
