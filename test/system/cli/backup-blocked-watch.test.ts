@@ -1,5 +1,5 @@
-// `backup run --continuous` when the connection of its watch is lost, no new one can be opened, and other calls are still answered: behind a proxy that is
-// full, or with a certificate that has expired.
+// Tests `backup run --continuous` when its watch connection is lost and cannot be reopened, while other calls still
+// work. This happens behind a proxy at its connection limit, or after a certificate expires.
 // @module-tag slow
 import { spawn } from 'node:child_process';
 import { readdirSync } from 'node:fs';
@@ -12,7 +12,7 @@ import { runCli } from '../../support/command-line.ts';
 import { startSingleMember, launcher, program, scratch } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
-/** Forwards connections to a port. Once it is shut, it ends those of watches, keeps the others, and accepts no new ones. */
+/** A TCP proxy. Once shut, it closes watch connections and refuses new connections, but keeps the others open. */
 class Door {
   readonly #server = createServer((client) => this.#accept(client));
   readonly #watches = new Set<Socket>();

@@ -1,4 +1,5 @@
-// `backup` to buckets of several services: versitygw gives names as they are, moto encodes them, and a stand-in lets nobody remove anything.
+// Tests `backup` against several S3 services: versitygw (lists object names unencoded), moto (encodes them), and a mock
+// that denies deletion.
 // @module-tag slow
 import { beforeAll, expect, it } from 'vitest';
 import { connect } from '../../../src/client/index.ts';
@@ -21,7 +22,7 @@ let member: MemberProcess & { remove(): Promise<void> };
 beforeAll(async () => {
   member = await startSingleMember();
   const client = connect({ endpoints: [member.endpoint] });
-  // More than one part.
+  // Write enough data to need a multipart upload.
   for (let i = 0; i < 20; i++) await client.put(`k${i}`, Buffer.alloc(1_000_000, i));
   client.close();
 });
@@ -67,7 +68,7 @@ it('backup run works on an S3 bucket without delete permission', { timeout: 60_0
     method === 'DELETE' ? { status: 403, body: errorXml('AccessDenied') } : undefined;
   const env = s3Environment(service.endpoint, { id: 'a', secret: 'b' });
   try {
-    // The stand-in's files are old, so the second run takes the first one's `.run` for dead.
+    // The mock reports old modification times, so the second run treats the first run's `.run` file as stale.
     for (let i = 0; i < 2; i++) {
       const made = await backup(env, 'run', '--to=s3://bkt/x');
       expect(made, made.stderr).toMatchObject({ code: 0 });

@@ -1,5 +1,6 @@
-// `backup run --continuous`: random transactions before members of ours and of etcd, while the backup is killed and the member too. Any moment is restored with
-// the hash that the cluster had. TSETCD_FULL=1 takes more transactions, TSETCD_SEED other ones.
+// Tests `backup run --continuous` against tsetcd and etcd under random transactions, while the backup and the member
+// are killed. Each restored revision must have the cluster's hash. TSETCD_FULL=1 runs more transactions, and
+// TSETCD_SEED selects different ones.
 // @module-tag slow
 // @module-tag first
 // @module-tag long
@@ -44,13 +45,13 @@ const steps = process.env['TSETCD_FULL'] === '1' ? 5000 : 200;
 const seed = Number(process.env['TSETCD_SEED'] ?? 1);
 const moments = process.env['TSETCD_FULL'] === '1' ? 1000 : 6;
 
-/** A run that goes on until it is ended. */
+/** A `backup run --continuous` process, which runs until the test stops it. */
 class Following {
   readonly child: ChildProcess;
   told = '';
   readonly #ended: Promise<number | null>;
 
-  /** @param to  the endpoint, or how to reach it over TLS */
+  /** @param to  the member's endpoint, or the environment variables for a TLS connection */
   constructor(dir: string, to: string | NodeJS.ProcessEnv, ...flags: string[]) {
     const where = typeof to === 'string' ? { ETCDCTL_ENDPOINTS: to } : to;
     const env = { ...process.env, ...where, NO_COLOR: '1', TMPDIR: dir };
@@ -103,11 +104,11 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
   });
   afterAll(() => client.close());
 
-  /** Follows the member over TLS every other time. */
+  /** Starts a continuous backup. Successive calls alternate between TLS and plain TCP. */
   const follow = (...flags: string[]): Promise<Following> =>
     new Following(temp.dir, followed++ % 2 === 0 ? secure : member.endpoint, ...flags).ready();
 
-  /** Restores a moment, and returns the hash of what came of it. */
+  /** Restores the backup with these flags, and returns the hash and revision of the restored store. */
   async function hashOf(...flags: string[]): Promise<{ readonly hash: number; readonly revision: number }> {
     const dataDir = join(temp.dir, `restored-${++restored}`);
     const made = await runCli(['backup', 'restore', '--from=place', `--data-dir=${dataDir}`, ...flags], {
@@ -131,7 +132,10 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
         lease: below(4) === 0 ? (leases[below(leases.length)] ?? 0n) : 0n,
       },
     });
-    /** Keys that are written and deleted in one transaction differ, unless these are in two branches: the server wants that. */
+    /**
+     * Builds a random transaction. The server allows a put and a delete of one key only in separate nested
+     * transactions.
+     */
     const transaction = (): MessageInit<RequestOp>[] => {
       const puts = new Map(Array.from({ length: below(6) }, put).map((op) => [String(op.requestPut?.key), op]));
       const from = below(12);
@@ -171,7 +175,7 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
     const last = await revisionNow();
     reported.push(backup.told);
     expect(await backup.end('SIGTERM'), backup.told).toBe(0);
-    // Lost connections and killed runs are no reason for another whole backup.
+    // Lost connections and killed runs must not have triggered a second full backup.
     expect(
       readdirSync(join(temp.dir, 'place')).filter((name) => name.endsWith('.db')),
       reported.join('\n'),
@@ -199,7 +203,7 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
     expect(await hashOf()).toEqual({ revision, hash: (await client.call(Maintenance.hashKV, {})).hash });
   });
 
-  /** Runs a command of the group, and returns what it says. */
+  /** Runs a `backup` subcommand, and returns its output. */
   const backup = async (...words: string[]): Promise<string> => {
     const { code, stdout, stderr } = await runCli(['backup', ...words, '--from=place'], {
       cwd: temp.dir,
@@ -303,13 +307,13 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
       1,
       expect.stringContaining(`changes from revision ${second} to ${second} are missing`),
     ]);
-    // This is what `--keep` leaves.
+    // Without the first segment too, the location looks as if `--keep` had pruned it, which is only a warning.
     const pruned = await without(first);
     expect([pruned.code, pruned.stderr]).toEqual([0, expect.stringContaining('later changes are not in it')]);
   });
 
   it('reads from the longer chain when two runs started independently at the same time', async () => {
-    // Neither sees the backup of the other.
+    // The two runs write to separate locations, so neither sees the other's backup.
     await client.put('pair', '1');
     const longer = await follow('--to=pair');
     const shorter = await follow('--to=pair-other');
@@ -340,7 +344,7 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
       revisions.push((await client.put('copied', value)).header.revision);
       expect(await following.end('SIGTERM'), following.told).toBe(0);
     }
-    /** Runs a command on a copy that lacks the changes of a revision. */
+    /** Runs a command on a copy of the backup location that lacks the change segment ending at `revision`. */
     const without = async (revision = 0, ...words: string[]): ReturnType<typeof runCli> => {
       rmSync(join(temp.dir, 'half'), { recursive: true, force: true });
       cpSync(join(temp.dir, 'place'), join(temp.dir, 'half'), { recursive: true });
@@ -409,7 +413,7 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
     const files = readdirSync(dir).flatMap((name) => parseSegmentName(name) ?? []);
     const pieces = revisions.map((revision) => files.find(({ to }) => to === revision) as ParsedSegmentName);
     const [, second, third] = pieces.map(({ name }) => parseSegmentFile(readFileSync(join(dir, name)), name));
-    // A run puts pieces together, and the last backup may be in the middle of one.
+    // Merge two change segments, as a running backup does. The last backup can then fall inside a segment.
     const bodies = [second, third].map((piece) => piece?.body as Buffer);
     writeFileSync(
       join(dir, formatSegmentName({ ...(pieces[2] as ParsedSegmentName), from: revisions[1] as number })),
@@ -430,7 +434,7 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
       await client.put('rekeyed', key);
       expect(await following.end('SIGTERM'), following.told).toBe(0);
       between ||= Date.now();
-      // The names of files have whole seconds.
+      // Timestamps in file names have a resolution of one second.
       await until('the next second', () => Date.now() > between + 1000);
     }
     const at = `--at=${new Date(between).toISOString()}`;
@@ -448,7 +452,7 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
 
   it('restores a deleted prefix by piping `backup show` into `apply`', async () => {
     const following = await follow();
-    // Changes get no time until the run has caught up, and a later test wants the times of these.
+    // Changes get timestamps only once the backup has caught up, and a later test needs the timestamps of these writes.
     await client.put('followed', 'yes');
     await until('the run to catch up', async () => (await backup('show', 'followed').catch(() => '')).includes('yes'));
     await client.put('folder/a', '1');
@@ -521,7 +525,7 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
       .trim()
       .split('\n')
       .map((l) => JSON.parse(l) as { type: string; time?: string });
-    // The last one was made while no run followed the cluster.
+    // The last change has no timestamp, because no continuous backup was running when it was made.
     expect(
       changes.map(({ type, time }) => [type, time !== undefined]),
       past.stderr,
@@ -551,7 +555,7 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
       `the key was deleted by revision ${revision + 2}: no backup of this history has that change\n`,
     );
     expect(await told('seen')).not.toContain('deleted');
-    // Later tests continue the usual place, which the compaction has overtaken.
+    // The compaction also broke the chain in the default backup location. Start a new one there for the later tests.
     await (await new Following(temp.dir, member.endpoint).ready(/^following/m)).end('SIGTERM');
   });
 
@@ -571,7 +575,7 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
     renameSync(`${dataDir}.copy`, dataDir);
     await member.start();
     for (let i = 0; i < 5; i++) await client.put('other', String(i));
-    // A whole backup is due at once.
+    // With --every=1s, a full backup is due immediately.
     const second = await new Following(temp.dir, member.endpoint, '--to=set-back', '--every=1s').ready(/^following/m);
     await second.end('SIGTERM');
     expect(second.told).toMatch(
@@ -584,7 +588,7 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
     };
     const ofLost = backups.filter(({ line }) => line === continuous[0]?.line);
     expect(ofLost).toHaveLength(1);
-    // The revision came twice: it is that of the cluster as it is now, and the other one is named.
+    // Both histories contain this revision. `show` uses the current history, and explains how to select the old one.
     const revision = `--revision=${before + 2}`;
     const shown = await runCli(['backup', 'show', '--from=set-back', revision], { cwd: temp.dir });
     expect(shown.stdout).toMatch(/^other\n1$/m);
@@ -601,7 +605,7 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
     const url = `http://127.0.0.1:${peerPort}`;
     const other = join(temp.dir, 'earlier');
     const flags = [`--data-dir=${other}`, `--initial-cluster=default=${url}`, `--initial-advertise-peer-urls=${url}`];
-    // With the same token, it has the id of the lost one.
+    // Restoring with the same token gives the new cluster the old cluster's ID.
     await backup('restore', `--revision=${lost - 3}`, '--initial-cluster-token=etcd-cluster', ...flags);
     await member.stop('SIGKILL');
     const again = new MemberProcess({ dataDir: other, clientPort, peerPort });

@@ -1,4 +1,4 @@
-// `backup run --continuous` of a cluster with a member that clients reach, and the other members do not.
+// Tests `backup run --continuous` while one member is partitioned from its peers but still reachable by clients.
 // @module-tag slow
 import { spawn } from 'node:child_process';
 import { afterAll, expect, it } from 'vitest';
@@ -21,7 +21,8 @@ it('continuous backup starts, runs and stops cleanly while a member is partition
     cluster.net?.cut('m0', other);
     cluster.net?.cut(other, 'm0');
   }
-  // The log grows without new revisions: the member that is cut off looks like one of a restored cluster.
+  // No-op deletes advance the raft log but not the revision. The partitioned member then looks as if it belonged to a
+  // restored cluster.
   for (let i = 0; i < 10; i++) await Promise.all(Array.from({ length: 40 }, () => client.delete('none')));
   const env = {
     ...process.env,

@@ -1,3 +1,4 @@
+// Tests creating, listing and restoring backups with `tsetcd backup`, against both tsetcd and etcd.
 // @module-tag slow
 // @module-tag first
 // @module-tag long
@@ -27,7 +28,7 @@ const kinds = (['tsetcd', 'etcd'] as const).filter(
 );
 const kills = process.env['TSETCD_FULL'] === '1' ? 100 : 8;
 
-/** A row of `backup run` and `backup list`. */
+/** Matches one output line of `backup run` or `backup list`. */
 const row = /^(etcd-\d{8}T\d{6}Z-[0-9a-f]{8}\.db), \S+Z, (\d+), [\d.]+ k?M?B, 3\.\S+, [0-9a-f]+, (true|false)\n$/;
 
 describe.each(kinds)('`tsetcd backup` against %s', { timeout: 120_000 }, (kind) => {
@@ -267,7 +268,7 @@ describe('`tsetcd backup` with S3', { timeout: 120_000 }, () => {
       await client.put('k', 'v');
       const small = await backup(['run', '--to=s3://bucket/a b/c/']);
       expect(small, small.stderr).toMatchObject({ code: 0, stderr: '' });
-      // Sent in several parts.
+      // Write enough data to need a multipart upload.
       for (let i = 0; i < 40; i++) await client.put(`fill/${i}`, Buffer.alloc(1_000_000, i));
       const large = await backup(['run', '--to=s3://bucket/a b/c', '--keep=1h,2d', '-w', 'json']);
       expect(large, large.stderr).toMatchObject({ code: 0, stderr: 'removed 1 old backup\n' });
@@ -356,7 +357,7 @@ it.each(places)(
     const env = { ...s3?.env, ETCDCTL_ENDPOINTS: member.endpoint, TMPDIR: temp.dir };
     const backup = (...words: string[]): Promise<RunResult> =>
       run(launcher, [program, 'backup', ...words], { env, timeoutMs: 60_000 + kills * 2000 });
-    // What counts as dead so soon must show life often: a slow machine gets some time for it.
+    // A run without a heartbeat for this long counts as dead. Ten seconds leaves a margin for slow machines.
     const silence = '--silence=10s';
     try {
       for (let i = 0; i < 40; i++) await client.put(`fill/${i}`, Buffer.alloc(500_000, i));
@@ -378,7 +379,7 @@ it.each(places)(
         if (i % 4 > 1) words.push('--whole-every=1h');
         const child = spawn(launcher, words, { env: { ...process.env, ...env }, stdio: 'ignore' });
         const ended = new Promise((resolve) => child.once('close', resolve));
-        // Wherever it is then; a little later than a whole run takes, so that some come to their end.
+        // Kill the run at a random time. The range exceeds the duration of a backup, so that some runs finish.
         const timer = setTimeout(() => child.kill('SIGKILL'), Math.random() * wholeMs * 1.2);
         await ended;
         clearTimeout(timer);
@@ -395,12 +396,12 @@ it.each(places)(
         expect(made, made.stderr).toMatchObject({ code: 0 });
         rmSync(dataDir, { recursive: true });
       }
-      // When the killed ones have been silent for long enough, the next backup clears what they left.
+      // Once the killed runs count as dead, the next backup deletes their leftover files.
       await until(
         'nothing but whole backups',
         async () => {
           await sleep(500);
-          // On a machine that stands still for seconds one may be given up.
+          // A run can be aborted if the machine stalls for several seconds, so retry on failure.
           if ((await backup('run', '--to', to, silence, '--keep=1y')).code !== 0) return false;
           const { entries, uploads } = leftIn(dir);
           return entries.length === 2 && uploads === 0;
@@ -416,7 +417,7 @@ it.each(places)(
   },
 );
 
-/** Files of backups, and uploads that the server keeps for somebody to finish. */
+/** Returns the files in the backup location, and the number of unfinished multipart uploads. */
 function leftIn(dir: string): { entries: string[]; uploads: number } {
   const begun = join(dir, '../.sgwtmp/multipart');
   return { entries: readdirSync(dir), uploads: existsSync(begun) ? readdirSync(begun).length : 0 };

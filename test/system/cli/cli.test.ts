@@ -1,4 +1,4 @@
-// Recorded command lines of etcd's own tools, against our program as client, offline tool and server.
+// Replays command lines recorded from etcd's tools, with tsetcd processes as the client, offline tool and server.
 // @module-tag slow
 // @module-tag first
 // @module-tag long

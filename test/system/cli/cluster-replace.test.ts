@@ -1,4 +1,4 @@
-// `cluster replace`: a new member in the place of one that serves, with the lines that the command prints; and what it refuses.
+// Tests replacing a member with `cluster replace` and the commands that it prints, and the cases that it refuses.
 import { type ChildProcess, spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -52,7 +52,7 @@ describe.each(kinds)('`cluster replace` on a cluster of %s', { timeout: 180_000 
       expect(there.map((m) => m.name)).toContain('it is new');
       expect(there.map((m) => m.name)).not.toContain(name);
 
-      // Done is done: nothing is left that would let it go on, and a name that was never there is a mistake.
+      // Repeating a finished replacement succeeds, but naming a member that never existed is an error.
       const again = await run(launcher, words, { env });
       expect(again).toMatchObject({ code: 0, stdout: `it is new has replaced ${name}\n` });
       const typo = await run(
@@ -104,7 +104,7 @@ describe.each(kinds)('`cluster replace` on a cluster of %s', { timeout: 180_000 
 
       const refused = parseFailure(await replacing);
       expect(refused).toEqual(exitsWith(1, 'replacementTimedOut'));
-      // It names the new member, and the two that are not connected with it.
+      // The error names the new member, and the two members that have no connection to it.
       expect(refused.message).toMatch(/\bnew\b.*\bm\d and m\d\b/);
       expect((await asked.members()).map((m) => m.name)).toContain(old.options.name);
       c.net?.heal();

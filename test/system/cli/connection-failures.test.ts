@@ -1,4 +1,5 @@
-// Members that restart, lose their leader, or let nobody in: what goes on, what ends, and what is said about it.
+// Tests whether commands continue or exit, and what they print, when a member restarts, loses its leader or rejects
+// clients.
 import { spawn } from 'node:child_process';
 import { symlinkSync } from 'node:fs';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
@@ -12,7 +13,7 @@ import { sleep, until } from '../../support/wait.mjs';
 
 const temp = scratch();
 
-/** A watch in the background, with what it has said. */
+/** Starts `tsetcd watch` in the background, and collects its output. */
 function watching(
   endpoint: string,
   words: readonly string[],
@@ -47,7 +48,7 @@ describe('`tsetcd watch`', { timeout: 120_000 }, () => {
       expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
     };
     const told = async (key: string): Promise<void> => {
-      // A watch begins some time after its line was read.
+      // The watch is created asynchronously, so repeat the put until its event appears.
       await until(`the watch to tell of ${key}`, async () => {
         await put(key);
         return watch.said().includes(`\n${key}\n`);
@@ -62,7 +63,7 @@ describe('`tsetcd watch`', { timeout: 120_000 }, () => {
       await put('a');
       return watch.said().length > before;
     });
-    // Longer than a token lives, and than the server's sweep for old ones.
+    // Wait until the token has expired and the server has removed it.
     await sleep(2500);
     watch.write('watch b');
     await told('b');

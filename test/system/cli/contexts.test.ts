@@ -1,4 +1,4 @@
-// Settings kept under names: which cluster a command line talks to, as whom, and what it asks first.
+// Tests CLI contexts: named settings that select the cluster, the user and the confirmation prompts.
 import { chmodSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';

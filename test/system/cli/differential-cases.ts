@@ -4,7 +4,7 @@
  */
 import type { Scenario, Step } from '../../conformance/cli/corpus.ts';
 
-/** Small and well-known: seeds must give the same lines everywhere. */
+/** A small seeded random number generator, so that a seed produces the same command lines on every machine. */
 export class Rng {
   #state: number;
 
@@ -243,7 +243,7 @@ const utilWords = [
   'help',
 ];
 
-/** What stops by itself only when somebody interrupts it. */
+/** Matches the commands that run until they are interrupted. */
 const endless = /^(watch x1|lock x1|elect x1|lease keep-alive|make-mirror x1)/;
 
 const usage: Step[] = commandWords.flatMap((words) =>
@@ -401,7 +401,7 @@ const fixed: Record<string, Scenario> = {
   usage: {
     name: 'wrong numbers of arguments',
     mask: [['^stty: .*\\n', '']],
-    // Nothing here may be able to change the cluster for what follows: names are unknown, ids are no ids.
+    // No step may change the cluster for later steps. The names and IDs are invalid, so only these two could.
     steps: uninterruptedUsage.filter((s) => !/^(auth enable|auth disable)$/.test((s.run ?? []).join(' '))),
   },
   'util-usage': {
@@ -664,7 +664,7 @@ const fixed: Record<string, Scenario> = {
   },
   nospace: {
     name: 'alarms that are raised',
-    // How many values fit is the store's own affair.
+    // Mask revisions, because the number of values that fit in the quota depends on the storage engine.
     mask: [
       ['"revision":\\d+', '"revision":<n>'],
       ['^"Revision" : \\d+$', '"Revision" : <n>'],
@@ -695,7 +695,7 @@ const fixed: Record<string, Scenario> = {
   },
   access: {
     name: 'auth, user and role in every format',
-    // etcdctl has another program turn the terminal's echo off, which complains without one.
+    // etcdctl runs `stty` to turn echo off, and `stty` prints an error when there is no terminal.
     mask: [['^stty: .*\\n', '']],
     steps: [
       ...formatSteps('auth', 'status'),
@@ -1155,7 +1155,7 @@ const fixed: Record<string, Scenario> = {
   },
   cluster: {
     name: 'three members',
-    // Members are listed by id, which is another one each time.
+    // Members are sorted by ID, and the IDs differ between runs.
     mask: [['^\\[?\\{"(header|endpoint|Endpoint)".*', '<json>']],
     server: { members: 3 },
     steps: [
@@ -1256,7 +1256,7 @@ function random(group: string, seed: number, count: number): Scenario {
 
 export const randomGroups = ['get', 'write', 'txn'] as const;
 
-/** All scenarios of `seeds` seeds with `count` random lines each. */
+/** Returns the fixed scenarios, plus a random scenario of `count` command lines for each group and seed. */
 export function cases(options: { readonly seeds: readonly number[]; readonly count: number }): Case[] {
   return [
     ...Object.entries(fixed).map(([group, scenario]) => ({ group, scenario })),
@@ -1266,7 +1266,7 @@ export function cases(options: { readonly seeds: readonly number[]; readonly cou
   ];
 }
 
-/** Each line of the txn lists by itself, so that none hides another. */
+/** Runs each comparison and request in its own `txn`, so that an error in one line cannot hide another. */
 export function txnLines(): Case {
   const steps = [
     ...compares.map((c): Step => ({ run: ['txn'], stdin: `${c}\n\nget a\n\nget b\n\n` })),

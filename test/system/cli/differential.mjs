@@ -1,4 +1,4 @@
-// Runs differential.ts on every Node we support.
+// Launches differential.ts in a way that works on every supported Node version.
 import { build } from 'esbuild';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -8,7 +8,7 @@ const programs = referencePrograms();
 if (process.env['TSETCD_REQUIRE_REFERENCE'] === '1' && programs === undefined)
   throw new Error('the reference programs are not installed');
 
-/** About 200 command lines. */
+/** These groups contain about 200 command lines. */
 const sampled = ['leases', 'get', 'write', 'txn'];
 
 describe.runIf(programs !== undefined)('the CLI behaves like the real etcd tools', { timeout: 300_000 }, () => {

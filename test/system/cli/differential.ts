@@ -7,14 +7,14 @@ import { cases, txnLines, type Case } from './differential-cases.ts';
 import { ourPrograms, Replayer } from './replay.ts';
 import type { Difference, Programs } from '../../conformance/cli/scenario.ts';
 
-/** Undefined where the reference programs are not installed. */
+/** Returns the paths of etcd, etcdctl and etcdutl, or undefined if they are not installed. */
 export function referencePrograms(): Programs | undefined {
   const [etcd, etcdctl, etcdutl] = ['etcd', 'etcdctl', 'etcdutl'].map(referenceProgram);
   if (etcd === undefined || etcdctl === undefined || etcdutl === undefined) return undefined;
   return { control: [etcdctl], util: [etcdutl], server: [etcd], merged: false };
 }
 
-/** What ours says otherwise than theirs, for the same lines. */
+/** Runs a scenario with etcd's programs and with ours, and returns the differences in their output. */
 export async function differences(
   theirs: Replayer,
   ours: Replayer,
@@ -40,7 +40,7 @@ export async function main(argv: readonly string[]): Promise<number> {
   const seeds = option('seeds', '1').split(',').map(Number);
   const groups = argv.filter((a, i) => !a.startsWith('--') && !argv[i - 1]?.startsWith('--'));
   const theirs = new Replayer(programs);
-  // Their server under our client tells the client's faults from the server's.
+  // `--server etcd` runs our client against etcd's server, which separates client bugs from server bugs.
   const ours = new Replayer({
     ...ourPrograms,
     ...(option('server', 'tsetcd') === 'etcd' ? { server: programs.server } : {}),

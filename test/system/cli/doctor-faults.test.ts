@@ -1,7 +1,8 @@
 // @module-tag long
 /**
- * `doctor` on real clusters: each that is well has nothing, each staged trouble is found with nothing else, and what its remedy says is pasted into the
- * same shell. Short in CI; `TSETCD_FULL=1` takes every cluster and trouble, with both programs.
+ * Tests `doctor` on real clusters. Healthy clusters must have no findings, each injected fault must produce exactly the
+ * expected ones, and the suggested remedies are run in a shell. CI runs a subset. `TSETCD_FULL=1` runs every cluster
+ * and fault with both tsetcd and etcd.
  */
 // @module-tag slow
 import { writeFileSync } from 'node:fs';
@@ -34,7 +35,7 @@ interface Report {
   readonly findings: readonly { readonly id: string; readonly remedy: string }[];
 }
 
-/** The shell of somebody who follows the runbooks: endpoints are exported. */
+/** Runs a shell command with the cluster's endpoints exported, as the runbooks assume. */
 const shell = (c: ProcessCluster, line: string, more: NodeJS.ProcessEnv = {}) =>
   run('sh', ['-c', line], {
     cwd: temp.dir,
@@ -50,7 +51,7 @@ async function look(c: ProcessCluster, flags = ''): Promise<Report & { readonly 
   const { stdout, stderr } = await shell(c, `tsetcd doctor -w json ${flags}`);
   expect(stderr).toBe('');
   const whole = JSON.parse(stdout) as Report;
-  // These are the test machine's own troubles.
+  // Ignore the findings that a slow test machine can cause.
   const report = {
     ...whole,
     findings: whole.findings.filter((f) => !/^(slow-|late-heartbeats|leader-changes)/.test(f.id)),
@@ -110,16 +111,16 @@ interface Trouble {
   readonly size: number;
   readonly stage: (c: ProcessCluster) => Promise<unknown>;
   readonly found: string;
-  /** How many members may fail then. */
+  /** How many more members can fail after this fault. */
   readonly spare?: number;
-  /** What is left when the remedy of this finding was pasted. */
+  /** The finding whose remedy the test runs, and the findings that remain afterwards. */
   readonly pasted?: readonly [id: string, left: string];
   readonly options?: Partial<ClusterOptions>;
 }
 
 const add = async (c: ProcessCluster, isLearner: boolean): Promise<unknown> => {
   const [port] = await freePorts(1);
-  // Members that have just met are not yet sure of each other.
+  // Retry, because a cluster refuses membership changes until its members have been connected for a while.
   return until('the member to be taken', () =>
     c
       .client(c.member(0))
@@ -153,7 +154,7 @@ const troubles: readonly Trouble[] = [
     stage: async (c) => {
       const leader = await c.leader();
       const [a = '', b = ''] = c.members.filter((m) => m !== leader).map((m) => m.options.name ?? '');
-      // An etcd takes a silent connection for a good one until TCP gives it up, so these end.
+      // Close the connections, because etcd treats a silent connection as healthy until TCP times out.
       c.net?.sever(a, b);
     },
     found: 'apart',
@@ -197,7 +198,7 @@ const troubles: readonly Trouble[] = [
     size: 4,
     stage: (c) => c.member(3).stop('SIGKILL'),
     found: 'even-voters quorum-at-risk refused',
-    // The exported endpoints still name it.
+    // `refused` remains, because the exported endpoints still include the removed member.
     pasted: ['even-voters', 'refused'],
   },
   {

@@ -1,4 +1,4 @@
-// `doctor` before troubles that are staged with real members, or with members that say what a test wants them to.
+// Tests `doctor` against real members with injected faults, and against mock members.
 // @module-tag slow
 // @module-tag first
 import { createServer as createHttpServer } from 'node:http';
@@ -48,7 +48,7 @@ async function report(
 }
 
 const idsOf = ({ findings }: Report): string[] => findings.map((f) => f.id).sort();
-/** Without the test machine's own troubles. */
+/** Returns the IDs of the findings, except those that a slow test machine can cause. */
 const stagedIn = (found: Report): string[] =>
   idsOf(found).filter((id) => !/^(slow-|late-heartbeats|leader-changes)/.test(id));
 
@@ -74,7 +74,7 @@ describe.each(kinds)('doctor on a cluster of %s', { timeout: 120_000 }, (kind) =
       });
       const [free] = await freePorts(1);
       const learner = { peerURLs: [`http://127.0.0.1:${free}`], isLearner: true };
-      // Members that have just met are not yet sure of each other.
+      // Retry, because a cluster refuses membership changes until its members have been connected for a while.
       await until('the learner to be taken', () =>
         c
           .client(c.member(0))
@@ -106,7 +106,8 @@ describe.each(kinds)('doctor on a cluster of %s', { timeout: 120_000 }, (kind) =
         await client.call(rpc.Maintenance.alarm, { action: 1, memberID: await c.id(c.member(0)), alarm });
       const found = await report([endpoint]);
       expect([found.code, stagedIn(found)]).toEqual([2, ['auth-forgotten', 'corrupt', 'downgrade', 'no-space']]);
-      // Remedies are there to be pasted. That for space would clear the other alarm as well, so that one comes first.
+      // Run each suggested remedy verbatim. `corrupt` goes first, because the `no-space` remedy would clear both
+      // alarms.
       for (const id of ['corrupt', 'no-space']) {
         const remedy = (await report([endpoint])).findings.find((f) => f.id === id)?.remedy ?? '';
         expect(
@@ -116,7 +117,7 @@ describe.each(kinds)('doctor on a cluster of %s', { timeout: 120_000 }, (kind) =
         if (id === 'corrupt')
           await client.call(rpc.Maintenance.alarm, { action: 1, memberID: await c.id(c.member(0)), alarm: 1 });
       }
-      // The port for other members is none for clients: it knows where that is.
+      // Given a peer port by mistake, doctor suggests the member's client URL.
       const peers = await report([`127.0.0.1:${options.peerPort}`]);
       expect([stagedIn(peers), peers.findings[0]?.remedy]).toEqual([
         ['peer-port'],
@@ -213,7 +214,7 @@ describe("doctor's endpoint checks", { timeout: 120_000 }, () => {
     ]);
   });
 
-  /** A disk that has become slow: each reading has more operations of this length. */
+  /** Simulates a slow disk's latency histogram: each scrape adds 1,000 operations that took about `seconds`. */
   const histogram = (name: string, seconds: number): (() => string[]) => {
     let times = 0;
     return () => [

@@ -1,4 +1,4 @@
-// Files that commands write, how they are found, and what ends that used not to.
+// Tests CLI edge cases: output files, help and completion, exit codes, and inputs that could make a command hang.
 import { spawn, spawnSync } from 'node:child_process';
 import { existsSync, lstatSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -69,7 +69,7 @@ describe('tsetcd CLI', { timeout: 60_000 }, () => {
 
   it('leaves no partial file when a write fails midway', async () => {
     await tsetcd(['put', 'large', 'x'.repeat(100_000)]);
-    // A limit on the size of files ends a write as a full disk does, in the middle.
+    // A file size limit makes a write fail midway, as a full disk would.
     for (const [words, exit] of [
       [['snapshot', 'save', 'backup'], 5],
       [['export', '-o', 'backup'], 6],
@@ -211,7 +211,7 @@ describe('tsetcd CLI', { timeout: 60_000 }, () => {
     const line = `k=$(printf 'b\\377'); "$0" "$1" role add r >/dev/null && "$0" "$1" role grant-permission r read "$k" >/dev/null && "$0" "$1" role get r`;
     const { stdout } = spawnSync('bash', ['-c', line, launcher, program], { env });
     expect(stdout.includes(Buffer.from([0x62, 0xff]))).toBe(true);
-    // Names of users and roles are text: other bytes would arrive as others.
+    // User and role names must be UTF-8, because other bytes would be altered on the way to the server.
     for (const words of ['role add "$k"', 'user add "$k" --no-password', 'user add "u:$k"']) {
       const { status, stderr } = spawnSync(
         'bash',

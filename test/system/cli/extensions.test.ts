@@ -1,4 +1,5 @@
-// What etcd's tools do not have: export, import, diff, history, tree, formats of our own, dry runs, large ranges, the shell.
+// Tests features that etcdctl lacks: export, import, diff, history, tree, extra output formats, dry runs, paging of
+// large ranges, and the shell.
 import { spawn } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -199,7 +200,7 @@ describe('tsetcd-only commands', { timeout: 120_000 }, () => {
       `would remove member ${id}, called default, from a cluster of 1\n`,
     );
     expect(await ok(['compaction', '2', '--dry-run'])).toContain('would compact the history before revision 2');
-    // Without a terminal nobody is asked.
+    // Without a terminal, --confirm does not prompt.
     expect(await ok(['del', 'dry/a', '--confirm'])).toBe('1\n');
     expect(await ok(['get', 'dry/b', '--keys-only'])).toBe('dry/b\n\n');
   });
@@ -211,10 +212,10 @@ describe('tsetcd-only commands', { timeout: 120_000 }, () => {
         `\n${Array.from({ length: 100 }, (_, j) => `put big/${String(i * 100 + j).padStart(4, '0')} w${'v'.repeat(j)}\n`).join('')}\n\n`,
       );
     const sorted = ['--sort-by=CREATE', '--order=ASCEND'];
-    // Sorted by when keys were made, which in each transaction is in their order: one answer, which cannot be divided.
+    // Sorting by create revision gives key order here but prevents paging, so it provides the expected output.
     for (const format of ['simple', 'json', 'fields', 'protobuf', 'jsonl', 'yaml', 'grid']) {
       const whole = await ok(['get', 'big/', '--prefix', '-w', format, ...sorted]);
-      // Nothing of it may have to wait for a deadline.
+      // The long timeout makes the test time out if paging ever waits for a deadline.
       expect(await ok(['get', 'big/', '--prefix', '-w', format, '--command-timeout=110s']), format).toBe(whole);
       expect(await ok(['get', 'big/', '--prefix', '-w', format, '--stream']), format).toBe(whole);
       const some = await ok(['get', 'big/', '--prefix', '-w', format, '--limit=300', ...sorted]);

@@ -1,4 +1,4 @@
-// The first commands that a person types, on a real pseudo-terminal: `dev`, `server`, and `txn --interactive` against the former.
+// Tests a new user's first commands on a pseudo-terminal: `dev`, `server` and `txn --interactive`.
 import { existsSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';

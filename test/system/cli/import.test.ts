@@ -1,4 +1,5 @@
-// Files as people save them: the same result as from a clean one, or a refusal that names the line; and imports that outlast what happens meanwhile.
+// Tests that `import` either reads a hand-edited file like a clean one or rejects it with a line number, and that an
+// import survives disruptions while it runs.
 import { spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { connect as connectTcp, createServer, type AddressInfo } from 'node:net';
@@ -10,7 +11,7 @@ import { exitsWith, parseFailure, jsonErrors, type Failure } from '../../support
 
 type Member = Awaited<ReturnType<typeof startSingleMember>>;
 
-/** A way to a member that takes so many milliseconds in each direction. */
+/** Starts a TCP proxy to a member that adds `ms` of latency in each direction. */
 async function farAway(endpoint: string, ms: number): Promise<{ readonly endpoint: string; close(): void }> {
   const far = createServer((near) => {
     const there = connectTcp(Number(endpoint.split(':')[1]), '127.0.0.1');
@@ -135,7 +136,7 @@ describe('import', { timeout: 120_000 }, () => {
       3,
       expect.stringContaining('each of the three sections ends with an empty line'),
     ]);
-    // A value is no text.
+    // `put` treats its input as raw bytes, so the BOM is kept.
     expect(given(['put', 't/c'], '\ufeff').status).toBe(0);
     expect(String(given(['get', 't/', '--prefix', '--print-value-only'], '').stdout)).toBe('1\n2\n\ufeff\n');
   });

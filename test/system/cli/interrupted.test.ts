@@ -1,4 +1,4 @@
-// Commands that bring many keys to what they should be, killed at any moment: nothing is lost on the way, and run again they end where they should.
+// Kills bulk commands at various points. No data may be lost, and running the command again must finish the job.
 // @module-tag long
 import { spawn } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
@@ -7,7 +7,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { type Client, connect, op } from '../../../src/client/index.ts';
 import { startSingleMember, launcher, program, scratch } from '../../support/member.ts';
 
-/** Enough for a command to be at work for a while, in transactions of a hundred. */
+/** Enough keys for a command to need many transactions of 100 keys, so that it can be killed midway. */
 const keys = 3000;
 const kills = process.env['TSETCD_FULL'] === '1' ? 20 : 3;
 const name = (i: number): string => String(i).padStart(5, '0');
@@ -39,7 +39,7 @@ async function pairs(prefix: string): Promise<Map<string, string>> {
   );
 }
 
-/** Starts a command; as soon as it has written for the `n`-th time it is killed. Resolves with whether it ended by itself before. */
+/** Starts a command, and kills it after its `n`-th write. Resolves with true if it finished before that. */
 async function killedAt(words: readonly string[], n: number): Promise<boolean> {
   const child = spawn(launcher, [program, ...words], {
     env: { ...process.env, ETCDCTL_ENDPOINTS: member.endpoint },
@@ -57,7 +57,7 @@ async function killedAt(words: readonly string[], n: number): Promise<boolean> {
   return code === 0;
 }
 
-/** Kills it after more and more of its work, looking at what is there each time; then lets it end. */
+/** Repeatedly runs and kills the command, calling `look` to check the data each time. Then runs it to completion. */
 async function throughKills(words: readonly string[], look: () => Promise<void>): Promise<void> {
   for (let i = 0; i < kills; i++) {
     await killedAt(words, 1 + ((i * 7) % (keys / 100)));
@@ -74,7 +74,7 @@ it(
     const wanted = await pairs('a/');
     await throughKills(['rename', 'a/', 'b/'], async () => {
       const [from, to] = await Promise.all([pairs('a/'), pairs('b/')]);
-      // Two reads at two moments, but nobody writes any more: each key is there once.
+      // Each key must be under exactly one prefix. The two reads are consistent, because the writer has been killed.
       expect(from.size + to.size).toBe(keys);
     });
     expect(await pairs('b/')).toEqual(wanted);

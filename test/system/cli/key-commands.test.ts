@@ -1,4 +1,4 @@
-// Commands and flags that etcdctl does not have, before a member of ours and before a real etcd.
+// Tests the key commands and flags that etcdctl lacks, against both tsetcd and etcd.
 import { spawn } from 'node:child_process';
 import { chmodSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -145,7 +145,7 @@ describe.each(kinds)('CLI extensions against %s', { timeout: 120_000 }, (kind) =
     await client.put('to/007', 'other');
     expect((await tsetcd(['copy', 'from/', 'to/'])).stderr).toContain('to/007 already exists with another value');
     expect((await tsetcd(['copy', 'from/', 'to/', '--overwrite'])).stdout).toBe('changed 1\n');
-    // As after an interruption: some are moved already, and one is there twice.
+    // Simulate an interrupted rename: some keys have been moved, and one exists under both prefixes.
     for (const name of names.slice(0, 50)) await client.put(`moved/${name}`, `value ${name}`);
     await client.delete('to/', { end: 'to/049' });
     expect((await tsetcd(['rename', 'to/', 'moved/'])).stdout).toBe('moved 101\n');
@@ -225,7 +225,7 @@ describe.each(kinds)('CLI extensions against %s', { timeout: 120_000 }, (kind) =
 
   it('get --at and rollback --to accept a time if the server records timestamps', async () => {
     await client.put('past', 'then');
-    // Members remember the second.
+    // Members record revision times with a resolution of one second.
     await sleep(2000);
     const between = new Date().toISOString();
     await client.put('past', 'now');

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# More than fifty commands as an ops script mixes them. Stops at the first that fails or says something else than etcdctl does.
+# Runs over fifty commands typical of an ops script. Stops at the first that fails or whose output differs from
+# etcdctl's.
 # $1: the etcdctl to use; $2: the endpoint of a fresh member without other users.
 set -euo pipefail
 export ETCDCTL_ENDPOINTS=$2
@@ -40,7 +41,7 @@ said "$(printf 'value("a") = "kept"\n\nput a swapped\n\nget a\n\n' | ctl txn | h
 said "$(printf 'version("a") > "100"\n\nput a no\n\nget a\n\n' | ctl txn | head -n 1)" FAILURE
 said "$(ctl get a --print-value-only)" swapped
 
-# Watch: history and what comes.
+# Watches of past and new events.
 "$ctl_program" watch a --rev "$first" >"$work/history" &
 watcher=$!
 for _ in $(seq 300); do [ "$(wc -l <"$work/history")" -ge 15 ] && break; sleep 0.1; done
@@ -91,7 +92,7 @@ test -s "$work/s.db"
 refused ctl move-leader 1
 ctl version | grep '^etcdctl version: 3' >/dev/null
 
-# Users, roles, and what they may.
+# Users, roles and permissions.
 said "$(ctl role add reader)" 'Role reader created'
 said "$(ctl role grant-permission reader read a)" 'Role reader updated'
 said "$(ctl user add root:pw)" 'User root created'
@@ -114,7 +115,7 @@ said "$(ctl --user root:pw role delete reader)" 'Role reader deleted'
 said "$(ctl --user root:pw auth disable)" 'Authentication Disabled'
 said "$(ctl user delete root)" 'User root deleted'
 
-# Nothing stays.
+# Delete all keys.
 ctl del '' --prefix >/dev/null
 said "$(ctl get '' --prefix --keys-only)" ''
 echo 'all said what etcdctl says'

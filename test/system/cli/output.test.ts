@@ -1,4 +1,4 @@
-// What flags choose of an answer, before a member of ours and before a real etcd.
+// Tests the flags that decode and select output, against both tsetcd and etcd.
 import { chmodSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';

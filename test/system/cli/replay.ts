@@ -1,4 +1,4 @@
-/** Replays recorded command lines: a library for the tests, and with `run.mjs` a program that takes any client, offline tool and server. */
+/** Replays recorded command lines. Tests import it, and `run.mjs` runs it with any client, offline tool and server. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -19,7 +19,7 @@ export const ourPrograms: Programs = {
   merged: true,
 };
 
-/** What one process needs to replay several scenarios: certificates, made when first wanted, and how long a client takes to start. */
+/** Replays scenarios, which share lazily created certificates and the measured start-up time of the client. */
 export class Replayer {
   readonly #programs: Programs;
   #dir: string | undefined;
@@ -38,7 +38,7 @@ export class Replayer {
     }).run();
   }
 
-  /** The scenario with what the programs said at each step, and what went wrong. */
+  /** Runs a scenario, and returns it with each step's actual output, along with any failures. */
   async record(scenario: Scenario): Promise<{ readonly scenario: Scenario; readonly failures: readonly Difference[] }> {
     if (this.#settleMs === 0) this.#settleMs = await this.#measure();
     const recorded = new Map<Step, StepOutput>();
@@ -51,7 +51,7 @@ export class Replayer {
     return { scenario: { ...scenario, steps }, failures };
   }
 
-  /** Time after which a watch is in place: a few start-ups. */
+  /** Estimates how long a background watch needs to be established, from the client's start-up time. */
   async #measure(): Promise<number> {
     const [file = '', ...args] = this.#programs.control;
     const began = performance.now();
@@ -72,7 +72,7 @@ export class Replayer {
   }
 }
 
-/** Replays with the programs that the arguments name, our own for the rest; prints what differs and counts by area. */
+/** Replays with the programs named in `argv` (default: tsetcd). Prints the differences, and totals for each area. */
 export async function main(argv: readonly string[]): Promise<number> {
   const option = (name: string): string | undefined => {
     const at = argv.indexOf(`--${name}`);

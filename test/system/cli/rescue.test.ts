@@ -1,4 +1,5 @@
-// `cluster rescue`: what is left of a cluster without a majority goes on with the newest log, all of it; and nothing else is changed.
+// Tests that `cluster rescue` recovers a cluster without quorum from the whole of its newest log, and changes nothing
+// else.
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -18,7 +19,7 @@ const kinds = (['tsetcd', 'etcd'] as const).filter(
   (kind) => kind === 'tsetcd' || referenceProgram('etcd') !== undefined,
 );
 
-/** Names and bytes of all files. */
+/** Hashes the names and contents of all files in a directory. */
 function digest(dir: string): string {
   const hash = createHash('sha256');
   for (const entry of readdirSync(dir, { recursive: true, withFileTypes: true }).sort((a, b) =>
@@ -46,7 +47,7 @@ describe.each(kinds)('`cluster rescue` on a cluster of %s', { timeout: 180_000 }
         message: expect.stringMatching(/m\d at http/),
       });
 
-      // On the leader's disk, and nobody is left who could have it committed.
+      // With no follower left, this put reaches the leader's WAL but is never committed.
       await two.stop('SIGKILL');
       await expect(c.client(leader).put('on its way', 'yes', { timeoutMs: 3000 })).rejects.toThrow();
       const running = await rescue(one.options.dataDir, two.options.dataDir, '--yes', jsonErrors);

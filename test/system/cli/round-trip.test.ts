@@ -1,5 +1,6 @@
-// Bytes are bytes: random keys and values come out as they went in, by arguments and script variables (a few: each costs three processes), by files,
-// standard input and output, lines of txn and shell, every format of `get`, and the library. Seeded; TSETCD_FULL=1 for a long run.
+// Tests that random binary keys and values pass unchanged through files, standard input and output, `txn` and `shell`
+// lines, every `get` format, the library, and arguments and shell variables (only a sample, as each needs three
+// processes). The data is seeded. TSETCD_FULL=1 runs more of it.
 // @module-tag slow
 // @module-tag long
 import { spawnSync } from 'node:child_process';
@@ -98,7 +99,7 @@ function makePairs(n: number, prefix: string): Map<string, Buffer> {
   return out;
 }
 
-/** Pairs of one transaction. */
+/** The number of key-value pairs per transaction. */
 const batchPairs = 2000;
 
 type Member = Awaited<ReturnType<typeof startSingleMember>>;
@@ -125,7 +126,7 @@ describe(`${pairs} random binary key-value pairs`, { timeout: 3_600_000 }, () =>
   }, 3_600_000);
   afterAll(() => client.close());
 
-  /** Runs the program to its end; input and output are files, and bytes. */
+  /** Runs a command that must succeed. Input and output pass through files, as raw bytes. */
   const ok = (words: readonly string[], input: string | Uint8Array = ''): Buffer => {
     const [from, to] = [join(temp.dir, 'input'), join(temp.dir, 'output')];
     writeFileSync(from, input);
@@ -141,7 +142,7 @@ describe(`${pairs} random binary key-value pairs`, { timeout: 3_600_000 }, () =>
     expect({ status, stderr }, words.join(' ')).toEqual({ status: 0, stderr: '' });
     return readFileSync(to);
   };
-  /** What is below a prefix, under the names that it has below the first one. */
+  /** Reads the keys under `prefix`, renamed to the `from/` prefix for comparison with the originals. */
   const below = async (prefix: string): Promise<Map<string, string>> => {
     const { kvs } = await client.get(prefix, { prefix: true });
     return new Map(
@@ -183,7 +184,9 @@ describe(`${pairs} random binary key-value pairs`, { timeout: 3_600_000 }, () =>
     [...made].map(
       ([key, value]) => `put -- ${quote(Buffer.from(`${prefix}${key.slice(5)}`, 'latin1'))} ${quote(value)}\n`,
     );
-  /** The bytes themselves, where a line can hold them: quoted they must not be escaped, unquoted they must hold no blank and no quote. */
+  /**
+   * Non-UTF-8 bytes to use unescaped in an input line. They contain no ASCII space or quote, so quoting is optional.
+   */
   const raw = Buffer.from([0x61, 0xff, 0xfe, 0xc2, 0xa0, 0x62]);
 
   it('round-trip through `txn` input lines', async () => {
@@ -212,7 +215,7 @@ describe(`${pairs} random binary key-value pairs`, { timeout: 3_600_000 }, () =>
     const wanted = sorted.map((pair) => pair.map((b) => b.toString('base64')));
     type Pair = Record<'key' | 'value' | 'key_base64' | 'value_base64', string | undefined>;
     const plain = (kv: Pair): string[] => [kv.key ?? '', kv.value ?? ''];
-    /** With --utf8 text is text, and other bytes are in a field of another name. */
+    /** With --utf8, valid text is printed as is, and other bytes go into `key_base64` or `value_base64`. */
     const text = (kv: Pair): string[] =>
       (['key', 'value'] as const).map(
         (name) => kv[`${name}_base64`] ?? Buffer.from(kv[name] ?? '', 'utf8').toString('base64'),
@@ -242,7 +245,7 @@ describe(`${pairs} random binary key-value pairs`, { timeout: 3_600_000 }, () =>
   });
 
   it('round-trip through command arguments and shell variables', async () => {
-    // A shell's arguments and variables hold no zero bytes.
+    // Shell arguments and variables cannot contain NUL bytes.
     const able = [...made].filter(([key, value]) => !key.includes('\0') && !value.includes(0));
     const chosen = able.slice(0, Math.max(6, Math.min(300, able.length >> 6)));
     const bash = (b: Buffer): string =>

@@ -1,4 +1,5 @@
-// Runs replay.ts on every Node we support: `node test/system/cli/run.mjs [--ctl CMD] [--utl CMD] [--server CMD] [--jobs N] [--only REGEX] [--slow]`.
+// Launches replay.ts on any supported Node version:
+// `node test/system/cli/run.mjs [--ctl CMD] [--utl CMD] [--server CMD] [--jobs N] [--only REGEX] [--slow]`
 import { build } from 'esbuild';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,4 +1,4 @@
-// A shell's lines talk to the cluster that the shell was told, whatever command they are, with the flags that it was given.
+// Tests `tsetcd shell`: Ctrl-C handling, and that every command uses the cluster and flags that the shell started with.
 // @module-tag long
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { httpGet, startSingleMember, launcher, program, run, scratch, type RunResult } from '../../support/member.ts';

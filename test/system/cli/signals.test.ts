@@ -1,4 +1,4 @@
-// What signals do to a command that holds something or waits for it, and what the commands behind `--` get.
+// Tests how commands such as `lock` and `elect` handle signals, and what they pass to the child command after `--`.
 import { spawn, type ChildProcess } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { createServer, type AddressInfo } from 'node:net';
@@ -120,7 +120,7 @@ describe('CLI signal and child process handling', { timeout: 60_000 }, () => {
     const line = `export GIVEN=$(printf 'v\\376'); "${launcher}" "${program}" lock "$(printf 'n\\377')" -- sh -c '${show}' "$(printf "a'\\377 b")" ''`;
     const { code, stdout, stderr } = await run('sh', ['-c', line], { env: { ETCDCTL_ENDPOINTS: member.endpoint } });
     expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
-    // The key is the name, a slash and the lease.
+    // The lock key consists of the lock name, a slash and the lease ID.
     expect(stdout).toMatch(/^6127ff20626eff2f[0-9a-f]+76fe$/);
   });
 

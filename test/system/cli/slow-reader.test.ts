@@ -1,4 +1,4 @@
-// A range is read as of one revision: somebody who takes his time with it gets all of it, whatever is compacted meanwhile.
+// Tests that a slow consumer of a command's output gets the whole range at one revision, despite a compaction.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { afterAll, beforeAll, expect, it } from 'vitest';
@@ -12,7 +12,7 @@ const keys = 2000;
 beforeAll(async () => {
   member = await startSingleMember();
   client = connect(member.endpoint);
-  // More than what a command keeps for a slow reader before it stops reading.
+  // Write more data than a command buffers for a slow consumer.
   const value = 'v'.repeat(10_000);
   for (let i = 0; i < keys; i += 100)
     await client

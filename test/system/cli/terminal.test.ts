@@ -1,4 +1,4 @@
-// A person at a terminal: prompts, passwords, spinners, colours, pager, Ctrl-C; and that nothing of it is seen when output is piped.
+// Tests prompts, passwords, spinners, colours, the pager and Ctrl-C on a terminal, and that piped output stays plain.
 import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -19,7 +19,7 @@ describe('the CLI on a terminal', { timeout: 120_000 }, () => {
 
   beforeAll(async () => {
     member = await startSingleMember({ args: ['--bcrypt-cost=4'] });
-    // A path with a blank and a letter that is not ASCII, as on many a desktop.
+    // Use a path with a space and a non-ASCII letter, as is common on desktops.
     dir = mkdtempSync(join(tmpdir(), 'tsetcd übung '));
     for (const name of ['etcdctl', 'tsetcd']) symlinkSync(program, join(dir, name));
   });
@@ -170,13 +170,13 @@ describe('the CLI on a terminal', { timeout: 120_000 }, () => {
     await t.waitForOutput('make-mirror');
     const shown = async (): Promise<boolean> => (await piped(['get', 'n/2'])).stdout !== '';
     while (!(await shown())) await sleep(50);
-    // Each copy that comes later than the last drawing is drawn.
+    // The spinner is redrawn only when a key is copied, so keep writing until it shows a rate.
     for (let i = 0; !/make-mirror: \d+ keys?, \d+ keys?\/s/.test(t.text) && i < 200; i++)
       await piped(['put', `m/x${i}`, 'x']);
     expect(t.text).toMatch(/make-mirror: \d+ keys?, \d+ keys?\/s/);
     t.type(ctrlC);
     expect(await t.exit).toBe(130);
-    // Under etcd's name the same copies are made, as many, and nothing is drawn.
+    // When invoked as etcdctl, the command copies the same keys but shows no spinner.
     await piped(['del', 'n/', '--prefix']);
     const link = at([join(dir, 'etcdctl'), ...words]);
     while (!(await shown())) await sleep(50);
@@ -198,7 +198,7 @@ describe('the CLI on a terminal', { timeout: 120_000 }, () => {
 
   it('a slow snapshot save shows its progress and transfer rate', async () => {
     for (let i = 0; i < 4; i++) await piped(['put', `big/${i}`, 'x'.repeat(120_000)]);
-    // Every piece of what the member sends comes 100 ms after the one before.
+    // This proxy forwards one chunk from the member every 100 ms.
     const slow = createServer((near) => {
       const far = connect(Number(new URL(`http://${member.endpoint}`).port), '127.0.0.1');
       near.pipe(far);

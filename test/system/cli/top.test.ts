@@ -1,4 +1,4 @@
-// `top`: once for programs and pipes, and live on a terminal.
+// Tests `tsetcd top`: one-off output for scripts and pipes, and the live view on a terminal.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect, rpc } from '../../../src/client/index.ts';
 import {
@@ -89,9 +89,9 @@ describe.each(kinds)('`tsetcd top` against %s', { timeout: 120_000 }, (kind) => 
       t.type('q');
       await t.waitForOutput('\x1b[?1049l');
       expect(await t.exit).toBe(0);
-      // Drawn over what was there: a page that is cleared first flickers.
+      // `top` must overwrite the screen instead of clearing it, which would flicker.
       expect(t.text).not.toContain('\x1b[2J');
-      // It has 100 columns: the least missed figure gives way.
+      // The terminal is only 100 characters wide, so the least important column is dropped.
       expect([t.text.includes('get/s'), t.text.includes('other/s')]).toEqual([true, false]);
     } finally {
       t.end();

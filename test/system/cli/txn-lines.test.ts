@@ -1,5 +1,5 @@
-// Random lines of a transaction mean to us what they mean to etcdctl: the very request that it sends, or its refusal. The data was recorded from
-// etcdctl 3.7.1. `TSETCD_FULL=1 TSETCD_SEED=7` asks the real one again, with other lines; `TXN_RECORD=1` keeps what it said.
+// Tests that random `txn` input produces the same request or rejection as in etcdctl 3.7.1, using recorded results.
+// `TSETCD_FULL=1 TSETCD_SEED=7` runs the real etcdctl on new input, and `TXN_RECORD=1` saves its results.
 // @module-tag long
 import { spawn } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -16,7 +16,7 @@ import { random } from '../../support/random.ts';
 const file = join(repoRoot, 'test/data/commands/txn-lines.jsonl');
 
 interface Recorded {
-  /** Standard input; bytes that are no UTF-8 as `bytesToArgument` writes them. */
+  /** The command's standard input. Invalid UTF-8 is encoded with `bytesToArgument`. */
   readonly input: string;
   readonly exit: number;
   /** The request that was sent, in base64; absent when there was none. */
@@ -110,13 +110,13 @@ const oddOperators = ['==', '<=', '', '~'];
 const operands = ['"1"', '"0"', '"-5"', '"007"', '`2`', '"\\x31"'];
 const oddOperands = ["'1'", '1', '"x"', '"99999999999999999999"', '""', '"é\xff"', '"a b"', '"1_0"'];
 
-/** Inputs of one line that may be odd, in one of the three sections. */
+/** Generates `txn` inputs that each have one, possibly malformed, line in one of the three sections. */
 function makeInputs(seed: number, count: number): string[] {
   const next = random(seed);
   const pick = <T>(list: readonly T[]): T => list[Math.floor(next() * list.length)] as T;
   const some = (list: readonly string[], most: number, between = ''): string =>
     Array.from({ length: Math.floor(next() * (most + 1)) }, () => pick(list)).join(between);
-  /** Mostly one of the first list, or else of the second. */
+  /** Picks from `usual` 90% of the time, and otherwise from `odd`. */
   const mostly = (usual: readonly string[], odd: readonly string[]): string => pick(next() < 0.9 ? usual : odd);
   const request = (): string => {
     if (next() < 0.45) return `put k ${some(soup, 6)}`;
@@ -143,7 +143,7 @@ function makeInputs(seed: number, count: number): string[] {
   });
 }
 
-/** What the line reader makes of an input. */
+/** Parses an input with our `txn` parser, and returns the exit code and the request. */
 function ours(input: string): Pick<Recorded, 'exit' | 'request'> {
   const lines = input.split('\n');
   try {
@@ -158,7 +158,7 @@ function ours(input: string): Pick<Recorded, 'exit' | 'request'> {
   }
 }
 
-/** What etcdctl sends for each input, to a server that only listens. */
+/** Runs etcdctl on each input against a stub server, which records the requests. */
 async function record(etcdctl: string, inputs: readonly string[]): Promise<Recorded[]> {
   let last: Buffer | undefined;
   const server = new Server();
@@ -204,11 +204,11 @@ async function record(etcdctl: string, inputs: readonly string[]): Promise<Recor
   return out;
 }
 
-/** Exit code of a Go program that crashed, and what stands for one that had to be ended. */
+/** `crashed` is the exit code of a Go panic. `ended` marks an etcdctl that hung and was killed. */
 const crashed = 2;
 const ended = -1;
 
-/** Both as messages: encodings of one message may differ. */
+/** Decodes a request for comparison, because equal messages can have different encodings. */
 const message = (base64: string | undefined): unknown =>
   base64 === undefined ? undefined : TxnRequest.decode(Buffer.from(base64, 'base64'));
 
@@ -229,7 +229,7 @@ it(
     if (process.env['TXN_RECORD'] === '1') writeFileSync(file, all.map((r) => `${JSON.stringify(r)}\n`).join(''));
     const wrong = all.flatMap(({ input, exit, request }) => {
       const got = ours(input);
-      // etcdctl crashes at an operator that it does not know and at every comparison of a lease, and waits for ever for what is no request.
+      // Skip inputs on which etcdctl crashes (unknown operators, lease comparisons) or hangs (invalid requests).
       if (exit === crashed || exit === ended || (exit !== 0 && exit === got.exit)) return [];
       const [a, b] = [message(request), message(got.request)];
       return exit === got.exit && JSON.stringify(a, bigint) === JSON.stringify(b, bigint)

@@ -1,4 +1,4 @@
-// Clients that nobody here wrote, against a member as users run it.
+// Runs third-party etcd clients against a tsetcd server process.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ChildProcess } from 'node:child_process';
@@ -12,7 +12,7 @@ import {
   type RunResult,
 } from '../../support/member.ts';
 
-// Long checks on a machine that may be busy with others.
+// These checks are long, and other tests may be loading the machine.
 vi.setConfig({ testTimeout: 300_000 });
 
 let member: MemberProcess & { remove(): Promise<void> };
@@ -20,7 +20,9 @@ beforeAll(async () => {
   member = await startSingleMember();
 });
 
-/** Programs that say "restart" when they want the member ended, in good order unless they want it killed, and started again. */
+/**
+ * Restarts the member when a client program prints "restart": gracefully for "restart in order", else with `signal`.
+ */
 const restarts = (line: string, child: ChildProcess, signal: NodeJS.Signals): void => {
   if (!line.startsWith('restart')) return;
   void member
@@ -32,7 +34,7 @@ const lines = (r: RunResult, word: string): string[] => r.stdout.split('\n').fil
 const python = join(repoRoot, '.cache/reference/python/bin');
 const nodeClient = join(repoRoot, '.cache/reference/node');
 const java = join(repoRoot, '.cache/reference/java');
-// Only where `node scripts/reference.mjs rust` has built it: that takes minutes, so CI goes without.
+// Build this client with `node scripts/reference.mjs rust`. That takes minutes, so CI skips it.
 const rustcheck = referenceProgram('rustcheck');
 
 describe('Go clientv3', () => {
@@ -81,8 +83,8 @@ describe('PyPI etcd3gw on the JSON gateway', () => {
   });
 });
 
-// The same wire by three more implementations of gRPC: every kind of call, deadlines, cancellation, large and gzipped messages, metadata,
-// errors, 10,000 calls on one connection, an orderly end under load.
+// Three more gRPC implementations check every call type, deadlines, cancellation, large and gzipped messages, metadata,
+// errors, 10,000 calls on one connection, and a graceful shutdown under load.
 describe.each([
   [
     'grpc-core (PyPI grpcio)',

@@ -1,4 +1,5 @@
-// Programs that nobody here wrote, against our own HTTP/2: h2spec's 145 cases, nghttp, h2load, curl, and grpc-go by etcd's load generator.
+// Runs third-party tools against our HTTP/2 server: h2spec's 145 cases, nghttp, h2load, curl, and etcd's load generator
+// (grpc-go).
 import { execFile } from 'node:child_process';
 import { writeFileSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,4 +1,5 @@
-// The load of a Kubernetes control plane through clientv3, in small; `npm run bench -- kubernetes` runs it in full beside a real etcd.
+// Runs a scaled-down Kubernetes control plane workload through clientv3. `npm run bench -- kubernetes` runs the full
+// workload and compares with etcd.
 import { expect, it } from 'vitest';
 import { startSingleMember, referenceProgram, run } from '../../support/member.ts';
 

@@ -1,4 +1,4 @@
-// Logins through a proxy that does not name its clients: to the member they are one.
+// Tests logins through a proxy that hides client addresses, so that the member sees all clients as one.
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { Auth } from '../../../src/api/gen/methods.ts';
 import { connect } from '../../../src/client/index.ts';

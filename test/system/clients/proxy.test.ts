@@ -1,4 +1,4 @@
-// Clients that nobody here wrote, through the gRPC proxy and the gateway as users run them.
+// Runs third-party etcd clients through the gRPC proxy and gateway processes.
 import type { ChildProcess } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,7 +14,7 @@ import {
 import { startProxy, type ProxyProcess } from '../../support/proxy.ts';
 import { until } from '../../support/wait.mjs';
 
-// Long checks on a machine that may be busy with others.
+// These checks are long, and other tests may be loading the machine.
 vi.setConfig({ testTimeout: 300_000 });
 
 let member: MemberProcess & { remove(): Promise<void> };
@@ -22,14 +22,14 @@ let proxies: Record<'grpc-proxy' | 'gateway', ProxyProcess>;
 beforeAll(async () => {
   member = await startSingleMember();
   proxies = {
-    // Larger than a member takes, so that the refusals are the member's.
+    // Raise the proxy's size limit above the member's, so that it is the member that rejects oversized requests.
     'grpc-proxy': await startProxy('grpc-proxy', [member.endpoint], ['--max-send-bytes=8388608']),
     gateway: await startProxy('gateway', [member.endpoint], ['--retry-delay=100ms']),
   };
 });
 afterAll(() => Promise.all(Object.values(proxies).map((p) => p.remove())));
 
-/** Programs that say "restart" when they want the member ended and started again. */
+/** Restarts the member when a client program prints "restart". */
 const restarts = (line: string, child: ChildProcess, signal: NodeJS.Signals): void => {
   if (!line.startsWith('restart')) return;
   void member
@@ -44,7 +44,7 @@ const clientcheck = referenceProgram('clientcheck');
 const etcdctl = referenceProgram('etcdctl');
 
 describe.each(['grpc-proxy', 'gateway'] as const)('through the %s', (kind) => {
-  // Each program begins on a store without keys: what one left, or its first try, is none of the next one's.
+  // Delete all keys, so that no client program sees data from an earlier one.
   beforeEach(async () => {
     const all = JSON.stringify({ key: 'AA==', range_end: 'AA==' });
     await until(
@@ -75,7 +75,7 @@ describe.each(['grpc-proxy', 'gateway'] as const)('through the %s', (kind) => {
         timeoutMs: 300_000,
       },
     );
-    // An orderly end of the member under load is the connection's own matter: between the client and the proxy nothing ends.
+    // Ignore the GOAWAY check: the client's connection to the proxy stays open when the member shuts down.
     const failed = lines(r, 'fail').filter((l) => !l.startsWith('fail goaway'));
     expect(failed, r.stdout + r.stderr).toEqual([]);
     expect(lines(r, 'ok').length).toBeGreaterThanOrEqual(14);
@@ -107,7 +107,7 @@ describe.each(['grpc-proxy', 'gateway'] as const)('through the %s', (kind) => {
     await ok('auth', 'enable');
     try {
       expect(await ok('--user=u:pw', 'get', 'a', '--print-value-only', '--consistency=s')).toBe('1');
-      // What one user may read is not kept for others.
+      // The proxy must not serve one user's cached response to other clients.
       for (const args of [[], ['--consistency=s']]) {
         const none = await ctl('get', 'a', ...args);
         expect(none.stderr).toContain('etcdserver: user name is empty');

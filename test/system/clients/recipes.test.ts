@@ -1,4 +1,4 @@
-// Queues, barriers, locks and services that a Go program shares with ours: etcd's own recipes and name resolver on the other side.
+// Tests that our queues, barriers, locks and service discovery interoperate with etcd's Go recipes and name resolver.
 import * as grpc from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import {
@@ -19,7 +19,7 @@ import { goRecipes as program, GoRecipesProcess } from '../../support/go-recipes
 import { startSingleMember } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
-/** Either server, so that neither program relies on what only one does. */
+/** Starts tsetcd or etcd. Testing both ensures that the clients do not depend on one server's quirks. */
 async function serve(kind: 'tsetcd' | 'etcd'): Promise<{ readonly endpoint: string; close(): Promise<void> }> {
   if (kind === 'etcd') {
     const etcd = await startSingleMember({ kind });
@@ -62,7 +62,7 @@ describe.skipIf(program === undefined).each(['tsetcd', 'etcd'] as const)(
       for (const [i, put] of [(v: string) => queue.enqueue(v), (v: string) => go.run('enqueue', 'q', v)].entries())
         await put(`v${i}`);
       expect([await go.run('dequeue', 'q'), (await queue.dequeue()).text]).toEqual(['v0', 'v1']);
-      // What somebody of ours works on is no item for Go.
+      // The Go client must not receive an item that our client has claimed with `take`.
       await queue.enqueue('taken');
       const item = await queue.take(session);
       const next = go.run('dequeue', 'q');
@@ -148,7 +148,7 @@ describe.skipIf(program === undefined).each(['tsetcd', 'etcd'] as const)(
     });
 
     it('each client resolves and calls a service that the other registered', async () => {
-      // The member itself answers health checks.
+      // Register the member's own address, since it implements the gRPC health service.
       const address = member.endpoint;
       const registration = await registerService(client, 'ours', address, { metadata: { zone: 'a' } });
       expect(JSON.parse(await go.run('list', 'ours'))).toEqual({
@@ -175,7 +175,7 @@ describe.skipIf(program === undefined).each(['tsetcd', 'etcd'] as const)(
             (error, answer) => (error === null ? resolve(answer!) : reject(error)),
           );
         });
-      // Before anybody serves: the call waits for the first endpoint.
+      // A call made before any server is registered waits for the first endpoint.
       const early = check();
       const served = await go.run('serve', 'theirs');
       expect(await listService(client, 'theirs')).toEqual([{ address: served, metadata: { by: 'go' } }]);

@@ -1,4 +1,5 @@
-// Certificates from `tsetcd cert`, a member of each kind behind them, and clients that nobody here wrote: by certificate and by password.
+// Tests certificates from `tsetcd cert` on tsetcd and etcd, with third-party clients that authenticate by certificate
+// or password.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -22,7 +23,7 @@ const lines = (r: RunResult, word: string): string[] => r.stdout.split('\n').fil
 const nodeClient = join(repoRoot, '.cache/reference/node');
 const started: MemberProcess[] = [];
 const kinds = (['tsetcd', 'etcd'] as const).filter((k) => k === 'tsetcd' || referenceProgram('etcd') !== undefined);
-/** Of each kind, a client port that asks for certificates and one that does not. */
+/** For each server kind, a URL that requires client certificates (`strict`) and one that does not (`open`). */
 const urls = new Map<string, { readonly strict: string; readonly open: string }>();
 const flags = (url: string, who?: string): string[] => [
   ...['--endpoints', url, '--cacert', file('ca.crt')],
@@ -142,11 +143,11 @@ describe.each(kinds)('a member of %s', (kind) => {
     for (const [command, before] of tools) {
       const ctl = (...args: string[]): Promise<RunResult> =>
         run(command, [...before, '--command-timeout', '20s', ...args]);
-      // By certificate.
+      // Authenticate with a client certificate.
       expect(await ctl(...flags(strict, 'alice'), 'put', 'mine/a', '1')).toMatchObject({ code: 0, stdout: 'OK\n' });
       expect((await ctl(...flags(strict, 'alice'), 'get', 'other')).stderr).toContain('permission denied');
       expect(await ctl(...flags(strict, 'root'), 'get', 'other')).toMatchObject({ code: 0 });
-      // By password, without and with a certificate beside it: then the password counts.
+      // Authenticate with a password. If a certificate is also given, the password takes precedence.
       expect(await ctl('--endpoints', open, '--user', 'alice:wonderland', 'get', 'mine/a')).toMatchObject({
         code: 0,
         stdout: 'mine/a\n1\n',

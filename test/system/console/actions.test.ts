@@ -1,4 +1,4 @@
-// What can be done with keys and folders in a real browser.
+// Tests the console's actions on keys and prefixes in a real browser.
 // @module-tag slow
 import type { Page } from 'playwright-core';
 import { afterEach, describe, expect, it } from 'vitest';
@@ -6,7 +6,7 @@ import { op } from '../../../src/client/index.ts';
 import { browserPath, row } from './browser.ts';
 import { kinds, useConsole } from './fixture.ts';
 
-/** Presses Escape when a dialog first says how many keys are done. */
+/** A page script that presses Escape as soon as the dialog reports progress. */
 const stopAtFirstProgress = `{
   const dialog = document.querySelector('dialog');
   const seen = new MutationObserver(() => {
@@ -177,12 +177,12 @@ describe.skipIf(browserPath === undefined).each(kinds)('console key actions agai
     const opened = await at.open();
     const { page } = opened;
     await choose(page, 'live/', 'Rename…');
-    // The `/` at the end is missing.
+    // Omit the trailing `/`, a mistake that the preview should reveal.
     await page.getByLabel('New prefix').fill('old');
     await page.keyboard.down('Enter');
     const names = page.getByRole('dialog').locator('.names li');
     await expect.poll(() => names.allTextContents()).toEqual(['olda', 'oldb']);
-    // The key is still held, and after it the second half of a double click comes.
+    // Simulate Enter auto-repeating, and then the second click of a double click.
     await page.keyboard.down('Enter');
     await page.keyboard.up('Enter');
     await page.getByRole('dialog').getByRole('button', { name: 'Rename', exact: true }).hover();

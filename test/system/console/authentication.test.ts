@@ -1,4 +1,5 @@
-// The page lets some visitors in and tells the others why it does not: new tabs, ended sessions, clusters with and without users, proxies.
+// Tests the console's access control and its error messages: new tabs, expired sessions, clusters with and without
+// authentication, and reverse proxies.
 // @module-tag slow
 import { createServer, request as httpRequest, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -129,7 +130,7 @@ describe.skipIf(browserPath === undefined)('tsetcd ui', () => {
       await tab.goto(ui.url);
       await row(tab, 'elsewhere').waitFor();
       await page.getByRole('button', { name: 'Save' }).click();
-      // What was written can still be copied.
+      // The save is refused, but the user's input is kept so that it can be copied.
       await page.getByText('is now connected to a different cluster: nothing was changed').waitFor();
       await page.getByRole('button', { name: 'Back to editing' }).click();
       expect(await page.getByLabel('Key', { exact: true }).inputValue()).toBe('meant/for/the/first');
@@ -156,7 +157,7 @@ describe.skipIf(browserPath === undefined)('tsetcd ui', () => {
       await ui.stop();
       ui = await startUi(member.endpoint, args);
       await page.getByText('Open the URL that tsetcd printed').waitFor();
-      // Only what is behind the `#` is another: the page is not loaded again.
+      // The new URL differs only in its fragment, so the browser does not reload the page.
       await page.goto(ui.url);
       await page.locator('.banner').waitFor({ state: 'detached' });
       await client.put('config/fresh', '');
@@ -341,7 +342,7 @@ describe.skipIf(browserPath === undefined)('console login', () => {
         await form.getByRole('button', { name: 'Log in' }).click();
         await one.getByText('Authentication is disabled').waitFor({ state: 'detached' });
       }
-      // The address that the program has printed lets its tabs in again.
+      // Once authentication is disabled, tabs that were opened with the printed URL have access again.
       await page.getByRole('button', { name: 'Disable authentication' }).click();
       await dialog.getByRole('button', { name: 'Disable' }).click();
       await page.getByText('Authentication is disabled').waitFor();
@@ -365,7 +366,7 @@ describe.skipIf(browserPath === undefined)('console login', () => {
         const { page } = await openPage(browser, ui.url);
         await login(page, 'ann');
         await page.getByText('No role of ann lets it read keys').waitFor();
-        // A tab in the background notices late what happens in another.
+        // Delay this tab's timers, as browsers do for background tabs, so that it notices the other login late.
         await page.evaluate(() => {
           const wait = setTimeout;
           Object.assign(globalThis, { setTimeout: (run: () => void, ms: number) => wait(run, ms + 6_000) });
@@ -408,7 +409,7 @@ describe.skipIf(browserPath === undefined)('console login', () => {
         await page.getByText('No role of ann lets it read keys').waitFor({ state: 'detached' });
         await page.getByRole('button', { name: 'Save' }).click();
         await page.getByTestId('value').filter({ hasText: 'another thought' }).waitFor();
-        // The key and the table of its prefix name who has changed it.
+        // Both the key view and the prefix table show which user changed the key.
         await page.getByText(/modified .* by ann/).waitFor();
         await page.getByLabel('Breadcrumbs').getByText('All keys').click();
         await page.getByRole('cell', { name: 'ann', exact: true }).waitFor();
@@ -438,7 +439,7 @@ describe.skipIf(browserPath === undefined)('console permissions', () => {
     try {
       await withUsers(async () => {
         const { page } = await openPage(browser, ui.url);
-        // What the page does now and then, it does often.
+        // Make the page's periodic refreshes 50 times as frequent.
         await page.evaluate(() => {
           const every = setInterval;
           Object.assign(globalThis, { setInterval: (run: () => void, ms: number) => every(run, ms / 50) });
@@ -460,7 +461,7 @@ describe.skipIf(browserPath === undefined)('console permissions', () => {
 });
 
 describe.skipIf(browserPath === undefined)('console behind a reverse proxy', () => {
-  /** Passes everything below a path on to a console, as proxies do. */
+  /** Starts a reverse proxy that forwards requests under `path` to the console. */
   async function proxyTo(target: string, path = '', more: Readonly<Record<string, string>> = {}): Promise<Server> {
     const proxy = createServer((request, response) => {
       const page = (status: number): void =>
@@ -483,7 +484,10 @@ describe.skipIf(browserPath === undefined)('console behind a reverse proxy', () 
     return proxy;
   }
 
-  /** As nginx does by default: collects an answer, unless the console forbids it, and passes no WebSocket on. It also asks for a password. */
+  /**
+   * Starts a proxy with basic authentication and nginx's defaults: it buffers responses unless the console disables
+   * that, and does not forward WebSockets.
+   */
   async function collectingProxy(target: string): Promise<Server> {
     const proxy = createServer((request, response) => {
       if (request.headers.authorization !== `Basic ${Buffer.from('ops:ops').toString('base64')}`) {
@@ -611,7 +615,7 @@ describe.skipIf(browserPath === undefined)('console users view', () => {
       await page.route('**/api/users', async (route) => void (await isHeld, await route.abort()), { times: 1 });
       await dialog.getByRole('button', { name: 'Add' }).click();
       await page.getByRole('dialog', { name: 'New user' }).waitFor({ state: 'detached' });
-      // What is being written stays when the list cannot be read again.
+      // Text typed into a dialog must survive a failed reload of the list.
       await page.getByRole('button', { name: 'New role' }).click();
       await dialog.getByLabel('Role').fill('half a name');
       fail();
@@ -626,7 +630,7 @@ describe.skipIf(browserPath === undefined)('console users view', () => {
       await may('config/app');
       const yes = page.getByText('Yes, by ann.');
       await yes.waitFor();
-      // An answer does not stand beside another question.
+      // Changing the permission query clears the previous result.
       await page.getByLabel('Access').selectOption('write');
       expect(await yes.count()).toBe(0);
       await page.getByLabel('Access').selectOption('read');

@@ -12,7 +12,7 @@ export const browserPath = ['chromium-headless-shell', 'chromium', 'chromium-bro
   .flatMap((name) => (process.env['PATH'] ?? '').split(delimiter).map((dir) => join(dir, name)))
   .find((path) => existsSync(path));
 
-/** Nothing but the page is to be asked for. */
+/** Chromium flags that disable background network traffic. */
 const quiet = [
   '--disable-quic',
   '--disable-background-networking',
@@ -30,7 +30,7 @@ export interface Ui {
   stop(): Promise<void>;
 }
 
-/** `tsetcd ui`, with its address. */
+/** Starts `tsetcd ui`, and resolves once its URL is known. */
 export async function startUi(
   endpoints: string,
   args: readonly string[] = [],
@@ -57,13 +57,13 @@ export async function startUi(
   };
 }
 
-/** What the page should never say. */
+/** A page, and the errors and other unexpected events recorded on it. */
 export interface MonitoredPage {
   readonly page: Page;
   readonly problems: string[];
 }
 
-/** A page in a context of its own, which notes errors, dialogs and requests that leave its server. */
+/** Opens a page in a new browser context, and records its errors, native dialogs and requests to other servers. */
 export async function openPage(
   browser: Browser,
   url: string,
@@ -87,7 +87,7 @@ export async function openPage(
   return { page, problems };
 }
 
-/** What axe finds in the page as it is now: each rule, with the elements that break it. */
+/** Runs the axe accessibility checker, and returns each violated rule with the offending elements. */
 export async function accessibilityViolations(page: Page): Promise<string[][]> {
   if ((await page.evaluate('typeof axe')) === 'undefined')
     await page.evaluate(readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8'));
@@ -96,7 +96,7 @@ export async function accessibilityViolations(page: Page): Promise<string[][]> {
   );
 }
 
-/** The row of a folder or key in the tree, by the name that it shows. */
+/** Locates the tree row of a prefix or key by its displayed name. */
 export function row(page: Page, name: string): ReturnType<Page['locator']> {
   return page.locator('.row').filter({ has: page.locator('.name', { hasText: exactly(name) }) });
 }

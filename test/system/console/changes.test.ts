@@ -13,7 +13,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
     await at.client.put('first', '');
     opened = await at.open();
     page = opened.page;
-    // The two servers share the two themes.
+    // Cover both themes by using a different one for each server kind.
     await page.emulateMedia({ colorScheme: kind === 'etcd' ? 'dark' : 'light' });
   });
   afterEach(async ({ task }) => {
@@ -84,7 +84,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
   it('previews a file import and writes only after confirmation', async () => {
     await put({ 'app/port': '80' });
     await choose('app/', 'Import a file…');
-    // The file's name is part of the error, which must not be taken for that of a compacted revision.
+    // The error will quote this file name. The page must not mistake it for a "revision compacted" error.
     const chooseFile = (text: string): Promise<void> =>
       page
         .getByRole('dialog')

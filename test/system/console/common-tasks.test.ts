@@ -1,4 +1,4 @@
-// The ten things that people open the console for, each with five clicks at most beside typing.
+// Tests that each of the ten most common console tasks takes at most five clicks, apart from typing.
 import { readFileSync } from 'node:fs';
 import type { Page } from 'playwright-core';
 import { afterEach, beforeAll, describe, expect, it } from 'vitest';
@@ -29,7 +29,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s, 
   const begin = async (): Promise<void> => {
     opened = await at.open();
     ({ page } = opened);
-    // Opening a list and picking something in it are two.
+    // Choosing from a drop-down list counts as two clicks.
     await page.evaluate(`
       clicks = 0;
       document.addEventListener('pointerdown', () => clicks++, true);

@@ -1,4 +1,4 @@
-// An operator's day in a real browser: colleagues who write the same keys, leases that end, answers that get lost, work in several tabs.
+// Tests the console in a real browser with concurrent writers, expiring leases, lost responses and several tabs.
 // @module-tag slow
 import type { Page } from 'playwright-core';
 import { afterEach, describe, expect, it } from 'vitest';
@@ -8,14 +8,14 @@ import { sleep } from '../../support/wait.mjs';
 import { browserPath, openBrowser, openPage, row, startUi } from './browser.ts';
 import { kinds, useConsole } from './fixture.ts';
 
-/** Machines that run all tests at once take their time. */
+/** A long timeout, for machines that are busy with other tests. */
 const patient = { timeout: 30_000 };
 
 describe.skipIf(browserPath === undefined).each(kinds)('the console against %s', (kind) => {
   const at = useConsole(kind);
   afterEach(() => at.client.delete('', { prefix: true }));
   const press = (page: Page, name: string): Promise<void> => page.getByRole('button', { name, exact: true }).click();
-  /** Saves what is in the editor. Returns a function that lets the page read the new value. */
+  /** Clicks Save, but holds back the page's reload of the key. Returns a function that releases the reload. */
   const savedWithoutNews = async (page: Page): Promise<() => void> => {
     let goOn = (): void => undefined;
     const isHeld = new Promise<void>((resolve) => (goOn = resolve));
@@ -88,7 +88,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
     const { page } = opened;
     await edit(page, 'two');
     const goOn = await savedWithoutNews(page);
-    // When the page shows this one, it has heard of the other.
+    // Events arrive in order, so once this key appears, the page has also received the event for the save.
     await at.client.put('zebra', '');
     await row(page, 'zebra').waitFor();
     expect(await page.getByText('Changed meanwhile').count()).toBe(0);
@@ -109,7 +109,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
     await press(page, 'Show it');
     await expect.poll(() => rows.count()).toBe(2);
     expect(await rows.first().textContent()).toContain('now');
-    // It is opened again with an old value on the page.
+    // History must also be current when it is reopened while the Value tab shows a stale value.
     await page.getByRole('tab', { name: 'Value' }).click();
     await at.client.put('moving', 'three');
     await page.getByText('Changed meanwhile').waitFor();
@@ -121,7 +121,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
   });
 
   it('can stop a running deletion and undo it from another view', async () => {
-    // So many that a fast machine has not deleted them before it is told to stop.
+    // Use enough keys that even a fast machine is still deleting when Stop is clicked.
     const folders = 300;
     for (let i = 0; i < folders; i++)
       await at.client
@@ -142,7 +142,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
         buttons.find((button) => button.textContent === 'Stop')?.click();
     }).observe(document.body, { subtree: true, childList: true, characterData: true })`);
     await dialog.getByRole('button', { name: 'Delete' }).click();
-    // It may have had no time to say how many.
+    // The deletion may be stopped before it reports a count, so accept either message.
     await page.getByText(/keys deleted|Keys may be gone/).waitFor();
     await page.getByRole('link', { name: 'Cluster' }).click();
     await press(page, 'Undo');
@@ -330,7 +330,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
     const { page } = opened;
     await page.getByRole('link', { name: 'Live' }).click();
     await page.getByLabel('Under prefix').fill('mine/');
-    // From here on the server knows what is looked for.
+    // Once this event appears, the server has applied the prefix filter.
     await at.client.put('mine/first', '');
     await page.locator('.live li', { hasText: 'mine/first' }).waitFor();
     const total = 3_000;
@@ -339,7 +339,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
         .txn()
         .then(...Array.from({ length: 100 }, (_, k) => op.put(`${k % 2 === 0 ? 'mine' : 'busy'}/${i + k}`, 'x')))
         .commit();
-      // Above 5,000 a second the server counts changes instead of telling them.
+      // Limit the rate: above 5,000 changes per second, the server sends counts instead of events.
       await sleep(100);
     }
     await expect.poll(() => page.locator('.live li').count(), patient).toBe(1 + total / 2);

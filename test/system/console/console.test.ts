@@ -1,4 +1,4 @@
-// The console in a real browser, before a member of ours and before a real etcd.
+// Tests the console in a real browser, against both tsetcd and etcd.
 // @module-tag slow
 import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -93,7 +93,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
     await expect.poll(() => value(page).textContent()).toContain('paths:\n  - /a');
     await page.getByLabel('Show as').selectOption('hex');
     await expect.poll(() => value(page).textContent()).toContain('7b 22 72 65 71 75 65 73');
-    // The address leads back to the key.
+    // The URL identifies the key, so a reload shows it again.
     await page.reload();
     await page.getByRole('heading', { name: 'config/app/limits.json' }).waitFor();
     await done(opened);
@@ -147,7 +147,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
     await page.locator('.diff .removed', { hasText: 'somebody else' }).waitFor();
     await page.getByRole('button', { name: 'Overwrite with my version' }).click();
     await expect.poll(() => value(page).textContent()).toContain('TWO');
-    // The line ends are those that were there.
+    // The original CRLF line endings are preserved.
     expect(await client.getText('edited')).toBe('one\r\nTWO\r\n');
     await client.delete('edited');
     await done(opened);
@@ -207,7 +207,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
     const { page } = opened;
     await client.put('feed/first', 'x');
     await page.locator('.live li', { hasText: 'feed/first' }).waitFor();
-    // The next feed asks only after another change.
+    // Write a key just before the page sends its new subscription, so that the event falls between the two feeds.
     await page.exposeFunction('between', () => client.put('feed/between', 'x').then(() => undefined));
     await page.evaluate(`
       const { send } = WebSocket.prototype;
@@ -381,7 +381,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
       await row(page, 'db').click();
       await expect.poll(() => value(page).textContent()).toBe('postgres');
       expect(await row(page, 'services/').count()).toBe(0);
-      // Nobody is offered what would be refused.
+      // Buttons are hidden for actions that the user has no permission for.
       for (const name of ['Edit', 'Delete', 'New key'])
         expect(await page.getByRole('button', { name, exact: true }).count()).toBe(0);
       await page.getByRole('link', { name: 'Users' }).click();
@@ -409,7 +409,7 @@ describe.skipIf(browserPath === undefined)('the console when members fail', () =
       await page.locator('[data-kind="unreachable"]', { hasText: 'm2: This member is down' }).waitFor();
       const risk = page.locator('[data-kind="quorum-at-risk"]:not(.severe)');
       await risk.getByText('2 of 3 members are up. If one more fails, writes stop.').waitFor();
-      // The header says so on every view.
+      // The header shows the failure in the other views too.
       await page.getByRole('link', { name: 'Keys' }).click();
       await page.getByRole('button', { name: '2 of 3 members up' }).click();
       await cluster.member(1).stop('SIGKILL');
@@ -429,7 +429,7 @@ describe.skipIf(browserPath === undefined)("the console when a member advertises
     const [first] = cluster.members as [MemberProcess];
     const add = async (url: string): Promise<void> => {
       const added = { peerURLs: [url] };
-      // For its first seconds, etcd holds a cluster for unhealthy.
+      // Retry, because etcd considers a cluster unhealthy for its first few seconds.
       await until('a new member', () =>
         cluster
           .client(first)
@@ -459,7 +459,7 @@ describe.skipIf(browserPath === undefined)("the console when a member advertises
 });
 
 describe.skipIf(browserPath === undefined)('the console connected through a gRPC proxy', () => {
-  // It lists itself in place of the members.
+  // The proxy's member list contains the proxy itself instead of the real members.
   it('reports the cluster as healthy', async () => {
     const member = await startSingleMember();
     const [port = 0] = await freePorts(1);
@@ -563,7 +563,7 @@ describe.skipIf(browserPath === undefined)('the console for remote users', () =>
       await client.call(rpc.Auth.userAdd, { name: 'root', password: 'secret' });
       await client.call(rpc.Auth.userGrantRole, { user: 'root', role: 'root' });
       await client.call(rpc.Auth.authEnable, {});
-      // Whether there are users is asked for now and then only.
+      // The console checks only periodically whether authentication is enabled, so reload until the login form appears.
       await expect
         .poll(async () => {
           await page.reload();
@@ -572,7 +572,7 @@ describe.skipIf(browserPath === undefined)('the console for remote users', () =>
         .toBe('username');
       await login();
       await page.getByRole('tree').waitFor();
-      // All tabs share one connection: of others there would be six.
+      // With HTTP/2 all tabs share one connection. HTTP/1.1 would limit the browser to six.
       expect(await page.evaluate(`performance.getEntriesByType('navigation')[0].nextHopProtocol`)).toBe('h2');
       expect(problems).toEqual([]);
     } finally {

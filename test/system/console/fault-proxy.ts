@@ -2,13 +2,13 @@
 import { type AddressInfo, connect as dial, type Server, type Socket } from 'node:net';
 import { sleep } from '../../support/wait.mjs';
 
-/** Passes each connection on to a port of this machine. */
+/** Forwards connections to a local port. */
 export class FaultProxy {
-  /** Each piece that goes to the port takes this long, ms. */
+  /** The delay added to each chunk sent to the target port. */
   delayMs = 0;
-  /** Ends of the browser that became WebSockets, with the server's ends. */
+  /** Maps the browser-side socket of each WebSocket connection to its server-side socket. */
   readonly webSockets = new Map<Socket, Socket>();
-  /** The last request line of each connection, by the browser's end. */
+  /** The last HTTP request line of each connection, keyed by the browser-side socket. */
   readonly #asked = new Map<Socket, { readonly line: string; readonly far: Socket }>();
   readonly #sockets = new Set<Socket>();
   readonly #lost = new Set<Socket>();
@@ -39,16 +39,13 @@ export class FaultProxy {
     };
   }
 
-  /** Nothing more comes to the browser by its WebSockets, and nobody tells it. */
+  /** Silently drops all further data sent to the browser on the open WebSockets. */
   silence(): void {
     for (const [near, far] of this.webSockets) far.unpipe(near).resume();
     this.webSockets.clear();
   }
 
-  /**
-   * Nothing more passes by the connections whose last request has this path, and neither end learns
-   * that the other has gone.
-   */
+  /** Silently drops all traffic on connections whose last request was for `path`. Neither side sees the other close. */
   lose(path: string): void {
     for (const [near, { line, far }] of this.#asked) {
       if (!line.includes(path)) continue;

@@ -1,4 +1,4 @@
-// The console behind what lies between a browser and its server: proxies, and connections that are lost without a word.
+// Tests the console's change feed behind proxies, and when connections are silently lost.
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';

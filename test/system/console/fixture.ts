@@ -14,9 +14,9 @@ export const kinds = (['tsetcd', 'etcd'] as const).filter(
 
 export interface ConsoleFixture {
   readonly client: Client;
-  /** A page of its own, at a key when one is named. */
+  /** Opens a new page, which shows `key` if one is given. */
   open(key?: string): Promise<MonitoredPage>;
-  /** The page has said nothing that it should not. */
+  /** Asserts that no errors or other unexpected events were recorded on the page. */
   expectNoProblems(opened: MonitoredPage): Promise<void>;
 }
 

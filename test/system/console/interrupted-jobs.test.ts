@@ -1,4 +1,4 @@
-// Changes of many keys whose page, connection or cluster goes while they are under way.
+// Tests bulk changes in the console that are interrupted by the loss of the page, the connection or the cluster.
 // @module-tag slow
 import { createServer } from 'node:net';
 import type { Browser, Page } from 'playwright-core';
@@ -9,16 +9,16 @@ import { browserPath, openBrowser, openPage, row, startUi } from './browser.ts';
 import { kinds } from './fixture.ts';
 import { listen, FaultProxy } from './fault-proxy.ts';
 
-/** Machines that run all tests at once take their time. */
+/** A long timeout, for machines that are busy with other tests. */
 const patient = { timeout: 30_000 };
-/** So many keys take dozens of transactions, which a slow way to the cluster makes last. */
+/** These keys need dozens of transactions. With added latency, that leaves time to interrupt the job. */
 const [folders, keysOfEach] = [60, 100];
 const all = folders * keysOfEach;
 const slowMs = 25;
 /** With this delay, a change lasts until another page has stopped it, however busy the machine is. */
 const slowerMs = 250;
 
-/** Writes the same keys at the same revisions, whatever their values. */
+/** Fills `many/` in a fixed order, so that two new clusters get the same keys at the same revisions. */
 async function fill(client: Client, value: string): Promise<void> {
   for (let i = 0; i < folders; i++)
     await client
@@ -39,7 +39,7 @@ const progress = (page: Page): Promise<void> =>
     .getByRole('button', { name: /^[1-9].* of 6,000…/ })
     .waitFor();
 
-/** Begins to delete the folder, and resolves when some of its keys are gone. */
+/** Starts deleting the prefix `many/`, and resolves once some of its keys have been deleted. */
 async function beginDeletion(page: Page): Promise<void> {
   await choose(page, 'Delete');
   const dialog = page.getByRole('dialog');
@@ -57,14 +57,14 @@ afterAll(() => browser?.close());
 describe.skipIf(browserPath === undefined).each(kinds)('console bulk jobs against %s', (kind) => {
   let member: MemberProcess & { remove(): Promise<void> };
   let client: Client;
-  /** Between the console and its cluster, and between the browser and the console. */
+  /** `inner` sits between the console and the cluster, and `outer` between the browser and the console. */
   let [inner, outer] = [new FaultProxy(), new FaultProxy()];
   let close: () => Promise<void>;
   let address: URL;
   beforeAll(async () => {
     member = await startSingleMember({ kind });
     client = connect({ endpoints: [member.endpoint] });
-    // The only folder there is would be opened at once.
+    // Add a second top-level entry, because the tree automatically expands a lone prefix.
     await client.put('other', '');
     [inner, outer] = [new FaultProxy(), new FaultProxy()];
     const near = createServer(inner.to(member.options.clientPort));
@@ -91,7 +91,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console bulk jobs agains
     inner.delayMs = slowMs;
     await beginDeletion(page);
     outer.lose('/api/carryOut');
-    // Nor does the server hear that its user gives it up.
+    // Drop the Stop request too, so that the server never learns of the cancellation.
     await page.route('**/api/stop', (route) => route.abort());
     await page.getByRole('dialog').getByRole('button', { name: 'Stop' }).click();
     await page.getByRole('button', { name: 'Undo', exact: true }).click();
@@ -152,7 +152,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console bulk jobs agains
     await row(page, 'many/').waitFor();
     inner.delayMs = slowMs;
     await beginDeletion(page);
-    // The browser asks whether the page may go.
+    // Accept the browser's prompt about leaving the page.
     page.removeAllListeners('dialog').on('dialog', (dialog) => void dialog.accept());
     await page.reload();
     const bar = page.locator('.undo', { hasText: 'many/' });
@@ -201,7 +201,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console bulk jobs agains
     other.page.on('websocket', (socket) => socket.on('framereceived', ({ payload }) => heard.push(String(payload))));
     await other.page.reload();
     await row(other.page, 'brief').waitFor();
-    // For this tab, no time passes.
+    // Freeze the other tab's clock, so that the deletion appears quick however slow the machine is.
     await other.page.clock.install();
     await other.page.clock.pauseAt(Date.now() + 60_000);
     await other.page.evaluate(`globalThis.said = [];
@@ -234,7 +234,7 @@ describe.skipIf(browserPath === undefined).each(kinds)(
       const server = createServer((near) => proxy.to(to)(near));
       const ui = await startUi(`127.0.0.1:${await listen(server)}`);
       try {
-        // One script has filled both.
+        // Give both clusters the same keys and revisions, as if one script had filled them.
         for (const [client, value] of [
           [here, 'staging'],
           [there, 'production'],

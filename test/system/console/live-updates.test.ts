@@ -1,4 +1,4 @@
-// The page shows what is there, whatever others do meanwhile: changes that come late, in floods, or while nobody could hear them.
+// Tests that the console stays up to date when events arrive late, come in bursts, or are missed while disconnected.
 // @module-tag slow
 // @module-tag first
 import { rmSync } from 'node:fs';
@@ -22,7 +22,7 @@ const kinds = (['tsetcd', 'etcd'] as const).filter(
   (kind) => kind === 'tsetcd' || referenceProgram('etcd') !== undefined,
 );
 
-/** Machines that run all tests at once take their time. */
+/** A long timeout, for machines that are busy with other tests. */
 const patient = { timeout: 30_000 };
 
 let browser: Browser;
@@ -38,7 +38,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console live updates aga
   beforeAll(async () => {
     member = await startSingleMember({ kind });
     client = connect({ endpoints: [member.endpoint] });
-    // The only folder there is would be opened at once.
+    // Add a second top-level entry, because the tree automatically expands a lone prefix.
     await client.put('other', '');
     ui = await startUi(member.endpoint);
   });
@@ -47,7 +47,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console live updates aga
     client?.close();
   });
 
-  /** Far more than the page is told of one by one. */
+  /** Writes a burst of changes, far more than the feed reports individually. */
   const flood = async (): Promise<void> => {
     const puts = Array.from({ length: 100 }, (_, i) => op.put(`busy/${i}`, 'x'));
     for (let i = 0; i < 4; i++)
@@ -65,7 +65,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console live updates aga
       await expect.poll(() => row(page, 'team/').locator('.count').textContent(), patient).toBe('2');
       await client.delete('team/tmp');
       await page.getByRole('button', { name: 'Refresh' }).click();
-      // What is told of this key is told behind the deletion.
+      // Events arrive in order, so once this key appears, the page has also processed the deletion.
       await client.put(`later-${i}`, '');
       await row(page, `later-${i}`).waitFor();
       await expect.poll(() => row(page, 'team/').locator('.count').textContent(), patient).toBe('1');
@@ -131,7 +131,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console live updates aga
     await page.getByRole('link', { name: 'Live' }).click();
     await page.getByLabel('Under prefix').fill('mine/');
     await page.getByLabel('Key or value contains').fill('needle');
-    // From here on the server knows what is looked for.
+    // Repeat a matching write until it appears, which shows that the server has applied the filters.
     const known = async (): Promise<boolean> => {
       await client.put('mine/known', `${'x'.repeat(500)} needle`);
       return (await page.locator('.live li', { hasText: 'mine/known' }).count()) > 0;
@@ -237,7 +237,7 @@ describe.skipIf(browserPath === undefined)('console during a cluster outage', ()
       }
       await cluster.member(0).stop('SIGKILL');
       await page.getByRole('alert').filter({ hasText: 'No member of the cluster answers' }).waitFor();
-      // What an administrator may do is known again when somebody can say it.
+      // A page loaded during the outage cannot know the user's permissions. It must fetch them after the recovery.
       await page.reload();
       await page.getByRole('alert').filter({ hasText: 'No member of the cluster answers' }).waitFor();
       await page.getByRole('link', { name: 'Cluster' }).click();

@@ -53,7 +53,7 @@ const db = connect({ endpoints: [client] });
 let browser;
 let ui;
 try {
-  // A tenth of the keys lie in one folder, the others in folders of a thousand.
+  // A tenth of the keys share one prefix. The others are spread over prefixes of a thousand keys each.
   const total = Number(values.keys);
   const nameOf = (i) =>
     i % 10 === 0 ? `large/${String(i).padStart(8, '0')}` : `apps/${String(i % 1000).padStart(4, '0')}/${i}`;
@@ -89,7 +89,10 @@ try {
     nested: { x: id, big: 1 },
   }));
   await db.put('json', JSON.stringify(items));
-  /** In the page: when the folder of the first view has been painted, ms after the address was opened. Asking from outside would slow it down. */
+  /**
+   * Records the time from navigation until the first view is painted. It runs in the page, because polling through
+   * Playwright would slow the page down.
+   */
   const notePaint = () => {
     const seen = new MutationObserver(() => {
       if (!document.querySelector('.row')?.parentElement.textContent.includes('large/')) return;
@@ -110,7 +113,7 @@ try {
     times.folder.push(Math.round(performance.now() - open));
     await page.goto(url);
     await page.locator('.row', { hasText: 'json' }).waitFor();
-    // In the page, since asking from outside would slow it down.
+    // Measure inside the page, because polling through Playwright would slow it down.
     const shownMs = await page.evaluate(async () => {
       const from = performance.now();
       [...document.querySelectorAll('.row')].find((row) => row.textContent.includes('json')).click();
@@ -159,7 +162,7 @@ try {
     };
     new MutationObserver(note).observe(document.querySelector('.live ol'), { childList: true, subtree: true });
   });
-  // From here on the server knows what is looked for.
+  // Once this event appears, the server has applied the prefix filter.
   await db.put('watched/first', '');
   await page.locator('.live li').waitFor();
   const minutes = Number(values.minutes);
@@ -169,7 +172,7 @@ try {
   let underWay = 0;
   const began = Date.now();
   const load = setInterval(() => {
-    // A machine that has no time for them gets fewer.
+    // Limit the puts in flight, so that a slow machine gets a lower rate.
     for (const due = Math.min(Date.now() - began, sent + 100); sent < due && underWay < 1_000; sent++) {
       underWay++;
       const isWatched = sent % 10 === 0;

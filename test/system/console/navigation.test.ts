@@ -1,4 +1,4 @@
-// A page that stays where its user is: the row of the keyboard, the focus, and texts that are being written.
+// Tests that the console preserves the keyboard cursor, the focus and unsaved input.
 import type { Page } from 'playwright-core';
 import { afterEach, describe, expect, it } from 'vitest';
 import { browserPath, row } from './browser.ts';
@@ -26,7 +26,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console navigation again
     await dialogOf(page).waitFor();
     await page.keyboard.press('Escape');
     await dialogOf(page).waitFor({ state: 'detached' });
-    // The user goes on in the tree.
+    // Closing the dialog returns the focus to the tree.
     expect(await tree.evaluate((element) => element === element.ownerDocument.activeElement)).toBe(true);
     await page.keyboard.press('ArrowUp');
     await page.keyboard.press(' ');

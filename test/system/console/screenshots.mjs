@@ -199,7 +199,7 @@ const browser = await chromium.launch({
 let load;
 try {
   await fill();
-  // Something to see in Live and in the plots.
+  // Generate traffic for the Live view and the plots.
   const work = () =>
     Math.random() < 0.5 ? client.put('jobs/nightly/beat', String(Date.now())) : client.get('flags/dark-mode');
   load = setInterval(() => void work().catch(() => undefined), 100);
@@ -211,7 +211,7 @@ try {
     await shoot(page, 'console-keys', desktop, 'light');
     const production = await openConsole(browser, 'production', '--protected');
     await views.cluster(production);
-    // A busy machine causes warnings.
+    // A busy machine can cause temporary warnings, so wait until they clear.
     await production.getByText('The cluster is healthy.').waitFor();
     await shoot(production, 'console-cluster', [1280, 860], 'dark');
   } else {

@@ -102,7 +102,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console of %s', (kin
     await press('Deselect');
     await page.getByLabel(`Select row many/${name(largest)}`).click();
     await page.getByLabel(`Select row many/${name(1)}`).click({ modifiers: ['Shift'] });
-    // A value that the table has not shown is not deleted.
+    // A selected key must not be deleted if its value changed after the table displayed it.
     await at.client.put(`many/${name(0)}`, 'newer');
     await page.getByText('Keys may have changed').waitFor();
     await press('Delete');

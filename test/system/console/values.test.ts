@@ -1,4 +1,4 @@
-// Values in a real browser: shown, edited, compared and brought back.
+// Tests viewing, editing, comparing and restoring values in a real browser.
 // @module-tag slow
 import { describe, expect, it } from 'vitest';
 import { browserPath } from './browser.ts';
@@ -110,7 +110,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console value panel agai
     const { page } = opened;
     await expect.poll(() => page.getByTestId('value').textContent()).toBe('a');
     const dialog = page.getByRole('dialog');
-    // Bytes that are no text grow by a third on their way.
+    // Binary data is sent as base64, which is a third larger, so 7 MiB is already too much.
     for (const buffer of [Buffer.alloc(9 * 1024 * 1024, 'x'), Buffer.alloc(7 * 1024 * 1024, 0xff)]) {
       await page.locator('input[type=file]').setInputFiles({ name: 'f', mimeType: 'text/plain', buffer });
       await dialog.getByText('This file is too large').waitFor();
@@ -150,7 +150,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console value panel agai
     await rows.nth(1).getByRole('button').first().click();
     await expect.poll(() => rows.nth(2).locator('.diff mark').allTextContents()).toEqual(['57', '58']);
     await rows.nth(5).getByRole('button', { name: 'Restore' }).click();
-    // Against what is there now, not against the version before it.
+    // The restore preview compares with the current value, not with the preceding version.
     await expect.poll(() => page.getByRole('dialog').locator('.diff mark').allTextContents()).toEqual(['59', '55']);
     await page.getByRole('button', { name: 'Save' }).click();
     await expect.poll(() => at.client.getText('old')).toBe('value 55');
@@ -175,7 +175,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console value panel agai
     await at.client.put('leased', '1', { lease: brief.ID });
     const opened = await at.open();
     const { page } = opened;
-    // Later answers would hide what the page shows until they come: they never do.
+    // Block all TTL requests after the first, because their responses would correct a wrong display and hide the bug.
     const first = page.waitForResponse('**/api/left');
     await page.evaluate(`location.hash = '#keys/leased'`);
     await (await first).finished();

@@ -1,4 +1,4 @@
-// What the views say and how they look: while the cluster is away, in both themes, on a small screen, to a screen reader.
+// Tests the console's views during an outage, in both themes, on a small screen and for screen readers.
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, rpc } from '../../../src/client/index.ts';
@@ -8,7 +8,7 @@ import { until } from '../../support/wait.mjs';
 import { browserPath, openBrowser, openPage, row, startUi } from './browser.ts';
 import { kinds } from './fixture.ts';
 
-/** Machines that run all tests at once take their time. */
+/** A long timeout, for machines that are busy with other tests. */
 const patient = { timeout: 30_000 };
 
 let browser: Browser;

@@ -81,7 +81,7 @@ describe.skipIf(!isLongForm)('a cluster of the image tsetcd', { timeout: 600_000
     await waitForRole(second, 'replica');
 
     await killLeader();
-    // Each line stands for a renewal of the lease. Together they take longer than its TTL.
+    // Patroni logs this line at each lease renewal. Twelve renewals take longer than the lease's TTL.
     const countRenewals = (): number => primary.output.split('the leader with the lock').length;
     const wanted = countRenewals() + 12;
     await eventually('Patroni to renew its lease', () => countRenewals() >= wanted);

@@ -1,3 +1,4 @@
+// Runs the Compose files in deploy/compose with the built images.
 import { describe, expect, it } from 'vitest';
 import { repoRoot } from '../../support/member.ts';
 import { composeUp, waitUntilHealthy } from './compose.ts';
@@ -20,7 +21,7 @@ describe.skipIf(!hasImages)('Compose', { timeout: 300_000 }, () => {
     const ctl = (...words: string[]) =>
       execIn(client, { image: 'etcd' }, 'etcdctl', `--endpoints=${name}:2379`, ...words);
     await ctl('put', 'greeting', 'hello');
-    // The advertised URLs lead to the members.
+    // `--cluster` connects to the advertised URLs, which checks that they are reachable.
     expect(JSON.parse(await ctl('endpoint', 'status', '--cluster', '-w', 'json'))).toHaveLength(count);
 
     const [last, ...others] = services;

@@ -6,7 +6,9 @@ import { scratch } from '../../support/scratch.ts';
 import { buildahFlags, containersCache } from './buildah.mjs';
 import { eventually, type Host, type Process } from './network.ts';
 
-/** Without that script there are no images, and these tests are skipped. */
+/**
+ * `scripts/test/containers.mjs` sets this variable after building the images. Without it, container tests are skipped.
+ */
 export const hasImages = process.env['TSETCD_CONTAINERS'] !== undefined;
 export const isLongForm = process.env['TSETCD_CONTAINERS'] === 'long';
 

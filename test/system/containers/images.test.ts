@@ -115,7 +115,7 @@ describe.skipIf(!hasImages)('the image tsetcd', { timeout: 300_000 }, () => {
       const host = await network.addHost();
       const [volume, pki] = [createVolume(), createVolume()];
       const ca = new TestCA(pki);
-      // Of no use as a client certificate.
+      // The `serverAuth` usage prevents this certificate from being used as a client certificate.
       ca.issue('server', { san: 'IP:127.0.0.1', usage: 'serverAuth' });
       ca.issue('root');
       const url = 'https://127.0.0.1:12379';

@@ -16,7 +16,7 @@ export interface Result {
   readonly stderr: string;
 }
 
-/** Repeats a probe that starts processes, and therefore more slowly than `until`. It may throw while it waits. */
+/** Like `until`, but polls less often, for probes that start processes. A probe that throws is retried. */
 export async function eventually<T>(
   what: string,
   probe: () => Promise<T | false | undefined> | T | false | undefined,
@@ -57,7 +57,7 @@ function isBuildah(pid: number): boolean {
   }
 }
 
-/** A process that ends with its test at the latest. The output of one that still runs is printed if the test fails. */
+/** A child process that is killed when its test ends. If the test fails while it is running, its output is printed. */
 export class Process {
   readonly exited: Promise<Result>;
   readonly #child: ChildProcess;
@@ -104,7 +104,7 @@ export class Process {
   }
 }
 
-/** Returns the ID of a process that holds a new namespace. It exits with this one, when its input closes. */
+/** Returns the PID of a process that keeps a new network namespace alive. It exits when the test process does. */
 async function createNamespace(): Promise<number> {
   const holder = spawn('unshare', ['--net', 'sh', '-c', 'echo; exec cat'], { stdio: ['pipe', 'pipe', 'inherit'] });
   atFileEnd(() => holder.kill());
@@ -152,7 +152,7 @@ export class Host {
 
 export class Network {
   readonly #dir = scratch().dir;
-  /** Stand in for DNS; containers mount them. */
+  /** Containers mount these two files in place of a DNS server. */
   readonly hostsFile = join(this.#dir, 'hosts');
   readonly resolverFile = join(this.#dir, 'resolv.conf');
   #bridge: Promise<number> | undefined;

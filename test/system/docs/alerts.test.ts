@@ -1,4 +1,4 @@
-// The rules of docs/guides/alerts.md are quiet for a member that is well, and each sees its trouble.
+// Tests that each rule of docs/guides/alerts.md is silent for a healthy member, and fires on the failure it describes.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -21,11 +21,11 @@ interface Rules {
 }
 const blocks = [...readFileSync(join(repoRoot, 'docs/guides/alerts.md'), 'utf8').matchAll(/```yaml\n([\s\S]*?)```/g)];
 const rules = blocks.flatMap(([, block = '']) => (parse(block) as Rules).groups.flatMap((g) => g.rules));
-/** Its series exists only during an alarm, so it has a test of its own. */
+/** This rule is tested separately, because its metric exists only during an alarm. */
 const alarmRule = rules.find(({ alert }) => alert === 'AlarmActive')!;
 const otherRules = rules.filter((rule) => rule !== alarmRule);
 
-/** Which series shows each trouble, and the last value that it has then. */
+/** For each alert, the metric and the latest value that must make it fire. */
 const troubles: Readonly<Record<string, readonly [series: string, value: number]>> = {
   MemberDown: ['up', 0],
   NoLeader: ['etcd_server_has_leader', 0],
@@ -101,7 +101,7 @@ it.each(otherRules)(
     const [series, value] = troubles[alert] ?? ['', 0];
     const inTrouble = table.changed((labels, { at, value: was }) => {
       if (labels['__name__'] !== series || at < last) return was;
-      // A histogram's trouble: a thousand that took longer than a second.
+      // NaN marks a histogram: add 1,000 observations that took longer than a second.
       return Number.isNaN(value) ? was + (Number(labels['le'] === '+Inf' ? 2 : labels['le']) > 1 ? 1000 : 0) : value;
     });
     expect(evaluate(expr, inTrouble, last)).toHaveLength(1);

@@ -1,4 +1,5 @@
-// docs/reference/errors.md has each exit code and each finding of `doctor`, and no others. Reasons are in the reference, which is made from their table.
+// Checks that docs/reference/errors.md lists exactly the existing exit codes and `doctor` findings. Error reasons need
+// no check, because their reference is generated.
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -11,7 +12,7 @@ const sections = new Map(
     .split(/^## /m)
     .map((text) => [text.split('\n', 1)[0] ?? '', text]),
 );
-/** What stands in the first column of a section's table. */
+/** Returns the values in the first column of a section's table. */
 const firstColumn = (title: string): string[] =>
   [...(sections.get(title) ?? '').matchAll(/^\| ([^|]+) \|/gm)]
     .slice(1)
@@ -30,7 +31,7 @@ it('the error reference lists exactly the findings of doctor', () => {
 });
 
 it('the error reference lists every exit code', () => {
-  // Besides those of signals.
+  // 130, 143 and 141 are the exit codes for SIGINT, SIGTERM and SIGPIPE.
   expect(firstColumn('Exit codes of commands').map(Number)).toEqual([...Object.values(CommandExit), 130, 143, 141]);
   expect(firstColumn('Exit codes of a member').map(Number).slice(0, -2)).toEqual(Object.values(MemberExit));
 });

@@ -118,7 +118,7 @@ export class ExampleFixture {
 
   #expand(line: string): string {
     const expanded = line.replace(/\$(\w+)/g, (text, name: string) => this.env[name] ?? text);
-    // With this variable, buckets are those of a local server.
+    // If AWS_ENDPOINT_URL is set, s3:// URLs refer to a local test server and are allowed.
     const checked = 'AWS_ENDPOINT_URL' in this.env ? expanded.replaceAll('s3://', '') : expanded;
     expect(findExternalTarget(checked), 'an external address').toBeUndefined();
     expect(checked, 'a path or port that belongs to the machine').not.toMatch(

@@ -46,7 +46,7 @@ async function useThreeMembers(fixture: ExampleFixture): Promise<void> {
   await capture('MEMBER', 'member list', /\w+(?=, started, m2)/)(fixture);
 }
 
-/** Other processes cannot join an in-memory member. */
+/** Switches to a member process, because other processes cannot join an in-memory member. */
 async function useProcess({ env }: ExampleFixture): Promise<void> {
   const member = await startSingleMember();
   atTestEnd(member.remove);
@@ -191,7 +191,7 @@ export const exampleSettings: readonly (readonly [RegExp, ExampleSettings])[] = 
   ],
   [/^make-mirror --(sync|prefix)/, { isRunning: hasKeys('$OTHER', 'config/') }],
   [/--dest-prefix/, { isRunning: hasKeys('$OTHER', 'copy/') }],
-  // These would put load on the machine for a minute.
+  // These commands would load the machine for a minute, so stop them at their first write.
   [
     /^check (perf|datascale --load)/,
     {

@@ -1,4 +1,5 @@
-// Everything that can be typed in the manual is typed here as it stands, and prints what the page says. Runbooks are typed by their rehearsals.
+// Runs the manual's examples as written, and compares their output with the page. test/system/runbooks covers the
+// runbooks.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -11,7 +12,7 @@ import { settings } from './settings.ts';
 
 interface Typed {
   readonly command: string;
-  /** What the page says that it prints; undefined where it says nothing. */
+  /** The output shown on the page, or undefined if it shows none. */
   readonly prints: string | undefined;
 }
 
@@ -35,7 +36,7 @@ function commandsOf({ language, lines }: Block): Typed[] {
   return found.map(({ command, prints }) => ({ command, prints: prints.length === 0 ? undefined : prints.join('\n') }));
 }
 
-/** `…` stands for what differs from run to run, alone on a line for several lines. */
+/** Converts expected output to a pattern. `…` matches any text within a line, or several lines if it stands alone. */
 function patternOf(text: string): RegExp {
   const escaped = text.trim().replace(/[\\^$.*+?()[\]{}|]/g, '\\$&');
   return new RegExp(`^${escaped.replace(/^…$/gm, '[\\s\\S]*').replaceAll('…', '.*')}$`);
@@ -43,7 +44,7 @@ function patternOf(text: string): RegExp {
 
 const trimmed = (text: string): string => text.replace(/[ \t]+$/gm, '').trim();
 
-// Looked at as texts: none of these is ever typed.
+// These commands are only matched as strings, and are never executed.
 it.each([
   ['tsetcd --endpoints 10.0.0.1:2379 get a', '10.0.0.1'],
   ['tsetcd --endpoints https://etcd.test:2379 get a', 'https://etcd.test:2379'],

@@ -1,4 +1,4 @@
-// The manual's example subscribes for good, so it gets a process of its own.
+// Tests the manual's OpenTelemetry example. It never unsubscribes, so it runs in a separate process.
 import { SpanStatusCode, type Tracer } from '@opentelemetry/api';
 import { expect, it, onTestFinished } from 'vitest';
 import { traceCalls } from '../../../examples/opentelemetry.ts';

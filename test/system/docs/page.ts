@@ -4,14 +4,14 @@ import { join } from 'node:path';
 import { repoRoot } from '../../support/member.ts';
 
 export interface Block {
-  /** Where it begins, from 1 on. */
+  /** The block's first line number, counted from 1. */
   readonly line: number;
-  /** What stands behind the fence; `sh` for an indented block. */
+  /** The language tag of the code fence, or `sh` for an indented block. */
   readonly language: string;
   readonly lines: readonly string[];
 }
 
-/** Pages whose blocks are typed here. Runbooks are typed by their rehearsals, and `api` and `commands` are generated. */
+/** The pages whose examples are run. Runbooks have their own tests, and `api` and `commands` are generated. */
 export const pages: readonly string[] = [
   'README.md',
   ...['tutorials', 'guides', 'reference', 'internals'].flatMap((part) =>

@@ -7,13 +7,13 @@ import ts from 'typescript';
 import { repoRoot } from '../../support/member.ts';
 import type { Block } from './page.ts';
 
-/** Printed between two programs. */
+/** A separator printed between the outputs of two code blocks. */
 const border = '\u0001';
 const importLine = /^import (type )?\{([^}]*)\} from '([^']+)';$/gm;
 
 export interface Program {
   readonly source: string;
-  /** What the page says that each block prints; undefined where it says nothing. */
+  /** The output that the page shows for each block, or undefined if it shows none. */
   readonly prints: readonly (string | undefined)[];
 }
 
@@ -47,7 +47,7 @@ export function run({ source }: Program, dir: string, env: NodeJS.ProcessEnv): s
   );
 }
 
-/** What the compiler has against programs, under the options of a strict project. */
+/** Type-checks the programs with strict compiler options, and returns the errors. */
 export function findTypeErrors(sources: ReadonlyMap<string, string>): string[] {
   const { config } = ts.readConfigFile(join(repoRoot, 'tsconfig.json'), (path) => ts.sys.readFile(path)) as {
     config: { compilerOptions: object };

@@ -1,4 +1,4 @@
-// Every exported function, option and field has a comment, and the reference in docs/api is made from them as they are now.
+// Checks that every exported function, option and field has a doc comment, and that docs/api is up to date.
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';

@@ -9,7 +9,10 @@ import { freePorts, httpGet, program, scratch, repoRoot } from '../../support/me
 import { until } from '../../support/wait.mjs';
 import { type Program, run } from './programs.ts';
 
-/** Programs that go on until they are ended, and what each says when it serves. A watch says nothing: the member counts it. */
+/**
+ * Long-running commands, each with the output that shows it is ready. A watch prints nothing, so the member's watcher
+ * count is used instead.
+ */
 const lasting: readonly (readonly [command: RegExp, ready: RegExp | 'counted'])[] = [
   [/^tsetcd server\b(?!.*--check-config)/, /ready to serve client requests/],
   [/^tsetcd (--\S+ \S+ )*ui\b/, /https?:\/\//],
@@ -23,11 +26,11 @@ const lasting: readonly (readonly [command: RegExp, ready: RegExp | 'counted'])[
   [/^tsetcd exec\b.* --restart/, /^started/],
   [/^curl .*\/v3\/watch\b/, 'counted'],
 ];
-/** What leads away from this machine, or changes it. */
+/** Matches addresses and commands that would contact another host or modify this machine. */
 const foreign =
   /(?<![\d.])(?!127\.|0\.0\.0\.0)\d{1,3}(?:\.\d{1,3}){3}(?![\d.])|https?:\/\/(?!127\.|localhost\b|0\.0\.0\.0)[^\s'"]+|\b(?:apt|docker|npm|npx|git|ssh|systemctl|s3):?\s|\bs3:|\bcurl\s(?!-s http:\/\/127\.0\.0\.1:)/;
 
-/** The words of a command for which it is not typed; undefined when it stays on this machine. */
+/** Returns the part of a command that makes it unsafe to run in a test, or undefined if it is purely local. */
 export const findExternalTarget = (command: string): string | undefined => foreign.exec(command)?.[0].trim();
 
 const portsMax = 12;
@@ -64,8 +67,8 @@ export class Session {
   }
 
   /**
-   * Types a command, and waits for its end, or until it serves when it is one that goes on.
-   * @returns `output`: what it has printed by now, with its exit code unless that is 0
+   * Runs a command and waits until it exits or, for a long-running command, until it is ready.
+   * @returns `output` gives the output so far, including the exit code if that is not 0
    */
   async type(command: string): Promise<{ readonly goesOn: boolean; output(): string }> {
     const text = this.#here(command);
@@ -94,7 +97,10 @@ export class Session {
     return { goesOn: true, output: () => this.#there(log()) };
   }
 
-  /** Settings that stand for the usual ports where a command names none. A flag beside its variable is refused, as by etcd. */
+  /**
+   * Returns environment variables that replace the default ports. A variable is omitted if the command has the matching
+   * flag, because tsetcd, like etcd, rejects having both.
+   */
   #usual(text: string): string {
     const [client, peer] = [`http://127.0.0.1:${this.#portOf('2379')}`, `http://127.0.0.1:${this.#portOf('2380')}`];
     const name = /--name[ =](\S+)/.exec(text)?.[1] ?? 'default';
@@ -111,14 +117,14 @@ export class Session {
       .join('');
   }
 
-  /** Runs the programs of a page beside its member. @returns what each prints */
+  /** Runs a page's code blocks against this session's member. @returns the output of each block */
   run(program: Program): string[] {
     return run({ ...program, source: this.#here(program.source) }, this.dir, { PATH: process.env['PATH'] }).map(
       (text) => this.#there(text),
     );
   }
 
-  /** @throws Error for what leads elsewhere */
+  /** Replaces the page's ports with this session's ports. @throws Error if the text refers to an external target */
   #here(text: string): string {
     const found = findExternalTarget(text);
     if (found !== undefined) throw new Error(`not typed, because it leads away from this machine: ${found}`);

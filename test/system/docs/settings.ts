@@ -1,10 +1,10 @@
 /** Per-page settings: local substitutes for what a page names, and the commands that other tests cover. */
 export interface PageSettings {
-  /** Text of the page, and what stands for it here. */
+  /** Maps text on the page to its replacement in the test. */
   readonly substitutions?: Readonly<Record<string, string>>;
-  /** Beginnings of commands, and what tries them: a file, and the words in it that do. */
+  /** Maps the start of each skipped command to the file that tests it, and to the text in that file that does so. */
   readonly testedElsewhere?: Readonly<Record<string, readonly [file: string, words: string]>>;
-  /** Typed before the page. */
+  /** Set-up commands to run before the page's examples. */
   readonly before?: readonly string[];
 }
 
@@ -106,7 +106,7 @@ export const settings: Readonly<Record<string, PageSettings>> = {
         'console-public-urls',
       ],
     },
-    // For others it is served to users alone.
+    // Serving the console to other hosts requires authentication.
     before: [
       ...['tsetcd cert init', 'tsetcd cert issue ui --host 127.0.0.1'],
       ...['tsetcd user add root:secret', 'tsetcd user grant-role root root', 'tsetcd auth enable'],

@@ -18,7 +18,7 @@ const top = join(import.meta.dirname, '../../..');
 const program = process.env['TSETCD_PROGRAM'] ?? join(top, 'bin/tsetcd');
 const { values } = parseArgs({ options: { only: { type: 'string' }, verbose: { type: 'boolean', default: false } } });
 
-/** Flags alone; ports and folder are added unless `bare`. */
+/** Cases that use only flags. Ports and a data directory are added unless the case is `bare`. */
 const flagCases = [
   [],
   ['--nosuch'],
@@ -287,7 +287,7 @@ const envCases = [
   { ETCD_BACKEND_BATCH_INTERVAL: '5' },
 ];
 
-/** `PORTS` becomes listener URLs. */
+/** Contents of configuration files. `PORTS` is replaced with the listener URL settings. */
 const fileCases = [
   '',
   'PORTS',
@@ -385,7 +385,7 @@ async function freePort() {
   return port;
 }
 
-/** What a program makes of it: whether it serves, or how it ends. */
+/** Starts a server with this configuration, and reports whether it serves, hangs or exits. */
 async function outcome(kind, { flags, env = {}, file }) {
   const dir = mkdtempSync(join(tmpdir(), 'tsetcd-conf-'));
   const client = `http://127.0.0.1:${await freePort()}`;
@@ -446,7 +446,7 @@ async function outcome(kind, { flags, env = {}, file }) {
     .replaceAll(peer, 'PEER')
     .replaceAll(client.slice(7), 'CLIENT')
     .replaceAll(peer.slice(7), 'PEER');
-  // A port of 0 is one or another.
+  // Mask the port that the system chose for port 0.
   const plain = masked.replaceAll(/127\.0\.0\.1:\d+: KeyFile/g, '127.0.0.1:0: KeyFile');
   if (serves) return { serves: true, warnings: warnings(plain), text: masked };
   if (hung) return { hangs: true, text: masked };
@@ -469,11 +469,11 @@ const parsedLines = (text) =>
     }
   });
 
-/** Warnings that come or not by moments, or are of one program alone. */
+/** Warnings to ignore, because they depend on timing or only one of the servers logs them. */
 const passing =
   /Failed to detect schema version|cannot campaign at term|unsafe no-fsync|on single port|use default name|'data-dir' was empty|simple token is not|DNS rebinding/;
 
-/** Messages of warnings, sorted: order and what depends on the machine are left out. */
+/** Returns the distinct warning messages, sorted, without the machine-dependent ones. */
 const warnings = (text) =>
   [
     ...new Set(
@@ -507,9 +507,9 @@ const cases = [
   ...fileCases.map((file) => ({ title: `file ${JSON.stringify(file)}`, flags: [], file })),
 ].filter((c) => values.only === undefined || c.title.includes(values.only));
 
-/** What tsetcd may answer instead, by the title of the case. */
+/** Deliberate differences from etcd: a pattern for the case's title, and one for tsetcd's outcome. */
 const acceptedDifferences = [
-  // etcd panics.
+  // etcd panics on these settings.
   [/^--corrupt-check-time -1s$/, /"serves":true/],
   [/^--wal-dir \/dev\/null\/x$/, /"code":21,.*not a directory/],
   [/^file "cors: x/, /"code":1,.*setting up cors/],

@@ -29,7 +29,7 @@ const { values } = parseArgs({
     only: { type: 'string' },
   },
 });
-/** Runs in which our side has several lives, and how many members it has. */
+/** The number of tsetcd members in each kind of run that restarts them. */
 const members = { lives: 1, cluster: 3 };
 const kinds = {
   data: dataRun,
@@ -52,7 +52,7 @@ class Pair {
   constructor(servers) {
     this.#servers = servers;
     this.targets = servers.map((s) => (s instanceof RestartingCluster ? s : new Target(s)));
-    // Each life has a term of its own, and so has each leader.
+    // Restarts and elections raise the raft term, so it cannot be compared in runs with restarts.
     const leftOut = servers.some((s) => s instanceof RestartingCluster) ? ['raft_term'] : [];
     this.#normalisers = servers.map((s) => new Normaliser({ [s.peerUrl]: 'the peer URL' }, leftOut));
   }
@@ -65,7 +65,7 @@ class Pair {
     return this.targets[1];
   }
 
-  /** Member ids hang on ports. */
+  /** Member IDs depend on the ports, so map each server's ID to the same placeholder. */
   async learnIds() {
     const lists = await Promise.all(this.targets.map((t) => t.unary('Cluster/MemberList', {})));
     lists.forEach((l, i) => this.#normalisers[i].learn(l.reply.members[0].ID, 'the member'));
@@ -102,7 +102,7 @@ class Pair {
     this.note(name, message);
     const answers = await Promise.all(this.targets.map((t, i) => t.unary(name, message, token?.[i])));
     for (const a of answers) for (const field of drop) if (a.reply !== undefined) delete a.reply[field];
-    // A set: it comes in any order.
+    // Sort this field, since its order is unspecified.
     for (const a of answers) a.reply?.[sort]?.sort();
     return this.#check(name, message, answers);
   }
@@ -112,7 +112,10 @@ class Pair {
     return this.#check(name, message, await Promise.all(this.targets.map((t) => t.collect(name, message))));
   }
 
-  /** Anything that is asked of a server. @param endsMs  leases in the answer may end earlier on one side: ask again after so long */
+  /**
+   * Runs `fn` against each server, and compares the results.
+   * @param endsMs  if the results differ, retry after this delay, since a lease may expire earlier on one server
+   */
   async each(name, message, fn, endsMs = 0) {
     this.note(name, message);
     let answers = await Promise.all(this.#servers.map(fn));
@@ -123,7 +126,7 @@ class Pair {
     return this.#check(name, message, answers);
   }
 
-  /** The first answer of a stream. */
+  /** Opens a stream on both servers, and compares their first responses. */
   async firstOf(name, message) {
     this.note(name, message);
     const answers = await Promise.all(
@@ -138,7 +141,7 @@ class Pair {
     return this.#check(name, message, answers);
   }
 
-  /** Tokens of a user on both servers; undefined when refused. */
+  /** Logs in on both servers and returns the two tokens, or undefined if the login fails. */
   async tokens(name, password) {
     this.note('Auth/Authenticate', { name, password });
     const answers = await Promise.all(this.targets.map((t) => t.unary('Auth/Authenticate', { name, password })));
@@ -153,7 +156,7 @@ class Pair {
   }
 }
 
-/** Cut to what a line can show; a seed gives the rest. */
+/** Reports truncate each request to this many characters. The seed reproduces the full request. */
 const shownMax = 600;
 const shown = (message) =>
   `${JSON.stringify(message, (_, v) => (v?.type === 'Buffer' ? Buffer.from(v.data).toString('latin1').slice(0, 60) : v))}`.slice(

@@ -1,4 +1,5 @@
-// etcd's documented procedures, under the names etcd, etcdctl and etcdutl: no file is removed by hand but data directories.
+// Follows etcd's documented procedures with tsetcd invoked as etcd, etcdctl and etcdutl. They must work without
+// deleting any file by hand, other than whole data directories.
 // @module-tag slow
 import { rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
@@ -114,11 +115,11 @@ for (const kinds of [
       await a.ready();
       await changeMembers('remove', id);
       await add(c, [a, b]);
-      // A forced start keeps what its member knew to be committed, which comes with later writes.
+      // --force-new-cluster keeps only entries recorded as committed. Repeat the put, since later writes record that.
       for (const key of ['new', 'new', 'new']) await etcdctl(a, 'put', key, 'value');
       expect(await keys(c)).toEqual(['new', 'old']);
 
-      // The majority is lost. The survivor is forced, and the cluster grows again.
+      // After losing the majority, force a new cluster from the survivor, and add a member again.
       await kill(...all);
       start(a, forced);
       await a.ready();
@@ -138,7 +139,7 @@ it('a start refused by fencing succeeds once the cause is fixed, or with --unsaf
     'tsetcd',
   ]);
 
-  // One machine after another, under the old token. Each is refused while a member with the former data runs.
+  // Restore the members one at a time with the old token. Each refuses to start while a member with the old data runs.
   for (const m of [a, b]) {
     await restore(m);
     start(m);

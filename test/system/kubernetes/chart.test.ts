@@ -1,4 +1,5 @@
-// The chart's life with real Helm and real controllers. A stand-in for the kubelet runs the pods from the image `tsetcd`.
+// Tests the chart's life cycle with real Helm and real controllers. A fake kubelet runs the pods from the image
+// `tsetcd`.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
@@ -74,7 +75,7 @@ class Release {
   }
 }
 
-/** As in docs/guides/kubernetes.md. */
+/** Creates the releases' Secrets, as described in docs/guides/kubernetes.md. */
 async function createSecrets(...releases: string[]): Promise<void> {
   const dir = createVolume();
   const hosts = releases.flatMap((name) => [
@@ -118,7 +119,7 @@ describe.skipIf(!isLongForm)('the chart', { timeout: 1_800_000 }, () => {
     expect(replaced.slice(1)).toEqual(first.slice(1));
 
     expect((await release.deploy(5)).slice(0, 3)).toEqual(replaced);
-    // Also a rolling restart.
+    // Changing a pod annotation adds a rolling restart to the scale-down.
     expect(await release.deploy(3, { podAnnotations: { changed: 'yes' } })).toEqual(replaced);
     await release.ctl('put', 'last', 'write');
 

@@ -26,7 +26,7 @@ export function serveClusterDns(resolve) {
   return cache;
 }
 
-/** RFC 1035 §4.1.2. */
+/** Parses the question section of a DNS query (RFC 1035 §4.1.2). */
 function parseQuestion(query) {
   const labels = [];
   let offset = headerBytes;

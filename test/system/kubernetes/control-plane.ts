@@ -1,4 +1,6 @@
-/** A control plane from kubeadm's certificates and manifests. Each node has a directory that stands for its root. */
+/**
+ * Runs a control plane from kubeadm's certificates and manifests. Each node uses a directory as its root file system.
+ */
 import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parse } from 'yaml';
@@ -11,7 +13,7 @@ import { passesProbe, type Pod, resolveContainer } from './pod.ts';
 
 const pki = '/etc/kubernetes/pki';
 
-/** What runs as etcd: the tag by which kubeadm chooses the flags, and a program in place of the image's. */
+/** The etcd to run: the image tag, from which kubeadm derives the flags, and optionally a replacement executable. */
 export interface EtcdRelease {
   readonly tag: string;
   readonly program?: string;
@@ -76,7 +78,7 @@ export class ControlPlaneNode {
     this.etcd = startContainer(this.host, { ...options, ...replaced });
   }
 
-  /** What the kubelet does when the manifest has changed. */
+  /** Restarts the etcd pod, as the kubelet does when its manifest changes. */
   async restartEtcd(release: EtcdRelease, nodes: readonly ControlPlaneNode[]): Promise<void> {
     await this.etcd?.stop();
     await this.startEtcd(release, nodes);

@@ -1,4 +1,4 @@
-// A control plane on the image `etcd`, in kubeadm's static pod; and the chart against that API server.
+// Runs a control plane with our `etcd` image in kubeadm's static pod, and validates the chart against its API server.
 import { renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
@@ -48,7 +48,7 @@ describe.skipIf(!hasImages)("kubeadm's control plane", { timeout: 300_000 }, () 
       (await plane.get<{ spec: { template: object } }>('/apis/apps/v1/namespaces/strict/statefulsets/db-tsetcd')).spec
         .template;
     const template = await readTemplate();
-    // Scaling restarts no member.
+    // Scaling must leave the pod template unchanged, so that no member is restarted.
     await deploy({ replicas: 5 });
     expect(await readTemplate()).toEqual(template);
     await expect(deploy({ config: { 'wal-dir': '/wal' } })).rejects.toThrow('config.wal-dir is not supported');
@@ -68,10 +68,10 @@ describe.skipIf(!hasImages)("kubeadm's control plane", { timeout: 300_000 }, () 
     expect(await plane.first.etcdctl('get', '/registry/deployments/default/web', '--keys-only')).toContain('web');
   });
 
-  // The steps of docs/guides/kubernetes.md.
+  // This test follows the restore procedure in docs/guides/kubernetes.md.
   it.skipIf(!isLongForm)('is restored from a backup', async () => {
     const node = plane.first;
-    // A process that an earlier test started has ended with that test.
+    // Start etcd again, because the process that the previous test started was killed when that test ended.
     await node.restartEtcd(tsetcdRelease, plane.nodes);
     const secret = { metadata: { name: 'deleted' }, stringData: { password: 'kept' } };
     await eventually('a write', () => plane.request('POST', `${namespace}/secrets`, secret));

@@ -29,7 +29,7 @@ export interface RunningPod {
   phase: 'Pending' | 'Running' | 'Succeeded' | 'Failed';
   isReady: boolean;
   isDeleted: boolean;
-  /** Of the containers that have exited. */
+  /** The output of the containers that have exited. */
   log: string;
   process?: Process;
   options?: ContainerOptions;
@@ -40,9 +40,9 @@ export interface RunningPod {
 export class Kubelet {
   readonly #plane: ControlPlane;
   readonly #network: Network;
-  /** By name. */
+  /** The running pods, by name. */
   readonly pods = new Map<string, RunningPod>();
-  /** By the UID of the claim. */
+  /** The directory of each persistent volume, by the UID of its claim. */
   readonly #claims = new Map<string, string>();
   readonly #namesFile = join(scratch().dir, 'names.json');
   #isStopped = false;
@@ -123,7 +123,7 @@ export class Kubelet {
       })
       .then(
         () => (running.reported = JSON.stringify(status)),
-        // The pod has just been deleted.
+        // Ignore a failure, which means that the pod has just been deleted.
         () => undefined,
       );
   }
@@ -187,7 +187,7 @@ export class Kubelet {
       `${namespace}/secrets/${secret.secretName}`,
     );
     for (const [name, content] of Object.entries(data)) {
-      // As with the chart's `defaultMode` and `fsGroup`.
+      // Use the mode and group that the chart's `defaultMode` and `fsGroup` would set.
       writeFileSync(join(dir, name), content, { encoding: 'base64', mode: 0o440 });
       chownSync(join(dir, name), 0, 1000);
     }

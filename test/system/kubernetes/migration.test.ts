@@ -1,4 +1,4 @@
-// A control plane that is in use moves from etcd to the image `etcd` and back, by the steps of docs/guides/kubernetes.md.
+// Migrates a live control plane from etcd to our `etcd` image and back, following docs/guides/kubernetes.md.
 import { realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';

@@ -1,8 +1,9 @@
-// The tests of Kubernetes' own storage layer (k8s.io/apiserver, storage/etcd3) on members of tsetcd. By hand: fetching and building takes minutes.
+// Runs the tests of Kubernetes' storage layer (k8s.io/apiserver, storage/etcd3) against tsetcd. Run it manually, since
+// fetching and building take minutes.
 //
 //   node test/system/kubernetes/run.mjs [--dir FOLDER] [--server 'etcd'] [-- -test.run TestWatch …]
 //
-// FOLDER keeps what was fetched and built for the next time. Needs Go.
+// FOLDER caches the downloads and builds. Needs Go.
 import { execFileSync, spawnSync } from 'node:child_process';
 import {
   chmodSync,

@@ -1,3 +1,4 @@
+// Tests the manifests that the Helm chart's templates produce.
 import { cpSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';

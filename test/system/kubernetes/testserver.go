@@ -29,7 +29,7 @@ func freeURL(t testing.TB) url.URL {
 	return url.URL{Scheme: "http", Host: l.Addr().String()}
 }
 
-// NewTestConfig is a member's configuration on free ports, in a folder of the test's own.
+// NewTestConfig returns a member configuration with free ports and a temporary directory.
 func NewTestConfig(t testing.TB) *embed.Config {
 	cfg := embed.NewConfig()
 	client, peer := freeURL(t), freeURL(t)
@@ -40,7 +40,7 @@ func NewTestConfig(t testing.TB) *embed.Config {
 	return cfg
 }
 
-// RunEtcd starts a member as a process; both end with the test.
+// RunEtcd starts a member process and returns a client. Both are closed when the test ends.
 func RunEtcd(t testing.TB, cfg *embed.Config) *kubernetes.Client {
 	t.Helper()
 	if cfg == nil {
@@ -62,7 +62,7 @@ func RunEtcd(t testing.TB, cfg *embed.Config) *kubernetes.Client {
 	}
 	member := exec.Command(program[0], args...)
 	member.Stdout, member.Stderr = log, log
-	// The member goes with the test, however that ends.
+	// Kill the member if the test process dies.
 	member.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := member.Start(); err != nil {
 		t.Fatal(err)

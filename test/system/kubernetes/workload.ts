@@ -1,4 +1,4 @@
-/** Work for a control plane, and checks that none of it is lost. */
+/** Generates writes for a control plane, and checks that none is lost. */
 import { expect } from 'vitest';
 import { atTestEnd } from '../../support/teardown.ts';
 import { sleep } from '../../support/wait.mjs';
@@ -24,7 +24,10 @@ export async function createDeployment(plane: ControlPlane): Promise<void> {
   });
 }
 
-/** Takes the API server, two controllers and the scheduler, each with its watches. */
+/**
+ * Scales the deployment and waits for its pods. This exercises the watches of the API server, two controllers and the
+ * scheduler.
+ */
 export async function scaleDeployment(plane: ControlPlane, replicas: number): Promise<void> {
   await eventually('the deployment to be scaled', () =>
     plane.request('PATCH', `${deployments}/web`, { spec: { replicas } }),

@@ -1,4 +1,5 @@
-// The package as its users have it: packed, put into an empty project, compiled against, run. And the clone: one command, twice.
+// Packs the npm package, installs it in an empty project, and compiles and runs a program against it. Also tests that a
+// fresh clone starts with one command.
 // @module-tag first
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import {
@@ -19,7 +20,7 @@ import { freePorts, httpGet, scratch, repoRoot } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
 const temp = scratch();
-/** Blanks and letters beyond ASCII, as in many a home directory. */
+/** The paths contain spaces and non-ASCII letters, as many home directories do. */
 const clone = join(temp.dir, 'a clöne');
 const project = join(temp.dir, 'proj ect');
 
@@ -35,7 +36,7 @@ const manifest = JSON.parse(readFileSync(join(repoRoot, 'package.json'), 'utf8')
   dependencies: Record<string, string>;
 };
 
-/** The tree without what is made from it. */
+/** Copies the source tree without dependencies, build output or tests. */
 function copyTree(): void {
   mkdirSync(clone);
   const skipped = new Set(['node_modules', 'dist', '.git', '.cache', 'test']);
@@ -98,11 +99,11 @@ describe('a fresh clone', () => {
             (r) => r.status === 200,
             () => false,
           ),
-        // With dependencies to install and all to build.
+        // The first start has to install the dependencies and build everything.
         240_000,
       );
       expect(log.includes('Building')).toBe(i === 0);
-      // One process: the signal reaches the member itself, and its arguments are its own.
+      // The member must run in the spawned process itself, so that it receives signals and `ps` shows its arguments.
       expect(readFileSync(`/proc/${child.pid}/cmdline`, 'latin1')).toContain('--listen-client-urls');
       child.kill('SIGTERM');
       expect(await exit).toBe('SIGTERM');
@@ -143,7 +144,7 @@ describe('a fresh clone', () => {
         });
       expect(npx('put', 'foo', 'bar')).toBe('OK\n');
       expect(npx('get', 'foo')).toBe('foo\nbar\n');
-      // By a link somewhere else, under etcd's name.
+      // The program also works through a symlink named etcdctl in another directory.
       const tool = join(temp.dir, 'etcdctl');
       symlinkSync(join(clone, 'bin/tsetcd'), tool);
       expect(
@@ -178,7 +179,7 @@ describe('the packed package in an empty project', () => {
       link(name);
     writeFileSync(join(project, 'package.json'), '{"name":"project","version":"1.0.0","type":"module","private":true}');
     cpSync(join(repoRoot, 'test/system/package/example'), join(project, 'src'), { recursive: true });
-    // Not by its own name here, where the project's tests are looked for.
+    // The file has another name in this repository, so that our own vitest run does not pick it up.
     renameSync(join(project, 'src/member.vitest.ts'), join(project, 'src/member.test.ts'));
   }, 600_000);
 
@@ -226,7 +227,7 @@ describe('the packed package in an empty project', () => {
         },
         ...{ strict: true, noUncheckedIndexedAccess: true, exactOptionalPropertyTypes: true, skipLibCheck: false },
       };
-      // Vitest's own types are no part of this.
+      // Leave out the vitest example, so that vitest's own declarations are not checked.
       writeFileSync(
         join(project, 'tsconfig.json'),
         JSON.stringify({ compilerOptions: options, files: ['src/run.ts', 'src/client.ts', 'src/types.ts'] }),
@@ -315,7 +316,7 @@ void (async () => {
         'OK\n',
       );
       expect(existsSync(join(project, 'default.etcd/member/wal'))).toBe(true);
-      // The client as a project's own bundler leaves it, either way, and required.
+      // The client must work when a project bundles it as ESM or CommonJS, and when it is loaded with `require`.
       const bundler = join(repoRoot, 'node_modules/esbuild/bin/esbuild');
       const source = join(project, 'src/bundled.mjs');
       for (const [format, out] of [

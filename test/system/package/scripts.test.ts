@@ -1,4 +1,4 @@
-// Scripts for work on the project say how they are called, and refuse flags that they do not know in a sentence.
+// Tests that the development scripts print their usage, and reject unknown flags with a readable message.
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { run, repoRoot } from '../../support/member.ts';

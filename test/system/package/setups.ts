@@ -4,9 +4,11 @@ import { join } from 'node:path';
 import { repoRoot } from '../../support/member.ts';
 
 export interface Setup {
-  /** The package of another package manager. `script` then installs `$TARBALL` or `$GIT_URL` with it. */
+  /**
+   * The npm package of a package manager to use instead of npm. `script` must then install `$TARBALL` or `$GIT_URL`.
+   */
   readonly manager?: string;
-  /** What npm installs beside the package. */
+  /** Additional packages for npm to install. */
   readonly packages?: string;
   readonly files: Readonly<Record<string, string>>;
   /** Shell commands, which must succeed and print "fine". */
@@ -45,7 +47,7 @@ const faked = (fake: string, real: string): string =>
   `test('a member under fake timers', async () => { ${fake}; expect(await work()).toBe('fine'); ${real}; }, 30000);\n`;
 
 const main = { 'main.mjs': imports + work + say };
-/** A call that never completes ends the process with an error. */
+/** The test program under sinon's fake timers. A real timer fails the process if a call hangs. */
 const underSinon = `import sinon from 'sinon';\n${imports}${work}
 setTimeout(() => process.exit(1), 60000).unref();
 sinon.useFakeTimers({ toFake: ['setTimeout', 'setInterval', 'setImmediate', 'Date', 'performance'] });\n${say}`;

@@ -1,5 +1,6 @@
-// `node member-life.mjs [PROGRAM [STEP…]]`: the life of a member and the commands that depend on the system, with nothing but Node and dist/.
-// It runs on every system, and under Wine (`windows.test.ts`). PROGRAM is bin/tsetcd or a single executable. Prints `ok STEP` for each step.
+// `node member-life.mjs [PROGRAM [STEP…]]`: tests a member's life cycle and the platform-dependent commands, using only
+// Node and dist/. It runs on every platform, and under Wine (`windows.test.ts`). PROGRAM is bin/tsetcd or a single
+// executable. Prints `ok STEP` for each step.
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -15,10 +16,10 @@ const { connect, rpc } = createRequire(import.meta.url)(join(top, 'dist/client.c
 const [program = join(top, 'bin/tsetcd'), ...selected] = process.argv.slice(2);
 const command = readFileSync(program).subarray(0, 2).toString() === '#!' ? [process.execPath, program] : [program];
 const isWindows = process.platform === 'win32';
-/** How long a condition may take to hold, ms. */
+/** The timeout when waiting for a condition. */
 const waitMsMax = 120_000;
 
-/** With a space and a letter beyond ASCII, as in many a home directory. */
+/** The path contains a space and a non-ASCII letter, as many home directories do. */
 const dir = mkdtempSync(join(tmpdir(), 'tsetcd life é-'));
 const baseEnv = { ...process.env, XDG_CONFIG_HOME: '', HOME: dir, APPDATA: dir, LOCALAPPDATA: dir };
 const running = new Set();
@@ -176,7 +177,7 @@ const steps = {
     const behind = members[statuses.findIndex(({ header, leader }) => header.memberId !== leader)];
     const { client } = members.find((member) => member !== behind);
     await behind.kill();
-    // A busy machine may hold an election meanwhile.
+    // Retry failed puts, since a busy machine can cause an election.
     const put = (value) => client.put('counter', value).then(Boolean, () => false);
     for (let i = 0; i < 150; i++) await until('a put', () => put(String(i)));
     await behind.start();

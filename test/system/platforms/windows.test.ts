@@ -1,4 +1,5 @@
-// Node for Windows under Wine. Wine lets some things pass that Windows refuses: `test/support/windows-disk.ts` covers those.
+// Tests tsetcd on Node for Windows under Wine. Wine allows some file operations that Windows rejects, and
+// `test/support/windows-disk.ts` covers those.
 // @module-tag slow
 import { join } from 'node:path';
 import { expect, it } from 'vitest';

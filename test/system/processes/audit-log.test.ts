@@ -1,4 +1,4 @@
-// `--audit-log`: who did what, and never a value or a password.
+// Tests that `--audit-log` records who did what, but never values or passwords.
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';

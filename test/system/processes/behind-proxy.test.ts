@@ -1,5 +1,5 @@
-// A member behind reverse proxies, which put DATA frames together and take them apart: every client gets all of every answer. One is our own, which also
-// holds frames back; nginx and HAProxy are the system's, and are skipped where they are not installed.
+// Tests that clients get complete responses through reverse proxies, which merge and split DATA frames. Our test proxy
+// also delays frames. The nginx and HAProxy tests are skipped if these are not installed.
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
@@ -36,14 +36,14 @@ beforeAll(async () => {
 const kinds = ['our own proxy', 'nginx', 'haproxy'] as const;
 const missing = (kind: (typeof kinds)[number]): boolean => kind !== 'our own proxy' && !required && !isInstalled(kind);
 
-// Skipped by name where the program is not there.
+// Report each proxy that is not installed as a skipped suite.
 describe.skip.each(kinds.filter(missing))('a member behind %s (not installed)', behind);
 describe.each(kinds.filter((kind) => !missing(kind)))('a member behind %s', behind);
 
 function behind(kind: (typeof kinds)[number]): void {
   const own = kind === 'our own proxy';
   let proxy: RunningProxy;
-  /** Ends what is open in the way in which the proxy ends a stream on which nothing was said for long. */
+  /** Closes the open streams as a proxy's idle timeout would. */
   let endIdle: (() => void) | undefined;
   beforeAll(async () => {
     if (own) {
@@ -69,7 +69,7 @@ function behind(kind: (typeof kinds)[number]): void {
       kept.onRenewed = () => renewed++;
       const wanted = Array.from({ length: 100 }, (_, i) => String(i));
       for (const value of wanted.slice(0, 50)) await client.put('w/a', value);
-      // Both streams go on over others.
+      // The client must resume both of its streams after the proxy closes them.
       endIdle?.();
       for (const value of wanted.slice(50)) await client.put('w/a', value);
       await until('every event, once', () => seen.length >= wanted.length);

@@ -1,4 +1,5 @@
-// The judgement of who is there, on members that serve, are cut off, want a login, advertise names that lead nowhere, or are gone.
+// Tests the cluster health assessment with members that are healthy, partitioned or down, require a login, or advertise
+// unreachable URLs.
 import { afterEach, describe, expect, it } from 'vitest';
 import { clusterHealth, rpc } from '../../../src/client/index.ts';
 import { type ClusterOptions, type ServerKind, ProcessCluster } from '../../support/cluster.ts';
@@ -76,7 +77,7 @@ describe.each(kinds)('clusterHealth with three %s members', { timeout: 120_000 }
     ]);
     const serves = { spare: 1, members: ['m0 serves', 'm1 serves', 'm2 serves'] };
     expect(await seen(endpoints, { username: 'root', password: () => 'secret' })).toEqual(serves);
-    // A token that is kept, and no longer known.
+    // The check must also work with a cached token that the server no longer accepts.
     const tokens = { load: () => 'stale.1', save: () => undefined };
     expect(await seen(endpoints, { username: 'root', password: 'secret', tokens })).toEqual(serves);
   });

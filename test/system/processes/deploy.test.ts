@@ -1,4 +1,4 @@
-// What `deploy/` holds and what starts a cluster for trying out: each works as it is.
+// Tests that the files in `deploy/` and `npm run cluster` work unmodified.
 import { spawn, spawnSync } from 'node:child_process';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -18,7 +18,7 @@ it.runIf(has('systemd-notify', '--version') && has('python3', '--version'))(
   'a member notifies systemd when it is ready',
   async () => {
     const socket = join(temp.dir, 'notify');
-    // Node has no datagram sockets of this kind: another program listens in systemd's place.
+    // Node has no unix datagram sockets, so a Python script listens in place of systemd.
     const listener = spawn('python3', [
       '-c',
       'import socket,sys\ns=socket.socket(socket.AF_UNIX,socket.SOCK_DGRAM)\ns.bind(sys.argv[1])\nprint("bound",flush=True)\n' +
@@ -56,7 +56,7 @@ it.each(['tsetcd.service', 'tsetcd-backup.service', 'tsetcd-mirror.service'])(
     const dir = join(temp.dir, `${name}.units`);
     mkdirSync(dir);
     const path = join(dir, name);
-    // The program and its user are not installed here.
+    // Adapt the unit, because this machine has neither the installed program nor the service user.
     const here = unit.replace('/usr/local/bin/tsetcd', program).replace(/^(User|Group)=.*\n/gm, '');
     writeFileSync(path, here);
     const r = await run('systemd-analyze', ['verify', path], { env: { SYSTEMD_UNIT_PATH: `${dir}:` } });
@@ -89,7 +89,7 @@ it('deploy/etcd.conf.yml starts a member and has only known keys', async () => {
     child.kill('SIGKILL');
     await exit;
   }
-  // What is commented out is right as well.
+  // The commented-out example settings must be valid too.
   const whole = parse(text.replace(/^# (?=[a-z-]+-transport-security:|  [a-z]|listen-metrics-urls:)/gm, '')) as Record<
     string,
     unknown
@@ -110,11 +110,11 @@ it.each([
   ['amd64', 'x64'],
   ['arm64', 'arm64'],
 ])('the Dockerfile installs the %s executable under each command name', (architecture, suffix) => {
-  // BuildKit would prefer a default to the platform that it builds for.
+  // TARGETARCH must have no default, which BuildKit would use instead of the target platform.
   expect(deploy('Dockerfile')).toMatch(/^ARG TARGETARCH$/m);
   const [, script = ''] = /^RUN (case [^]*?[^\\])$/m.exec(deploy('Dockerfile')) ?? [];
   const cwd = join(temp.dir, architecture);
-  // What scripts/package/package.mjs leaves.
+  // Create placeholders for the output of scripts/package/package.mjs.
   for (const dir of ['packages', 'dist']) mkdirSync(join(cwd, dir), { recursive: true });
   for (const file of [
     'packages/tsetcd-linux-x64',

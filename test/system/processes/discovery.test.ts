@@ -1,4 +1,4 @@
-// Members that find each other, and clients that find members: by SRV records of a DNS server of our own, and by a registry in another cluster.
+// Tests discovery by members and clients, through SRV records on a test DNS server and through a discovery cluster.
 import { spawn } from 'node:child_process';
 import { closeSync, openSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -20,7 +20,7 @@ function place(): string {
   return dir;
 }
 
-/** Members that are not told of each other. */
+/** Creates members that have no --initial-cluster, and so must discover each other. */
 async function strangers(
   n: number,
   argsOf: (i: number) => readonly string[],
@@ -53,7 +53,7 @@ async function namesOf(member: MemberProcess): Promise<string[]> {
   }
 }
 
-/** A proxy as a process, until it says that it is ready. */
+/** Starts a proxy process, and waits until its log contains `ready`. */
 async function proxy(args: readonly string[], ready: string, env: Readonly<Record<string, string>>): Promise<void> {
   const log = join(place(), 'log');
   const fd = openSync(log, 'a');
@@ -76,7 +76,7 @@ describe('DNS SRV discovery', () => {
     ends.push(() => dns.close());
     const env = { TSETCD_DNS_SERVERS: dns.address };
     const members = await strangers(2, () => ['--discovery-srv', 'cluster.test', '--discovery-srv-name', 'blue'], env);
-    // By a name, where the members know themselves by an address: all of them must spell it in one way all the same.
+    // The records use a host name while the members advertise IP addresses. All must still agree on the peer URLs.
     dns.records.set(
       '_etcd-server-blue._tcp.cluster.test',
       members.map((m) => ({ target: 'localhost', port: m.options.peerPort })),
@@ -108,7 +108,7 @@ describe('DNS SRV discovery', () => {
       ends.push(() => client.close());
       expect(await client.getText('a')).toBe('1');
     }
-    // A restart asks nobody: the member knows its cluster.
+    // A restart needs no DNS records, because the member has stored its cluster's membership.
     const [first] = members as [MemberProcess];
     dns.records.clear();
     await first.stop('SIGKILL');

@@ -1,12 +1,12 @@
-// Downgrades of three members, as three of etcd 3.7.1 answered the same questions: outcomes, versions and lines. By hand beside those: the same script
-// against both gave the same answers.
+// Tests downgrading a three-member cluster. The expected responses, versions and log lines were confirmed by running
+// the same steps against etcd 3.7.1.
 import { beforeAll, expect, it } from 'vitest';
 import { rpc } from '../../../src/client/index.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
 import { httpGet } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
-// A busy machine must not cost them their leader.
+// The long election timeout prevents leader changes on a busy machine.
 const args = ['--downgrade-check-time', '1s', '--heartbeat-interval', '250', '--election-timeout', '4000'];
 let cluster: ProcessCluster;
 beforeAll(async () => {
@@ -18,7 +18,7 @@ const bad = 'etcdserver: invalid downgrade target version';
 const format = 'etcdserver: wrong downgrade target version format';
 const underWay = 'etcdserver: cluster has a downgrade job in progress';
 
-/** The answer's version, or the error's text. */
+/** Sends a Downgrade request to the leader, and returns the response's version or the error message. */
 async function ask(action: number, version = ''): Promise<string> {
   const leader = await cluster.leader();
   return cluster
@@ -30,7 +30,7 @@ async function ask(action: number, version = ''): Promise<string> {
     );
 }
 
-/** Until each member shows these versions of cluster and store. */
+/** Waits until every member reports the expected cluster and storage versions. */
 async function versions(wanted: string, target: string): Promise<void> {
   await until(
     `all members at ${wanted}`,

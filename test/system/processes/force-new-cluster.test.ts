@@ -1,4 +1,4 @@
-// A member that was forced to go on alone, and the others, which went on without it or came back after that.
+// Tests --force-new-cluster on one member while the other members keep running or return later.
 import { mkdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, it } from 'vitest';
@@ -12,7 +12,10 @@ let cluster: ProcessCluster;
 afterEach(() => cluster.remove());
 
 const ended = 'data-dir used by this member must be removed';
-/** The same after a forced start: the directory may have writes that are nowhere else. */
+/**
+ * Logged instead of `ended` if a forced cluster removed the member, since its data may hold the only copy of some
+ * writes.
+ */
 const endedByForce = '"event":"removedByForcedCluster"';
 
 /** Starts three members, and cuts the last one off. */
@@ -26,7 +29,7 @@ async function apart(last: ServerKind = 'tsetcd'): Promise<readonly [MemberProce
 
 const cutOff = (): void => ['m0', 'm1'].forEach((name) => cluster.net?.sever('m2', name));
 
-/** Has a member that cannot reach the others start as the only one. */
+/** Restarts a member with --force-new-cluster while it cannot reach its peers. */
 async function force(member: MemberProcess): Promise<void> {
   await member.stop('SIGKILL');
   for (const name of ['m0', 'm1']) await cluster.net?.closePort(name);
@@ -44,7 +47,7 @@ const serves = (m: MemberProcess): Promise<boolean> =>
       () => false,
     );
 
-/** Waits until the members have had a leader again, and have noted that. */
+/** Waits until these members have a leader again, and have recorded that in their `gone-on-without` files. */
 async function goOn(members: readonly MemberProcess[]): Promise<void> {
   await until('the others to go on', () => serves(members[0] as MemberProcess));
   const noted = members.map((m) => join(m.options.dataDir, 'member/gone-on-without'));
@@ -57,7 +60,7 @@ async function restart(members: readonly MemberProcess[], signal?: 'SIGKILL'): P
   for (const m of members) await m.ready();
 }
 
-/** Waits until the members have been told by the last one that they were removed. */
+/** Waits until each of these members has received a removal notice from the forced member. */
 async function toldWrong(members: readonly MemberProcess[]): Promise<void> {
   const told = '"event":"removalNoticeIgnored"';
   await until(
@@ -91,7 +94,7 @@ it("a majority survives another member's --force-new-cluster right after bootstr
   await until('the others to go on', () => serves(a));
   cluster.net?.heal();
   await toldWrong([a, b]);
-  // Neither of the two clusters ends by itself, so the operator must hear of it.
+  // Both clusters keep running, so `doctor` must report the split to the operator.
   const [file = '', ...words] = command;
   const { code, stdout } = await run(file, [...words, 'doctor', '-w', 'json', `--endpoints=${a.endpoint}`]);
   const id = (await cluster.id(c)).toString(16);
@@ -111,8 +114,8 @@ it("a majority survives another member's --force-new-cluster right after its own
   for (const m of [a, b]) m.spawn();
   for (const m of [a, b]) await m.ready();
   for (const name of ['m0', 'm1']) cluster.net?.refuse(name);
-  // Up to a second each: until the members record their leader, the rounding of the forced start's time, and the margin
-  // with which `wasForcedWhileLed` compares the two.
+  // Wait up to one second for each of three things: the members recording their leader, the rounding of the forced
+  // start's timestamp, and the margin with which `wasForcedWhileLed` compares the two times.
   await sleep(3000);
   c.spawn({ ETCD_FORCE_NEW_CLUSTER: 'true' });
   await c.ready();
@@ -131,7 +134,7 @@ it("a majority survives another member's --force-new-cluster if it has later wri
   cutOff();
   await force(c);
   const forced = Date.now();
-  // Later by more than clocks may differ.
+  // The write must follow the forced start by more than the tolerated clock skew.
   await until('a write that is certainly later', async () => {
     await cluster
       .client(a)
@@ -168,7 +171,7 @@ it('members that were told of their removal stay out after a restart, unless the
   for (const m of [a, b]) m.spawn();
   await Promise.all([a.exit, b.exit]);
   await c.stop();
-  // Earlier builds wrote the marker there.
+  // Move one member's removal marker to the path that earlier builds used, which must still be honoured.
   renameSync(`${b.options.dataDir}/member/wal/removed`, `${b.options.dataDir}/member/removed`);
   for (const m of [a, b]) m.spawn();
   for (const m of [a, b]) expect(await m.exit).toEqual({ code: 0, signal: null });
@@ -217,7 +220,7 @@ it('an unused rescued member refuses to start once its peers are back, but rejoi
   const { dataDir } = c.options;
   const rescued = await run(file, [...words, 'cluster', 'rescue', dataDir, '--yes', '--end-other-members']);
   expect(rescued).toMatchObject({ code: 0, stderr: '' });
-  // Its store has forgotten the others then, and its log must not, however often it takes snapshots.
+  // After this start, only the WAL still lists the former peers. Frequent snapshots must not erase that information.
   c.spawn({ ETCD_SNAPSHOT_COUNT: '1' });
   await c.ready();
   await c.stop();
@@ -233,7 +236,7 @@ it('an unused rescued member refuses to start once its peers are back, but rejoi
     exitsWith(1, 'clusterBootstrappedAgain'),
   ]);
   expect(c.log).toContain(` ${dataDir}.before-rescue,`);
-  // Its supervisor starts it again, just when it does not reach them.
+  // The refusal must persist, even if a supervisor restarts the member while its peers are unreachable.
   for (const name of ['m0', 'm1']) await cluster.net?.closePort(name);
   c.spawn();
   expect(await c.exit).toMatchObject({ code: 1 });
@@ -280,6 +283,6 @@ it('a member that was removed while down exits with status 0 when restarted', as
   b.spawn();
   expect(await b.exit).toEqual({ code: 0, signal: null });
   expect([b.log.includes(ended), await serves(c)]).toEqual([true, true]);
-  // The others cannot tell it whether one of them was forced to go on alone, and replaced since.
+  // The log adds a caveat, since the peers cannot rule out a forced start by a member that has since been replaced.
   expect(b.log).toMatch(/"unless":"the cluster was rescued/);
 }, 300_000);

@@ -1,4 +1,4 @@
-// `--auto-free-space`: a member that was full takes writes again, without anybody's help.
+// Tests that with `--auto-free-space`, a member that has reached its quota accepts writes again without an operator.
 import { expect, it } from 'vitest';
 import { connect } from '../../../src/client/index.ts';
 import { startSingleMember } from '../../support/member.ts';

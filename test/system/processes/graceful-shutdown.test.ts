@@ -1,4 +1,4 @@
-// SIGTERM under load: what a member took on it answers, and what it did not take is sent again.
+// Tests SIGTERM under load: the member completes the requests that it has accepted, and clients retry the others.
 import { afterEach, expect, it, vi } from 'vitest';
 import { Client } from '../../../src/client/client.ts';
 import { EtcdError } from '../../../src/client/errors.ts';
@@ -55,7 +55,7 @@ it('graceful shutdown is prompt for a member that never had a quorum', async () 
   const from = Date.now();
   expect((await member.stop()).signal).toBe('SIGTERM');
   expect(member.log).toContain('closed etcd server');
-  // A start that needs no other member gets 5 s.
+  // The shutdown must not use the 5 s that it would wait for a start-up that can finish without peers.
   expect(Date.now() - from).toBeLessThan(4_900);
 });
 
@@ -67,13 +67,13 @@ it('graceful shutdown finishes sending a large response, and does not wait for w
   const watch = client.watch('k');
   await client.get('k');
   const answer = client.get('long/', { prefix: true });
-  // On its way: it goes before a read that comes behind it.
+  // Requests are handled in order, so once this read returns, the large response is being sent.
   await client.get('k');
   const from = Date.now();
   const end = member.stop();
   expect((await answer).kvs.length).toBe(40);
   await end;
-  // The grace of a request is 7 s.
+  // Waiting for the watch would have used the whole grace period of 7 s.
   expect(Date.now() - from).toBeLessThan(6_500);
   watch.cancel();
   client.close();

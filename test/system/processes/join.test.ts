@@ -1,4 +1,5 @@
-// `tsetcd server --join`: a member that a running cluster takes in one step, wherever it is ended on the way; and clusters that must not be made worse.
+// Tests `tsetcd server --join`: it completes even if killed at any stage, and refuses when joining would harm the
+// cluster.
 // @module-tag slow
 // @module-tag first
 import { spawn } from 'node:child_process';
@@ -59,7 +60,7 @@ async function joiner(to: string, options: Partial<MemberOptions> = {}): Promise
 const votes = async (client: Client, name = 'late'): Promise<boolean> =>
   (await client.members().catch(() => [])).some((m) => m.name === name && !m.isLearner);
 
-/** Starts it and waits for its refusal. */
+/** Starts a member that must exit with status 1, and returns the error from its last log line. */
 async function refusal(member: MemberProcess): Promise<{ reason: string | undefined; message: string }> {
   member.spawn();
   expect(await member.exit).toEqual({ code: 1, signal: null });
@@ -76,7 +77,7 @@ const kinds = (['tsetcd', 'etcd'] as const).filter(
   (kind) => kind === 'tsetcd' || referenceProgram('etcd') !== undefined,
 );
 
-/** What the log says when a start is this far. */
+/** The log messages that mark the stages of a join. */
 const stages = [
   'joining a running cluster',
   '"event":"addedAsLearner"',
@@ -92,7 +93,7 @@ it.each(kinds)(
     let written = 0;
     let ended = false;
     const writing = (async () => {
-      // With two votes and one of the members killed, a write waits for it.
+      // Writes may fail, because a two-voter cluster has no quorum while the new member is down.
       while (!ended) if ((await client.put(`load/${written}`, 'x').catch(() => undefined)) !== undefined) written++;
     })();
     const late = await joiner(c.member(0).endpoint);
@@ -110,7 +111,7 @@ it.each(kinds)(
     await writing;
     const members = await client.members();
     expect(members).toHaveLength(2);
-    // Nobody called for the vote, and it is a change all the same.
+    // The automatic promotion must appear in the audit log, although no client requested it.
     if (kind === 'tsetcd')
       expect(readFileSync(auditLog, 'utf8')).toMatch(
         new RegExp(
@@ -121,7 +122,7 @@ it.each(kinds)(
     const there = await c.client(late).get('load/', { prefix: true, limit: 0 });
     expect(there.kvs).toHaveLength(written);
 
-    // The same command line is that of every later start, whoever is there to ask.
+    // Restarting with the same --join command line must work, and must not add another member.
     await late.stop();
     await late.start();
     expect(await client.members()).toHaveLength(2);
@@ -161,7 +162,7 @@ it('--join does not promote a member that reaches only the leader, and logs why'
   const added = await until('the learner', async () => (await client.members()).find((m) => m.isLearner));
   net?.registerId('late', added.ID);
   await until('the missing link to be told', () =>
-    // One peer URL for each direction.
+    // The log line names two peer URLs, one for each direction of the missing link.
     missingLinks(member.log).some((line) => /\bm1\b/.test(line) && line.match(/http:\/\//g)?.length === 2),
   );
   expect(await votes(client)).toBe(false);
@@ -193,7 +194,7 @@ describe('server --join', () => {
     expect(await refusal(await joiner(`127.0.0.1:${nobody}`))).toEqual(withReason('clusterUnavailable'));
     expect(await client.members()).toEqual([own]);
 
-    // Another one was added by hand and never started.
+    // Add a learner manually, and never start it.
     const [free] = await freePorts(1);
     const { member } = await client.call(rpc.Cluster.memberAdd, {
       peerURLs: [`http://127.0.0.1:${free}`],

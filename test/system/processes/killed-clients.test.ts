@@ -1,4 +1,5 @@
-// A client that is killed while it waits for a lock or an election is gone at once, whichever way it came: who asks next does not wait for its lease.
+// Tests that a client killed while waiting for a lock or an election leaves the queue immediately, on every protocol,
+// so that later waiters need not wait for its lease to expire.
 import { type ChildProcess, spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { connect } from 'node:net';
@@ -49,12 +50,12 @@ const killed =
 interface Question {
   readonly path: string;
   readonly body: string;
-  /** The same by gRPC. */
+  /** The gRPC method and message for the same request. */
   readonly method: string;
   readonly message: Uint8Array;
 }
 
-/** Each asks and returns the way to be killed. */
+/** For each protocol, a function that sends the request and returns a function that kills the client. */
 const ways: Readonly<Record<string, (question: Question) => Promise<() => void>>> = {
   'HTTP/1.1': async ({ path, body }) => killed(spawn('curl', ['-s', '-d', body, `http://127.0.0.1:${plain}${path}`])),
   'HTTP/1.1 by TLS': async ({ path, body }) =>
@@ -105,7 +106,7 @@ describe.each(Object.entries(ways))('a client connected through %s', (way, ask) 
               method: Election.campaign.path,
               message: Election.campaign.request.encode({ name: Buffer.from(name), value: Buffer.from('v'), lease }),
             };
-      // Somebody is before it.
+      // Create an earlier holder, so that the client has to wait.
       await client.put(`${name}/0`, 'first');
       const kill = await ask(question);
       const waiting = (): Promise<number> => client.get(`${name}/`, { prefix: true }).then(({ kvs }) => kvs.length);

@@ -1,4 +1,5 @@
-// Lines of a real etcd 3.7.1 that a member writes too, with their fields: start, compaction, defragmentation, snapshot, auth, elections, a stop.
+// Tests that a member logs the same messages and fields as etcd 3.7.1 for start-up, compaction, defragmentation,
+// snapshots, auth, elections and shutdown.
 import { afterEach, expect, it } from 'vitest';
 import { connect, rpc } from '../../../src/client/index.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
@@ -11,10 +12,12 @@ afterEach(async () => {
   for (const fn of undo.splice(0).reverse()) await fn();
 });
 
-/** Message, level, and its own fields in order; a message that names members begins with its pattern. */
+/**
+ * An expected log line: message, level and field names in order. A message that names members is given as a pattern.
+ */
 type Wanted = readonly [string | RegExp, string, ...string[]];
 
-/** Not compared. Only a member that others told of its removal adds `unless`. */
+/** Fields that are not compared. `unless` appears only if a member learns of its removal from its peers. */
 const common = new Set(['level', 'ts', 'logger', 'caller', 'msg', 'unless']);
 
 function check(log: string, wanted: readonly Wanted[]): void {
@@ -116,7 +119,7 @@ it("a single member logs etcd's messages with the same levels and fields", { tim
     ['granted a role to a user', 'info', 'user-name', 'user-roles', 'added-role-name'],
     ['ignored grant role request to a user', 'warn', 'user-name', 'user-roles', 'duplicate-role-name'],
     ['created a role', 'info', 'role-name'],
-    // Here the lengths of the keys, never the keys.
+    // tsetcd logs the lengths of the keys, never the keys themselves.
     ['granted/updated a permission to a user', 'info', 'user-name', 'permission-name', 'key-size', 'range-end-size'],
     ['revoked a permission on range', 'info', 'role-name', 'key-size', 'range-end-size'],
     ['deleted a role', 'info', 'role-name'],
@@ -149,7 +152,7 @@ it("a single member logs etcd's messages with the same levels and fields", { tim
     ],
     ...['discovery-cacert', 'discovery-user'],
   ]);
-  // And again: what a restart finds.
+  // Restart the member to check the recovery messages.
   await member.start();
   await member.stop();
   check(member.log, [

@@ -1,4 +1,4 @@
-// Members that start with empty directories while others were restored from a backup get the data from those.
+// Tests clusters in which only some members were restored from a backup, while the others start with empty directories.
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
@@ -16,7 +16,10 @@ async function backUp(member: MemberProcess): Promise<string> {
   return file;
 }
 
-/** Stops all members after a backup, removes their data, and restores it for `restored`, or another backup for `others`. */
+/**
+ * Takes a backup, kills and wipes all members, and restores those in `restored`. `others` maps a member's index to a
+ * different backup file.
+ */
 async function restoreFor(
   restored: readonly number[],
   fill: (client: Client) => Promise<unknown> = (client) => client.put('old', 'value'),
@@ -41,7 +44,7 @@ async function restoreFor(
   }
 }
 
-/** Waits until a member talks to others. */
+/** Waits until a member responds on its peer port. */
 const runs = ({ options }: MemberProcess): Promise<unknown> =>
   until('the member to run', async () => {
     const answer = await httpGet(`http://127.0.0.1:${options.peerPort}/members`).catch(() => undefined);
@@ -78,7 +81,7 @@ describe.each<ServerKind>(['tsetcd', 'etcd'])('a partially restored cluster whos
     for (const m of cluster.members.slice(0, 2)) await m.ready();
     await cluster.member(2).start();
     expect(await cluster.client(cluster.member(2)).call(rpc.Auth.userList, {})).toMatchObject({ users: ['ann'] });
-    // Its own copy, when the others have followed it.
+    // Make another change, and check that the member's own copy still matches the others'.
     await cluster.client(cluster.member(2)).call(rpc.Auth.userAdd, { name: 'bob', password: 'secret' });
     await cluster.converged();
   }, 300_000);
@@ -118,12 +121,13 @@ describe.each<ServerKind>(['tsetcd', 'etcd'])('a partially restored cluster whos
     expect(last.log).toContain('"reason":"memberLacksBackup"');
     for (const m of cluster.members.slice(0, 2)) await m.ready();
     expect(await valueOn(a, 'old')).toBe('value');
-    // Nor while they are away: with others like it, it would elect a leader.
+    // It must also refuse while the restored members are down, since empty members could elect a leader among
+    // themselves.
     for (const m of cluster.members.slice(0, 2)) await m.stop();
     last.spawn();
     expect(await last.exit).toEqual({ code: 20, signal: null });
     expect(last.log).toContain('this one lacks data from it');
-    // With others like it, it would serve without the backup.
+    // The error must not suggest the override, which would let empty members serve without the restored data.
     expect(last.log).not.toContain('--unsafe-skip-fencing');
   }, 300_000);
 
@@ -133,7 +137,7 @@ describe.each<ServerKind>(['tsetcd', 'etcd'])('a partially restored cluster whos
     for (const m of [a, b]) m.spawn();
     for (const m of [a, b]) await m.ready();
     for (let i = 0; i < 30; i++) await cluster.client(b).put('new', `${i}`);
-    // A supervisor starts it again, when it has taken a snapshot of the others' log and its own data.
+    // The member must also exit on a restart, when it has a snapshot that combines its peers' log with its own data.
     for (let i = 0; i < 2; i++) {
       last.spawn({ ETCD_SNAPSHOT_COUNT: '10' });
       expect(await last.exit).toEqual({ code: 20, signal: null });

@@ -1,4 +1,4 @@
-// What other programs see of a member in the process table, and what the end of its terminal does to it. Linux.
+// Tests how a member appears in the Linux process table, and how it handles SIGHUP.
 import { execFileSync, spawn } from 'node:child_process';
 import { readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
@@ -18,7 +18,7 @@ describe.skipIf(process.platform !== 'linux')('a member', () => {
     try {
       const shown = execFileSync('ps', ['-ww', '-C', name, '-o', 'pid=,args='], { encoding: 'utf8' });
       const own = shown.split('\n').find((line) => line.trim().startsWith(`${member.pid} `)) ?? '';
-      // The first word is the program: kube-bench takes no other line.
+      // kube-bench finds the process only if the program name is the first word of its command line.
       expect(own.trim().split(' ')[1]?.split('/').at(-1)).toBe(name);
       for (const word of ['--data-dir', member.options.dataDir, '--listen-client-urls', member.url])
         expect(own).toContain(word);
@@ -43,7 +43,7 @@ describe.skipIf(process.platform !== 'linux')('a member', () => {
     const member = await startSingleMember();
     try {
       member.child?.kill('SIGHUP');
-      // A later signal is handled after an earlier one.
+      // Signals are handled in order, so the log line for SIGUSR1 shows that SIGHUP has been handled.
       member.child?.kill('SIGUSR1');
       await until('the next signal to be handled', () => member.log.includes('received signal; ignored'));
       expect((await httpGet(`${member.url}/health`)).status).toBe(200);

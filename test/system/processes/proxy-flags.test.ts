@@ -1,4 +1,5 @@
-// Command lines that the gateway and the gRPC proxy refuse: in etcd's words, and, where a real etcd is at hand, as that does it.
+// Tests that the gateway and the gRPC proxy reject invalid flags with etcd's messages, and compares with etcd if
+// installed.
 import { symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -10,7 +11,7 @@ symlinkSync(program, etcd);
 
 const real = referenceProgram('etcd');
 
-/** What people are told: log lines left out. */
+/** Returns a command's output without its JSON log lines. */
 const told = (r: RunResult): string =>
   `${r.stdout}\n${r.stderr}`
     .split('\n')

@@ -1,4 +1,5 @@
-// Members that come back without their disks, or with those of a backup, while another one has its data.
+// Tests clusters in which some members restart with empty or restored data, while another member still has its old
+// data.
 import { rmSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
 import { expect, it } from 'vitest';
@@ -18,7 +19,7 @@ it('a member with old data refuses to join a re-bootstrapped cluster, and can be
   cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'] });
   const [a, b, last] = [cluster.member(0), cluster.member(1), cluster.member(2)];
   await cluster.client(last).put('old', 'value');
-  // The old log has to be the newer one for raft.
+  // Raise the term, so that raft would consider the old log more up to date than the new cluster's.
   for (const m of [a, b]) await cluster.moveLeader(m);
   for (const m of cluster.members) await m.stop('SIGKILL');
   for (const m of [a, b]) rmSync(m.options.dataDir, { recursive: true });
@@ -42,7 +43,7 @@ it('a member with old data refuses to join a re-bootstrapped cluster, and can be
     ]);
   expect(parseFailure(await rescue())).toEqual(exitsWith(1, 'clusterBootstrappedAgain', last.options.dataDir));
 
-  // Without a leader, the longer log would win the election.
+  // Restart all members together. With no leader, raft alone would let the old member's log win the election.
   for (const m of [a, b]) await m.stop();
   for (const m of [last, a, b]) m.spawn();
   expect(await last.exit).toEqual({ code: 20, signal: null });
@@ -82,7 +83,7 @@ it('the vote of an etcd member that lost its data is ignored, so acknowledged wr
   cluster = await ProcessCluster.start({ kinds: ['etcd', 'tsetcd', 'tsetcd'] });
   const [emptied, behind, late] = [cluster.member(0), cluster.member(1), cluster.member(2)];
   await cluster.moveLeader(late);
-  // A member that is killed remembers what it knew to be committed, which comes with later writes.
+  // Write several times, because a member persists an entry's commit index only with later writes.
   for (const key of ['old', 'later', 'last']) await cluster.client(behind).put(key, 'value');
   await behind.stop('SIGKILL');
   await cluster.client(late).put('new', 'value');
@@ -98,11 +99,11 @@ it('the vote of an etcd member that lost its data is ignored, so acknowledged wr
 it('--force-new-cluster is not blocked by an empty peer that keeps restarting', async () => {
   cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'] });
   const [survivor, emptied, gone] = [cluster.member(0), cluster.member(1), cluster.member(2)];
-  // A forced start keeps what its member knew to be committed, which comes with later writes.
+  // --force-new-cluster keeps only entries recorded as committed. Write several times, since later writes record that.
   for (const key of ['old', 'later', 'last']) await cluster.client(survivor).put(key, 'value');
   for (const m of cluster.members) await m.stop('SIGKILL');
   rmSync(emptied.options.dataDir, { recursive: true });
-  // Nobody tells it who the members are, so it keeps starting.
+  // A peer that never responds keeps the empty member in start-up, waiting for the member list.
   const held = new Set<Socket>();
   const mute = createServer((socket) => void held.add(socket.on('error', () => undefined))).listen(
     gone.options.peerPort,

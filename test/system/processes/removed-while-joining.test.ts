@@ -1,4 +1,5 @@
-// A member that joins a cluster of which it is no part any more, against a peer of the test's own: etcd's member dials its streams at once, and ends.
+// Tests a member that is removed while joining, using a mock peer. Like etcd, it must open its raft streams
+// immediately, learn of its removal, and exit.
 import { createServer, type Server } from 'node:http';
 import { join } from 'node:path';
 import { afterEach, expect, it } from 'vitest';
@@ -55,7 +56,7 @@ it('a joining member exits if it is removed before receiving data, also after a 
       args: ['--initial-cluster-state', 'existing'],
     });
 
-  // Not known yet by a member that lags behind: dialled again and again, until it is.
+  // At first the peer responds with 404, as a lagging member would. The new member keeps reconnecting.
   member = joining('later');
   member.spawn();
   await until('both streams to be dialled', () => dialled.size === 2, 60_000);
@@ -63,7 +64,7 @@ it('a joining member exits if it is removed before receiving data, also after a 
   await member.stop('SIGKILL');
   removed = true;
 
-  // Nothing is in its store that would name a peer.
+  // After a restart the member must contact the peer again, although its store does not list any peers yet.
   dialled.clear();
   member.spawn();
   expect(await member.exit).toEqual({ code: 0, signal: null });

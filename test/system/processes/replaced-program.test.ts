@@ -1,4 +1,5 @@
-// A package manager or a build replaces the program's files while a member runs: the member goes on, with parts that it had not used before.
+// Tests that a running member keeps working, even with features it has not used yet, after an upgrade or a build
+// replaces its program files.
 import { cpSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -17,7 +18,7 @@ it('a member keeps serving after its program files are removed', async () => {
   const client = connect({ endpoints: [member.endpoint] });
   try {
     rmSync(join(dir, 'dist'), { recursive: true });
-    // Many writes at once want the thread for the log, and a password wants the thread for hashes.
+    // Concurrent writes start the WAL worker thread, and adding a user starts the password hashing thread.
     for (let round = 0; round < 10; round++)
       await Promise.all(Array.from({ length: 50 }, (_, i) => client.put(`k/${i}`, 'x'.repeat(200))));
     await client.call(Auth.userAdd, { name: 'root', password: 'secret' });

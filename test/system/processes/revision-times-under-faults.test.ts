@@ -1,9 +1,8 @@
 // @module-tag long
 /**
- * `get --at` in real clusters: members are paused, killed, cut off and reached late, while others write.
- * Each answer to the question which revision there was at a time must be right. The full form:
- *
- *     TSETCD_FULL=1 TSETCD_SEED=7 npx vitest run test/system/processes/revision-times-under-faults.test.ts
+ * Tests that `get --at` maps each time to the right revision while members are paused, killed, partitioned and delayed
+ * under writes. For the long run:
+ * TSETCD_FULL=1 TSETCD_SEED=7 npx vitest run test/system/processes/revision-times-under-faults.test.ts
  */
 // @module-tag slow
 import { expect, it } from 'vitest';
@@ -27,7 +26,7 @@ interface Write {
 class Trial {
   readonly #cluster: ProcessCluster;
   readonly #random: () => number;
-  /** For writes: how many there are depends on the machine. */
+  /** Writes use a separate random generator, because their number depends on the machine's speed. */
   readonly #writeRandom: () => number;
   readonly #writes: Write[] = [];
   readonly events: string[] = [];
@@ -42,7 +41,7 @@ class Trial {
     this.#writeRandom = random(seed + 1);
   }
 
-  /** An entry of etcd has no time of its own, and gets that at which it arrives. */
+  /** Limits network delays in mixed clusters, because etcd's entries carry no timestamp and are dated on arrival. */
   get #delayMsMax(): number {
     return this.#cluster.members.some(({ options }) => options.kind === 'etcd') ? 4000 : Infinity;
   }
@@ -65,7 +64,7 @@ class Trial {
         const { header } = await this.#cluster.client(member).put(`k${pick(50)}`, 'value');
         this.#writes.push({ revision: Number(header?.revision), sentMs, ackedMs: Date.now() });
       } catch {
-        // It may have been written all the same.
+        // A failed put may still have been applied.
       }
       await sleep(pick(4) === 0 ? pick(1500) : pick(20));
     }
@@ -104,7 +103,7 @@ class Trial {
         await sleep(ms);
         break;
       case 5:
-        // Nothing shows the member that it is told later and later.
+        // Increase the delay gradually, so that the member cannot notice that its messages are late.
         for (let delayMs = 0; delayMs < Math.min(ms, this.#delayMsMax); delayMs += 30) {
           for (const other of others) net?.delay(other, name, delayMs);
           await sleep(100);
@@ -126,7 +125,7 @@ class Trial {
     const { members } = this.#cluster;
     for (const m of members) await m.ready();
     await this.#cluster.converged();
-    // Members ask each other for what they missed.
+    // Retry, because members need time to fetch missing timestamps from each other.
     for (let i = 0; i < 4 && (i === 0 || this.wrong.length > 0); i++) {
       await sleep(7000);
       this.wrong = [];

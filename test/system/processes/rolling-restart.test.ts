@@ -1,5 +1,5 @@
-// Three members are restarted in turn, in order, under writing clients: not one write is left in doubt, by our library or by etcd's Go client. With 1,000 clients,
-// and the same on etcd: node test/bench/rolling-restart.mjs
+// Tests that a graceful rolling restart of three members leaves no write with an unknown outcome, with our library and
+// with etcd's Go client. `node test/bench/rolling-restart.mjs` does this with 1,000 clients, and also on etcd.
 import { spawn } from 'node:child_process';
 import { afterEach, expect, it, vi } from 'vitest';
 import { Client } from '../../../src/client/client.ts';
@@ -18,7 +18,7 @@ const pauseMs = 50;
 let cluster: ProcessCluster;
 afterEach(() => cluster.remove());
 
-/** Each member once, with writes between. */
+/** Restarts each member in turn, waiting for successful writes between the steps. */
 async function restartAll(written: () => Promise<void>): Promise<void> {
   for (const member of cluster.members) {
     await written();

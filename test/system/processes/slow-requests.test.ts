@@ -1,4 +1,5 @@
-// What the log tells of slow requests: fields and numbers as etcd 3.7.1 gives them, but for the keys, of which only the lengths are shown.
+// Tests that slow requests are logged with the same fields and counts as in etcd 3.7.1, except that keys are replaced
+// by their lengths.
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { connect, rpc, type Client } from '../../../src/client/index.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
@@ -16,7 +17,7 @@ afterAll(() => client?.close());
 
 type Line = Readonly<Record<string, unknown>>;
 
-/** The lines of one message that came after `from` characters of log and that `wanted` takes. */
+/** Waits for log lines after offset `from` that have this message and satisfy `wanted`, and returns them. */
 async function lines(from: number, message: string, wanted: (line: Line) => boolean = () => true): Promise<Line[]> {
   return until(`a line "${message}"`, () => {
     const found = member.log

@@ -1,4 +1,4 @@
-// A member that sends its spans to a collector of our own: what arrives, and what happens when the collector does not.
+// Tests the trace spans that a member exports to a mock collector, and its behaviour when the collector fails.
 import { createServer, type Server } from 'node:net';
 import { afterEach, expect, it } from 'vitest';
 import { KV, Lease, Watch } from '../../../src/api/gen/methods.ts';
@@ -28,7 +28,7 @@ interface Collector {
   readonly port: number;
   readonly spans: Span[];
   resource: readonly KeyValue[];
-  /** From now on every call fails. */
+  /** While this is set, the collector fails every call. */
   broken: boolean;
   calls: number;
 }
@@ -45,7 +45,7 @@ async function collector(): Promise<Collector> {
     }
     for (const r of call.request.resourceSpans) {
       state.resource = r.resource?.attributes ?? [];
-      // The bytes are views of what came over the socket.
+      // Copy the IDs, because the decoded bytes point into the socket's buffer.
       for (const s of r.scopeSpans)
         for (const x of s.spans)
           spans.push({
@@ -104,7 +104,7 @@ it('tracing exports the spans of sampled calls, including WAL and apply spans', 
   const sink = await collector();
   const member = await traced(sink.port);
   const channel = channelTo(member);
-  // Not sampled: no parent says so, and the rate is 0. Nor is one whose parent says no.
+  // The sampling rate is 0, so a call without a parent span is not traced. Neither is one with an unsampled parent.
   await channel.unary(KV.put, { key: utf8Bytes('silent'), value: utf8Bytes('1') });
   const unsampled = { metadata: { traceparent: `00-${'1'.repeat(32)}-b7ad6b7169203331-00` } };
   await channel.unary(KV.put, { key: utf8Bytes('silent'), value: utf8Bytes('1') }, unsampled);
@@ -136,7 +136,7 @@ it('tracing exports the spans of sampled calls, including WAL and apply spans', 
     const text = await (await fetch(`${member.url}/metrics`)).text();
     return /grpc_server_handled_total\{grpc_code="Canceled",grpc_method="Watch"[^}]*\} 1/.test(text);
   });
-  // A stop sends what waits.
+  // A graceful shutdown flushes the pending spans.
   await member.stop();
 
   const names = sink.spans.map((s) => s.name);
@@ -152,7 +152,7 @@ it('tracing exports the spans of sampled calls, including WAL and apply spans', 
   expect(hex(call.parentSpanId)).toBe('b7ad6b7169203331');
   expect([call.kind, call.flags]).toEqual([2, 0x301]);
   expect(attribute(call.attributes, 'rpc.response.status_code')).toBe('OK');
-  // The names that etcd's instrumentation gives them.
+  // The attribute names must match those of etcd's instrumentation.
   expect(call.attributes.map((a) => a.key)).toEqual([
     ...['rpc.method', 'rpc.system.name', 'server.address', 'server.port', 'rpc.response.status_code'],
   ]);
@@ -214,7 +214,7 @@ it('tracing exports the configured service name and instance ID', { timeout: 120
   await until('a span', () => sink.spans.length > 0);
   expect(attribute(sink.resource, 'service.name')).toBe('store');
   expect(attribute(sink.resource, 'service.instance.id')).toBe('instance-1');
-  // A root of its own.
+  // A call without a parent starts a root span.
   expect(sink.spans.find((s) => s.name === 'etcdserverpb.KV/Put')!.parentSpanId.length).toBe(0);
 });
 

@@ -1,4 +1,4 @@
-// A member under `ulimit -v`: V8 aborts it if reserved addresses leave none for a heap or a thread.
+// Tests a member under `ulimit -v`. If it reserves too much address space, V8 aborts when creating a heap or a thread.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync, rmSync } from 'node:fs';
@@ -17,7 +17,7 @@ it.runIf(process.platform === 'linux')(
     const member = await startSingleMember();
     const client = connect({ endpoints: [member.endpoint] });
     try {
-      // Enough for a separate thread to build the index.
+      // Write enough data that the index is rebuilt in a worker thread.
       for (let i = 0; i < 70; i++) await client.put(`big${i}`, Buffer.alloc(1_000_000, 'x'));
       await member.stop('SIGKILL');
       const { dataDir, peerPort } = member.options;

@@ -1,4 +1,5 @@
-// Whatever a client sends, it gets etcd's error, and the member lives on. Where a real etcd is installed both get the same and must say the same.
+// Tests that invalid requests get etcd's errors and never crash the member. If etcd is installed, it gets the same
+// requests and must respond identically.
 // Longer: TSETCD_FULL=1 npm test test/system/robustness/bad-input
 // @module-tag long
 import { connect as connectHttp2, constants, type ClientHttp2Session } from 'node:http2';
@@ -46,7 +47,7 @@ afterAll(async () => {
 });
 
 afterEach(async () => {
-  // It lives, it is the same process, and it writes.
+  // After each test, the original process must still be healthy and accept writes.
   expect(ours.child?.exitCode).toBeNull();
   expect((await httpGet(`${ours.url}/health`)).status).toBe(200);
   await clients[0]?.put('alive', 'yes');
@@ -174,7 +175,7 @@ interface Answer {
   readonly message: string | undefined;
 }
 
-/** One gRPC request by hand. */
+/** Sends one raw gRPC request over HTTP/2. */
 function post(
   session: ClientHttp2Session,
   path: string,
@@ -201,7 +202,7 @@ function post(
     stream.on('response', take);
     stream.on('trailers', take);
     stream.on('data', () => undefined);
-    // protobuf for Go makes one of the spaces in its words an unbreakable one, by a hash of the program.
+    // Depending on the build, Go's protobuf library uses a non-breaking space in its error messages.
     stream.on('close', () => resolve({ http, code, message: message?.replace('%C2%A0', ' ') }));
     stream.on('error', (e: NodeJS.ErrnoException) => (code === undefined ? reject(e) : undefined));
     stream.setTimeout(1500, () => stream.close(constants.NGHTTP2_CANCEL));
@@ -283,7 +284,7 @@ describe('a malformed gRPC request', () => {
         );
         return { path: m.path, body: message(body) };
       });
-      // A session of its own: cancelling many calls ends it.
+      // Use a separate connection, because the server may close it when many calls are cancelled.
       const session = connectHttp2(ours.url);
       session.on('error', () => undefined);
       // Locks and campaigns may wait for ever: the time limit of `post` cancels them.
@@ -322,7 +323,7 @@ describe('the client port', () => {
     const garbage = (): Uint8Array => Uint8Array.from({ length: 1 + (random.u32() % 3000) }, () => random.u32() & 255);
     for (let i = 0; i < (full ? 300 : 10); i++) await sent(garbage());
     for (let i = 0; i < (full ? 300 : 10); i++) await sent(preface, garbage());
-    // After proper settings.
+    // Also send garbage after a valid SETTINGS frame.
     for (let i = 0; i < (full ? 300 : 10); i++)
       await sent(preface, Uint8Array.from([0, 0, 0, 4, 0, 0, 0, 0, 0]), garbage());
   }, 600_000);

@@ -1,4 +1,5 @@
-// Three members as processes: write anywhere, kill anyone, fall behind, come and go. Short here; longer: TSETCD_FULL=1 npx vitest run test/system/robustness/cluster.test.ts
+// Tests a cluster of three processes: writes through each member, kills, catch-up and membership changes.
+// Longer: TSETCD_FULL=1 npx vitest run test/system/robustness/cluster.test.ts
 // @module-tag long
 import { connect as dial } from 'node:net';
 import { request as httpRequest } from 'node:http';
@@ -59,7 +60,7 @@ describe(`a three-member cluster (${kills} kills, seed ${seed})`, () => {
     await cluster.client(leader).put('moved', 'x');
   }, 30_000);
 
-  // Before any other: after a snapshot was sent its sender keeps the log whole for a while.
+  // This must be the first test that needs a snapshot, because a leader pauses log compaction after sending one.
   it('catches up a lagging member with a snapshot', async () => {
     const leader = await cluster.leader();
     const behind = cluster.members.find((m) => m !== leader) as MemberProcess;
@@ -71,7 +72,7 @@ describe(`a three-member cluster (${kills} kills, seed ${seed})`, () => {
     await cluster.converged();
     expect(behind.log).toContain('"msg":"applied snapshot"');
     await cluster.client(behind).put('behind/after', 'x');
-    // Once more from its own files.
+    // The member must also be able to restart from the snapshot that it received.
     await behind.stop('SIGKILL');
     await behind.start();
     await cluster.converged();
@@ -155,7 +156,7 @@ describe(`a three-member cluster (${kills} kills, seed ${seed})`, () => {
         },
       ),
     );
-    // The leader knows of it first.
+    // Retry, because the new member learns of its promotion later than the leader.
     await until('the promoted member to take writes', () =>
       cluster
         .client(joiner)
@@ -166,7 +167,7 @@ describe(`a three-member cluster (${kills} kills, seed ${seed})`, () => {
         ),
     );
 
-    // Its own removal ends the leader, in order.
+    // A leader that is removed shuts down gracefully.
     const gone = await cluster.id(leader);
     await until('the removal', () =>
       client.call(rpc.Cluster.memberRemove, { ID: gone }).then(
@@ -184,7 +185,7 @@ describe(`a three-member cluster (${kills} kills, seed ${seed})`, () => {
     leader.spawn();
     const again = await leader.exit;
     expect(leader.log.slice(before)).toContain('permanently removed from the cluster');
-    // The exit status of a data directory that is refused.
+    // Status 20 means that the data directory was rejected.
     expect(again).toEqual({ code: 20, signal: null });
     leader.child = undefined;
     cluster.members.splice(cluster.members.indexOf(leader), 1);

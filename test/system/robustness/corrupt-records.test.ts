@@ -1,4 +1,4 @@
-// The disk of one member changes what was written. The others have it, so the member repairs itself: while it runs, and before it starts.
+// Tests that a member repairs corrupt records on its disk from its peers, both while running and at start-up.
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, it } from 'vitest';
@@ -10,7 +10,7 @@ const sector = 4096;
 let cluster: ProcessCluster;
 afterEach(() => cluster.remove());
 
-/** Three members with the same keys; one that does not lead is stopped. */
+/** Starts and fills a three-member cluster, then stops a follower with `signal` and returns it. */
 async function stoppedBy(signal: NodeJS.Signals): Promise<MemberProcess> {
   cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'] });
   const client = cluster.client(cluster.member(0));
@@ -22,7 +22,7 @@ async function stoppedBy(signal: NodeJS.Signals): Promise<MemberProcess> {
   return victim;
 }
 
-/** Changes the stored log from where a text stands in it. */
+/** Corrupts the store's segment files by calling `change` at the offset where `text` occurs. */
 function damage(victim: MemberProcess, text: string, change: (bytes: Buffer, at: number) => void): void {
   const snap = join(victim.options.dataDir, 'member/snap');
   for (const name of readdirSync(snap, { recursive: true, encoding: 'utf8' })) {

@@ -1,5 +1,5 @@
-// One member's store is changed behind its back. The checks find it (F-10): at its start, now and then, and after a compaction; then the CORRUPT
-// alarm names that member, and writes are refused until an operator has dealt with it.
+// Tests that the start-up, periodic and post-compaction checks detect a member with diverged data (F-10). The CORRUPT
+// alarm must name that member, and block writes until an operator intervenes.
 import { afterEach, describe, expect, it } from 'vitest';
 import { rpc } from '../../../src/client/index.ts';
 import { corruptStore } from '../../support/store/corrupt-store.ts';
@@ -11,7 +11,7 @@ let cluster: ProcessCluster;
 let victim: MemberProcess;
 let victimId: bigint;
 
-/** Three members with the same content; one that does not lead is stopped and has another value of `k` than the others. */
+/** Starts and fills a three-member cluster, then stops a follower and changes the value of `k` in its store. */
 async function begin(args: readonly string[]): Promise<void> {
   cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'], args });
   const client = cluster.client(cluster.member(0));
@@ -38,14 +38,14 @@ async function alarmed(): Promise<void> {
         (e: unknown) => e instanceof Error && e.message.includes('etcdserver: corrupt cluster'),
       ),
     );
-    // Reads go on, as etcd's do.
+    // As in etcd, reads still work during the alarm.
     await client.get('k', { serializable: true });
   }
   const health = await fetch(`${victim.url}/health`);
   expect([health.status, ((await health.json()) as { health: string }).health]).toEqual([503, 'false']);
 }
 
-/** Stop, throw the data away, and join anew: what the manual says. */
+/** Repairs the cluster as the manual describes: removes the member, and adds it again with empty data. */
 async function mend(): Promise<void> {
   const other = cluster.client(cluster.members.find((m) => m !== victim) as MemberProcess);
   await until('the removal', () =>
@@ -57,7 +57,7 @@ async function mend(): Promise<void> {
   await victim.exit;
   victim.child = undefined;
   cluster.members.splice(cluster.members.indexOf(victim), 1);
-  // Only now: the check would raise it again.
+  // Disarm the alarm only after the removal, or the next check would raise it again.
   await other.call(rpc.Maintenance.alarm, { action: 2, memberID: victimId, alarm: 2 });
   const joiner = await cluster.addMember('again', 'tsetcd', async (url) => {
     await until('the members to be connected', () =>
@@ -84,7 +84,7 @@ describe('a member with diverged data', () => {
     expect(victim.log).toContain('found different hash values from remote peer');
     expect(victim.log).toContain('found data inconsistency with peers');
     await cluster.client(await cluster.leader()).put('k', 'the others serve on');
-    // Its own data back in place of the wrong one it starts.
+    // Once the correct value is restored, the member starts.
     expect(await corruptStore(victim.options.dataDir, 'k', 'right')).toBe(1);
     await victim.start();
     await cluster.converged();

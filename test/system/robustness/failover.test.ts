@@ -1,5 +1,5 @@
-// What a client sees of a cluster that loses members: endpoints that are away, a request under way when its member dies, streams that go on elsewhere;
-// the control tool beside a real etcdctl where that is installed.
+// Tests client failover: unreachable endpoints, requests in flight when a member dies, and streams that resume on
+// another member. The CLI is compared with etcdctl if that is installed.
 import { beforeAll, describe, expect, it } from 'vitest';
 import { Code, connect, EtcdError } from '../../../src/client/index.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
@@ -31,7 +31,7 @@ describe('a client of three members', () => {
     for (let i = 0; i < 4; i++) await client.put('k', `${i}`);
     const watcher = client.watch('k');
     await until('the watch', () => watcher.id >= 0);
-    // Far below the time to connect.
+    // This is well below the dial timeout, so the client did not wait for the dead endpoint.
     expect(performance.now() - began).toBeLessThan(10_000);
     client.close();
     const r = await tool([
@@ -102,7 +102,7 @@ describe('a client of three members', () => {
     await until('the watch', () => watcher.id >= 0);
     await pinned.get('k');
     const before = await startedPuts(leader);
-    // Without the others it can only wait.
+    // Pause the followers, so that writes to the leader stay pending.
     for (const m of followers) m.child?.kill('SIGSTOP');
     const etcdctl = referenceProgram('etcdctl');
     const [ours, theirs] = [[launcher, program], etcdctl === undefined ? undefined : [etcdctl]].map((command, i) =>
@@ -136,14 +136,14 @@ describe('a client of three members', () => {
     for (const m of followers) m.child?.kill('SIGCONT');
     const [mine, real] = [await ours, await theirs];
     expect([mine?.code, mine?.stdout]).toEqual([1, '']);
-    // A tool that was slow to start next to the other may have been told of the time-out before.
+    // If one CLI was slow to start, the other's request may have timed out before the leader was killed.
     const told = /Error: (rpc error: code = Unavailable desc = |etcdserver: request timed out)/;
     expect(mine?.stderr).toMatch(told);
     if (real !== undefined) {
       expect([real.code, real.stdout]).toEqual([mine?.code, mine?.stdout]);
       expect(real.stderr).toMatch(told);
     }
-    // The read is tried again until somebody is there.
+    // The client retries the read until a member can serve it.
     await leader.start();
     expect(await read).toBe(undefined);
     await client.put('during/3', 'v');
@@ -169,7 +169,7 @@ describe('a client of three members', () => {
     await leader.stop('SIGKILL');
     await cluster.leader();
     renewals = 0;
-    // The next leader gives every lease its whole TTL once more: only renewals carry it over twice that.
+    // A new leader resets every lease's TTL, so wait twice the TTL to prove that renewals work.
     await sleep(2 * ttl * 1000);
     expect(await client.getText('leased')).toBe('x');
     expect(lost).toBe(0);
@@ -180,7 +180,7 @@ describe('a client of three members', () => {
   }, 120_000);
 });
 
-/** Puts that have reached a member. */
+/** Returns the number of Put calls that the member has received. */
 async function startedPuts(member: MemberProcess): Promise<number> {
   const { body } = await httpGet(`${member.url}/metrics`, 10_000);
   return Number(/^grpc_server_started_total\{[^}]*grpc_method="Put"[^}]*\} (\d+)$/m.exec(body)?.[1] ?? 0);

@@ -1,4 +1,4 @@
-// The control of failpoints on a running member, as suites written for etcd use it, and points that hold up one stream alone.
+// Tests the failpoint HTTP API that etcd's test suites use, and failpoints that delay only one stream.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, rpc, type Client } from '../../../src/client/index.ts';
 import { failpointNames } from '../../../src/host/failpoints.ts';
@@ -114,7 +114,7 @@ describe('a member with GOFAIL_HTTP', () => {
 
   it('fails a paused keepalive whose lease is revoked in the meantime', async () => {
     await set('beforeCheckpointInLeaseRenew', 'sleep(3000)');
-    // On a busy machine a renewal can be over before the lease is gone.
+    // Retry, because on a busy machine the renewal can finish before the lease is revoked.
     let outcome = '';
     for (let attempt = 0; attempt < 5 && !outcome.includes('requested lease not found'); attempt++) {
       const { ID } = await client.grantLease(100);
@@ -133,7 +133,8 @@ describe('a member with GOFAIL_HTTP', () => {
 
   it('hits beforeWritebackBuf only for requests that change data', async () => {
     await set('beforeWritebackBuf', 'off');
-    // What goes through the log and finds nothing to do; the member itself may have something to write meanwhile.
+    // A no-op delete goes through raft but changes nothing. Retry, since the member's own writes also hit the
+    // failpoint.
     await until('a request that wrote nothing', async () => {
       const before = await count('beforeWritebackBuf');
       await client.delete('nothing there');

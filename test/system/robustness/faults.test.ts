@@ -1,5 +1,5 @@
-// What the machine may do to a member: a full or failing disk, a stalled thread pool, a second process on its data, signals, other data.
-// The rules are those of the durability table: D-14, F-1, F-2, F-12, F-14.
+// Tests a member with a full or failing disk, a stalled thread pool, a second process on its data directory, signals
+// and incompatible data. Covers the durability rules D-14, F-1, F-2, F-12 and F-14.
 import { pbkdf2 } from 'node:crypto';
 import { cpSync, existsSync, rmSync } from 'node:fs';
 import { spawn, spawnSync } from 'node:child_process';
@@ -23,7 +23,7 @@ import { mentioning, withReason } from '../../support/error-reason.ts';
 const temp = scratch();
 
 describe('a disk error (F-1)', () => {
-  /** Its threads' syncs of files whose path matches fail once `broken` is set, or writes do. */
+  /** An in-memory disk. Once `broken` is set, the chosen operation (write or sync) fails for matching paths. */
   class FailingDisk extends MemoryDisk {
     broken: { readonly path: RegExp; readonly kind: DiskOp['kind']; readonly code: string } | undefined;
     failures = 0;
@@ -76,7 +76,7 @@ describe('a disk error (F-1)', () => {
     expect(error).toMatchObject({ code });
     expect((error as DiskError).path).toMatch(path);
     await put;
-    // The WAL alone makes a write durable.
+    // Durability depends only on the WAL, so the put is acknowledged unless the WAL is the failing file.
     expect(acknowledged).toBe(path.source !== '\\.wal$');
     expect(disk.failures).toBe(1);
     await running.client.put('k', 'later', { timeoutMs: 200 }).catch(() => undefined);
@@ -193,7 +193,7 @@ describe('the data directory (D-14, F-12)', () => {
     cpSync(member.options.dataDir, dir, { recursive: true });
     const clock = new RealClock();
     const disk: Disk = new RealDisk();
-    // The stop has left an export, which must not outlive this change of the store.
+    // The shutdown exported the store in etcd's format. Discard that export, since the store is about to change.
     expect(reconcileDatabaseFile(disk, `${dir}/member/snap`)).toBe('store');
     const backend = openBackend({
       ...defaultBackendOptions,
@@ -243,7 +243,7 @@ describe('a signal (F-14)', () => {
       watch.send({ createRequest: { key: Buffer.from('k') } });
       keep.send({ ID: lease.ID });
       await until('both streams', () => opened.length === 2);
-      // A lock that waits.
+      // Take the lock, so that a second Lock call is still waiting when the signal arrives.
       await client.call(rpc.Lock.lock, { name: Buffer.from('l'), lease: lease.ID });
       const other = await client.grantLease(100);
       const waiting = client.call(rpc.Lock.lock, { name: Buffer.from('l'), lease: other.ID }).then(
@@ -276,11 +276,11 @@ describe('a signal (F-14)', () => {
       ['INT', '130'],
     ] as const) {
       const script = `"$@" 2>/dev/null & pid=$!; until curl -sf ${member.url}/health >/dev/null; do sleep 0.05; done; kill -${signal} $pid; wait $pid; echo $?`;
-      // A shell without job control starts what runs in the background deaf to SIGINT; Node hears it all the same.
+      // A shell without job control starts background commands with SIGINT ignored, but Node handles it anyway.
       const r = spawnSync('bash', ['-c', script, 'bash', ...args], { encoding: 'utf8', timeout: 30_000 });
       expect(r.stdout.trim(), signal).toBe(code);
     }
-    // A pid namespace of its own needs rights that not everyone has.
+    // Creating a PID namespace needs privileges, so this part is skipped without them.
     const unshare = ['--fork', '--pid', '--kill-child', '--'];
     if (existsSync('/usr/bin/unshare') && spawnSync('unshare', [...unshare, 'true']).status === 0) {
       const script = `"$@" 2>/dev/null & child=$!; until curl -sf ${member.url}/health >/dev/null; do sleep 0.05; done; kill -TERM $(pgrep -P $child); wait $child; echo $?`;
@@ -318,7 +318,7 @@ describe('a stalled thread pool', () => {
     }
     const stalledMs = performance.now() - start;
     expect(stalledMs).toBeGreaterThan(2000);
-    // One put after the other, on cores that the jobs fill up.
+    // The limits are loose, because the puts are sequential and the hashing jobs saturate the CPUs.
     expect(puts).toBeGreaterThan(100);
     expect(slowest.ms).toBeLessThan(1500);
     await until('the pool to be free', () => running === 0);

@@ -3,7 +3,7 @@
 import { connect } from 'node:net';
 
 const [port, kind, seconds, connections = '4'] = process.argv.slice(2);
-/** Counted from the first connection: on a busy machine the program itself may start late. */
+/** The end time of the flood. It is set at the first connection, since start-up may be slow on a busy machine. */
 let until = Infinity;
 const done = { class: kind, connections: 0, bytes: 0, closed: 0, goaways: 0 };
 
@@ -42,11 +42,11 @@ const page = block([
   [':path', '/version'],
   [':authority', 'x'],
 ]);
-/** Everything there is: key \0 up to \0. */
+/** A RangeRequest for all keys (key and range_end are both \0). */
 const everything = message(Buffer.from([0x0a, 1, 0, 0x12, 1, 0]));
 const start = Buffer.concat([Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n'), frame(4, 0, 0)]);
 const batch = (n, make) => Buffer.concat(Array.from({ length: n }, (_, i) => make(i)));
-/** Stream ids go up on each connection. */
+/** Returns a function that builds batches of `n` streams, with the increasing IDs that a connection requires. */
 const streams = (n, make) => {
   let id = 1;
   return () =>
@@ -58,7 +58,7 @@ const streams = (n, make) => {
 };
 const constant = (b) => () => () => b;
 
-/** Of each class, a maker of batches for one connection; the first batch follows the preface. */
+/** For each flood class, creates one connection's generator of frame batches. The first batch follows the preface. */
 const classes = {
   'rapid-reset': () =>
     streams(100, (id) =>
@@ -90,7 +90,7 @@ const classes = {
   },
   priority: constant(batch(200, (i) => frame(2, 0, 1 + 2 * i, Buffer.alloc(5)))),
   'window-update': constant(batch(200, () => frame(8, 0, 0, u32(1)))),
-  // 4 MiB announced, one byte a frame.
+  // Announces a 4 MiB message, and then sends one byte per frame.
   fragments: () => {
     let first = true;
     return () => {
@@ -106,7 +106,7 @@ const classes = {
   },
   headers: () => {
     let id = 1;
-    // Indexed again and again: a small frame that unpacks to much.
+    // Repeated references to one large HPACK entry make a small frame decode to a huge header list.
     const big = Buffer.concat([
       range,
       Buffer.from([0x40]),
@@ -122,9 +122,9 @@ const classes = {
         return b;
       });
   },
-  // Large answers that nobody reads.
+  // Requests large responses, and never reads them.
   'slow-reader': () => streams(4, (id) => Buffer.concat([frame(1, 4, id, range), frame(0, 1, id, everything)])),
-  // Answers that have sent their body and owe its end, whose windows are then taken back below zero; the requests end only afterwards.
+  // Makes the stream windows negative after the response bodies are sent but before END_STREAM, then ends the requests.
   'negative-windows': () => {
     const window = (bytes) => frame(4, 0, 0, Buffer.concat([Buffer.from([0, 4]), u32(bytes)]));
     let id = 1;
@@ -137,9 +137,9 @@ const classes = {
       return Buffer.concat([window(0), ends]);
     };
   },
-  // Calls that never get their end.
+  // Opens streams, and never finishes their requests.
   'open-streams': () => streams(100, (id) => frame(1, 4, id, put)),
-  // Nothing but a busy processor: what the others feel of that alone.
+  // The control case: uses CPU time but sends nothing, to show the effect of CPU contention alone.
   spin: constant(Buffer.alloc(0)),
   garbage: () => () => Buffer.from(Array.from({ length: 2_000 }, () => Math.floor(Math.random() * 256))),
 };
@@ -177,7 +177,7 @@ function open() {
   if (kind === 'slow-reader') socket.pause();
   else
     socket.on('data', (d) => {
-      // GOAWAY, as far as a glance shows.
+      // Detect GOAWAY by its header bytes, without parsing the frames.
       if (d.length >= 9 && d.includes(Buffer.from([7, 0, 0, 0, 0, 0]))) done.goaways++;
     });
   const over = () => {
@@ -185,7 +185,7 @@ function open() {
     alive = false;
     done.closed++;
     socket.destroy();
-    // Who was sent away comes again, but not at once.
+    // Reconnect after a short delay.
     setTimeout(open, 100);
   };
   socket.on('error', over);

@@ -1,5 +1,6 @@
-// Floods of raw HTTP/2 frames, class by class: the member stays up, keeps its memory, serves others, and is itself again at once.
-// Longer, on a machine that is quiet otherwise: TSETCD_FULL=1 [TSETCD_FLOODS=ping,settings] npx vitest run test/system/robustness/floods.test.ts
+// Floods a member with each class of raw HTTP/2 frames. It must stay up, bound its memory, keep serving other clients,
+// and recover immediately. Longer, on an idle machine:
+// TSETCD_FULL=1 [TSETCD_FLOODS=ping,settings] npx vitest run test/system/robustness/floods.test.ts
 // @module-tag slow
 // @module-tag long
 import { spawn } from 'node:child_process';
@@ -18,7 +19,7 @@ const all = [
 ];
 const classes = process.env['TSETCD_FLOODS']?.split(',') ?? all;
 const growthMax = 64 << 20;
-/** Requests a second of the others. */
+/** The well-behaved client's requests per second. */
 const probeRate = 200;
 
 let member: MemberProcess & { remove(): Promise<void> };
@@ -27,7 +28,7 @@ let client: Client;
 const rssAnon = (): number =>
   Number(/RssAnon:\s+(\d+)/.exec(readFileSync(`/proc/${member.pid}/status`, 'utf8'))?.[1]) * 1024;
 
-/** Latencies in ms of puts and gets at a steady rate, until told to stop. */
+/** Sends puts and gets at a steady rate until stopped, and records their latencies in ms. */
 class Probe {
   readonly ms: number[] = [];
   readonly failures: string[] = [];
@@ -72,7 +73,7 @@ async function probe(ms: number): Promise<Probe> {
   return p;
 }
 
-/** On another core, and behind everybody else there. */
+/** Runs flood.mjs in a separate process at the lowest CPU priority. */
 function flood(kind: string): Promise<{ connections: number; bytes: number; closed: number; goaways: number }> {
   return new Promise((resolve, reject) => {
     const args = [
@@ -97,7 +98,7 @@ function flood(kind: string): Promise<{ connections: number; bytes: number; clos
 beforeAll(async () => {
   member = await startSingleMember({ args: ['--log-level', 'error'] });
   client = connect({ endpoints: [member.endpoint], requestTimeoutMs: 30_000 });
-  // Something to read for who asks for everything.
+  // Store 4 MB, so that the floods that read all keys get large responses.
   const value = Buffer.alloc(100_000, 1);
   for (let i = 0; i < 40; i++) await client.put(`big/${i}`, value);
   await probe(full ? 5_000 : 1_000);
@@ -116,11 +117,11 @@ describe(`a member under an HTTP/2 flood for ${seconds} s`, () => {
       const sent = await flood(kind);
       clearInterval(watching);
       await during.end();
-      // Within a second everything is as it was.
+      // Give the member one second to recover before measuring again.
       await sleep(full ? 1_000 : 0);
       const after = full ? await probe(2_000) : undefined;
       expect(member.child?.exitCode).toBe(null);
-      // A machine that is busy with other things may hold up anybody; where it is measured nobody is.
+      // Requests can time out on a busy machine, so only the full run, which needs an idle one, forbids failures.
       if (full) expect(during.failures).toEqual([]);
       expect(during.ms.length, during.failures[0]).toBeGreaterThan(0);
       expect(sent.bytes).toBeGreaterThan(0);
@@ -135,7 +136,7 @@ describe(`a member under an HTTP/2 flood for ${seconds} s`, () => {
         const ms = [before, during, after].map((p) => `${p.p(0.5).toFixed(2)}/${p.p(0.99).toFixed(2)}`);
         console.log(`FLOOD | ${[...row, ...ms].join(' | ')} |`);
       }
-      // On a machine that is busy otherwise memory comes back late.
+      // On a busy machine, memory may take a while to be released.
       await until('memory within its limit', () => rssAnon() - memory <= growthMax, 60_000);
       if (full) expect(peak - memory).toBeLessThanOrEqual(growthMax);
       await client.get('probe/0');

@@ -19,7 +19,7 @@ export interface Change {
 }
 
 export class History {
-  /** By revision: what was acknowledged, completed by `complete` with what happened unanswered. */
+  /** The acknowledged changes by revision. `complete` adds those that were applied without a response. */
   readonly changes = new Map<number, readonly Change[]>();
   highest = 1;
   #fed = 1;
@@ -45,7 +45,9 @@ export class History {
     }
   }
 
-  /** Everything acknowledged is there, in its place; unanswered writes that happened are taken over. */
+  /**
+   * Checks that each acknowledged write exists at its revision, and records unacknowledged writes that were applied.
+   */
   async complete(client: Client, from: number): Promise<number> {
     const seen = new Map<number, Change[]>();
     const end = (await client.get('x', { countOnly: true })).header?.revision ?? 0;
@@ -80,7 +82,7 @@ export class History {
     return end;
   }
 
-  /** The hash that the revisions so far have to have, after a compaction to `compacted`. */
+  /** Returns the expected hash at `revision`, after a compaction at `compacted`. */
   async hash(revision: number, compacted: number): Promise<{ hash: number; compactRevision: number }> {
     this.#oracle ??= await startMember();
     const { client } = this.#oracle;

@@ -1,4 +1,4 @@
-/** A member in this process on any disk: a copy of a data directory in memory, or one that fails. */
+/** Starts an in-process member on a given `Disk`, such as an in-memory copy of a data directory or a failing disk. */
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Disk } from '../../../src/base/disk.ts';
@@ -16,7 +16,7 @@ import { createTokenProvider } from '../../../src/server/auth/create-token-provi
 
 export interface RunningMember {
   readonly client: Client;
-  /** What ended the member by itself, if anything did. */
+  /** Resolves with the error if the member stops because of a fatal error. */
   readonly fatal: Promise<Error>;
   stop(): Promise<void>;
 }
@@ -25,7 +25,7 @@ const noFiles = (): never => {
   throw new Error('no files');
 };
 
-/** Rejects with what refuses the start. */
+/** Starts a member on `disk`. Rejects with the start-up error if it cannot start. */
 export async function startOn(
   disk: Disk,
   options: { readonly dataDir?: string; readonly args?: readonly string[] } = {},
@@ -81,7 +81,7 @@ export function readTree(dir: string): Map<string, Uint8Array> {
   return files;
 }
 
-/** A disk in memory that has these files below `data`. */
+/** Creates an in-memory disk with these files under `data/`. */
 export function diskWithFiles(files: ReadonlyMap<string, Uint8Array>): MemoryDisk {
   const disk = new MemoryDisk(new RealClock());
   disk.mkdir('data', 0o700);

@@ -1,5 +1,5 @@
-// A member that dies at a named place (compaction's marks and batches, an index checkpoint, a segment rewrite, the WAL's and the store's
-// syncs): after the restart acknowledged writes, revisions and hashes are right. The same member goes through all of it.
+// Crashes one member at a series of failpoints: compaction markers and batches, index checkpoints, segment rewrites,
+// and WAL and store syncs. After each restart, acknowledged writes, revisions and hashes must be correct.
 // Longer: TSETCD_FULL=1 npm test test/system/robustness/kill-points
 // @module-tag slow
 // @module-tag long
@@ -115,7 +115,7 @@ describe(`a member that crashes at a failpoint (seed ${seed})`, { tags: ['short'
     it.each(points)(
       `recovers its writes and hashes after %s (%s)${rounds > 1 ? `, round ${round}` : ''}`,
       async (point, what) => {
-        // After a failed case.
+        // Restart the member if a failed test left it down.
         if (member.child?.exitCode !== null) await member.start();
         const client = connect({ endpoints: [member.endpoint], requestTimeoutMs: 5000 });
         const running = load(client);
@@ -136,7 +136,8 @@ describe(`a member that crashes at a failpoint (seed ${seed})`, { tags: ['short'
         await member.start();
         const fresh = connect({ endpoints: [member.endpoint] });
         const end = await history.complete(fresh, Math.max(compacted + 1, 2));
-        // Not at the compacted revision itself: there a member that compacted without a break still knows its compaction's own hash.
+        // Avoid the compacted revision itself, for which an uninterrupted member returns the hash cached by the
+        // compaction.
         for (const revision of new Set([end, Math.floor((end + compacted + 2) / 2)])) {
           const expected = await history.hash(revision, compacted);
           const actual = await fresh.call(rpc.Maintenance.hashKV, { revision });

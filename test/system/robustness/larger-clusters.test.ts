@@ -1,4 +1,5 @@
-// Five and seven members, two peer URLs each: any minority may be away. And members that do not belong: one of another cluster in a member's place.
+// Tests that clusters of five and seven members, with two peer URLs each, tolerate the loss of a minority, and reject a
+// member of another cluster.
 // @module-tag slow
 // @module-tag long
 import { join } from 'node:path';
@@ -13,7 +14,7 @@ const clients: Client[] = [];
 
 const peerUrl = (port: number): string => `http://127.0.0.1:${port}`;
 
-/** Members `m0` to `m<n-1>`, each listening on two ports for the others. */
+/** Starts members `m0` to `m<n-1>`, each with two peer ports. */
 async function start(name: string, n: number): Promise<void> {
   const ports = await freePorts(3 * n);
   const of = (i: number): { client: number; peers: [number, number] } => ({
@@ -72,7 +73,7 @@ async function sameHashes(): Promise<void> {
   });
 }
 
-// A second try begins anew.
+// Use a new directory for each attempt, so that a rerun starts with empty members.
 beforeEach(() => {
   temp = scratch();
 });
@@ -82,7 +83,7 @@ afterEach(async () => {
   temp.remove();
 });
 
-/** Seven: TSETCD_FULL=1 npm test larger-clusters */
+/** To test seven members instead of five: TSETCD_FULL=1 npm test larger-clusters */
 describe.each([process.env['TSETCD_FULL'] === '1' ? 7 : 5])('a cluster of %d members', (n) => {
   it('serves with a minority down, and only serializable reads with a majority down', async () => {
     await start(`of${n}`, n);
@@ -102,7 +103,7 @@ describe.each([process.env['TSETCD_FULL'] === '1' ? 7 : 5])('a cluster of %d mem
       ),
     );
     expect((await client.get('k', { prefix: true })).kvs).toHaveLength(20);
-    // One more, and there is no quorum.
+    // Killing one more member loses the quorum.
     const last = rest[0] as MemberProcess;
     await last.stop('SIGKILL');
     const survivor = clientOf(rest[1] as MemberProcess);
@@ -117,7 +118,7 @@ describe.each([process.env['TSETCD_FULL'] === '1' ? 7 : 5])('a cluster of %d mem
   }, 120_000);
 });
 
-/** A member of another cluster takes the place of one: the others want nothing of it, and it gets nowhere. */
+/** Starts a member of another cluster at a stopped member's address. The others must reject it. */
 async function stranger(): Promise<void> {
   const out = members.at(-1) as MemberProcess;
   const rest = members.slice(0, -1);

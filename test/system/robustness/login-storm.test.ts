@@ -1,6 +1,6 @@
-// Two hundred logins a second against a worker that can compare sixteen: others do not feel it, the leader stays, every right password gets in, though
-// somebody guesses beside them.
-// Longer, on a machine that is quiet otherwise: TSETCD_FULL=1 npx vitest run test/system/robustness/login-storm.test.ts
+// Sends 200 logins per second to a member that can check 16 passwords per second, along with password guesses. Other
+// clients must be unaffected, the leader must not change, and every correct password must be accepted.
+// Longer, on an idle machine: TSETCD_FULL=1 npx vitest run test/system/robustness/login-storm.test.ts
 // @module-tag slow
 // @module-tag long
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -38,7 +38,7 @@ const channel = (endpoint: string): Channel => {
 
 beforeAll(async () => {
   cluster = await ProcessCluster.start({
-    kinds: ['tsetcd', 'tsetcd', 'tsetcd'], // The short form hashes faster: a busy machine would need minutes for what waits.
+    kinds: ['tsetcd', 'tsetcd', 'tsetcd'], // The short run lowers the bcrypt cost, or the backlog could take minutes.
     args: ['--log-level', 'error', '--bcrypt-cost', full ? '10' : '8'],
   });
 }, 120_000);
@@ -46,7 +46,7 @@ afterAll(async () => {
   for (const c of channels) c.close();
 });
 
-/** Runs `work` at a steady rate, whatever becomes of each. */
+/** Calls `work` at a steady rate, without waiting for earlier calls to finish. */
 async function steadily(rate: number, ms: number, work: (i: number) => Promise<void>): Promise<void> {
   const open: Promise<void>[] = [];
   const start = performance.now();

@@ -1,4 +1,4 @@
-// Three members that talk TLS to each other, one of them a real etcd where there is one: certificates change under load, strangers stay out.
+// Tests peer TLS among three members (one is etcd, if installed): certificate rotation under load, and untrusted peers.
 import { copyFileSync, mkdirSync, readFileSync } from 'node:fs';
 import { request } from 'node:https';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -33,7 +33,7 @@ async function cluster(
         dataDir: `${temp.dir}/${name}${i}`,
         clientPort: ports[2 * i] ?? 0,
         peerPort: ports[2 * i + 1] ?? 0,
-        // Later flags win.
+        // These flags come last, and so override the default peer URLs.
         args: [
           '--listen-peer-urls',
           peer(i),
@@ -58,7 +58,7 @@ function present(pair: CertKeyPair): void {
   copyFileSync(pair.key, `${live}/peer.key`);
 }
 
-/** Status of a peer's version page. */
+/** Requests /version from a member's peer port with this client certificate, and returns the HTTP status. */
 function ask(member: MemberProcess, pair: CertKeyPair | undefined): Promise<number> {
   return new Promise((resolve, reject) => {
     const own = pair === undefined ? {} : { cert: readFileSync(pair.cert), key: readFileSync(pair.key) };
@@ -136,7 +136,7 @@ describe('peer TLS', () => {
       await load;
     }
     expect(failures).toEqual([]);
-    // A member that was away dials and is dialled with the new ones.
+    // A restart forces new connections in both directions, which use the new certificates.
     for (const m of [b, c]) {
       await m.stop('SIGKILL');
       await m.start();

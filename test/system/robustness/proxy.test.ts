@@ -11,7 +11,9 @@ import { sleep, until } from '../../support/wait.mjs';
 const rounds = process.env['TSETCD_FULL'] === '1' ? 20 : 1;
 const keys = 5;
 const watchersPerKey = 20;
-/** Far above what the proxy of this load needs, far below what a leak of all responses would take in a long run. */
+/**
+ * A memory limit far above the proxy's normal use, but far below what leaking every response would use in a long run.
+ */
 const residentBytesMax = 600 * 1024 * 1024;
 
 let cluster: ProcessCluster;
@@ -37,7 +39,7 @@ it(
     const ended: unknown[] = [];
     seen.forEach((list, i) => {
       const client = clients[i % clients.length] as Client;
-      // Some from the beginning, some from now on, which is the same here, and some over all keys of a prefix.
+      // Each watcher follows one prefix from the start of the load.
       const watcher = client.watch(`load/${i % keys}/`, { prefix: true, startRevision: first + 1 });
       watcher.onBatch = ({ events }) => {
         for (const e of events) list.push(`${e.kv?.modRevision} ${utf8Text(e.kv?.key ?? new Uint8Array(0))}`);
@@ -85,7 +87,7 @@ it(
     await Promise.all(writers);
     const last = (await direct.get('begin')).header?.revision ?? 0;
 
-    // What happened, as a member itself tells it.
+    // Get the expected events by watching a member directly, without the proxy.
     const truth = Array.from({ length: keys }, () => [] as string[]);
     let reached = 0;
     const history = direct.watch('load/', { prefix: true, startRevision: first + 1 });

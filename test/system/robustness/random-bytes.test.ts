@@ -1,4 +1,4 @@
-// Bytes by chance, from a seed, wherever bytes come in: no crash, no hang, no growth.
+// Feeds seeded random bytes to every input of a member, which must not crash, hang or leak memory.
 // Longer: TSETCD_FULL=1 TSETCD_SEED=1 npx vitest run test/system/robustness/random-bytes.test.ts
 // @module-tag slow
 // @module-tag long
@@ -32,7 +32,7 @@ import { until } from '../../support/wait.mjs';
 const inputs = process.env['TSETCD_FULL'] === '1' ? 200_000 : 4000;
 const seed = Number(process.env['TSETCD_SEED'] ?? 77);
 const growthMax = 64 << 20;
-/** Calls that change who may do what, or that wait: their bodies are sent to others. */
+/** The methods to fuzz. Those that could change permissions or cluster state, or could block, are excluded. */
 const harmless = methods.filter(
   (m) =>
     !/Auth(Enable|Disable)|User|Role|Snapshot|Defragment|MoveLeader|Downgrade|Member|Alarm|Lock|Campaign/.test(m.path),
@@ -50,7 +50,7 @@ let rssBefore = 0;
 const rssAnon = (): number =>
   Number(/RssAnon:\s+(\d+)/.exec(readFileSync(`/proc/${member.pid}/status`, 'utf8'))?.[1]) * 1024;
 
-/** What a client of TLS says first, with a name of a server in it. */
+/** Returns the bytes of a TLS ClientHello that includes a server name. */
 function clientHello(): Promise<Buffer> {
   return new Promise((resolve) => {
     const duplex = new Duplex({
@@ -65,7 +65,7 @@ function clientHello(): Promise<Buffer> {
   });
 }
 
-/** Sends bytes over a connection of its own and waits for its end, or an answer, or a moment. */
+/** Sends bytes on a new connection, and waits for a response, a close or a two-second timeout. */
 function send(port: number, pieces: readonly Buffer[]): Promise<void> {
   return new Promise((resolve) => {
     const socket: Socket = connectTcp(port, '127.0.0.1', () => {
@@ -175,7 +175,7 @@ afterAll(async () => {
   await member?.stop('SIGKILL');
 });
 
-/** It answers, and is the same process. */
+/** Checks that the original member process is still running and serving. */
 async function fine(): Promise<void> {
   expect((await client.get('k')).kvs.length).toBe(1);
   expect(member.child?.exitCode).toBe(null);
@@ -199,7 +199,7 @@ describe(`fuzzing (${inputs} inputs, seed ${seed})`, () => {
       ]),
     );
     await fine();
-    // From here on nothing is new to the member.
+    // The member is now warmed up, so take the memory baseline here.
     rssBefore = rssAnon();
   }, 1_200_000);
 
@@ -327,7 +327,7 @@ describe(`fuzzing (${inputs} inputs, seed ${seed})`, () => {
           for (const f of parsed.frames) if ((f.flags & 1) !== 0 || f.type === 3) ended.add(f.id);
           if (ended.size >= n) over();
         });
-        // Streams without an end (watches) are given up.
+        // Stop waiting for streams that never end, such as watches.
         socket.setTimeout(300, over);
         socket.on('error', over);
         socket.on('close', over);

@@ -1,5 +1,6 @@
-// The leader is killed while everybody waits: for a lock, an office, an item, a barrier, a message, an address. The wait goes on at the next leader, and
-// what was held is still held. Programs of etcd's own recipes wait beside ours where they are installed.
+// Kills the leader while clients wait for a lock, an election, a queue item, a barrier, a message and a service
+// address. The waits must resume under the new leader, and held locks must stay held. etcd's Go recipes take part if
+// installed.
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import {
   Barrier,
@@ -123,7 +124,7 @@ it('recipes serve all waiters and keep held locks after the leader is killed', {
   expect(await Promise.all([message, address])).toMatchObject([{ value: { text: 'hello' } }, { value: [] }]);
   if (go !== undefined) expect(await Promise.all([theirs.gate, theirs.item, theirs.files])).toEqual(['', 'for-go', '']);
   await Promise.all([inOurs.leave(), inTheirs.leave()]);
-  // Each run once, whoever ran it.
+  // Each scheduled run of the periodic task was executed only once, across all clients.
   expect(new Set(runs.map(Number)).size).toBe(runs.length);
 
   over.abort();

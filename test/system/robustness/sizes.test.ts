@@ -1,4 +1,4 @@
-// Keys and values of all sizes, and HashKV at a revision that was just compacted: the same writes to a real etcd give the same answers.
+// Compares tsetcd with etcd for keys and values of extreme sizes, and for HashKV at a just-compacted revision.
 // @module-tag slow
 import { mkdirSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -48,7 +48,7 @@ describe('keys of 1, 1,000 and 100,000 bytes', () => {
         expect(Buffer.from(kvs[0]!.value).toString()).toBe('two');
         expect(kvs[0]!.version).toBe(2);
       }
-      // From a long key on, and up to one.
+      // Long keys must also work as the start and end of a range.
       const [long, longer] = [key(1_000), key(100_000)];
       expect((await client.get(longer, { end: long, countOnly: true })).count).toBe(longer.compare(long) < 0 ? 1 : 0);
       expect((await client.get(long, { fromKey: true, keysOnly: true })).kvs.map((kv) => kv.key.length)).toEqual([

@@ -1,5 +1,6 @@
-// A client that reads a snapshot at 1 MB/s while others write and compact: what the member holds for it is bounded, on disk and in memory.
-// A minute: TSETCD_FULL=1 npm test test/system/robustness/slow-snapshot
+// Tests that a member's disk and memory use stay bounded while a client reads a snapshot at 1 MB/s and others write and
+// compact.
+// For a one-minute run: TSETCD_FULL=1 npm test test/system/robustness/slow-snapshot
 // @module-tag slow
 // @module-tag long
 import { createHash } from 'node:crypto';
@@ -16,7 +17,7 @@ import { sleep } from '../../support/wait.mjs';
 const seconds = process.env['TSETCD_FULL'] === '1' ? 60 : 6;
 const bytesPerSecond = 1e6;
 const valueBytes = 10_000;
-/** So that the reader needs the time. */
+/** Enough keys that reading the snapshot takes the whole test duration. */
 const keys = Math.ceil((seconds * bytesPerSecond) / valueBytes);
 
 describe('a client that reads a snapshot at 1 MB/s under load', () => {
@@ -35,7 +36,7 @@ describe('a client that reads a snapshot at 1 MB/s under load', () => {
       const before = { memory: readMemoryUsage(member.pid).rssAnon, disk: measureDiskBytes(member.options.dataDir) };
       const revision = (await client.get('k0')).header!.revision;
 
-      // Others overwrite what the reader still has to read, and compact it away: 2 MB/s.
+      // Meanwhile, overwrite the keys at 2 MB/s, and compact away the versions that the snapshot still needs.
       let over = false;
       let puts = 0;
       const peak = { memory: 0, disk: 0, putMs: 0 };
@@ -74,12 +75,12 @@ describe('a client that reads a snapshot at 1 MB/s under load', () => {
         `snapshot of ${mb(bytes)} MB read in ${(tookMs / 1000).toFixed(1)} s beside ${puts} puts (${mb(written)} MB), slowest ${peak.putMs.toFixed(0)} ms; ` +
           `memory +${mb(memory)} MB (from ${mb(before.memory)}), disk +${mb(disk)} MB (from ${mb(before.disk)})`,
       );
-      // The store's caches may fill meanwhile (96 MB); what the reader is behind must not lie in memory.
+      // The limit allows for the store's caches (96 MB). The unread part of the snapshot must not be held in memory.
       expect(memory).toBeLessThan(120e6);
-      // WAL and store get what is written; beside it at most the file that is sent, and the segments that it keeps.
+      // The limit allows for new writes in both the WAL and the store, plus the snapshot file and the segments it pins.
       expect(disk).toBeLessThan(2 * written + 2 * bytes + 130e6);
 
-      // It is the state of one moment.
+      // The snapshot must be a consistent image of one revision.
       if (referenceProgram('etcdutl') !== undefined) {
         const r = await run(referenceProgram('etcdutl')!, ['snapshot', 'status', file, '-w', 'json']);
         expect(r.stderr).toBe('');
@@ -87,14 +88,13 @@ describe('a client that reads a snapshot at 1 MB/s under load', () => {
         expect(status.revision).toBeGreaterThanOrEqual(revision);
         expect(status.totalKey).toBeGreaterThanOrEqual(keys);
       }
-      // Afterwards what it held is given back.
       client.close();
     },
     120_000 + seconds * 4000,
   );
 });
 
-/** Reads the stream no faster than `bytesPerSecond`, by HTTP/2's flow control, and checks its trailer. */
+/** Downloads a snapshot, throttled to `bytesPerSecond` through HTTP/2 flow control, and verifies its checksum. */
 function slowSnapshot(url: string, path: string): Promise<{ bytes: number; blobs: number }> {
   return new Promise((resolve, reject) => {
     const session = connectHttp2(url, { settings: { initialWindowSize: 65_535 } });
@@ -140,7 +140,7 @@ function slowSnapshot(url: string, path: string): Promise<{ bytes: number; blobs
     });
     let trailers: IncomingHttpHeaders = {};
     stream.on('trailers', (headers) => (trailers = headers));
-    // Trailers come when they are received; the end when all before it was read.
+    // Wait for 'end', because the 'trailers' event can fire before all data has been read.
     stream.on('end', () => {
       closeSync(out);
       session.close();

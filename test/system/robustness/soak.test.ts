@@ -70,17 +70,17 @@ describe(`a member under mixed load for ${seconds} s`, () => {
             await c.put(`lease/${ID}`, '', { lease: ID });
             if (random.u32() % 2 === 0) await c.revokeLease(ID);
           } catch (error) {
-            // On a busy machine two seconds may be over before.
+            // On a busy machine, the two-second lease may already have expired.
             if (!(error instanceof EtcdError && error.reason === 'leaseNotFound')) throw error;
           }
         },
       ];
       const client = connect({ endpoints: [member.endpoint] });
-      // Brings the threads that do this into being.
+      // Compact and defragment once up front, so that their worker threads exist before memory is measured.
       for (const v of ['first', 'second']) await client.put('soak/00000', v);
       await client.compact(3, { physical: true });
       await client.call(rpc.Maintenance.defragment, {});
-      // Watches that stay, and some that come and go with a connection of their own.
+      // Use both long-lived watches, and short-lived ones on their own connections.
       const watched = (c: Client): void => {
         const from = random.u32() % keys;
         const watcher = c.watch(`soak/${String(from).padStart(5, '0')}`, {

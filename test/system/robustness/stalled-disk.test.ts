@@ -1,4 +1,5 @@
-// F-11: a leader whose disk stalls hands leadership over before anybody has missed it; the cluster serves on, and the old leader follows later.
+// Tests rule F-11: a leader whose disk stalls transfers leadership before an election timeout. The cluster keeps
+// serving, and the old leader catches up later.
 import { execFile } from 'node:child_process';
 import { beforeAll, expect, it } from 'vitest';
 import { Health, HealthCheckResponse_ServingStatus as Serving } from '../../../src/api/gen/grpc-health.ts';
@@ -28,7 +29,7 @@ it('a leader whose disk stalls transfers leadership', async () => {
   const client = connect({ endpoints: others.map((m) => m.endpoint), requestTimeoutMs: 5000 });
   await client.put('before', 'x');
   expect(await set('PUT', 'sleep(600000)')).toBe(204);
-  // It takes the write to its log, where it stays.
+  // The leader's WAL write for this put hangs at the failpoint.
   await client.put('stalled', 'x').catch(() => undefined);
   await until('the hand-over', () => leader.log.includes('handing leadership over'));
   const next = await until('another leader', async () => {
@@ -41,7 +42,7 @@ it('a leader whose disk stalls transfers leadership', async () => {
   for (let i = 0; i < 20; i++) await client.put(`meanwhile/${i}`, `${i}`);
   expect((await client.get('meanwhile/', { prefix: true })).count).toBe(20);
   expect(next.log).not.toContain('handing leadership over');
-  // What slept goes on sleeping: the disk comes back with the process.
+  // A failpoint's sleep cannot be interrupted, so restart the process to end the stall.
   await leader.stop('SIGKILL');
   await leader.start();
   await cluster.converged();

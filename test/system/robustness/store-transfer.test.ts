@@ -1,4 +1,5 @@
-// A member joins while its connection breaks, or while its disk is full: real members and connections, disks in memory, small segments.
+// Tests the snapshot transfer to a joining member when the connection breaks or its disk is full. Members and
+// connections are real, with in-memory disks and small segments.
 import { afterEach, expect, it } from 'vitest';
 import { type Log, type LogFields, silentLog } from '../../../src/base/log.ts';
 import { MemoryDisk } from '../../../src/base/memory-disk.ts';
@@ -52,7 +53,7 @@ class Place {
     this.#args = args;
   }
 
-  /** What a line with this text says. */
+  /** Returns the fields of each log line with this message. */
   said(text: string): LogFields[] {
     return this.lines.filter((l) => l.message === text).map((l) => l.fields);
   }
@@ -100,7 +101,7 @@ class Place {
   }
 }
 
-/** A leader with some megabytes, and the place of a member that was added and has not started. */
+/** Starts a leader with a few megabytes of data, and adds a second member without starting it. */
 async function leaderAndJoiner(rate: number): Promise<{ leader: Place; from: Client; joiner: Place; net: PeerNet }> {
   const [own = 0, other = 0] = await freePorts(2);
   const net = new PeerNet();
@@ -154,7 +155,7 @@ it('an interrupted snapshot transfer resumes where it stopped', async () => {
   await net.reopen('b');
   await expectAll(await starting, from);
   expect(leader.said('sent database snapshot')).toHaveLength(1);
-  // The rest alone.
+  // The resumed transfer sent only the remaining data.
   expect(leader.said('sent database snapshot')[0]?.['bytes']).toBeLessThan(0.75 * bytes);
   expect(joiner.disk.list('data/member/snap').filter((name) => name.startsWith('tmp'))).toEqual([]);
 }, 60_000);

@@ -1,4 +1,5 @@
-// A member behind TLS: who gets in, as whom, and certificates that change under load. Longer: TSETCD_FULL=1 npx vitest run test/system/robustness/tls.test.ts
+// Tests client TLS: which certificates are accepted, which users they map to, and rotation under load.
+// Longer: TSETCD_FULL=1 npx vitest run test/system/robustness/tls.test.ts
 // @module-tag long
 import { copyFileSync, mkdirSync, readFileSync } from 'node:fs';
 import { request } from 'node:https';
@@ -50,7 +51,7 @@ function client(pair: CertKeyPair | undefined, endpoint = secureUrl): Client {
   return c;
 }
 
-/** The answer's status, or the error's text. */
+/** Sends an HTTPS request with an optional client certificate, and returns the response's status and body. */
 function web(
   url: string,
   pair: CertKeyPair | undefined,
@@ -108,7 +109,7 @@ afterAll(async () => {
 
 describe('a member with client TLS', () => {
   it('S-099: serves http, https, unixs and metrics side by side', async () => {
-    // The log is written a moment after the first answer.
+    // This line may be logged shortly after the member starts responding.
     await until(() => member.log.includes('"serving client traffic securely"'));
     expect(member.log).toContain('serving client traffic insecurely; this is strongly discouraged!');
     const plain = connect({ endpoints: [member.url] });
@@ -228,7 +229,7 @@ describe('a member with client TLS', () => {
       await Promise.all([pinned, fresh]);
     }
     expect(failures).toEqual([]);
-    // Another authority: who was let in stays, and nobody new comes in with the old one's certificates.
+    // After the CA is replaced, existing connections keep working, but new ones with the old CA's certificates fail.
     copyFileSync(stranger.ca, `${live}/ca.pem`);
     await client(people.strange).put('k', 'v');
     await expect(client(people.alice).put('k', 'v')).rejects.toThrow();
@@ -257,7 +258,7 @@ describe('a member with client TLS', () => {
     await alice.put('mine', 'v');
     await expect(alice.put('other', 'v')).rejects.toThrow('etcdserver: permission denied');
     await root.put('other', 'v');
-    // Who has no name is not nobody: probes and proxies have such certificates.
+    // A certificate without a common name, as probes and proxies use, still authenticates but has no permissions.
     const nameless = client(people.nameless);
     expect(await nameless.members()).toHaveLength(1);
     await expect(nameless.put('mine', 'v')).rejects.toThrow('etcdserver: permission denied');

@@ -1,5 +1,5 @@
-// The data directory of a killed member with its WAL cut at every byte of the last record, or with a flipped bit: it starts with what was
-// whole, or is refused by name; never other content.
+// Truncates a killed member's WAL inside its last records, or flips a bit in it. The member must either start with the
+// intact records or fail with an error that names the corrupt one. It must never serve wrong data.
 // Every byte and 400 bits: TSETCD_FULL=1 npm test test/system/robustness/wal-corruption
 // @module-tag slow
 // @module-tag long
@@ -17,15 +17,15 @@ import { diskWithFiles, readTree, startOn } from './in-process.ts';
 const full = process.env['TSETCD_FULL'] === '1';
 const segment = 'member/wal/0000000000000000-0000000000000000.wal';
 const writes = 30;
-/** Where the first record says what the checksums begin with. */
+/** The offset of the initial checksum value in the WAL's first record. */
 const checksumAt = 11;
 
 describe('the WAL of a killed member', () => {
   let member: MemberProcess & { remove(): Promise<void> };
   const temp = scratch();
-  /** Nothing of it is in the store yet: all of it is replayed from the WAL. */
+  /** The data directory's files. No write has reached the store yet, so all must be replayed from the WAL. */
   let files: Map<string, Uint8Array>;
-  /** Of the records, and at last where they end. */
+  /** The start offset of each WAL record, followed by the end offset of the last one. */
   const offsets: number[] = [];
 
   beforeAll(async () => {
@@ -39,7 +39,7 @@ describe('the WAL of a killed member', () => {
     const reader = new WalSegmentReader(disk.open(`data/${segment}`, { write: false }), { crc: 0, isLast: true });
     do offsets.push(reader.offset);
     while (reader.next() === 'record');
-    // Of the reserved space a little is enough.
+    // Keep only a little of the segment's preallocated space.
     files.set(segment, wal().subarray(0, (offsets.at(-1) as number) + 16_384));
   });
 
@@ -47,7 +47,7 @@ describe('the WAL of a killed member', () => {
   const start = (bytes: Uint8Array): ReturnType<typeof startOn> =>
     startOn(diskWithFiles(new Map([...files, [segment, bytes]])));
 
-  /** How many of the writes are there, in order and with their values. */
+  /** Starts a member on this WAL, checks the order and values of the recovered writes, and returns their number. */
   const kept = async (bytes: Uint8Array): Promise<number> => {
     const running = await start(bytes);
     const { kvs } = await running.client.get('k', { prefix: true, sort: { by: 'CREATE', order: 'ASCEND' } });
@@ -56,7 +56,7 @@ describe('the WAL of a killed member', () => {
       expect(Buffer.from(kv.value).toString()).toBe(`v${i + 1}`.repeat(20));
       expect(kv.modRevision).toBe(i + 2);
     });
-    // It goes on with the next revision.
+    // A new write must get the next revision.
     const r = await running.client.put('next', 'x');
     expect(r.header?.revision).toBe(kvs.length + 2);
     await running.stop();
@@ -68,7 +68,7 @@ describe('the WAL of a killed member', () => {
   });
 
   it('loses at most the last records when it is truncated inside them', async () => {
-    // The last one may be a lone commit index; then the one before it carries the last write.
+    // Cut within the last two records, because the final one may hold only a commit index and no write.
     const [beforeLast = 0, last = 0, end = 0] = offsets.slice(-3);
     for (let at = beforeLast; at <= end; at += full ? 1 : 11)
       expect(await kept(wal().subarray(0, at)), `cut at ${at}`).toBeGreaterThanOrEqual(writes - (at < last ? 2 : 1));
@@ -98,7 +98,7 @@ describe('the WAL of a killed member', () => {
         },
         (error: unknown) => error,
       );
-      // A bit of a length that the record itself gives away is mended.
+      // The member may start, because it can repair a flipped bit in a length field from the record's content.
       if (outcome === 'started') expect(await kept(bytes), `bit at ${at} of ${end}`).toBe(writes);
       else {
         expect(outcome, `bit at ${at}`).toBeInstanceOf(WalError);
@@ -108,7 +108,7 @@ describe('the WAL of a killed member', () => {
         const place = (outcome as WalError).location.offset as number;
         expect(offsets, `bit at ${at}`).toContain(place);
         const hit = offsets.filter((o) => o <= at).length - 1;
-        // A wrong checksum to begin with can show only in the next record, which does not fit it.
+        // A corrupt initial checksum may be detected only at the following record.
         const named = offsets.slice(hit, at === checksumAt ? hit + 2 : hit + 1);
         expect(named, `bit at ${at}`).toContain(place);
       }

@@ -1,4 +1,5 @@
-// Members that start with other data than theirs: none, after a power failure, or a copy of another member's.
+// Tests members that start with the wrong data: an empty directory after a power failure, or a copy of another
+// member's.
 import { cpSync, rmSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { ProcessCluster } from '../../support/cluster.ts';
@@ -18,7 +19,7 @@ it(
       for (const m of [complete, emptied]) await m.stop('SIGKILL');
       rmSync(emptied.options.dataDir, { recursive: true });
 
-      // It is the first to start, so that nobody can tell it yet.
+      // Start the emptied member first, when no peer is up to report that it used to have data.
       emptied.spawn();
       await sleep(1500);
       behind.spawn();

@@ -50,7 +50,7 @@ probe_peer() {
 }
 is_backed_up() { [ "$(backup show app/check/ | grep -cx "$checks")" = "${#members[@]}" ]; }
 
-# The cluster is secure, writable through every member, and backed up.
+# Checks that the cluster is secure, writable through every member, and backed up.
 check() {
   checks=$((checks + 1))
   for name in "${members[@]}"; do
@@ -121,7 +121,7 @@ boot_without_volumes() {
   check_load
 }
 
-# rescue LOST…: a is rescued. The lost machines return, and later boot again while a is down.
+# rescue LOST…: rescues the cluster from member a. The lost machines return, and later reboot while a is down.
 rescue() {
   follow quorum-loss
   stop load
@@ -149,7 +149,7 @@ grow() {
   power_on d e
   protect "${members[@]}" d e
   typed 'cluster init' >"$work/printed"
-  # d is installed too early, and then again. Beside a single voter, it is still a learner then.
+  # Install member d before it is added, and again afterwards. With only one voter, d is still a learner then.
   install_member d >"$work/install.log" 2>&1 || fail "$(cat "$work/install.log")"
   has_text "$work/install.log" 'waiting to be added'
   run_printed <(grep 'member add d' "$work/printed")
@@ -243,7 +243,7 @@ upgrade() {
     mean "$name"
     install_release "${machine[$name]}" new
     typed scp
-    # The others have kept running, and this one is back: no two members were down together.
+    # Check that this member is back and no other has restarted, so that two were never down together.
     typed 'endpoint health'
     for other in "${members[@]}"; do service_has "$other" NRestarts 0 || fail "$other has failed during the upgrade"; done
   done
@@ -295,7 +295,7 @@ case $story in
     rotate_certificates
     stop load
     restore
-    # The other story runs this block.
+    # Mark this runbook block as covered, since another scenario runs it.
     block 'cluster init' >/dev/null
     create_unusual_cluster
     ;;

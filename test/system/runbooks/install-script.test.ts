@@ -8,7 +8,7 @@ import { launcher, program, repoRoot, run, scratch } from '../../support/member.
 
 const temp = scratch();
 let count = 0;
-// As after an installation with npm, `tsetcd` finds its interpreter through the PATH, from which sudo may omit /usr/local/bin.
+// As after an npm installation, `tsetcd` finds its interpreter through PATH. Under sudo, PATH may lack /usr/local/bin.
 const machine = `
   mkdir -p etc/systemd/system etc/default
   cp -a /etc/passwd /etc/group /etc/pam.d /etc/security etc
@@ -68,7 +68,7 @@ describe.skipIf(spawnSync('unshare', ['--mount', '--net', 'true']).status !== 0)
   });
 
   it('waits for a first start that takes minutes', async () => {
-    // Each look at the clock advances it by a minute.
+    // The fake `date` command advances by one minute on each call.
     const commands = `wal=/var/lib/tsetcd/a.etcd/member/wal
       echo 'printf %60s >>/var/clock; wc -c </var/clock' >/var/bin/date
       echo "[ \\$1 != restart ] || { sleep 2; install -D /dev/null $wal/0.wal; }" >/var/bin/systemctl
@@ -203,7 +203,7 @@ describe.skipIf(spawnSync('unshare', ['--mount', '--net', 'true']).status !== 0)
     ['Failed to get the status', 0, 'cannot check its member'],
     ['a leader', 1, 'is not ready'],
   ])('if its member had the status `%s`, and the restart waits, exits with %i', async (status, code, message) => {
-    // The cluster began with this member alone, but may have grown.
+    // The configuration lists only this member, but the script must allow for members that were added later.
     const commands = `sh a/install.sh
       install -D /dev/null /var/lib/tsetcd/a.etcd/member/wal/0.wal
       sed -i '1a case $* in *endpoint?health*) exit ;; *endpoint?status*) echo ${status}; exit ;; esac' /usr/local/bin/interpreter

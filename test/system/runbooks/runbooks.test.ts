@@ -1,4 +1,5 @@
-// Every runbook's script on real processes: it types the lines of its page, and fails when one of them was left out. `TSETCD_RUNBOOKS=etcd` runs them with a real etcd, etcdctl and etcdutl instead.
+// Runs each runbook's script against real processes. A script executes the commands on its page, and fails if it skips
+// any. `TSETCD_RUNBOOKS=etcd` uses the real etcd, etcdctl and etcdutl instead.
 // @module-tag slow
 // @module-tag first
 import { mkdirSync, readdirSync, readFileSync, symlinkSync } from 'node:fs';
@@ -19,7 +20,7 @@ const files = readdirSync(folder);
 const pages = files.filter((f) => f.endsWith('.md') && f !== 'README.md').map((f) => f.slice(0, -3));
 const temp = scratch();
 
-/** A folder in which every name of the program is tsetcd. */
+/** A directory of symlinks that make etcd, etcdctl and etcdutl run tsetcd. */
 const links = join(temp.dir, 'links');
 mkdirSync(links);
 for (const name of ['tsetcd', 'etcd', 'etcdctl', 'etcdutl']) symlinkSync(program, join(links, name));
@@ -37,7 +38,7 @@ it.each(pages)('the runbook %s has an index entry, and a script or a part in the
 });
 
 describe('runbook', () => {
-  // One moves from the one to the other, one uses a flag that a real etcdutl does not have.
+  // move-from-etcd needs both etcd and tsetcd. damaged-data uses a flag that the real etcdutl lacks.
   const here = scripted.filter((page) =>
     page === 'move-from-etcd' ? referenceProgram('etcd') !== undefined && !real : page !== 'damaged-data' || !real,
   );

@@ -1,4 +1,4 @@
-// Rows of the security checklist that clients, their command lines and a cluster without a quorum show.
+// Tests the security checklist items that concern clients, their command lines, and a cluster without a quorum.
 import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { afterAll, describe, expect, it } from 'vitest';
@@ -42,7 +42,7 @@ describe('a client', () => {
       password: 'long-enough',
       requestTimeoutMs: 30_000,
     });
-    // One more was hashed when the user was made.
+    // Subtract one for the password that was hashed when the user was created.
     const logins = async (): Promise<number> =>
       Number(
         /^tsetcd_auth_passwords_checked_total (\d+)$/m.exec((await httpGet(`${m.url}/metrics`, 20_000)).body)?.[1] ?? 0,
@@ -50,7 +50,7 @@ describe('a client', () => {
     const seconds = 4;
     const start = Date.now();
     for (let i = 0; Date.now() - start < seconds * 1000; i++) {
-      // Many at once, after a pause in which the token has ended.
+      // Send concurrent calls after a pause that is long enough for the token to expire.
       await Promise.all(Array.from({ length: 10 }, (_, k) => client.put(`k${k}`, String(i))));
       await sleep(1200);
     }

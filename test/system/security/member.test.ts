@@ -1,4 +1,5 @@
-// Rows of the security checklist (test/data/security/checklist.tsv) that a running member shows. Each test is named by its rows.
+// Tests items of the security checklist (test/data/security/checklist.tsv) on a running member. Titles give the item
+// IDs.
 import { spawn } from 'node:child_process';
 import { closeSync, openSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { request } from 'node:http';
@@ -32,7 +33,7 @@ interface Answer {
   readonly body: string;
 }
 
-/** An HTTP request with any headers. */
+/** Sends an HTTP request with arbitrary headers. */
 function http(
   path: string,
   options: { method?: string; headers?: Record<string, string>; body?: string; port?: number } = {},
@@ -131,7 +132,7 @@ describe("a member's HTTP server", () => {
     expect((await http('/v3/watch', { headers: { ...upgrade, ...evil } })).status).toBe(403);
     expect((await http('/v3/watch', { headers: { ...upgrade, host: 'evil.test' } })).status).toBe(403);
     expect((await http('/v3/watch', { headers: { ...upgrade, ...good } })).status).toBe(101);
-    // A frame that announces 2^40 bytes: the connection ends, nothing is kept for it.
+    // A frame that claims to have 2^40 bytes must close the connection without allocating a buffer.
     const closed = await new Promise<boolean>((resolve) => {
       const socket = connectTcp(member.options.clientPort, '127.0.0.1', () => {
         socket.write(
@@ -187,7 +188,7 @@ describe("a member's request handling", () => {
           { timeoutMs: 30_000, metadata: { 'client-api-version': `v${i}`, 'user-agent': `u${i}` } },
         ),
       ).rejects.toThrow('unknown method');
-    // Others may add a line of their own meanwhile; 199 names and agents do not.
+    // Allow a few unrelated new series, but far fewer than one for each of the 199 method names and user agents.
     expect(await series()).toBeLessThan(before + 50);
   });
 
@@ -216,7 +217,7 @@ describe("a member's request handling", () => {
         ).status,
       ).toBe(200);
     }
-    // What would have been polluted shows in every answer.
+    // A polluted Object.prototype would show up in any JSON response.
     expect((await http('/v3/kv/range', { method: 'POST', body: '{"key":"YQ=="}' })).body).not.toContain('polluted');
     for (const name of names) {
       await client.call(rpc.Auth.userDelete, { name });
@@ -235,7 +236,7 @@ describe("a member's request handling", () => {
   });
 
   it('S-082, S-042: rejects excessive nesting in protobuf and in JSON', async () => {
-    // Txns in the success branch of txns, 100,000 deep: built from the inside.
+    // Nest txns 100,000 levels deep in their success branches, encoding from the innermost one outwards.
     let body: Buffer = Buffer.alloc(0);
     const wrap = (tag: number, inner: Buffer): Buffer => {
       const head: number[] = [tag];
@@ -262,7 +263,7 @@ describe("a member's request handling", () => {
   it('S-110: enforces the request size and txn operation limits exactly', async () => {
     const put = (n: number) => client.put('size', Buffer.alloc(n, 1));
     let [fits, fails] = [1_500_000, 1_572_864];
-    // The whole entry counts; the edge is found by halving.
+    // The limit applies to the whole raft entry, so find the largest accepted value by binary search.
     while (fails - fits > 1) {
       const middle = (fits + fails) >>> 1;
       await put(middle).then(
@@ -350,7 +351,7 @@ describe("a member's ports", () => {
       Number(/RssAnon:\s+(\d+)/.exec(readFileSync(`/proc/${member.pid}/status`, 'utf8'))?.[1]) * 1024;
     const before = rss();
     for (const path of ['/leases', '/leases/internal']) expect(await sent(path, 64 << 20), path).toBeLessThan(16 << 20);
-    // A snapshot whose message announces 2^60 bytes is refused by its first eight.
+    // A snapshot message that claims to have 2^60 bytes is rejected after its eight-byte length prefix.
     const huge = Buffer.from([0x10, 0, 0, 0, 0, 0, 0, 0]);
     expect(await sent('/raft/snapshot', 64 << 20, huge)).toBeLessThan(16 << 20);
     expect(rss() - before).toBeLessThan(64 << 20);
@@ -442,14 +443,14 @@ describe('a member with auth enabled', () => {
       'value-Bm64-secret',
     ])
       expect(shown.includes(secret), secret).toBe(false);
-    // Keys and values are what the store is for; passwords and whole tokens are not.
+    // The data directory may contain keys and values, but no passwords or complete tokens.
     for (const file of files(dataDir)) {
       if (!statSync(file).isFile()) continue;
       const bytes = readFileSync(file);
       for (const secret of [...Object.values(secrets), ...tokens])
         expect(bytes.includes(secret), `${secret} in ${file}`).toBe(false);
     }
-    // Who failed, from where and why is told (S-012).
+    // A failed login is logged with its user, address and reason (S-012).
     const failures = member.log.split('\n').filter((l) => l.includes('"invalid authentication was requested"'));
     expect(failures.map((l) => JSON.parse(l) as object)).toEqual([
       expect.objectContaining({
@@ -489,7 +490,7 @@ describe('a member with auth enabled', () => {
     let answered = 0;
     const many = Promise.all(Array.from({ length: 200 }, (_, i) => guess(i).finally(() => answered++)));
     await token('root', secrets.root);
-    // The hasher sets the pace of the guesses, and the right password does not wait for them.
+    // The valid login must finish while guesses are still queued for the password hasher.
     expect(answered).toBeLessThan(200);
     expect(new Set(await many)).toEqual(new Set(['etcdserver: authentication failed, invalid user ID or password']));
   }, 60_000);
@@ -505,7 +506,7 @@ describe('a member process', () => {
     const [clientPort = 0, peerPort = 0] = await freePorts(2);
     const second = new MemberProcess({ dataDir: open, clientPort, peerPort });
     await second.start();
-    // Profiles and the log's level are there when asked for, or at log level debug (S-119).
+    // The profiling and log level endpoints exist only if enabled explicitly, or at log level debug (S-119).
     for (const path of ['/debug/pprof/', '/debug/pprof/heap', '/debug/log/level'])
       expect((await http(path, { port: clientPort })).status, path).toBe(404);
     await second.stop();

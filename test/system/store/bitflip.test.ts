@@ -1,4 +1,5 @@
-// Rule F-9: every bit of a small data directory flipped. Each run ends refused, rebuilt, or with the same content; never with other content.
+// Tests rule F-9 by flipping the bits of a small data directory one at a time. The store must refuse to open, rebuild
+// itself or be unaffected. It must never return wrong data.
 // @module-tag slow
 // @module-tag long
 import { describe, expect, it } from 'vitest';
@@ -36,7 +37,7 @@ function diskOf(image: Image, clock: FakeClock): MemoryDisk {
   return disk;
 }
 
-/** A small directory; `how` says what it went through. */
+/** Creates a small data directory. `how` selects a clean close, a segment rewrite or a kill. */
 async function make(
   seed: number,
   changes: number,
@@ -82,7 +83,7 @@ function flipAll(
   ops: readonly Op[],
   only: (name: string) => boolean,
   mayBeEarlier: boolean,
-  // At least one bit of every byte; all bits with TSETCD_FULL=1.
+  // By default, flip at least one bit in every byte. TSETCD_FULL=1 flips every bit.
   step = process.env['TSETCD_FULL'] === '1' ? 1 : 7,
 ): Tally {
   const clock = new FakeClock();

@@ -1,5 +1,6 @@
-// A crash at every operation of the disk in a script of 200 changes with commits, checkpoints, kills, rewrites and defragmentation. What was not
-// synced is kept, lost or torn; what comes back must be the state at a commit no older than the last one that was reported durable.
+// Crashes the store at every disk operation of a 200-change script with commits, checkpoints, kills, rewrites and
+// defragmentation. Unsynced data may be kept, lost or torn. The recovered state must be that of a commit no older than
+// the last one reported as durable.
 // @module-tag slow
 // @module-tag long
 import { describe, expect, it } from 'vitest';
@@ -32,7 +33,9 @@ function modelAt(ops: readonly Op[], n: number): Model {
   return m;
 }
 
-/** Runs the script up to the crash, opens what is left, compares, goes on with the script and compares again. */
+/**
+ * Runs the script until the crash, recovers and verifies the store, then continues the script and verifies it again.
+ */
 async function runTo(
   crashAt: number,
   seed: number,

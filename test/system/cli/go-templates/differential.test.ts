@@ -1,4 +1,5 @@
-// The generator makes mistakes on purpose, but avoids the differences that docs/guides/output.md lists.
+// Compares our template engine with Go's on random templates. The generator includes invalid templates, but avoids the
+// differences that docs/guides/output.md lists.
 // @module-tag long
 import { execFileSync, spawnSync } from 'node:child_process';
 import { join } from 'node:path';

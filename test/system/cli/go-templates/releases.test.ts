@@ -1,5 +1,5 @@
-// Random templates over values as people store them, on 0.2.0, 0.3.0 and this checkout. It builds both releases, so it
-// needs TSETCD_FULL=1.
+// Compares the results of random templates over realistic values in 0.2.0, 0.3.0 and this checkout. It builds both
+// releases, so it runs only with TSETCD_FULL=1.
 // @module-tag long
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -58,7 +58,10 @@ const grammar: Record<string, string[]> = {
   value: [...data.keys()].map((key) => `.${key}`),
   literal: ['0', '80', '08', '1.5', '"a"', '""', 'true'],
 };
-/** The errors for forms to which 0.2.0 gave a wrong result, such as NaN, a word for a number, or one branch for all data. */
+/**
+ * Errors that are accepted because 0.2.0 gave a wrong result instead, such as NaN, text in place of a number, or the
+ * same branch for every input.
+ */
 const wrongResults = [
   /cannot format ("(?![\s\d-]|")|true|false).* with %\S*[df]/,
   /cannot format ".*" with %\S*f/,

@@ -1,5 +1,5 @@
-// Drives a member through jetcd and through the bare grpc-java stubs that it brings: one line for each check.
-// Prints "restart" when the member is to be ended in good order and started again under load, and waits for a line on standard input.
+// Tests a member through jetcd and its raw grpc-java stubs, and prints one line per check. To request a graceful
+// restart of the member under load, it prints "restart" and waits for a line on standard input.
 
 import com.google.protobuf.ByteString;
 import io.etcd.jetcd.ByteSequence;
@@ -111,7 +111,7 @@ public class Check {
     throw new AssertionError("not refused");
   }
 
-  /** Collects what a stream brings; its end is an error or COMPLETED. */
+  /** Collects a stream's messages, and its final error or COMPLETED. */
   static class Inbox<T> implements StreamObserver<T> {
     final BlockingQueue<T> messages = new LinkedBlockingQueue<>();
     final CompletableFuture<Status> end = new CompletableFuture<>();
@@ -142,7 +142,7 @@ public class Check {
     try (var watcher = etcd.getWatchClient().watch(s("j/w/"), option, r -> events.addAll(r.getEvents()))) {
       for (int i = 0; i < 20; i++) get(etcd.getKVClient().put(s("j/w/a"), s("" + i)));
       get(etcd.getKVClient().delete(s("j/w/a")));
-      // The watch may begin behind the first puts: jetcd does not wait for its creation.
+      // The watch may miss the first puts, because jetcd does not wait for its creation.
       int last = -1;
       for (WatchEvent e = next(events); e.getEventType() != WatchEvent.EventType.DELETE; e = next(events)) {
         int value = Integer.parseInt(e.getKeyValue().getValue().toString());
@@ -205,7 +205,7 @@ public class Check {
     for (int i = 0; i < 50; i++) want(next(inbox.messages).getWatchId() == i, "order");
     watch.onNext(WatchRequest.newBuilder().setCancelRequest(WatchCancelRequest.newBuilder().setWatchId(7)).build());
     want(next(inbox.messages).getCanceled(), "cancelled");
-    // A half-closed watch stream goes on, as on etcd; only cancelling the call ends it.
+    // As in etcd, a half-closed watch stream keeps delivering events until the call is cancelled.
     watch.onCompleted();
     kv.put(put("g/w/3", "y"));
     want(next(inbox.messages).getEvents(0).getKv().getValue().toStringUtf8().equals("y"), "event after the half-close");
@@ -221,7 +221,7 @@ public class Check {
     want(get(kept.end).isOk(), kept.end);
   }
 
-  /** How many wait for or hold the lock of this name. */
+  /** Returns the number of clients that hold or wait for this lock. */
   static long queue(String name) {
     return kv.range(prefix(name + "/")).getCount();
   }
@@ -252,7 +252,7 @@ public class Check {
     waiting.cancel(true);
     settled("g-cancel", 1);
     kv.deleteRange(DeleteRangeRequest.newBuilder().setKey(held.getKey()).build());
-    // A stream that goes away in the middle of a message's frames leaves the connection in order.
+    // Cancelling a stream in the middle of a message must leave the connection usable.
     String value = "v".repeat(LARGE);
     for (int i = 0; i < 8; i++) kv.put(put("g/cut/" + i, value));
     for (int i = 0; i < 20; i++) {
@@ -335,7 +335,7 @@ public class Check {
     want(wrong.isEmpty() && done.get() == 10_000, done + " " + wrong.peek());
   }
 
-  /** The member ends in good order (GOAWAY) and comes back while eight threads write: nothing but UNAVAILABLE, nothing acknowledged is lost. */
+  /** Eight threads write during a graceful restart. Only UNAVAILABLE may occur, and no acknowledged write may be lost. */
   static void goaway() throws Exception {
     AtomicBoolean stop = new AtomicBoolean();
     ConcurrentLinkedQueue<Throwable> wrong = new ConcurrentLinkedQueue<>();

@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Only names what Check.java is run with: mvn dependency:copy-dependencies -->
+<!-- Lists the jars that Check.java needs. Fetch them with: mvn dependency:copy-dependencies -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>tsetcd.test</groupId>

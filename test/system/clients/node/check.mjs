@@ -1,5 +1,6 @@
-// Drives a member through the npm package etcd3, and through the grpc-js that it brings: one line for each check. Needs that package beside
-// it in node_modules. Prints "restart" when the member is to be ended in good order and started again under load, and waits for standard input.
+// Tests a member through the npm package etcd3 and its grpc-js, and prints one line per check. etcd3 must be installed
+// in the given node_modules. To request a graceful restart of the member under load, it prints "restart" and waits for
+// standard input.
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 
@@ -12,7 +13,7 @@ const equal = (a, b) => {
   if (JSON.stringify(a) !== JSON.stringify(b)) throw new Error(`${JSON.stringify(a)} instead of ${JSON.stringify(b)}`);
 };
 
-// Bare calls of grpc-js, on messages made by hand: field 1 and 2 are bytes.
+// Helpers for raw grpc-js calls with hand-encoded messages, whose fields 1 and 2 are bytes.
 const bytes = (field, value) => {
   const body = Buffer.from(value);
   const length = [];
@@ -26,7 +27,7 @@ const open = (options = {}) =>
     ...options,
   });
 const same = (b) => b;
-/** The reply, or the error. */
+/** Makes a unary call, and resolves with either the response or the error. */
 const call = (channel, method, request, { metadata = new grpc.Metadata(), options = {}, cancelMs } = {}) =>
   new Promise((resolve) => {
     const c = channel.makeUnaryRequest(method, same, same, request, metadata, options, (error, reply) =>

@@ -24,7 +24,7 @@ try {
     () => 'allowed',
     (e) => e.message,
   );
-  // Who is root may read everything; alice may not.
+  // root may read every key, but alice may not.
   if (login === '' ? other !== 'allowed' : !/permission denied/i.test(other))
     throw new Error(`reading elsewhere: ${other}`);
   console.log('ok login');

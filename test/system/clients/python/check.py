@@ -1,4 +1,4 @@
-"""Drives a member through PyPI's etcd3: one line for each check."""
+"""Tests a member through PyPI's etcd3, and prints one line per check."""
 import sys
 import threading
 import time
@@ -63,7 +63,8 @@ def lock():
     order = []
 
     def work(n):
-        # The package misses a release between its attempt and its watch, and `with` then enters without the lock after a timeout.
+        # Avoid `with`: etcd3 can miss a release just before its watch starts, and then enters without the lock after
+        # a timeout.
         held = c.lock("p-lock", ttl=20)
         while not held.acquire(timeout=1):
             pass

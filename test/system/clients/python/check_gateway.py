@@ -1,4 +1,4 @@
-"""Drives a member's JSON gateway through PyPI's etcd3gw: one line for each check."""
+"""Tests a member's JSON gateway through PyPI's etcd3gw, and prints one line per check."""
 import sys
 import threading
 import time
@@ -49,7 +49,7 @@ def watch():
 
 
 def watch_in_a_burst():
-    """The package reads one result from each HTTP chunk: two in one would be lost."""
+    """etcd3gw reads only one result per HTTP chunk, so the server must not combine results in a chunk."""
     events, cancel = c.watch_prefix("w/b/")
     time.sleep(0.3)
     threads = [threading.Thread(target=lambda t=t: [c.put("w/b/%d" % t, str(i)) for i in range(50)]) for t in range(8)]

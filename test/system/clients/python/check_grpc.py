@@ -1,6 +1,6 @@
-"""Drives a member through grpc-core (PyPI's grpcio) and the stubs of PyPI's etcd3: one line for each check.
+"""Tests a member through grpc-core (PyPI's grpcio) and the stubs of PyPI's etcd3, and prints one line per check.
 
-Prints "restart" when the member is to be ended in good order and started again under load, and waits for a line on standard input.
+To request a graceful restart of the member under load, it prints "restart" and waits for a line on standard input.
 """
 import queue
 import sys
@@ -50,7 +50,7 @@ def until(what, probe):
 
 
 class Requests:
-    """The requests of a stream, given one after the other."""
+    """Supplies a stream's requests one at a time."""
 
     def __init__(self):
         self.queue = queue.Queue()
@@ -217,7 +217,7 @@ def many():
 
 
 def goaway():
-    """The member ends in good order and comes back while threads write: nothing but UNAVAILABLE, nothing acknowledged is lost."""
+    """Threads write during a graceful restart. Only UNAVAILABLE may occur, and no acknowledged write may be lost."""
     stop = threading.Event()
     wrong = []
     last = [0] * 8

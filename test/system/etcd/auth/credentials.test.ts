@@ -84,7 +84,7 @@ it.skipIf(referenceProgram('etcd') === undefined).each(kinds)(
       await login('root');
       await compare('root', rpc, request);
     }
-    /** A random request that leaves the administrator alone. */
+    /** Generates a random request for this RPC that does not affect the root user or role. */
     function draw(rpc: string): object {
       for (;;) {
         const { method, request } = generator.next();
@@ -108,7 +108,7 @@ it.skipIf(referenceProgram('etcd') === undefined).each(kinds)(
         const [user, change] = [pick(users), pick(changes)];
         if (random.float() < 0.7) await login(user);
         if (random.float() < 0.3) await administer(change, draw(change));
-        // With a new name and an existing leader, no call has to wait.
+        // Use a new lock or election name, and give Observe a leader, so that no call blocks.
         const queue = `${pick(['a', 'c', 'k'])}${answers.length}`;
         if (rpc === 'Observe') await administer('Put', { key: Buffer.from(`${queue}/1`) });
         const waits = ['Lock', 'Campaign', 'Observe'].includes(rpc);

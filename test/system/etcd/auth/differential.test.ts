@@ -1,4 +1,5 @@
-// The same requests to a real etcd and to tsetcd while users, roles and permissions change under them: same answers, errors, revisions.
+// Sends the same requests to etcd and tsetcd while users, roles and permissions change, and compares the responses,
+// errors and revisions.
 // Longer: TSETCD_FULL=1 TSETCD_SEED=1 npx vitest run test/system/etcd/auth/differential.test.ts
 // @module-tag long
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';

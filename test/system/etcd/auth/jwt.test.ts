@@ -1,4 +1,4 @@
-// JWTs of every kind of strangeness, to a real etcd and to tsetcd: the same are taken, the others refused with the same words.
+// Sends unusual and malformed JWTs to etcd and tsetcd. Both must accept the same tokens and return the same errors.
 // More methods: TSETCD_FULL=1 npx vitest run test/system/etcd/auth/jwt.test.ts
 // @module-tag long
 import { createHmac, generateKeyPairSync, sign, type KeyObject } from 'node:crypto';
@@ -52,7 +52,7 @@ const part = (value: unknown): string =>
   Buffer.from(typeof value === 'string' ? value : JSON.stringify(value)).toString('base64url');
 const now = Math.floor(Date.now() / 1000);
 
-/** Tokens by what is odd about them. */
+/** Returns the test tokens, each with a description of what is unusual about it. */
 function tokens(m: Method, revision: number): [string, string][] {
   const good = { username: 'root', revision, exp: now + 3000 };
   const head = { alg: m.name, typ: 'JWT' };
@@ -139,7 +139,7 @@ function tokens(m: Method, revision: number): [string, string][] {
   ];
 }
 
-/** The one difference that is meant. */
+/** Tokens without an expiry, the only case in which tsetcd deliberately differs from etcd. */
 const endless = new Set(['no end', 'an end of zero']);
 
 describe.skipIf(referenceProgram('etcd') === undefined)('JWT validation compared with etcd', () => {
@@ -191,7 +191,7 @@ describe.skipIf(referenceProgram('etcd') === undefined)('JWT validation compared
       for (const [what, token] of tokens(m, revision)) {
         const [theirs, ours] = (await Promise.all(channels.map((c) => answer(c, token)))) as [string, string];
         if (ours === 'served') served++;
-        // A token that never ends is refused here (S-038), taken there.
+        // etcd accepts a token that never expires, but tsetcd rejects it (S-038).
         if (endless.has(what)) {
           expect([theirs, ours]).toEqual(['served', '16 etcdserver: invalid auth token']);
           continue;

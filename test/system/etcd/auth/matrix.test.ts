@@ -1,5 +1,5 @@
-// Every RPC, asked by everybody, plain, in a txn, nested and through the JSON gateway: what comes of it is what the table of rules says. A real
-// etcd is asked the same: the table is right when etcd agrees with it.
+// Calls every RPC as every kind of user (directly, in a txn, in a nested txn and through the JSON gateway), and checks
+// the outcome against the table of auth rules. Running the same calls against etcd validates the table.
 import { afterAll, describe, expect, it } from 'vitest';
 import { methods, type MethodDef } from '../../../../src/api/gen/methods.ts';
 import { errors, RpcError, type Status } from '../../../../src/api/status.ts';
@@ -16,19 +16,19 @@ const people = ['nobody', 'unknown', 'without', 'reader', 'writer', 'both', 'roo
 type Who = (typeof people)[number];
 const forms = ['plain', 'gateway', 'txn', 'nested'] as const;
 type Form = (typeof forms)[number];
-/** What a request on keys below `m/` needs; other needs come from the table alone. */
+/** The permission that a request needs on the keys under `m/`. Other requirements come from the table of auth rules. */
 type Keys = 'read' | 'write' | 'read and write' | 'nothing';
 type Outcome = 'served' | 'no user' | 'bad token' | 'denied' | 'ended';
 
 interface Question {
   readonly method: string;
   readonly keys?: Keys;
-  /** A variant of a method, when there are several. */
+  /** A label that distinguishes several cases for the same method. */
   readonly as?: string;
-  /** A request that does no harm when it is served; `n` is another one for each cell. */
+  /** Builds a request that is harmless if it succeeds. `n` gives each cell of the matrix its own lease. */
   readonly request: (n: number) => object;
   readonly need?: 'user' | 'admin';
-  /** Who is served although the need says no: whom it concerns. */
+  /** A user who is allowed despite `need`, because the request is about that user or its role. */
   readonly own?: Who;
 }
 
@@ -111,7 +111,7 @@ const questions: readonly Question[] = [
   { method: 'Leader', keys: 'read', request: () => ({ name: b('m/e') }) },
   { method: 'Observe', keys: 'read', request: () => ({ name: b('m/e') }) },
   { method: 'Resign', keys: 'read and write', request: () => ({ leader: leaderKey }) },
-  // The last one: it ends everything when root may.
+  // This must come last, because root's call disables authentication.
   { method: 'AuthDisable', request: () => ({}) },
 ];
 
@@ -125,12 +125,12 @@ const mayKeys: Readonly<Record<Who, readonly Keys[]>> = {
   root: ['nothing', 'read', 'write', 'read and write'],
 };
 
-/** What the table of rules says. */
+/** Returns the outcome that the table of auth rules predicts. */
 function expected(q: Question, who: Who): Outcome {
   const need = q.need ?? findAuthRule(methodOf(q.method))?.need;
   if (need === 'open') return q.method === 'AuthStatus' && who === 'unknown' ? 'bad token' : 'served';
   if (who === 'unknown') return q.method === 'Observe' ? 'ended' : 'bad token';
-  // A txn that touches nothing is nobody's.
+  // A txn that accesses no keys needs no user.
   if (who === 'nobody' && need === 'keys' && q.keys === 'nothing') return 'served';
   if (who === 'nobody') return q.method === 'Observe' ? 'ended' : 'no user';
   switch (need) {
@@ -199,7 +199,7 @@ class Server {
     for (const ID of [7n, 8n, 9n]) await call('LeaseGrant', { ID, TTL: 60_000 });
     await call('Put', { key: b('m/l'), lease: 7n });
     await call('Campaign', { name: b('m/e'), lease: 9n, value: b('first') });
-    // One lease for each cell that may revoke it.
+    // Grant a separate lease for each combination of user and request form, since LeaseRevoke consumes it.
     for (let n = 0; n < people.length * forms.length; n++) {
       await call('LeaseGrant', { ID: BigInt(1000 + n), TTL: 60_000 });
       await call('Put', { key: b(`m/r/${n}`), lease: BigInt(1000 + n) });
@@ -212,7 +212,7 @@ class Server {
     }
   }
 
-  /** Undefined where a request has no such form. */
+  /** Sends the request as `who` and returns the outcome, or undefined if it cannot be sent in this form. */
   async ask(q: Question, who: Who, form: Form): Promise<Outcome | undefined> {
     let method = methodOf(q.method);
     const n = q.method === 'LeaseRevoke' ? this.#n++ : 0;
@@ -251,9 +251,9 @@ class Server {
       });
     } catch (e) {
       if (!(e instanceof RpcError)) throw e;
-      // Refused for what was asked, not for who asked: such an answer counts as served. Never to be reached is neither.
+      // An error unrelated to auth counts as served, except Unimplemented (12) and DeadlineExceeded (4).
       const outcome = ofText([12, 4].includes(e.code) ? `not implemented or too late: ${e.message}` : e.message);
-      // Locks and elections know errors by their text alone.
+      // The lock and election services keep only the text of an auth error, not its status code.
       const plain = {
         'no user': errors.userEmpty,
         'bad token': errors.invalidAuthToken,
@@ -290,7 +290,7 @@ class Server {
   }
 }
 
-/** A method that nobody can use, or that answers too late, was served to nobody. */
+/** Errors that show that the method was unavailable or timed out. They must not count as served. */
 const unusable = /unimplemented|unknown (service|method)|deadline exceeded|connection (error|refused)|not implemented/i;
 
 function ofText(text: string): Outcome {
@@ -341,7 +341,7 @@ describe('S-001, S-003, S-006, S-049: the authorization matrix', () => {
       for (const q of questions)
         for (const form of forms)
           for (const who of people) {
-            // Not before everything else was asked.
+            // Let root disable authentication only in the last form, after all other calls.
             if (q.method === 'AuthDisable' && who === 'root' && form !== 'gateway') continue;
             const outcome = await server.ask(q, who, form);
             if (outcome === undefined) continue;

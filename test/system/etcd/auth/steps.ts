@@ -9,7 +9,7 @@ import type { Channel } from '../../../../src/wire/channel.ts';
 export interface Step {
   readonly method: MethodDef;
   readonly request: object;
-  /** Slot of a token that an earlier step got; a text is sent as it is; undefined: none. */
+  /** The token to send: the index of one that an earlier step obtained, a literal string, or undefined for none. */
   readonly token: number | string | undefined;
 }
 
@@ -25,15 +25,15 @@ const roles = ['root', 'r1', 'r2', 'r3', '', 'none', 'constructor'];
 const passwords = ['secret-1', 'secret-2', ''];
 const leases = [1001n, 1002n, 1003n];
 const b = (text: string): Uint8Array => Buffer.from(text, 'latin1');
-/** Keys and ends at which ranges begin, meet and overlap; open ends, inverted and empty ones among them. */
+/** Keys and range ends that produce adjacent, overlapping, open-ended, inverted and empty ranges. */
 const keys = ['a', 'b', 'c', 'd', 'k', '\0', 'a\0', '', '\xff'];
 const ends = ['', '', '', 'b', 'c', 'd', 'z', '\0', 'a', 'k\0', '\xff'];
 
 export class StepGenerator {
   readonly #r: SeededRandom;
-  /** Tokens so far. */
+  /** The number of tokens that both servers have issued so far. */
   slots = 0;
-  /** Calls that may wait, and then until their time is over. */
+  /** How many more calls may be generated that can block until their deadline. */
   #waitsLeft: number;
 
   constructor(r: SeededRandom, waitsMax: number) {
@@ -62,11 +62,11 @@ export class StepGenerator {
   #token(): Step['token'] {
     if (this.slots === 0 || this.#chance(0.08))
       return this.#pick([undefined, undefined, 'none.7', 'AAAAAAAAAAAAAAAA.3', '']);
-    // Mostly one of the latest.
+    // Usually pick one of the six newest tokens.
     return this.#chance(0.9) ? Math.max(0, this.slots - 1 - (this.#r.u32() % 6)) : this.#r.u32() % this.slots;
   }
 
-  /** What makes the steps behind it worth something: root, roles, auth on. */
+  /** Returns the set-up steps, which create root and the roles, and enable authentication. */
   opening(): Step[] {
     const all: Step[] = [];
     const add = (name: string, request: object, token?: Step['token']): void =>
@@ -280,7 +280,7 @@ export class StepGenerator {
   }
 }
 
-/** A server under comparison, with the tokens it gave. */
+/** One of the compared servers, and the tokens that it has issued. */
 export class ServerUnderTest {
   readonly name: string;
   readonly channel: Channel;
@@ -291,7 +291,7 @@ export class ServerUnderTest {
     this.channel = channel;
   }
 
-  /** Sends the step; what came back, without what differs from server to server. */
+  /** Sends the step's request, and returns the response as text without server-specific fields. */
   async execute(step: Step): Promise<string> {
     const { method, request } = step;
     const token = typeof step.token === 'number' ? this.tokens[step.token] : step.token;
@@ -311,7 +311,7 @@ export class ServerUnderTest {
       return shown(method.name, await this.#first(method, request, options));
     } catch (e) {
       if (!(e instanceof RpcError)) throw e;
-      // Which side ends it first is a matter of chance.
+      // Either the client or the server may notice the deadline first, so treat both errors alike.
       if (waits.has(method.name) && /deadline exceeded|cancelled|canceled/i.test(e.message)) return 'waits';
       return `${e.code} ${e.message}`;
     }
@@ -336,7 +336,7 @@ export class ServerUnderTest {
 const waitMs = 6000;
 /** Calls that wait for something to happen. */
 const waits = new Set(['Lock', 'Campaign', 'Observe']);
-/** Answers whose content is a server's own. */
+/** Methods whose responses are server-specific, so their content is not compared. */
 const opaque = new Set(['Status', 'Hash', 'Snapshot', 'MemberList', 'Downgrade']);
 
 function shown(name: string, response: object): string {
@@ -344,7 +344,7 @@ function shown(name: string, response: object): string {
   return JSON.stringify(response, (field, value: unknown) => {
     if (field === 'clusterId' || field === 'memberId' || field === 'raftTerm') return undefined;
     if (field === 'TTL' && name === 'LeaseTimeToLive') return Number(value) > 0;
-    // In the order of a Go map.
+    // Sort these lists, because etcd returns them in Go's random map order.
     if (field === 'leases' && Array.isArray(value)) return (value as { ID: unknown }[]).map((l) => String(l.ID)).sort();
     if (field === 'keys' && Array.isArray(value))
       return (value as Uint8Array[]).map((k) => Buffer.from(k).toString('latin1')).sort();

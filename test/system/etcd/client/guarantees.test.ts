@@ -48,7 +48,7 @@ for (const release of releases)
         const open = watches.filter(({ watcher }) => !watcher.ended);
         if (open.length >= watchesMax) pick(open).watcher.cancel();
         const client = pick(clients);
-        // Requests just before a watch: their answers can arrive after its confirmation.
+        // Request progress just before creating a watch, so that the responses may arrive after the watch is confirmed.
         for (let i = pick([0, 1, 6]); i > 0; i--) client.requestWatchProgress();
         const from = next() < 0.2 ? 0 : pick(writer.steps.slice(-roundSteps / 2)).revision;
         watches.push(new RecordedWatch(client, pick(['k/', 'k/', `k/${pick([1, 2])}`, 'k/33']), from));

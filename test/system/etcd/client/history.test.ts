@@ -19,7 +19,7 @@ for (const release of releases)
       onTestFinished(cluster.remove);
       const client = connect({ endpoints: cluster.endpoints });
       onTestFinished(() => client.close());
-      // More changes than etcd sends in two rounds, and the newest revision is not one of them.
+      // Write more events than etcd sends in two watch batches, and give the newest revision to a different key.
       await putOften(client, 'job', 2100);
       await client.delete('job');
       await client.put('other', '');

@@ -77,7 +77,7 @@ export class LockWorkload {
     this.checks += responses.length;
   }
 
-  /** Restores in one transaction, as a tool does that knows nothing about locks. */
+  /** Deletes the lock or election keys and restores them in one transaction, as a tool unaware of locks would. */
   async #deleteAndRestore(client: Client): Promise<void> {
     const prefix = this.#random() < 0.5 ? 'lock/' : 'election/';
     const { prevKvs } = await client.delete(prefix, { prefix: true, prevKv: true, timeoutMs });

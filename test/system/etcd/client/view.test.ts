@@ -22,7 +22,7 @@ it.each(kinds)(
       for (const c of [client!, ...readers]) c.close();
       await cluster.remove();
     });
-    /** The writer leaves the failed member alone, so that the others get ahead of it. */
+    /** Routes writes away from the failed member, so that the other members get ahead of it. */
     const avoid = (i: number): void => void (client!.endpoints = all.filter((_, other) => other !== i));
     const faults = [
       async (i: number) => {

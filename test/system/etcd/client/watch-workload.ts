@@ -31,7 +31,7 @@ export class Writer {
     this.#random = random;
   }
 
-  /** @param share  of the keys that are written; 1 puts them all */
+  /** @param share  the fraction of the keys to change; 1 puts them all */
   async write(share: number): Promise<void> {
     const number = this.steps.length;
     const deletes = share < 1 && this.#random() < 0.5;
@@ -63,18 +63,18 @@ export class Writer {
   }
 }
 
-/** A watch of a prefix that records what it is given. */
+/** A prefix watch that records the events it receives. */
 export class RecordedWatch {
   readonly watcher: Watcher;
   readonly #prefix: string;
   readonly #events: string[] = [];
   readonly #violations: string[] = [];
   #from: number;
-  /** The revision up to which it was told that it has everything, by an event or a notification. */
+  /** The highest revision that an event or a progress notification has confirmed. */
   #reached = 0;
   #error: Error | undefined;
 
-  /** @param from  0 for changes from now on */
+  /** @param from  the start revision, or 0 to watch from now on */
   constructor(client: Client, prefix: string, from: number) {
     this.#prefix = prefix;
     this.#from = from;

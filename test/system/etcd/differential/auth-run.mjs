@@ -1,4 +1,5 @@
-// Random users, roles and permissions, then the same calls under changing users; switched on and off on the way.
+// Makes random changes to users, roles and permissions, and random calls as different users, while enabling and
+// disabling authentication.
 import { Generator } from './generate.mjs';
 
 const users = ['root', 'ann', 'bob', 'cy', ''];
@@ -7,7 +8,7 @@ const passwords = ['pw', 'pw', 'pw2', ''];
 
 export async function authRun(pair, rng, steps) {
   const g = new Generator(rng);
-  /** user → tokens of both servers */
+  /** Maps each user to its tokens for the two servers. */
   const tokens = new Map();
   let current;
   const call = async (name, message) => {
@@ -104,7 +105,7 @@ export async function authRun(pair, rng, steps) {
         await login(user);
         break;
       case 'become':
-        // Most often root: only that way the state moves on.
+        // Prefer root, because only root can change the auth state.
         current = rng.weighted([
           [3, 'root'],
           [1, 'ann'],
@@ -156,7 +157,7 @@ export async function authRun(pair, rng, steps) {
   }
 }
 
-/** One change of rights. */
+/** Returns a random request that changes permissions. */
 function changeOf(rng, g, { user, role }) {
   const { key, range_end } = g.range();
   const range = { key, ...(range_end === undefined ? {} : { range_end }) };
@@ -169,12 +170,12 @@ function changeOf(rng, g, { user, role }) {
 }
 
 const readsInFlight = 6;
-/** What a call may be told while rights change under it: it was decided by rights that are no more. */
+/** Errors that a call may get if permissions change while it is in flight. */
 const overtaken = /revision of auth store is old|invalid auth token/;
 
 /**
- * Reads that are on their way while rights change. In which order a server takes them is its own affair, so each answer is held against those of before and
- * after on the same server, and these against the other server.
+ * Sends reads concurrently with a permission change. A server may order them either way, so each response must match
+ * that server's response before or after the change. Only those two are compared between the servers.
  */
 async function inFlight(pair, { g, token, root, change }) {
   const reads = Array.from({ length: readsInFlight }, () =>

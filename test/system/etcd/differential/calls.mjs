@@ -1,6 +1,6 @@
-// Calls about keys and leases that every kind of run makes.
+// The random key and lease calls that all differential runs share.
 
-/** Weights. */
+/** The kinds of call, each with its relative frequency. */
 export const keyCalls = [
   [10, 'put'],
   [10, 'range'],
@@ -11,7 +11,7 @@ export const keyCalls = [
   [0.4, 'revoke'],
 ];
 
-/** Makes one of them. @param both  sends it to both servers and notes the revision; `pair` the same without that */
+/** Makes one call of this kind on both servers. `both` also records the response's revision, which `pair` does not. */
 export async function keyCall(kind, { pair, both, g }) {
   switch (kind) {
     case 'put':
@@ -39,7 +39,10 @@ export async function keyCall(kind, { pair, both, g }) {
   }
 }
 
-/** A target without an order is left out: etcd sorts each chunk by itself and begins the next one behind its last row, so that keys come twice or never. */
+/**
+ * Generates a RangeStream request. It avoids a sort target without a sort order, for which etcd sorts each chunk
+ * separately and continues after its last key, and so repeats or skips keys.
+ */
 function streamRequest(g) {
   const request = g.rangeRequest();
   if ((request.sort_order ?? 0) === 0) delete request.sort_target;

@@ -1,15 +1,18 @@
 // Normalizes and compares responses: IDs become placeholders, and times may differ slightly.
 
 const idFields = new Set(['cluster_id', 'member_id', 'leader', 'memberID']);
-/** Seconds left: measured at two moments. */
+/** Remaining TTLs may differ slightly, because the two servers are queried at different times. */
 const secondFields = new Set(['TTL']);
 const secondsOff = 3;
 
-/** Ids in a form that can be compared: whether they are set, and for others which of those seen before. */
+/** Makes responses comparable by replacing known IDs with their names, and other IDs with a generic placeholder. */
 export class Normaliser {
   #names = new Map();
   #leftOut;
-  /** Values of this server that stand for something random: addresses, ids. @param leftOut  fields that cannot be equal */
+  /**
+   * @param names  maps this server's random values, such as addresses and IDs, to placeholders
+   * @param leftOut  fields to exclude from the comparison
+   */
   constructor(names = {}, leftOut = []) {
     this.#leftOut = new Set(leftOut);
     for (const [value, name] of Object.entries(names)) this.#names.set(value, name);
@@ -22,7 +25,7 @@ export class Normaliser {
   of(value, key = '') {
     if (Array.isArray(value)) {
       const all = value.map((v) => this.of(v, key));
-      // Leases come by the time that they have left, which may be the same.
+      // Leases are listed by remaining TTL, which can tie, so sort them.
       return key === 'leases' ? all.sort((a, b) => (JSON.stringify(a) < JSON.stringify(b) ? -1 : 1)) : all;
     }
     if (value !== null && typeof value === 'object') {
@@ -32,7 +35,7 @@ export class Normaliser {
           .map(([k, v]) => [k, this.of(v, k)]),
       );
     }
-    // Revisions are numbers in tsetcd: the nearest one stands for what lies beyond 2^53, which no store reaches.
+    // tsetcd stores revisions as JavaScript numbers, and clamps values beyond 2^53, which no real store reaches.
     if (key === 'hash_revision' && !Number.isSafeInteger(Number(value)))
       return `${Math.sign(Number(value)) * Number.MAX_SAFE_INTEGER}`;
     if (idFields.has(key)) return this.#names.get(String(value)) ?? 'an id';

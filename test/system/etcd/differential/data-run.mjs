@@ -36,7 +36,7 @@ export async function dataRun(pair, rng, steps) {
     const kind = rng.weighted(kinds);
     switch (kind) {
       case 'compact': {
-        // A watch that has not caught up may or may not be cancelled.
+        // Let the watches catch up first. Whether a compaction cancels a lagging watch depends on timing.
         if (behind) await watches.settle(catchUpMs);
         behind = false;
         const revision = rng.chance(0.2)
@@ -53,7 +53,7 @@ export async function dataRun(pair, rng, steps) {
         await both('Lease/LeaseLeases', {});
         break;
       case 'keepalive':
-        // The renewed lease is the last to expire in neither list's known order: it gets the same place on both.
+        // A renewal changes the lease's position in the expiry order, but in the same way on both servers.
         await pair.firstOf('Lease/LeaseKeepAlive', { ID: g.lease() });
         break;
       case 'watch': {
@@ -63,7 +63,7 @@ export async function dataRun(pair, rng, steps) {
         break;
       }
       case 'cancel':
-        // etcd may end a watch before it has sent what lies behind its start.
+        // Let the watches catch up first, because etcd may cancel a watch before sending its past events.
         if (behind) await watches.settle(catchUpMs);
         behind = false;
         await watches.cancel(rng);
@@ -79,7 +79,7 @@ export async function dataRun(pair, rng, steps) {
         await watches.replace(rng);
         break;
       case 'hashkv':
-        // A compaction that still runs gives another hash.
+        // The hash can differ while a compaction is still running.
         await both('Maintenance/HashKV', { revision: rng.chance(0.5) ? 0 : g.someRevision() });
         break;
       case 'status':
@@ -216,7 +216,7 @@ class Watches {
     this.#streams[i] = this.#open();
   }
 
-  /** Waits until both sides have seen the same, at least `ms`. */
+  /** Waits at least `ms`, and then until both servers have delivered the same watch messages. */
   async settle(ms) {
     if (ms > 0) await sleep(ms);
     for (const s of this.#streams) await this.#compare(s);
@@ -243,11 +243,12 @@ class Watches {
 
 const isProgress = (m) => !m.created && !m.canceled && (m.events ?? []).length === 0;
 
-/** By watch id: what was said of it, and its events in order. How events fall into messages depends on moments. */
+/** Groups control messages and events by watch ID. Events are flattened, because their batching depends on timing. */
 function perWatch(side) {
   const byId = {};
   for (const m of side.messages) {
-    // Refusals have the id -1, which a watch may have too, and etcd does not order them with its events.
+    // Keep rejected creations separate: they use ID -1, which a watch can also have, and etcd does not order them
+    // relative to that watch's events.
     const id = m.created && m.canceled ? 'refused' : String(m.watch_id ?? 0);
     const list = (byId[id] ??= []);
     if (m.created || m.canceled || isProgress(m)) {

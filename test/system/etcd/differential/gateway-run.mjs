@@ -1,12 +1,12 @@
-// Random HTTP requests, good and bad, to the client ports: JSON of every spelling, wrong paths, methods and headers.
+// Sends random valid and invalid HTTP requests to the JSON gateway, varying JSON syntax, paths, methods and headers.
 import { request as httpRequest } from 'node:http';
 import { Generator } from './generate.mjs';
 import { root } from './target.mjs';
 
-/** Both sides notice within this time that a lease is over. */
+/** Both servers notice a lease's expiry within this time. */
 const leasesEndMs = 3000;
 const services = ['KV', 'Lease', 'Maintenance', 'Cluster', 'Auth'];
-/** Would change more than one answer, or wait. */
+/** Methods to skip, because they block or would affect later responses. */
 const avoided = new Set([
   'Hash',
   'Status',
@@ -32,7 +32,7 @@ const routes = services.flatMap((s) =>
     })),
 );
 
-/** Headers that are compared; others are of the HTTP library. */
+/** The response headers to compare. The others depend on the HTTP library. */
 const headers = [
   'content-type',
   'grpc-metadata-content-type',
@@ -61,12 +61,12 @@ function ask(server, { method, path, headers: sent = {}, body, firstLine }) {
       (response) => {
         const parts = [];
         const done = () => {
-          // Go's protojson varies a blank, by build.
+          // Go's protojson uses either a normal or a non-breaking space, depending on the build.
           const text = Buffer.concat(parts).toString('utf8').replaceAll('\u00a0', ' ');
           const of = Object.fromEntries(
             headers.filter((h) => response.headers[h] !== undefined).map((h) => [h, response.headers[h]]),
           );
-          // Go's protojson puts a blank behind commas, by build.
+          // Ignore the length, because some builds of Go's protojson add a space after each comma.
           if (parts.length > 0 || method === 'HEAD' || firstLine) delete of['content-length'];
           resolve({ status: response.statusCode, headers: of, body: parsed(text) });
         };
@@ -90,7 +90,7 @@ function ask(server, { method, path, headers: sent = {}, body, firstLine }) {
   });
 }
 
-/** JSON as values when it is what a gateway answers, so that ids can be compared; else as text. */
+/** Parses a JSON body and masks its IDs for comparison. Any other body is returned as text. */
 function parsed(text) {
   try {
     const value = JSON.parse(text);
@@ -224,7 +224,7 @@ function jsonMessage(g, type, depth = 0) {
   for (const f of type.fieldsArray) {
     const wanted = f.name === 'key' ? 0.95 : f.name === 'value' ? 0.6 : f.name === 'TTL' ? 1 : f.repeated ? 0.5 : 0.18;
     if (!rng.chance(wanted) || (depth > 3 && f.repeated)) continue;
-    // What a real etcd does not survive, or what would answer differently each time.
+    // Skip fields that can crash etcd or make the response nondeterministic.
     if (['ignore_value', 'ignore_lease', 'hashedPassword', 'physical', 'no_password'].includes(f.name)) continue;
     if (
       f.partOf !== null &&
@@ -388,7 +388,7 @@ export async function gatewayRun(pair, rng, steps) {
       case 'path': {
         const path = rng.chance(0.7) ? rng.pick(otherPaths) : route.path;
         const method = rng.pick(methods);
-        // Broken escapes are answered with a body, also to HEAD: no client takes that.
+        // An invalid URL escape gets a response body even for HEAD, which HTTP clients reject, so use GET instead.
         const broken = /%(?![0-9a-f]{2})/i.test(path);
         await both({
           method: broken && method === 'HEAD' ? 'GET' : method,
@@ -424,7 +424,7 @@ export async function gatewayRun(pair, rng, steps) {
         });
         break;
       case 'stream': {
-        // A first request that cannot be understood is left out: etcd lets the client wait, or answers 200 and nothing; here it is an error.
+        // Avoid a malformed first request: etcd hangs or returns an empty 200 response, while tsetcd returns an error.
         const [path, body] = rng.pick([
           ['/v3/watch', '{"create_request":{"key":"YQ=="}}'],
           ['/v3/watch', '{"create_request":{"key":"YQ==","start_revision":"1"}}'],

@@ -1,9 +1,9 @@
-// Random requests. They stay away from what makes a real etcd stop for good (an open-ended delete before a put that ignores value or lease in
-// one txn; an alarm with an unknown action) and from what depends on time.
+// Generates random requests. It avoids timing-dependent ones, and two that crash etcd permanently: an alarm with an
+// unknown action, and a txn with an open-ended delete followed by a put with ignore_value or ignore_lease.
 
 const latin = (s) => Buffer.from(s, 'latin1');
 
-/** Few keys, so that they meet; edges of the order among them. */
+/** A small set of keys, so that requests often collide. It includes edge cases of the key order. */
 const keys = [
   ...[
     'a',
@@ -31,7 +31,7 @@ const keys = [
 
 export class Generator {
   rng;
-  /** Latest known revision and last compacted one, of the answers. */
+  /** The latest revision and the last compacted revision seen in responses. */
   revision = 1;
   compacted = 0;
   /** Ids of leases that were granted. */
@@ -126,7 +126,7 @@ export class Generator {
 
   deleteRequest() {
     const r = this.range();
-    // Whole stores are not emptied all the time.
+    // Make open-ended deletes rare, so that the store is not constantly emptied.
     if (r.range_end?.length === 1 && r.range_end[0] === 0 && this.rng.chance(0.8)) delete r.range_end;
     if (this.rng.chance(0.4)) r.prev_kv = true;
     return r;
@@ -186,7 +186,7 @@ export class Generator {
     };
   }
 
-  /** `ignore`: puts that ignore value or lease may come, open-ended deletes then not. */
+  /** @param ignore  allows puts with ignore_value or ignore_lease, and therefore excludes open-ended deletes */
   #op(depth, ignore) {
     const { rng } = this;
     const kind = rng.weighted([
@@ -208,7 +208,7 @@ export class Generator {
   grantRequest() {
     const { rng } = this;
     const ID = rng.chance(0.1) && this.leases.length > 0 ? rng.pick(this.leases) : this.#nextLease++;
-    // Far apart, so that lists sorted by expiry come in one order.
+    // Keep TTLs far apart, so that both servers list the leases in the same expiry order.
     const TTL = rng.chance(0.04) ? '9000000001' : (this.#nextTtl += 60);
     return { TTL, ID };
   }

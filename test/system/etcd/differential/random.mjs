@@ -7,7 +7,7 @@ export class Rng {
     this.#state = (seed * 2654435761) >>> 0 || 1;
   }
 
-  /** In [0, 1). */
+  /** Returns a number in [0, 1). */
   next() {
     this.#state = (this.#state + 0x6d2b79f5) >>> 0;
     let t = this.#state;
@@ -28,7 +28,7 @@ export class Rng {
     return list[this.int(list.length)];
   }
 
-  /** `[[weight, value], …]` */
+  /** Picks a value from `[[weight, value], …]`, with a probability proportional to its weight. */
   weighted(list) {
     let at = this.next() * list.reduce((sum, [w]) => sum + w, 0);
     for (const [w, value] of list) {

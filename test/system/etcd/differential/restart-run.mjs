@@ -1,10 +1,11 @@
-// Random calls about keys and leases, and watches, while the members on our side are killed, stopped, lose their index and catch up by snapshots.
+// Makes random key, lease and watch calls while tsetcd members are killed, stopped, lose their index and catch up from
+// snapshots.
 import { sleep } from '../../../support/wait.mjs';
 import { keyCall, keyCalls } from './calls.mjs';
 import { ResumingWatches } from './resuming-watches.mjs';
 import { Generator } from './generate.mjs';
 
-/** Calls between two disturbances. */
+/** The number of calls between two injected faults. */
 const callsPerLife = 40;
 /** Time for compactions in the background to end on all members. */
 const hashMs = 20_000;
@@ -23,16 +24,16 @@ export async function restartRun(pair, rng, steps) {
     if (i % callsPerLife === 0) pair.note('disturbed', await ours.disturb());
     const kind = rng.weighted(kinds);
     if (kind === 'compact') {
-      // It takes away what a watch that is behind has not told yet.
+      // Let the watches catch up first, or the compaction could remove events that they have not delivered.
       await watches.settle(g.revision);
       const revision = g.compacted + rng.int(Math.max(1, g.revision - g.compacted + 1));
       const { reply } = await both('KV/Compact', { revision, physical: rng.chance(0.5) });
       if (reply !== undefined) g.compacted = revision;
     } else if (kind === 'timetolive') {
-      // A lease has its whole time again after a restart or a change of leader, in etcd too.
+      // Ignore the TTL, which a restart or leader change resets, as it does in etcd.
       await both('Lease/LeaseTimeToLive', { ID: g.lease(), keys: true }, { drop: ['TTL'], sort: 'keys' });
     } else if (kind === 'watch') {
-      // Each has a stream of its own, on which the server numbers it.
+      // Each watch has its own stream, so let the server assign its ID.
       const { watch_id: _, ...request } = g.watchCreate();
       await watches.create({ ...request, start_revision: request.start_revision ?? g.revision + 1 });
     } else if (kind === 'progress') await watches.settle(g.revision);
@@ -42,7 +43,7 @@ export async function restartRun(pair, rng, steps) {
   await watches.settle(g.revision);
   await fragments({ both, watches, g });
   watches.close();
-  // All that is left, and all that ever was since the last compaction.
+  // Finally, compare all remaining keys and the hashes of the history.
   await both('KV/Range', { key: Buffer.of(0), range_end: Buffer.of(0) });
   await both('KV/Put', { key: Buffer.from('the end') });
   await both('KV/Compact', { revision: g.revision, physical: true });
@@ -50,7 +51,10 @@ export async function restartRun(pair, rng, steps) {
   await sameHashes(pair, g.revision);
 }
 
-/** A transaction of 1.2 MB, twice: with the former values its events are more than the 2 MB of a message. */
+/**
+ * Tests watch fragmentation. A 1.2 MB transaction is written twice, so that its events with their previous values
+ * exceed the 2 MB message limit.
+ */
 async function fragments({ both, watches, g }) {
   const value = (k) => Buffer.alloc(100_000, k);
   const success = Array.from({ length: 12 }, (_, k) => ({
@@ -70,8 +74,8 @@ async function fragments({ both, watches, g }) {
 }
 
 /**
- * A compaction runs on each member by itself, and until it is over a hash may differ. The revision is named: without one a server that has ever compacted at
- * revision 0 tells the hash of that moment, until it is started again.
+ * Waits until every member has etcd's hash, which can differ until that member's compaction finishes. The revision must
+ * be explicit: otherwise a server that has compacted at revision 0 returns that old hash until it restarts.
  */
 async function sameHashes(pair, revision) {
   const { ours, theirs } = pair;

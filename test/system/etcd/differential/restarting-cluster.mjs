@@ -4,7 +4,7 @@ import { freePorts } from '../../../support/free-ports.mjs';
 import { DifferentialServer } from './servers.mjs';
 import { Target } from './target.mjs';
 
-/** Reads that may lag behind on a member which is not the leader. */
+/** Makes the reads in a request linearizable, because serializable reads may be stale on a follower. */
 const inOrder = (message) =>
   Buffer.isBuffer(message) || typeof message !== 'object' || message === null
     ? message
@@ -17,7 +17,7 @@ export class RestartingCluster {
   disturbances = 0;
   #members = [];
   #targets = new Map();
-  /** Ends when no member is about to stop or start. */
+  /** Resolves when no member is being stopped or started. */
   #disturbance = Promise.resolve();
   #rng;
 
@@ -27,7 +27,7 @@ export class RestartingCluster {
     side.#rng = rng;
     const ports = await freePorts(2 * members);
     for (let i = 0; i < members; i++) {
-      // Three members catch up by snapshots after a few entries.
+      // In a three-member cluster, keep the log short so that a lagging member needs a snapshot.
       const flags =
         members === 1
           ? []
@@ -54,7 +54,7 @@ export class RestartingCluster {
     return this.#members.filter((m) => m.alive);
   }
 
-  /** At least a quorum, whatever is down on purpose. */
+  /** Whether a quorum is running. A minority may be down on purpose. */
   get alive() {
     return this.#running.length * 2 > this.#members.length;
   }
@@ -67,12 +67,12 @@ export class RestartingCluster {
     return this.#members.map((m) => m.logTail()).join('\n');
   }
 
-  /** All that run have a leader and answer. */
+  /** Waits until every running member has a leader and responds. */
   async settled() {
     await Promise.all(this.#running.map((m) => m.ready()));
   }
 
-  /** The answers of one member, any of those that run. */
+  /** Returns the client of a random running member. */
   #any() {
     return this.#of(this.#rng.pick(this.#running));
   }
@@ -89,7 +89,8 @@ export class RestartingCluster {
 
   async unary(name, message, token) {
     const target = this.#any();
-    // A transaction that reads no key waits for nobody, as in etcd: without a read before it, a follower answers with an older revision.
+    // As in etcd, a txn that reads no key does not wait for the leader. Read first, so that a follower does not respond
+    // with a stale revision.
     if (this.#members.length > 1 && name === 'KV/Txn') await target.unary('KV/Range', { key: Buffer.of(0) }, token);
     return target.unary(name, this.#sent(message), token);
   }
@@ -98,18 +99,21 @@ export class RestartingCluster {
     return this.#any().collect(name, this.#sent(message), token);
   }
 
-  /** A stream to one of those that run, once they have settled; it ends with its member. */
+  /** Opens a stream to a running member, after any restart in progress. The stream ends when that member stops. */
   async stream(name) {
     await this.#disturbance;
     return this.#any().stream(name);
   }
 
-  /** Asks each member by itself. */
+  /** Sends the request to every running member. */
   each(name, message) {
     return Promise.all(this.#running.map((m) => this.#of(m).unary(name, message)));
   }
 
-  /** One member is killed or stopped; of three it may stay away for a while. @returns what happened, for the report */
+  /**
+   * Kills or stops one member. In a three-member cluster it may stay down for a while. @returns a description for the
+   * report
+   */
   disturb() {
     this.disturbances++;
     const disturbance = this.#disturb();
@@ -143,7 +147,7 @@ export class RestartingCluster {
     return what.join(', ');
   }
 
-  /** All members run. */
+  /** Restarts the members that are down, and waits until all are ready. */
   async whole() {
     for (const m of this.#members) if (!m.alive) m.launch(this.#cluster);
     await this.settled();

@@ -1,21 +1,23 @@
 // Watches on both servers that resume when their member stops. Their accumulated events are compared.
 import { sleep } from '../../../support/wait.mjs';
 
-/** Watches at a time; the oldest makes room. */
+/** The limit on concurrent watches. Creating another one closes the oldest. */
 const watchesMax = 6;
-/** Time for both sides to have told the same, and to have reached a revision. */
+/** How long to wait for both servers to reach a revision and deliver the same events. */
 const settleMs = 20_000;
-/** Progress is asked for again after so long: a member that is behind says nothing. */
+/** The interval for repeating a progress request, which a lagging member does not answer. */
 const askAgainMs = 200;
 
-/** One watch on one side. A member that ends is replaced by another, which is asked for what comes behind the last event, as clients do. */
+/**
+ * A watch on one of the two servers. If its member stops, it resumes on another after the last event, as clients do.
+ */
 class Follower {
   events = [];
-  /** What was said of the watch itself. */
+  /** The watch's creation and cancellation responses. */
   notes = [];
-  /** Messages that were a part of a larger one. */
+  /** The number of responses that were marked as fragments. */
   fragments = 0;
-  /** All events up to here were told. */
+  /** The revision up to which all events have been delivered. */
   progress = 0;
   #open;
   #request;
@@ -44,12 +46,15 @@ class Follower {
     }
   }
 
-  /** @param parts  events of a message that came in fragments. @returns those that still wait for the last one */
+  /**
+   * @param parts  the events from earlier fragments of this response
+   * @returns the events that are still waiting for the final fragment
+   */
   #take(message, parts) {
     const { created, canceled, fragment, header, events = [], watch_id, cancel_reason, compact_revision } = message;
     if (created || canceled) {
       const note = { created, canceled, watch_id, cancel_reason, compact_revision };
-      // A later life is no news.
+      // Record only the first creation response, not those caused by resuming.
       if (canceled || this.notes.length === 0) this.notes.push(note);
       if (canceled) this.#isOver = true;
       return parts;
@@ -72,7 +77,10 @@ class Follower {
     this.#stream?.send({ progress_request: {} });
   }
 
-  /** Nothing up to here is still to come. A server that has not reached the start of a watch does not speak of its progress. */
+  /**
+   * The revision up to which no more events can arrive. It includes revisions before the watch's start, for which a
+   * server sends no progress notification.
+   */
   get reached() {
     return Math.max(this.progress, this.#next - 1);
   }
@@ -99,14 +107,16 @@ export class ResumingWatches {
     this.#pair = pair;
   }
 
-  /** The request names where it starts: members may be behind each other, so that each has a now of its own. */
+  /**
+   * Creates the watch on both servers. The request needs a start revision, since members' current revisions can differ.
+   */
   async create(request) {
     if (this.#watches.length >= watchesMax) {
       await this.#same(this.#watches[0]);
       this.#watches.shift().sides.forEach((s) => s.close());
     }
     this.#pair.note('Watch/Watch', request);
-    // A member that has not applied a compaction would still tell what it took away.
+    // Make every member catch up. One that has not applied the last compaction would still deliver compacted events.
     await this.#pair.ours.each('KV/Range', { key: Buffer.from('a'), count_only: true });
     const watch = {
       request,
@@ -116,7 +126,7 @@ export class ResumingWatches {
     return watch;
   }
 
-  /** Both sides say that they have told all up to a revision, and it was the same. */
+  /** Waits until every watch has reached `revision` on both servers, and compares their events. */
   async settle(revision) {
     for (const watch of this.#watches) {
       await this.#progress(watch, revision);
@@ -142,11 +152,14 @@ export class ResumingWatches {
     }
   }
 
-  /** Events that are more than one message may hold. @param make  writes keys that the request covers, and returns the revision */
+  /**
+   * Compares how the servers fragment events that exceed the message size limit.
+   * @param make  writes keys that the request covers, and returns the revision
+   */
   async fragments(request, make) {
     const watches = [];
     for (const fragment of [true, false]) watches.push(await this.create({ ...request, fragment }));
-    // What etcd has to tell before it has announced a watch is never cut.
+    // Wait for the creation responses, because etcd does not fragment events that it queued before sending them.
     for (const watch of watches) await this.#same(watch);
     await this.settle(await make());
     for (const watch of watches) {

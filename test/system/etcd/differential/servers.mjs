@@ -17,7 +17,10 @@ const commonFlags = [
 export class DifferentialServer extends MemberProcess {
   #scratch;
 
-  /** @param ports  for clients and for peers. @param program  ours, if it is another one than the built one */
+  /**
+   * @param ports  the client port and the peer port
+   * @param program  a tsetcd program to run instead of the default build
+   */
   constructor(kind, { name = 'default', ports: [clientPort, peerPort], program, flags = [] }) {
     const directory = scratch();
     const link = kind === 'etcd' ? undefined : program;
@@ -41,13 +44,13 @@ export class DifferentialServer extends MemberProcess {
     return this.log.slice(-3000);
   }
 
-  /** Starts it as a member of this cluster, and does not wait. */
+  /** Starts the process as a member of `initialCluster`, without waiting for it to be ready. */
   launch(initialCluster) {
     this.options.initialCluster = initialCluster;
     this.spawn();
   }
 
-  /** What a start has to build again; only while it does not run. */
+  /** Deletes the index files, so that the next start must rebuild them. The member must be stopped. */
   loseIndex() {
     const store = join(this.options.dataDir, 'member/snap/db.store');
     if (!existsSync(store)) return;

@@ -1,8 +1,8 @@
-// Locks and elections with leases of known ids, one call after the other.
+// Makes random lock and election calls, one at a time, using leases with fixed IDs.
 export async function sessionRun(pair, rng, steps) {
   const leases = [501, 502, 503];
   for (const ID of leases) await pair.unary('Lease/LeaseGrant', { ID, TTL: 4000 + ID });
-  // Locks and elections of one name would wait for each other.
+  // Use separate names, because a lock and an election with the same name would block each other.
   const lockNames = ['lock', 'x/', ''].map((n) => Buffer.from(n));
   const electionNames = ['election', 'y/', '\0'].map((n) => Buffer.from(n));
   /** Keys of locks held, and leader keys of campaigns won. */
@@ -26,7 +26,7 @@ export async function sessionRun(pair, rng, steps) {
     const name = rng.pick(kind === 'lock' ? lockNames : electionNames);
     switch (kind) {
       case 'lock':
-        // What another lease holds would be waited for.
+        // Skip a lock that another lease holds, since the call would block.
         if (held.some((h) => h.name.equals(name) && h.lease !== lease)) break;
         {
           const { reply } = await pair.unary('Lock/Lock', { name, lease });

@@ -5,7 +5,7 @@ import { build } from 'esbuild';
 
 const top = join(import.meta.dirname, '../../../..');
 
-/** @returns its path; `removeSmallProgram` when it is no longer needed */
+/** Builds the program and returns its path. Call `removeSmallProgram` to clean up. */
 export async function makeSmallProgram() {
   const dir = join(top, 'node_modules/.cache/tsetcd-small', String(process.pid));
   const host = join(dir, 'src/host');

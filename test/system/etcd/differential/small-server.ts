@@ -10,6 +10,6 @@ Object.assign(defaultBackendOptions, {
   checkpointBytes: 8 * 1024,
   indexRunBytes: 2000,
 });
-// Compactions read only what was written since the last one, as those of a large store.
+// Make each compaction read only the changes since the previous one, as it does in a large store.
 mvccStoreDefaults.hashedKeysMax = -1;
 await runServer('tsetcd server', process.argv.slice(2));

@@ -11,7 +11,7 @@ export const root = protobuf.Root.fromJSON(
 const toJs = { longs: String, bytes: String };
 
 const methods = new Map();
-/** `KV/Range` → codecs and path. */
+/** Looks up the codecs and the gRPC path for a method name such as `KV/Range`. */
 function methodOf(name) {
   let m = methods.get(name);
   if (m === undefined) {
@@ -30,8 +30,8 @@ function methodOf(name) {
 }
 
 /**
- * The message as an object. Two answers whose objects are alike are the same bytes when both are written in the usual way: fields in order of their
- * numbers, no longer than they must be. What is written in another way says so.
+ * Decodes a message, and flags a non-canonical encoding (fields out of order, or longer than necessary). Equal objects
+ * without that flag therefore had identical bytes.
  */
 function decoded(type, bytes) {
   const message = type.decode(bytes);
@@ -67,7 +67,7 @@ export class Target {
     return metadata;
   }
 
-  /** `{ reply }` or `{ error: { code, message } }` */
+  /** Makes a unary call, and resolves with `{ reply }` or `{ error: { code, message } }`. */
   unary(name, message, token) {
     const m = methodOf(name);
     return new Promise((resolve) => {
@@ -83,7 +83,7 @@ export class Target {
     });
   }
 
-  /** A stream; `messages` grows, `end` is set when it is over. */
+  /** Opens a stream. Responses are appended to its `messages`, and `end` is set when it closes. */
   stream(name, token, deadline) {
     const m = methodOf(name);
     const call = this.#client.makeBidiStreamRequest(
@@ -127,7 +127,7 @@ export class Target {
     return stream;
   }
 
-  /** Everything a stream with one request answers. */
+  /** Sends one request on a stream, and collects all responses. */
   async collect(name, message, token) {
     const stream = this.stream(name, token, deadlineMs);
     stream.send(message);

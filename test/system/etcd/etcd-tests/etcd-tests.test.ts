@@ -20,7 +20,7 @@ afterAll(() => {
   if (prepared) rmSync(bin, { recursive: true, force: true });
 });
 
-/** Quick ones without deadlines of their own that a busy machine could miss, one of each kind. */
+/** One quick test from each area. None has an internal deadline that a busy machine could miss. */
 const names = [
   'TestConnectionMultiplexing',
   'TestCtlV3GetFormat',

@@ -1,4 +1,4 @@
-// Members of tsetcd and of a real etcd in one cluster: how a user moves from one to the other, one member at a time.
+// Tests clusters that mix tsetcd and etcd members, as during a rolling migration.
 import { beforeAll, describe, expect, it } from 'vitest';
 import { op, rpc } from '../../../../src/client/index.ts';
 import { fetchRevisionTimesAndUsers } from '../../../../src/client/revision-metadata.ts';
@@ -7,7 +7,7 @@ import { type MemberProcess, referenceProgram } from '../../../support/member.ts
 import { until } from '../../../support/wait.mjs';
 
 const etcd = referenceProgram('etcd');
-/** Each member in turn leads, falls behind by a little and by a lot. */
+/** The two cluster compositions. In each, both implementations are tested as leader and as a lagging follower. */
 const clusters: readonly (readonly ServerKind[])[] = [
   ['etcd', 'tsetcd', 'tsetcd'],
   ['tsetcd', 'etcd', 'etcd'],
@@ -117,7 +117,7 @@ describe.skipIf(etcd === undefined).each(clusters)('a mixed cluster of %s, %s, %
       const markers = cluster.members.map((m) => m.log.length);
       await leader.compact(after.header?.revision ?? 0, { physical: true });
       await cluster.converged();
-      // By whoever leads by now.
+      // The leader may have changed, so search every member's log.
       for (const check of ['finished compaction hash check', 'finished peer corruption check'])
         await until(check, () => cluster.members.some((m, i) => m.log.slice(markers[i]).includes(check)));
       for (const m of cluster.members) expect(m.log).not.toContain('hash mismatch');
@@ -142,12 +142,12 @@ describe.skipIf(etcd === undefined).each(clusters)('a mixed cluster of %s, %s, %
     for (const kind of ['etcd', 'tsetcd'] as const) {
       const behind = first(kind);
       await cluster.moveLeader(first(kind === 'etcd' ? 'tsetcd' : 'etcd'));
-      // By log.
+      // After a short outage, the follower catches up from the log.
       await behind.stop('SIGTERM');
       await writes(5);
       await behind.start();
       await cluster.converged();
-      // By snapshot: the others have let go of what it lacks.
+      // After a long outage, the others have discarded the entries it needs, so it must get a snapshot.
       await behind.stop('SIGKILL');
       const marker = behind.log.length;
       for (let i = 0; i < 8; i++) await writes(40);
@@ -198,7 +198,7 @@ describe.skipIf(etcd === undefined).each(clusters)('a mixed cluster of %s, %s, %
     });
     await joiner.start();
     const ID = await cluster.id(joiner);
-    // Through a follower: it asks the leader.
+    // Send the promotion to a follower, which must forward it to the leader.
     const follower = cluster.members.find((m) => m !== joiner && m !== cluster.member(0)) as MemberProcess;
     await until('the promotion', () =>
       cluster

@@ -1,4 +1,5 @@
-// Snapshots and data directories between tsetcd and a real etcd, both ways: many keys, leases, users, compacted history.
+// Tests moving snapshots and data directories between tsetcd and etcd in both directions, with many keys, leases, users
+// and compacted history.
 // @module-tag slow
 // @module-tag long
 import { copyFileSync, existsSync, readFileSync, statSync, truncateSync, writeFileSync } from 'node:fs';
@@ -24,7 +25,7 @@ type Kind = 'tsetcd' | 'etcd';
 
 const keys = process.env['TSETCD_FULL'] === '1' ? 100_000 : 20_000;
 const opsPerTxn = 100;
-/** Requests under way at once while the store is filled. */
+/** The number of concurrent requests used to fill the store. */
 const width = 16;
 const leaseId = 0x1234567890abcdefn;
 const login = { username: 'root', password: 'rootpw' };
@@ -40,7 +41,7 @@ async function ok(ran: Promise<RunResult>): Promise<string> {
   return stdout;
 }
 
-/** What must be the same on both sides. */
+/** The state that must be identical before and after a transfer. */
 interface Seen {
   readonly hash: number;
   readonly compactRevision: number;
@@ -63,7 +64,7 @@ async function start(kind: Kind, dataDir: string): Promise<MemberProcess> {
       return await member.start();
     } catch (error) {
       members.delete(member);
-      // Somebody else took a port that was free a moment ago.
+      // Retry if another process took the port after it was chosen.
       if (attempt === 3 || !member.log.includes('address already in use')) throw error;
     }
   }
@@ -167,7 +168,7 @@ const content = ({ hash, compactRevision, revision, count, leased, users }: Seen
   users,
 });
 
-/** The store serves on: writes, a compaction of everything, deletes all over the pages, a defrag, and a restart. */
+/** Checks that the store still works, with writes, a full compaction, scattered deletes, a defrag and a restart. */
 async function useIt(member: MemberProcess): Promise<void> {
   await withClient(member, async (client) => {
     const before = (await client.status()).header?.revision ?? 0;
@@ -208,7 +209,7 @@ describe.skipIf(etcd === undefined)('snapshot and data directory interchange wit
       const seen = await look(member);
       const snapshot = `${kind}.db`;
       const flags = [`--endpoints=${member.endpoint}`, '--user=root:rootpw', '--command-timeout=120s'];
-      // Each with the other's tool.
+      // Save each server's snapshot with the other implementation's client.
       if (kind === 'tsetcd') await ok(run(etcdctl, ['snapshot', 'save', path(snapshot), ...flags]));
       else await ok(run(launcher, [program, 'snapshot', 'save', path(snapshot), ...flags]));
       await stop(member);
@@ -221,7 +222,7 @@ describe.skipIf(etcd === undefined)('snapshot and data directory interchange wit
   });
 
   it('etcd and tsetcd hold the same content after the same writes', () => {
-    // Transactions came in another order, so that hashes differ; all else is the same.
+    // The concurrent transactions were applied in different orders, so the hashes differ. Everything else must match.
     const { hash: a, ...etcdSeen } = origin.etcd.seen;
     const { hash: b, ...ours } = origin.tsetcd.seen;
     expect([a, b].every((h) => h > 0)).toBe(true);
@@ -247,7 +248,7 @@ describe.skipIf(etcd === undefined)('snapshot and data directory interchange wit
       expect(await ok(util('hashkv', snapshot))).toBe(`${seen.hash}, ${seen.revision}, ${seen.compactRevision}\n`);
       expect(readFileSync(path(snapshot)).equals(before)).toBe(true);
       expect(JSON.parse(await ok(realUtil('snapshot', 'status', snapshot, '-w', 'json')))).toEqual(status);
-      // The real one changes what it hashes.
+      // etcdutl modifies the file that it hashes, so give it a copy.
       copyFileSync(path(snapshot), path('hashed.db'));
       expect(await ok(realUtil('hashkv', 'hashed.db'))).toBe(
         `${seen.hash}, ${seen.revision}, ${seen.compactRevision}\n`,
@@ -267,7 +268,7 @@ describe.skipIf(etcd === undefined)('snapshot and data directory interchange wit
     expect(content(await look(member))).toEqual(content(seen));
     await useIt(member);
     await stop(member);
-    // bbolt's own check of what etcd made of our pages.
+    // `snapshot status` runs bbolt's consistency check on our file after etcd has modified it.
     await ok(realUtil('snapshot', 'status', join('to-etcd', 'member/snap/db')));
   }, 120_000);
 
@@ -311,8 +312,8 @@ describe.skipIf(etcd === undefined)('snapshot and data directory interchange wit
           ],
         ),
       );
-      // Membership and raft log: the file of the snapshot names both members, the log their additions.
-      // The tree's own indexes and its history of events follow the order in which etcd adds the members, which differs from run to run.
+      // The raft snapshot lists both members, and the WAL has the entries that add them. Ignore the v2 store's indexes
+      // and event history, which depend on the random order in which etcd adds the members.
       const snap = readFileSync(join(path(dir), 'member/snap/0000000000000001-0000000000000002.snap'))
         .toString('latin1')
         .replace(/"(Created|Modified)Index":\d+/g, '');
@@ -426,7 +427,7 @@ describe.skipIf(etcd === undefined)('snapshot and data directory interchange wit
       expect(existsSync(path('busy'))).toBe(false);
       const second = new MemberProcess({ dataDir: path(origin[kind].dir), clientPort: 0, peerPort: 0 });
       second.spawn();
-      // A directory that was etcd's from the first is refused in any case.
+      // A directory created by etcd is rejected as unmigrated, whether or not it is in use.
       expect((await second.exit)?.code).toBe(kind === 'etcd' ? 20 : 1);
       expect(second.log).toContain(kind === 'etcd' ? 'tsetcd util migrate-from-etcd' : '"reason":"dataDirInUse"');
       await stop(running);

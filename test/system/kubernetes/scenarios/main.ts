@@ -43,7 +43,7 @@ async function runSeed(seed: number): Promise<void> {
         () => release.rollback(revision - 1),
         () => release.rollback(1),
       );
-    // In a smaller cluster, a lost volume is a lost quorum.
+    // With fewer than three members, losing a volume would lose the quorum.
     if (replicas >= 3) steps.push(() => release.deletePods(deleted, { lostVolumes: [ordinal] }));
     await pick(steps)();
     await writer.verify();
@@ -53,7 +53,7 @@ async function runSeed(seed: number): Promise<void> {
 async function loseQuorumAndRescue(): Promise<void> {
   await release.deletePods([0, 1, 2], { lostVolumes: [0, 1] });
   await waitFor('pod 0 to wait', () => release.pod(0).log.includes('a cluster exists'));
-  // As in docs/guides/kubernetes.md.
+  // Follow the rescue procedure in docs/guides/kubernetes.md.
   await release.upgrade({ maintenance: true });
   await release.deletePods([0, 1, 2]);
   for (const pod of release.pods.values()) await waitFor('maintenance mode', () => pod.passes('livenessProbe'));
@@ -68,7 +68,7 @@ const scenarios: Record<string, () => Promise<void>> = {
   async short() {
     await install({ replicas: 3 });
     await release.evict(0);
-    // The hook has run, but the API server refuses the upgrade.
+    // Simulate an upgrade that the API server rejects after its pre-upgrade hook has run.
     await release.runHooks(await renderChart({ replicas: 2 }), 'pre-upgrade');
     await waitFor('the removed pod to wait', () => release.pod(2).log.includes('about to delete this pod'));
     await release.rollback(1);

@@ -48,7 +48,7 @@ export class PodProcess {
     );
   }
 
-  /** Resolves with the last exit status, when a Job's pod has run or another pod is deleted. */
+  /** Runs the pod. Resolves with the last exit status when the pod is deleted or, for a Job, when it finishes. */
   run(): Promise<number> {
     return (this.#exited ??= this.#runContainers());
   }
@@ -118,7 +118,7 @@ export class PodProcess {
       volumes,
       readConfigMap: async (_, key) => this.#readConfig(key),
     });
-    // Only these two trees are private to the scenario.
+    // Mount only under /etc and /var/lib, the two directories that are private to the scenario.
     const binds = Object.entries(mounts).filter(([path]) => /^\/(etc|var\/lib)\//.test(path));
     for (const [path] of binds) mkdirSync(path, { recursive: true });
     binds.push(['/etc/hosts', `pod${this.#id}.hosts`]);

@@ -15,7 +15,7 @@ export async function waitFor(what: string, check: () => boolean | Promise<boole
 }
 
 export class Release {
-  /** By ordinal. */
+  /** The pods, by StatefulSet ordinal. */
   readonly pods = new Map<number, PodProcess>();
   readonly #history: { readonly values: object; readonly manifests: readonly Manifest[] }[] = [];
   readonly #dns = serveClusterDns((name) =>

@@ -1,3 +1,4 @@
+// A minimal client program, which package.test.ts bundles and runs.
 import { connect } from 'tsetcd';
 
 const client = connect({ endpoints: [process.argv[2]] });

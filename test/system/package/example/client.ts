@@ -1,3 +1,4 @@
+// Example client code, which package.test.ts compiles against the installed package.
 import {
   Code,
   compare,
@@ -12,7 +13,7 @@ import {
   type WatchBatch,
 } from 'tsetcd';
 
-/** Everything that a program usually wants of the client, for the compiler's eyes. */
+/** Uses the common client features, so that compiling this file checks their published types. */
 export async function tour(endpoint: string): Promise<string[]> {
   const client: Client = connect({ endpoints: [endpoint], requestTimeoutMs: 5000 });
   const seen: string[] = [];

@@ -1,3 +1,4 @@
+// An example of a user's test with an embedded member, which package.test.ts runs.
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { startMember, type EmbeddedMember } from 'tsetcd/server';
 import { tour } from './client.js';

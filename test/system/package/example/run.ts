@@ -1,3 +1,4 @@
+// An example program with embedded members, which package.test.ts compiles and runs.
 import { startMember } from 'tsetcd/server';
 import { tour } from './client.js';
 
@@ -16,4 +17,4 @@ await onDisk.close();
 const again = await startMember({ dataDir });
 console.log(await again.client.getText('k'));
 await again.close();
-// Nothing is left that would keep the process: it ends by itself.
+// The process must now exit by itself, which shows that no timer or socket was left open.

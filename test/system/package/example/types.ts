@@ -1,4 +1,4 @@
-// Only compiled: the types that a view infers.
+// Compile-time checks of the types that a view infers. This file is never run.
 import type { Client, View } from 'tsetcd';
 import { startCluster } from 'tsetcd/testing';
 import * as v from 'valibot';

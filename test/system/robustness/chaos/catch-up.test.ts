@@ -1,5 +1,5 @@
-// A member far behind catches up by a snapshot while the others are written to, and the leader's puts go on much as before.
-// `npm run bench -- catch-up` measures the same with large stores, beside a real etcd.
+// Tests that a lagging member catches up from a snapshot under write load without stalling the leader's puts. `npm run
+// bench -- catch-up` measures this with large stores, and compares with etcd.
 import { afterEach, describe, expect, it } from 'vitest';
 import { connect, rpc, type Client } from '../../../../src/client/index.ts';
 import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
@@ -44,7 +44,7 @@ class PutLoad {
     return [...this.errors.values()].reduce((sum, n) => sum + n, 0);
   }
 
-  /** Of the puts that began in [from, to), sorted. */
+  /** Returns the sorted latencies of the puts that started in [from, to). */
   between(from: number, to: number): number[] {
     return this.done.flatMap((d) => (d.at >= from && d.at < to ? [d.ms] : [])).sort((a, b) => a - b);
   }
@@ -65,7 +65,7 @@ describe('snapshot catch-up under load', () => {
     load = cluster = undefined;
   });
 
-  /** What `begin` sets off ends when `member` has all that the leader has applied. */
+  /** Checks put latency while the member returned by `begin` catches up with the leader. */
   async function besidePuts(leader: MemberProcess, begin: () => Promise<MemberProcess>): Promise<void> {
     const puts = (load = new PutLoad(leader.endpoint, putsPerSecond));
     await sleep(200);
@@ -91,7 +91,7 @@ describe('snapshot catch-up under load', () => {
     await puts.stop();
     load = undefined;
     expect(puts.failed, JSON.stringify([...puts.errors])).toBeLessThan(puts.done.length / 100);
-    // The slowest puts depend on the machine's load; the median one waits for nothing but the leader's disk and one follower's.
+    // Compare medians, which depend only on the leader's and one follower's disk. Tail latency depends on machine load.
     expect(quantile(busy, 0.5)).toBeLessThan(20 + 5 * quantile(calm, 0.5));
     expect(member.log).toContain('applied snapshot');
     const { isLearner } = await cluster!.client(member).status();

@@ -1,7 +1,8 @@
-// Three members under mixed requests while they are killed, paused and cut off from each other: all of tsetcd, and some of them a real etcd, as during a
-// move from one to the other. Here each fault that takes the leader away once, and some others. The whole experiment, ten minutes of each cluster:
-// TSETCD_FULL=1 TSETCD_CHAOS_KINDS=etcd+tsetcd+tsetcd,etcd+etcd+tsetcd npm test test/system/robustness/chaos/chaos.test.ts
-// One fault again and again: TSETCD_CHAOS_FAULTS='deafen leader*20,kill leader*20'
+// Runs mixed requests against three members while they are killed, paused and partitioned, in pure tsetcd clusters and
+// in clusters mixed with etcd. The default run injects a few faults once each. For ten minutes per cluster:
+// TSETCD_FULL=1 TSETCD_CHAOS_KINDS=etcd+tsetcd+tsetcd,etcd+etcd+tsetcd npm test
+// test/system/robustness/chaos/chaos.test.ts
+// To repeat chosen faults: TSETCD_CHAOS_FAULTS='deafen leader*20,kill leader*20'
 // @module-tag long
 import { describe, expect, it } from 'vitest';
 import type { ServerKind } from '../../../support/cluster.ts';
@@ -11,10 +12,10 @@ import { runSeed as seed } from '../../../support/run-seed.ts';
 
 const seconds = process.env['TSETCD_FULL'] === '1' ? 600 : 0;
 const mixed = referenceProgram('etcd') === undefined ? '' : ',etcd+tsetcd+tsetcd,etcd+etcd+tsetcd';
-/** One kind of all members, or each one's own. */
+/** Each cluster is one server kind for all members, or three kinds joined by `+`. */
 const clusters = (process.env['TSETCD_CHAOS_KINDS'] ?? `tsetcd${mixed}`).split(',');
 const some: readonly Fault[] = ['kill leader', 'pause leader', 'isolate leader', 'kill all'];
-/** What the two programs must agree on: who leads, what was acknowledged, and what a member lacks that was away. */
+/** The faults for mixed clusters. They test that tsetcd and etcd agree on elections, committed writes and catch-up. */
 const someMixed: readonly Fault[] = ['kill leader', 'isolate leader', 'kill all'];
 const chosen = process.env['TSETCD_CHAOS_FAULTS']?.split(',').flatMap((f) => {
   const [fault, times] = f.split('*');
@@ -46,7 +47,7 @@ describe(`a cluster under faults (seed ${seed})`, () => {
       expect(r.problems).toEqual([]);
       expect(r.answered).toBeGreaterThan(r.operations / 2);
       expect(r.leaderless.length).toBeGreaterThan(0);
-      // What tsetcd is held to; a real etcd is there to be compared with (a deafened leader takes it up to 3.2 s).
+      // These limits apply only to tsetcd. etcd runs for comparison, and needs up to 3.2 s after 'deafen leader'.
       if (seconds > 0 && cluster === 'tsetcd') {
         expect(r.answered / r.seconds).toBeGreaterThan(200);
         expect(quantile(r.leaderless, 0.95)).toBeLessThan(3000);

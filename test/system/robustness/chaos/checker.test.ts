@@ -1,4 +1,4 @@
-// The checker of histories, on histories that are wrong in one way each.
+// Tests the history checker with valid histories, and with histories that each contain one violation.
 import { describe, expect, it } from 'vitest';
 import { checkHistory, type Operation, type Revision } from './checker.ts';
 
@@ -48,7 +48,7 @@ const get = (
 });
 const a3 = { key: 'a', value: 'v3', createRevision: 2, modRevision: 4, version: 2 };
 const a1 = { key: 'a', value: 'v1', createRevision: 2, modRevision: 2, version: 1 };
-/** At 10, 20, 30 and 40. */
+/** Four valid operations, at times 10, 20, 30 and 40. */
 const validHistory = (): Operation[] => [
   put('a', 'v1', 2, 10),
   put('b', 'v2', 3, 20),
@@ -173,7 +173,7 @@ describe('history checker on invalid histories', () => {
       others(get('a', 9, 60, [a3])),
     ],
   ])('detects %s', (_name, rule, operations, there = log) => {
-    // Others may follow from it.
+    // Check only the first violation, since it may cause further ones.
     expect(checkHistory(operations, there, (key) => key === 'other')[0]).toMatch(rule);
   });
 });

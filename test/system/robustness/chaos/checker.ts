@@ -10,7 +10,7 @@
  * Together these give strict serializability, in revision order. `serializable` reads need only 3.
  */
 
-/** A change as a request asks for it; `value` undefined deletes the key. Values are given once only. */
+/** A requested change. An undefined `value` deletes the key. Every value is unique, and so identifies its write. */
 export interface Change {
   readonly key: string;
   readonly value: string | undefined;
@@ -26,23 +26,23 @@ export interface Pair {
 
 export interface Operation {
   readonly kind: 'write' | 'read' | 'serializable' | 'cas' | 'revoke';
-  /** ms */
+  /** When the request was sent, in ms. */
   readonly began: number;
-  /** Infinity while there is no answer that tells. */
+  /** When the response arrived, or Infinity if the outcome is unknown. */
   ended: number;
-  /** `refused`: surely not done. `unknown`: done once or not at all. */
+  /** `refused` means definitely not applied. `unknown` means applied once or not at all. */
   outcome: 'ok' | 'refused' | 'unknown';
-  /** Of the answer's header; 0 without one. */
+  /** The revision in the response header, or 0 without a response. */
   revision: number;
-  /** Asked for; of a `revoke` the deletes that it may make, of a `cas` those of its success. */
+  /** The requested changes. For `revoke`, the deletions it may cause. For `cas`, those of the success branch. */
   readonly changes: readonly Change[];
   /** `cas`: the key must have this mod revision. */
   readonly expects?: { readonly key: string; readonly modRevision: number };
-  /** `cas`: which way it went. */
+  /** For `cas`: whether the comparison succeeded. */
   succeeded?: boolean;
-  /** Of one that only deletes, when its answer says so: whether there was anything to delete. */
+  /** For a delete-only operation: whether it deleted anything, if the response reports that. */
   deleted?: boolean;
-  /** Keys in [key, end) or the one key. */
+  /** The range that was read: [key, end), or only `key` if `end` is undefined. */
   readonly range?: { readonly key: string; readonly end: string | undefined };
   pairs?: readonly Pair[];
 }
@@ -56,10 +56,10 @@ export interface Revision {
 const problemsMax = 20;
 
 /**
- * @param operations  in order of `began`
- * @param log         every revision from 2 on
- * @param others      keys that are written by others than these operations
- * @returns what is wrong; empty when the history is accepted.
+ * @param operations  sorted by `began`
+ * @param log  every revision from 2 on
+ * @param others  selects the keys that are written outside these operations
+ * @returns the violations, or an empty list if the history is valid
  */
 export function checkHistory(
   operations: readonly Operation[],
@@ -83,7 +83,7 @@ export function checkHistory(
   }
   /** Revisions that some request accounts for. */
   const explained = new Set<number>();
-  /** Where each write took place, also those without an answer. */
+  /** The revision at which each write was applied, including writes that got no response. */
   const placed = new Map<Operation, number>();
   const unanswered: Operation[] = [];
 
@@ -130,7 +130,8 @@ export function checkHistory(
     }
   }
 
-  // Deletes without an answer account for what is left: the earliest that fits, which has the least to keep to.
+  // Attribute the remaining revisions to deletes that got no response. Choose the earliest match, which has the weakest
+  // real-time constraints.
   for (const r of log) {
     if (explained.has(r.revision) || r.events.every((e) => others(e.key))) continue;
     const source = unanswered.find(
@@ -173,7 +174,7 @@ function realTime(
     moments.push({ at: o.began, end: false, o });
     if (o.outcome === 'ok') moments.push({ at: o.ended, end: true, o });
   }
-  // At the same instant a beginning comes first: then the two are taken as concurrent.
+  // On equal timestamps, sort starts before ends, so that the two operations count as concurrent.
   moments.sort((a, b) => a.at - b.at || Number(a.end) - Number(b.end));
   let floor = 1;
   const floors = new Map<Operation, number>();

@@ -23,7 +23,7 @@ export type Fault =
   | 'cut one link'
   | 'cut one way';
 
-/** How often each comes, of the sum. */
+/** The relative frequency of each fault. */
 const weights: Readonly<Record<Fault, number>> = {
   'kill leader': 6,
   'kill random': 4,
@@ -39,11 +39,11 @@ const weights: Readonly<Record<Fault, number>> = {
 };
 
 export interface ExperimentOptions {
-  /** Of the three members. */
+  /** The server implementation of each member. */
   readonly kinds: readonly [ServerKind, ServerKind, ServerKind];
   readonly seed: number;
   readonly seconds: number;
-  /** All of these in turn instead of random ones, however long it takes. */
+  /** If set, exactly these faults are injected in order, and `seconds` is ignored. */
   readonly faults?: readonly Fault[];
   readonly rate: number;
   readonly clients: number;
@@ -51,23 +51,23 @@ export interface ExperimentOptions {
 }
 
 export interface ExperimentResult {
-  /** What is wrong; empty when the run is accepted. */
+  /** The violations found. Empty if the run passed. */
   readonly problems: readonly string[];
   readonly faults: ReadonlyMap<Fault, number>;
   readonly seconds: number;
   readonly operations: number;
   readonly answered: number;
   readonly revisions: number;
-  /** From the moment that took the leader away to the moment that a quorum agreed on one again, ms, sorted. */
+  /** The times from each loss of the leader until a quorum agreed on a leader again, in ms, sorted. */
   readonly leaderless: readonly number[];
-  /** The same by what took it away. */
+  /** The `leaderless` times, grouped by fault. */
   readonly leaderlessBy: ReadonlyMap<Fault, readonly number[]>;
   readonly errors: ReadonlyMap<string, number>;
 }
 
 export async function runExperiment(options: ExperimentOptions): Promise<ExperimentResult> {
   const random = new SeededRandom(options.seed);
-  // Apart from the traffic's, so that a seed means the same faults for every kind of member.
+  // Faults use their own generator, so that a seed selects the same faults whatever the traffic or server kind.
   const dice = new SeededRandom(options.seed);
   const cluster = await ProcessCluster.start({
     kinds: options.kinds,
@@ -137,7 +137,7 @@ export async function runExperiment(options: ExperimentOptions): Promise<Experim
   }
 }
 
-/** Far enough behind that no watch is cut off. */
+/** Compacts periodically, far enough in the past that no watch is cancelled. */
 async function compactNowAndThen(
   cluster: ProcessCluster,
   watches: readonly WatchLog[],
@@ -187,7 +187,7 @@ class Run {
     this.#random = random;
   }
 
-  /** One fault from a healthy cluster to a healthy cluster. */
+  /** Injects one fault into a healthy cluster, and waits until it has recovered. */
   async strike(fault: Fault): Promise<void> {
     const { members } = this.#cluster;
     const { member: leader, term } = await until('a leader before the fault', () => this.#probe.leader(), 60_000);
@@ -216,7 +216,7 @@ class Run {
         victim.child?.kill('SIGSTOP');
         const [began, ends] = [performance.now(), performance.now() + holdMs];
         if (victim === leader) {
-          // A short pause may end before anybody has missed it.
+          // A short pause may end before the followers elect a new leader.
           const found = await this.#newLeader(followers, term, ends);
           if (found !== undefined) this.#without(found - began);
           await sleep(Math.max(0, ends - performance.now()));
@@ -276,7 +276,9 @@ class Run {
     await victim.start();
   }
 
-  /** `lost`: the leader cannot lead any more; one must be found on `side`. */
+  /**
+   * Cuts these links for a while. If `lost` is set, the cut deposes the leader, and `lost.side` must elect a new one.
+   */
   async #cut(
     links: readonly (readonly [MemberProcess, MemberProcess])[],
     lost: { readonly term: number; readonly side: readonly MemberProcess[] } | undefined,

@@ -1,6 +1,7 @@
-// A member dies at a named place while others ask: acknowledged writes, revisions, watches and hashes are right afterwards, of a member alone and of
-// three. The same cluster goes through one place after the other. Here a sample; every place: TSETCD_FULL=1 npm test chaos/failpoint-sweep
-// `beforeCheckpointInLeaseRenew` is not among them: its path opens five minutes after a lease was granted.
+// Crashes a member at one failpoint after another under load, in clusters of one and three members. Acknowledged
+// writes, revisions, watches and hashes must stay correct. The default run is a sample. For all failpoints:
+// TSETCD_FULL=1 npm test chaos/failpoint-sweep
+// `beforeCheckpointInLeaseRenew` is omitted, because its code path applies only five minutes after a lease is granted.
 // @module-tag slow
 // @module-tag long
 import { request } from 'node:http';
@@ -18,7 +19,7 @@ import { runSeed as seed } from '../../../support/run-seed.ts';
 const all = process.env['TSETCD_FULL'] === '1';
 
 type Role = 'leader' | 'follower';
-/** What leads a member there. Nothing: the traffic does. */
+/** The action that makes a member reach a failpoint. With 'traffic', the background load is enough. */
 type Cause =
   | 'traffic'
   | 'compact'
@@ -34,7 +35,7 @@ type Cause =
 interface Place {
   readonly role: Role;
   readonly cause: Cause;
-  /** A member alone never gets there. */
+  /** Set if a single-member cluster never reaches this failpoint. */
   readonly three?: boolean;
   readonly sample?: boolean;
   readonly terms?: string;
@@ -155,7 +156,7 @@ describe.each([1, 3])(`a cluster of %d with a crashing member (seed ${seed})`, (
     await client.compact(compacted, { physical: true, timeoutMs: 5000 });
   };
 
-  /** Has the victim reach the place; what is asked for may fail. */
+  /** Makes the victim reach the failpoint. The triggering request is allowed to fail. */
   const lead = async (name: string, { cause, terms = 'panic' }: Place, victim: MemberProcess): Promise<void> => {
     const client = connect({ endpoints: [victim.endpoint], requestTimeoutMs: 5000 });
     const elsewhere = connect({
@@ -170,7 +171,7 @@ describe.each([1, 3])(`a cluster of %d with a crashing member (seed ${seed})`, (
         return;
       }
       if (cause === 'snapshot') {
-        // A leader keeps its log whole for half a minute after it has sent a snapshot to somebody: then there is none to be had, and once more.
+        // Retry: for 30 s after sending a snapshot, a leader does not compact its log, so the victim may not need one.
         for (let attempt = 0; attempt < 6; attempt++) {
           await victim.stop('SIGKILL');
           await written(400);
@@ -237,7 +238,7 @@ describe.each([1, 3])(`a cluster of %d with a crashing member (seed ${seed})`, (
     'recovers with equal hashes after a panic at %s',
     async (name) => {
       const place = places[name] as Place;
-      // After a failed case.
+      // Restart any member that a failed test left down.
       for (const m of cluster.members) if (m.child === undefined) await m.start();
       await written(20);
       const leader = await cluster.leader();
@@ -261,7 +262,7 @@ describe.each([1, 3])(`a cluster of %d with a crashing member (seed ${seed})`, (
     200_000,
   );
 
-  /** At one revision, while writes go on. */
+  /** Waits until all members have the same hash at one revision, while writes continue. */
   async function sameHashes(): Promise<void> {
     await until(
       'equal hashes',
@@ -314,5 +315,5 @@ describe.each([1, 3])(`a cluster of %d with a crashing member (seed ${seed})`, (
       }
     },
     all ? 900_000 : 120_000,
-  ); // A quarter of an hour of history takes its time to be looked through.
+  ); // Checking a 15-minute history is slow.
 });

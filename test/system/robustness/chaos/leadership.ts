@@ -4,7 +4,7 @@ import type { MemberProcess } from '../../../support/member.ts';
 
 const pollMs = 20;
 const answerMs = 400;
-/** A view older than this says nothing. */
+/** Status responses older than this are ignored. */
 const freshMs = 150;
 
 interface View {
@@ -37,7 +37,7 @@ export class LeadershipProbe {
   async #poll(member: MemberProcess, client: Client): Promise<void> {
     while (!this.#over) {
       const at = performance.now();
-      // Of several under way the last asked counts: one that was stopped answers when it goes on, with what it thought then.
+      // Only the latest request counts. A paused member would answer earlier ones with stale state when it resumes.
       const s = await client.call(rpc.Maintenance.status, {}, { timeoutMs: answerMs }).catch(() => undefined);
       if (s === undefined) this.#views.delete(member);
       else
@@ -51,7 +51,7 @@ export class LeadershipProbe {
     }
   }
 
-  /** The leader now, among those who are looked at. */
+  /** Returns the current leader according to the members in `among`, if a quorum agrees on one. */
   leader(among: readonly MemberProcess[] = this.#members): Leader | undefined {
     const now = performance.now();
     const views = among.flatMap((m) => {

@@ -1,4 +1,5 @@
-// The members of a cluster change while it is written to: a learner comes and is promoted, the leader is removed, a dead member is replaced.
+// Tests membership changes under write load: adding and promoting a learner, removing the leader, and replacing a dead
+// member.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { rpc, type Client } from '../../../../src/client/index.ts';
@@ -15,7 +16,7 @@ describe(`membership changes under load (seed ${seed})`, () => {
   let watch: WatchLog;
 
   beforeAll(async () => {
-    // A new member gets a snapshot, the log behind it is short.
+    // Keep the log short, so that a new member needs a snapshot.
     cluster = await ProcessCluster.start({
       kinds: ['tsetcd', 'tsetcd', 'tsetcd'],
       args: ['--snapshot-count', '200', '--snapshot-catchup-entries', '100'],
@@ -39,7 +40,7 @@ describe(`membership changes under load (seed ${seed})`, () => {
     traffic.endpoints = endpoints;
     watch.endpoints = endpoints;
   };
-  /** Refused while members are not connected long enough, or a leader is being elected. */
+  /** Retries a membership change, which is refused during elections and shortly after members connect. */
   const accepted = (what: string, ask: (client: Client) => Promise<unknown>): Promise<boolean> =>
     until(
       what,
@@ -52,7 +53,7 @@ describe(`membership changes under load (seed ${seed})`, () => {
     );
   const add = async (name: string, isLearner: boolean): Promise<MemberProcess> => {
     const joiner = await cluster.addMember(name, 'tsetcd', async (url) => {
-      // What is refused may have been done after all, and would be refused as known the second time.
+      // A failed attempt may have been applied anyway, and a retry would then be rejected as a duplicate.
       await accepted('the addition', async (client) => {
         const there = (await client.members()).some((m) => m.peerURLs.includes(url));
         if (!there) await client.call(rpc.Cluster.memberAdd, { peerURLs: [url], isLearner });
@@ -103,7 +104,7 @@ describe(`membership changes under load (seed ${seed})`, () => {
   }, 180_000);
 
   it('no write or watch event is lost across the changes', async () => {
-    // A change may let some requests down, however few or many the machine gets through meanwhile; afterwards none fails.
+    // Requests may fail during a membership change, but must succeed consistently afterwards.
     const failed = (): number => [...traffic.errors.values()].reduce((sum, n) => sum + n, 0);
     await until(
       '200 answers in a row',

@@ -14,7 +14,7 @@ import { sleep } from '../../../support/wait.mjs';
 import type { Change, Operation, Pair, Revision } from './checker.ts';
 
 export const keyCount = 24;
-/** Every key of the traffic. */
+/** The prefix of all keys that the traffic uses. */
 export const prefix = 'k/';
 const prefixEnd = 'k0';
 
@@ -22,9 +22,9 @@ export interface TrafficOptions {
   readonly endpoints: readonly string[];
   readonly random: Random;
   readonly clients: number;
-  /** Half of the clients know one member alone. Default true. */
+  /** Whether half of the clients are restricted to a single member. Default: true. */
   readonly pinned?: boolean;
-  /** Requests a second of all clients together while nothing holds them up. */
+  /** The target number of requests per second, across all clients. */
   readonly rate: number;
 }
 
@@ -43,7 +43,7 @@ function pairOf(kv: KeyValue): Pair {
 /** Whether the request may have been done although it failed. */
 function unknown(error: unknown): boolean {
   if (!(error instanceof EtcdError)) throw error;
-  // What is refused before it is proposed; everything else, such as a member that stops, leaves it open.
+  // These three codes mean that the request was rejected before it was proposed. Any other error is ambiguous.
   return (
     error.code !== Code.ResourceExhausted &&
     error.code !== Code.FailedPrecondition &&
@@ -53,7 +53,7 @@ function unknown(error: unknown): boolean {
 
 export class Traffic {
   readonly operations: Operation[] = [];
-  /** Highest revision that a writer was told. */
+  /** The highest revision acknowledged to a writer. */
   highest = 1;
   done = 0;
   readonly errors = new Map<string, number>();
@@ -72,7 +72,7 @@ export class Traffic {
   start(): void {
     const { clients, endpoints, pinned = true } = this.#o;
     for (let c = 0; c < clients; c++) {
-      // Each begins with another member, and half of them know only that one.
+      // Rotate the endpoints, so that the clients start at different members. Pinned clients know only that member.
       const own = endpoints.slice(c % endpoints.length).concat(endpoints.slice(0, c % endpoints.length));
       const client = connect({ endpoints: c % 2 === 0 || !pinned ? own : own.slice(0, 1), requestTimeoutMs: 3000 });
       this.#clients.push(client);
@@ -80,7 +80,7 @@ export class Traffic {
     }
   }
 
-  /** The members are others now. */
+  /** Updates every client's endpoints after a membership change. */
   set endpoints(endpoints: readonly string[]) {
     for (const c of this.#clients) c.endpoints = endpoints;
   }
@@ -172,7 +172,7 @@ export class Traffic {
     } else await this.#lease(client);
   }
 
-  /** A lease whose keys go with it. */
+  /** Grants a lease, attaches keys to it, and deletes them by revoking it. */
   async #lease(client: Client): Promise<void> {
     let id = 0n;
     try {
@@ -230,7 +230,7 @@ function revisionOf(r: { readonly header?: { readonly revision: number } | undef
   return r.header?.revision ?? 0;
 }
 
-/** What one watch of all keys delivered, over however many streams. */
+/** Records the events that one watch of all keys receives, across reconnections. */
 export class WatchLog {
   readonly revisions: Revision[] = [];
   readonly problems: string[] = [];

@@ -1,11 +1,11 @@
-/** A load balancer, as clients see it: one address that leads each connection to the next of several members. */
+/** A round-robin TCP load balancer in front of several members. */
 import { connect, createServer, type Server, type Socket } from 'node:net';
 
 export class Balancer {
   readonly #server: Server;
   readonly #sockets = new Set<Socket>();
 
-  /** @param ports  of 127.0.0.1 */
+  /** @param ports  the members' client ports on 127.0.0.1 */
   constructor(ports: readonly number[]) {
     let next = 0;
     this.#server = createServer((client) => {

@@ -7,12 +7,12 @@ const dayMs = 24 * 60 * 60 * 1000;
 export interface Certificates {
   readonly caFile: string;
   readonly member: IssuedCertificate;
-  /** What members show each other. */
+  /** The certificate for connections between members. */
   readonly peer: IssuedCertificate;
   readonly client: IssuedCertificate;
 }
 
-/** @param peersEndSoon  those for other members end tomorrow, and all others in a year */
+/** @param peersEndSoon  makes the peer certificate expire tomorrow; the other certificates are valid for a year */
 export async function makeCertificates(dir: string, peersEndSoon: boolean): Promise<Certificates> {
   const nowMs = Date.now();
   const longAgoMs = nowMs - 300 * dayMs;
@@ -29,7 +29,7 @@ export async function makeCertificates(dir: string, peersEndSoon: boolean): Prom
   };
 }
 
-/** Flags of a member that wants certificates from clients and from members. */
+/** The flags that make a member require certificates from clients and peers. */
 export const tlsFlags = ({ caFile, member, peer }: Certificates): readonly string[] => [
   ...[
     `--cert-file=${member.certFile}`,

@@ -13,7 +13,7 @@ interface Member {
 
 const members = new AsyncLocalStorage<Member>();
 
-/** Runs a member, so that the network knows its connections. */
+/** Calls `run` in a member's async context, so that the connections it opens are attributed to that member. */
 export const asMember = <T>(member: Member, run: () => T): T => members.run(member, run);
 
 /** To be called with each socket that begins to connect. */

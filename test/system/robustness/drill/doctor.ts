@@ -11,7 +11,7 @@ interface Finding {
 }
 
 interface Report {
-  /** How many it could ask about the cluster. */
+  /** The number of members that doctor could query. */
   readonly members: number;
   readonly spare: number;
   readonly findings: readonly Finding[];
@@ -24,7 +24,7 @@ export const doctor: OperatorAction = async (context) => {
   const at = shuffled(randomInt, cluster.up);
   const isCorrupt =
     randomInt(5) === 0 && cluster.health.spare >= 0 && (await corruptAlarm(context, AlarmAction.ACTIVATE));
-  // The member that troubles the operator is often the only one that is asked.
+  // Operators often query only the member that has a problem, so prefer a partitioned one.
   const lone = at
     .filter((s) => s.cut)
     .concat(at)
@@ -42,7 +42,7 @@ export const doctor: OperatorAction = async (context) => {
   if (report.findings.some((f) => /login is refused/.test(f.what)))
     return { fault: 'doctor cannot log in, and other commands can' };
   const isTold = report.findings.some((f) => f.id === 'certificate-ends');
-  // Without an answer, or a way to any peer port, nobody can see them; the report says so.
+  // doctor cannot inspect the peer certificates if no member responds, or if it reports a failed peer handshake.
   const isHidden =
     report.members === 0 || report.unseen.some((what) => /presents to its peers: the handshake failed/.test(what));
   if (cluster.options.tls === 'peers end soon' && !isTold && !isHidden)
@@ -51,7 +51,7 @@ export const doctor: OperatorAction = async (context) => {
   if (badAdvice !== undefined) return { fault: badAdvice };
   if (!isCorrupt) return { fault: untrue(context, code, report) };
   await corruptAlarm(context, AlarmAction.DEACTIVATE);
-  // A member that is cut off from the others can let nobody in who would ask for alarms.
+  // A partitioned member cannot process logins, so doctor may be unable to list the alarms.
   if (report.unseen.some((what) => what.startsWith('alarms: '))) return {};
   const said = report.findings.find((f) => f.id === 'corrupt');
   if (said === undefined) return { fault: 'doctor does not tell of data that differ' };
@@ -62,7 +62,7 @@ export const doctor: OperatorAction = async (context) => {
   };
 };
 
-/** Members raise it for member 0 when they cannot tell whose data is wrong. */
+/** Raises or clears a CORRUPT alarm for member ID 0, which members use when they cannot tell whose data is wrong. */
 async function corruptAlarm({ cluster, note }: DrillContext, action: AlarmAction): Promise<boolean> {
   const client = cluster.client([...cluster.health.fit]);
   try {
@@ -74,7 +74,7 @@ async function corruptAlarm({ cluster, note }: DrillContext, action: AlarmAction
   }
 }
 
-/** What was wrong with a verdict. */
+/** Compares doctor's report with the cluster's actual state, and describes the first error, if any. */
 function untrue({ cluster }: DrillContext, code: number | null, report: Report): string | undefined {
   const { spare, fit, voters } = cluster.health;
   const critical = report.findings
@@ -83,7 +83,7 @@ function untrue({ cluster }: DrillContext, code: number | null, report: Report):
   if (spare < 0) return code === 0 ? 'doctor finds nothing wrong with a cluster that takes no writes' : undefined;
   if (fit.length < voters) {
     if (code === 0) return `doctor finds nothing wrong, and ${voters - fit.length} of ${voters} members take no part`;
-    // How many may fail is known only when all members can be asked, or those that can tell of the others.
+    // doctor may underestimate the fault tolerance if it cannot reach every member, but must never overestimate it.
     if (report.spare > spare) return `doctor says that ${report.spare} may fail; in truth ${spare} may`;
   }
   if (report.findings.some((f) => f.id === 'no-leader' && /cluster (rescue|replace)|member remove/.test(f.remedy)))
@@ -95,7 +95,7 @@ function untrue({ cluster }: DrillContext, code: number | null, report: Report):
   return undefined;
 }
 
-/** Pastes the commands of the remedies into the same shell, those that change members with `--dry-run`. */
+/** Runs the commands that doctor suggests, adding `--dry-run` to those that change the membership. */
 async function pasted(context: DrillContext, findings: readonly Finding[]): Promise<string | undefined> {
   for (const { remedy } of findings)
     for (const line of remedy.replace(/ {2}#.*/, '').split(/; | && /)) {

@@ -33,9 +33,9 @@ import { joinClientOptions } from '../../../../src/commands/server/join-client.t
 import type { RunningServer, ServerOptions } from '../../../../src/server/server-types.ts';
 import { processClock } from '../../../../src/host/process-clock.ts';
 
-/** Elections and a new member's first steps are over by then. */
+/** Enough time for an election, or for a new member to catch up. */
 const settleMs = 10_000;
-/** A member that serves nobody by then has a fault. */
+/** A member that is not serving after this long counts as a failure. */
 const startMs = 60_000;
 const stopMs = 60_000;
 export const rootPassword = 'geheim';
@@ -51,15 +51,15 @@ export interface Machine {
   readonly name: string;
   readonly dir: string;
   readonly clientUrl: string;
-  /** Where the others reach it, and where it listens. */
+  /** Other members connect to `peerUrl`, which the test network forwards to `listenPeerUrl`. */
   readonly peerUrl: string;
   readonly listenPeerUrl: string;
   server: RunningMember | undefined;
-  /** What starts there. */
+  /** The server implementation that this machine runs. */
   program: Program;
-  /** What ended its member, if anything but the drill did. */
+  /** The error that stopped the member, if the drill did not stop it. */
   fatal: Error | undefined;
-  /** Resolves when a member that ended by itself has let go of its ports and files. */
+  /** Resolves when a member that stopped by itself has released its ports and files. */
   ended: Promise<void> | undefined;
   cut: boolean;
   /** Ends a member that is still starting. */
@@ -71,12 +71,12 @@ export interface Machine {
 
 export interface DrillClusterOptions {
   readonly members: number;
-  /** Clients are told addresses that lead nowhere, such as names that only the members know. */
+  /** Whether members advertise client URLs that clients cannot reach, as with cluster-internal host names. */
   readonly hidden: boolean;
   readonly users: boolean;
-  /** Members and clients show certificates; those between members may end tomorrow. */
+  /** The mutual TLS set-up. With 'peers end soon', the peer certificates expire tomorrow. */
   readonly tls: 'none' | 'good' | 'peers end soon';
-  /** What the members run, in turn. */
+  /** The server implementations, assigned to the machines in rotation. */
   readonly programs: readonly Program[];
 }
 
@@ -94,7 +94,7 @@ export class DrillCluster {
   readonly machines: Machine[] = [];
   readonly options: DrillClusterOptions;
   readonly #net = new PeerNet();
-  /** All that belong to the cluster. */
+  /** All ports that the cluster uses. */
   readonly #ports: number[];
   readonly #balancers: Balancer[] = [];
   #nowhereUrl = '';
@@ -105,7 +105,7 @@ export class DrillCluster {
     this.#ports = ports;
   }
 
-  /** @param ports  is told every port of the cluster */
+  /** @param ports  an array to which every port of the cluster is appended */
   static async open(options: DrillClusterOptions, ports: number[] = []): Promise<DrillCluster> {
     const cluster = new DrillCluster(options, ports);
     try {
@@ -123,7 +123,7 @@ export class DrillCluster {
     this.#ports.push(port);
     if (options.tls !== 'none')
       this.#certificates = await makeCertificates(join(this.dir, 'pki'), options.tls === 'peers end soon');
-    // Nobody listens there, and it is nobody else's.
+    // This port is reserved for the drill, but nothing listens on it.
     this.#nowhereUrl = this.#url(port);
     for (let i = 0; i < options.members; i++) await this.addMachine();
     const initial = this.machines.map((s) => `${s.name}=${s.peerUrl}`).join(',');
@@ -146,7 +146,7 @@ export class DrillCluster {
     return `${this.options.tls === 'none' ? 'http' : 'https'}://127.0.0.1:${port}`;
   }
 
-  /** A further machine, on which nothing runs. */
+  /** Adds a machine without starting a member on it. */
   async addMachine(): Promise<Machine> {
     const name = `m${this.machines.length + 1}`;
     const { programs } = this.options;
@@ -173,7 +173,7 @@ export class DrillCluster {
     return machine;
   }
 
-  /** An address that leads clients to these members in turn. */
+  /** Starts a round-robin load balancer for these members, and returns its address. */
   async balancer(machines: readonly Machine[]): Promise<string> {
     const [port = 0] = await freePorts(1);
     const balancer = new Balancer(machines.map((s) => Number(new URL(s.clientUrl).port)));
@@ -289,7 +289,7 @@ export class DrillCluster {
     return server;
   }
 
-  /** As `tsetcd server --join` does it. */
+  /** Starts a member on `machine` that joins through `at`, as `tsetcd server --join` does. */
   async join(machine: Machine, at: Machine): Promise<RunningServer> {
     const user = this.options.users ? ['--join-user=root'] : [];
     const config = this.#config(machine, [`--join=${at.clientUrl}`, ...user]);
@@ -318,7 +318,7 @@ export class DrillCluster {
     await this.#net.closePort(machine.name);
   }
 
-  /** Its clients still reach it. */
+  /** Partitions a machine from its peers. Clients can still reach it. */
   cut(machine: Machine): void {
     machine.cut = true;
     for (const other of this.machines) {
@@ -358,17 +358,20 @@ export class DrillCluster {
     return this.machines.filter((s) => s.server !== undefined);
   }
 
-  /** The leader that most follow. */
+  /** The machine of the current leader, ignoring partitioned members. */
   get leader(): Machine | undefined {
     return this.up.find((s) => !s.cut && s.server?.member.isLeader === true);
   }
 
-  /** Whether it belongs to the cluster, as far as the leader knows. */
+  /** Whether the leader's member list includes this machine. */
   isMember(machine: Machine): boolean {
     return this.leader?.server?.member.cluster.members().some((m) => m.id === machine.id) === true;
   }
 
-  /** `running`: voters that run and are reached by the others. `fit`: those of them that follow the leader, which few do while it hands over. */
+  /**
+   * `running` lists the voters that are up and not partitioned. `fit` lists those of them that follow the leader, which
+   * may be few during a leadership transfer.
+   */
   get health(): {
     readonly voters: number;
     readonly running: readonly Machine[];
@@ -383,19 +386,21 @@ export class DrillCluster {
     return { voters: voters.length, running, fit, spare: fit.length - (Math.floor(voters.length / 2) + 1) };
   }
 
-  /** Asks those that do not live in this process. */
+  /** Polls the state of the members that run in other processes (real etcd). */
   async refresh(): Promise<void> {
     await Promise.all(this.up.map(({ server }) => server?.refresh?.()));
   }
 
-  /** Waits until as many as can follow one leader, or `settleMs`. */
+  /**
+   * Waits up to `settleMs` until all reachable voters follow one leader, or until the fault tolerance reaches `spare`.
+   */
   async settled(spare?: number): Promise<void> {
     await this.refresh();
     const end = performance.now() + settleMs;
     while (performance.now() < end) {
       const { health, leader } = this;
       const members = leader?.server?.member.cluster.members() ?? [];
-      // A member that was removed counts, since it has yet to end.
+      // A removed member is included until it has shut down.
       const able = this.up.filter((s) => !s.cut && !members.some((m) => m.id === s.id && m.isLearner));
       const isDone =
         spare === undefined ? leader !== undefined && health.fit.length >= able.length : health.spare >= spare;
@@ -404,7 +409,7 @@ export class DrillCluster {
     }
   }
 
-  /** Waits until the members know who is away, or `settleMs`: nobody can ask them about it before. */
+  /** Waits up to `settleMs` until the members have noticed which peers are down. Commands cannot learn that earlier. */
   async waitForFailureDetection(): Promise<void> {
     const away = this.machines.filter((s) => s.id !== 0n && (s.cut || s.server === undefined));
     const others = this.up.filter((s) => !s.cut);

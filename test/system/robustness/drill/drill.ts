@@ -15,27 +15,30 @@ import type { RandomInt, Outcome } from './run-command.ts';
 export interface Result {
   readonly seed: number;
   readonly steps: readonly string[];
-  /** What should not have happened. */
+  /** A description of the violation, or undefined if the drill passed. */
   readonly fault: string | undefined;
-  /** No lack of time explains it. */
+  /** Set if timing cannot explain the violation, so that a slower rerun is unnecessary. */
   readonly isCertain?: boolean;
-  /** What was found when time ran faster, with its steps, and did not show again. */
+  /** Violations, with their steps, that timing might explain and that were therefore retried more slowly. */
   readonly doubtful?: readonly string[];
-  /** It has not ended, and its process cannot be used any more. */
+  /** Set if the drill hung. Its worker process cannot be reused. */
   readonly isStuck?: boolean;
 }
 
 const commandsMax = 2;
-/** Of earlier drills: a connection that was just being retried when its cluster ended is nobody's fault. */
+/** The ports of earlier drills. A late reconnection attempt to one of them is not a violation. */
 const former = new Set<number>();
 
-/** One cluster in so many has a real etcd among its members, which takes its time. */
+/** Only one drill in this many includes real etcd members, because they are slow. */
 const etcdEvery = 32;
 
 export const hasEtcd = (seed: number): boolean =>
   etcdProgram !== undefined && (seed % etcdEvery === 0 || process.env['TSETCD_DRILL_ETCD'] !== undefined);
 
-/** Drawn apart from everything else, so that a seed means the same cluster where there is no etcd. */
+/**
+ * Picks the server implementations with a separate generator, so that a seed's other choices do not depend on whether
+ * etcd is installed.
+ */
 function programsOf(seed: number): readonly Program[] {
   if (!hasEtcd(seed)) return ['tsetcd'];
   const next = random(~seed);
@@ -61,7 +64,7 @@ export async function drill(seed: number, only: readonly string[] | undefined, s
     `${members} members${users ? ', with users' : ''}${tls === 'none' ? '' : `, with certificates${tls === 'good' ? '' : ', of which those between members end tomorrow'}`}${hidden ? ', which tell clients addresses that lead nowhere' : ''}${programs.includes('etcd') ? `; they run ${programs.join(', ')} in turn` : ''}`,
   );
   const ports: number[] = [];
-  // Whatever a command takes for an endpoint, it reaches nobody else's server.
+  // Block connections to ports outside this drill, so that no command can reach an unrelated server.
   const sockets = installSocketGuard(ports, recordDial);
   const cluster = await DrillCluster.open(options, ports).catch((error: unknown) => {
     sockets.restore();
@@ -71,7 +74,7 @@ export async function drill(seed: number, only: readonly string[] | undefined, s
   try {
     await cluster.settled();
     await accident(cluster, randomInt, note);
-    // Those that a member which is cut off does not have, too.
+    // Wait for more writes, so that a partitioned member is missing some.
     await load.waitForWrites(3);
     const wanted = Object.entries(operatorActions).filter(([name]) => only === undefined || only.includes(name));
     for (let n = 1 + randomInt(commandsMax); n > 0; n--) {
@@ -106,7 +109,7 @@ export async function drill(seed: number, only: readonly string[] | undefined, s
 
 async function accident(cluster: DrillCluster, randomInt: RandomInt, note: (text: string) => void): Promise<void> {
   const drawn = (['none', 'stop', 'stop', 'cut', 'cut', 'data', 'all'] as const)[randomInt(7)];
-  // The network between members cannot tell who an etcd is that talks TLS.
+  // The test network cannot identify an etcd member's TLS connections, so stop a member instead of partitioning it.
   const isHidden = cluster.options.tls !== 'none' && cluster.options.programs.includes('etcd');
   const kind = drawn === 'cut' && isHidden ? 'stop' : drawn;
   const machine = cluster.machines[randomInt(cluster.machines.length)];
@@ -144,7 +147,7 @@ async function changed(
   return `${before.spare < 0 ? 'no' : before.spare} members could fail before, and now ${spare < 0 ? 'the cluster takes no writes' : spare}: ${fit.length} of ${voters} voters take part`;
 }
 
-/** Asks as long as there is a leader. */
+/** Reports any acknowledged write that is missing. Failed reads are retried while the cluster has a leader. */
 async function lost(cluster: DrillCluster, load: Load): Promise<string | undefined> {
   for (let tries = 0; cluster.leader !== undefined && cluster.health.spare >= 0; tries++)
     try {

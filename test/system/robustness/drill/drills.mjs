@@ -1,4 +1,5 @@
-// Runs drills in several processes at once, for they wait most of the time. They run as one bundle: to load the sources file by file takes longer than ten drills.
+// Runs drills in parallel processes, since they mostly wait. The code is bundled first, because loading the source
+// files one by one takes longer than ten drills.
 import { build } from 'esbuild';
 import { fork } from 'node:child_process';
 import { mkdirSync, readFileSync, rmSync } from 'node:fs';
@@ -6,16 +7,20 @@ import { availableParallelism } from 'node:os';
 import { join, relative } from 'node:path';
 
 const top = join(import.meta.dirname, '../../../..');
-/** From here the sources find `dist/workers` and `.cache` as they do from their own folders. */
+/** From this directory, the bundle finds `dist/workers` and `.cache` by the same relative paths as the sources. */
 const folder = join(top, 'dist/drill');
-/** Each is busy for a fifth of its time. */
+/** A drill process uses the CPU for only about a fifth of its run time. */
 const processesPerCore = 3;
-/** To start a process takes as long as some drills. */
+/** Starting a process costs as much as several drills, so each process should run at least this many. */
 const drillsPerProcess = 4;
-/** A process that is silent for this long is ended, ms: longer than all that `program.ts` allows for a drill that has to be run three times. */
+/**
+ * A process that reports nothing for this long is killed. This exceeds the limit in `program.ts` for three attempts.
+ */
 const silentMsMax = 50 * 60_000;
 
-/** Puts other texts into sources while they are bundled. `changes`: file, text, what replaces it; each text must be there once. */
+/**
+ * An esbuild plugin that patches the sources. Each change is [file, text, replacement], and its text must occur once.
+ */
 const changing = (changes) => ({
   name: 'changes',
   setup(b) {
@@ -63,8 +68,8 @@ async function bundle(changes) {
 }
 
 /**
- * Runs `count` drills from seed `first` on, and calls `onResult` with each, in the order in which they end. `stop`: whether a result is the last that is wanted.
- * `commands`: what the operators type, by the names in `operator.ts`; all when undefined.
+ * Runs `count` drills starting at seed `first`, and calls `onResult` as each one finishes. `stop` can end the run after
+ * a result. `commands` selects operator actions by their names in `operator.ts` (default: all).
  */
 export async function drills({ count, first = 1, commands, stop = () => false, changes = [], onResult }) {
   const program = await bundle(changes);
@@ -94,7 +99,7 @@ export async function drills({ count, first = 1, commands, stop = () => false, c
       child.once('exit', (code, signal) => {
         clearTimeout(limit);
         if (seed === undefined) return resolve(isStuck && next < first + count ? one() : undefined);
-        // The process of a member has ended as well: nothing may do that.
+        // The members run inside the worker process, so its unexpected exit counts as a member crash.
         const result = { seed, steps: [], fault: `the process of the drill has ended: ${signal ?? `exit ${code}`}` };
         onResult(result);
         if (stop(result)) next = first + count;

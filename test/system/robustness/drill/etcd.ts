@@ -8,11 +8,11 @@ import type { Client } from '../../../../src/client/client.ts';
 import { referenceProgram, spawnServer } from '../../../support/member.ts';
 import { sleep } from '../../../support/wait.mjs';
 
-/** What the drill knows of a running member, whichever program it is. */
+/** The drill's common interface to a running tsetcd or etcd member. */
 export interface RunningMember {
   readonly member: {
     readonly isLeader: boolean;
-    /** 0 when it knows none. */
+    /** The leader's ID, or 0 if the member knows no leader. */
     readonly leader: bigint;
     readonly cluster: {
       members(): readonly { readonly id: bigint; readonly name: string; readonly isLearner: boolean }[];
@@ -20,7 +20,7 @@ export interface RunningMember {
   };
   readonly metrics: { readonly registry: { text(): string } };
   stop(): Promise<void>;
-  /** Asks it anew, where it does not live in this process. */
+  /** Polls the member's state. Only members in another process need this. */
   refresh?(): Promise<void>;
 }
 
@@ -30,9 +30,9 @@ export interface EtcdOptions {
   readonly url: string;
   readonly client: Client;
   readonly tls: { readonly caFile: string; readonly certFile: string; readonly keyFile: string } | undefined;
-  /** Is told how it is ended while it starts. */
+  /** Called after the spawn with a function that can stop the member during start-up. */
   readonly onSpawn: (stop: () => Promise<void>) => void;
-  /** Is told when it has ended by itself, with its last words. */
+  /** Called if the process exits unexpectedly. The error contains the end of its log. */
   readonly onEnd: (error: Error) => void;
 }
 
@@ -54,7 +54,7 @@ export class EtcdMember implements RunningMember {
   readonly member: RunningMember['member'];
   readonly metrics = { registry: { text: () => this.#metrics } };
 
-  /** Starts it, and waits until it knows a leader. */
+  /** Starts etcd, and waits until it knows a leader. */
   static async start(options: EtcdOptions): Promise<EtcdMember> {
     const etcd = new EtcdMember(options);
     options.onSpawn(() => etcd.stop());
@@ -116,9 +116,9 @@ export class EtcdMember implements RunningMember {
       this.#readMetrics().catch(() => undefined),
     ]);
     this.#id = status?.header?.memberId ?? this.#id;
-    // Cut off from the others, and asked for a login, it gives no answer.
+    // A partitioned member cannot process a login, so it may return no status.
     this.#leader = status?.leader ?? 0n;
-    // A learner does not tell its members.
+    // A learner rejects MemberList, so keep the previous list.
     if (list !== undefined)
       this.#members = list.members.map(({ ID, name, isLearner }) => ({ id: ID, name, isLearner }));
     this.#metrics = metrics ?? this.#metrics;

@@ -5,7 +5,7 @@
 import timers from 'node:timers/promises';
 import { stubModule } from '../../../support/stub-module.ts';
 
-/** Returns the way back. */
+/** Returns a function that restores normal time. */
 export function speedUpTime(factor: number): () => void {
   const { setTimeout: later } = globalThis;
   const { setTimeout: pause } = timers;

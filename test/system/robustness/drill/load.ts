@@ -28,14 +28,16 @@ export class Load {
     }
   }
 
-  /** Waits no longer than the member leads: one that is stopped or cut off would hold the write until its timeout. */
+  /**
+   * Puts a key, but stops waiting if the leader changes. A stopped or partitioned leader would block until the timeout.
+   */
   async #put(key: string, leader: Machine): Promise<void> {
     let isDone = false;
     const done = (): void => void (isDone = true);
     void this.#clientOf(leader)
       .put(key, 'x')
       .then(() => this.acknowledged.add(key))
-      // It may be written or not.
+      // A failed put may or may not have been applied, so it is not recorded.
       .then(done, done);
     while (!isDone && !this.#over && this.#stage.leader === leader) await sleep(waitMs);
   }

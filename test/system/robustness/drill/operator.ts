@@ -25,7 +25,7 @@ function logOf(dir: string): string {
     .join('');
 }
 
-/** Asks for a rescue, and says which member goes on, or what was wrong. */
+/** Runs `cluster rescue`, and returns the member that it kept, or a violation. */
 async function rescued(
   context: DrillContext,
   dirs: readonly Machine[],
@@ -50,14 +50,14 @@ async function rescued(
   return { kept };
 }
 
-/** The runbook of a lost majority, followed on the machine of one stopped member. */
+/** Follows the quorum loss runbook on the machine of a stopped member. */
 const rescue: OperatorAction = async (context) => {
   const { cluster, randomInt, waitForWrites } = context;
   const down = cluster.machines.filter((s) => s.server === undefined && s.id !== 0n && s.hasData);
   if (down.length === 0) return {};
   const all = cluster.up.length === 0;
   const dirs = all ? down : [pick(randomInt, down)];
-  // By default a command asks the member of its own machine, which does not run.
+  // Half of the time, use the stopped member's endpoint, as a command run on its machine would by default.
   const at = randomInt(2) === 0 ? cluster.up : dirs;
   const { kept, fault } = await rescued(context, dirs, { at, anonymous: randomInt(2) === 0 });
   if (fault !== undefined) return { fault };
@@ -100,7 +100,7 @@ const backup: OperatorAction = async (context) => {
     : { fault: `a backup ends with revision ${newest}, and ${revision} was acknowledged before it began: ${stderr}` };
 };
 
-/** On a protected cluster a change of members is asked about, and says what it costs. */
+/** Checks that in a protected context, `member add` asks for confirmation and states the effect on fault tolerance. */
 const protectedAdd: OperatorAction = async (context) => {
   const { cluster, randomInt } = context;
   if (cluster.leader === undefined) return {};
@@ -114,7 +114,7 @@ const protectedAdd: OperatorAction = async (context) => {
     ...(answer === undefined ? {} : { answer }),
   });
   const isAsked = answer !== undefined && /\[y\/N\]/.test(stderr);
-  // Without a majority it may end before it has anything to ask.
+  // Without a quorum, the command may fail before it prompts.
   if (!isAsked)
     return {
       fault: code === 0 || count() !== before ? 'a protected cluster takes a member without a question' : undefined,
@@ -122,7 +122,7 @@ const protectedAdd: OperatorAction = async (context) => {
   return { mayReduceTolerance: /may fail/.test(stderr) };
 };
 
-/** Somebody tries `server --join` and ends it again. */
+/** Starts a new member with `server --join`, and soon stops it again. */
 const joinForAMoment: OperatorAction = async (context) => {
   const { cluster, randomInt } = context;
   const { leader } = cluster;
@@ -141,7 +141,7 @@ const joinForAMoment: OperatorAction = async (context) => {
   return { mayReduceTolerance: cluster.health.spare >= 0 };
 };
 
-/** Commands that are mistyped, repeated or refused: whatever they answer, the cluster is as it was. */
+/** Runs a mistyped, repeated or invalid command, which must not harm the cluster whatever its result. */
 const slip: OperatorAction = async (context) => {
   const { cluster, randomInt } = context;
   const id = (machine: Machine | undefined): string => (machine?.id ?? 0xabcn).toString(16);
@@ -149,7 +149,7 @@ const slip: OperatorAction = async (context) => {
     ['member', 'remove', 'abc'],
     ['member', 'promote', id(pick(randomInt, cluster.machines))],
     ['member', 'update', 'abc', `--peer-urls=${pick(randomInt, cluster.machines).peerUrl}`],
-    // At the address of a member: with any other, this would add one.
+    // Reuse an existing member's peer URL, so that the command is rejected.
     ['member', 'add', 'twin', `--peer-urls=${pick(randomInt, cluster.up).peerUrl}`],
     ['move-leader', id(pick(randomInt, cluster.machines))],
     ['defrag'],
@@ -170,7 +170,7 @@ const slip: OperatorAction = async (context) => {
   return {};
 };
 
-/** Of a cluster that is down whole there is nothing to be asked. */
+/** Wraps an action so that it is skipped when all members are down. */
 const whileUp =
   (action: OperatorAction): OperatorAction =>
   (context) =>

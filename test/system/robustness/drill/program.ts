@@ -7,25 +7,25 @@ import { runControl } from '../../../../src/commands/control.ts';
 import { drill, hasEtcd, type Result } from './drill.ts';
 import { speedUpTime } from './fast-time.ts';
 
-/** How much faster than the clock a drill lives on an idle machine, and on one that has far more to do than it can. */
+/** The time scale of a drill: `fastest` on an idle machine, and `slowest` on an overloaded one. */
 const fastest = 5;
 const slowest = 1 / 4;
 
-/** Time for one drill by the clock, ms: several times of what the longest takes on a busy machine. */
+/** The wall-clock limit for one drill, several times the longest duration on a busy machine. */
 const drillMsMax = 15 * 60_000;
 const later = setTimeout;
 
-/** On a busy machine a command would run out of time. What could still come from that has to show again when there is more of it. */
+/** Returns the time scales to try in order. A failure that a timeout could explain must recur at the slower scales. */
 function paces(seed: number): number[] {
   const [load = 0] = loadavg();
   const fitting = (fastest * availableParallelism()) / Math.max(load, 1);
-  // An etcd lives by the clock.
+  // A real etcd process cannot be sped up.
   if (hasEtcd(seed)) return [Math.min(1, fitting), slowest];
   const first = Math.min(fastest, Math.max(1, fitting));
   return [first, ...(first > 2 ? [2] : []), Math.max(slowest, Math.min(1, fitting))];
 }
 
-/** Each wait of a drill has its own limit. This one is for those that have none by mistake. */
+/** Applies an overall timeout to a drill, in case one of its waits lacks its own. */
 function unlessStuck(seed: number, steps: readonly string[], result: Promise<Result>): Promise<Result> {
   return new Promise((resolve, reject) => {
     const timer = later(() => {

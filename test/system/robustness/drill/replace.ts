@@ -19,7 +19,7 @@ import {
 
 interface Plan {
   readonly old: Machine;
-  /** What the new member runs on. */
+  /** The machine for the new member. */
   readonly next: Machine;
   readonly words: readonly string[];
 }
@@ -30,7 +30,10 @@ const planOf = (old: Machine, next: Machine, { name = next.name, url = next.peer
   words: ['cluster', 'replace', old.name, `--name=${name}`, `--peer-urls=${url}`, '--for=30s', '--yes'],
 });
 
-/** Follows a line to its end, and starts the new member when the line says how. Returns how few voters ran meanwhile. */
+/**
+ * Waits for the command to finish, and starts the new member when the command prints the instructions. Returns the
+ * lowest number of running voters during that time.
+ */
 async function followed({ cluster, note }: DrillContext, line: RunningCommand, { next }: Plan): Promise<number> {
   let fewest = cluster.health.running.length;
   let ended = false;
@@ -68,14 +71,14 @@ async function typed(
 
 type Kind = 'none' | 'url' | 'name' | 'interrupted' | 'disk' | 'told of the old one only';
 
-/** Two of them need a cluster that is whole, or one that is not. */
+/** Returns the applicable scenarios. 'told of the old one only' needs a healthy cluster, and 'disk' a degraded one. */
 function kindsFor({ cluster }: DrillContext): readonly Kind[] {
   const { fit, voters } = cluster.health;
   const fitting = fit.length === voters ? 'told of the old one only' : 'disk';
   return ['none', 'url', 'name', 'interrupted', fitting, fitting];
 }
 
-/** As the leader knows them; undefined without one. */
+/** Returns the member IDs according to the leader, or undefined if there is no leader. */
 const memberIds = ({ cluster }: DrillContext): string | undefined =>
   cluster.leader?.server?.member.cluster
     .members()
@@ -92,7 +95,7 @@ export const replaceMember: OperatorAction = async (context) => {
   if (kind === 'interrupted') return interrupted(context);
   if (kind === 'disk') return newDisk(context);
   const next = await cluster.addMachine();
-  // The URL and the name of a member that was replaced are free again.
+  // Exclude members that were replaced earlier, since reusing their URL or name is not a mistake.
   const others = members.filter((s) => s !== old && cluster.isMember(s));
   if (others.length === 0) return {};
   const other = pick(randomInt, others);
@@ -102,7 +105,7 @@ export const replaceMember: OperatorAction = async (context) => {
   const mistake = kind === 'url' ? { url: other.peerUrl } : kind === 'name' ? { name: other.name } : {};
   if (kind === 'url' || kind === 'name') context.note(`the ${kind} is that of ${other.name}`);
   const alone = kind === 'told of the old one only' && wasFit;
-  // Asked alone, it is the only one that can be reached where the others advertise nowhere.
+  // If the advertised URLs are unreachable, pass a single endpoint, so that the command can reach only that member.
   const isOnlyDoor = kind === 'none' && cluster.options.hidden && before.fit.includes(other);
   const asked = alone ? [old] : isOnlyDoor ? [other] : undefined;
   const { code, fewest } = await typed(context, planOf(old, next, mistake), asked === undefined ? {} : { at: asked });
@@ -131,7 +134,7 @@ async function newDisk(context: DrillContext): Promise<Outcome> {
   };
 }
 
-/** What was interrupted is typed again, and has to end in what was wanted. */
+/** Interrupts `cluster replace` and runs it again, which must complete the replacement. */
 async function interrupted(context: DrillContext): Promise<Outcome> {
   const { cluster, randomInt } = context;
   const { fit, voters } = cluster.health;

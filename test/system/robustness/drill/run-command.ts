@@ -6,7 +6,7 @@ import { runCli, type CliResult } from '../../../support/command-line.ts';
 import type { RunResult } from '../../../support/member.ts';
 import { rootPassword, type Machine, type DrillCluster } from './drill-cluster.ts';
 
-/** A whole number below `n`. */
+/** Returns a random integer in [0, n). */
 export type RandomInt = (n: number) => number;
 
 export interface DrillContext {
@@ -14,23 +14,23 @@ export interface DrillContext {
   readonly randomInt: RandomInt;
   /** Keys that were acknowledged so far. */
   readonly acknowledged: ReadonlySet<string>;
-  /** Waits for so many more of them, if the cluster takes any. */
+  /** Waits for `n` more acknowledged writes, unless the cluster has no quorum. */
   readonly waitForWrites: (n: number) => Promise<void>;
   /** Notes a step, for the report of a failure. */
   readonly note: (text: string) => void;
 }
 
-/** What a command leaves for the general checks. */
+/** The result of an operator action, as input to the drill's common checks. */
 export interface Outcome {
-  /** Members that the command was told to end. */
+  /** The members that the command was meant to stop. */
   readonly mayStop?: readonly Machine[];
-  /** The cluster may be left with fewer members to spare: the operator was told so and went on. */
+  /** Set if the operator accepted a warning that fault tolerance would drop. */
   readonly mayReduceTolerance?: boolean;
-  /** What was wrong with the answer itself. */
+  /** A violation found in the command's own result. */
   readonly fault?: string | undefined;
 }
 
-/** A command that is interrupted later than that has mostly ended. */
+/** The longest delay before an interruption. Most commands have finished by then. */
 const interruptedMsMax = 8000;
 
 export type OperatorAction = (context: DrillContext) => Promise<Outcome>;
@@ -45,12 +45,12 @@ export const shuffled = <T>(randomInt: RandomInt, from: readonly T[]): T[] =>
 
 export interface CommandOptions {
   readonly at?: readonly Machine[];
-  /** The address that leads to them, in place of their own. */
+  /** A load balancer's address, used instead of the members' endpoints. */
   readonly through?: string | undefined;
-  /** Answers a question at a terminal. */
+  /** The answer to type at a confirmation prompt. */
   readonly answer?: string;
   readonly isProtected?: boolean;
-  /** Without the login and the certificate that the cluster wants. */
+  /** Omits the credentials and the client certificate. */
   readonly anonymous?: boolean;
   /** The password is not on the command line, but in a file. */
   readonly passwordFile?: boolean;
@@ -60,7 +60,7 @@ export function environment(
   { cluster }: DrillContext,
   { at = cluster.up, through, isProtected = false, anonymous = false, passwordFile = false }: CommandOptions,
 ): NodeJS.ProcessEnv {
-  // Never none: a command would ask its default endpoint, which is not of this drill.
+  // Always set endpoints. Otherwise the command would use its default endpoint, which is outside this drill.
   const endpoints = through ?? (at.length === 0 ? cluster.machines : at).map((s) => s.clientUrl).join(',');
   const home = join(cluster.dir, 'home');
   if (isProtected) {
@@ -102,20 +102,19 @@ export async function runCommand(
   return result;
 }
 
-/** The operator forgets the login now and then, and asks one member or all. */
+/** Randomly chooses one endpoint or all, and occasionally omits the credentials. */
 export function randomCommandOptions({ cluster, randomInt }: DrillContext): CommandOptions {
   const up = shuffled(randomInt, cluster.up);
   return { at: randomInt(3) === 0 ? up.slice(0, 1) : up, anonymous: randomInt(6) === 0 };
 }
 
-/** A command under way. */
 export interface RunningCommand {
   readonly stdout: string;
   readonly stderr: string;
   readonly done: Promise<RunResult>;
 }
 
-/** Types a line that is interrupted after some time, unless it has ended: by Ctrl-C, or by the end of its process. */
+/** Runs a command, and after a random delay interrupts it with Ctrl-C or kills it, unless it has finished. */
 export function runAndInterrupt(
   context: DrillContext,
   words: readonly string[],

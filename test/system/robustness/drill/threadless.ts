@@ -4,7 +4,7 @@ import { runPasswordJob } from '../../../../src/host/password-jobs.ts';
 import { RealDisk } from '../../../../src/host/disk/real-disk.ts';
 import type { PasswordHasher } from '../../../../src/server/auth/password-hasher.ts';
 
-/** Node's own few threads do the writing of all members. */
+/** Writes through Node's shared thread pool instead of a worker thread per member. */
 export class ThreadlessDisk extends RealDisk {
   constructor() {
     super({ unsafeNoFsync: true });
@@ -15,7 +15,7 @@ export class ThreadlessDisk extends RealDisk {
   }
 }
 
-/** For passwords of the lowest cost, which take a millisecond or two. */
+/** Hashes on the main thread. At the minimum bcrypt cost, that takes only a millisecond or two. */
 export const threadlessHasher: PasswordHasher = {
   hash(password, cost, done) {
     const { failure, hash } = runPasswordJob({ id: 0, kind: 'hash', password, cost });

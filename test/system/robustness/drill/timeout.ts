@@ -2,7 +2,10 @@
 
 export class DrillTimeoutError extends Error {}
 
-/** Waits for `ms` at most. `what` is read when the time is over, so that it can tell the state of things by then. */
+/**
+ * Rejects if `wait` takes longer than `ms`. `what` is called on timeout, so that it can describe the state at that
+ * time.
+ */
 export async function withTimeout<T>(ms: number, what: () => string, wait: Promise<T>): Promise<T> {
   let timer: NodeJS.Timeout | undefined;
   const limit = new Promise<never>((_, reject) => {

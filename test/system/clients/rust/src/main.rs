@@ -1,5 +1,5 @@
-//! Drives a member through the crate etcd-client (tonic, hyper): one line for each check.
-//! Prints "restart" when the member is to be ended in good order and started again under load, and waits for a line on standard input.
+//! Tests a member through the etcd-client crate (tonic, hyper), and prints one line per check. To request a graceful
+//! restart of the member under load, it prints "restart" and waits for a line on standard input.
 
 use etcd_client::{
     Client, Compare, CompareOp, ConnectOptions, DeleteOptions, Error, GetOptions, PutOptions, Txn, TxnOp, WatchOptions,
@@ -19,7 +19,7 @@ fn want(ok: bool, what: impl Into<String>) -> Outcome {
     if ok { Ok(()) } else { Err(what.into().into()) }
 }
 
-/// The code and words of a refusal.
+/// Returns the gRPC status code and message of a call that must fail.
 fn refused<T>(result: Result<T, Error>) -> Result<(i32, String), Box<dyn std::error::Error + Send + Sync>> {
     match result {
         Ok(_) => Err("not refused".into()),
@@ -49,7 +49,7 @@ async fn large(mut c: Client) -> Outcome {
     for i in 0..3 {
         c.put(format!("t/large/{i}"), value.clone(), None).await?;
     }
-    // tonic takes 4 MiB at most; above that it is the client that refuses.
+    // Keep the response under 4 MiB, the largest that tonic accepts.
     let all = c.get("t/large/", prefix()).await?;
     want(all.kvs().len() == 3 && all.kvs()[2].value().len() == LARGE, "values")?;
     let (code, words) = refused(c.put("t/large", vec![b'v'; 1_600_000], None).await)?;
@@ -182,7 +182,8 @@ async fn goaway(c: Client) -> Outcome {
                         last = i;
                         count.fetch_add(1, Ordering::Relaxed);
                     }
-                    // A connection that breaks under a call is "unknown" or "cancelled" to tonic; a server's answer has no such source.
+                    // tonic reports a broken connection as "unknown" or "cancelled" with a source error. A status from
+                    // the server has no source.
                     Err(Error::GRpcStatus(s)) if s.code() as i32 == 14 || std::error::Error::source(&s).is_some() => {
                         sleep(Duration::from_millis(10)).await
                     }
