@@ -1,5 +1,6 @@
-// `npm run mutants -- --module NAME [--module NAME] [--count N] [--seed S] [--waves near,wide,built] [--list]`: makes small mistakes in the sources of a
-// module, one at a time, and tells which of them no test notices. Works in a copy. See docs/internals/testing.md. The module `all` stands for all of them.
+// `npm run mutants -- --module NAME [--module NAME] [--count N] [--seed S] [--waves near,wide,built] [--list]`
+// Mutation testing: introduces small bugs into a copy of a module's sources, one at a time, and reports those that no
+// test detects. `--module all` selects every module. See docs/internals/testing.md.
 import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import {
@@ -21,7 +22,9 @@ import { Compiler, mistakesIn } from './mutants/mistakes.mjs';
 import { findModuleByName, findModuleByFile, modules } from './mutants/modules.mjs';
 
 const top = join(dirname(fileURLToPath(import.meta.url)), '../..');
-/** A wave of tests that takes longer than this, and than three times what it takes without a mistake, hangs: the mistake was noticed. */
+/**
+ * A wave of tests that exceeds both this limit and three times its normal duration has hung, which kills the mutant.
+ */
 const waveMsMax = { near: 45_000, wide: 60_000, built: 240_000 };
 
 const script = fileURLToPath(import.meta.url);
@@ -31,9 +34,9 @@ const flags = flagsOf(script, {
   room: { type: 'string', multiple: true, default: [] },
   count: { type: 'string', default: '10' },
   seed: { type: 'string', default: '1' },
-  /** Only the places from here on, of a draw that was begun before. */
+  /** The index at which to resume an interrupted run of the same mutants. */
   from: { type: 'string', default: '0' },
-  /** `src/FILE.ts:LINE` as it is printed: these of the draw alone. */
+  /** Runs only the selected mutants at these locations, given as printed: `src/FILE.ts:LINE`. */
   only: { type: 'string', multiple: true },
   waves: { type: 'string', default: 'near,wide,built' },
   list: { type: 'boolean', default: false },
@@ -48,7 +51,7 @@ if (names.length === 0 || unknown !== undefined)
 const wanted = names.includes('all') ? Object.keys(modules) : names.map(findModuleByName);
 const waves = flags.waves.split(',');
 
-/** mulberry32: the same seed gives the same mistakes. */
+/** The mulberry32 generator. The same seed selects the same mutants. */
 function randomFrom(seed) {
   let s = seed >>> 0;
   return () => {
@@ -70,7 +73,7 @@ const textOf = new Map([...sources, ...tests].map((f) => [f, readFileSync(join(t
 
 const importForm =
   /(?:^|\n)\s*(?:import|export)\s+(?!type\b)(?:[^'";]*?\sfrom\s+)?'(\.[^']+)'|\bimport\('(\.[^']+)'\)/g;
-/** All sources that a file imports, by whatever way; types do not count. */
+/** Caches the source files that each file imports, directly or indirectly, ignoring type-only imports. */
 const reached = new Map();
 function reach(file) {
   let all = reached.get(file);
@@ -100,10 +103,10 @@ function testsFor(file, wave) {
   return wave === 'near' ? near : below(module.wide).filter((t) => reach(t).has(file) && !near.includes(t));
 }
 
-/** Mistakes that change nothing that anybody could see: known by file, line and change, wherever the line has moved. */
+/** Mutants with no observable effect. They are identified by file, line text and change, so the line may move. */
 const equivalent = JSON.parse(readFileSync(join(top, 'scripts/test/mutants/equivalent.json'), 'utf8'));
 
-/** Draws `count` mistakes of a module that compile, no two on one line. */
+/** Picks `count` random mutants of a module that compile, at most one per line. */
 function draw(module, count, random, compiler) {
   const places = sources
     .filter((f) => findModuleByFile(f.slice('src/'.length)) === module)
@@ -139,7 +142,7 @@ function run(cwd, args, ms) {
       try {
         process.kill(-child.pid, 'SIGKILL');
       } catch {
-        // It has ended by itself, with all that it had started.
+        // The process and its children have already exited.
       }
     };
     child.stdout.on('data', (d) => (output += d));
@@ -152,7 +155,7 @@ function run(cwd, args, ms) {
   });
 }
 
-/** To see what compiles takes longer than many a test: a draw is kept as long as the sources are the same. */
+/** Checking which mutants compile is slow, so the selection is cached until the sources change. */
 function drawAll() {
   const key = createHash('sha256').update(JSON.stringify([wanted, flags.count, flags.seed, equivalent]));
   for (const f of sources) key.update(textOf.get(f));
@@ -169,7 +172,7 @@ function drawAll() {
   return drawn;
 }
 
-/** One of each module, then the next of each: a run that is ended early has seen all modules. */
+/** The modules' mutants are interleaved, so that an interrupted run has still covered every module. */
 const drawn = drawAll();
 const turn = new Map(
   drawn.map((m) => [m, drawn.slice(0, drawn.indexOf(m)).filter((o) => o.module === m.module).length]),
@@ -198,7 +201,7 @@ for (const name of readdirSync(top)) {
 for (const name of ['node_modules', '.cache'])
   if (existsSync(join(top, name))) symlinkSync(join(top, name), join(copy, name));
 
-// The quickest first, as one that notices ends the run; vitest by itself begins with the slowest.
+// Run the fastest files first, since the first failure ends the run. By default, vitest starts with the slowest.
 writeFileSync(
   join(copy, 'vitest.mutants.ts'),
   `import { BaseSequencer } from 'vitest/node';
@@ -216,12 +219,12 @@ export default { ...base, test: { ...base.test, projects: undefined, sequence: {
 /** How long test files took, in ms, kept from run to run. */
 const timesFile = join(top, 'node_modules/.cache/tsetcd-mutants/times.json');
 const times = new Map(existsSync(timesFile) ? Object.entries(JSON.parse(readFileSync(timesFile, 'utf8'))) : []);
-/** One that never ran is guessed by its length: a second for ten kilobytes. */
+/** For a file that has never run, estimate one second per ten kilobytes. */
 const timeOf = (file) => times.get(file) ?? (textOf.get(file)?.length ?? 0) / 10;
 
 const inOrder = (files) => [...files].sort((a, b) => timeOf(a) - timeOf(b));
 
-/** All files in one worker that keeps its modules: half of the time of a run would go into importing them anew. */
+/** Runs all files in one worker without isolation, since re-importing the modules would take half of the time. */
 async function vitest(files, ms) {
   env.TSETCD_TEST_ORDER = JSON.stringify(inOrder(files));
   const flags = ['--config=vitest.mutants.ts', '--bail=1', '--no-isolate', '--maxWorkers=1', '--reporter=default'];
@@ -231,9 +234,9 @@ async function vitest(files, ms) {
   return result;
 }
 const build = () => run(copy, ['scripts/build.mjs'], 60_000);
-// Some unit tests start the program: without it they fail by themselves, and would seem to notice everything.
+// Some unit tests start the built program. Without a build they would always fail, and appear to kill every mutant.
 if (!existsSync(join(copy, 'dist/member.cjs'))) await build();
-/** Results without a mistake, by test files: one that fails by itself has noticed nothing, one that takes long does not hang. */
+/** Baseline results without a mutation, so that tests that fail or are slow anyway do not count as killing a mutant. */
 const sound = new Map();
 async function withoutMistake(files) {
   const key = files.join(' ');
@@ -246,7 +249,7 @@ async function withoutMistake(files) {
   return sound.get(key);
 }
 
-/** Runs test files with a mistake in place. Who notices it: a test file, `time` for one that hangs; undefined when nobody does. */
+/** Tests a mutant. Returns the test file that failed, `time` if the tests hung, or undefined if the mutant survived. */
 async function tried(m, files, limitMs) {
   writeFileSync(join(copy, m.file), m.changed);
   const { good, late, output } = await vitest(files, limitMs);
@@ -254,14 +257,14 @@ async function tried(m, files, limitMs) {
   if (good) return undefined;
   const failed = /FAIL\s+(test\/\S+\.test\.ts)/.exec(output)?.[1];
   if (failed !== undefined) {
-    // A test that compares what is with what should be has no other reason; one that waited may have waited for a busy machine.
+    // A failed assertion is conclusive, but a timeout may be caused by a busy machine.
     if (!/timed out|timeout|waited|did not come about|deadline/i.test(output)) return failed;
     if ((await withoutMistake([failed])).good) return failed;
     const others = files.filter((f) => f !== failed);
     return others.length > 0 ? tried(m, others, limitMs) : undefined;
   }
   if (!late) return (await withoutMistake(files)).good ? 'an error outside of the tests' : undefined;
-  // Where it stands still: the first file that has not told its result. Without the mistake it must be done in a third of the time.
+  // The hanging file is the first one without a result. Without the mutation, it must finish in a third of the time.
   const left = inOrder(files).filter((f) => !output.includes(` ${f} (`));
   const usual = await withoutMistake(left.slice(0, 1));
   if (usual.good && usual.ms * 3 < limitMs) return 'time';

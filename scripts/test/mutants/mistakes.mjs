@@ -1,9 +1,9 @@
-// Small mistakes that a person could make, found in the syntax tree of a source file. Each is one replacement of a stretch of text.
+// Finds plausible mutations in the syntax tree of a source file. Each one replaces a single span of text.
 import ts from 'typescript';
 
 const K = ts.SyntaxKind;
 
-/** What an operator is taken for. Those whose exchange changes only speed or types are not here. */
+/** The replacement for each operator. Swaps that would affect only speed or types are omitted. */
 const operators = new Map([
   [K.LessThanToken, '<='],
   [K.LessThanEqualsToken, '<'],
@@ -25,15 +25,15 @@ const operators = new Map([
   [K.AmpersandAmpersandEqualsToken, '='],
 ]);
 
-/** Calls that only tell people or check the program itself: without them nothing that a test should hold changes. */
+/** Calls that only log, count or assert. Removing them changes no behaviour that a test should check. */
 const tellsOnly =
   /^(invariant|must|failpoint\w*|console\.\w+|(this\.)?(#?\w+\.)*#?(log|logger)\.\w+|.*\b(metrics?|stats|spans?)\b.*\.\w+|.*\.(inc|observe|gauges?|counters?|histograms?))$/i;
 
-/** Functions to which the order of their arguments means nothing. */
+/** Functions whose argument order does not matter. */
 const symmetric = new Set(['equalBytes', 'either']);
 
 const isOne = (node) => /^-?1$/.test(node.getText());
-/** `a < b ? -1 : 1`: what a sort is given. Only the signs count, and of equal ones nobody asks which comes first. */
+/** Matches a sort comparator such as `a < b ? -1 : 1`, in which only the signs matter, and not the order of ties. */
 const isComparison = (node) => ts.isConditionalExpression(node) && isOne(node.whenTrue) && isOne(node.whenFalse);
 
 /** @returns {{ start: number, end: number, text: string, kind: string }[]} in the order of the file */
@@ -48,7 +48,7 @@ export function mistakesIn(path, text) {
     return false;
   };
 
-  /** A statement, or all of a block, that nobody but a reader of logs and metrics would miss. */
+  /** Whether a statement or a whole block affects only logs and metrics. */
   const onlyTells = (node) => {
     if (ts.isBlock(node)) return node.statements.every(onlyTells);
     if (ts.isIfStatement(node)) return node.elseStatement === undefined && onlyTells(node.thenStatement);
@@ -60,7 +60,7 @@ export function mistakesIn(path, text) {
   };
 
   const visit = (node) => {
-    // Types do not run, and what is only told or only checked is no behaviour.
+    // Skip types, logging and assertions, which do not affect behaviour.
     if (
       ts.isTypeNode(node) ||
       ts.isInterfaceDeclaration(node) ||
@@ -116,7 +116,7 @@ export function mistakesIn(path, text) {
   return found;
 }
 
-/** Says whether a changed file still compiles. One program for all: only what changed is checked again. */
+/** Checks whether a mutated file still compiles. One TypeScript program is reused, so only the change is rechecked. */
 export class Compiler {
   #service;
   #changed = new Map();

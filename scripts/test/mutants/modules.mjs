@@ -1,9 +1,10 @@
-// Which tests stand behind the sources of a module, nearest first. A later wave runs only when the earlier ones noticed nothing.
+// Lists the tests that cover each module, in waves. A later wave runs only if the mutant survives the earlier ones.
 
 /**
- * `near`: the module's own unit tests. `wide`: what else runs in one process and soon. `built`: against the built program, seconds to minutes.
- * Of `near` and `wide` only the files count that import the source in question, by whatever way. Tests that run command lines import all
- * commands: FOLDER is the folder of the source in its module. Paths are prefixes below `test`, `test/unit` or `test/integration`.
+ * `near`: the module's own unit tests. `wide`: other fast in-process tests. `built`: tests of the built program, which
+ * take seconds to minutes. `near` and `wide` run only the files that import the mutated source, directly or indirectly.
+ * Command-line tests import all commands, so FOLDER narrows them to the source's directory within its module. Paths are
+ * prefixes under `test`, `test/unit` or `test/integration`.
  */
 export const modules = {
   base: { near: ['base'], wide: ['unit', 'integration', 'datadriven'], built: ['conformance/api/kv'] },
