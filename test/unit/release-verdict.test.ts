@@ -1,4 +1,4 @@
-// Which differences from a release `test/release/accepted.yaml` can excuse.
+// Tests which differences from the previous release `test/release/accepted.yaml` can mark as accepted.
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { parse } from 'yaml';

@@ -1,4 +1,4 @@
-// The Windows mode of the in-memory disks refuses what it should, so that tests which pass in it mean something.
+// Tests that the in-memory disks' Windows mode enforces Windows' restrictions, which other tests rely on.
 import { expect, it } from 'vitest';
 import type { Disk } from '../../src/base/disk.ts';
 import { MemoryDisk } from '../../src/base/memory-disk.ts';
@@ -63,7 +63,7 @@ it('Windows byte-range locks block other handles, but lock() leaves the content 
   const disk = windowsDisk();
   const [holder, other] = [disk.open('/d/f', create), disk.open('/d/f', create)];
   holder.write(Uint8Array.of(1, 2), 0);
-  // As etcd does.
+  // Take a byte-range lock on the content, as etcd does.
   rangeLocks(disk, holder).tryLock(0, 0, 1);
   expect(() => other.read(new Uint8Array(2), 0)).toThrow(/EBUSY/);
   expect(() => other.write(Uint8Array.of(3), 0)).toThrow(/EBUSY/);

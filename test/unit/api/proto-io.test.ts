@@ -1,4 +1,4 @@
-// The wire format at its borders: what other programs may write, though our codecs never do, and what nobody may.
+// Tests edge cases of the protobuf wire format: valid encodings that our codecs never write, and malformed input.
 import { describe, expect, it } from 'vitest';
 import { PutRequest, TxnRequest } from '../../../src/api/gen/etcdserverpb.ts';
 import {
@@ -11,7 +11,7 @@ import {
 
 const bytes = (hex: string): Buffer => Buffer.from(hex.replaceAll(' ', ''), 'hex');
 const reader = (hex: string): ProtoReader => new ProtoReader(bytes(hex));
-/** −1 as ten bytes. */
+/** −1 as a ten-byte varint. */
 const allOnes = 'ff'.repeat(9) + '01';
 
 describe('an unknown protobuf field', () => {
@@ -26,7 +26,7 @@ describe('an unknown protobuf field', () => {
   ])('is skipped: %s', (_, hex) => {
     const r = reader(`${hex} 7f`);
     r.skip(r.varint32());
-    // Only the byte behind it is left.
+    // Only the byte after the skipped field is left to read.
     expect([r.varint32(), r.pos, r.depth]).toEqual([0x7f, r.buf.length, 0]);
   });
 
@@ -172,7 +172,7 @@ describe('length-delimited fields', () => {
   });
 
   it('are rejected if they overrun their parent message or hold invalid UTF-8', () => {
-    // Field 2 (success), one byte long, with a field of two bytes in it.
+    // Field 2 (success) declares a length of one byte, but contains a two-byte field.
     expect(() => TxnRequest.decode(bytes('12 01 1a 00'))).toThrow(ProtoDecodeError);
     expect(() => TxnRequest.decode(bytes('12 05 1a 00'))).toThrow('unexpected EOF');
     expect(() => reader('01 ff').string()).toThrow('string field contains invalid UTF-8');
@@ -235,7 +235,7 @@ it.each(['with a new buffer', 'with one that was used before'])('encode() is ree
   const inner = { key: Buffer.from('inner') };
   let encoded: Uint8Array | undefined;
   const outer = {
-    // Asked for in the middle of the outer message.
+    // This getter runs while the outer message is being encoded.
     get value() {
       encoded = PutRequest.encode(inner);
       return encoded;

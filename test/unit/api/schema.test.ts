@@ -1,4 +1,5 @@
-// Our .proto files say the same as the recorded wire schema: messages, numbers, types, enums, methods, HTTP paths.
+// Tests that our .proto files match etcd's recorded schema: messages, field numbers, types, enums, methods and HTTP
+// paths.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import protobuf from 'protobufjs';
@@ -45,7 +46,7 @@ function describeAll(root: protobuf.Root): Map<string, unknown> {
   return out;
 }
 
-/** Protocols that are not etcd's: gRPC's health and reflection, that of trace collectors, and this program's own calls. */
+/** Packages that are not etcd's: gRPC health and reflection, OpenTelemetry, and tsetcd's own RPCs. */
 const others = ['.grpc.', '.opentelemetry.', '.tsetcdpb.'];
 
 describe('proto/', () => {

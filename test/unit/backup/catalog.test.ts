@@ -1,4 +1,4 @@
-// What a place is known to have, which backup is meant, and what is cleared there.
+// Tests the backup catalog: listing backups, choosing one to restore, and cleaning up after killed runs.
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { BackupError } from '../../../src/backup/backup-error.ts';
 import {
@@ -38,7 +38,7 @@ const entry = (stem: string, more: Partial<Manifest> = {}): Omit<Manifest, 'form
   ...more,
 });
 
-/** A place that is a list of files, and keeps account of what is removed. */
+/** A fake backup location that holds files in memory and records deletions. */
 class Listed {
   readonly files = new Map<string, { readonly stored: StorageFileInfo; readonly text: Uint8Array }>();
   readonly removed: string[] = [];
@@ -109,7 +109,7 @@ describe('parseManifest', () => {
       revision: 5,
       isAltered: true,
     });
-    // Another program may lay it out otherwise.
+    // Reformatting the JSON does not count as altering the manifest.
     expect(parseManifest(manifestFileName(a), Buffer.from(JSON.stringify(JSON.parse(text))))).not.toHaveProperty(
       'isAltered',
     );
@@ -159,7 +159,7 @@ it('readBackupCatalog lists complete backups newest first, and reports incomplet
     `${b}.json is not a valid backup manifest`,
     `${c}.db is missing`,
   ]);
-  // Removed since the files were listed.
+  // Files that are deleted after the listing are not reported as problems.
   const files = await held.storage.list();
   held.files.clear();
   expect(await readBackupCatalog(held.storage, files)).toEqual({ entries: [], problems: [] });
@@ -181,7 +181,7 @@ it('readBackupCatalog omits a differential backup whose full backup is corrupt',
     `${b}.db is 99 bytes long instead of 100`,
     `${c}.db needs ${b}.db, which is 99 bytes long instead of 100`,
   ]);
-  // Of many, only the newest is named.
+  // If several differential backups need the corrupt one, only the newest is named.
   const d = 'etcd-20260104T030405Z-0000000d';
   held
     .add(manifestFileName(d), encodeManifest(entry(d, { since: backupDataFileName(b) })))
@@ -190,7 +190,7 @@ it('readBackupCatalog omits a differential backup whose full backup is corrupt',
     `${d}.db and 1 earlier backups need ${b}.db, which is 99 bytes long`,
   );
   for (const name of [manifestFileName(d), backupDataFileName(d)]) held.files.delete(name);
-  // The whole one may lie there without its entry.
+  // A differential backup is still usable if only the manifest of its full backup is missing.
   held.files.delete(manifestFileName(b));
   expect((await readBackupCatalog(held.storage)).entries).toHaveLength(2);
   const slow = { name: backupDataFileName(b), bytes: 100, changedMs: 0, fault: 'it was archived' };
@@ -222,7 +222,7 @@ it('readBackupCatalog still lists other backups when a manifest is unreadable', 
   for (const name of [backupDataFileName(c), manifestFileName(c), c, `/mnt/backups/${backupDataFileName(c)}`])
     expect((await readManifestByName(storage, name)).name).toBe(backupDataFileName(c));
   await expect(readManifestByName(storage, backupDataFileName(a))).rejects.toThrow('InvalidObjectState');
-  // A mistake of the program is no problem of the place.
+  // A programming error is thrown, not reported as a storage problem.
   refusals[manifestFileName(a)] = new TypeError('no');
   await expect(readBackupCatalog(storage)).rejects.toThrow(TypeError);
 });
@@ -275,7 +275,7 @@ describe('backup selection', () => {
     expect(chooseBase(of(latest, middle, further), 'x', { ...wanted, atMs: Date.parse(latest.time) }).name).toBe(
       backupDataFileName(c),
     );
-    // An older state that was restored went on, and the backup made of it is the newest.
+    // The cluster was restored from an older backup and kept running, so its newest backup is the right choice.
     expect(
       chooseBase(of({ ...latest, contains: 'b'.repeat(16) }, { ...middle, contains: '' }, further), 'x', wanted).name,
     ).toBe(backupDataFileName(c));
@@ -287,7 +287,7 @@ describe('backup selection', () => {
     const more = entry(a, { sha256: 'a'.repeat(64), contains: `${'b'.repeat(16)},${'c'.repeat(16)}` });
     expect(chooseBase(of(latest, users), 'x', wanted).name).toBe(backupDataFileName(b));
     expect(chooseBase(of(latest, users, more), 'x', wanted).name).toBe(backupDataFileName(a));
-    // The same bytes, as of a cluster that is out of space: each seems to contain the other.
+    // Two identical backups, such as those of a cluster that is out of space, each appear to contain the other.
     const same = { sha256: 'd'.repeat(64), contains: 'd'.repeat(16) };
     expect(chooseBase(of(entry(c, same), entry(b, same)), 'x', wanted).name).toBe(backupDataFileName(c));
   });
@@ -297,14 +297,14 @@ describe('backup selection', () => {
     const lost = entry(a, { sha256: 'a'.repeat(64), history: 'lost', revision: 9, contains: 'c'.repeat(16) });
     const now = entry(b, { sha256: 'b'.repeat(64), history: 'now', revision: 3 });
     expect(chooseBase(of(latest, now, lost), 'x', wanted).name).toBe(backupDataFileName(b));
-    // It was restored from a backup that had the one with the wrong time.
+    // Here the new cluster was restored from a backup that contains the misdated one.
     expect(chooseBase(of(latest, { ...now, contains: 'c'.repeat(16) }, lost), 'x', wanted).name).toBe(
       backupDataFileName(b),
     );
   });
 
   it('skips a future-dated backup if one of the same history has a higher revision', () => {
-    // As early versions listed them, which left no proof.
+    // Manifests of early versions do not record which other backups they contain.
     const trace = { term: 2, index: 9, compacted: 0, below: 0, keys: '', tail: '' };
     const [ahead, now] = [
       entry(c, { sha256: 'c'.repeat(64) }),
@@ -313,7 +313,7 @@ describe('backup selection', () => {
     const nowMs = Date.parse(now.time);
     expect(chooseBase(of(ahead, now), 'x', { ...wanted, nowMs }).name).toBe(backupDataFileName(b));
     expect(chooseBase(of(ahead, now), 'x', wanted).name).toBe(backupDataFileName(c));
-    // Here the clock of this machine may be the wrong one.
+    // Without a higher revision as evidence, the local clock may be the wrong one, so the backup is not skipped.
     expect(chooseBase(of({ ...ahead, revision: 8 }, now), 'x', { ...wanted, nowMs }).name).toBe(backupDataFileName(c));
     const { trace: _trace, ...early } = now;
     expect(chooseBase(of(ahead, early), 'x', { ...wanted, nowMs }).name).toBe(backupDataFileName(c));
@@ -388,7 +388,7 @@ describe('backup selection', () => {
     expect(further({ revision: 9 }, { revision: 8 })).toBe(backupDataFileName(b));
     expect(further({ revision: 7 }, { revision: 9, clusterId: 'c2' })).toBeUndefined();
     expect(further({ revision: 9, time: entry(c).time })).toBeUndefined();
-    // A cluster that was lost long ago must not hide what this one had.
+    // A higher revision in a lost cluster's backup must not hide the current cluster's older backup.
     expect(further({ revision: 8 }, { revision: 9, history: 'lost' })).toBe(backupDataFileName(b));
   });
 });
@@ -409,13 +409,13 @@ it('lastBefore finds the last backup of a lost cluster among those of its replac
   expect(before(all({ history: 'x' }, { history: 'x' }, { history: 'y' }))).toBe(backupDataFileName(a));
   expect(before(all({ history: 'x' }, { history: 'x' }))).toBeUndefined();
   expect(before(all({ history: 'x' }, { history: 'y', clusterId: 'c2' }))).toBeUndefined();
-  // A clock was wrong: the earlier one contains the later one.
+  // A clock was wrong, so the backup with the earlier timestamp contains the later one.
   const [later, further] = [
     { history: 'y', sha256: 'b'.repeat(64) },
     { history: 'y', sha256: 'a'.repeat(64), contains: 'b'.repeat(16) },
   ];
   expect(before(all({ history: 'x' }, later, further))).toBe(backupDataFileName(a));
-  // Named twice by machines that began at the same moment.
+  // Two machines began their backups at the same moment, and gave the same history two different IDs.
   const trace = { term: 2, index: 9, compacted: 0, below: 0, keys: '', tail: '' };
   expect(before(all({ history: 'x', trace, contains: 'ab' }, { history: 'y', trace }))).toBeUndefined();
   expect(before(all({ history: 'x', trace: { ...trace, index: 5 } }, { history: 'y', trace }))).toBe(
@@ -467,7 +467,7 @@ describe('cleanUpKilledBackupRuns', () => {
       held.removed.splice(0),
     ];
     expect(await at(1100)).toEqual([[], []]);
-    // One unfinished backup; the other one is listed, and only its sign of life was left.
+    // Backup `a` is unfinished and is removed. Backup `b` has a manifest, so only its heartbeat file is removed.
     expect(await at(1201)).toEqual([[backupDataFileName(a)], [`${a}.db.part`, `${a}.run`, `${b}.run`]]);
     expect(await at(1202)).toEqual([[backupDataFileName(c)], [`${c}.db`, `${c}.run`]]);
     expect([...held.files.keys()]).toEqual([`${b}.json`, `${b}.db`, 'etcd-notes']);
@@ -492,7 +492,7 @@ describe('cleanUpKilledBackupRuns', () => {
       .add(`${c}.json.part`, 1, 0);
     expect(await cleanUpKilledBackupRuns(held.storage, await held.storage.list(), 5000, 1000)).toEqual([]);
     expect(held.removed.splice(0)).toEqual([`${c}.json.part`]);
-    // The sign was copied while the backup was being made, and the backup on another day.
+    // The heartbeat file was copied here while the backup was running, and the backup itself much later.
     held.add(`${a}.run`, 1, 0).add(backupDataFileName(a), 1, 1001);
     expect(await cleanUpKilledBackupRuns(held.storage, await held.storage.list(), 5000, 1000)).toEqual([]);
     expect(held.removed).toEqual([`${a}.run`]);
@@ -515,7 +515,7 @@ describe('cleanUpKilledBackupRuns', () => {
         1000,
         (line) => reported.push(line),
       );
-    // Signs of life alone do no harm.
+    // Leftover heartbeat files are harmless, so a failure to delete them is not reported.
     expect([await clear(), reported, asked]).toEqual([[], [], 3]);
     held.add(`${b}.run`, 1, 0).add(backupDataFileName(b), 1, 0);
     expect([await clear(), reported]).toEqual([

@@ -3,7 +3,7 @@ import type { BackupStorage } from '../../../src/backup/storage/storage.ts';
 import { waitUntilFilesListed } from '../../../src/backup/wait-listed.ts';
 import { withReason } from '../../support/error-reason.ts';
 
-/** A place whose list shows a file only after so many looks. */
+/** An eventually consistent backup location, which shows a file only after `looks` listings. */
 function slow(looks: number): Pick<BackupStorage, 'name' | 'list'> & { looked: number } {
   const place = {
     name: 'there',

@@ -16,10 +16,10 @@ it.each([
   ['a', 'b'],
   ['ab', 'ac'],
   ['a\xfe', 'a\xff'],
-  // What cannot be raised goes.
+  // Trailing 0xff bytes cannot be incremented, and are dropped.
   ['a\xff\xff', 'b'],
   ['\0', '\x01'],
-  // No end: a single zero byte.
+  // A single zero byte means that the range has no upper bound.
   ['\xff\xff', '\0'],
   ['', '\0'],
 ])('prefixEnd of %j is %j', (prefix, end) => {

@@ -1,4 +1,5 @@
-// What is said of a certificate that OpenSSL refused, which refusals are looked at again, and what came along with one.
+// Tests the messages for OpenSSL's certificate errors, which errors are rechecked by Go's rules, and reading a peer's
+// certificate chain.
 import type { X509Certificate } from 'node:crypto';
 import { expect, it } from 'vitest';
 import {

@@ -9,7 +9,7 @@ describe('CooperativeScheduler', () => {
     for (const fn of later.splice(0)) fn();
   };
   const reported: string[] = [];
-  /** Steps of 1 ms. */
+  /** A task in which each step takes 1 ms of fake time. */
   function* work(name: string, steps: number, end: () => void = () => undefined): CooperativeTask {
     for (let i = 0; i < steps; i++) {
       now++;
@@ -25,7 +25,7 @@ describe('CooperativeScheduler', () => {
     expect(reported.splice(0)).toEqual(['a', 'b']);
     turns.run(work('c', 4, () => turns.run(work('e', 1))));
     turns.run(work('d', 1));
-    // 3 ms in all: c has had one.
+    // The turn's budget of 3 ms is used up after one step of task c.
     expect(reported.splice(0)).toEqual(['c']);
     turn();
     expect(reported.splice(0)).toEqual(['c', 'c', 'c']);

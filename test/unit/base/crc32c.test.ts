@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { crc32c } from '../../../src/base/crc32c.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 
-/** Bit by bit, from the definition. */
+/** A reference implementation that computes CRC-32C bit by bit. */
 function slow(seed: number, bytes: Uint8Array): number {
   let c = ~seed >>> 0;
   for (const byte of bytes) {

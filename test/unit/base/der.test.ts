@@ -1,4 +1,4 @@
-// Values within values: what is cut off, has no length or a tag of several bytes is none.
+// Tests parsing nested DER values, and rejecting truncated values, missing lengths and multi-byte tags.
 import { expect, it } from 'vitest';
 import { parseDerChildren, parseDerValue } from '../../../src/base/der.ts';
 

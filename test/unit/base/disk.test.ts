@@ -1,4 +1,4 @@
-// Disks that are none, by the contract of all.
+// Runs the shared Disk contract tests against the simulated disks.
 import { expect, test } from 'vitest';
 import { MemoryDisk } from '../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';

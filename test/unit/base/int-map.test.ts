@@ -1,4 +1,4 @@
-// Tables and queues for what comes and goes often, against Map and array.
+// Tests IntMap, Queue and HandleList against the built-in Map and Array.
 import assert from 'node:assert/strict';
 import { expect, test } from 'vitest';
 import { IntMap } from '../../../src/base/int-map.ts';
@@ -16,7 +16,7 @@ test.each([
   const table = new IntMap<string>();
   const model = new Map<number, string>();
   for (let i = 0; i < 16_000; i++) {
-    // It fills and empties in waves.
+    // The map alternately grows and shrinks, for 4,000 operations each.
     const grows = Math.floor(i / 4000) % 2 === 0;
     const key = keyOf(random.u32() % 1500);
     if (random.u32() % 10 < (grows ? 8 : 1)) {

@@ -1,4 +1,4 @@
-// The longest time of each kind of work, since the last reading.
+// Tests the measurement of how long each kind of work blocks the event loop.
 import { expect, it } from 'vitest';
 import { EventLoopBlockTimes } from '../../../src/base/loop-block-times.ts';
 import { FakeClock } from '../../support/fake-clock.ts';

@@ -1,4 +1,4 @@
-// What the disk in memory refuses, with the system's codes; all else is the contract of every disk (disk.test.ts).
+// Tests MemoryDisk's error codes and thread jobs. disk.test.ts covers the behaviour that all disks share.
 import { beforeEach, expect, it } from 'vitest';
 import type { DiskError } from '../../../src/base/disk.ts';
 import { MemoryDisk } from '../../../src/base/memory-disk.ts';
@@ -43,7 +43,7 @@ it.each<[string, (disk: MemoryDisk) => unknown, unknown]>([
   ],
 ])('MemoryDisk %s', (_, run, expected) => {
   expect(failure(() => run(disk))).toEqual(expected);
-  // Nothing was lost for it.
+  // The failed operation left both files intact.
   expect([disk.stat('/file')?.bytes, disk.stat('/other')?.bytes]).toEqual([5, 6]);
 });
 
@@ -79,7 +79,7 @@ it('MemoryDisk completes thread jobs in order, in one later event loop turn', ()
   const reported: unknown[] = [];
   thread.submit([{ kind: 'unlink', path: '/other' }], (error, syncMs) => {
     reported.push([error, syncMs]);
-    // What is asked for meanwhile has a turn of its own.
+    // A job that is submitted from a callback runs in a later turn of the event loop.
     thread.submit([], () => reported.push('last'));
   });
   thread.submit([{ kind: 'unlink', path: '/other' }], (error) => reported.push(error?.code));

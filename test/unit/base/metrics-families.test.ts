@@ -1,8 +1,8 @@
-// Metrics that are read, described, given as a whole or told apart by labels; and numbers as Go writes them.
+// Tests MetricsRegistry: labels, callback metrics, metric descriptions and Go's number format.
 import { expect, it } from 'vitest';
 import { Histogram, MetricsRegistry } from '../../../src/base/metrics.ts';
 
-/** The lines of samples alone. */
+/** Returns the sample lines of the metrics text, without the comment lines. */
 const samples = (registry: MetricsRegistry): string[] =>
   registry
     .text()

@@ -1,4 +1,5 @@
-// Orders of equal elements as Go's sort.Sort leaves them: [length, distinct values, descending, FNV-1a of the order], recorded with Go 1.26.
+// Tests that pdqsort orders equal elements exactly as Go's sort.Sort does. The cases were recorded with Go 1.26 as
+// [length, distinct values, descending, FNV-1a hash of the order].
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -34,7 +35,7 @@ it('pdqsort sorts an interleaved ascending and descending sequence', () => {
 it("pdqsort needs O(n log n) comparisons on McIlroy's adversarial input", () => {
   const n = 3000;
   const gas = n;
-  // What an element is worth is decided when it is compared, so that each pivot turns out to be among the lowest (McIlroy 1999).
+  // Each element gets its value only when it is compared, so that every pivot is among the lowest (McIlroy 1999).
   const worth = new Array<number>(n).fill(gas);
   let [solid, candidate] = [0, 0];
   const list = Array.from({ length: n }, (_, i) => i);
@@ -51,7 +52,7 @@ it("pdqsort needs O(n log n) comparisons on McIlroy's adversarial input", () => 
     return a < b;
   });
   expect(again).toEqual([...worth].sort((a, b) => a - b));
-  // A plain quicksort would take a million and more.
+  // A plain quicksort would need over a million comparisons.
   expect(comparisons).toBeLessThan(8 * n * Math.log2(n));
 });
 

@@ -1,11 +1,12 @@
-// A seed that a failure has printed gives the same run again, on every machine and in every release.
+// Tests that SeededRandom gives the same sequence on every machine and in every release, so that a printed seed
+// reproduces a failure.
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../support/seeded-random.ts';
 
 const mask = 0xffffffffn;
 const left = (x: bigint, n: bigint): bigint => ((x << n) | (x >> (32n - n))) & mask;
 
-/** The published definitions in exact numbers: splitmix32 for the state, then xoshiro128**. */
+/** A BigInt reference implementation of the published algorithms: splitmix32 for seeding, then xoshiro128**. */
 function* defined(seed: number): Generator<number, never> {
   let z = BigInt(seed);
   const next = (): bigint => {

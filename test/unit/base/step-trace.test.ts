@@ -1,4 +1,4 @@
-// The line of a request that took long: which steps it shows, and when they were.
+// Tests the log line for a slow request: which steps it lists, and their times.
 import { expect, it } from 'vitest';
 import type { Log } from '../../../src/base/log.ts';
 import { logTraceIfSlow, type SlowRequestTrace, formatLogTimestamp } from '../../../src/base/step-trace.ts';

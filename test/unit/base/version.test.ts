@@ -19,7 +19,7 @@ it.each([
   ['3.7', '3.7.0', 0],
   ['4.0.0', '3.9.9', 1],
   ['3.8.0', '3.7.9', 1],
-  // What is missing or no number counts as 0, and what follows the patch does not count.
+  // A missing or non-numeric part counts as 0, and anything after the patch number is ignored.
   ['', '0.0.0', 0],
   ['3.x.1', '3.0.1', 0],
   ['3.7.1.5', '3.7.1.6', 0],

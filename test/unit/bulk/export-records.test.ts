@@ -1,4 +1,4 @@
-// Pairs as records: text as it is, bytes as base64, and only what there is.
+// Tests the records of an export: text is written as it is, binary data as base64, and empty fields are omitted.
 import { expect, it } from 'vitest';
 import { exportEndRecord, exportHeaderRecord, exportKeyValueRecord } from '../../../src/bulk/export-records.ts';
 

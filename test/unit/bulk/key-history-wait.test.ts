@@ -1,4 +1,4 @@
-// Changes are waited for as long as some come, and nothing is left running.
+// Tests when forEachHistoryEvent stops waiting for events, and that it cleans up afterwards.
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { WatchResponse, type WatchRequest } from '../../../src/api/gen/etcdserverpb.ts';
 import type { MessageInit } from '../../../src/api/proto-io.ts';

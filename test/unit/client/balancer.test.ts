@@ -1,4 +1,4 @@
-// Which endpoint takes the next call: connected ones in turn, those that failed after a rest, none that is away while another is there.
+// Tests how EndpointBalancer picks an endpoint: it rotates, backs off after failures, and prefers connected ones.
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { Code, errors, RpcError } from '../../../src/api/status.ts';
 import { EndpointBalancer, type BalancerEndpoint } from '../../../src/client/balancer.ts';
@@ -12,7 +12,7 @@ class Endpoint {
   dials = 0;
   closed = false;
   drained: (() => void) | undefined;
-  /** Ends the dials under way. */
+  /** The callbacks that settle the pending connection attempts. */
   #connecting: { resolve(): void; reject(error: unknown): void }[] = [];
 
   connect(): Promise<void> {
@@ -93,7 +93,7 @@ describe('EndpointBalancer.pick', () => {
     expect(pick(tried).endpoint.text).toBe('c');
     expect(balancer.hasUntriedEndpoint(tried)).toBe(true);
     at('c').ready = false;
-    // One that is away is no better choice than those that are there.
+    // A disconnected endpoint does not count as untried while others are connected.
     expect(balancer.hasUntriedEndpoint(tried)).toBe(false);
     at('a').ready = at('b').ready = false;
     expect([balancer.hasUntriedEndpoint(tried), balancer.connected]).toEqual([true, false]);
@@ -109,7 +109,7 @@ describe('EndpointBalancer after a failure', () => {
     const slot = pick();
     for (const ms of [1000, 2000, 4000, 8000, 15_000, 15_000]) {
       balancer.failed(slot);
-      // What fails at the same time is one failure.
+      // Simultaneous failures count as one.
       balancer.failed(slot);
       expect(picks(6)).not.toContain('a');
       vi.advanceTimersByTime(ms - 1);
@@ -183,7 +183,7 @@ describe('EndpointBalancer.setEndpoints', () => {
     expect([a?.drained, b?.drained, c?.drained].map((d) => d !== undefined)).toEqual([true, false, true]);
     a?.drained?.();
     balancer.close();
-    // One that was drained is closed already.
+    // A drained channel has already closed itself, so the balancer does not close it again.
     expect([a, b, c, at('d')].map((e) => e?.closed)).toEqual([false, true, true, true]);
     expect(() => balancer.pick(undefined, Infinity)).toThrow(RpcError);
   });

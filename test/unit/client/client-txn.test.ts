@@ -1,4 +1,4 @@
-// A transaction has a method `then`, and JavaScript takes whatever has one for a promise.
+// Tests awaiting a Txn by mistake. It has a `then` method, so JavaScript treats it as a promise.
 import { expect, it } from 'vitest';
 import type { CallLayer } from '../../../src/client/layers/layer.ts';
 import { op, Txn } from '../../../src/client/txn.ts';

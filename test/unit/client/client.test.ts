@@ -1,4 +1,4 @@
-// What the words of the client are on the wire, and what it makes of the answers.
+// Tests which requests the Client's methods send, and how they convert the responses.
 import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { errors, RpcError } from '../../../src/api/status.ts';
 import { checkTtl, toRequestKeyRange } from '../../../src/client/arguments.ts';
@@ -118,7 +118,7 @@ describe('Client key operations', () => {
       options: { timeoutMs: 1000 },
     });
     expect(script.calls.at(-1)?.options?.signal).toBeUndefined();
-    // Perhaps the key hangs on the new lease now: ending that would delete it.
+    // A put that timed out may have succeeded. The lease is not revoked, since that would delete the key.
     const silent = new EtcdError(new RpcError(errors.contextDeadlineExceeded), 'script');
     script.answers.push({ ID: 9n }, silent);
     await expect(client.put('a', 'v', { ttl: 60 })).rejects.toBe(silent);
@@ -248,7 +248,7 @@ describe('Client cluster operations', () => {
       ['http://a', 'http://b', 'http://c'],
       ['http://a', 'http://b', 'http://c'],
     ]);
-    // A cluster that names none is still reached where it was.
+    // If the member list has no client URLs, the client keeps its endpoints.
     await client.sync();
     expect(client.endpoints.length).toBe(3);
     script.answers.push({ members: single });

@@ -1,4 +1,4 @@
-// A cluster that was restored does not answer calls with a token from before: the client logs in again.
+// Tests that the client logs in again after timeouts, since a restored cluster does not answer calls with an old token.
 import { expect, it, vi } from 'vitest';
 import { Auth, KV, type MethodDef } from '../../../src/api/gen/methods.ts';
 import { Code, errors, RpcError } from '../../../src/api/status.ts';
@@ -45,7 +45,7 @@ it('the client logs in again after three consecutive timeouts', async () => {
   expect(answers).toEqual(['answered', 'timeout', 'timeout', 'timeout']);
   await vi.waitFor(async () => expect(await asks(connection)).toBe('answered'));
   restore();
-  // A busy cluster is not asked again and again.
+  // Further timeouts cause no more logins, which would only add load to a busy cluster.
   for (let i = 0; i < 10; i++) await asks(connection);
   expect(logins()).toBe(2);
   connection.close();

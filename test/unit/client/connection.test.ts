@@ -1,4 +1,4 @@
-// Calls over channels that answer as told: what each try is given, what follows a failure, and how a login comes about.
+// Tests FailoverConnection over scripted channels: the options of each attempt, retries and logins.
 import { getEventListeners } from 'node:events';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { Auth, Cluster, KV, type MethodDef, Watch } from '../../../src/api/gen/methods.ts';
@@ -23,12 +23,12 @@ interface Asked {
   readonly at: number;
 }
 let asked: Asked[];
-/** What the endpoints answer, one after the other, then `{}`. A status is a failure. */
+/** The queued responses of the endpoints. A Status makes the call fail, and an empty queue yields `{}`. */
 let answers: (Status | object | Promise<unknown>)[];
 let connection: FailoverConnection;
 let channelOptions: ChannelOptions;
 let closed: string[];
-/** Bytes that have come from all endpoints. */
+/** The total number of bytes received from all endpoints. */
 let bytesRead: number;
 
 const make = (options: Partial<ClientOptions> = {}): FailoverConnection => {
@@ -206,7 +206,7 @@ describe('FailoverConnection.call', () => {
     await call;
     const at = asked.map((a) => a.at - (asked[0]?.at ?? 0));
     expect(methods().slice(0, 2)).toEqual(['a Range', 'b Range']);
-    // Each pause is told by chance, from 0.9 to 1.1 of it.
+    // Each delay has a random jitter of ±10%.
     expect(at.map((ms) => Math.round(ms / 25))).toEqual([0, 0, 1, 1, 2]);
     expect(at[2]).toBeLessThan(25);
     expect(at[2]).toBeGreaterThan(22);
@@ -307,7 +307,7 @@ describe('FailoverConnection.call', () => {
     const { slot } = await connection.stream(Watch.watch);
     asked = [];
     const refusals = (): Status[] => Array.from({ length: 9 }, () => ({ ...away, unsent: true }));
-    // One that is connected was reached.
+    // A connected endpoint counts as reached, even if it rejects the calls.
     answers = refusals();
     const reached = put();
     await vi.advanceTimersByTimeAsync(1000);
@@ -357,7 +357,7 @@ describe('FailoverConnection login', () => {
     await read();
     expect(connection.forgetToken()).toBe(false);
     await read();
-    // Without a password it could not be renewed: it is not even looked for.
+    // Without a password, the token cache is not used, since an expired token could not be renewed.
     make({ username: 'root', tokens: { load: () => 'kept', save: () => undefined } });
     await read();
     expect([methods(), tokens()]).toEqual([Array(4).fill('a Range'), ['kept', 'given', 'given', undefined]]);

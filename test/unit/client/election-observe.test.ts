@@ -1,4 +1,4 @@
-// Observers of an election whose connection breaks: they go on, whatever was compacted meanwhile.
+// Tests that an election observer resumes after a disconnect, even if its revision was compacted meanwhile.
 import { expect, it, vi } from 'vitest';
 import { WatchResponse, type WatchRequest } from '../../../src/api/gen/etcdserverpb.ts';
 import { Client } from '../../../src/client/client.ts';

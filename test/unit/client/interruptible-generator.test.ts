@@ -1,11 +1,11 @@
-// A loop that can be left while it waits, and keeps nothing on its caller's signal once it is over.
+// Tests that interruptibleGenerator can be stopped while it waits, and leaves no listener on the caller's signal.
 import { getEventListeners } from 'node:events';
 import { expect, it } from 'vitest';
 import { interruptibleGenerator } from '../../../src/client/interruptible-generator.ts';
 
 type Loop = AsyncGenerator<number, void, void>;
 
-/** Gives 1, then waits for its signal. */
+/** Yields 1, then waits until the signal is aborted. */
 async function* one(signal: AbortSignal): Loop {
   yield 1;
   await new Promise((resolve) => signal.addEventListener('abort', resolve));

@@ -1,4 +1,5 @@
-// A member ends a keepalive stream at the first lease that the user may not renew.
+// Tests keepalives when permission is denied. A member ends the shared stream at the first lease that the user may not
+// renew.
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import type { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '../../../src/api/gen/etcdserverpb.ts';
 import { errors } from '../../../src/api/status.ts';

@@ -1,4 +1,4 @@
-// Leases that are kept: each answer moves their end, a broken stream is opened again, and what cannot be renewed is told once.
+// Tests LeaseKeeper: renewing leases, reopening a broken stream, and reporting a lost lease exactly once.
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '../../../src/api/gen/etcdserverpb.ts';
 import { Code, errors, RpcError, type Status } from '../../../src/api/status.ts';
@@ -30,7 +30,7 @@ afterEach(() => {
   vi.useRealTimers();
 });
 
-/** Lets time pass; a member answers what is asked, with this TTL. */
+/** Advances the clock while the member answers each keepalive with the TTL `answered`, if that is defined. */
 async function pass(ms: number, answered: number | undefined): Promise<void> {
   for (let at = 0; at < ms; at += 100) {
     const stream = script.last;
@@ -124,7 +124,7 @@ it('LeaseKeeper schedules the next keepalive at a third of the TTL in the respon
   expect(ids()).toEqual([]);
   await vi.advanceTimersByTimeAsync(1);
   expect(ids()).toEqual([7n]);
-  // The lease runs from when its renewal was sent, 1 ms before the answer.
+  // The TTL counts from when the keepalive was sent, which was 1 ms before the response.
   await vi.advanceTimersByTimeAsync(19_998);
   expect(lost).toEqual([]);
   await vi.advanceTimersByTimeAsync(1);
@@ -157,7 +157,7 @@ it('LeaseKeeper shares one keepalive between two holders of a lease until both s
 
 it('LeaseKeeper reconnects after 500 ms with a new login, and renews all leases', async () => {
   keeper.keep(8n, ttl);
-  // Neither would be due for a long time.
+  // With a TTL of 300 s, neither lease is due for a regular renewal during the test.
   for (const id of [7n, 8n]) renew(id, 300);
   script.last.break();
   expect([script.failures, script.logins]).toEqual([1, 1]);
@@ -199,7 +199,7 @@ describe('LeaseKeeper with an unresponsive member', () => {
       await vi.advanceTimersByTimeAsync(100);
       if (script.streams.length > before + opened.length) opened.push(ms + 100);
     }
-    // The next renewal is due 2.3 s from here; then 2 s of patience with each.
+    // The next keepalive is due in 2.3 s. The keeper then waits 2 s for each endpoint.
     expect(opened.map((ms) => Math.round(ms / 1000))).toEqual([5, 7, 9]);
     expect([script.failures, script.streams[before - 1]?.cancelled, lost.length]).toEqual([6, true, 1]);
   });
@@ -251,7 +251,7 @@ it('LeaseKeeper keeps a lease whose responses take half its TTL', async () => {
     await vi.advanceTimersByTimeAsync(100);
   }
   expect(lost).toEqual([]);
-  // Not more than three for each TTL.
+  // The keeper sends at most three keepalives per TTL.
   expect(asked).toBeLessThanOrEqual(61);
 });
 
@@ -360,7 +360,7 @@ describe('LeaseKeeper.once', () => {
     expect((await answer).ID).toBe(9n);
   });
 
-  /** Each stream ends at once; what the call ends with. */
+  /** Fails every stream immediately with `status`. Returns the call's error and the number of attempts. */
   async function failing(
     status: Status,
     options?: Parameters<LeaseKeeper['once']>[1],
@@ -396,7 +396,7 @@ describe('LeaseKeeper.once', () => {
     const { error, tries } = await failing(away);
     expect(error).toEqual(withReason('unreachable', 'script', '0.15 s'));
     expect(tries).toBe(4);
-    // With old tokens a member was reached each time.
+    // An invalid-token error shows that a member was reached, so reachTimeoutMs does not end the retries.
     expect((await failing(errors.invalidAuthToken)).tries).toBe(100);
   });
 

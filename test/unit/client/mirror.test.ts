@@ -1,4 +1,4 @@
-// What a mirror asks for: pages behind one another, all as of one revision, then every change behind it.
+// Tests the requests of the mirror's Syncer: it reads all pages at one revision, then watches for later changes.
 import { beforeEach, expect, it, vi } from 'vitest';
 import { Client } from '../../../src/client/client.ts';
 import { Syncer, type SyncerOptions } from '../../../src/client/mirror.ts';
@@ -18,7 +18,7 @@ const page = (revision: number, more: boolean, ...keys: string[]): object => ({
 });
 type Range = { readonly key: Uint8Array; readonly rangeEnd: Uint8Array };
 const text = ({ key, rangeEnd }: Range): string => `${String(Buffer.from(key))} to ${String(Buffer.from(rangeEnd))}`;
-/** The ranges that were asked for, each with its revision and limit. */
+/** Runs the initial sync, and returns the requested ranges, each with its revision and limit. */
 async function base(options: SyncerOptions): Promise<{ syncer: Syncer; asked: unknown[]; pages: number }> {
   const syncer = new Syncer(client, options);
   let pages = 0;
@@ -50,7 +50,7 @@ it.each<[string, SyncerOptions, string]>([
   ['every key of an empty prefix', { prefix: new Uint8Array(0) }, '\0 to \0'],
   ['a binary prefix', { prefix: Buffer.from('a') }, 'a to b'],
 ])('Syncer reads %s at the given revision', async (_, options, range) => {
-  // A page that says that there is more and has nothing is the last one.
+  // An empty page ends the read, even if its `more` flag is set.
   script.answers.push(page(9, true));
   const { syncer, asked, pages } = await base({ ...options, revision: 5 });
   expect([asked, pages, syncer.revision]).toEqual([[[range, 5, 1000]], 1, 5]);

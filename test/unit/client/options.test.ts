@@ -1,4 +1,4 @@
-// How endpoints are written, and what etcd's client makes of them.
+// Tests that endpoint strings are parsed as etcd's client parses them.
 import { expect, it } from 'vitest';
 import { parseEndpoint } from '../../../src/client/options.ts';
 

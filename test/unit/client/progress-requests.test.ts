@@ -1,4 +1,4 @@
-// Progress notifications in the orders that real etcd releases send them.
+// Tests watches against progress notifications that arrive in the orders seen from real etcd releases.
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { WatchResponse, type WatchRequest } from '../../../src/api/gen/etcdserverpb.ts';
 import type { MessageInit } from '../../../src/api/proto-io.ts';
@@ -78,7 +78,7 @@ it.each([
   const log = await watch(0, 3);
   await request();
   notify(9);
-  // Even one that was believed makes the watch drop nothing.
+  // An older event is still delivered, even if the client trusted the notification.
   event(0, 4);
   expect(log).toEqual([`progress ${revision}`, 'event 4']);
 });

@@ -1,4 +1,4 @@
-// What recipes wait for: the first of several changes behind the revision at which they have looked.
+// Tests how recipes wait for the first change to a set of ranges after the revision that they have read.
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { WatchResponse, type WatchRequest } from '../../../src/api/gen/etcdserverpb.ts';
 import type { MessageInit } from '../../../src/api/proto-io.ts';

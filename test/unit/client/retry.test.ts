@@ -1,4 +1,4 @@
-// Failover of the client library over channels that fail as told: what is tried again, and what never is.
+// Tests which calls the client retries or fails over, using channels with scripted failures.
 import { describe, expect, it } from 'vitest';
 import * as rpc from '../../../src/api/gen/methods.ts';
 import { KV } from '../../../src/api/gen/methods.ts';
@@ -12,7 +12,7 @@ import { sleep } from '../../support/wait.mjs';
 const away = (unsent: boolean): RpcError =>
   new RpcError({ code: Code.Unavailable, message: 'connection error' }, { unsent });
 
-/** A connection whose endpoints answer by the script of their name. */
+/** Creates a connection in which each endpoint responds by calling its function in `scripts`. */
 function connection(scripts: Record<string, (call: number) => unknown>): { made: FailoverConnection; calls: string[] } {
   const calls: string[] = [];
   const made = new FailoverConnection({
@@ -78,7 +78,7 @@ describe('client failover', () => {
     const { made, calls } = connection({ a: (n) => (n < 4 ? new RpcError(errors.authOldRevision) : ok) });
     await made.call(KV.put, { key: Buffer.from('k') });
     expect(calls.length).toBe(4);
-    // Nobody has a password to mend this with.
+    // Without a password, the client cannot log in, so it does not retry.
     const nobody = connection({ a: () => new RpcError(errors.userEmpty) });
     expect((await failure(nobody.made.call(KV.put, { key: Buffer.from('k') }))).reason).toBe('userEmpty');
     expect(nobody.calls.length).toBe(1);
@@ -93,7 +93,7 @@ describe('client failover', () => {
   });
 
   describe('among endpoints that are not connected yet', () => {
-    /** `come`: after so many ms the connection is there; undefined: never, and that is told after the time to connect. */
+    /** `come` gives each endpoint's time to connect, in ms. With undefined, it fails after the connect timeout. */
     function dialled(
       come: Record<string, number | undefined>,
       connectTimeoutMs = 60,
@@ -136,7 +136,8 @@ describe('client failover', () => {
       const made = new FailoverConnection({
         endpoints: ['away', 'stopping', 'busy'],
         connectTimeoutMs: 20_000,
-        // Long over when the first refusal comes: a member that refuses is one that was reached.
+        // This timeout expires before the first rejection, but must not apply: a member that rejects a call was
+        // reached.
         reachTimeoutMs: 0,
         connect: (target) =>
           ({

@@ -6,7 +6,7 @@ import type { BalancerEndpoint } from '../../../src/client/balancer.ts';
 import type { CallLayer } from '../../../src/client/layers/layer.ts';
 import type { CallOptions, ClientStream } from '../../../src/wire/channel.ts';
 
-/** One stream as the member sees it. */
+/** The server side of a fake stream. */
 export class ScriptedStream<Req, Res> {
   readonly sent: MessageInit<Req>[] = [];
   cancelled = false;
@@ -25,7 +25,7 @@ export class ScriptedStream<Req, Res> {
   answer(message: Res): void {
     this.onMessage?.(message);
   }
-  /** The connection broke. */
+  /** Ends the stream as if the connection had been reset. */
   break(): void {
     this.onEnd?.({ code: Code.Unavailable, message: 'connection reset' });
   }
@@ -33,25 +33,25 @@ export class ScriptedStream<Req, Res> {
 
 export class ScriptedLayer<Req, Res> {
   readonly streams: ScriptedStream<Req, Res>[] = [];
-  /** What the next tries to open a stream end with. */
+  /** The errors with which the next attempts to open a stream fail. */
   readonly refusals: Error[] = [];
-  /** When streams were asked for, of `performance.now`, and what for. */
+  /** Every attempt to open a stream, with its time from `performance.now`. */
   readonly streamRequests: { readonly at: number; readonly path: string; readonly options: CallOptions | undefined }[] =
     [];
-  /** Calls other than streams, and what they end with; empty answers when there is none. */
+  /** The unary calls so far. Each takes its result from `answers`, or gets an empty response if none is left. */
   readonly calls: { readonly method: string; readonly request: unknown; readonly options: CallOptions | undefined }[] =
     [];
   readonly answers: unknown[] = [];
   reachTimeoutMs: number | undefined;
   endpoints: readonly string[] = ['script'];
   closed = false;
-  /** Streams that ended badly. */
+  /** The number of streams that failed. */
   failures = 0;
-  /** Those among them whose member gave no sign of life. */
+  /** The number of streams that failed because the member was unresponsive. */
   hangs = 0;
   /** The member that all streams go to. */
   slot = { endpoint: { text: 'script' } } as BalancerEndpoint;
-  /** Times that a new login was asked for, and whether there is anything to log in with. */
+  /** The number of requests to log in again. `canLogin` says whether the client has credentials. */
   logins = 0;
   canLogin = true;
 

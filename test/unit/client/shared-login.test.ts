@@ -1,4 +1,4 @@
-// One login for several members, whichever of them answers.
+// Tests loginToAnyMember, which gets one token from whichever member responds.
 import { expect, it } from 'vitest';
 import { Auth, type MethodDef } from '../../../src/api/gen/methods.ts';
 import { Code, errors, RpcError, type Status } from '../../../src/api/status.ts';
@@ -8,7 +8,7 @@ import type { CallOptions, Channel } from '../../../src/wire/channel.ts';
 
 type Login = 'hangs' | Status | { readonly token: string };
 
-/** Members by name, and what each answers to a login. */
+/** Creates fake members from a map of each member's name to its login behaviour. */
 function cluster(logins: Readonly<Record<string, Login>>): {
   readonly options: ClientOptions;
   readonly asked: string[];

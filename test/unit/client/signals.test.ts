@@ -1,4 +1,4 @@
-// A signal made of several: fires with the first, and leaves nothing on the others.
+// Tests combineAbortSignals: it aborts with the first of its signals, and removes its listeners from the others.
 import { getEventListeners } from 'node:events';
 import { expect, it } from 'vitest';
 import { combineAbortSignals } from '../../../src/client/signals.ts';

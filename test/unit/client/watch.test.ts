@@ -1,4 +1,4 @@
-// A watch over streams that break: where it begins again, and that nothing is missed or comes twice.
+// Tests that watches resume after their stream breaks, without missing or repeating events.
 import { getEventListeners } from 'node:events';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { WatchResponse, type WatchRequest } from '../../../src/api/gen/etcdserverpb.ts';
@@ -31,7 +31,7 @@ afterEach(() => {
 const answer = (message: MessageInit<WatchResponse>): void =>
   script.last.answer(WatchResponse.decode(WatchResponse.encode(message)));
 const created = (revision: number): void => answer({ header: { revision }, watchId: 0, created: true });
-/** Events `key@revision`. */
+/** Sends a watch response with the given events, each written as `key@revision`. */
 function events(list: readonly string[], more: MessageInit<WatchResponse> = {}): void {
   const made = list.map((text) => {
     const [key = '', rev = '0'] = text.split('@');
@@ -180,7 +180,6 @@ const told = (id: number, revision: number, text = 'x'): void =>
 const confirm = (watchId: number, revision = 41): void => answer({ header: { revision }, watchId, created: true });
 const requests = (): unknown[] =>
   script.last.sent.map((m) => m.cancelRequest ?? m.progressRequest ?? String(m.createRequest?.key as Uint8Array));
-/** A watch of a key by this name, and how it ended. */
 it('a watch keeps failing over for as long as members report no leader', async () => {
   script.reachTimeoutMs = 1000;
   await watch();
@@ -262,10 +261,10 @@ describe('WatchClient', () => {
     all[256]?.watcher.cancel();
     confirm(0);
     expect([requests().length, requests().at(-1)]).toEqual([257, 'k257']);
-    // One that is refused makes room, too.
+    // A rejected create request also frees a slot.
     answer({ header: { revision: 41 }, watchId: -1, created: true, canceled: true, cancelReason: 'no' });
     expect([requests().length, requests().at(-1), all[1]?.ends.length]).toEqual([258, 'k258', 1]);
-    // Another stream asks for all that are left, as far as it may.
+    // On a new stream, the client requests the remaining watches again, up to the same limit.
     script.last.onEnd?.(away);
     await vi.advanceTimersByTimeAsync(2000);
     expect([script.streams.length, requests().length, requests()[0]]).toEqual([2, 256, 'k0']);
@@ -317,7 +316,7 @@ describe('WatchClient', () => {
     answer({ header: { revision: 61 }, watchId: -1 });
     expect(a.watcher.nextRevision).toBe(62);
     await reconnected();
-    // On a new stream no watch has been told anything yet.
+    // No watch is confirmed on the new stream yet, so this notification advances none of them.
     answer({ header: { revision: 95 }, watchId: -1 });
     expect([a.watcher.nextRevision, b.watcher.nextRevision]).toEqual([62, 90]);
     expect(script.last.sent.map((m) => m.createRequest?.startRevision)).toEqual([62, 90]);
@@ -411,7 +410,7 @@ describe('WatchClient when it cannot open a stream', () => {
     const pauses = (): number[] =>
       script.streamRequests.slice(1).map(({ at }, i) => at - (script.streamRequests[i]?.at ?? 0));
     const about = [25, 50, 100, 200, 400, 800, 1000, 1000];
-    // Each is told by chance from 0.9 to 1.1 of it.
+    // Each delay has a random jitter of ±10%.
     expect(pauses().map((ms, i) => Math.abs(ms / (about[i] ?? 0) - 0.95) < 0.05)).toEqual(about.map(() => true));
     confirm(0);
     script.streamRequests.length = 0;
@@ -498,7 +497,7 @@ describe('WatchClient when its token is rejected', () => {
     confirm(0);
     refuse(stale);
     await settled();
-    // What belongs to the old stream's watches is nobody's here.
+    // An event with a watch ID of the old stream is ignored.
     told(0, 45, 'too early');
     [0, 1, 2].forEach((id) => confirm(id));
     [0, 1, 2].forEach((id) => told(id, 50, String(id)));
@@ -517,7 +516,8 @@ describe('a watch that the server cancels', () => {
     confirm(0);
     confirm(1);
     answer({ header: { revision: 50 }, watchId: 0, canceled: true, ...why });
-    // The server keeps the id of a compacted watch until that is cancelled, and tells no other one how far it is.
+    // The client must cancel a compacted watch. Until then, the server keeps its ID and sends the other watches no
+    // progress notifications.
     expect(script.last.sent.some((m) => m.cancelRequest?.watchId === 0)).toBe(why.compactRevision !== undefined);
     told(0, 51);
     expect(a.ends).toEqual([expect.any(WatchCanceledError)]);
@@ -605,7 +605,7 @@ describe('watch response fragments', () => {
     created(41);
     events(['g@9', 'h@9']);
     expect(seen.slice(2)).toEqual(['g@9 h@9']);
-    // A program may go on behind the revision of any batch.
+    // Each batch reports a revision after which the application can safely resume.
     expect(revisions).toEqual([6, 8, 100]);
   });
 });
@@ -662,7 +662,7 @@ it('WatchClient.close ends its watches, opens no further stream and leaves no ti
   await settled();
   client.close();
   expect([ends, script.last.cancelled]).toEqual([[undefined], true]);
-  // One that comes too late ends as well.
+  // A watch that is created after close() ends immediately.
   const late = client.watch({ key: Buffer.from('k') });
   expect(await late[Symbol.asyncIterator]().next()).toEqual({ done: true, value: undefined });
   client = new WatchClient(script.layer);
@@ -677,7 +677,7 @@ it('WatchClient.close ends its watches, opens no further stream and leaves no ti
 describe('a watch with a slow consumer', () => {
   const mebibytes = (n: number): Uint8Array => ({ length: n * 2 ** 20 }) as Uint8Array;
   const none = mebibytes(0);
-  /** Events whose bytes are only claimed. */
+  /** Sends events whose values report a large length without allocating the memory. */
   const heavy = (
     watchId: number,
     revision: number,

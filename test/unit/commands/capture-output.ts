@@ -3,14 +3,13 @@ import fs from 'node:fs';
 import { stubModule } from '../../support/stub-module.ts';
 
 export interface CapturedOutput {
-  /** So far, on standard output. */
+  /** The text written to stdout so far. */
   readonly out: string;
   readonly err: string;
-  /** From now on it goes where it went before. */
+  /** Stops capturing. */
   restore(): void;
 }
 
-/** Catches what is written to standard output and error. */
 export function captureOutput(): CapturedOutput {
   const texts = { 1: '', 2: '' };
   const { writeSync } = fs;

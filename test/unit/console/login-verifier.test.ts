@@ -1,4 +1,4 @@
-// Whether the cluster has users is asked for again and again, and visitors do not wait for that.
+// Tests that the console refreshes the cluster's auth status in the background, without delaying requests.
 import { expect, it } from 'vitest';
 import { errors, RpcError } from '../../../src/api/status.ts';
 import type { Client } from '../../../src/client/client.ts';
@@ -18,7 +18,7 @@ it('LoginVerifier uses the cached auth status during an outage, and adds discove
   const logins = new LoginVerifier(client as unknown as Client, clock);
   expect(await logins.hasUsers()).toBe(true);
   answers = false;
-  // The answer is too old.
+  // Let the cached auth status expire.
   clock.after(60_000, () => undefined);
   await clock.run();
   let found: boolean | undefined;

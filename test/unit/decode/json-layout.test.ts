@@ -1,4 +1,4 @@
-// JSON laid out for people, and back in the form that it had.
+// Tests indenting JSON for display, and restoring its original whitespace after an edit.
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {

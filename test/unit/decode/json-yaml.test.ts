@@ -1,4 +1,4 @@
-// JSON as YAML says what the JSON said, to the last digit.
+// Tests that converting JSON to YAML preserves all values, including every digit of numbers.
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { parseDocument } from 'yaml';

@@ -1,4 +1,4 @@
-// Objects that Kubernetes' own libraries have written, each beside the JSON that they write of it.
+// Tests decoding Kubernetes objects, against protobuf and JSON fixtures that Kubernetes' own libraries wrote.
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';

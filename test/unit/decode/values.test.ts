@@ -1,4 +1,4 @@
-// What values say in each form, with every digit and in their order; and back again.
+// Tests decoding and re-encoding values in each format, preserving the digits of numbers and the order of keys.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -44,7 +44,7 @@ describe('JSON values', () => {
 });
 
 describe('the MessagePack codec', () => {
-  // From the table of formats in its specification.
+  // The cases follow the format table in the MessagePack specification.
   it.each([
     ['82 a7 636f6d70616374 c3 a6 736368656d61 00', '{"compact":true,"schema":0}'],
     ['9c 7f ff cc80 cdffff ceffffffff cfffffffffffffffff d080 d18000 d280000000 d38000000000000000 c0 c2', undefined],
@@ -133,7 +133,7 @@ describe('an edited value', () => {
     ['a: 1 # one\nb: 2', 'a: 7 # one\nb: 2'],
     ['1 word', '7 word'],
   ])('keeps the formatting of %j', (before, after) => {
-    // Editors end the last line.
+    // Add a final newline, as editors do.
     expect(edited(before, (text) => `${text.replace('1', '7').replace(/\n$/, '')}\n`)).toBe(after);
     expect(edited(before, (text) => text)).toBe(before);
   });

@@ -1,4 +1,4 @@
-// Texts in YAML come back as they were, whatever blanks and line ends they are made of.
+// Tests that strings survive a round trip through YAML, whatever whitespace they contain.
 import { expect, it } from 'vitest';
 import { Document, parse } from 'yaml';
 import { toYaml } from '../../../src/commands/printers/yaml.ts';

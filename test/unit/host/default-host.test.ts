@@ -1,4 +1,4 @@
-// The address to advertise comes from the kernel's tables of routes.
+// Tests finding the default address to advertise from the kernel's routing tables.
 import { describe, expect, it } from 'vitest';
 import { findDefaultRouteAddress } from '../../../src/host/default-host.ts';
 

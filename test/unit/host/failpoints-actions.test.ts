@@ -1,4 +1,4 @@
-// What a failpoint's terms may look like, and what each action gives, prints or ends.
+// Tests the syntax of failpoint terms, and the effect of each failpoint action.
 import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { afterEach, expect, it, vi } from 'vitest';
@@ -15,7 +15,7 @@ afterEach(() => {
   syncBuiltinESMExports();
 });
 
-/** Lines that are written to standard error at once, past every stream. */
+/** Captures the lines that are written to stderr with `fs.writeSync`. */
 function told(): string[] {
   const lines: string[] = [];
   vi.spyOn(fs, 'writeSync').mockImplementation((fd: number, text: unknown) => {
@@ -61,7 +61,7 @@ it('a failpoint yields a value only for the return action', () => {
   expect(passed('return')).toEqual(['', '']);
   expect(passed('off')).toEqual([undefined, undefined]);
   expect(passed('1*return("v")')).toEqual(['v', undefined]);
-  // Both were counted, the one that no term was left for too.
+  // Both hits are counted, although the action ran only for the first.
   expect(points.status('a')?.count).toBe(2);
 });
 

@@ -1,4 +1,5 @@
-// Memory that the C library holds free: what a single executable tells it, and that other installations leave it alone.
+// Tests that the single executable limits the free memory that malloc retains, and that other builds leave malloc
+// alone.
 import { expect, it } from 'vitest';
 import { limitMallocRetention, type MallocFfi } from '../../../src/host/malloc.ts';
 

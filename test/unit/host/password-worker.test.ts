@@ -1,4 +1,4 @@
-// The real worker: needs `npm run build`, as every test that starts a thread does.
+// Tests the real bcrypt worker thread. Like every test that starts a thread, it needs `npm run build` first.
 import { compareSync } from 'bcryptjs';
 import { afterEach, describe, expect, it } from 'vitest';
 import { PasswordWorker, type PasswordJobFailure } from '../../../src/host/password-worker.ts';

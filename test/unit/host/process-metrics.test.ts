@@ -1,4 +1,4 @@
-// What a member tells of its process, held against what Node knows by other ways.
+// Tests a member's process metrics against independent measurements from Node.
 import fs, { closeSync, openSync } from 'node:fs';
 import { describe, expect, it, vi } from 'vitest';
 import { processMetricReaders, readMemoryUsage } from '../../../src/host/process-metrics.ts';
@@ -6,7 +6,7 @@ import { startRuntimeMetrics } from '../../../src/host/runtime-metrics.ts';
 import { stubModule } from '../../support/stub-module.ts';
 import { sleep, until } from '../../support/wait.mjs';
 
-/** Keeps the event loop from everything else. */
+/** Blocks the event loop for `ms` milliseconds. */
 function block(ms: number): void {
   const end = performance.now() + ms;
   while (performance.now() < end);
@@ -32,7 +32,7 @@ describe('process metrics', () => {
   });
 
   it.skipIf(process.platform === 'win32')('count open file descriptors', async () => {
-    // Others of this process may open and close files meanwhile.
+    // Retry, since other code in this process may open and close files at the same time.
     await until('five more', () => {
       const before = processMetricReaders.openFds();
       const fds = Array.from({ length: 5 }, () => openSync('/dev/null', 'r'));
@@ -73,7 +73,7 @@ it('runtime metrics report event loop delay, utilization and heap use', async ()
       [1, 0],
     ],
   });
-  // What runs late is seen between two looks of the measuring, each 20 ms.
+  // The event loop delay is sampled every 20 ms, so a stall shows only with a sample before and after it.
   const looks = (): Promise<void> => sleep(50);
   let latest = 0;
   await until('a stall to show', async () => {
@@ -85,12 +85,12 @@ it('runtime metrics report event loop delay, utilization and heap use', async ()
     expect(sum).toBeLessThanOrEqual(count * latest + 0.001);
     return latest > 0.1;
   });
-  // Seconds, not their thousandths.
+  // The value is in seconds, not milliseconds.
   expect(latest).toBeLessThan(30);
   figures.loopUtilization();
   block(50);
   expect(figures.loopUtilization()).toBeGreaterThan(0.5);
-  // What is thrown away at once counts, too.
+  // Short-lived objects also count as allocated memory.
   const before = figures.allocated();
   let kept: unknown;
   for (let i = 0; i < 1_000_000; i++) kept = [i, kept === undefined];

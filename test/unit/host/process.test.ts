@@ -1,4 +1,4 @@
-// How the process ends: in order after a signal, however long that takes, and at once after what nobody caught.
+// Tests that the process shuts down gracefully on a signal, and exits immediately on an uncaught error.
 import { syncBuiltinESMExports } from 'node:module';
 import tty from 'node:tty';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
@@ -26,7 +26,7 @@ const kill = vi.fn<(pid: number, signal?: string | number) => true>();
 const signals = ['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGUSR1', 'uncaughtException', 'unhandledRejection'] as const;
 type Listener = (...args: unknown[]) => void;
 let before: Map<string, readonly Listener[]>;
-/** What was added since the test began. */
+/** Returns the process listeners that were added since the test began. */
 const added = (name: string): Listener[] =>
   (process.listeners(name as 'SIGTERM') as Listener[]).filter((l) => before.get(name)?.includes(l) !== true);
 
@@ -78,7 +78,7 @@ describe.skipIf(process.platform === 'win32')('signal handling', () => {
       expect([added('SIGTERM'), added('SIGINT')]).toEqual([[], []]);
       expect(lines).toEqual([`info: received signal; shutting down {"signal":"${name}"}`, 'flush']);
       expect(kill).toHaveBeenCalledExactlyOnceWith(process.pid, signal);
-      // Where the signal does not come through, the code says the same.
+      // If the re-raised signal does not kill the process within a second, it exits with the equivalent status.
       await vi.advanceTimersByTimeAsync(999);
       expect(exit).not.toHaveBeenCalled();
       await vi.advanceTimersByTimeAsync(1);
@@ -91,7 +91,7 @@ describe.skipIf(process.platform === 'win32')('signal handling', () => {
     onStopSignal(log, () => new Promise<void>(() => undefined));
     for (const signal of ['SIGTERM', 'SIGTERM', 'SIGINT'] as const) process.emit(signal, signal);
     expect(lines).toHaveLength(1);
-    // As long as somebody listens, it does not end the process.
+    // While the listeners remain installed, repeated signals cannot kill the process.
     expect([added('SIGTERM').length, added('SIGINT').length]).toEqual([1, 1]);
     await vi.advanceTimersByTimeAsync(signalDebounceMs);
     expect([added('SIGTERM'), added('SIGINT')]).toEqual([[], []]);

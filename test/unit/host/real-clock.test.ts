@@ -1,4 +1,4 @@
-// An interval keeps to its beat, whatever comes late.
+// Tests that RealClock's intervals stay on schedule when ticks are late.
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { RealClock } from '../../../src/host/real-clock.ts';
 import { sleep } from '../../support/wait.mjs';
@@ -24,11 +24,11 @@ describe('RealClock.every', () => {
     };
     expect(armed[0]?.ms).toBe(100);
     expect(fireAt(1100)).toBe(100);
-    // 30 ms late: the next one is not.
+    // This tick is 30 ms late, so the next delay is 30 ms shorter.
     expect(fireAt(1230)).toBe(70);
-    // Early by less than a millisecond.
+    // This tick is half a millisecond early.
     expect(fireAt(1299.5)).toBe(100.5);
-    // Three of them missed.
+    // This tick is so late that three others are skipped.
     expect(fireAt(1750)).toBe(50);
     expect(fireAt(1800)).toBe(100);
     expect(ticks).toBe(5);
@@ -43,7 +43,7 @@ describe('RealClock.every', () => {
         timer.cancel();
         resolve();
       });
-      // Timers of the clock keep no process alive.
+      // The clock's timers do not keep the process alive.
       setTimeout(() => resolve(), 60_000).unref();
     });
     await sleep(20);

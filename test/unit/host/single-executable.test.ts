@@ -1,4 +1,4 @@
-// Runtimes other than Node lack the module that knows of single executables.
+// Tests reading embedded assets outside a single executable, and on runtimes that lack `node:sea`.
 import { afterEach, expect, it, vi } from 'vitest';
 import { readEmbeddedAsset } from '../../../src/host/single-executable.ts';
 

@@ -1,4 +1,4 @@
-// What DNS answers, in Go's words, and the order of records for given throws of the dice. No question leaves this process.
+// Tests the order of SRV records and the Go-style lookup errors. DNS is mocked, so no real query is sent.
 import { promises as dns } from 'node:dns';
 import { syncBuiltinESMExports } from 'node:module';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';

@@ -1,4 +1,4 @@
-// Node's timers replace a negative delay, or one above 24.8 days, by 1 ms, and print a warning.
+// Tests negative timer delays and those above 24.8 days, which Node would replace by 1 ms with a warning.
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import { clientClock } from '../../../src/client/timers.ts';
 import { processClock } from '../../../src/host/process-clock.ts';

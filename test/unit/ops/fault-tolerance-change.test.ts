@@ -1,10 +1,10 @@
-// How many voters may fail before and after a change of members.
+// Tests the calculation of how many voters may fail before and after a membership change.
 import { expect, it } from 'vitest';
 import type { MemberHealth } from '../../../src/client/health/presence.ts';
 import type { QuorumParticipant } from '../../../src/client/health/fault-tolerance.ts';
 import { peersMissingFromSuccessor, computeFaultToleranceChange } from '../../../src/ops/fault-tolerance-change.ts';
 
-/** `+` takes part, `-` does not, `?`: nobody can tell; `l` is a learner. */
+/** One character per member: `+` is an active voter, `-` an inactive one, `?` one of unknown state, `l` a learner. */
 const members = (text: string): QuorumParticipant[] =>
   [...text].map((c) => ({ learner: c === 'l', takesPart: c === '?' ? undefined : c === '+' || c === 'l' }));
 
@@ -73,7 +73,7 @@ it.each([
   }) as unknown as MemberHealth[];
   const found = peersMissingFromSuccessor(present[size - 1] as MemberHealth, 1n, present);
   expect(found.map((m) => Number(m.id))).toEqual(missed);
-  // An old member without these connections was no better.
+  // Missing connections are not reported if the member being replaced also lacked them.
   const alike = present.map((m) => (m.id === 1n ? { ...m, apartFrom: apart.filter((id) => id !== 1).map(BigInt) } : m));
   expect(peersMissingFromSuccessor(present[size - 1] as MemberHealth, 1n, alike)).toEqual([]);
 });

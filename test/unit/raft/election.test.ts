@@ -1,4 +1,4 @@
-// When a member campaigns, whom it asks, and what it waits for before.
+// Tests when a member may campaign, and which members it asks for votes.
 import { expect, test } from 'vitest';
 import { StateType, type RaftConfig } from '../../../src/raft/machine.ts';
 import { MessageType as T, type Entry } from '../../../src/raft/types.ts';
@@ -13,7 +13,7 @@ const initialWith = (entries: Entry[], applied: number, commit: number): Partial
 });
 
 test.each([
-  // applied, committed, whether it may campaign with a change at 2
+  // Columns: applied index, commit index, and whether the member may campaign with a ConfChange at index 2.
   [0, 1, true],
   [1, 1, true],
   [1, 2, false],
@@ -55,7 +55,7 @@ test.each([
   node.applied(1);
   expect(node.state).toBe(StateType.Follower);
   node.applied(2);
-  // Once, and without a pre-vote.
+  // Reporting the applied index again starts no second campaign. A leadership transfer skips the pre-vote.
   node.applied(2);
   const request = 'MsgVote term=2 log=2@1 context=CampaignTransfer';
   expect(member.run()).toEqual(asked ? [`1→2 ${request}`, `1→3 ${request}`] : []);
@@ -108,7 +108,7 @@ test('a candidate counts its own vote only once it is durable for the current te
   const { node } = new TestNode(voters(1));
   node.campaign();
   const first = node.ready().token;
-  // Another timeout passes before the disk answers.
+  // The member campaigns again before its first vote is durable.
   node.campaign();
   const second = node.ready().token;
   node.appendDone(first);

@@ -69,7 +69,7 @@ test('RaftLog refuses to replace a committed entry or to commit past its last in
 });
 
 test.each([
-  // index, term → last place at or below index with at most that term
+  // Columns: maximum index, maximum term, expected index, expected term.
   [9, 3, 6, 2],
   [5, 1, 3, 1],
   [7, 9, 7, 5],
@@ -167,7 +167,7 @@ test('RaftLog.firstChange finds the first ConfChange in an inclusive index range
 });
 
 test.each([
-  // 20 bytes an entry: what is full at the border, and what is let through with a byte to spare.
+  // Each entry has 20 bytes. Two entries reach a limit of 40, and a limit of 41 lets a third one through.
   [40, [[1, 2], [], [3, 4], []]],
   [41, [[1, 2], [3], [4], [5]]],
 ])('RaftLog pauses at a limit of %i unapplied bytes until a full batch is applied', (maxCommittedBytes, expected) => {
@@ -254,7 +254,7 @@ test('RaftLog.stable matches a disk model under random writes and conflicts', ()
       if (dice < 4) {
         if (random.u32() % 3 === 0) term++;
         const first = log.committed + 1 + (random.u32() % (log.lastIndex - log.committed + 1));
-        // Now and then an entry of an old term comes back: the ABA case.
+        // Sometimes an entry of an earlier term replaces a newer one again (the ABA problem).
         const past = Math.max(log.termAt(first - 1) ?? 0, term - (random.u32() % 3));
         log.merge(entries(first, ...Array.from({ length: 1 + (random.u32() % 3) }, () => past)));
       } else if (dice < 7) {
@@ -267,7 +267,7 @@ test('RaftLog.stable matches a disk model under random writes and conflicts', ()
         if (first !== undefined) disk = [...disk.slice(0, first.Index - 1), ...write.entries];
         log.endWrite(write.token);
       }
-      // Everything up to `stable` is on disk as it is in memory, and it is no lower than what the finished writes allow.
+      // Disk and memory must agree up to `stable`, and `stable` must be as high as the completed writes allow.
       for (let i = 1; i <= log.stable; i++)
         if (disk[i - 1]?.Term !== log.termAt(i)) expect.fail(`${i} is not durable in round ${round}`);
       const pending = writes.reduce((least, w) => Math.min(least, w.entries[0]?.Index ?? Infinity), log.lastIndex + 1);

@@ -1,4 +1,4 @@
-// Which messages may come from whom, and which make sense.
+// Tests the classification and validation of raft messages.
 import { expect, test } from 'vitest';
 import { bytesToLatin1 } from '../../../src/base/bytes.ts';
 import {

@@ -1,9 +1,10 @@
-// npx vitest bench test/unit/raft --run: the path of one entry through a single member, propose → ready → appendDone → ready → applied.
+// Benchmarks an entry's path through a single member: propose → ready → appendDone → ready → applied.
+// Run it with `npx vitest bench test/unit/raft --run`.
 import { bench } from 'vitest';
 import { RawNode } from '../../../src/raft/raw-node.ts';
 import { raftConfig, voters } from './support.ts';
 
-/** As the server keeps it: dropped entries do not count into the measurement's memory. */
+/** The log is compacted to this length, as in the server, so that its growth does not distort the measurement. */
 const keptEntries = 5000;
 
 for (const batch of [1, 16, 256]) {

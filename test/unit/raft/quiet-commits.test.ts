@@ -1,4 +1,4 @@
-// A MsgApp that only tells of a higher commit index: answered or not.
+// Tests whether a follower acknowledges a MsgApp that only raises the commit index.
 import { expect, it } from 'vitest';
 import { RawNode } from '../../../src/raft/raw-node.ts';
 import { MessageType, type Message } from '../../../src/raft/types.ts';
@@ -28,7 +28,7 @@ it('a follower with quiet commits does not acknowledge a MsgApp that only raises
   expect(take({ index: 2, logTerm: 1, commit: 1 })).toEqual([]);
   expect(take({ index: 2, logTerm: 1, commit: 2 })).toEqual([]);
   expect(node.commit).toBe(2);
-  // The same again is a question: was the answer lost?
+  // A repeated MsgApp is acknowledged, since the leader may have missed an earlier response.
   expect(take({ index: 2, logTerm: 1, commit: 2 })).toEqual([2]);
 });
 

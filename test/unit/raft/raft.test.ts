@@ -1,4 +1,4 @@
-// Terms, votes and roles of one member, and what a configuration or a snapshot makes of it.
+// Tests a raft member's terms, votes and roles, and how it handles configuration changes and snapshots.
 import { expect, test } from 'vitest';
 import { StateType } from '../../../src/raft/machine.ts';
 import { leaderTransferContext } from '../../../src/raft/message.ts';
@@ -50,7 +50,7 @@ test('Raft resets per-term state in a new term, but keeps its vote within the sa
     expect(r).toMatchObject({ ...fresh, term, lead, state: StateType.Follower });
     expect(r.reads.size).toBe(0);
   };
-  // In memory only.
+  // Append an entry that is not yet durable.
   r.log.push(0, 1, empty);
   begin(2, 3n);
   expect(r.vote).toBe(0n);
@@ -170,7 +170,7 @@ test.each<[string, number, Partial<Message>, number, bigint]>([
   ['in a heartbeat adopts the term and the leader', T.MsgHeartbeat, {}, 9, 2n],
   ['in a MsgAppResp adopts the term and clears its leader', T.MsgAppResp, {}, 9, 0n],
   ['in a rejected pre-vote adopts the term and clears its leader', T.MsgPreVoteResp, { reject: true }, 9, 0n],
-  // It names the term that was asked about.
+  // A granted pre-vote carries the proposed term, not the sender's current term.
   ['in a granted pre-vote keeps its term and leader', T.MsgPreVoteResp, {}, 5, 3n],
 ])('a follower that receives a higher term %s', (_, type, over, term, lead) => {
   const member = new TestNode(voters(1, 2, 3), { initial: inTerm5 });
@@ -189,7 +189,7 @@ test('a leader sends heartbeats every heartbeatTicks ticks', () => {
 test('with CheckQuorum, a leader steps down after a full election timeout without a quorum', () => {
   const member = createLeader(voters(1, 2, 3), { checkQuorum: true, heartbeatTicks: 9 });
   const role = (): StateType => member.node.state;
-  // The answers of its election count for the first one.
+  // The responses from the election still count for the first quorum check.
   member.tick(10);
   expect(role()).toBe(StateType.Leader);
   member.step(T.MsgHeartbeatResp, 3);
@@ -212,7 +212,7 @@ test('a follower clears its leader only for a ConfChange that removes that leade
     2n,
     0n,
   ]);
-  // A leader may be new here: its change has yet to be applied.
+  // The follower keeps a leader that is not in its configuration, since the change that adds it may be unapplied.
   r.becomeFollower(1, 9n);
   expect([apply(ConfChangeType.ConfChangeAddNode, 3n), apply(ConfChangeType.ConfChangeAddNode, 9n)]).toEqual([9n, 9n]);
 });
@@ -256,7 +256,7 @@ test.each<[string, number, number, ConfState | undefined, boolean, number, numbe
     taken,
   ]);
   expect(r.tracker.confState()).toEqual(taken ? confState : voters(1, 2, 3));
-  // Until it is in place this member must not lead.
+  // The member must not become leader until the snapshot is installed.
   expect(r.isPromotable).toBe(!taken);
 });
 

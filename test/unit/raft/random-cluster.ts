@@ -1,6 +1,7 @@
 /**
- * A cluster under a random schedule: messages are lost, doubled and reordered, members crash and forget what was not synced, logs are compacted,
- * the configuration changes all the time. Every step checks what raft promises; `heal` ends the faults and waits for agreement.
+ * A raft cluster under a random schedule: messages are lost, duplicated and reordered, crashes lose unsynced writes,
+ * logs are compacted, and the configuration changes. Every step checks raft's safety properties. `heal` stops the
+ * faults and waits for the members to agree.
  */
 import { expect } from 'vitest';
 import { MessageCodec } from '../../../src/api/gen/raftpb.ts';
@@ -70,9 +71,9 @@ export class RandomCluster {
   #cut = new Set<string>();
   #proposals = 0;
   #reads = 0;
-  /** What was committed anywhere when a read was asked for. */
+  /** For each read, the highest commit index of any member when the read was requested. */
   readonly #readFloor = new Map<number, number>();
-  // What the whole cluster has ever shown:
+  // The history of the whole cluster, which the safety checks compare against.
   readonly #leaderOf = new Map<number, string>();
   readonly #voteOf = new Map<string, MemberId>();
   readonly #entryAt = new Map<string, string>();
@@ -132,10 +133,11 @@ export class RandomCluster {
   }
 
   /**
-   * No more faults: within a bounded number of rounds a leader stands and every member of its configuration has applied all it committed.
-   *
-   * @returns false when no voter of the newest configuration knows it. A removed leader that crashes before it could hand over leaves
-   * voters that need its vote, and its longer log refuses them: the price, also in etcd, of configurations that count when they are applied.
+   * Stops all faults, and checks that within a bounded number of rounds there is a leader and all members have applied
+   * its committed entries.
+   * @returns false if no voter of the newest configuration knows that configuration. This happens when a removed leader
+   * crashes before its handover: the others still need its vote, which it refuses because its log is longer. etcd has
+   * the same limitation, since configurations take effect only when applied.
    */
   heal(): boolean {
     this.#cut.clear();
@@ -146,7 +148,7 @@ export class RandomCluster {
       this.#settle();
       const leader = this.#members.find((m) => m.node?.state === StateType.Leader && isMemberIn(newest, m.id));
       if (leader?.node === undefined) continue;
-      // The transport owes a report for every snapshot; those lost in the storm get theirs now.
+      // The transport must report the outcome of every snapshot, so report the lost ones as failed.
       for (const [id, p] of leader.node.status().progress)
         if (p.state === 'snapshot') leader.node.reportSnapshot(id, false);
       if (round % 20 === 0) leader.node.propose(new Uint8Array([1]));
@@ -224,7 +226,7 @@ export class RandomCluster {
     if (member.node === undefined) this.#start(member);
   }
 
-  /** Loses what is not synced; of the oldest unsynced batch, a crash may leave entries without the hard state behind them. */
+  /** Discards unsynced writes. Sometimes entries of the oldest unsynced batch survive without their HardState. */
   #crash(member: Member): void {
     if (member.node === undefined || !this.#options.crashes) return;
     if (this.#random.u32() % 3 === 0 && member.writes[0]?.snapshot === undefined) {
@@ -324,7 +326,7 @@ export class RandomCluster {
   #compact(member: Member): void {
     if (member.node === undefined) return;
     const index = member.disk.machine.applied - (this.#random.u32() % 6);
-    // A received snapshot may stand ahead of what is installed.
+    // A received snapshot may be ahead of the state machine until it is installed.
     if (index <= member.disk.snapshotIndex || index > member.machine.applied) return;
     const term = member.disk.entries[index - member.disk.snapshotIndex - 1]?.Term;
     expect(term, 'what is applied is durable').toBeDefined();
@@ -366,7 +368,7 @@ export class RandomCluster {
     const at = this.#random.u32() % 3 === 0 ? this.#random.u32() % this.#network.length : 0;
     const m = this.#network[at];
     if (m === undefined) return;
-    // A message delivered may stay behind and come again.
+    // One message in twenty stays in the network, to be delivered again as a duplicate.
     if (this.#random.u32() % 20 !== 0) this.#network.splice(at, 1);
     if (this.#random.u32() % 100 < this.#options.lossPercent || this.#cut.has(`${m.from}>${m.to}`)) return;
     this.#arrive(m);
@@ -420,7 +422,7 @@ export class RandomCluster {
     for (let i = Math.max(member.commitSeen + 1, node.firstIndex - 1); i <= node.commit; i++) {
       const term = node.termAt(i);
       if (this.#committedTerm[i] === undefined) {
-        // A commit index only ever names what its holder has, or what a snapshot stands for.
+        // Every committed index must be in the member's log or covered by its snapshot.
         same(i, this.#committedTerm.length, 'commit indexes follow each other');
         this.#committedTerm[i] = term ?? -1;
       } else same(term, this.#committedTerm[i], `committed entry ${i}`);
@@ -434,7 +436,7 @@ export class RandomCluster {
     const value = `${node.termAt(entry.Index - 1)} ${entry.Type} ${Buffer.from(entry.Data).toString('hex')}`;
     const known = this.#entryAt.get(key);
     if (known === undefined) this.#entryAt.set(key, value);
-    // The entry before may have been compacted here since.
+    // Skip the check if this member has compacted the preceding entry.
     else if (node.termAt(entry.Index - 1) !== undefined) same(value, known, `log matching at ${key}`);
   }
 
@@ -457,7 +459,7 @@ function same(actual: unknown, wanted: unknown, what: string): void {
   if (actual !== wanted) expect.fail(`${what}: ${String(actual)} instead of ${String(wanted)}`);
 }
 
-/** As a fresh cluster begins: its members as committed changes in the log. */
+/** The disk of a newly bootstrapped member: its log has one committed ConfChange for each initial member. */
 function bootstrapDisk(count: number, machine: Machine): Disk {
   const entries = Array.from({ length: count }, (_, i) => ({
     Type: EntryType.EntryConfChange,

@@ -1,4 +1,4 @@
-// Raft's safety properties under seeded random schedules. A failure names its seed.
+// Tests raft's safety properties under seeded random schedules. A failure prints its seed.
 // @module-tag long
 import { expect, test } from 'vitest';
 import { RandomCluster, type Options } from './random-cluster.ts';
@@ -39,7 +39,7 @@ test(
       elections += cluster.elections;
     }
     const seeds = lastSeed - firstSeed + 1;
-    // The schedules must get somewhere for the checks to mean something.
+    // The safety checks are meaningful only if the clusters made progress.
     expect(committed).toBeGreaterThan(50 * seeds);
     expect(reads).toBeGreaterThan(seeds);
     expect(elections).toBeGreaterThan(seeds);

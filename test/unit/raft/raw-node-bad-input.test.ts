@@ -1,4 +1,4 @@
-// Whatever the network brings, the machine does not throw (G-R-10); and what it hands out stays consistent.
+// Tests that RawNode never throws on messages from the network (G-R-10), and that its output stays consistent.
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { decodeConfChangeEntry } from '../../../src/raft/confchange/codec.ts';

@@ -1,4 +1,4 @@
-// What a Ready holds: each piece of news once, and by itself when there is no other.
+// Tests the content of a Ready: each state change is reported exactly once, even if it is the only change.
 import { expect, test } from 'vitest';
 import { StateType, type ProgressStatus, type Ready } from '../../../src/raft/machine.ts';
 import { MessageType as T } from '../../../src/raft/types.ts';
@@ -8,7 +8,7 @@ import { entry, voters } from './support.ts';
 
 const a = new Uint8Array([97]);
 
-/** All of a Ready but its token, messages as text. */
+/** Returns a Ready's fields without the token, and with the messages formatted as text. */
 function contentOf({ token, ...ready }: Ready): object {
   expect(token).toBeGreaterThan(0);
   const { messages, messagesAfterAppend } = ready;
@@ -30,7 +30,7 @@ const nothing = {
   mustSync: false,
 };
 
-/** A member alone that has `count` entries of a byte to apply, of which the state machine takes one at a time. */
+/** Creates a single-member leader with `count` unapplied one-byte entries, which it hands out one at a time. */
 function withApplyBehind(count: number): TestNode {
   const member = createLeader(voters(1), { maxCommittedBytes: 1 });
   member.node.proposeBatch(Array.from({ length: count }, () => a));

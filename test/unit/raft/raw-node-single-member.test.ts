@@ -1,4 +1,4 @@
-// The path of the only member: propose → ready → appendDone → applied.
+// Tests RawNode in a single-member cluster: propose → ready → appendDone → applied.
 import { expect, test } from 'vitest';
 import { StateType, type RaftConfig } from '../../../src/raft/machine.ts';
 import { RawNode } from '../../../src/raft/raw-node.ts';
@@ -131,7 +131,7 @@ test('RawNode limits unapplied committed entries to maxCommittedBytes', () => {
   node.proposeBatch(Array.from({ length: 10 }, () => new Uint8Array(100)));
   node.appendDone(node.ready().token);
   expect(node.ready().committedEntries.map((e) => e.Index)).toEqual([2, 3]);
-  // 18 bytes of room are left: one entry goes through whatever its size.
+  // The limit leaves 18 bytes. While any bytes are left, one more entry is handed out whatever its size.
   expect(node.ready().committedEntries.map((e) => e.Index)).toEqual([4]);
   expect(node.hasReady()).toBe(false);
   node.applied(3);

@@ -51,7 +51,7 @@ test('ReadIndexQueue.clear resets the sequence number and all acknowledgements',
   ]);
   reads.add({ from: 3n, context: context(7) }, 5);
   expect([...(reads.context() ?? [])]).toEqual([0, 0, 0, 0, 0, 0, 0, 1]);
-  // As it lies in a message.
+  // The context is a view into a larger buffer, as it is in a decoded message.
   expect(reads.answered(2n, new Uint8Array([9, 0, 0, 0, 0, 0, 0, 0, 1]).subarray(1))).toBe(true);
   expect(reads.confirm(reads.ackedSequence(2n, 1n))).toEqual([
     { from: 3n, context: context(7), index: 5, sequence: 1 },

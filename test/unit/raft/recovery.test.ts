@@ -1,4 +1,4 @@
-// What a member makes of its disk: the hard state may lag behind the log, and never the other way round.
+// Tests restoring raft's state from disk. The HardState may lag behind the log, but must never be ahead of it.
 import { expect, test } from 'vitest';
 import type { RaftConfig } from '../../../src/raft/machine.ts';
 import { RaftStateError, recoverRaftState } from '../../../src/raft/recovery.ts';

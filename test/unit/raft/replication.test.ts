@@ -1,4 +1,4 @@
-// What a leader sends to whom: entries within the flight, the commit index once, a snapshot from which its log goes on.
+// Tests what a leader sends to followers: entries within the inflight limit, commit indexes and snapshots.
 import { expect, test } from 'vitest';
 import { ConfChangeType, type Message, MessageType as T, type Snapshot } from '../../../src/raft/types.ts';
 import { createLeader, TestNode } from './test-node.ts';
@@ -10,7 +10,7 @@ const progressOf = (leader: TestNode, id: bigint): string => {
   return `${p?.state} ${p?.match}/${p?.next}`;
 };
 
-/** Has dropped entries 1 to 3 of five, of which four are committed. Member 2 has the first. */
+/** Creates a leader with five entries, of which four are committed and three compacted. Member 2 has only the first. */
 function leaderWithShortLog(): TestNode {
   const leader = createLeader(voters(1, 2, 3));
   leader.node.proposeBatch([a, a, a]);
@@ -97,7 +97,7 @@ test.each<[string, ReturnType<typeof voters>, 'at once' | 'when it is durable']>
     ];
   };
   expect(sent()).toEqual([when]);
-  // Once that entry is applied, so is whatever came before it.
+  // Once the leader's first entry is applied, all earlier entries are too, and new entries are sent immediately.
   for (const id of [2, 3]) leader.step(T.MsgAppResp, id, { index: 1 });
   sent();
   node.propose(a);
@@ -108,7 +108,7 @@ test('a leader sends one empty MsgApp when a full inflight window is partly ackn
   const leader = createLeader(voters(1, 2, 3), { maxInflightMsgs: 1 });
   const { node } = leader;
   node.proposeBatch([a, a]);
-  // Its own disk has yet to answer, so that nothing more is committed.
+  // The leader's own write is still pending, so the commit index cannot advance.
   node.ready();
   leader.step(T.MsgAppResp, 2, { index: 2 });
   expect(node.ready().messages).toEqual([]);
@@ -127,7 +127,7 @@ test('a leader sends a follower each new commit index once, by MsgApp or heartbe
   expect(leader.run()).toEqual(['1→2 MsgApp term=1 log=2@1 commit=2', '1→3 MsgApp term=1 log=2@1 commit=2']);
   leader.step(T.MsgAppResp, 3, { index: 2 });
   expect(leader.run()).toEqual([]);
-  // Not beyond what the member has.
+  // The commit index that is sent to a follower never exceeds the entries that the follower has.
   leader.node.propose(a);
   leader.run();
   leader.step(T.MsgAppResp, 2, { index: 3 });
@@ -147,7 +147,7 @@ test('a leader probes a newly added member immediately', () => {
   leader.step(T.MsgAppResp, 2, { index: 2 });
   const lines = leader.run();
   expect(leader.node.status().confState).toEqual(confStateWith({ voters: [1n, 2n], learners: [3n] }));
-  // Probed at the end of the log, whose last entry goes with it.
+  // The probe starts at the end of the log, and carries the last entry.
   expect(lines.filter((line) => line.startsWith('1→3'))).toEqual(['1→3 MsgApp term=1 log=1@1 commit=2 [2@1 v1(l3)]']);
 });
 

@@ -1,4 +1,4 @@
-// What a follower passes on, and what it takes for an answer.
+// Tests which messages a follower forwards to its leader, and which responses it accepts.
 import { expect, test } from 'vitest';
 import { MessageType as T, type Entry, type Message } from '../../../src/raft/types.ts';
 import { TestNode, type Settings } from './test-node.ts';
@@ -6,7 +6,7 @@ import { entries, entry, voters } from './support.ts';
 
 const request = (word: string): Entry => entry(0, 0, new Uint8Array(Buffer.from(word)));
 
-/** Follows member 2 in term 1. */
+/** Creates a follower of member 2 in term 1. */
 function follower(settings: Settings = {}): TestNode {
   const member = new TestNode(voters(1, 2, 3), settings);
   member.step(T.MsgHeartbeat, 2, { term: 1 });
@@ -29,7 +29,7 @@ test.each<[string, number, number, string, string[]]>([
   const member = follower();
   expect(member.step(type, from, { term: 0, entries: [request('a')] })).toBe(result);
   expect(member.run()).toEqual(sent);
-  // Without a leader nothing is passed on.
+  // Without a leader, the message is dropped.
   member.node.forgetLeader();
   expect([member.step(type, from, { term: 0, entries: [request('a')] }), member.run()]).toEqual(['dropped', []]);
 });

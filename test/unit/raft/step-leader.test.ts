@@ -1,4 +1,4 @@
-// What a leader does with proposals, answers and reads at the borders of its limits.
+// Tests edge cases in a leader's handling of proposals, responses and reads.
 import { expect, test } from 'vitest';
 import { StateType } from '../../../src/raft/machine.ts';
 import { pendingReadIndexMax } from '../../../src/raft/read-only.ts';
@@ -10,7 +10,7 @@ const bytes = (length: number): Uint8Array => new Uint8Array(length);
 const text = (word: string): Uint8Array => new Uint8Array(Buffer.from(word));
 const proposed = (...data: Uint8Array[]): Entry[] => data.map((one) => entry(0, 0, one));
 
-/** What a follower passes on has no term. */
+/** Delivers a message that follower 2 has forwarded. Forwarded messages have term 0. */
 const passedOn = (leader: TestNode, type: number, entries: Entry[]): string =>
   leader.step(type, 2, { term: 0, entries });
 
@@ -36,7 +36,7 @@ test('a leader rejects a ConfChange until the previous one is applied', () => {
   expect([add(3n), add(4n)]).toEqual([1, 0]);
   leader.run();
   leader.step(T.MsgAppResp, 2, { index: 3 });
-  // Committed, and not applied.
+  // The previous ConfChange is committed but not yet applied.
   expect([node.commit, add(4n)]).toEqual([3, 0]);
   leader.run();
   expect(node.status().confState).toEqual(confStateWith({ voters: [1n, 2n], learners: [3n] }));
@@ -111,14 +111,14 @@ test('a leader drops a MsgAppResp for an index beyond its log', () => {
 });
 
 test.each<[number, number, number, string[]]>([
-  // The other log ends as ours does there, in a term that we do not have, in one that we left earlier, and nowhere.
+  // The follower's log matches the leader's, ends in a term that the leader lacks, ends in an older term, or is empty.
   [5, 4, 2, ['log=4@2']],
   [5, 5, 3, ['log=4@2']],
   [5, 3, 1, ['log=2@1']],
   [5, 0, 0, ['log=0@0']],
-  // It begins behind a snapshot.
+  // The follower has compacted the hinted entry, so it reports term 0.
   [5, 3, 0, ['log=3@2']],
-  // A refusal of something else, which comes late.
+  // A stale rejection of an earlier MsgApp is ignored.
   [4, 3, 2, []],
 ])(
   'a leader whose MsgApp after index %i is rejected with hint %i@%i next sends %j',
@@ -142,7 +142,7 @@ test.each([T.MsgApp, T.MsgHeartbeat, T.MsgVoteResp, T.MsgPreVoteResp, T.MsgTimeo
   },
 );
 
-/** A leader of five voters and a learner, whose logs end where `ends` says, from member 2 on. */
+/** Creates the leader of five voters and a learner. `ends` gives the last log index of members 2 to 6. */
 function ahead(ends: readonly number[], settings: Settings = {}): TestNode {
   const leader = createLeader(confStateWith({ voters: [1n, 2n, 3n, 4n, 5n], learners: [6n] }), settings);
   leader.node.proposeBatch(Array.from({ length: 8 }, () => text('a')));
@@ -154,7 +154,7 @@ function ahead(ends: readonly number[], settings: Settings = {}): TestNode {
 
 test('a leader that loses its quorum sends MsgTimeoutNow to the most up-to-date voter', () => {
   const leader = ahead([2, 5, 4, 3, 9], { checkQuorum: true, heartbeatTicks: 9 });
-  // What it heard so far counts until the first look.
+  // The earlier responses still count for the first quorum check.
   leader.tick(10).run();
   expect(leader.tick(10).run().slice(-1)).toEqual(['1→3 MsgTimeoutNow term=1']);
   expect(leader.node.state).toBe(StateType.Follower);
@@ -178,7 +178,7 @@ test('a leadership transfer is aborted one election timeout after it was first r
   const takes = (): string => leader.node.propose(text('b'));
   leader.tick(6).node.transferLeader(3n);
   leader.tick(9);
-  // To ask for the same again changes nothing.
+  // Repeating the request does not restart the timeout.
   leader.node.transferLeader(3n);
   expect([takes(), leader.node.status().leadTransferee]).toEqual(['dropped', 3n]);
   leader.tick(1);

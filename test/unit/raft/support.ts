@@ -1,4 +1,4 @@
-/** Shared by the tests of the raft machine. */
+/** Builders for the configurations, entries and messages that the raft tests share. */
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { emptyConfState, type ConfState, type Entry, type MemberId, type Message } from '../../../src/raft/types.ts';
 import type { RaftConfig, RaftLogger } from '../../../src/raft/machine.ts';
@@ -14,7 +14,7 @@ export function voters(...ids: number[]): ConfState {
   return confStateWith({ voters: ids.map(BigInt) });
 }
 
-/** A member as etcd configures it, fresh and with the given voters. */
+/** Returns the configuration of a new member, with etcd's settings and the given voters. */
 export function raftConfig(id: number | bigint, confState: ConfState, over: Partial<RaftConfig> = {}): RaftConfig {
   return {
     id: BigInt(id),
@@ -43,7 +43,7 @@ export function entry(index: number, term: number, data: Uint8Array = new Uint8A
   return { Type: type, Term: term, Index: index, Data: data };
 }
 
-/** Entries from `first` on, one for each term. */
+/** Creates consecutive entries with the given terms, starting at index `first`. */
 export function entries(first: number, ...terms: number[]): Entry[] {
   return terms.map((term, i) => entry(first + i, term));
 }

@@ -8,7 +8,7 @@ import { MessageType, type ConfState, type Message } from '../../../src/raft/typ
 import { textOfMessage } from '../../datadriven/text.ts';
 import { message, raftConfig } from './support.ts';
 
-/** Elections come after `electionTicks` and `jitter` more. */
+/** A random source that fixes the election timeout at `electionTicks + jitter`. */
 export function fixedRandom(jitter: number): Random {
   const random = new SeededRandom(1);
   random.u32 = () => jitter;
@@ -17,7 +17,7 @@ export function fixedRandom(jitter: number): Random {
 
 export type Settings = Partial<Omit<RaftConfig, 'initial'>> & { readonly initial?: Partial<RaftConfig['initial']> };
 
-/** Without pre-vote and CheckQuorum unless `settings` say so. */
+/** Creates the configuration of node 1. PreVote and CheckQuorum are off unless `settings` enables them. */
 export function createConfig(confState: ConfState, { initial, ...settings }: Settings = {}): RaftConfig {
   const config = raftConfig(1, confState, { preVote: false, checkQuorum: false, random: fixedRandom(5), ...settings });
   return { ...config, initial: { ...config.initial, ...initial } };
@@ -30,7 +30,7 @@ export class TestNode {
     this.node = new RawNode(createConfig(confState, settings));
   }
 
-  /** Takes a message, of its own term unless `over` names another. */
+  /** Delivers a message to the node. It has the node's current term unless `over` sets one. */
   step(type: number, from: number, over: Partial<Message> = {}): StepResult {
     return this.node.step(message(type, from, 1, { term: this.node.term, ...over }));
   }
@@ -40,7 +40,7 @@ export class TestNode {
     return this;
   }
 
-  /** Writes and applies all there is. @returns what left meanwhile: messages, and answers to reads. */
+  /** Persists and applies everything pending. Returns the messages sent and the read results, as text. */
   run(): string[] {
     const { node } = this;
     const out: string[] = [];
@@ -63,7 +63,7 @@ export class TestNode {
   }
 }
 
-/** Leads in term 1 with one entry, which all others have. */
+/** Creates a leader in term 1 with one entry, which all followers have acknowledged. */
 export function createLeader(confState: ConfState, settings: Settings = {}): TestNode {
   const member = new TestNode(confState, settings);
   member.node.campaign();

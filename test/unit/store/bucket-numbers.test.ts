@@ -1,4 +1,4 @@
-// On disk a bucket is a number. These are in every store there is: this list may grow at its end and never change.
+// Tests the numbers that identify buckets on disk. Existing stores depend on them, so the list may only be appended to.
 import { expect, it } from 'vitest';
 import { bucketNames } from '../../../src/store/backend.ts';
 import { bucketNumberToName, bucketNameToNumber } from '../../../src/store/bucket-numbers.ts';

@@ -35,7 +35,7 @@ test('the failed-sync marker survives a process kill, but not a power loss', () 
 test('the failed-sync marker is written only for errors that may leave unsynced pages', () => {
   const disk = newDisk();
   expect(isFailedSyncError(new DiskError({ code: 'EIO', op: 'syncDir', path: 'data' }))).toBe(true);
-  // A worker that died said nothing of its syncs.
+  // If a disk thread dies, it is unknown whether its syncs succeeded.
   expect(isFailedSyncError(new DiskError({ code: 'EIO', op: 'thread', path: 'wal' }))).toBe(true);
   for (const error of [new DiskError({ code: 'ENOSPC', op: 'write', path: 'data/log' }), new Error('sync')]) {
     writeFailedSyncMarker({ disk, dir: 'data', log: silentLog }, error);
@@ -67,7 +67,7 @@ test('rewriteFileDurably makes a file durable after a failed sync', () => {
   disk.faults.syncError = 0;
   disk.kill();
   const read = disk.open(path, { write: true });
-  // What a former try left.
+  // Simulate a temporary file left by an earlier attempt.
   disk.open('data/new.tmp', { write: true, create: true }).close();
   const anew = rewriteFileDurably({ disk, log: silentLog }, read, {
     path,
@@ -98,7 +98,7 @@ test.each<[string, FailingFiles['code'], FailingOp]>([
   const content = new SeededRandom(2).bytes((1 << 20) + 17);
   const file = disk.open(path, { write: true, create: true });
   disk.syncDir('data');
-  // Behind the content lies what a start took away, with zeros that no disk has either.
+  // After the content, the disk holds stale data. Recovery overwrote it with zeros, which also failed to sync.
   file.write(new Uint8Array(1 << 21).fill(7), 0);
   file.sync();
   file.write(content, 0);
@@ -108,7 +108,7 @@ test.each<[string, FailingFiles['code'], FailingOp]>([
   disk.faults.syncError = 0;
   disk.kill();
   disk.failingFiles = { code, matches: (p, o) => p.endsWith('.tmp') && o === op };
-  // Open for reading, as a finished segment is.
+  // Open the file read-only, like a sealed segment.
   const read = disk.open(path, { write: false });
   const to = { path, temporary: 'data/new.tmp', bytes: content.length, length: 1 << 21 };
   expect(rewriteFileDurably({ disk, log: silentLog }, read, to)).toBe(read);

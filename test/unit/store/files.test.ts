@@ -55,7 +55,7 @@ it.each([0, 1, block - 1, block, block + 1, 2 * block + 5])(
     const copied = Buffer.alloc(bytes);
     into.read(copied, 0);
     expect(copied.equals(content.subarray(0, bytes))).toBe(true);
-    // A file that ends too early has lost something.
+    // A source file that is shorter than expected causes an I/O error.
     expect(() => copyFileBytes(from, into, bytes + 101)).toThrow('read /from: EIO');
   },
 );

@@ -44,7 +44,7 @@ it('RangeRowCollector accepts pre-framed rows and emits buffers incrementally', 
     const bytes = Buffer.concat(framed.take());
     const last = framedRowBytes((rows.at(-1) as Uint8Array).length);
     one.addFramed(bytes, rows.length, last);
-    // Its last row may lie in two parts.
+    // dropLast must also work if the last row spans two buffers.
     if (i % 3 === 2) one.dropLast();
     else expected.push((rows.at(-1) as Uint8Array).length);
     expected.splice(i % 3 === 2 ? expected.length : expected.length - 1, 0, ...rows.slice(0, -1).map((r) => r.length));

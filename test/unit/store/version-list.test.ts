@@ -11,7 +11,7 @@ it('acquireVersionList returns empty, unshared lists when it reuses released one
   const again = Array.from({ length: 20 }, acquireVersionList);
   expect(new Set(again).size).toBe(20);
   expect(again.every((list) => list.count === 0)).toBe(true);
-  // Eight are kept, and no more.
+  // The pool keeps at most eight released lists.
   expect(again.filter((list) => lists.includes(list))).toHaveLength(8);
   again[0]?.add(1, 2, 3, 4);
   expect([again[0]?.main[0], again[0]?.sub[0], again[0]?.position[0], again[0]?.size[0], again[0]?.segment[0]]).toEqual(

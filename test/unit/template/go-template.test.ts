@@ -1,4 +1,4 @@
-// Templates as Go's text/template runs them, over a JSON answer.
+// Tests that templates over a JSON response behave as in Go's text/template.
 import { expect, it } from 'vitest';
 import { compileGoTemplate } from '../../../src/template/go-template.ts';
 import { parseJsonTree, type JsonTree } from '../../../src/decode/json-text.ts';

@@ -1,4 +1,4 @@
-// Expressions as kubectl's users write them; the first are those of its documentation, over its example.
+// Tests kubectl-style JSONPath expressions. The first cases are the examples from kubectl's documentation.
 import { describe, expect, it } from 'vitest';
 import { compileJsonPath } from '../../../src/template/jsonpath.ts';
 import { parseJsonTree, type JsonTree } from '../../../src/decode/json-text.ts';

@@ -1,4 +1,4 @@
-// Deadlines to the slot: never early, and with the next turn of the wheel.
+// Tests that DeadlineWheel fires each deadline at the next tick, and never early.
 import { beforeEach, expect, it } from 'vitest';
 import { DeadlineWheel, type DeadlineEntry } from '../../../src/wire/deadline-wheel.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
@@ -27,13 +27,13 @@ class Entry implements DeadlineEntry {
 }
 
 it('DeadlineWheel fires each deadline on the first tick after it', () => {
-  // The clock stands at 1000 and the wheel turns every 10 ms, once round in 10,240.
+  // The clock starts at 1000 ms. The wheel ticks every 10 ms, and a full rotation takes 10,240 ms.
   const cases: readonly (readonly [number, number])[] = [
     [1_001, 1_010],
     [1_009.9, 1_010],
     [1_010, 1_020],
     [1_015, 1_020],
-    // Those that have passed already wait for the next turn as well.
+    // Deadlines in the past also wait for the next tick.
     [1_000, 1_010],
     [500, 1_010],
     [1_015 + 10_240, 1_020 + 10_240],
@@ -63,7 +63,7 @@ it('DeadlineWheel does not fire a disarmed deadline, and disarm is idempotent', 
   wheel.disarm(b);
   expect(wheel.armed).toBe(2);
   a.then = () => {
-    // One that passes is not armed any more; it may take others back, or put new ones in.
+    // A deadline is already disarmed when its callback runs. The callback may disarm or arm other deadlines.
     wheel.disarm(a);
     wheel.disarm(c);
     a.then = () => {};

@@ -1,4 +1,4 @@
-// The small parts: message frames, deadlines, keepalive, texts.
+// Tests gRPC's building blocks: message framing, deadlines, keepalive and text encodings.
 import { describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { splitTcpAddress } from '../../../src/wire/channel-options.ts';
@@ -36,12 +36,12 @@ describe('GrpcMessageReader', () => {
         const n = 1 + (r.u32() % cut);
         reader.push(bytes.subarray(at, at + n));
         at += n;
-        // A reader that is paused now and then.
+        // Sometimes skip reading, to simulate a paused reader.
         if (r.float() < 0.3) continue;
         while (reader.next(1 << 20)) seen.push(Buffer.from(reader.body));
       }
       while (reader.next(1 << 20)) seen.push(Buffer.from(reader.body));
-      // As text: a comparison of thousands of bytes, one by one, takes most of the time.
+      // Compare strings, since comparing buffers byte by byte would dominate the test's time.
       expect(seen.map(latin1), `seed ${seed}`).toEqual(bodies.map(latin1));
       expect(reader.heldBytes).toBe(0);
     }

@@ -1,4 +1,5 @@
-// Calls to handlers in the same process: what either side sees of the other, and that nothing is left of a call when it is over.
+// Tests InProcessChannel, which calls gRPC handlers without a network: what each side receives, and cleanup after a
+// call.
 import { beforeEach, describe, expect, it } from 'vitest';
 import { KV, Lease } from '../../../src/api/gen/methods.ts';
 import { Code, errors, RpcError, type Status } from '../../../src/api/status.ts';
@@ -24,7 +25,7 @@ let ranges: RangeCall[];
 let leases: LeaseCall[];
 let bugs: unknown[];
 let counted: { started: number; ended: Ended[]; received: number[]; sent: number[]; spans: number[] };
-/** What the handler of a range does. */
+/** The Range handler for the current test. */
 let answer: (call: RangeCall) => void;
 
 const observer: GrpcCallObserver = {
@@ -218,7 +219,7 @@ describe('InProcessChannel stream', () => {
   const request = (ID: bigint) => ({ ID });
   const response = (ID: bigint) => ({ header: undefined, ID, TTL: 1 });
 
-  /** 8 KiB, most of it in a field that nobody knows. */
+  /** An 8 KiB message that consists of one unknown field. */
   const large = Buffer.concat([Buffer.of(0x7a, 0xfd, 0x3f), Buffer.alloc(8189)]);
 
   it('delivers messages in both directions, followed by the end of the stream', async () => {
@@ -237,7 +238,7 @@ describe('InProcessChannel stream', () => {
     };
     client.send(request(1n));
     client.send(request(2n));
-    // Neither side is called from within its own call.
+    // Messages are delivered asynchronously, never from within `send`.
     expect([asked, seen]).toEqual([[], []]);
     client.halfClose();
     client.halfClose();

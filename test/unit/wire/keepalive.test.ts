@@ -1,4 +1,4 @@
-// When a connection is pinged and when it is given up, and which pings of a client are too many.
+// Tests when an idle connection is pinged or closed, and when a client's pings are too frequent.
 import { describe, expect, it } from 'vitest';
 import { KeepalivePolicy, keepaliveCheckIntervalMs } from '../../../src/wire/keepalive.ts';
 import { defaultWireLimits, type WireLimits } from '../../../src/wire/limits.ts';
@@ -28,14 +28,14 @@ describe('KeepalivePolicy on an idle connection', () => {
 });
 
 describe('KeepalivePolicy for client pings', () => {
-  /** How many are taken, one each so many ms, before it is too much. */
+  /** Sends a ping every `everyMs`, and returns how many are accepted before the first rejection. */
   const taken = (policy: KeepalivePolicy, from: number, everyMs: number): number => {
     for (let n = 0; n < 10; n++) if (!policy.pingReceived(from + n * everyMs, true)) return n;
     return Infinity;
   };
 
   it('tolerates two early pings, and any number at the minimum interval', () => {
-    // The first is never too early.
+    // The first ping never counts as early, so three are accepted.
     expect(taken(new KeepalivePolicy(limits, 0), 0, 49)).toBe(3);
     expect(taken(new KeepalivePolicy(limits, 0), 0, 50)).toBe(Infinity);
   });
@@ -58,6 +58,6 @@ it.each<[keyof WireLimits]>([
   ['handshakeMs'],
 ])('keepaliveCheckIntervalMs is a quarter of %s when that is the shortest limit', (name) => {
   expect(keepaliveCheckIntervalMs({ ...defaultWireLimits, [name]: 2_000 })).toBe(500);
-  // But not each millisecond.
+  // The interval is at least 10 ms.
   expect(keepaliveCheckIntervalMs({ ...defaultWireLimits, [name]: 20 })).toBe(10);
 });

@@ -1,4 +1,4 @@
-// What flags ask of the wire, with etcd's meaning of 0.
+// Tests converting server flags to connection limits, with etcd's meaning of 0.
 import { expect, it } from 'vitest';
 import { defaultWireLimits, wireLimitsFromFlags } from '../../../src/wire/limits.ts';
 

@@ -1,4 +1,4 @@
-// What the reader of messages keeps in memory, and the largest that it takes.
+// Tests GrpcMessageReader's memory use and message size limit.
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { GrpcMessageReader } from '../../../src/wire/message-reader.ts';
 import { message } from '../../conformance/wire/raw-http2.ts';
@@ -60,7 +60,7 @@ describe('GrpcMessageReader memory use', () => {
       reader.push(piece);
       expect(reader.next(2 ** 31)).toBe(false);
     }
-    // Each buffer is twice the one before: together they are no more than four times the bytes.
+    // The buffer doubles each time, so all allocations add up to at most four times the bytes received.
     expect(sum()).toBeLessThanOrEqual(4 * 1_000_000);
     expect(taken.length).toBeLessThan(20);
   });
@@ -89,7 +89,7 @@ describe('GrpcMessageReader memory use', () => {
     const large = Buffer.concat([message(Buffer.alloc(5_000)), Buffer.of(0, 0, 0)]);
     reader.push(large);
     expect([reader.next(10_000), reader.next(10_000), taken]).toEqual([true, false, [3]]);
-    // Nothing is copied again while no more comes.
+    // Without new data, another read makes no further copy.
     expect([reader.next(10_000), taken]).toEqual([false, [3]]);
     reader.push(Buffer.of(0, 1, 7));
     expect([reader.next(10_000), [...reader.body]]).toEqual([true, [7]]);

@@ -1,4 +1,4 @@
-// Which pieces lead from a base to a moment, and which may go.
+// Tests which change segments lead from a base backup to a point in time, and which segments retention may delete.
 import { expect, it } from 'vitest';
 import * as backups from '../../../../src/backup/backups.ts';
 import { describeOrphanedChains } from '../../../../src/backup/continuous/verify-chains.ts';
@@ -96,7 +96,7 @@ it('chain retention keeps the latest state of every chain, whatever its timestam
   ];
   const needs = planChainRetention(entries, files, [{ unit: 'h', count: 1 }]);
   expect([...needs.bases]).toEqual(expect.arrayContaining(['lost', 'new']));
-  // The first piece of the second line also has what follows the base.
+  // The second chain's first segment starts before its newest base backup, but is kept because it extends past it.
   expect(needs.expired).toEqual([]);
 });
 
@@ -158,7 +158,7 @@ it('chain retention keeps a 3-day window for 60 days when one backup in five is 
       if (!ends.some(([first, last]) => first <= revision && revision <= last))
         throw new Error(`hour ${hour}: revision ${revision} is lost`);
   }
-  // Nothing stays for good either.
+  // Old backups and segments are still deleted eventually.
   expect([entries.length, files.length].every((n) => n < 60)).toBe(true);
 });
 

@@ -1,4 +1,4 @@
-// The watch of a continuous backup: where it begins again, and what ends it.
+// Tests the watch of a continuous backup: where it resumes, and which errors end it.
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { type WatchRequest, WatchResponse } from '../../../../src/api/gen/etcdserverpb.ts';
 import type { MessageInit } from '../../../../src/api/proto-io.ts';
@@ -38,7 +38,7 @@ const answer = (message: MessageInit<WatchResponse>): void =>
   script.last.answer(storedRowsWatchMethod.response.decode(WatchResponse.encode({ watchId: 0, ...message })));
 const events = (mains: readonly number[], more: MessageInit<WatchResponse> = {}): void =>
   answer({ events: mains.map((modRevision) => ({ kv: { key: Buffer.from('k'), modRevision } })), ...more });
-/** Begins to follow. The result is the error, or `over`. */
+/** Starts following changes. `end` resolves to the error, or to 'over' if the stream ends normally. */
 async function follow(): Promise<{ readonly end: Promise<unknown> }> {
   const end = follower.follow().then(
     () => 'over',
@@ -58,7 +58,7 @@ it('ChangeStream delivers complete revisions, however the member fragments them'
   events([12, 12], { fragment: true });
   expect(taken).toEqual([[11, 1]]);
   events([12, 13], { fragment: true });
-  // A member that catches up sends a gigabyte as one message: what is complete does not wait for its end.
+  // During catch-up, one fragmented response can hold a gigabyte, so complete revisions are delivered before it ends.
   expect(taken.slice(1)).toEqual([[12, 3]]);
   events([13], { fragment: true });
   events([14], { fragment: true });
@@ -121,7 +121,7 @@ it('ChangeStream.switchMember ends the watch and marks the endpoint as failed', 
 });
 
 it('ChangeStream leaves an unresponsive member within seconds if there is another endpoint', async () => {
-  /** Follows for a minute. Returns how long it took until the watch ended. */
+  /** Follows changes for up to a minute, and returns the time until the watch ended. */
   const msUntilLeft = async (endpoints: readonly string[], isAlive: boolean, bytesAMs = 0): Promise<number> => {
     script = new ScriptedLayer();
     script.endpoints = endpoints;
@@ -148,7 +148,7 @@ it('ChangeStream leaves an unresponsive member within seconds if there is anothe
   expect(await msUntilLeft(['one', 'other'], false)).toBeLessThanOrEqual(5000);
   expect([script.hangs, follower.loss?.message]).toEqual([1, expect.stringContaining('is not responding')]);
   expect(await msUntilLeft(['one', 'other'], true)).toBe(Infinity);
-  // The sign of life may wait behind a large message.
+  // While bytes arrive, the member is not abandoned: its liveness response may be queued behind a large message.
   expect(await msUntilLeft(['one', 'other'], false, 1)).toBe(Infinity);
   expect(await msUntilLeft(['one'], false)).toBe(Infinity);
 });
@@ -164,7 +164,7 @@ it('ChangeStream retries without fragmentation when no events arrive', async () 
   const first = await next();
   expect(follower.retryUnfragmented()).toBe(true);
   expect([await first.end, script.failures]).toEqual(['over', 0]);
-  // Over a slow connection, an undivided message may take too long.
+  // The unfragmented retry is not repeated, since such a message may take too long on a slow connection.
   for (let i = 0; i < 2; i++) {
     const { end } = await next();
     if (i > 0) events([11]);

@@ -1,4 +1,4 @@
-// Which leases a continuous backup asks for, and when.
+// Tests which lease TTLs a continuous backup fetches, and when.
 import { afterEach, expect, it, vi } from 'vitest';
 import { Lease } from '../../../../src/api/gen/methods.ts';
 import { Code, RpcError } from '../../../../src/api/status.ts';
@@ -34,7 +34,7 @@ it('LeaseTtlCollector fetches the leases of changed keys first, and the rest gra
   expect(first.length).toBeLessThan(600);
   const found = new Map(first.map(({ id, ttlSeconds }) => [id, ttlSeconds]));
   for (let i = 0; i < 10; i++) for (const { id, ttlSeconds } of await times.take()) found.set(id, ttlSeconds);
-  // All but the mark of a backup.
+  // Every lease is collected except a backup's marker lease.
   expect(found.size).toBe(2000);
   expect([found.get(7n), found.get(8n), found.get(3000n)]).toEqual([undefined, 1008, 4000]);
 });
@@ -61,7 +61,7 @@ it('LeaseTtlCollector does not delay changes when leases are granted faster than
   await first;
   expect(Date.now() - began).toBe(1000);
   expect(found.size).toBeGreaterThan(0);
-  // The other requests go on, and later changes get their answers.
+  // The remaining requests continue in the background, and their TTLs are returned with later changes.
   await vi.advanceTimersByTimeAsync(60_000);
   const last = take();
   await vi.advanceTimersByTimeAsync(1);

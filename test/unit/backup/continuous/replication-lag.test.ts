@@ -1,4 +1,4 @@
-// Until when a continuous backup has all changes, and when an outage is over.
+// Tests how a continuous backup tracks the time up to which it has all changes, and the end of an outage.
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { ReplicationLag } from '../../../../src/backup/continuous/replication-lag.ts';
 import { ChainTailChecksums } from '../../../../src/backup/continuous/tail-checksums.ts';
@@ -13,7 +13,7 @@ it('ReplicationLag advances its covered time although the cluster is always slig
   const tail = new ChainTailChecksums(10);
   const standing = new ReplicationLag(tail, 0, new RealClock());
   for (let second = 1; second <= 100; second++) {
-    // Each answer comes before the last two changes that it counts.
+    // The cluster always reports a revision that is two ahead of the changes received so far.
     standing.saw(tail.last + 2, second * 1000);
     for (let i = 0; i < 3; i++) tail.add([row]);
     expect(standing.coveredMs).toBe(second * 1000);
@@ -40,7 +40,7 @@ it('ReplicationLag reports each failure of an outage once, and clears it after c
   standing.saw(11, 2000);
   expect(standing.tryClearProblem(true)).toBe(false);
   tail.add([row]);
-  // Without a watch, the next change would not arrive.
+  // The problem remains while there is no watch, since the next change would not arrive.
   expect(standing.tryClearProblem(false)).toBe(false);
   expect(standing.tryClearProblem(true)).toBe(true);
   expect([standing.fault, standing.tryClearProblem(true), standing.fails('watch', 'd')]).toEqual([
@@ -72,7 +72,7 @@ it('ReplicationLag marks changes as late when they come from a member that hung'
     [10, 5000, 9000, 0],
     [10, 10_000, 19_000, 0],
     [10, 15_000, 26_000, 12],
-    // Another member has told that revision 11 was there.
+    // Another member has already reported revision 11.
     [11, 20_000, 29_000, 11],
     [11, 25_000, 31_000, 12],
   ] as const) {

@@ -1,4 +1,4 @@
-// Files of changes are put together to larger ones. Whenever the writer is killed, what it wrote leads on without a gap.
+// Tests writing change segments and merging them into larger ones. A killed writer must leave no gap in the chain.
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { KeyValue } from '../../../../src/api/gen/mvccpb.ts';
 import { BackupError } from '../../../../src/backup/backup-error.ts';
@@ -38,7 +38,7 @@ const rowsOf = (main: number): { tombstone: boolean; value: Uint8Array }[] => [
   },
 ];
 
-/** Revisions that a restore reads behind revision 10, each with the right value. */
+/** Reads the revisions after 10 as a restore would, and checks the value of each. */
 async function restorable(storage: MemoryStorage): Promise<number> {
   const keys = await DecryptionKeyRing.of({
     key: undefined,
@@ -288,7 +288,7 @@ it('SegmentWriter continues when its last segment was pruned because a backup co
       line,
     }),
   );
-  // A cluster without changes is not worth reading the whole catalogue every few seconds.
+  // While the cluster is idle, the writer must not list the whole backup location every few seconds.
   const list = storage.list.bind(storage);
   let lists = 0;
   storage.list = () => (lists++, list());

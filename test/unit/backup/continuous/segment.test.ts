@@ -1,4 +1,4 @@
-// Files of changes: what is written is read, and what was altered, cut short or written by a later version is refused.
+// Tests the change segment format: round trips, and the rejection of altered, truncated or newer-version files.
 import { expect, it } from 'vitest';
 import { BackupError } from '../../../../src/backup/backup-error.ts';
 import { buildChainState } from '../../../../src/backup/continuous/chain-state.ts';

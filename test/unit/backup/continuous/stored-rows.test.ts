@@ -1,4 +1,4 @@
-// Messages of a watch, with each changed row as it is stored.
+// Tests the decoder that turns watch responses into rows in the store's encoding.
 import { expect, it } from 'vitest';
 import { type WatchResponse as Message, WatchResponse } from '../../../../src/api/gen/etcdserverpb.ts';
 import { type Event, KeyValue } from '../../../../src/api/gen/mvccpb.ts';

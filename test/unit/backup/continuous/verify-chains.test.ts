@@ -1,4 +1,4 @@
-// What `backup verify` says of the changes in a place.
+// Tests what `backup verify` reports about the change segments in a backup location.
 import { expect, it } from 'vitest';
 import type { Manifest } from '../../../../src/backup/catalog.ts';
 import { verifyBackupChains } from '../../../../src/backup/continuous/verify-chains.ts';
@@ -15,7 +15,7 @@ const line = '0000000a';
 const base = (revision: number): Manifest =>
   ({ name: String(revision), revision, timeMs: revision, clusterId: 'c', line }) as Manifest;
 
-/** What is said of changes from and to these revisions. */
+/** Returns the verification results for segments that cover the given revision ranges. */
 async function said(pieces: readonly (readonly [number, number])[], bases: readonly Manifest[]): Promise<string[]> {
   const storage = new MemoryStorage('place', () => 0);
   const packed = await compressSegmentRecords(Buffer.alloc(0));
@@ -45,7 +45,7 @@ it('backup verify reports a gap between segments, even if a later backup covers 
   const upToBase = 'false changes from revision 2 to 50: changes from revision 11 to 30 are missing';
   expect(await said([[2, 10], [31, 50]], bases)).toEqual([upToBase]); // prettier-ignore
   expect(await said([[2, 10], [41, 50]], bases)).toEqual([`${upToBase}; changes from revision 31 to 40 are missing`]); // prettier-ignore
-  // `--keep` has removed the changes before the later one.
+  // There is no gap here: `--keep` has pruned the segments before the later base backup.
   expect(await said([[31, 50]], bases)).toEqual(['true changes from revision 31 to 50: sound']);
   expect(await said([[25, 50]], bases)).toEqual(['true changes from revision 31 to 50: sound']);
 });
@@ -61,7 +61,10 @@ it('backup verify fails for segments whose base lost its chain ID, but not befor
   expect(await said([[2, 10]], [])).toEqual([expect.stringMatching(/^true .*cannot be restored/)]);
 });
 
-/** A later backup: whether it is continuous, of which cluster, and how long after the stalled job's last report. */
+/**
+ * Each row describes a later backup: whether it is continuous, its cluster, and the seconds since the stalled job's
+ * last report.
+ */
 it.each([
   ['a scheduled backup while the job is stalled', false, 'c', 20, false],
   ['a backup of a new cluster while the job is stalled', false, 'new', 20, false],
@@ -84,7 +87,7 @@ it.each([
     storage.put(later.name, Buffer.alloc(1));
     if (later.line !== undefined) putState(later.line, { clusterId, timeMs: 9 });
     const entries = [later, base(1), { name: 'other', revision: 1, timeMs: 1, clusterId: 'other' }] as Manifest[];
-    // All files have one modification time, as in a copy of the location.
+    // All files have the same modification time, as they would after the backup location was copied.
     nowMs += seconds * 1000;
     const stalls: boolean[] = [];
     for await (const check of verifyBackupChains(storage, await storage.list(), entries, nowMs))

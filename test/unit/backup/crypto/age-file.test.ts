@@ -1,4 +1,4 @@
-// Backups in the format of age: what is written is read here, by age's own library, and by age itself.
+// Tests that age-encrypted backups can be decrypted by tsetcd, by the age library and by the `age` program.
 import { armor, Decrypter, generateHybridIdentity, generateIdentity, identityToRecipient } from 'age-encryption';
 import { randomBytes } from 'node:crypto';
 import { beforeAll, describe, expect, it } from 'vitest';
@@ -29,7 +29,7 @@ function whole(file: DiskFile): Buffer {
 async function encrypted(text: Uint8Array, by = encryption): Promise<Buffer> {
   const seal = await by.begin();
   let parts: Uint8Array[] = [];
-  // A first attempt that was broken off.
+  // Simulate an aborted first attempt to write the file.
   seal.writer(() => undefined).write(Buffer.alloc(2 * chunk, 1));
   const writer = seal.writer((b) => parts.push(Uint8Array.from(b)));
   for (let at = 0; at < text.length; at += 10_000) writer.write(text.subarray(at, at + 10_000));

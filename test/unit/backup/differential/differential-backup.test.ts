@@ -1,4 +1,4 @@
-// A difference is of use only with the whole backup that it was made for.
+// Tests the differential backup format, and that such a backup works only with the full backup that it is based on.
 import { describe, expect, it } from 'vitest';
 import {
   DifferentialBackup,
@@ -17,7 +17,7 @@ function rows(...all: readonly (readonly [main: number, sub: number])[]): Retain
   return kept;
 }
 
-/** What a compaction at 10 left: 3.0, 5.1 and all from 10 on. */
+/** The rows that survived a compaction at revision 10: 3.0 and 5.1 (main.sub), and all from revision 10 on. */
 const head = encodeDifferentialHeader(since, 10, rows([5, 1], [3, 0]));
 const difference = DifferentialBackup.in(readOnlyFile(head, 'later.db'));
 

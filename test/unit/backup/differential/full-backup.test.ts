@@ -1,4 +1,4 @@
-// Which whole backup a new one continues, and that nobody removes it meanwhile.
+// Tests the choice of a differential backup's full backup, and that pruning keeps that full backup.
 import { expect, it } from 'vitest';
 import * as backups from '../../../../src/backup/backups.ts';
 import type { Manifest } from '../../../../src/backup/catalog.ts';
@@ -55,15 +55,15 @@ it('a differential backup builds on the last full one, unless that is old or the
   ]);
   expect(chosen([entry(2, { since: whole.name, bytes: 6 * 2 ** 20 }), whole])).toBeUndefined();
   expect(chosen([entry(2, { corrupt: true }), whole])).toBe(whole.name);
-  // From a wrong revision on, rows would be missing.
+  // A full backup whose manifest has the wrong revision is not used, since the differential backup would miss rows.
   expect(chosen([{ ...whole, revision: 2 }])).toBeUndefined();
   expect(chosen([{ ...whole, isAltered: true }])).toBeUndefined();
   expect(chosen([{ ...whole, revision: 7, trace: { ...trace, compacted: 1, tail: '6.0/1/0/0,7.1/1/0/0' } }])).toBe(
     whole.name,
   );
-  // A time that has not come yet says nothing.
+  // A backup that is dated in the future is ignored.
   expect(chosen([entry(9), small, whole])).toBe(whole.name);
-  // It opens with the same key.
+  // The full backup must be encrypted with the same key.
   const sealed = entry(1, { keyId: 'k1' });
   const withKey = (keyId: string, recipients?: readonly string[]): string | undefined =>
     chooseBaseFullBackup(
@@ -83,7 +83,7 @@ it('retention keeps a full backup as long as a differential backup needs it', ()
     filterRemovableBackups(gone, all, there).map((e) => e.name);
   expect(names([whole, one])).toEqual([one.name]);
   expect(names([whole, one, other])).toEqual([one.name, other.name, whole.name]);
-  // One without an entry may need any that was there before it.
+  // A backup without a manifest may depend on any earlier full backup, so those are kept.
   const lone = { name: 'etcd-20260102T013000Z-0000000a.db', bytes: 1, changedMs: 0 };
   expect(names([whole, one, other, last], [...files, lone])).toEqual([one.name, other.name, last.name]);
   const reported: string[] = [];
@@ -94,7 +94,7 @@ it('retention keeps a full backup as long as a differential backup needs it', ()
   ]);
 });
 
-/** The place with pauses, so that two runs come between one another at any point. */
+/** Adds random delays to the storage, so that two concurrent runs can interleave at any point. */
 function slow(storage: BackupStorage, next: () => number): BackupStorage {
   const slowness = 1 + 9 * next();
   const pause = async (): Promise<void> => {
@@ -162,7 +162,7 @@ it('concurrent pruning never leaves a differential backup without its full backu
       if (!(error instanceof backups.BaseMismatch)) throw error;
     });
     const clearing = (async () => {
-      // Another whole one takes the place of the first.
+      // A second job takes a new full backup, and then tries to prune the first one.
       const at = slow(storage, next);
       const made = await run(at, 0);
       await pruneBackups(backups, at, backups.parseRetentionRules(['1h']), {

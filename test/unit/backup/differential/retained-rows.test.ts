@@ -1,4 +1,4 @@
-// The list of rows that a compaction left: sorted, packed, and read again.
+// Tests sorting, encoding and decoding the list of rows that survived a compaction.
 import { describe, expect, it } from 'vitest';
 import { writeVarint } from '../../../../src/base/varint.ts';
 import {

@@ -1,4 +1,5 @@
-// Which backups go on from one another: told by what is in them, since a cluster that was made anew has the id of the lost one.
+// Tests how fingerprints of their content show whether two backups share a history. The cluster ID cannot show this,
+// since a recreated cluster has the ID of the lost one.
 import { describe, expect, it } from 'vitest';
 import { crc32c } from '../../../../src/base/crc32c.ts';
 import { isFingerprint, type FingerprintedBackup, Fingerprinter } from '../../../../src/backup/lineage/fingerprint.ts';
@@ -6,7 +7,9 @@ import { ModelStore } from '../../../support/store/model-store.ts';
 
 let marks = 0n;
 
-/** What is noted beside a backup of this store. The store gets the backup's mark. */
+/**
+ * Returns the fingerprint that a backup of this store would record, and adds the backup's marker lease to the store.
+ */
 function traced(store: ModelStore, history = 'h', sealed = false, unmarked = false): FingerprintedBackup {
   const tracer = new Fingerprinter();
   store.show(tracer);
@@ -30,7 +33,7 @@ function from(store: ModelStore, ...earlier: FingerprintedBackup[]): string | un
   return tracer.findPredecessor()?.history;
 }
 
-/** Some keys that stay, and one that changes all the time. */
+/** Creates a store with ten constant keys and one frequently updated key. */
 function used(writes = 50): ModelStore {
   const store = new ModelStore();
   for (let i = 0; i < 10; i++) store.put(`config/${i}`, String(i));
@@ -62,14 +65,14 @@ describe.each([false, true])('a later backup of the same store (encrypted: %s)',
     const slower = store.copy();
     change(store);
     expect(from(store, before)).toBe('h');
-    // Another machine was quicker, and its later backup is listed already.
+    // The history also continues if a faster machine has already stored a later backup.
     expect(from(slower, before, traced(store, 'h', sealed))).toBe('h');
     expect(from(used(40), before)).toBeUndefined();
   });
 });
 
 describe('a backup of a lagging member after --force-new-cluster', () => {
-  /** The same keys are written again, and more often than before. */
+  /** Simulates the forced cluster, which rewrites the same keys and reaches a higher revision than the original. */
   const forced = (change: (store: ModelStore) => void): ModelStore => {
     const store = used();
     change(store);
@@ -153,7 +156,7 @@ describe('a backup with an unchanged cluster ID', () => {
     expect(from(anew, lost)).toBeUndefined();
     anew.compact();
     expect(from(anew, lost)).toBeUndefined();
-    // The same keys by the same program, with other values.
+    // A recreated cluster with the same keys but different values also starts a new history.
     const alike = new ModelStore();
     for (let i = 0; i < 10; i++) alike.put(`config/${i}`, `other ${i}`);
     for (let i = 0; i < 100; i++) alike.put('counter', String(i));

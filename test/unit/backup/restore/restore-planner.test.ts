@@ -1,4 +1,4 @@
-// Which backup a restore begins with, when changes lead on from several.
+// Tests which base backup a restore starts from when several backups and chains are available.
 import { expect, it } from 'vitest';
 import type { Manifest } from '../../../../src/backup/catalog.ts';
 import { formatSegmentName } from '../../../../src/backup/continuous/segment.ts';
@@ -21,7 +21,7 @@ const changes = (
 });
 const [a, b] = ['0000000a', '0000000b'] as const;
 
-/** Name and flags of the backup that is taken in place of the newest. */
+/** Returns the name and restore flags of the backup that the planner chooses. */
 function taken(files: ReturnType<typeof changes>[], at: number | undefined, ...entries: Manifest[]): string[] {
   const graph = new RestoreGraph(entries, files);
   const [{ base }] = planRestore(
@@ -38,10 +38,10 @@ it('the restore planner prefers a backup chain that extends past a newer manual 
   const [hand, first] = [entry('hand', 15, 20), entry('first', 10, 0, { line: a })];
   for (const at of [undefined, 25, 80])
     expect(taken(files, at, hand, first)).toEqual(['first', '--backup=first --revision=30']);
-  // The clock of the machine that follows the cluster is behind.
+  // The clock of the machine that runs the continuous backup is behind.
   expect(taken([changes(a, 11, 20, 14)], undefined, hand, first)[0]).toBe('first');
   expect(taken([changes(a, 11, 15, 14)], undefined, hand, first)).toEqual(['hand', '--backup']);
-  // The clock of the other machine was ahead.
+  // The clock of the machine that took the manual backup was ahead.
   const ahead = entry('ahead', 15, 99_999);
   const latest = (nowMs = Infinity): string =>
     chooseBase({ entries: [ahead, first], problems: [] }, '', { clusterId: '', nowMs }, files).name;
@@ -57,7 +57,7 @@ it("the restore planner prefers a healthy chain to a corrupt member's backup if 
     expect(taken(files, at, corrupt, intact)[0]).toBe('sound');
     expect(taken(files, at, { ...corrupt, line: undefined } as unknown as Manifest, intact)[0]).toBe('sound');
   }
-  // Nothing else has its last changes.
+  // The corrupt member's backup is chosen if nothing else contains its last changes.
   expect(taken([changes(a, 11, 14, 10)], undefined, corrupt, intact)[0]).toBe('corrupt');
 });
 

@@ -1,4 +1,4 @@
-// Removing many full backups, beside backup jobs that want to build on one of them.
+// Tests pruning many full backups while a differential backup job depends on one of them.
 import { expect, it, vi } from 'vitest';
 import { BackupError } from '../../../../src/backup/backup-error.ts';
 import * as backups from '../../../../src/backup/backups.ts';

@@ -47,9 +47,9 @@ describe('backup retention', () => {
   it('keeps the backup with the highest revision, whatever its timestamp', () => {
     const week = [1, 2, 3, 4, 5, 6, 7].map((day) => far(`2026-02-0${day}T00:00Z`, day));
     const [first = far('', 0)] = week;
-    // Set back by a month: the newest of seven days, which this one is among.
+    // The clock was set back a month. The misdated backup counts as one of the seven, so the week's first is deleted.
     expect(gone([...week, far('2026-01-07T00:00Z', 8)], '7d')).toEqual([first.name]);
-    // It was a year ahead once: each later one stays, as the newest.
+    // The clock was a year ahead for the first backup. The backup with the highest revision is still kept.
     const ahead = [far('2027-01-01T00:00Z', 1), far('2026-01-01T00:00Z', 2), far('2026-01-02T00:00Z', 3)];
     expect(gone(ahead, '1d')).toEqual(['2026-01-01T00:00Z']);
   });

@@ -1,4 +1,4 @@
-// Configuration and other text files, as editors and shells write them.
+// Tests decoding text files in the encodings that editors and shells write.
 import { expect, it } from 'vitest';
 import { decodeTextFile, findInvalidUtf8Line, detectUtf16Bom } from '../../../../src/base/text/file-text.ts';
 

@@ -25,7 +25,7 @@ describe('glob', () => {
     ['[a-c]', 'c', true],
     ['[a-cx]', 'x', true],
     ['[a-cx-z]', 'y', true],
-    // A hyphen at the end, a bracket at the beginning and an exclamation mark within are members.
+    // In a character class, a trailing `-`, a leading `]` and a non-leading `!` are literal characters.
     ['[a-]', '-', true],
     ['[a-]', 'b', false],
     ['[]a]', ']', true],

@@ -1,4 +1,4 @@
-// Numbers, durations, sizes, quoted bytes and words of interactive lines, as etcd's tools write and read them.
+// Tests that values such as numbers, durations and sizes are parsed and printed as in etcd's tools.
 import { describe, expect, it } from 'vitest';
 import { fc } from '../../commands/seeded-fast-check.ts';
 import { humanBytes } from '../../../../src/base/text/human-bytes.ts';

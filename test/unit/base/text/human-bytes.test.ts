@@ -12,7 +12,7 @@ it.each([
   [9940, '9.9 kB'],
   [9950, '10 kB'],
   [12_400, '12 kB'],
-  // A half goes to the even side.
+  // Halves are rounded to the nearest even number.
   [12_500, '12 kB'],
   [13_500, '14 kB'],
   [20_480, '20 kB'],

@@ -1,4 +1,4 @@
-// Where a character of UTF-8 ends, and what of it a terminal may see.
+// Tests finding the length of a UTF-8 character, and quoting text that is unsafe to print to a terminal.
 import { describe, expect, it } from 'vitest';
 import { utf8RuneLength } from '../../../../src/base/text/go-escapes.ts';
 import {
@@ -13,7 +13,7 @@ import {
 const bytes = (hex: string): Uint8Array => Buffer.from(hex.replaceAll(' ', ''), 'hex');
 
 describe('utf8RuneLength', () => {
-  // The borders of RFC 3629: no longer forms than needed, no surrogates, nothing beyond U+10FFFF.
+  // RFC 3629 forbids overlong encodings, surrogates and code points above U+10FFFF.
   it.each([
     ['00', 1],
     ['7f', 1],

@@ -115,7 +115,7 @@ it('parseTime requires a zone for a time that daylight saving repeats or skips',
   expect(read('02:30', '2026-03-29T09:00Z')).toBe('2026-03-28T01:30:00Z');
   vi.stubEnv('TZ', 'Australia/Lord_Howe');
   expect(read('02:00', '2026-10-03T20:00Z')).toBe('2026-10-02T15:30:00Z');
-  // This day has no midnight.
+  // In Santiago, daylight saving time skips midnight on this day.
   vi.stubEnv('TZ', 'America/Santiago');
   expect(read('2026-09-06')).toBe('2026-09-06T04:00:00Z');
 });

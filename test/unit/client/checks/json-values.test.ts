@@ -1,4 +1,4 @@
-// The JSON helpers keep the digits of numbers, and warn about what they lose.
+// Tests that the client's JSON helpers preserve the digits of numbers, and warn when a value loses data.
 import { beforeEach, expect, it, vi } from 'vitest';
 import { Client } from '../../../../src/client/client.ts';
 import { warnOnce } from '../../../../src/client/checks/warnings.ts';

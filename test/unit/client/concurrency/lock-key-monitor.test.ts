@@ -1,4 +1,4 @@
-// The key of a lock that is held: watched from the start, also over compactions, and told lost for whatever reason it goes.
+// Tests that LockKeyMonitor watches a held lock's key, also across compactions, and reports every loss of the lock.
 import { getEventListeners } from 'node:events';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { WatchResponse, type WatchRequest } from '../../../../src/api/gen/etcdserverpb.ts';
@@ -90,12 +90,12 @@ it('LockKeyMonitor rereads the key after a compaction and resumes watching', asy
     31,
   ]);
   answer({ header: { revision: 31 }, watchId: 0, created: true });
-  // No answer: the key is read once more.
+  // The first read times out, so the monitor retries it.
   script.answers.push(new RpcError(errors.timeout), { header: { revision: 30 }, kvs: [{ key, createRevision: 7 }] });
   await compacted();
   expect([lost.aborted, script.last.sent.at(-1)?.createRequest?.startRevision]).toEqual([false, 31]);
   answer({ header: { revision: 31 }, watchId: 0, created: true });
-  // Another key of the same name is not ours.
+  // The key has a different create revision, so it was deleted and recreated.
   script.answers.push({ header: { revision: 40 }, kvs: [{ key, createRevision: 33 }] });
   await compacted();
   expect(String(lost.reason)).toBe("LeaseExpiredError: the lock's key was deleted");

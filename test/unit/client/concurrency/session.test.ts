@@ -1,4 +1,4 @@
-// The end of a session: its lease is given back while there is a connection, and runs out by itself without one.
+// Tests how a Session ends: its lease is revoked if the client is connected, and expires otherwise.
 import { beforeEach, expect, it, vi } from 'vitest';
 import { errors, RpcError } from '../../../../src/api/status.ts';
 import { Client } from '../../../../src/client/client.ts';

@@ -1,4 +1,4 @@
-// What a transactional function reads and writes, and the transaction that is made of it.
+// Tests the reads and the transaction that `stm` (software transactional memory) sends for a function.
 import { beforeEach, expect, it, vi } from 'vitest';
 import { errors, RpcError } from '../../../../src/api/status.ts';
 import { Client } from '../../../../src/client/client.ts';
@@ -61,7 +61,7 @@ it('stm skips the commit for a single read, but not for two reads or a write', a
 
 it('stm retries after a conflict, for up to 1,000 attempts', async () => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
-  // Pauses are drawn: none at all here.
+  // Make the random backoff between attempts zero.
   const random = vi.spyOn(Math, 'random').mockReturnValue(0);
   let runs = 0;
   const write = async (view: { put(key: string, value: string): void }): Promise<number> => {

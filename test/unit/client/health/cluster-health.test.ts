@@ -1,4 +1,4 @@
-// What is told of a cluster's health, at the borders from which something is worth a word.
+// Tests the findings of diagnoseClusterHealth at the thresholds where it starts to report them.
 import { describe, expect, it } from 'vitest';
 import {
   diagnoseClusterHealth,

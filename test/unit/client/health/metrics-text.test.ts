@@ -62,7 +62,7 @@ describe('Prometheus text parsing', () => {
   });
 
   it('interpolates histogram quantiles linearly between bucket bounds', () => {
-    // 10 up to 1, 20 more up to 3, 10 beyond.
+    // The histogram has 10 samples up to 1, 20 between 1 and 3, and 10 above 3.
     const at = (q: number): number | undefined => metrics.quantile('lat', q);
     expect([at(0), at(0.125), at(0.25), at(0.5), at(0.75), at(0.9), at(1)]).toEqual([0, 0.5, 1, 2, 3, 3, 3]);
     expect([metrics.quantile('lat', 0.5, { labels: /t="x"/ }), metrics.quantile('lat', 0.5, { least: 40 })]).toEqual([

@@ -1,4 +1,4 @@
-// What a failed connection to a peer URL says about the member there.
+// Tests how errors from connecting to a member's peer URL are classified.
 import { expect, it } from 'vitest';
 import { portStateFromError } from '../../../../src/client/health/peer-port-probe.ts';
 

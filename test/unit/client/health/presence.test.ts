@@ -1,4 +1,4 @@
-// Who is there, judged by each kind of sign alone and by signs that contradict each other.
+// Tests how members are classified as up or down, from single observations and from contradictory ones.
 import { expect, it } from 'vitest';
 import type { Member } from '../../../../src/api/gen/etcdserverpb.ts';
 import { Maintenance } from '../../../../src/api/gen/methods.ts';
@@ -44,7 +44,7 @@ const door = (id: number, is: PeerPortProbe['portState']): PeerPortProbe => ({
   why: is === 'open' ? '' : is,
 });
 
-/** Of three members, the first of which serves: what the third one is. */
+/** Classifies the third of three members, given that the first one is serving. */
 const third = (
   signs: readonly Observation[],
   knocks: readonly PeerPortProbe[] = [],
@@ -143,9 +143,9 @@ it('computeClusterHealth ignores the stale leader that a partitioned learner rep
   expect(classifyMembers(members, [answers(1, 0), trouble(2, 'refused'), apart], [])[2]?.presence).toBe('cut-off');
   // The former leader still runs, and has lost the majority.
   expect(leaderOf(answers(2, 0), learner(connected(3, 2, 1)))).toBe(0n);
-  // The others lead where nobody reaches them from here.
+  // The leader is unreachable from this client, but the learner is still connected to it.
   expect(leaderOf(answers(1, 0), trouble(2, 'silent'), learner(connected(3, 2, 1)))).toBe(2n);
-  // Only the leader can open a connection.
+  // The link works in one direction: the leader can connect to the learner, but not the reverse.
   expect(leaderOf(answers(2, 2, connected(2, 3, 1)), apart)).toBe(2n);
   expect(classifyMembers(members, [answers(2, 2, connected(2, 3, 1)), apart], [])[2]?.presence).toBe('serves');
 });
@@ -219,7 +219,7 @@ it("classifyMembers does not mark peers as down from a partitioned member's metr
 
 it('classifyMembers reports a member that was added but never started as unstarted', () => {
   expect(third([], [], { name: '', clientURLs: [] })).toMatchObject({ presence: 'unstarted', mayLive: false });
-  // It starts just now.
+  // A peer is already connected to the member, so it is starting up and no longer counts as unstarted.
   expect(third([answers(1, 1, connected(1, 3, 1))], [], { name: '', clientURLs: [] })?.presence).toBe('unreachable');
 });
 
@@ -239,11 +239,11 @@ it('classifyMembers detects two members that can reach the third but not each ot
   ];
   expect(apartOf(lost)).toEqual([[2n], [1n], undefined]);
   expect(faultTolerance(classifyMembers(three, lost, []))).toBe(0);
-  // Members name only peers with which they were connected. Those that have just started may still connect.
+  // The metrics omit peers that never connected. That counts as a broken link, unless the members have just started.
   const never = [view(1, 3, connected(1, 3, 1)), view(2, 3, connected(2, 3, 1)), hub];
   expect(apartOf(never)).toEqual([[2n], [1n], undefined]);
   expect(apartOf(never.map((s) => ({ ...s, upMs: 500 })))).toEqual([undefined, undefined, undefined]);
-  // One of them can open a connection, which is enough for both; or it came back; or nobody shows metrics.
+  // No link is reported broken if one side can connect, if the link has recovered, or if there are no metrics.
   const oneWay = [
     view(1, 3, connected(1, 3, 1), connected(1, 2, 0)),
     view(2, 3, connected(2, 3, 1), connected(2, 1, 1)),
@@ -267,10 +267,10 @@ it('faultTolerance accounts for broken links between voters', () => {
     }));
   expect(faultTolerance(voters(3, [0, 1]))).toBe(0);
   expect(faultTolerance(voters(3, [0, 1], [1, 2], [0, 2]))).toBe(-1);
-  // Each three of the five have one in the middle.
+  // Any three of the five voters include one that can reach the other two.
   expect(faultTolerance(voters(5, [0, 1]))).toBe(2);
   expect(faultTolerance(voters(5, [0, 1], [1, 2]))).toBe(1);
-  // A star: all others need the one in the middle.
+  // In a star topology, the failure of the central voter breaks the quorum.
   expect(faultTolerance(voters(5, [1, 2], [1, 3], [1, 4], [2, 3], [2, 4], [3, 4]))).toBe(0);
   expect(faultTolerance(voters(4, [0, 1]))).toBe(1);
   expect(faultTolerance(voters(21, [0, 1]))).toBe(10);
@@ -286,7 +286,7 @@ it('faultTolerance does not count learners or voters in an unknown state', () =>
   expect(faultTolerance([voter(true), voter(true), voter(true), voter(true, true)])).toBe(1);
 });
 
-/** Members 1, the leader, and 2; the leader has received so many bytes from 2 and 3. */
+/** Observations of members 1 (the leader) and 2, with the bytes that the leader has received from members 2 and 3. */
 const withBytes = (from2: number, from3: number, leaderIsConnected: 0 | 1 = 1): Observation[] => [
   answers(
     1,

@@ -1,4 +1,4 @@
-// What goes under the prefix and what comes out from it, message by message.
+// Tests that withNamespace adds its prefix to the keys of each request type, and strips it from each response type.
 import { describe, expect, it } from 'vitest';
 import * as rpc from '../../../../src/api/gen/methods.ts';
 import type { MethodDef } from '../../../../src/api/gen/methods.ts';
@@ -9,7 +9,7 @@ import { NamespaceTranslator, withNamespace } from '../../../../src/client/layer
 import { ScriptedLayer } from '../scripted-layer.ts';
 
 const b = (text: string): Buffer => Buffer.from(text);
-/** Bytes as text, at any depth. */
+/** Recursively converts byte arrays to strings. */
 const readable = (o: unknown): unknown =>
   o instanceof Uint8Array
     ? Buffer.from(o).toString('latin1')
@@ -21,7 +21,7 @@ const readable = (o: unknown): unknown =>
 const inside = new NamespaceTranslator(b('p/'));
 const asked = <Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>): unknown =>
   readable(inside.request(method as MethodDef<Req, never>, request));
-/** An answer as a member gives it, by way of the codec. */
+/** Encodes and decodes a response as if a member had sent it, and passes it through the namespace. */
 const told = <Req, Res>(method: MethodDef<Req, Res>, answer: MessageInit<Res>): unknown =>
   inside.response(method, method.response.decode(method.response.encode(answer)));
 const pair = { key: b('p/k'), value: b('p/v') };
@@ -71,7 +71,7 @@ describe('withNamespace on requests', () => {
       asked(rpc.Watch.watch, { createRequest: { key: b('a'), prevKv: true } }),
       { createRequest: { key: 'p/a', rangeEnd: '', prevKv: true } },
     ],
-    // As a member has it: the empty key of a watch is the lowest one.
+    // As on the server, an empty watch key means the lowest possible key.
     [
       'a watch of everything',
       asked(rpc.Watch.watch, { createRequest: { rangeEnd: b('\0') } }),
@@ -157,7 +157,7 @@ describe('withNamespace on responses', () => {
       told(rpc.Watch.watch, { events: [{ kv: pair, prevKv: pair }, { kv: pair }] }),
       { events: [{ kv: inner, prevKv: inner }, { kv: inner }] },
     ],
-    // Keys of a lease that lie elsewhere are nobody's business here.
+    // The lease's keys outside the namespace are omitted.
     [
       'of a lease',
       told(rpc.Lease.leaseTimeToLive, { keys: [b('p/a'), b('p'), b('q/a'), b('p/')] }),
@@ -214,6 +214,6 @@ it('withNamespace maps stream keys in both directions, and forwards stream contr
   stream.resume();
   stream.cancel();
   expect(calls).toEqual(['halfClose', 'pause', 'resume', 'cancel']);
-  // Every key is no namespace.
+  // An empty prefix needs no wrapper.
   expect(withNamespace(outer, '')).toBe(outer);
 });

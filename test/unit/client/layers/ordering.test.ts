@@ -1,4 +1,4 @@
-// Reads that would go back in time are asked again, in the caller's own time.
+// Tests that the ordering layer retries reads that return an older revision, within the caller's timeout.
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { Client } from '../../../../src/client/client.ts';
 import { OrderingLayer, OrderViolationError } from '../../../../src/client/layers/ordering.ts';

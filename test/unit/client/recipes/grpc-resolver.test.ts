@@ -1,4 +1,4 @@
-// Names of services as grpc-js asks for them: each state of the registrations, and what is said when they cannot be read.
+// Tests the grpc-js name resolver: how it reports a service's addresses, changes to them, and lookup failures.
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import type { RangeRequest, RangeResponse, WatchRequest, WatchResponse } from '../../../../src/api/gen/etcdserverpb.ts';
 import { Client } from '../../../../src/client/client.ts';

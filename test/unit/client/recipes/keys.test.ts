@@ -1,4 +1,4 @@
-// The backoff of recipes after a conflict.
+// Tests the backoff of recipes after a conflict.
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { backOffAfterConflict } from '../../../../src/client/recipes/keys.ts';
 

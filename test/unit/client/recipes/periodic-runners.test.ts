@@ -1,4 +1,4 @@
-// A runner of a periodic task among members that are away, and one that lost its lock before it could begin.
+// Tests runPeriodically when members are unavailable, and when it loses its lock before the task starts.
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { Code, errors, RpcError } from '../../../../src/api/status.ts';
 import { Client } from '../../../../src/client/client.ts';
@@ -10,7 +10,7 @@ let script: ScriptedLayer<object, object>;
 const calls = (): string[] => script.calls.map(({ method }) => method);
 const failure = (status: { readonly code: Code; readonly message: string }): EtcdError =>
   new EtcdError(new RpcError(status, { unsent: true }), 'script');
-/** Answers up to the question whether the lock is still held, and that. */
+/** The responses for one attempt to take the lock, ending with the check that the lock is still held. */
 const round = (lease: bigint, isOwner: boolean): object[] => [
   { ID: lease, TTL: 10 },
   { succeeded: true, header: { revision: 5 }, responses: [{}, { responseRange: { kvs: [{ createRevision: 5 }] } }] },

@@ -1,4 +1,4 @@
-// A registration: what is written, that it comes back when its lease was lost, and that nothing is left of it.
+// Tests service registration: the stored value, registering again after a lost lease, and cleanup on close.
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import type { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '../../../../src/api/gen/etcdserverpb.ts';
 import { Client } from '../../../../src/client/client.ts';

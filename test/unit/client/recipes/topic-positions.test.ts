@@ -1,4 +1,4 @@
-// A subscriber's position: where it begins, what is written when a message is dealt with, and where it goes on after a compaction.
+// Tests a Topic subscriber's stored position: where it starts, when it is committed, and resuming after a compaction.
 import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { WatchResponse, type WatchRequest } from '../../../../src/api/gen/etcdserverpb.ts';
 import type { MessageInit } from '../../../../src/api/proto-io.ts';
@@ -21,7 +21,7 @@ const published = (...revisions: number[]): void =>
       kv: { key: b('t/messages/x'), value: b(`at ${modRevision}`), modRevision },
     })),
   });
-/** The watch of a new stream, once it was asked for. */
+/** Waits until the given stream is opened, confirms its watch, and returns the watch's start revision. */
 async function watched(stream: number): Promise<number | undefined> {
   await vi.waitFor(() => expect(script.streams.length).toBe(stream));
   answer({ header: { revision: 40 }, created: true });
@@ -32,7 +32,7 @@ const written = (revision: number): object => ({ succeeded: true, header: { revi
 beforeEach(async () => {
   script = new ScriptedLayer();
   abort = new AbortController();
-  // It has dealt with everything up to 5, and takes that over.
+  // The subscriber reads its stored position, revision 5, and claims it with a write.
   script.answers.push({ header: { revision: 9 }, kvs: [{ value: b('5'), modRevision: 4 }] }, written(10));
   news = new Topic(new Client(script.layer), 't').subscribe('s', { signal: abort.signal });
   first = news.next();
@@ -48,7 +48,7 @@ describe('a Topic subscriber', () => {
   it('commits its position on next(), and resumes from it after a compaction', async () => {
     published(12);
     expect((await first).value).toMatchObject({ text: 'at 12', revision: 12 });
-    // Written by nobody else since; then what is kept behind it: one message.
+    // Script the responses: the commit, the unchanged position, one retained message after it, and the next commit.
     script.answers.push(
       written(13),
       { header: { revision: 30 }, kvs: [{ value: b('12'), modRevision: 13 }] },
@@ -66,7 +66,7 @@ describe('a Topic subscriber', () => {
     expect((await second).value).toMatchObject({ text: 'kept', revision: 20 });
     expect(script.calls[4]?.request).toMatchObject({ minModRevision: 13, sortOrder: 1, sortTarget: 3 });
     const third = news.next();
-    // Behind all that there was when it looked.
+    // The new watch starts after revision 30, at which the retained messages were read.
     expect(await watched(2)).toBe(31);
     expect(script.calls[5]?.request).toMatchObject({
       compare: [{ modRevision: 13 }],

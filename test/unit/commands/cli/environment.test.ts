@@ -1,4 +1,4 @@
-// Global flags from `ETCDCTL_*` variables.
+// Tests setting global flags through `ETCDCTL_*` environment variables.
 import { expect, it } from 'vitest';
 import { applyEnvironmentToFlags, envVariableForFlag } from '../../../../src/commands/cli/environment.ts';
 import { ParsedFlags } from '../../../../src/commands/cli/flags.ts';

@@ -1,4 +1,4 @@
-// Why a call got no answer, from the errors that Node, TLS and gRPC give.
+// Tests the hints that explainError derives from the errors of Node, TLS and gRPC.
 import { expect, it } from 'vitest';
 import { Code, errors, RpcError } from '../../../../src/api/status.ts';
 import { explainError, hintsByReason } from '../../../../src/commands/cli/explain-error.ts';
@@ -39,7 +39,7 @@ it.each([
   ['TLSV1_ALERT_CERTIFICATE_REQUIRED', 'requires a client certificate'],
 ])('explainError gives a hint for the cause "%s"', (text, hint) => {
   expect(told(Code.Unavailable, text)).toContain(hint);
-  // Also behind others.
+  // The cause is also found deeper in the chain of errors.
   expect(told(Code.Unavailable, 'outer', 'middle', text)).toContain(hint);
 });
 

@@ -1,4 +1,4 @@
-// Flags and command look-up as etcd's tools have them, texts included.
+// Tests that flag parsing and command lookup match etcd's tools, including the error messages.
 import { describe, expect, it } from 'vitest';
 import { findCommand, suggestCommandNames, UnknownCommand } from '../../../../src/commands/cli/find-command.ts';
 import { FlagError, HelpRequested } from '../../../../src/commands/cli/flag-errors.ts';
@@ -147,7 +147,7 @@ describe('commands', () => {
   it('throw HelpRequested for -h and --help, even if those are undeclared', () => {
     const flags = new ParsedFlags([{ name: 'help', short: 'h', type: 'bool', usage: '' }]);
     expect(() => flags.parse(['a', '-h'])).toThrow(HelpRequested);
-    // As pflag has it, also where nobody has declared it: a line of `watch --interactive`.
+    // As in Go's pflag, help works even where it is not declared, such as in a line of `watch --interactive`.
     for (const word of ['--help', '-h']) expect(() => parse('a', word)).toThrow(HelpRequested);
   });
 });

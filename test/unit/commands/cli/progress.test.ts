@@ -1,4 +1,4 @@
-// What is drawn while a command works, and where nothing is.
+// Tests what the progress meter draws, and when it stays hidden.
 import tty from 'node:tty';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { ParsedFlags } from '../../../../src/commands/cli/flags.ts';
@@ -8,7 +8,7 @@ import { startProgressIndicator } from '../../../../src/commands/cli/progress.ts
 import { stubModule } from '../../../support/stub-module.ts';
 import type { ProgressIndicator } from '../../../../src/ops/reporter.ts';
 
-/** Stands in for the spinner of `ora`: the texts that it would show. */
+/** A fake `ora` spinner that records the texts it would show. */
 const spinner = vi.hoisted(() => {
   const drawn: string[] = [];
   const it = {
@@ -95,7 +95,7 @@ describe('the progress meter', () => {
 describe('the progress meter during slow work', () => {
   it('shows amount, percentage and rate, and throttles redraws', async () => {
     const meter = await begin();
-    // What is typed meanwhile is for the next who reads.
+    // The spinner must not discard typed input, which a later prompt may need.
     expect(spinner.options).toMatchObject({ discardStdin: false, color: 'cyan' });
     vi.advanceTimersByTime(1000);
     meter.update(500_000, 2_000_000);

@@ -1,4 +1,4 @@
-// Lines are split as etcdctl splits them; what the cases expect was read back from a real etcdctl 3.7.1.
+// Tests that interactive lines are split into words as in etcdctl. The expected results come from etcdctl 3.7.1.
 import { describe, expect, it } from 'vitest';
 import { parseCompare } from '../../../../src/commands/kv/txn-syntax.ts';
 import { splitLineIntoWords, trimGoWhitespace } from '../../../../src/commands/cli/words.ts';

@@ -1,4 +1,5 @@
-// Remedies are pasted into the shell from which `doctor` was called: they have to reach the same cluster as the same user.
+// Tests that the commands that `doctor` suggests reach the same cluster as the same user when pasted into the same
+// shell.
 import { expect, it } from 'vitest';
 import { ParsedFlags } from '../../../../src/commands/cli/flags.ts';
 import { allGlobalFlags } from '../../../../src/commands/cli/globals.ts';

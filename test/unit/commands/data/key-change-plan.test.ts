@@ -1,4 +1,5 @@
-// The plan of a command that changes many keys: in memory as long as it is small, the rest in a file, all of it in order.
+// Tests KeyChangePlan, which keeps a bulk command's changes in order, and spills them from memory to a file as they
+// grow.
 import { expect, it } from 'vitest';
 import { KeyChangePlan } from '../../../../src/commands/data/key-change-plan.ts';
 import { openAnonymousTempFile } from '../../../../src/host/disk/anonymous-file.ts';

@@ -1,4 +1,4 @@
-// Bounds on the revisions of keys that `get` shows: equal ones choose a single revision, crossed ones are refused.
+// Tests the revision filters of `get`: equal bounds select one revision, and a minimum above the maximum is rejected.
 import { expect, it } from 'vitest';
 import { ParsedFlags } from '../../../../src/commands/cli/flags.ts';
 import { getCommand, parseGetRequest } from '../../../../src/commands/kv/get.ts';

@@ -6,7 +6,7 @@ import {
 } from '../../../../src/commands/kv/txn-lines.ts';
 import { parseCompare, parseTxnRequestOp } from '../../../../src/commands/kv/txn-syntax.ts';
 
-/** Expects the mistake of a line at the position of its `‸`. */
+/** Expects a parse error at the position that `‸` marks in the line. */
 function expectMistake(parse: (line: string) => unknown, marked: string): void {
   const attempt = (): unknown => parse(marked.replace('‸', ''));
   expect(attempt).toThrow(TxnLineError);

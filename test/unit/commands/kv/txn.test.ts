@@ -1,4 +1,4 @@
-// Lines of a transaction: what they mean, and what is said about those that mean nothing.
+// Tests parsing the input lines of `txn`, and the errors for invalid lines.
 import { describe, expect, it } from 'vitest';
 import { parseCompare, parseTxnRequestOp } from '../../../../src/commands/kv/txn-syntax.ts';
 import { parseWatchArgs } from '../../../../src/commands/kv/watch-request.ts';
@@ -48,7 +48,7 @@ describe('parseTxnRequestOp', () => {
   it("rejects invalid requests with etcdctl's messages", () => {
     expect(failure(() => parseTxnRequestOp('put'))).toEqual({ exit: 3, text: 'invalid txn compare request: put' });
     expect(failure(() => parseTxnRequestOp('bogus k'))).toEqual({ exit: 3, text: 'invalid txn request: bogus k' });
-    // Flags of our own are for command lines.
+    // tsetcd's additional flags are accepted on the command line, but not inside a transaction.
     expect(failure(() => parseTxnRequestOp('del k --dry-run')).exit).toBe(3);
   });
 });

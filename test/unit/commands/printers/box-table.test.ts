@@ -1,4 +1,4 @@
-// Tables that are wider than the terminal.
+// Tests how tables are fitted to the width of the terminal.
 import { expect, it } from 'vitest';
 import { renderBoxTable, renderFittedBoxTable } from '../../../../src/commands/printers/box-table.ts';
 

@@ -1,9 +1,9 @@
-// Cells of CSV: no spreadsheet runs them, and their bytes can be had back.
+// Tests that CSV cells are escaped so that spreadsheets do not run them as formulas, and that no bytes are lost.
 import { expect, it } from 'vitest';
 import { formatCsvCell } from '../../../../src/commands/printers/csv.ts';
 import { random } from '../../../support/random.ts';
 
-/** As its comment says that cells are read. */
+/** Decodes a cell by the rules that `formatCsvCell` documents, and returns its bytes in hex. */
 function bytesOf(cell: string): string {
   const text = cell.startsWith('"') ? cell.slice(1, -1).replaceAll('""', '"') : cell;
   if (text.startsWith("'")) return Buffer.from(text.slice(1)).toString('hex');

@@ -1,4 +1,4 @@
-// The formats of etcdctl over answers that a small cluster seldom gives: every field is there, and none has the value of another.
+// Tests etcdctl's output formats on synthetic responses in which every field is set, each to a different value.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import {
   AuthRoleAddResponse,

@@ -1,4 +1,4 @@
-// Everything that lists, in the formats that are our own: csv, grid, jsonl and yaml.
+// Tests every list output in the formats that etcdctl lacks: csv, grid, jsonl and yaml.
 import { afterEach, describe, expect, it } from 'vitest';
 import type { ResponseKind, ResponsesByKind } from '../../../../src/commands/printers/response-kinds.ts';
 import { makePrinter } from '../../../../src/commands/printers/printer.ts';
@@ -38,7 +38,7 @@ async function printed<K extends ResponseKind>(
   restore();
   return Buffer.concat(parts).toString();
 }
-/** The cells of a drawn table. */
+/** Parses a rendered table into rows of cells. */
 const cells = (text: string): string[][] =>
   text
     .split('\n')

@@ -1,4 +1,4 @@
-// What is said of a format that an answer does not have.
+// Tests the error for an output format that a response does not support.
 import { afterEach, expect, it } from 'vitest';
 import { makePrinter } from '../../../../src/commands/printers/printer.ts';
 

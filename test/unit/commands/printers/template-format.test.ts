@@ -1,4 +1,4 @@
-// How `--jsonpath` and `--template` compare: numbers with numbers, texts with texts, and nothing else by order.
+// Tests comparisons in `--jsonpath` and `--template`: only two numbers or two strings can be ordered.
 import { expect, it } from 'vitest';
 import type { JsonTree } from '../../../../src/decode/json-text.ts';
 import { compareJsonTrees, formatJsonTree } from '../../../../src/template/output-template.ts';

@@ -1,4 +1,4 @@
-// Standard output and input as pipes and terminals are: full for a while, closed early, in pieces that end anywhere.
+// Tests stdout and stdin handling with full pipes, closed pipes, and partial reads and writes.
 import fs from 'node:fs';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import {
@@ -13,7 +13,7 @@ import { stubModule } from '../../../support/stub-module.ts';
 import { withReason } from '../../../support/error-reason.ts';
 
 const errno = (code: string): Error => Object.assign(new Error(`${code}: it failed`), { code });
-/** Gives back what stood before, once. */
+/** Restores the stubbed `fs` functions. */
 let restore = (): void => undefined;
 function stand(parts: Partial<typeof fs>): void {
   restore();
@@ -25,7 +25,7 @@ afterEach(async () => {
   vi.restoreAllMocks();
 });
 
-/** Standard output that takes so many bytes at a time, and answers `answers` in between. */
+/** Stubs stdout as a pipe that accepts `most` bytes per write. `answers` lists the error codes of the first writes. */
 function pipe(most: number, answers: (string | undefined)[] = []): { text(fd?: number): string } {
   const got = new Map<number, Buffer[]>();
   const take = (fd: number, bytes: Uint8Array): number => {
@@ -90,7 +90,7 @@ describe('asynchronous output', () => {
     expect(out.text()).toBe('');
     await drainStdout();
     expect(out.text()).toBe('first second');
-    // From then on at once again.
+    // After the drain, writes are synchronous again.
     writeStdout('!');
     expect(out.text()).toBe('first second!');
   });
@@ -126,7 +126,7 @@ describe('asynchronous output', () => {
 });
 
 describe('standard input', () => {
-  /** Standard input that gives these pieces; `EAGAIN` and `EOF` are errors. */
+  /** Stubs stdin to return these chunks. The strings `EAGAIN` and `EOF` are thrown as errors instead. */
   function give(...pieces: (string | Buffer)[]): ReturnType<typeof resetStdin> {
     const next = (chunk: Uint8Array): number => {
       const piece = pieces.shift() ?? '';

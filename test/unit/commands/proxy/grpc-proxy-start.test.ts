@@ -1,4 +1,4 @@
-// Flags with which no gRPC proxy can start.
+// Tests that `grpc-proxy start` rejects invalid flags.
 import { expect, it } from 'vitest';
 import { ParsedFlags } from '../../../../src/commands/cli/flags.ts';
 import { grpcProxyCommand } from '../../../../src/commands/proxy/commands.ts';

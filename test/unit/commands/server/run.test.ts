@@ -1,4 +1,4 @@
-// The process around a member, as far as a command line comes that starts none: what is printed, and the exit code.
+// Tests the output and exit status of `tsetcd server` for command lines that do not start a member.
 import fs from 'node:fs';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { DiskError } from '../../../../src/base/disk.ts';
@@ -34,7 +34,7 @@ beforeEach(() => {
   });
   const { fstatSync, write, writeSync } = fs;
   restore = stubModule(fs, {
-    // A log to a file is written at once.
+    // Make stderr look like a file, so that the log is written synchronously.
     fstatSync: ((fd: number) => (fd === 2 ? { isFile: () => true, size: 0 } : fstatSync(fd))) as typeof fstatSync,
     writeSync: ((fd: number, data: Uint8Array | string, ...rest: number[]) => {
       if (fd !== 2) return writeSync(fd, data as Uint8Array, ...rest);

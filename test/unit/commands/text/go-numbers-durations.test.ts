@@ -1,4 +1,4 @@
-// Durations as etcd's tools print them.
+// Tests that durations are printed as in etcd's tools.
 import { expect, it } from 'vitest';
 import { formatDuration } from '../../../../src/base/duration.ts';
 import { parseDuration, parseSeconds } from '../../../../src/base/text/go-numbers.ts';

@@ -1,4 +1,4 @@
-// Numbers at the borders of what Go reads, in its words.
+// Tests that number parsing has Go's limits and error messages.
 import { expect, it } from 'vitest';
 import { formatDuration } from '../../../../src/base/duration.ts';
 import {

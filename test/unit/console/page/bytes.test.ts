@@ -1,4 +1,4 @@
-// How the page shows bytes: no character hides, acts, or turns round what stands beside it.
+// Tests how the console displays bytes, including the escaping of invisible, control and text-direction characters.
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
@@ -21,7 +21,7 @@ describe('console byte strings', () => {
     ['👩‍👩‍👧 👩🏽‍🚀 🏳️‍🌈 ❤️‍🔥', '👩‍👩‍👧 👩🏽‍🚀 🏳️‍🌈 ❤️‍🔥'],
     ['می\u200cخواهم', 'می\u200cخواهم'],
     ['क्\u200dष', 'क्\u200dष'],
-    // Where a joiner joins nothing it hides that a name is another.
+    // A zero-width joiner with no visible effect is escaped, since it makes different names look identical.
     ['pass\u200dword', 'pass\\u200dword'],
     ['می\u200c', 'می\\u200c'],
     ['👩\u200d', '👩\\u200d'],

@@ -1,4 +1,4 @@
-// When a change was seen: never later than it may have come.
+// Tests how the console page records the time at which it first saw each revision.
 import { beforeEach, expect, it } from 'vitest';
 import {
   clearRevisionTimes,

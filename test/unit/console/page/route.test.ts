@@ -1,4 +1,4 @@
-// Addresses of views and keys: as the page writes them, and as people do.
+// Tests the console's URLs for views and keys, both generated and typed by hand.
 import { expect, it, vi } from 'vitest';
 
 vi.stubGlobal('location', { hash: '', pathname: '/' });

@@ -1,4 +1,4 @@
-// The lock of the single executable, by the system's own call; the lock on Windows; and how the native package is loaded.
+// Tests file locking through fcntl (in the single executable) and on Windows, and loading the native lock package.
 import { existsSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { describe, expect, it } from 'vitest';
@@ -10,10 +10,10 @@ import {
   UnsupportedPlatformError,
 } from '../../../../src/host/disk/file-lock.ts';
 
-/** `struct flock` as Linux has it on 64-bit machines: a whole file, from its beginning. */
+/** The bytes of a 64-bit Linux `struct flock` that covers the whole file. */
 const whole = (type: number): number[] => [type, ...new Array<number>(31).fill(0)];
 
-/** A kernel that answers `F_OFD_SETLK` with these, one after the other, and `F_OFD_GETLK` with the kind of lock that there is. */
+/** A fake fcntl. `F_OFD_SETLK` returns the values of `set` in turn, and `F_OFD_GETLK` reports the lock type `found`. */
 function kernel(set: number[], found: number): { readonly lock: (fd: number) => boolean; readonly asked: unknown[] } {
   const asked: unknown[] = [];
   const fcntl = (fd: number, command: number, flock: Uint8Array): number => {
@@ -55,7 +55,7 @@ it('the fcntl lock tries up to three times if the holder has just released the f
 });
 
 describe('the Windows file lock', () => {
-  /** Locks of single bytes, by offset. */
+  /** Fakes the Windows lock API. `held` maps the offset of each locked byte to the file descriptor that holds it. */
   function windows(held: Map<number, number>): (fd: number) => boolean {
     return createWindowsFileLock({
       tryLock: (fd, offset, length) => length === 1 && !held.has(offset) && held.set(offset, fd).has(offset),

@@ -1,4 +1,4 @@
-// How values, times and places are written, and which lines are.
+// Tests log levels, and how log lines format values, times and source locations.
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { createLog, type HostLog, type LogLevel, formatLogTimestamp } from '../../../../src/host/log/log.ts';
 

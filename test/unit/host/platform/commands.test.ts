@@ -1,4 +1,4 @@
-// How programs are found and started on Windows. `test/system/platforms` starts them under Wine.
+// Tests how programs are found and started on Windows. `test/system/platforms` starts real programs under Wine.
 import { expect, it } from 'vitest';
 import { shellHints, type SpawnArguments, windowsProgramCommand } from '../../../../src/host/platform/commands.ts';
 

@@ -1,4 +1,4 @@
-// On Windows, a file cannot be renamed or deleted while another program has it open.
+// Tests the retries on Windows, where a file cannot be renamed or deleted while another program has it open.
 import { promisify } from 'node:util';
 import { describe, expect, it, vi } from 'vitest';
 import {

@@ -1,4 +1,4 @@
-// Lists of revoked certificates, put together by hand: every field that may be absent, and what is no list.
+// Tests parsing certificate revocation lists, using hand-built ones with missing optional fields or invalid content.
 import { describe, expect, it } from 'vitest';
 import { normalizeCertSerial, parseRevokedSerials } from '../../../../src/host/tls/crl.ts';
 

@@ -1,4 +1,4 @@
-// Borders of what `doctor` has something against: one fact at a time, on a cluster that is well otherwise.
+// Tests the findings of `doctor` and their thresholds. Each case changes one fact about a healthy cluster.
 import { describe, expect, it } from 'vitest';
 import { Cluster, Maintenance } from '../../../../src/api/gen/methods.ts';
 import type { Member, StatusResponse } from '../../../../src/api/gen/etcdserverpb.ts';
@@ -103,7 +103,7 @@ it('doctor reports a broken link between two members, with both peer URLs', () =
     [mentioning('apart:', 'm1 (http://10.0.0.1:2380)', 'm2 (http://10.0.0.2:2380)', 'm3')],
   ]);
   expect(found.findings[0]?.remedy).toContain('curl -k http://10.0.0.2:2380/version');
-  // With its vote, a learner would only make the third one more important.
+  // Promoting a learner with a broken link would make the cluster depend more on the third member.
   const withLearner = report({ probes: visits, members: well.members?.map((m) => ({ ...m, isLearner: m.ID === 1n })) });
   expect(withLearner.findings.find((f) => f.id === 'learner')?.remedy).toMatch(
     /^first fix its connections to the other members/,
@@ -115,7 +115,7 @@ describe('doctor on member metrics', () => {
   const withMetrics = (...lines: string[]): Partial<DoctorFacts> => ({
     probes: [visitOf(1, { metrics: metricsOf(...lines) }), visitOf(2), visitOf(3)],
   });
-  /** Of `total` durations, how many took longer than the border. */
+  /** Builds a histogram of `total` samples, of which `slower` exceed the threshold `border`. */
   const durations = (name: string, border: number, slower: number, total: number): string[] => [
     `${name}_bucket{le="${border}"} ${total - slower}`,
     `${name}_bucket{le="${border * 4}"} ${total}`,
@@ -128,7 +128,7 @@ describe('doctor on member metrics', () => {
     ['etcd_disk_backend_commit_duration_seconds', 'slow-commits', 0.25, 2.5],
   ])('reports only recent slow samples of %s', (name, id, warning, critical) => {
     const found = (border: number, slower: number, total: number): string[] => {
-      // Half of all were slow in former days.
+      // Half of the older samples were slow, which must not affect the result.
       const before = metricsOf(...durations(name, border, 500, 1000));
       const metrics = metricsOf(...durations(name, border, 500 + slower, 1000 + total));
       return findings({ latencies: [{ member: 1n, before, metrics }] }).map((f) => `${f.severity} ${f.id} ${f.member}`);
@@ -138,7 +138,7 @@ describe('doctor on member metrics', () => {
     expect(found(warning, 3, 300)).toEqual([]);
     expect(found(warning, 3, 299)).toEqual([`warning ${id} 1`]);
     expect(found(critical, 3, 3)).toEqual([`critical ${id} 1`]);
-    // A single one is an accident, unless it took a second.
+    // A single slow sample is ignored, unless it exceeds the critical threshold.
     expect(found(warning, 1, 1)).toEqual([]);
     expect(found(critical, 1, 1)).toEqual([`critical ${id} 1`]);
   });
@@ -317,7 +317,7 @@ describe('doctor on cluster members', () => {
     expect(docker.findings[0]?.remedy).toMatch(
       /^the member is running, so use an endpoint.* If it was just started, wait/,
     );
-    // Without metrics there is a leader still, and so a majority.
+    // Even without metrics, the existence of a leader shows that a majority is up.
     expect(report({ probes: [visitOf(1), away(2), away(3)] })).toMatchObject({ verdict: 'warning', spare: 0 });
   });
 
@@ -352,11 +352,11 @@ describe('doctor on cluster members', () => {
     const hashes = [1n, 2n, 3n].map((member) => ({ member, comparable: '', hash: member === 3n ? 1 : 2 }));
     const cut = report({ probes: [...others, apart], hashes });
     expect([cut.spare, cut.findings.map((f) => f.id)]).toEqual([0, ['quorum-at-risk', 'two-clusters']]);
-    // The same, seen from the other side.
+    // The same split, diagnosed through the forced member.
     expect(report({ probes: [apart], members: membersOf({ ID: 3n }) })).toMatchObject({ verdict: 'healthy' });
     const both = report({ probes: [apart, ...others], members: membersOf({ ID: 3n }), hashes });
     expect(both.findings.map((f) => f.id)).toEqual(['two-clusters']);
-    // A former leader knows the same members.
+    // A stale former leader is not a separate cluster, since it has the same member list.
     const former = visitOf(3, { knownMembers: [1n, 2n, 3n] }, { leader: 3n });
     expect(report({ probes: [...others, former] })).toMatchObject({ spare: 1, findings: [] });
   });
@@ -375,7 +375,7 @@ describe('doctor on cluster members', () => {
       portState: 'closed',
       why: 'refused',
     }));
-    // It has lost them, whether they run or not.
+    // Member 3 is disconnected from both peers, which does not show whether they are running.
     const metrics = new ScrapedMetrics(
       'etcd_network_active_peers{Local="3",Remote="1"} 0\netcd_network_active_peers{Local="3",Remote="2"} 0\n',
     );
@@ -405,7 +405,7 @@ describe('doctor on cluster members', () => {
     expect(said({ members })).toEqual(
       expect.arrayContaining(['warning unstarted: member 4 was added, and never started']),
     );
-    // A large store takes long to arrive: nobody shall remove the member meanwhile.
+    // A connected new member may still be receiving a large snapshot, so the remedy must not be to remove it.
     const metrics = new ScrapedMetrics('etcd_network_active_peers{Local="1",Remote="4"} 1\n');
     const joining = findings({ members, probes: [visitOf(1, { metrics }), visitOf(2), visitOf(3)] }).filter(
       (f) => f.id === 'unstarted',
@@ -421,7 +421,7 @@ describe('doctor on cluster members', () => {
       [
         'learner',
         mentioning('m4'),
-        // The learner itself would refuse.
+        // The endpoints omit the learner, which would reject the promotion request.
         'tsetcd member promote 4 --endpoints=10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379',
       ],
     ]);
@@ -435,7 +435,7 @@ describe('doctor on cluster members', () => {
       ],
     });
     expect(far.map((f) => f.remedy)).toEqual([expect.stringMatching(/^wait until it has caught up/)]);
-    // As after the loss of the majority: its vote has to wait, and the others first have to run.
+    // Without a leader, the learner cannot be promoted until the other voters are running again.
     const leaderless = findings({
       members: membersOf({}, {}, {}, { isLearner: true }),
       probes: [visitOf(1, {}, { leader: 0n }), visitOf(4, {}, { isLearner: true, leader: 1n })],
@@ -469,7 +469,7 @@ describe('doctor on cluster members', () => {
         (f) => f.id === 'corrupt',
       )?.remedy,
     ).toBe('tsetcd alarm disarm --endpoints=10.0.0.1:2379,10.0.0.2:2379');
-    // Nobody else is known.
+    // Here the learner is the only known member.
     const alone = report({ members: undefined, called, probes: [learner] });
     expect(alone).toMatchObject({
       members: 0,
@@ -502,7 +502,7 @@ describe('doctor on cluster members', () => {
     };
     for (const other of [visitOf(2, {}, { leader: 2n }), visitOf(2, refused)])
       expect(said({ members: membersOf({}), probes: [visitOf(1), other] })).toEqual([twoClusters]);
-    // The first one is cut off, and has not heard of the new leader.
+    // This is not a split: member 1 is partitioned, and does not know of the new leader.
     const stale = [visitOf(1, {}, { leader: 0n }), visitOf(2, {}, { leader: 4n }), visitOf(4, {}, { leader: 4n })];
     expect(
       said({ members: membersOf({}, {}, {}), probes: stale }).filter((text) => text.includes('two-clusters')),
@@ -519,10 +519,10 @@ describe('doctor on cluster members', () => {
     expect(said({ members, probes: visits })).toEqual([
       mentioning('critical same-id:', '10.0.0.1:2379, 10.0.0.2:2379, 10.0.0.3:2379', ' 3 '),
     ]);
-    // One member at several addresses, and one that was started again between two visits.
+    // Nothing is reported for one member with several addresses, or for a member that restarted between two probes.
     expect(said({ members, probes: [twin(1, 100), twin(2, 100), twin(3, 100)] })).toEqual([]);
     expect(said({ members, probes: [twin(1, 100), twin(1, 107)] })).toEqual([]);
-    // A gRPC proxy in front of it.
+    // Nothing is reported for a gRPC proxy in front of the member.
     expect(said({ members, probes: [twin(1, 100), twin(2, 107, '')] })).toEqual([]);
   });
 
@@ -566,7 +566,7 @@ describe('doctor on cluster members', () => {
       visitOf(3),
     ];
     expect(said({ probes: visits })).toEqual([mentioning('warning downgrade:', '3.6')]);
-    // The newest version, which ends an upgrade, may not start any more.
+    // Mixed versions cause no advice to finish the upgrade, since the newer version may no longer start.
     visits[2] = visitOf(3, {}, { version: '3.6.4' });
     expect(said({ probes: visits })).toEqual([mentioning('warning downgrade:', '3.6')]);
   });
@@ -615,10 +615,10 @@ describe('doctor on cluster members', () => {
       /^tsetcd member remove 3 .*; tsetcd compaction .* # this removes m3, because a learner/,
     );
     expect(remedy(1000)).toMatch(/^tsetcd compaction /);
-    // An etcd raises the alarm before it reaches its quota.
+    // etcd raises the alarm shortly before it reaches its quota.
     expect(remedy(0.99e9, 3n)).toMatch(/^tsetcd member remove 3 /);
     expect(remedy(0.99e9)).toMatch(/^tsetcd compaction /);
-    // Its quota was raised since.
+    // The learner's quota was raised after the alarm, so it need not be removed.
     expect(remedy(0.5e9, 3n)).toMatch(/^tsetcd compaction /);
   });
 
@@ -657,7 +657,7 @@ describe('doctor on cluster members', () => {
     ]);
     expect(found?.remedy).toMatch(/write it again, or delete it; .*damaged-data.*; then tsetcd alarm disarm/);
     expect(said({ ...alone, alarms: [], isCorrupt: true })).toEqual([mentioning('warning damaged-row:')]);
-    // Too much data to read all of it.
+    // If there was too much data to read it all, the finding names both possible causes.
     expect(findings(alone)[0]).toMatchObject({
       what: expect.stringMatching(/a record is corrupt on the disk, or the data differed/) as string,
     });
@@ -684,7 +684,7 @@ describe('doctor on cluster members', () => {
     expect(said({ authEnabled: undefined, users: 2 })).toEqual([]);
     const ownCertificate = { fromMs: nowMs, untilMs: nowMs + 9000 * hourMs };
     expect(said({ authEnabled: false, ownCertificate })).toEqual([]);
-    // Authentication takes a user root, who may be there already.
+    // Enabling auth requires a root user, so the remedy creates one only if it is missing.
     const remedies = (hasRoot: boolean): unknown =>
       findings({ authEnabled: false, users: 2, hasRoot }).map((f) => f.remedy.split('  #')[0]);
     const enable = expect.stringMatching(/^tsetcd auth enable --confirm [^&]*$/) as string;
@@ -816,7 +816,7 @@ describe('doctor on connectivity', () => {
     expect(said({ members: membersOf(shared, shared, shared), probes: visits })).toEqual([
       'critical silent: balancer:2379 is a load balancer for several members, and one of them accepts connections, but does not answer: probably m3',
     ]);
-    // The balancer did not lead to m2, which its peers are connected with: m3 is the one that they miss.
+    // No probe reached m2 or m3 through the balancer. The metrics show that m2 is connected, so m3 is the suspect.
     const peers = new ScrapedMetrics(
       'etcd_server_id{server_id="1"} 1\netcd_network_active_peers{Remote="2"} 1\netcd_network_active_peers{Remote="3"} 0\n',
     );
@@ -824,7 +824,7 @@ describe('doctor on connectivity', () => {
     expect(said({ members: membersOf(shared, shared, shared), probes: two }).at(-1)).toMatch(
       /^critical silent: .*: probably m3$/,
     );
-    // A member that was only slow once.
+    // A member that failed one probe but answered another is not reported.
     const slow = [visitOf(1, { status: undefined, failure: trouble }), ...well.probes];
     expect(said({ probes: slow })).toEqual([]);
   });
@@ -887,7 +887,7 @@ describe('doctor on connectivity', () => {
       expect(found[0]?.remedy).toContain('tsetcd member update 2 --peer-urls=URL --endpoints=');
     }
     expect(findings({ peerProbes: knocks('open', 'closed', 'closed') }).map((f) => f.member)).toEqual(['2', '3']);
-    // The port for clients, typed by mistake, accepts connections, too.
+    // A peer URL with the client port is reported, even though that port accepts connections.
     const mistaken = { members: membersOf({}, { peerURLs: [`http://${host(2)}:2379`] }, {}) };
     const doors = knocks('open', 'open', 'open').map((k, i) => (i === 1 ? { ...k, url: `http://${host(2)}:2379` } : k));
     expect(findings({ ...mistaken, peerProbes: doors }).map((f) => f.what)).toEqual([

@@ -2,7 +2,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { PodCluster } from '../../../../src/ops/pod/pod-cluster.ts';
 import { PodNames } from '../../../../src/ops/pod/pod-names.ts';
 
-// Only an absolute name is answered by the cluster's DNS alone.
+// The cluster's DNS gives a definite ENOTFOUND only for absolute names. Other lookups fail with a temporary error.
 vi.mock('node:dns/promises', () => ({
   lookup: (name: string) =>
     Promise.reject(Object.assign(new Error(name), { code: name.endsWith('.local.') ? 'ENOTFOUND' : 'EAI_AGAIN' })),

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { createPeerReadiness } from '../../../../src/ops/pod/readiness.ts';
 
-/** The check of one of three voters. Both of its peers have the returned link. */
+/** Creates the readiness check for one of three voters. The returned `link` controls its connections to both peers. */
 function createCheck() {
   const link = { reaches: false, isReached: false };
   const member = {

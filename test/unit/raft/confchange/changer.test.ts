@@ -197,11 +197,11 @@ test.each<[string, Partial<ConfState>]>([
   expect(configFromConfState(confStateWith(state)).config).toBeUndefined();
 });
 
-/** Every majority of one set meets every majority of the other. */
+/** Returns whether every majority of `a` overlaps every majority of `b`. */
 function alwaysMeet(a: ReadonlySet<bigint>, b: ReadonlySet<bigint>): boolean {
   const need = (n: number): number => Math.floor(n / 2) + 1;
   const common = [...a].filter((id) => b.has(id)).length;
-  // The two smallest majorities that avoid each other as far as they can.
+  // Count the shared voters that each majority needs after it has used all of its unshared ones.
   const inA = Math.max(0, need(a.size) - (a.size - common));
   const inB = Math.max(0, need(b.size) - (b.size - common));
   return inA + inB > common;
@@ -222,7 +222,7 @@ test('random changes keep configurations valid and restorable, with overlapping 
       const state = configToConfState(next);
       const { config: again } = configFromConfState(state);
       expect(again !== undefined && equalConfState(configToConfState(again), state)).toBe(true);
-      // A joint quorum holds a majority of each half: it is enough that one of the two meets.
+      // A joint quorum includes a majority of each half, so an overlap between any two halves is enough.
       const halves = (c: MembershipConfig) => (isJointConfig(c) ? [c.voters, c.votersOutgoing] : [c.voters]);
       expect(halves(current).some((a) => halves(next).some((b) => alwaysMeet(a, b)))).toBe(true);
       current = next;

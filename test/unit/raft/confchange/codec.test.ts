@@ -1,4 +1,4 @@
-// The machine's own codec writes and reads what the generated one does.
+// Tests that raft's hand-written ConfChange codec agrees with the generated protobuf codec.
 import { expect, test } from 'vitest';
 import { ConfChangeCodec, ConfChangeV2Codec } from '../../../../src/api/gen/raftpb.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';

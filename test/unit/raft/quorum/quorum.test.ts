@@ -1,4 +1,4 @@
-// The tables stand in test/datadriven; here every small case is checked against a definition that counts voters.
+// Tests quorum calculations against brute-force counting. test/datadriven has the hand-written examples.
 import { expect, test } from 'vitest';
 import { jointCommittedIndex, jointVoteResult } from '../../../../src/raft/quorum/joint.ts';
 import { majorityCommittedIndex, majorityVoteResult, type VoteResult } from '../../../../src/raft/quorum/majority.ts';
@@ -12,7 +12,7 @@ function indexByCounting(acked: readonly number[]): number {
   return Math.max(0, ...acked.filter((index) => reached(index) * 2 > acked.length));
 }
 
-/** Decided when all ways to complete the votes end alike. */
+/** A vote is won or lost once the missing votes can no longer change the result. */
 function voteByCounting(votes: readonly (boolean | undefined)[]): VoteResult {
   if (votes.length === 0) return 'won';
   const yes = votes.filter((v) => v === true).length;

@@ -17,7 +17,7 @@ test('Progress in probe state pauses after one message until it is answered', ()
   expect(p.rejected(5, 4)).toBe(false);
   expect(p.rejected(7, 5)).toBe(true);
   expect([p.isPaused, p.next]).toEqual([false, 6]);
-  // Never below what is acknowledged.
+  // A rejection never moves `next` back to an acknowledged entry.
   expect(p.rejected(5, 0)).toBe(true);
   expect(p.next).toBe(4);
 });
@@ -67,13 +67,13 @@ test('Progress.canRaiseCommit is true only for an unsent commit index that the f
   expect(p.canRaiseCommit(9)).toBe(false);
   p.sent(3);
   expect(p.canRaiseCommit(9)).toBe(true);
-  // What was told for entries that must be sent again does not count.
+  // On a return to probing, `sentCommit` is lowered to exclude the entries that must be sent again.
   p.sentCommit = 6;
   p.becomeProbe();
   expect(p.sentCommit).toBe(3);
 });
 
-/** All that is known of a member. */
+/** Returns the fields of a Progress as a plain object. */
 function known(p: Progress): object {
   const { match, next, state, sentCommit, pendingSnapshot, paused, recentActive, inflights } = p;
   return { match, next, state, sentCommit, pendingSnapshot, paused, recentActive, inFlight: inflights.count };
@@ -107,7 +107,7 @@ test('Progress keeps match and resets flow control on state transitions', () => 
   p.sent(0);
   p.becomeReplicate();
   expect(known(p)).toEqual({ ...nothing, match: 4, next: 5, state: 'replicate' });
-  // An empty message takes no room.
+  // An empty message does not count against the inflight limit.
   p.sent(0);
   expect(known(p)).toEqual({ ...nothing, match: 4, next: 5, state: 'replicate' });
   p.sent(2);
@@ -127,7 +127,7 @@ test('Progress keeps match and resets flow control on state transitions', () => 
 });
 
 test.each([
-  // refused behind, hint → next to send
+  // Columns: rejected index, the follower's hint, and the expected next index.
   [7, 9, 7],
   [7, 7, 7],
   [7, 6, 7],

@@ -17,7 +17,7 @@ function trackerOf(state: ConfState): ProgressTracker {
   return tracker;
 }
 
-/** Two halves that share a voter, one that is about to be a learner, and a learner. */
+/** A joint configuration: member 2 votes in both halves, 3 is about to become a learner, and 4 is a learner. */
 const joint = confStateWith({ voters: [1n, 2n], votersOutgoing: [2n, 3n, 5n], learnersNext: [3n], learners: [4n] });
 
 test('ProgressTracker distinguishes voters, learners and unknown members', () => {
@@ -72,7 +72,7 @@ test('ProgressTracker commits by a majority of both joint halves and ignores lea
   const tracker = trackerOf(joint);
   const match = [7, 6, 3, 99, 4];
   tracker.members.forEach((m, i) => (m.match = match[i] ?? 0));
-  // Of 1 and 2 both have 6; of 2, 3 and 5 two have 4.
+  // A majority of voters (1, 2) has index 6, and a majority of (2, 3, 5) has index 4. The lower one counts.
   expect(tracker.committedIndex()).toBe(4);
   expect(tracker.quorumIndex((m) => 10 * m.match)).toBe(40);
   tracker.adopt(config(voters(1, 2)), 9);

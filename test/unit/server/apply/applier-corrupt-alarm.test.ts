@@ -1,4 +1,4 @@
-// Under a CORRUPT alarm nothing reads or changes keys and leases; what mends the cluster goes on.
+// Tests that a CORRUPT alarm blocks key and lease requests, but not the requests needed to repair the cluster.
 import { expect, it } from 'vitest';
 import { AlarmRequest_AlarmAction, AlarmType } from '../../../../src/api/gen/etcdserverpb.ts';
 import { errors } from '../../../../src/api/status.ts';

@@ -1,4 +1,4 @@
-// Requests that meet a damaged row are answered so, change nothing, and do not stand in the way of the next.
+// Tests that a request that reads a corrupt row fails, changes nothing, and does not block later requests.
 import { expect, it } from 'vitest';
 import { AlarmType, InternalRaftRequest } from '../../../../src/api/gen/etcdserverpb.ts';
 import type { RaftRequest } from '../../../../src/api/proposal.ts';

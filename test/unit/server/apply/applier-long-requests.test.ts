@@ -1,4 +1,4 @@
-// Requests that touch many keys pause: nobody sees them half done, and they end as if they had run in one go.
+// Tests that requests on many keys yield to the event loop, but remain atomic and give the same result.
 // @module-tag windows-disk
 import { describe, expect, it } from 'vitest';
 import { InternalRaftRequest, TxnRequest, TxnResponse } from '../../../../src/api/gen/etcdserverpb.ts';
@@ -14,7 +14,7 @@ const bytes = (text: string): Uint8Array => Buffer.from(text, 'latin1');
 const all = { key: bytes('k'), rangeEnd: bytes('l') };
 const always: TimeSliceBudget = { isOver: () => true };
 
-/** 500 keys of the lease 5, and one key before and behind them. */
+/** Creates a member with 500 keys attached to lease 5, plus one key that sorts before them and one after. */
 function filled(): MiniMember {
   const m = new MiniMember({ backend: new ModelBackend({ journal: true }) });
   m.apply({ leaseGrant: { ID: 5n, TTL: 600 } });
@@ -33,7 +33,7 @@ function content(m: MiniMember): { count: number; keys: string } {
   return { count: rows.count, keys: rows.kvs.map((kv) => bytesToLatin1(kv)).join() };
 }
 
-/** Applies as the ready loop does, and looks around at each pause. */
+/** Applies a request in time slices as the ready loop does, and lets the test inspect the state at each pause. */
 function applyPausing(
   m: MiniMember,
   request: RaftRequest,
@@ -114,7 +114,7 @@ describe.each(requests)('applying %s over many keys', (_, request) => {
 });
 
 describe('watchers during a large delete', () => {
-  /** Watches all keys; the number of events of each delivery. */
+  /** Watches all keys, and appends the number of events in each delivery to `into`. */
   const watch = (m: MiniMember, into: number[], prevKv = false): (() => void) => {
     const stream = m.kv.watchers.open((d) => {
       into.push(d.events.length);

@@ -1,4 +1,4 @@
-// Who asks for a physical compaction is told when the last row is gone: not before, and at once when it is over already.
+// Tests that a physical compaction is reported as complete only after its last row is deleted.
 import { expect, it } from 'vitest';
 import { mustExist } from '../../../../src/base/invariant.ts';
 import { MiniMember } from './mini-member.ts';

@@ -1,4 +1,4 @@
-// The recorded scenarios of kv, lease, alarms and auth, replayed on the applier alone: what fails here is not the wire's fault.
+// Replays etcd's recorded kv, lease, alarm and auth scenarios on the applier alone, without the network layer.
 import { describe, expect, it } from 'vitest';
 import {
   decodeMessage,
@@ -25,9 +25,9 @@ const areas = [
   'auth-permissions',
   'random',
 ] as const;
-/** Steps of these calls are not served here, only asked for permission. */
+/** The applier does not serve these RPCs, so only their permission checks are replayed. */
 const elsewhere = /^(etcdserverpb\.(Maintenance\/(?!Alarm)|Cluster\/)|v3lockpb|v3electionpb)/;
-/** Texts with which a call is turned away before it is served. */
+/** The errors with which auth rejects a call before it is served. */
 const refusals = /user name is empty|permission denied|invalid auth token/;
 const needsStreamsOrTime = new Set(['open', 'sleep', 'collect', 'httpOpen', 'http']);
 
@@ -74,7 +74,8 @@ function replay(scenario: Scenario): void {
 for (const name of areas) {
   describe(`Applier matches etcd’s recorded responses: ${name}`, () => {
     for (const scenario of loadArea(name).scenarios) {
-      // Lease scenarios with streams or waiting belong to the conformance tests; elsewhere such steps stand beside the ones wanted here.
+      // Lease scenarios that need streams or sleeps are left to the conformance tests. In other areas, only those steps
+      // are skipped.
       if (name === 'lease' && scenario.steps.some((s) => Object.keys(s).some((k) => needsStreamsOrTime.has(k))))
         continue;
       it(scenario.name, () => {

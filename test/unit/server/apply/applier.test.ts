@@ -1,4 +1,5 @@
-// What the recordings cannot show: entries that came past the checks, quota at apply, what stays undone when an entry fails.
+// Tests Applier cases that etcd's recordings cannot show: unvalidated entries, the quota at apply time, and that failed
+// entries change nothing.
 import { describe, expect, it } from 'vitest';
 import { LeaseGrantResponse, PutResponse, TxnResponse } from '../../../../src/api/gen/etcdserverpb.ts';
 import { KeyValue } from '../../../../src/api/gen/mvccpb.ts';
@@ -13,7 +14,7 @@ const put = (key: string, value = 'v', more: object = {}): RaftRequest => ({
   put: { key: bytes(key), value: bytes(value), ...more },
 });
 
-/** Key → value and lease of all keys. */
+/** Returns the value and lease of every key. */
 function content(m: MiniMember): Record<string, string> {
   const { kvs } = m.kv.range({ key: Buffer.of(0), end: emptyBytes, rev: 0, limit: 0, countOnly: false });
   return Object.fromEntries(
@@ -69,7 +70,7 @@ describe('Applier: Txn that bypassed validation', () => {
     const success = [first, ...between, { requestPut: { key: bytes('k'), ignoreValue: true } }];
     const result = m.apply({ txn: { success } });
     if (between.length === 0) {
-      // A real etcd panics here. It must not take effect in part either.
+      // etcd panics here. tsetcd must fail the transaction without applying any part of it.
       expect(result.error).toBe(errors.keyNotFound);
       expect(content(m)).toEqual({ k: 'kept' });
       expect(m.kv.currentRev).toBe(2);

@@ -1,4 +1,5 @@
-// A member without raft, disk and wire: requests are checked, encoded as entries, decoded and applied, and answers get their header.
+// A minimal member without raft, disk or network. It validates requests, encodes them as log entries, applies them, and
+// adds the response header.
 import { Auth, KV, Lease, Maintenance, methods, type MethodDef } from '../../../../src/api/gen/methods.ts';
 import {
   InternalRaftRequest,
@@ -36,7 +37,7 @@ import { readErrorStatusOrThrow } from '../../../../src/server/txn/revision-stat
 import { ModelBackend } from '../mvcc/model-backend.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
-/** Quick and open to view; hashes look like bcrypt's only in having a prefix. */
+/** A fast fake hasher, whose hash is the plain password after a bcrypt-style prefix. */
 export const plainHasher: PasswordHasher = {
   hash(password, cost, done) {
     done(undefined, `$2a$${cost}$${password}`);
@@ -45,7 +46,7 @@ export const plainHasher: PasswordHasher = {
     done(undefined, hash.replace(/^\$2a\$\d+\$/, '') === password);
   },
   close() {
-    // Nothing to end.
+    // The fake hasher holds no resources.
   },
 };
 
@@ -102,7 +103,7 @@ export class MiniMember {
     });
   }
 
-  /** Puts a request through "raft". */
+  /** Encodes a request as a log entry and applies it, as if raft had committed it. */
   apply(request: RaftRequest, info?: AuthInfo): ApplyResult {
     const header = info === undefined ? { ID: 1n } : { ID: 1n, username: info.username, authRevision: info.revision };
     const entry = InternalRaftRequest.encode({ ...request, header });
@@ -111,7 +112,7 @@ export class MiniMember {
     return result;
   }
 
-  /** One unary call. Undefined: not a call that this member knows; then it was only authorized. */
+  /** Serves a unary call. For an RPC that it does not implement, it only checks permissions, and returns undefined. */
   call(path: string, requestBytes: Uint8Array, metadata: Readonly<Record<string, string>> = {}): Answer | undefined {
     const method = mustExist(
       methods.find((m) => m.path === path),
@@ -151,7 +152,7 @@ export class MiniMember {
       case Lease.leaseTimeToLive.path:
         return this.#timeToLive(request as pb.LeaseTimeToLiveRequest);
       case Lease.leaseLeases.path: {
-        // So few are looked at and listed at once, which a service does in turns.
+        // The real service checks and lists leases in time slices. The tests have so few that one pass is enough.
         const listed = this.auth.enabled && this.auth.checkAdmin(info) !== undefined ? [...this.lessor.ids()] : [];
         const denied = listed.map((id) => this.auth.checkLease(info, id, false)).find((status) => status !== undefined);
         if (denied !== undefined) return refusal(denied);

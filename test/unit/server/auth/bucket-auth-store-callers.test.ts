@@ -1,4 +1,4 @@
-// Who a call is from, what becomes of tokens when users change, and which passwords are hashed at which cost.
+// Tests how the auth store identifies callers, invalidates tokens when users change, and hashes passwords.
 import { beforeEach, describe, expect, it } from 'vitest';
 import { AuthRoleGetResponse, InternalRaftRequest } from '../../../../src/api/gen/etcdserverpb.ts';
 import type { RaftRequest } from '../../../../src/api/proposal.ts';
@@ -178,7 +178,7 @@ describe('BucketAuthStore tokens', () => {
     expect(login('cert', 'late').error).toBe(errors.noPasswordUser);
     apply(store, { authUserChangePassword: { name: 'ann', password: '' } });
     expect(login('ann', '').error).toBe(errors.authFailed);
-    // An entry that came past the check.
+    // Apply an Authenticate entry directly, bypassing the password check.
     expect(
       store.apply(InternalRaftRequest.decode(InternalRaftRequest.encode({ authenticate: { name: 'cert' } }))).error,
     ).toBe(errors.authFailed);
@@ -207,7 +207,7 @@ it('the root user and its role cannot be removed while auth is enabled', () => {
     { authUserDelete: { name: 'root' } },
   ];
   for (const r of removals) expect(apply(store, r).error).toBe(errors.invalidAuthMgmt);
-  // Another user may lose that role.
+  // The root role can still be revoked from other users.
   apply(store, { authUserGrantRole: { user: 'ann', role: 'root' } });
   expect(apply(store, { authUserRevokeRole: { name: 'ann', role: 'root' } }).error).toBeUndefined();
   apply(store, { authDisable: {} });

@@ -1,4 +1,4 @@
-// Changes of users and roles: what each leaves, for whom, and that every one of them moves the auth revision by one.
+// Tests changes to users and roles, and that each one increments the auth revision.
 import { beforeEach, describe, expect, it } from 'vitest';
 import { User } from '../../../../src/api/gen/authpb.ts';
 import {
@@ -55,12 +55,12 @@ beforeEach(() => {
 });
 
 const apply = (r: RaftRequest): ApplyResult => store.apply(InternalRaftRequest.decode(InternalRaftRequest.encode(r)));
-/** Applies what must work, and moves the revision by one. */
+/** Applies a request, and expects it to succeed and increment the auth revision. */
 function change(r: RaftRequest): void {
   const before = store.revision;
   expect([apply(r).error, store.revision]).toEqual([undefined, before + 1]);
 }
-/** Applies what must not, and changes nothing. */
+/** Applies a request that must change nothing, and returns its error. */
 function refused(r: RaftRequest): Status | undefined {
   const before = store.revision;
   const { error } = apply(r);
@@ -177,7 +177,7 @@ describe('BucketAuthStore: logins and lease access', () => {
       errors.authFailed,
     ]);
     expect(reasons).toEqual(['no such user', 'wrong password', 'no such user']);
-    // What unknown users are compared with is made once.
+    // The dummy hash that is checked for unknown users is computed only once.
     expect(hashed).toHaveLength(1);
   });
 

@@ -1,4 +1,5 @@
-// What the auth recordings do not show: stale revisions, restart and snapshots, closed failures, who a call is from, secrets.
+// Tests auth cases that etcd's recordings do not show: stale revisions, restarts, snapshots, failing closed, caller
+// identity and secrets.
 import { describe, expect, it, vi } from 'vitest';
 import { InternalRaftRequest } from '../../../../src/api/gen/etcdserverpb.ts';
 import { User } from '../../../../src/api/gen/authpb.ts';
@@ -45,7 +46,7 @@ function apply(store: BucketAuthStore, request: RaftRequest): Status | undefined
   return store.apply(InternalRaftRequest.decode(InternalRaftRequest.encode(prepared))).error;
 }
 
-/** root and a user `u` with the role `r`, which may read and write [a, m). */
+/** Adds root, and a user `u` whose role `r` may read and write the range [a, m). */
 function withUsers(store: BucketAuthStore): BucketAuthStore {
   const steps: RaftRequest[] = [
     { authUserAdd: { name: 'root', password: 'rp' } },
@@ -70,7 +71,6 @@ describe('BucketAuthStore: auth revision', () => {
     apply(store, { authRoleAdd: { name: 'other' } });
     expect(store.check(info, put('a'))).toBe(errors.authOldRevision);
     expect(store.check({ ...info, revision: store.revision }, put('a'))).toBeUndefined();
-    // Root is no exception where keys are concerned.
     expect(store.check({ username: 'root', revision: 1 }, put('a'))).toBe(errors.authOldRevision);
   });
 
@@ -202,7 +202,7 @@ describe('auth state', () => {
     expect(again.revision).toBe(first.revision);
     const info: AuthInfo = { username: 'u', revision: first.revision };
     expect(again.check(info, put('a'))).toBeUndefined();
-    // Now as if a snapshot had replaced the buckets.
+    // Simulate a snapshot that replaces the auth buckets.
     const other = new ModelBackend();
     const member = withUsers(makeStore({ backend: other }));
     for (const [key] of other.entries('authRoles')) other.delete('authRoles', key);

@@ -1,4 +1,4 @@
-// How long wrong passwords hold up the next attempt, and whom they do not.
+// Tests how long failed logins delay further attempts, and which callers are affected.
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { LoginBackoff, queuedLoginsMax } from '../../../../src/server/auth/login-backoff.ts';
@@ -8,7 +8,7 @@ import { FakeClock } from '../../../support/fake-clock.ts';
 it('LoginBackoff doubles the delay after 10 failures, caps it, and resets after an idle minute', () => {
   const clock = new FakeClock({ startMs: 1000, defer: setImmediate });
   const line = new LoginBackoff(clock, new SeededRandom(1));
-  /** Milliseconds until a wrong password is looked at. */
+  /** Attempts a login with a wrong password, and returns how many milliseconds it was delayed. */
   const wrong = (from = '10.0.0.1:5', user = 'alice'): number => {
     const began = clock.mono();
     let went = -1;
@@ -20,10 +20,10 @@ it('LoginBackoff doubles the delay after 10 failures, caps it, and resets after 
     line.left(attempt, 'wrong');
     return went - began;
   };
-  // The first pause is taken before the eleventh attempt is known to be wrong; it holds up the next.
+  // The eleventh attempt is admitted immediately and starts the first delay, which affects the twelfth.
   expect(Array.from({ length: 11 }, () => wrong())).toEqual(Array.from({ length: 11 }, () => 0));
   expect(Array.from({ length: 6 }, () => wrong())).toEqual([25, 50, 100, 200, loginBackoffMsMax, loginBackoffMsMax]);
-  // Another port of the same address is the same; another address or user is not held up.
+  // The delay applies to other ports of the same address, but not to other addresses or users.
   expect(wrong('10.0.0.1:6')).toBe(loginBackoffMsMax);
   expect(wrong('10.0.0.2:5')).toBe(0);
   expect(wrong('10.0.0.1:7', 'bob')).toBe(0);
@@ -45,7 +45,7 @@ it('LoginBackoff admits callers with the fewest failures first and batches equal
       refuse: () => {},
     });
   for (let i = 0; i < 12; i++) line.left({ from: '10.0.0.1:1', user: 'a', password: '' }, 'wrong');
-  // The hasher has its hands full.
+  // Occupy all four slots for password checks.
   for (let i = 0; i < 4; i++) enter('10.0.0.9:1', 'busy', String(i));
   enter('10.0.0.1:2', 'a', 'x');
   enter('10.0.0.2:1', 'b', 'y');
@@ -57,7 +57,7 @@ it('LoginBackoff admits callers with the fewest failures first and batches equal
   expect(went).toEqual(['a x']);
 });
 
-/** A line whose attempts tell when they went. */
+/** Creates a LoginBackoff with helpers that record the admitted attempts in `went`. */
 function makeLine() {
   const clock = new FakeClock({ startMs: 1000, defer: setImmediate });
   const line = new LoginBackoff(clock, new SeededRandom(1));
@@ -79,7 +79,7 @@ function makeLine() {
   const fail = (from: string, times: number, user = 'u'): void => {
     for (let i = 0; i < times; i++) left(from, 'wrong', user);
   };
-  /** Four passwords at the hasher: all others wait. */
+  /** Occupies all four slots for password checks, so that further attempts are queued. */
   const busy = (): void => {
     for (let i = 0; i < 4; i++) enter('9.9.9.9:9', 'busy', String(i));
     went.length = 0;
@@ -126,7 +126,7 @@ it('LoginBackoff delays a queued login by about a second at most while failures 
   const entered = clock.mono();
   enter('1.1.1.1:2');
   left('9.9.9.9:9', 'right', 'busy', '0');
-  // Each wrong one beside it begins a new pause.
+  // Each further failure from the same address starts a new delay.
   while (went.length === 0) {
     clock.advance(50);
     fail('1.1.1.1:1', 1);
@@ -222,7 +222,7 @@ it('LoginBackoff keeps at most 4096 failure records and evicts the oldest', () =
   fail('1.1.1.1:1', 12);
   for (let i = 0; i < 1400; i++) fail(`2.2.${i >> 8}.${i & 255}:1`, 1);
   expect(line.remembered).toBe(4096);
-  // The first one's pause is forgotten with it.
+  // The first caller's record was evicted, so it is no longer delayed.
   for (let i = 0; i < 2; i++) {
     enter('1.1.1.1:1');
     line.left({ from: '1.1.1.1:1', user: 'u', password: 'p' }, 'wrong');
@@ -253,6 +253,6 @@ it('LoginBackoff does not evict the failure record of a caller that keeps failin
   enter('1.1.1.1:1', 'u', 'a');
   enter('1.1.1.1:1', 'u', 'b');
   enter('1.1.1.1:1', 'u', 'c');
-  // One timer wakes all who wait.
+  // All queued attempts share one timer.
   expect([went.length, clock.timers.size]).toEqual([1, 1]);
 });

@@ -1,4 +1,4 @@
-// What is remembered of right passwords, and for how many users.
+// Tests the cache of hints about recently accepted passwords, and its size limit.
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { RecentPasswordHints } from '../../../../src/server/auth/password-hints.ts';

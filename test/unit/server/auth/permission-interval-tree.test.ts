@@ -1,4 +1,5 @@
-// What etcd's own interval tree (pkg/adt 3.7.1) said of random grants: mostly of ranges that hold no key, where its answer depends on the tree's shape.
+// Tests permission checks against results recorded from etcd 3.7.1's interval tree (pkg/adt) for random grants. Most
+// cases are empty ranges, for which etcd's result depends on the shape of the tree.
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { Permission_Type } from '../../../../src/api/gen/authpb.ts';

@@ -1,4 +1,4 @@
-// What the grants of a user's roles allow together.
+// Tests how the grants of a user's roles combine into permissions.
 import { expect, it } from 'vitest';
 import { Permission_Type } from '../../../../src/api/gen/authpb.ts';
 import { bytesToLatin1, utf8Bytes } from '../../../../src/base/bytes.ts';

@@ -1,4 +1,4 @@
-// What each request asks of the auth store, and that the first refusal counts.
+// Tests which permission checks each request makes, and that the first denial decides the result.
 import { describe, expect, it } from 'vitest';
 import { errors, type Status } from '../../../../src/api/status.ts';
 import { bytesToLatin1, utf8Bytes } from '../../../../src/base/bytes.ts';
@@ -7,7 +7,7 @@ import { checkRequestPermissions, type PermissionChecker } from '../../../../src
 
 const info = { username: 'ann', revision: 3 };
 
-/** What is asked for a request, in order; the question named by `refuse` is denied. */
+/** Returns a request's permission checks in order. The check that `refuse` names is denied. */
 function asked(request: RaftRequest, refuse?: string): { questions: string[]; denied: Status | undefined } {
   const questions: string[] = [];
   const ask = (question: string): Status | undefined => {
@@ -61,7 +61,7 @@ describe('checkRequestPermissions: key requests', () => {
         'ann writes o',
       ],
     ],
-    // Whatever they lack reads as nothing.
+    // Missing fields are treated as empty.
     [
       'a txn with empty operations',
       { txn: { success: [{ requestPut: {} }, { requestRange: {} }, { requestDeleteRange: {} }] } },

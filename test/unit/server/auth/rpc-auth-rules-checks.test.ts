@@ -1,4 +1,4 @@
-// What the rules ask the auth store about single requests.
+// Tests which auth store checks the authorization rules make for each RPC.
 import { expect, it } from 'vitest';
 import {
   AlarmRequest,
@@ -40,7 +40,7 @@ it.each<[unknown, unknown, string[]]>([
   [Maintenance.alarm, AlarmRequest.create(), ['user']],
   [Maintenance.alarm, { ...AlarmRequest.create(), action: 1 }, ['admin']],
   [Watch.watch, { createRequest: { key: utf8Bytes('a'), rangeEnd: utf8Bytes('b') } }, ['reads "a" "b"']],
-  // The lowest key there is.
+  // An empty watch key is checked as the lowest possible key.
   [Watch.watch, { createRequest: { key: utf8Bytes(''), rangeEnd: utf8Bytes('b') } }, ['reads "\\u0000" "b"']],
   [Watch.watch, WatchRequest.create(), []],
   [KV.range, {}, ['range']],

@@ -43,7 +43,7 @@ describe('RPC authorization rules', () => {
       };
       const outcome = authorizeRpc({ auth }, m, undefined, request);
       if (need === 'open' || need === 'inner') expect(outcome, m.path).toBeUndefined();
-      // A txn without operations touches nothing; asking for the user named '' is what nobody may ask for itself.
+      // Two empty requests need no permission: a Txn has no keys, and UserGet asks for the caller's own name, ''.
       else if (/Txn|UserGet/.test(m.path)) continue;
       else expect(outcome, m.path).toBe(errors.userEmpty);
     }

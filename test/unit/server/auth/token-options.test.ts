@@ -1,4 +1,4 @@
-// The value of --auth-token: times as Go writes them, and the files that keys come from.
+// Tests the options of --auth-token, including Go-style durations and key files.
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { createTokenProvider } from '../../../../src/server/auth/create-token-provider.ts';
@@ -64,7 +64,7 @@ it('SimpleTokenProvider expires tokens one TTL after their last use and sweeps i
   clock.advance(9999);
   expect(tokens.info(used!, 1)?.username).toBe('a');
   clock.advance(2);
-  // Swept once a second at most.
+  // Expired tokens are removed at most once per second.
   clock.advance(1000);
   expect(tokens.size).toBe(1);
   expect(tokens.info(idle!, 1)).toBeUndefined();

@@ -54,7 +54,7 @@ describe('simple tokens', () => {
     const expected = (rounds * 16) / 52;
     let chi = 0;
     for (const n of counts.values()) chi += (n - expected) ** 2 / expected;
-    // 51 degrees of freedom, p = 0.001.
+    // This is the chi-squared critical value for 51 degrees of freedom at p = 0.001.
     expect(chi).toBeLessThan(87);
   });
 
@@ -284,7 +284,7 @@ describe('JwtTokenProvider', () => {
     expect(bad('RS256', Buffer.from('no key'))).toThrow(AuthTokenOptionsError);
     expect(bad('HS256', undefined, Buffer.alloc(0))).toThrow('auth: missing key data');
     expect(bad('RS256', Buffer.alloc(0), Buffer.alloc(0))).toThrow('auth: missing key data');
-    // An empty file is as none.
+    // An empty key file is treated as absent.
     expect(bad('RS256', Buffer.alloc(0), keysOf('RS256').privateKey)).not.toThrow();
     expect(bad('RS256', keysOf('RS256').publicKey, Buffer.alloc(0))).not.toThrow();
   });

@@ -5,7 +5,7 @@ import { FaultyDisk } from '../../../support/faulty-disk.ts';
 
 const megabyte = 1024 * 1024;
 
-/** A disk that tells what was written, synced, opened and closed. */
+/** Creates a disk that records writes, syncs and open files. */
 function watched(): { disk: FaultyDisk; writes: string[]; open: Set<object>; synced: string[] } {
   const disk = new FaultyDisk({ defer: (fn) => fn() });
   const [writes, synced, open] = [[] as string[], [] as string[], new Set<object>()];

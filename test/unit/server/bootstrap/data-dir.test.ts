@@ -1,4 +1,4 @@
-// Whose directory it is, and what must not be in it.
+// Tests resolving the paths of a data directory, and the checks when it is opened.
 import { beforeEach, describe, expect, it } from 'vitest';
 import { type Log, silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';

@@ -1,4 +1,5 @@
-// What an orderly stop leaves for etcd, and what a start makes of it: also when somebody wrote into it, and after a crash at any step.
+// Tests the database file that a graceful shutdown exports for etcd, and how the next start handles it, including after
+// an external write or a crash at any step.
 // @module-tag windows-disk
 import { describe, expect, it } from 'vitest';
 import { type Disk, DiskError } from '../../../../src/base/disk.ts';
@@ -74,7 +75,7 @@ function change(disk: Disk, at: number): void {
   file.close();
 }
 
-/** The disk as a crash would leave it in front of the `n`-th change of a name. */
+/** A disk that simulates a crash after a set number (`left`) of changes to file names. */
 class CrashingDisk extends MemoryDisk {
   left = Infinity;
 
@@ -163,7 +164,7 @@ describe('reconcileDatabaseFile', () => {
       'changed',
       ['db', 'db.exported'],
     ],
-    // Else the next stop that is cut off would bring it back.
+    // Otherwise, a later interrupted shutdown would bring the stale file back.
     [
       'deletes the source file of a completed import',
       { 'db/s': store, 'db.adopted': other },
@@ -298,7 +299,7 @@ describe('the bbolt export (snap/db)', () => {
     const disk = new MemoryDisk(clock);
     await newStore(disk, storeDir);
     await stop(disk);
-    // A transaction of bbolt changes a meta page.
+    // Every bbolt write transaction changes a meta page.
     change(disk, 100);
     expect(reconcileDatabaseFile(disk, snapDir)).toBe('changed');
     change(disk, 100);

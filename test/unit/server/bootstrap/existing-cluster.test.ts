@@ -1,4 +1,4 @@
-// What a member with an empty directory is told by the cluster that it joins, and whether its configuration fits it.
+// Tests how a member without data joins an existing cluster, and validates its configuration against that cluster.
 import type { RemoteClusterSource } from '../../../../src/server/membership/remote-cluster.ts';
 import { describe, expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
@@ -30,19 +30,19 @@ interface There {
   readonly cluster?: string;
   readonly downgrading?: boolean;
   readonly clusterId?: bigint;
-  /** Whether the others have had a leader, or come from a backup. */
+  /** Whether the cluster has had a leader, unlike one that was only restored from a backup. */
   readonly hasBegun?: boolean;
-  /** Number of questions for the members that get no answer at first. */
+  /** The number of initial member list requests that get no response. */
   readonly silent?: number;
-  /** Who was asked for the members. */
+  /** Collects the peer URLs that were asked for the member list. */
   readonly asked?: string[][];
-  /** Peer URLs at which nobody answers. */
+  /** The peer URLs that are unreachable. */
   readonly gone?: readonly string[];
   /** False when the others have no leader. */
   readonly serves?: boolean;
 }
 
-/** The start of member b. */
+/** Bootstraps member b against the cluster that `there` describes. */
 async function join(there: There = {}, args: readonly string[] = [], resolve?: HostResolver): Promise<BootstrapResult> {
   const disk = new MemoryDisk(clock);
   const paths = resolveDataDirPaths({ dataDir: 'data', walDir: '' });
@@ -109,7 +109,7 @@ describe('a member joining an existing cluster', () => {
         'etcdctl member remove b; etcdctl member add b --peer-urls=http://10.0.0.2:2380',
       ),
     );
-    // Of a cluster that was restored with its names, and never started.
+    // A named member may join if the cluster was restored from a backup and has never started.
     expect(await join({ members: [a, { ...b, name: 'b' }] })).toMatchObject({ memberId: 0xbn });
   });
 

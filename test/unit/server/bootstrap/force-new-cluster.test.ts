@@ -1,4 +1,5 @@
-// `--force-new-cluster`: which entries leave this member alone, whoever was there and whatever was on its way.
+// Tests the entries that `--force-new-cluster` appends to remove all other members, including those of unapplied
+// changes.
 import { describe, expect, it } from 'vitest';
 import { ConfChangeCodec } from '../../../../src/api/gen/raftpb.ts';
 import { type ConfChange, ConfChangeType, type Entry, EntryType, type HardState } from '../../../../src/raft/types.ts';
@@ -26,7 +27,7 @@ const change = (type: number, member: ClusterMember, isPromote = false): Partial
   context: type === T.ConfChangeRemoveNode ? new Uint8Array(0) : encodeMemberContext({ member, isPromote }),
 });
 
-/** What is put behind entries 11, 12, … of which the store has applied the first `applied`. */
+/** Returns the plan for a log that has `changes` at indexes 11, 12, …, of which the first `applied` are applied. */
 function sole(
   members: readonly ClusterMember[],
   changes: readonly Partial<ConfChange>[] = [],
@@ -112,7 +113,7 @@ describe('planForceNewCluster with unapplied ConfChanges', () => {
       ['remove 2'],
     ],
     [
-      // The URL is free again only for who knows of the move.
+      // The addition is valid only if the planner takes the preceding URL update into account.
       'update a member’s URL and add another at the old URL',
       [memberOf(1n), memberOf(2n)],
       [

@@ -23,7 +23,7 @@ export interface LogLine {
   readonly fields: Readonly<Record<string, unknown>>;
 }
 
-/** A log that keeps what it is told. */
+/** Creates a logger that collects its lines in an array. */
 export function recordingLog(): { readonly log: Log; readonly lines: LogLine[] } {
   const lines: LogLine[] = [];
   const at =
@@ -57,7 +57,7 @@ export function configFromArgs(args: readonly string[] = []): ServerConfig {
   return buildServerConfig(readServerOptions({ argv, env: {}, readFile: noFiles, parseYaml: noFiles })).config;
 }
 
-/** Resolves once the member serves; rejects with what refuses the start. */
+/** Starts a member on the disk. Resolves once it is serving, or rejects with the start-up error. */
 export async function startOn(
   disk: Disk,
   options: { readonly args?: readonly string[]; readonly log?: Log } & Partial<

@@ -1,4 +1,5 @@
-// A directory that cannot be renamed is copied and removed: after a crash at any step one of the two is whole, and nobody takes the rest of the other for one.
+// Tests moving a directory by copying when it cannot be renamed. After a crash at any step, one copy must be complete,
+// and a partial copy must never be mistaken for it.
 // @module-tag windows-disk
 import { expect, it } from 'vitest';
 import { DiskError } from '../../../../src/base/disk.ts';

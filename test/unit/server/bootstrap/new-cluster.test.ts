@@ -1,4 +1,4 @@
-// The first entries of a new cluster are the same on each of its members; one that joins asks each of the others, and no longer than it must.
+// Tests that all members of a new cluster compute the same initial entries, and how a joining member queries its peers.
 import { describe, expect, it } from 'vitest';
 import { ConfChangeCodec } from '../../../../src/api/gen/raftpb.ts';
 import { silentLog } from '../../../../src/base/log.ts';

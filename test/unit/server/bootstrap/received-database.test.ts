@@ -1,4 +1,5 @@
-// The store is replaced by a received database: a crash at any disk operation leaves the old state or the new one.
+// Tests replacing the store with a received database. A crash at any disk operation must leave the old or the new
+// state.
 // @module-tag windows-disk
 import { describe, expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
@@ -115,7 +116,7 @@ async function oldLife(database: Buffer, seed: number, kind: Kind = 'a file'): P
   return { clock, disk, old };
 }
 
-/** Installs until it is done or the machine goes down. */
+/** Runs the installation until it finishes or the simulated machine crashes. */
 async function install(
   { clock, disk }: Life,
   watch: (former: LogBackend) => void = () => undefined,
@@ -156,7 +157,7 @@ async function install(
   return next;
 }
 
-/** What a life that has crashed still had planned. */
+/** Runs the callbacks that the crashed process had still scheduled. */
 async function lastWords(clock: FakeClock): Promise<void> {
   for (;;) {
     try {
@@ -238,12 +239,13 @@ describe('installReceivedDatabase', () => {
           const there = open(life.disk, life.clock, backendDir);
           const content = contentOf(there);
           const reached = there.consistentIndex;
-          // Old, none (the next start builds it from the file), or new.
+          // The store is the old one (index 7), the new one (20), or empty (0), in which case the next start rebuilds
+          // it from the file.
           if (reached === 7) expect(content).toBe(life.old);
           else expect([0, 20]).toContain(reached);
           there.abandon();
           await lastWords(life.clock);
-          // A start does not ask for the store again, which has only moved.
+          // A received store that has already been moved into place is not installed again at start-up.
           if (kind === 'a store' && reached === 20) continue;
           const again = await install(life);
           expect(again?.consistentIndex).toBe(20);

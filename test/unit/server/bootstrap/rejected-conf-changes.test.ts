@@ -1,4 +1,4 @@
-// Configuration changes that were committed and then refused leave nobody behind who votes: not after a store was taken over, nor after any start.
+// Tests that ConfChanges that were committed but rejected on apply add no voter, whether after an import or a restart.
 import { describe, expect, it } from 'vitest';
 import { rpc } from '../../../../src/client/index.ts';
 import { silentLog } from '../../../../src/base/log.ts';
@@ -13,7 +13,7 @@ import { clock, recordingLog, type Member, startOn } from './harness.ts';
 const key = Buffer.from('k');
 const peerUrl = 'http://localhost:2380';
 
-/** One voter and one learner are members; everything else here is refused when it is applied. */
+/** Adds a learner to the single voter, and proposes further changes that are rejected when applied. */
 async function refusals(member: Member): Promise<void> {
   const { client } = member;
   const add = (url: string, isLearner: boolean): Promise<unknown> =>
@@ -45,7 +45,7 @@ describe('committed but rejected ConfChanges', () => {
     await first.stop();
     expect(isPlaceholderPath(disk, 'data/member/snap/db')).toBe(false);
     const tool = toolContext(disk);
-    // Another program's write: the file counts from now on.
+    // Modify the bbolt file with an offline tool, so that the next start imports it.
     if (version === '3.7') await defragDataDir(tool, 'data');
     else await migrateStorageVersion(tool, { dataDir: 'data', target: { major: 3, minor: 5 }, force: false });
     await migrateFromEtcd(tool, { dataDir: 'data', walDir: '', to: 'moved', toWalDir: '' });
@@ -96,7 +96,7 @@ describe('--force-new-cluster', () => {
     const disk = new MemoryDisk(clock);
     const first = await startOn(disk, { args });
     await refusals(first);
-    // The changes are in the log, and not in the store.
+    // Copy the files while the changes are in the WAL but not yet in the store.
     const files = [...copyOf(disk, 'data')];
     await first.stop();
     const crashed = new MemoryDisk(clock);

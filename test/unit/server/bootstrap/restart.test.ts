@@ -1,4 +1,5 @@
-// A start on what a former life has left: log, snapshot and store have to be of one member that may go on, or the start is refused.
+// Tests restarting from existing data. The start fails unless the WAL, snapshot and store belong to the same valid
+// member.
 import { describe, expect, it } from 'vitest';
 import { Metadata } from '../../../../src/api/gen/etcdserverpb.ts';
 import { ConfChangeCodec } from '../../../../src/api/gen/raftpb.ts';
@@ -44,9 +45,9 @@ interface Former {
   readonly ids?: { readonly NodeID: bigint; readonly ClusterID: bigint };
   readonly entries?: readonly Entry[];
   readonly hardState?: HardState;
-  /** What is in a log without entries. */
+  /** The HardState of a WAL that has no entries. */
   readonly vote?: HardState;
-  /** A raft snapshot that the log knows. */
+  /** A raft snapshot that is recorded in the WAL. */
   readonly snapshot?: SnapshotMetadata;
   readonly store?: (backend: LogBackend) => void;
 }
@@ -55,7 +56,7 @@ class Directory {
   readonly disk = new FaultyDisk(clock);
   readonly installed: SnapshotMetadata[] = [];
   readonly warnings: string[] = [];
-  /** Whether all that the newest start wrote into the log was synced when it was done. */
+  /** Whether the latest start synced all of its WAL writes before it returned. */
   durable = true;
 
   constructor() {
@@ -261,7 +262,7 @@ describe('restart validation', () => {
     ],
   ])('fails and releases the WAL lock %s', async (_, former, message) => {
     const directory = await left(former);
-    // Who mends it must not find the log locked.
+    // The second attempt must fail with the same error, not because the WAL is still locked.
     for (let i = 0; i < 2; i++) await expect(directory.start()).rejects.toThrow(message);
   });
 
@@ -316,7 +317,7 @@ describe('a bootstrap interrupted before the first entry', () => {
     const again = await directory.start();
     expect(again.raftInitial).toEqual(fresh.raftInitial);
     expect([again.raftInitial.entries.length, directory.durable]).toEqual([1, true]);
-    // The entries are in the log before anybody hears of them.
+    // The initial entries were written to the WAL before any peer could receive them.
     const { entries } = (await directory.start()).raftInitial;
     expect(entries.map((e) => Buffer.from(e.Data))).toEqual(fresh.raftInitial.entries.map((e) => e.Data));
   });

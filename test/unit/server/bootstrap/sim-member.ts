@@ -10,11 +10,11 @@ import { FakeClock, whileAlive } from '../../../support/fake-clock.ts';
 import { configFromArgs } from './harness.ts';
 import type { RunningServer } from '../../../../src/server/server-types.ts';
 
-/** A disk as overlayfs shows it: directories that came with the image cannot be renamed. */
+/** Simulates overlayfs, on which directories from the container image cannot be renamed. */
 export class ImageDisk extends SimDisk {
   readonly #image = new Set<string>();
 
-  /** What is there now came with the image. */
+  /** Marks the existing directories under `path` as part of the image. */
   freeze(path: string): void {
     if (this.stat(path)?.isDirectory !== true) return;
     this.#image.add(path);
@@ -57,7 +57,7 @@ export class SimMember {
     this.disk = new ImageDisk({ clock: this.clock, random: new SeededRandom(seed) });
   }
 
-  /** False when the machine went down before the member served. @throws what refuses the start */
+  /** Starts the member. Returns false if the machine crashes before it serves, and throws if the start is rejected. */
   async start(options: { readonly args?: readonly string[]; readonly log?: Log } = {}): Promise<boolean> {
     const { disk } = this;
     const { epoch } = disk;
@@ -88,7 +88,7 @@ export class SimMember {
     return server !== undefined;
   }
 
-  /** Resolves when it was acknowledged. */
+  /** Resolves once the put is acknowledged. */
   async put(key: string, value: string): Promise<void> {
     await this.#until(() => (this.#client as Client).put(Buffer.from(key), Buffer.from(value)));
   }
@@ -97,7 +97,7 @@ export class SimMember {
     return await this.#until(() => (this.#client as Client).getText(Buffer.from(key)));
   }
 
-  /** False when the machine went down in it. */
+  /** Stops the member. Returns false if the machine crashes during the shutdown. */
   async stop(): Promise<boolean> {
     const server = this.#server as RunningServer;
     this.#client?.close();
@@ -105,7 +105,7 @@ export class SimMember {
     return (await this.#until(() => server.stop().then(() => true))) === true;
   }
 
-  /** Runs the clock until this is done; undefined when the machine went down first. */
+  /** Advances the clock until `work` finishes. Returns undefined if the machine crashes first. */
   async #until<T>(work: () => Promise<T>): Promise<T | undefined> {
     const { disk, clock } = this;
     const { epoch } = disk;
@@ -115,7 +115,7 @@ export class SimMember {
       (error: unknown) => (outcome = { error }),
     );
     for (let turns = 1; outcome === undefined && disk.epoch === epoch; turns++) {
-      // Modules that are loaded when they are needed come in turns of the real event loop.
+      // Lazily imported modules need the real event loop to load.
       if (turns % 64 === 0) await new Promise((resolve) => setImmediate(resolve));
       for (let i = 0; i < 4; i++) await Promise.resolve();
       try {
@@ -124,7 +124,7 @@ export class SimMember {
         if (!(error instanceof SimCrash)) throw error;
       }
     }
-    // What the old life had under way ends here.
+    // Let the member's pending promise callbacks finish.
     for (let i = 0; i < 20; i++) await Promise.resolve();
     if (disk.epoch !== epoch || outcome === undefined) return undefined;
     if ('error' in outcome) throw outcome.error;

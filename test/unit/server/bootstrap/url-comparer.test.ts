@@ -1,4 +1,4 @@
-// Peer URLs that are spelled in two ways, and what is said of those that lead elsewhere.
+// Tests comparing peer URLs that name the same address differently, and the errors for URLs that do not match.
 import { beforeEach, describe, expect, it } from 'vitest';
 import { findInitialClusterProblem } from '../../../../src/server/bootstrap/initial-cluster.ts';
 import { PeerUrlComparer } from '../../../../src/server/bootstrap/url-comparer.ts';
@@ -22,7 +22,7 @@ beforeEach(() => {
   });
 });
 
-/** Lets the clock go on while somebody waits for a name. */
+/** Advances the fake clock until the promise settles. */
 async function wait<T>(promise: Promise<T>): Promise<T> {
   let done = false;
   const over = promise.finally(() => (done = true));

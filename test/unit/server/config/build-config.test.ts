@@ -1,4 +1,4 @@
-// What becomes of single values: which mean the default, where the limits lie, and what is allowed and remarked on.
+// Tests how buildServerConfig handles individual flag values: defaults, limits and start-up notices.
 import { describe, expect, it } from 'vitest';
 import { buildServerConfig, type ServerConfigResult } from '../../../../src/server/config/build-config.ts';
 import { parseZapLogLevel } from '../../../../src/server/config/verify-flags.ts';

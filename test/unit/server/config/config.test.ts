@@ -1,4 +1,4 @@
-// Flags, environment and config file as etcd takes them, with etcd's words for what it refuses.
+// Tests that server flags, environment variables and config files are handled as in etcd, with etcd's error messages.
 import { describe, expect, it } from 'vitest';
 import { buildServerConfig } from '../../../../src/server/config/build-config.ts';
 import { serverFlagTable } from '../../../../src/server/config/flag-table.ts';
@@ -172,7 +172,8 @@ describe('server configuration', () => {
       { level: 'info', message: 'detected default host for advertise', fields: { host: '192.0.2.2' } },
     ]);
     expect(at('fd00::2', ...everywhere, clients).config.initialAdvertisePeerUrls).toEqual(['http://[fd00::2]:31946']);
-    // Who says what to advertise, listens on one address or has no network of its own keeps the default.
+    // The host's address is not used if the URLs are explicit, the member listens on one address, or the host has no
+    // network.
     const told = at(
       '192.0.2.2',
       ...everywhere,
@@ -294,7 +295,7 @@ describe('--config-file', () => {
         'snapshot-count: 20_000',
         'metrics: basic',
         'metrics: extensive',
-        // Texts all the same, though YAML 1.1 has them for a number and a date.
+        // These values stay strings, although YAML 1.1 would read them as a number and a date.
         'initial-cluster-token: 1:20',
         'name: 2001-12-14',
       ].join('\n'),

@@ -1,9 +1,9 @@
-// The flags by name: etcd's, as one of its releases had them, and those of this program alone.
+// Tests that the server's flag table has all flags of an etcd release, plus tsetcd's own.
 import { describe, expect, it } from 'vitest';
 import { surfaceTable } from '../../../conformance/surface/surface-table.ts';
 import { featureGates, serverFlagTable } from '../../../../src/server/config/flag-table.ts';
 
-/** Of this program alone: name, kind and default. */
+/** The flags that only tsetcd has, as [name, type, default]. */
 const own = [
   ['join', 'strings', ''],
   ['join-user', 'string', ''],

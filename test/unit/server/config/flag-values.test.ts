@@ -1,4 +1,4 @@
-// Texts as Go's strconv, time and net/url take them, or refuse them, in their words.
+// Tests that flag values are parsed as by Go's strconv, time and net/url packages, with the same error messages.
 import { describe, expect, it } from 'vitest';
 import { parseGoBool } from '../../../../src/base/text/strconv.ts';
 import { type ServerFlagDef, serverFlagTable } from '../../../../src/server/config/flag-table.ts';
@@ -130,7 +130,7 @@ it.each([
   const found = outcome(() => parse('advertise-client-urls', text));
   if (bad === undefined) expect(found).toEqual([text]);
   else expect(found).toBe(`refused: parse ${JSON.stringify(text.split(', ').at(-1))}: invalid URL escape ${bad}`);
-  // Nobody else has to read where a member listens.
+  // Listen URLs are exempt, since no other program has to parse them.
   expect(String(outcome(() => parse('listen-client-urls', text)))).not.toContain('escape');
 });
 

@@ -1,4 +1,4 @@
-// Caches and buffers follow the memory limit, unless a flag says otherwise.
+// Tests that cache and buffer sizes are derived from the memory limit, unless a flag sets them.
 import { expect, it } from 'vitest';
 import { collectGarbageOnBufferGrowth } from '../../../../src/host/heap.ts';
 import { buildServerConfig, type ServerConfigResult } from '../../../../src/server/config/build-config.ts';

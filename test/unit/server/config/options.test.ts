@@ -1,4 +1,4 @@
-// Where a value comes from: the command line, else the environment; or a file alone.
+// Tests the precedence of server options: the command line, then the environment. A config file replaces both.
 import { describe, expect, it } from 'vitest';
 import { ConfigError } from '../../../../src/server/config/config-error.ts';
 import { type RawServerOptions, readServerOptions } from '../../../../src/server/config/options.ts';
@@ -6,7 +6,7 @@ import { type RawServerOptions, readServerOptions } from '../../../../src/server
 interface Given {
   readonly argv?: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
-  /** What the file holds, as plain values. */
+  /** The parsed content of the config file. */
   readonly file?: unknown;
 }
 
@@ -66,7 +66,8 @@ describe('readServerOptions: config file', () => {
     expect([options.values.get('cert-file'), options.values.get('peer-crl-file')]).toEqual(['c', 'z']);
   });
 
-  // The JSON tags of `Config`, `configJSON`, `securityConfig`, `SocketOpts`, `DiscoveryConfig` and `ConfigSpec` in etcd 3.7 that no flag has.
+  // Config file keys that match no flag name. They are the JSON tags of etcd 3.7's `Config`, `configJSON`,
+  // `securityConfig`, `SocketOpts`, `DiscoveryConfig` and `ConfigSpec`.
   it.each([
     ['client-transport-security.allowed-cn', ['root'], 'client-cert-allowed-cn'],
     ['client-transport-security.skip-client-san-verification', true, 'client-skip-client-san-verification'],

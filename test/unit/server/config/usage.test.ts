@@ -1,4 +1,4 @@
-// What --help and --version say, under either name of the program.
+// Tests the server's --help and --version output when it is invoked as `tsetcd` and as `etcd`.
 import { expect, it } from 'vitest';
 import { etcdServerVersion } from '../../../../src/base/version.ts';
 import { featureGates, serverFlagTable } from '../../../../src/server/config/flag-table.ts';

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import type { Entry } from '../../../../src/raft/types.ts';
 import { ApplyBacklog } from '../../../../src/server/consensus/apply-backlog.ts';
 
-/** An entry of ten bytes for each of its index. */
+/** Creates an entry whose size in bytes is ten times its index. */
 const entry = (Index: number): Entry => ({ Type: 0, Term: 1, Index, Data: new Uint8Array(10 * Index) });
 
 it('ApplyBacklog counts the bytes of committed, unapplied entries per log batch', () => {

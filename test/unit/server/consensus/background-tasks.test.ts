@@ -1,4 +1,5 @@
-// What a member proposes on its own account, and what it must not: in another's term, twice, or after its stop.
+// Tests the proposals that a member makes by itself, and that it makes none twice, in another leader's term, or after
+// stopping.
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { InternalRaftRequest } from '../../../../src/api/gen/etcdserverpb.ts';
 import type { ApplyResult, AuthInfo, ProposalCallback } from '../../../../src/api/proposal.ts';
@@ -22,7 +23,7 @@ interface Proposed {
 const applied: ApplyResult = { error: undefined, rev: 1, body: [], whenCompacted: undefined };
 const root: AuthInfo = { username: 'root', revision: 3 };
 
-/** All that a member has, as these duties see it. */
+/** A fake member with everything that the background tasks depend on. */
 class Bench {
   readonly clock = new FakeClock();
   readonly proposed: Proposed[] = [];
@@ -36,11 +37,11 @@ class Bench {
     members: () => this.members,
   };
   versions = new Map([[2n, { server: '3.7.4', cluster: '3.7.0' }]]);
-  /** Who waits for the versions of the others; undefined: they answer at once. */
+  /** The pending requests for the peers' versions. If undefined, the peers respond immediately. */
   asked: (() => void)[] | undefined;
   storageVersion: string | undefined;
   snapshots = 0;
-  /** Leases that have ended, and those renewed since. */
+  /** The expired leases. `renewed` holds those that were renewed after they became due. */
   due: bigint[] = [];
   readonly renewed = new Set<bigint>();
   readonly gone = new Set<bigint>();
@@ -339,7 +340,7 @@ describe('expired leases', () => {
     bench.renewed.add(18n);
     bench.answer();
     expect(revoked().at(-1)).toBe(19n);
-    // One that fails is found again at the next look, and holds up no other.
+    // A failed revoke does not block the others. The next expiry check will find its lease again.
     bench.answer(errors.timeout);
     expect(revoked().at(-1)).toBe(20n);
     while (bench.proposed.length > 0) bench.answer();

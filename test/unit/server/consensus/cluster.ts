@@ -123,7 +123,7 @@ export class TestCluster {
     await starting;
   }
 
-  /** The store as a file on the receiver's disk, then the message. */
+  /** Writes the store as a file on the receiver's disk, then delivers the snapshot message. */
   async #sendSnapshot(from: string, message: Message, view: BackendView): Promise<void> {
     const to = this.#nameOf(message.to);
     const reachable = this.#reachable(from, message.to);

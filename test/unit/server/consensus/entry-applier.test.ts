@@ -1,4 +1,4 @@
-// One committed entry: whose answer it is, what is left out, and what follows from a full store.
+// Tests applying one committed entry: which caller gets the result, which entries are skipped, and a full store.
 import { beforeEach, describe, expect, it, vi } from 'vitest';
 import {
   DeleteRangeRequest,
@@ -22,24 +22,24 @@ let log: Uint8Array[];
 let raft: { state: StateType; lead: bigint; term: number };
 let alarms: number;
 let outcome: ApplyResult | undefined;
-/** Keys of the puts that took effect, or the kind of another request. */
+/** The applied requests: the key for a put, and the request type otherwise. */
 let effects: string[];
 let answers: (Status | ApplyResult | undefined)[];
 let proposals: ProposalTracker;
 let applier: EntryApplier;
 let cluster: { version: string | undefined };
 let mustWait: boolean;
-/** What the log says, with its fields. */
+/** The logged messages and their fields. */
 let lines: (LogFields & { readonly message: string })[];
-/** Entries as they are measured: key or kind, and what they took. */
+/** The measured apply times, as [key or request type, milliseconds]. */
 let measured: [string, number][];
-/** How far an entry that takes long has come. */
+/** Tells a long-running entry whether its time slice is over. */
 let pace: { isOver(): boolean };
 
 const done = (error?: Status): ApplyResult => ({ error, rev: 2, body: [], whenCompacted: undefined });
 const completion: ProposalCallback = { complete: (error, result) => answers.push(error ?? result) };
 const entryOf = (Data: Uint8Array): Entry => ({ Type: 0, Term: 2, Index: 5, Data });
-/** An entry of another member. */
+/** Creates an entry that another member proposed. */
 const foreign = (request: object): Entry =>
   entryOf(InternalRaftRequest.encode({ header: { ID: 2n << 48n, username: '', authRevision: 0 }, ...request }));
 const keyOf = (request: InternalRaftRequest): string => {
@@ -49,7 +49,7 @@ const keyOf = (request: InternalRaftRequest): string => {
     : Buffer.from(key).toString();
 };
 
-/** The times in the requests that were applied. */
+/** The timestamps of the applied requests. */
 let times: (number | undefined)[];
 
 beforeEach(() => {
@@ -121,7 +121,7 @@ describe('EntryApplier', () => {
     expect(applier.apply(entryOf(log[0] as Uint8Array), Infinity)).toBe(true);
     expect(answers).toEqual([]);
     expect([applier.answer(), applier.answer(), answers]).toEqual([true, false, [outcome]]);
-    // The other comes from the next leader: equal bytes in other memory.
+    // The second entry arrives from the new leader, so it has the same bytes in a different buffer.
     proposals.leadershipLost();
     applier.apply(entryOf(Uint8Array.from(log[1] as Uint8Array)), Infinity);
     expect([applier.answer(), effects, answers.length, proposals.pending]).toEqual([true, ['a', 'b'], 2, 0]);
@@ -175,7 +175,7 @@ describe('EntryApplier', () => {
     outcome = done();
     expect([applier.apply(entry, 5), applier.answer(), effects]).toEqual([true, true, ['long']]);
     expect(answers).toEqual([outcome]);
-    // The next one begins anew, and has no answer of the one before.
+    // The next entry must not inherit the long entry's state or result.
     applier.apply(foreign({ put: { key: Buffer.from('next') } }), 5);
     expect([applier.answer(), effects]).toEqual([false, ['long', 'next']]);
   });
@@ -188,7 +188,7 @@ describe('EntryApplier', () => {
     }
     expect([applier.slow, applier.beganMs]).toEqual([1, 201]);
     expect(measured.map(([, ms]) => ms)).toEqual([100, 101, 50]);
-    // The next one begins with its slice, not with the end of the one before.
+    // The next entry is timed from the start of its time slice, not from the end of the previous entry.
     now = 1000;
     applier.beginApplySlice(990);
     applier.apply(foreign({ put: { key: Buffer.from('x') } }), Infinity);

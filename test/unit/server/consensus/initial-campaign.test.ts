@@ -1,4 +1,4 @@
-// How soon a member that was started campaigns: alone at once, with others once one of them can be talked to.
+// Tests when a member campaigns after start-up: immediately as the sole voter, and otherwise once a peer is connected.
 import { describe, expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
 import { InitialCampaign, type InitialCampaignOptions } from '../../../../src/server/consensus/initial-campaign.ts';
@@ -61,7 +61,7 @@ describe('InitialCampaign for a sole voter', () => {
   it('campaigns immediately at startup', () => {
     const { ticks, campaigns, wakes, clock } = new Bench({ members: 1, soleVoter: true }).start();
     expect([ticks, campaigns, wakes]).toEqual([9, 1, 1]);
-    // It looks for nobody else.
+    // No timer is left polling for peers.
     expect(clock.step()).toBe(false);
   });
 
@@ -74,7 +74,7 @@ describe('InitialCampaign for a sole voter', () => {
     bench.election.votersChanged();
     expect(bench.campaigns).toBe(0);
     expect(bench.runFor(0).campaigns).toBe(1);
-    // Once: a later change is no reason to campaign.
+    // A later configuration change starts no second campaign.
     bench.election.votersChanged();
     expect(bench.runFor(0).campaigns).toBe(1);
     expect(new Bench({ members: 1, soleVoter: true, lead: 2n }).start().campaigns).toBe(0);

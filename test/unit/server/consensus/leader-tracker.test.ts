@@ -1,4 +1,4 @@
-// Who waits for a leader, and who is told that there has been none for too long.
+// Tests waiting for a leader, and the notification that there has been no leader for too long.
 import { beforeEach, describe, expect, it } from 'vitest';
 import { StateType } from '../../../../src/raft/machine.ts';
 import { LeaderTracker } from '../../../../src/server/consensus/leader-tracker.ts';
@@ -31,7 +31,7 @@ describe('LeaderTracker.wait', () => {
     expect(follow(2n)).toBe(true);
     leadership.wait(500, (lead) => reported.push(lead));
     expect(reported).toEqual([2n, 2n]);
-    // Neither comes again with the time that it had, nor with the next leader.
+    // Neither callback runs again at its timeout or when the leader changes.
     runFor(600);
     follow(3n);
     expect(reported).toEqual([2n, 2n]);
@@ -65,7 +65,7 @@ describe('LeaderTracker.onLost', () => {
     const keep = leadership.onLost(() => reported.push('gone before'));
     keep();
     runFor(2 * electionMs);
-    // One that is found between two checks begins the count anew.
+    // Finding a leader resets the count of failed checks.
     follow(2n);
     runFor(electionMs);
     follow(0n);
@@ -75,7 +75,7 @@ describe('LeaderTracker.onLost', () => {
     expect(reported).toEqual(['lost']);
     runFor(5 * electionMs);
     expect(reported).toEqual(['lost']);
-    // Without a leader still: who comes now is told at the next check.
+    // A listener that is added while there is still no leader is notified at the next check.
     leadership.onLost(() => reported.push('late'));
     runFor(electionMs);
     expect(reported).toEqual(['lost', 'late']);

@@ -1,4 +1,4 @@
-// Who answers for a lease's time: the leader that is sure to be one, here or elsewhere, and nobody when there is none.
+// Tests routing lease renewals and TimeToLive requests, which only a confirmed leader may answer.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { ApplyResult, ProposalCallback } from '../../../../src/api/proposal.ts';
 import { errors, type Status } from '../../../../src/api/status.ts';
@@ -23,11 +23,11 @@ let loop: { applied: number; lastTickMs: number };
 let raft: { commit: number; term: number };
 let quorum: ((error: Status | undefined) => void)[];
 let proposed: { readonly request: unknown; readonly completion: ProposalCallback; readonly term: number }[];
-/** Questions to other members. */
+/** The requests that were forwarded to the leader. */
 let asked: { readonly lead: bigint; readonly answer: Answer }[];
 let answers: unknown[];
 let remaining: number | undefined;
-/** Of the lease, sorted. */
+/** The lease's keys, sorted. */
 let keys: Buffer[];
 let requests: LeaseRequestRouter;
 
@@ -91,7 +91,7 @@ describe('LeaseRequestRouter on the leader', () => {
   it('lists the keys of a large lease in time slices and aborts on stop', () => {
     keys = Array.from({ length: 1000 }, (_, i) => Buffer.from(String(i).padStart(4, '0')));
     const { mono } = clock;
-    // Each look at the clock is a millisecond later.
+    // Each clock read advances the time by 1 ms.
     clock.mono = () => ++clock.now;
     for (let i = 0; i < 2; i++) timeToLive(7n, true);
     clock.step(0);
@@ -133,7 +133,7 @@ describe('LeaseRequestRouter on the leader', () => {
     renew();
     expect(held.map(([name]) => name)).toEqual(['beforeCheckpointInLeaseRenew', 'beforeCheckpointInLeaseRenew']);
     held[0]?.[1]();
-    // It was revoked meanwhile.
+    // The lease is revoked while the second renewal is paused.
     lease = undefined;
     held[1]?.[1]();
     expect(answers).toEqual([errors.leaseNotFound, 60, errors.leaseNotFound]);
@@ -147,7 +147,7 @@ describe('LeaseRequestRouter on the leader', () => {
     renew();
     expect(quorum).toHaveLength(1);
     quorum.shift()?.(undefined);
-    // Now it is sure again.
+    // Leadership is now confirmed, so the next renewal needs no quorum check.
     renew();
     expect([answers, quorum]).toEqual([[errors.timeout, 60, 60], []]);
     requests.doubt();
@@ -182,7 +182,7 @@ describe('LeaseRequestRouter on the leader', () => {
     expect(answers).toEqual([]);
     requests.appliedTo(12);
     expect(answers).toEqual([60]);
-    // The time that it had is no longer counted.
+    // The request's timeout timer has been cancelled.
     expect(clock.step()).toBe(false);
     clock.now = 2000;
     requests.appliedTo(13);
@@ -272,7 +272,7 @@ describe('LeaseRequestRouter on a follower', () => {
     runFor(6949);
     asked.shift()?.answer(errors.notLeader, 0);
     runFor(50);
-    // A millisecond is left.
+    // The request is retried, since 1 ms of its timeout is left.
     expect(asked).toHaveLength(1);
   });
 
@@ -317,7 +317,7 @@ it('LeaseRequestRouter does not wait for a leader beyond the request timeout', (
   runFor(6500);
   leadership.update({ lead: 0n, state: StateType.Follower });
   asked.shift()?.answer(errors.noLeader, 0);
-  // Asked again after 50 ms, it has 450 left.
+  // The retry starts after 50 ms, with 450 ms of the timeout left.
   runFor(499);
   expect(answers).toEqual([]);
   runFor(1);

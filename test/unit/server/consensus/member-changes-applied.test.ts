@@ -1,4 +1,4 @@
-// A change of the members on its way: what is proposed, what it does to store, raft and peers when it is applied, and what its proposer is told.
+// Tests a membership change from proposal to result, including its effects on the store, raft and the transport.
 import { beforeEach, describe, expect, it } from 'vitest';
 import { ConfChangeCodec } from '../../../../src/api/gen/raftpb.ts';
 import type { ProposalCallback } from '../../../../src/api/proposal.ts';
@@ -35,20 +35,20 @@ let clock: FakeClock;
 let cluster: ClusterMembership;
 let leadership: LeaderTracker;
 let raft: { state: StateType; progress: Map<bigint, { match: number }> };
-/** What raft, store and transport are told, in its order. */
+/** The calls to raft, the store and the transport, in order. */
 let calls: string[];
 let proposed: ConfChange[];
 let waiting: Map<number, ProposalCallback>;
 let active: Map<bigint, number>;
 let answers: unknown[];
-/** Questions to other members. */
+/** The requests that were forwarded to the leader. */
 let asked: { readonly lead: bigint; readonly id: bigint; readonly done: MemberChangeCallback }[];
 let config: { strictReconfigCheck: boolean; maxLearners: number };
-/** Whose votes count after a change. */
+/** The voters that raft reports after a change. */
 let voters: bigint[];
 let changes: MembershipChanger;
 
-/** This member is number 1 and leads two voters and a learner. */
+/** The member under test has ID 1, and leads a cluster of two voters and a learner. */
 beforeEach(() => {
   clock = new FakeClock({ wallOffsetMs: 0 });
   clock.now = 62_000;
@@ -124,7 +124,7 @@ const entry = (change: Partial<ConfChange>): Entry => ({
   }),
 });
 const context = (of: ClusterMember, isPromote = false): Uint8Array => encodeMemberContext({ member: of, isPromote });
-/** What raft was given last, with its context read. */
+/** Returns the last proposed ConfChange, with its context decoded. */
 const lastProposed = (): unknown => {
   const { type, nodeId, context: bytes } = proposed.at(-1) as ConfChange;
   return { type, nodeId, ...(bytes.length === 0 ? {} : decodeMemberContext(bytes)) };
@@ -277,7 +277,7 @@ describe('applying a ConfChange', () => {
     });
     changes.remove(2n, done);
     expect(tell({ type: T.ConfChangeRemoveNode, nodeId: 2n })).toBe(errors.memberNotFound);
-    // One that was proposed elsewhere is answered there.
+    // A change that another member proposed is applied, but has no local caller to answer.
     expect([tell({ nodeId: 4n, context: context(late) }), cluster.member(4n)]).toEqual([undefined, late]);
   });
 
@@ -405,7 +405,7 @@ describe('the strict reconfiguration check', () => {
     active.delete(2n);
     changes.remove(3n, done);
     expect(proposed).toHaveLength(2);
-    // Of two started voters one is down: what is left would be no quorum of three.
+    // One of the two voters is down, so adding a third would leave no quorum.
     cluster.remove(4n);
     changes.add(['http://new:1'], false, done);
     expect([answers.at(-1), proposed.length]).toEqual([errors.unhealthy, 2]);

@@ -1,4 +1,4 @@
-// Which changes of the members are let through when some of them are down: never one that leaves no quorum.
+// Tests that membership changes are rejected if members are down and the change would leave no quorum.
 import { expect, it } from 'vitest';
 import { errors, type Status } from '../../../../src/api/status.ts';
 import { silentLog } from '../../../../src/base/log.ts';
@@ -7,7 +7,10 @@ import type { ClusterMember } from '../../../../src/server/membership/member-jso
 
 const minute = 60_000;
 
-/** `voters` members of which this one, number 1, has been connected to the next `up - 1` for a minute; `unstarted` ones have no name. */
+/**
+ * Sets up member 1 in a cluster of `voters` members. It has been connected to the next `up - 1` members for a minute.
+ * `unstarted` members have no name.
+ */
 function bench(
   voters: number,
   up: number,
@@ -39,7 +42,7 @@ function bench(
   return { changes, proposed: () => proposed };
 }
 
-/** `undefined` when the change was proposed. */
+/** Tries to remove a member. Returns the error, or undefined if the removal was proposed. */
 function removal(voters: number, up: number, id: bigint): Status | undefined {
   const { changes, proposed } = bench(voters, up);
   let refused: Status | undefined;
@@ -56,7 +59,7 @@ function addition(voters: number, up: number, isLearner = false): Status | undef
 }
 
 it.each([
-  // voters, up, removed, let through
+  // Columns: voters, members that are up, the member to remove, and whether the removal is allowed.
   [3, 3, 2n, true],
   [3, 2, 2n, false],
   [3, 2, 1n, false],

@@ -1,4 +1,4 @@
-// What a member turns away, whom it hands its leadership to, and when it goes: its own choices, on a raft that says what the test wants.
+// Tests a Member's request admission, leadership handover and shutdown, on a fake raft node.
 import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { InternalRaftRequest } from '../../../../src/api/gen/etcdserverpb.ts';
 import { ConfChangeCodec } from '../../../../src/api/gen/raftpb.ts';
@@ -16,17 +16,17 @@ let clock: FakeClock;
 let raft: { commit: number; lastIndex: number; term: number; state: StateType; lead: bigint };
 let transferred: bigint[];
 let members: { id: bigint; isLearner: boolean; name: string; peerUrls: string[]; clientUrls: string[] }[];
-/** Since when others are connected. */
+/** The time since which each peer has been connected. */
 let active: Map<bigint, number>;
 let lessor: string[];
 let removed: number;
-/** What transport, store and raft are told, in its order. */
+/** The calls to the transport, the store and raft, in order. */
 let calls: string[];
-/** Questions of reads to raft. */
+/** The contexts of the ReadIndex requests made to raft. */
 let rounds: Uint8Array[];
-/** Who waits for the store to be durable. */
+/** The callbacks that wait for a store commit. */
 let commits: (() => void)[];
-/** A received snapshot is being put in the store's place. */
+/** Completes the installation of a received snapshot, if one is in progress. */
 let installing: ((backend: Backend) => void) | undefined;
 let confState: ConfState;
 let member: Member;
@@ -157,7 +157,7 @@ it('Member rejects writes above 5,000 unapplied entries, and lease revokes above
     raft.commit = commit;
     expect([propose(put), encoded(), propose(revoke)]).toEqual([put1, put1, revoke1]);
   }
-  // Nothing of what was turned away is on its way.
+  // Rejected requests count as failed, not as pending.
   expect(member.proposals.pending).toBe(3 + 1 + 1);
   expect(member.proposals.failed).toBe(3 + 3 + 1);
 });
@@ -230,7 +230,7 @@ describe('leadership transfer on graceful shutdown', () => {
     expect(outcome.done).toBe(false);
     runFor(1);
     expect(outcome.done).toBe(true);
-    // The other takes over after all.
+    // The leadership transfer completes late.
     follow(2n);
     runFor(50);
   });
@@ -238,7 +238,7 @@ describe('leadership transfer on graceful shutdown', () => {
   it('is skipped if the member is not the leader or no other voter is connected', () => {
     expect(handOver().done).toBe(true);
     follow(1n);
-    // The others are away.
+    // None of the other voters is connected.
     active.set(9n, 5);
     expect(handOver().done).toBe(true);
     make([1n]);
@@ -299,7 +299,7 @@ describe('a member that was removed', () => {
 });
 
 describe('Member request timeouts', () => {
-  /** After the request's time, 5 s and two election timeouts. */
+  /** Returns a put's error after the request timeout, which is 5 s plus two election timeouts. */
   const outcomeAfter = (change: () => void): Status | undefined => {
     let error: Status | undefined;
     member.propose({ put: { key: Buffer.from('k') } }, undefined, { complete: (e) => (error = e) });
@@ -622,7 +622,7 @@ it('Member.isLearner reflects the current member list', () => {
 });
 
 it('Member.stop leaves no timers running', () => {
-  // Of several, one that is started looks for the others; one that leads has leases and versions to see to.
+  // Start the timers: a started member polls for its peers, and a leader checks leases and versions.
   member.start(() => undefined);
   follow(1n);
   runFor(100);
@@ -659,7 +659,7 @@ it('Member.isLate is true on a follower after a pause, before the next leader me
   expect(member.isLate).toBe(false);
   runFor(3000);
   expect(member.isLate).toBe(true);
-  // The loop of this member was not started. That of a running leader has just ticked.
+  // The test never started the ready loop, so fake the recent tick that a running leader would have.
   Object.defineProperty(member.loop, 'lastTickMs', { value: clock.mono() });
   follow(1n);
   expect(member.isLate).toBe(false);

@@ -1,4 +1,4 @@
-// Proposals over a change of leader: what this member proposed may be committed by the next leader, and its caller wants the answer.
+// Tests ProposalTracker, including that a caller gets its result when the next leader commits its proposal.
 import { beforeEach, describe, expect, it } from 'vitest';
 import { InternalRaftRequest, PutRequest } from '../../../../src/api/gen/etcdserverpb.ts';
 import { errors, type Status } from '../../../../src/api/status.ts';
@@ -22,10 +22,10 @@ let raft: { state: StateType; lead: bigint; term: number };
 let log: Uint8Array[];
 let answers: (Status | ApplyResult | undefined)[];
 let proposals: ProposalTracker;
-/** What raft says to a proposal; it takes none of a batch of which it refuses one. */
+/** Raft's result for a proposal. If it rejects one proposal of a batch, it rejects the whole batch. */
 let verdict: (data: Uint8Array) => StepResult;
 let wakes: number;
-/** What spans of sampled writes are told, with the size of the entry. */
+/** The tracing calls for sampled writes, with the entry's size. */
 let spans: string[];
 
 beforeEach(() => {
@@ -62,7 +62,7 @@ function propose(key: string, onlyInTerm = 0): void {
   proposals.propose({ put: { key: utf8Bytes(key), value: utf8Bytes('v') } }, undefined, done, onlyInTerm);
   proposals.feed();
 }
-/** The entry comes back from another leader: equal bytes, not the same object. */
+/** Applies a copy of the entry, as if it had arrived from another leader. */
 function applyFromOther(data: Uint8Array): void {
   const copy = Uint8Array.from(data);
   expect(proposals.claimLed(copy)).toBeUndefined();
@@ -89,7 +89,7 @@ it('ProposalTracker answers a proposal that the next leader commits, and times o
   proposals.leadershipLost();
   applyFromOther(log[0] as Uint8Array);
   expect(answers).toEqual([result]);
-  // The other was lost with the leadership.
+  // The second proposal was lost in the leader change, and times out.
   now = 6999;
   proposals.expire();
   expect(answers.length).toBe(1);
@@ -176,7 +176,7 @@ describe('ProposalTracker batching', () => {
     gather('a', 1 << 20);
     expect(answers).toEqual([errors.requestTooLarge]);
     raft.lead = 0n;
-    // 64 MiB are kept while there is no leader.
+    // Up to 64 MiB of proposals are queued while there is no leader.
     for (let i = 0; i < 64; i++) gather('b', (1 << 20) - 100);
     expect(answers).toHaveLength(1);
     gather('c', 10_000);
@@ -191,7 +191,7 @@ describe('ProposalTracker batching', () => {
 
 it('ProposalTracker.proposeEncoded builds entries that decode to the original requests', () => {
   const user = { username: 'u', revision: 3 };
-  // Small ones share memory: none may reach into the next.
+  // Small entries share a buffer, and must not overwrite each other.
   const sizes = Array.from({ length: 700 }, (_, i) => [0, 100, 127, 128, 4000, 5000, 20_000][i % 7] as number);
   for (const [i, size] of sizes.entries()) {
     time = 1_800_000_000 * (i % 2);

@@ -1,4 +1,4 @@
-// What a sampled write shows of raft, log and apply, and that nothing of it is kept when it is over.
+// Tests the raft, WAL and apply spans of a traced write, and that no tracking state is left afterwards.
 import { beforeEach, expect, it } from 'vitest';
 import type { TraceSpan } from '../../../../src/base/trace.ts';
 import type { Entry } from '../../../../src/raft/types.ts';

@@ -1,4 +1,5 @@
-// Linearizable reads go in rounds: readers that came during one are woken for the next as soon as it is over, however it ends.
+// Tests batching linearizable reads into ReadIndex rounds. Reads that arrive during a round start the next one, whether
+// that round succeeds or fails.
 import { beforeEach, describe, expect, it } from 'vitest';
 import { errors, type Status } from '../../../../src/api/status.ts';
 import { silentLog } from '../../../../src/base/log.ts';
@@ -33,7 +34,7 @@ beforeEach(() => {
   read('first');
   reads.feed();
   read('second');
-  // One round at a time.
+  // The second read waits, since only one round runs at a time.
   reads.feed();
   expect(asked.length).toBe(1);
   wakes = 0;
@@ -80,7 +81,7 @@ it('ReadIndex resends a request after 500 ms and at the leader’s first commit'
   reads.firstCommitInTerm();
   expect([asked.length, wakes]).toEqual([5, 1]);
   reads.leaderChanged();
-  // The second reader has asked nothing yet.
+  // The second read's round has not started, so there is no request to resend.
   reads.firstCommitInTerm();
   expect([asked.length, wakes]).toEqual([5, 3]);
   reads.feed();
@@ -104,7 +105,7 @@ it('ReadIndex keeps confirmed reads and fails unconfirmed ones when the leader c
   expect(answers).toEqual([`second: ${errors.leaderChanged.message}`]);
   reads.appliedTo(9);
   expect(answers.slice(1)).toEqual(['first: read']);
-  // The old leader's answer comes late, and one that nobody here asked for.
+  // A late response from the old leader and a response with an unknown context are both ignored.
   read('third');
   reads.feed();
   reads.readStates([asked[1] as Uint8Array, new Uint8Array(3)].map((context) => ({ index: 5, context })));
@@ -118,7 +119,7 @@ it('ReadIndex keeps confirmed reads and fails unconfirmed ones when the leader c
 });
 
 it('ReadIndex.stop fails every pending and later read exactly once', () => {
-  // The first waits for entries, the second has asked, the third has not.
+  // The first read waits for entries to be applied, the second for confirmation, and the third for a round.
   reads.readStates([{ index: 9, context: asked[0] as Uint8Array }]);
   reads.feed();
   read('third');

@@ -1,4 +1,4 @@
-// A leader that is the only voter answers reads by itself: nobody else can have acknowledged anything.
+// Tests that a sole voter serves linearizable reads without a quorum check, since no other member can commit writes.
 import { beforeEach, expect, it } from 'vitest';
 import type { Status } from '../../../../src/api/status.ts';
 import { silentLog } from '../../../../src/base/log.ts';
@@ -32,7 +32,7 @@ beforeEach(() => {
   });
 });
 
-/** Questions to others that a read makes. */
+/** Starts a read, and returns the number of ReadIndex requests made to raft. */
 const read = (): number => {
   reads.read((error) => answers.push(error));
   reads.feed();

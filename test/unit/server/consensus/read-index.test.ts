@@ -1,4 +1,4 @@
-// What the log tells of linearizable reads: rounds that took long, questions without an answer, answers that come late.
+// Tests the logging of linearizable reads: slow rounds, unanswered requests and late responses.
 import { beforeEach, expect, it } from 'vitest';
 import { errors, type Status } from '../../../../src/api/status.ts';
 import { type Log, type LogFields, silentLog } from '../../../../src/base/log.ts';
@@ -88,7 +88,7 @@ it('ReadIndex retries an unanswered request, times out and ignores the late resp
   ]);
   expect(lines[0]?.fields).toMatchObject({ 'retry-timeout': '500ms' });
   expect(lines[2]?.fields).toEqual({ timeout: '7s' });
-  // Its answer comes after all.
+  // The response arrives after the timeout.
   lines = [];
   reads.readStates([{ index: 9, context: asked[0] as Uint8Array }]);
   expect(reads.slow).toBe(1);

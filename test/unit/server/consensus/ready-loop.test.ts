@@ -1,4 +1,4 @@
-// The order of durable steps, rule by rule, with a raft that says what the test wants and a disk that answers when the test lets it.
+// Tests the ready loop's durability ordering rules, with a fake raft node and a disk whose writes the test completes.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Clock } from '../../../../src/base/clock.ts';
 import { setFailpoints } from '../../../../src/base/failpoint.ts';
@@ -22,33 +22,33 @@ const snapshot = (index: number): Snapshot => ({
 
 let walWaitMs: number;
 let steps: string[];
-/** What the disk has been asked and has not answered. */
+/** The pending disk operations. */
 let disk: { what: string; done: () => void }[];
 let readies: Ready[];
 let deferred: (() => void)[];
-/** What waits for a timer. */
+/** The pending timer callbacks. */
 let later: (() => void)[];
 let commit: number;
 let now: number;
 let consistent: number;
 let applyMs: number;
-/** Who waits for the store's disk; undefined: it keeps up. */
+/** The callbacks that wait for the store's disk to catch up, or undefined if there is no backpressure. */
 let behind: (() => void)[] | undefined;
-/** Turns that the next entry takes. */
+/** The number of event loop turns that applying the next entry takes. */
 let parts: number;
 let loop: ReadyLoop;
 let tick: () => void;
 let state: StateType;
 let stepResult: StepResult;
-/** Messages that raft was given, ticks of its, calls to feed it, timers taken back. */
+/** Counts of the messages and ticks passed to raft, the feed calls, and the cancelled timers. */
 let counts: { stepped: number; ticks: number; feeds: number; cancelled: number };
-/** What the loop tells of other than by steps: ends of slices, late heartbeats, own snapshots, the log. */
+/** Events that are not recorded in `steps`: ends of time slices, late heartbeats, local snapshots and log lines. */
 let reported: string[];
 let lead: bigint;
 let isLone: boolean;
 let replicatedIndex: number;
 let firstIndex: number;
-/** The disk answers before it returns. */
+/** Whether disk operations complete synchronously. */
 let instant: boolean;
 let spans: RaftTraceSpans;
 
@@ -77,10 +77,10 @@ function answer(what: string): void {
   for (let fn = deferred.shift(); fn !== undefined; fn = deferred.shift()) fn();
 }
 
-/** Where the log of a member that needs a snapshot ends, and the size of the store. */
+/** The last log index of the follower that needs a snapshot. */
 let endsAt = 0;
 let storeBytes = 0;
-/** Free space of the disk. */
+/** The disk's free space, in bytes. */
 let free = 0;
 
 function build(
@@ -247,13 +247,13 @@ function build(
 beforeEach(() => build());
 afterEach(() => setFailpoints(undefined));
 
-/** One turn, and no more than that. */
+/** Runs exactly one turn of the loop. */
 const oneTurn = (): void => {
   loop.wake();
   deferred.shift()?.();
 };
 const entries = (from: number, to: number): Entry[] => Array.from({ length: to - from + 1 }, (_, i) => entry(from + i));
-/** An entry of so many bytes that nobody reads. */
+/** Creates an entry that reports a large size without allocating the memory. */
 const large = (Index: number, length: number): Entry => ({ ...entry(Index), Data: { length } as Uint8Array });
 const applyOne = (e: Entry): void => {
   readies.push(ready({ token: 0, committedEntries: [e] }));
@@ -349,7 +349,7 @@ it('ReadyLoop pauses applying but keeps writing the WAL under backend backpressu
   const entries = Array.from({ length: 20 }, (_, i) => entry(i + 1));
   readies.push(ready({ token: 1, entries: entries.slice(0, 10) }), ready({ token: 2, entries: entries.slice(10) }));
   turn();
-  // Raft hands out a few at a time; all that is committed counts.
+  // The backlog includes all committed entries, even those that raft has not handed out yet.
   commit = 20;
   answer('wal 1,2,3,4,5,6,7,8,9,10');
   answer('wal 11,12,13,14,15,16,17,18,19,20');
@@ -424,7 +424,7 @@ describe('ReadyLoop: snapshots', () => {
     expect(steps).not.toContain('appendDone 1');
     answer('wal  hs10');
     expect(steps.slice(-2)).toEqual(['appendDone 1', 'send 4']);
-    // Raft goes on appending while the database is imported.
+    // Entries are still appended to the WAL while the database is imported.
     expect(disk.map((d) => d.what)).toEqual(['wal 11', 'install 10']);
     answer('wal 11');
     readies.push(ready({ token: 3, committedEntries: [entry(11)] }));
@@ -533,7 +533,7 @@ describe('ReadyLoop: snapshots', () => {
   ])('suspends log compaction during a snapshot transfer and resumes %s', (_what, ok) => {
     build({ catchup: 50 });
     let last = 0;
-    /** What is compacted when 120 more entries are applied. */
+    /** Applies 120 more entries, and returns the resulting log compactions. */
     const compacted = (messages: Message[] = []): string[] => {
       steps = [];
       readies.push(
@@ -548,7 +548,7 @@ describe('ReadyLoop: snapshots', () => {
     expect(compacted()).toEqual([]);
     loop.reportSnapshot(2n, ok);
     expect(steps.at(-1)).toBe(`report 2 ${ok}`);
-    // There is another one.
+    // The second snapshot is still being sent, so the log is not compacted yet.
     expect(compacted()).toEqual([]);
     loop.reportSnapshot(2n, ok);
     now += 29_999;
@@ -838,7 +838,7 @@ describe('ReadyLoop: applying in time slices', () => {
 
 describe('ReadyLoop: log retention', () => {
   const mebibyte = 1 << 20;
-  /** Which entry is let go of after which, when entries of so many bytes are applied one by one. */
+  /** Applies entries of `bytes` bytes one at a time, and returns each log compaction with the entry that caused it. */
   const cuts = (last: number, bytes: number, first = 1): string[] => {
     const found: string[] = [];
     for (let i = first; i <= last; i++) {
@@ -924,7 +924,7 @@ describe('ReadyLoop: log retention', () => {
     send();
     expect(asked).toEqual(expected ? [end] : []);
     expect(steps.some((step) => step.startsWith('send snapshot'))).toBe(!expected);
-    // Once it has the store, however small, it needs only what follows.
+    // After receiving a snapshot, the follower needs only the later entries, however small the store is.
     if (expected) return;
     [endsAt, storeBytes] = [20, 0];
     send();

@@ -31,7 +31,7 @@ it('RequestIdGenerator issues no duplicate ID when the clock goes backwards', ()
     for (let i = 0; i < 100; i++) given.add(ids.nextLow());
   }
   expect(given.size).toBe(400);
-  // Later lives begin behind them, although the clock was set back, and although nothing has been saved since.
+  // After a restart, IDs are higher than all earlier ones, even if the clock was set back and no newer time was saved.
   const last = Math.max(...given);
   const saved = ids.newestMs(start);
   const firsts = [start, start + 1, start + 3_599_000, start + 3_600_001, start + 3_601_000].map((wall) =>
@@ -39,7 +39,8 @@ it('RequestIdGenerator issues no duplicate ID when the clock goes backwards', ()
   );
   expect(Math.min(...firsts)).toBeGreaterThan(last);
   expect(new Set(firsts).size).toBe(firsts.length);
-  // Without knowing the newest one, ids are of another half than all of these. In the life after it, they follow the clock again.
+  // Without a saved time, IDs come from the opposite half of the ID space. After the next restart, they follow the
+  // clock again.
   const blind = new RequestIdGenerator(7n, start);
   blind.advanceTime(start + 5000);
   expect(blind.nextLow()).toBe(((start + 2 ** 39) % 2 ** 40) * 256 + 1);
@@ -74,7 +75,7 @@ it.each([
     const ids = new RequestIdGenerator(7n, wall, saved);
     ids.advanceTime(wall);
     expect(ids.nextLow()).toBeGreaterThan(last);
-    // The counter carries more than 20 seconds over into the time.
+    // Issue so many IDs that the counter overflows into the ID's timestamp, which runs ahead of the clock.
     for (let i = 0; i < 3_000_000; i++) last = ids.nextLow();
     saved = ids.newestMs(wall);
   }

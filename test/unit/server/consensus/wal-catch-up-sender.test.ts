@@ -1,4 +1,4 @@
-// Entries from the write-ahead log for a member that is behind, until raft can go on from its log in memory.
+// Tests sending entries from the WAL to a lagging follower, until raft can continue from its in-memory log.
 import { beforeEach, describe, expect, test } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
 import type { RaftMachine } from '../../../../src/raft/machine.ts';
@@ -14,19 +14,19 @@ const all: Entry[] = Array.from({ length: 100 }, (_, i) => ({
   Data: new Uint8Array(3),
 }));
 let clock: FakeClock;
-/** What raft says. Entries from `firstIndex` on are in memory. */
+/** The leader's raft state. Entries from `firstIndex` on are in memory. */
 let raft: { term: number; firstIndex: number; state: string; match: number };
-/** The member's log, and how far it is committed. `answers`: false when nothing of it arrives. */
+/** The follower's log and commit index. If `answers` is false, its responses are lost. */
 let member: { log: Entry[]; commit: number; answers: boolean };
 let sent: Message[];
-/** The last entry that the disk has. */
+/** The index of the last entry in the WAL. */
 let onDisk: number;
 let closed: number;
-/** After so many messages another member leads. */
+/** The term changes after this many messages. */
 let messagesInTerm: number;
 let sender: WalCatchUpSender;
 
-/** As a follower handles a MsgApp, and the leader's raft the answer. */
+/** Simulates the follower handling a MsgApp, and the leader handling the response. */
 function take(m: Message): void {
   sent.push(m);
   if (sent.length === messagesInTerm) raft.term++;
@@ -129,7 +129,7 @@ test('WalCatchUpSender sends neither entries nor a snapshot after the term chang
   messagesInTerm = 3;
   expect(await run(20)).toBe(true);
   expect(sent.map((m) => m.term)).toEqual([3, 3, 3]);
-  // The member, whose term is higher now, does not answer.
+  // The follower does not respond, since it now has a higher term.
   [closed, sent, messagesInTerm, member.answers] = [0, [], 1, false];
   expect(await run(60)).toBe(true);
 });

@@ -1,4 +1,5 @@
-// Which members the cluster has gone on without, and until when: over restarts, and not by what a young member sees.
+// Tests AbsenceLog, which records when the cluster last ran without each peer. The record survives restarts, and
+// ignores what a member sees just after starting.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, expect, it } from 'vitest';

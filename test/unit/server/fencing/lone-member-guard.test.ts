@@ -1,4 +1,5 @@
-// When a member that is alone by its data learns from its callers that it was not, and whom it lets in.
+// Tests how a member whose data lists no peers reacts when peers connect: whether it accepts them, refuses them or
+// stops.
 import { describe, expect, it } from 'vitest';
 import { InternalRaftRequest, PutRequest } from '../../../../src/api/gen/etcdserverpb.ts';
 import { silentLog } from '../../../../src/base/log.ts';
@@ -43,7 +44,7 @@ class World {
   readonly asked: string[] = [];
   stops = 0;
 
-  /** @param view  what a caller answers */
+  /** @param view  returns the cluster as a connecting peer reports it */
   constructor(view: () => RemoteClusterView | undefined = grown, markers = newMarkers()) {
     const members = (urls: readonly string[]): Promise<RemoteClusterView | undefined> => {
       this.asked.push(...urls);
@@ -188,6 +189,6 @@ it.each([
   second.recovered();
   await second.lone.started();
   expect([before, after, await stopsFor(second, '4')]).toEqual(expected);
-  // Those that did not stop it stay refused.
+  // Peers that did not cause a stop are recorded in the marker file, so that they stay refused.
   expect([...markers.read('sole-by-choice').keys()]).toEqual([2n, 3n, 4n].filter((_, i) => expected[i] === 0));
 });

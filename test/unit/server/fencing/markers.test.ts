@@ -1,4 +1,4 @@
-// The marker files: what earlier versions stored is read, and what is written has the same form.
+// Tests that the fencing marker files are read and written in the format of earlier versions.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';

@@ -1,4 +1,4 @@
-// A member that starts takes messages of a peer after that has reported which members it knows.
+// Tests that a starting member accepts a peer's messages only after checking that peer's member list.
 import { describe, expect, it } from 'vitest';
 import { newRaftMessage } from '../../../../src/raft/message.ts';
 import { type Message, MessageType } from '../../../../src/raft/types.ts';
@@ -36,7 +36,7 @@ class Member {
   nowMs = 0;
   hasLeader = false;
   stops = 0;
-  /** What peers answer, by id; with several answers, the last one stays. */
+  /** The member lists that each peer returns, by peer ID. The last list is repeated for further requests. */
   readonly answers: Record<number, (Members | undefined)[]> = {};
   newest: PeerNewestWrite | undefined;
   readonly asked: number[] = [];
@@ -75,7 +75,9 @@ class Member {
     this.admission.step({ ...newRaftMessage(type, 1n), from: BigInt(peer), ...more });
   }
 
-  /** What becomes of a message at each of these times, if the peer gives these answers. */
+  /**
+   * Sends a message at each of the given times, and returns each admission decision. The peer responds with `answers`.
+   */
   async fates(peer: number, type: MessageType, times: number[], ...answers: (Members | undefined)[]): Promise<string> {
     this.answers[peer] = answers;
     const fates: string[] = [];
@@ -125,7 +127,7 @@ describe('PeerAdmission on a new member', () => {
       m.send(3, type);
       m.hasLeader = true;
       expect(await m.fates(3, type, [0, 60_000], all)).toBe('wait wait');
-      // It has been restored, too.
+      // Once the peer has also been restored, its messages are accepted.
       expect(await m.fates(3, type, [61_000], list())).toBe('accept');
     },
   );
@@ -205,7 +207,7 @@ describe('PeerAdmission of votes for a restarted member', () => {
     expect(await new Member().fates(2, MsgVoteResp, [0, 5000, 40_000], list(2), undefined)).toBe('wait wait wait');
   });
 
-  /** The others have no name until they serve, as members that were added. */
+  /** Members other than 2 have no name, like members that were added but have not started. */
   const added = list(2).map((m) => (m.id === 2n ? m : { ...m, name: '' }));
   it.each<[string, PeerNewestWrite, (Members | undefined)[], string]>([
     [

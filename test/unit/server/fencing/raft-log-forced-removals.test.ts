@@ -1,4 +1,4 @@
-// Which members were removed because this one was forced to go on alone.
+// Tests the record of which members were removed by forcing a new cluster.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -53,7 +53,8 @@ it('findUnappliedForcedRemovals returns forced removals that are committed but n
   const initial = { entries, applied: 1, hardState: { term: 1, vote: 0n, commit: 6 } };
   const ids = (noted: readonly bigint[]): readonly bigint[] =>
     findUnappliedForcedRemovals({ read: () => new Map(noted.map((id) => [id, 10])) }, initial);
-  // 2 is removed already, 8 may never be. A note without such an entry is from an interrupted rescue.
+  // The removal of 2 is already applied, and that of 8 is uncommitted. A recorded ID without a removal entry comes from
+  // an interrupted rescue.
   expect(ids([2n, 3n, 4n, 5n, 7n, 8n, 9n])).toEqual([3n, 5n]);
   expect(ids([])).toEqual([]);
 });

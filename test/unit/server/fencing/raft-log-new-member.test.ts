@@ -1,4 +1,5 @@
-// Which members have had no leader since they founded or restored their cluster: they may have lost their data before.
+// Tests detecting a member that has had no leader since its bootstrap or restore. Such a member may have lost earlier
+// data.
 import { expect, it } from 'vitest';
 import { type Entry, EntryType } from '../../../../src/raft/types.ts';
 import { hasNeverSeenLeader } from '../../../../src/server/fencing/raft-log.ts';

@@ -1,4 +1,4 @@
-// Whether a member that went on alone has anything that the others lack.
+// Tests detecting whether a member has accepted client writes since it was forced into a new cluster.
 import { expect, it } from 'vitest';
 import { InternalRaftRequest, PutRequest } from '../../../../src/api/gen/etcdserverpb.ts';
 import { ConfChangeCodec } from '../../../../src/api/gen/raftpb.ts';
@@ -36,7 +36,7 @@ it('findRejoinableMembers returns force-removed members until the log has a clie
   const ofLeader = { ...normal({}), Data: new Uint8Array(0) };
   const published = normal({ ID: 1n, clusterVersionSet: { ver: '3.7.0' } });
   const put = normal({ ID: 1n, put: PutRequest.create() });
-  // An etcd does not say where the member was.
+  // The removal of member 2 has no peer URLs, like the entries that etcd writes.
   const forced = [
     put,
     change(ConfChangeAddNode, 1n),
@@ -47,7 +47,7 @@ it('findRejoinableMembers returns force-removed members until the log has a clie
   expect(findRejoinableMembers(forced)).toEqual(left);
   const ofOldEtcd = { ...ofLeader, Data: Uint8Array.of(0x08, 1, 0x12, 0) };
   expect(findRejoinableMembers([...forced, ofLeader, published, ofOldEtcd, ofLeader])).toEqual(left);
-  // A leader does these by itself, and a look at the users is on the log, too.
+  // These entries are not client writes: a leader revokes and compacts by itself, and AuthStatus only reads.
   const expired = normal({ ID: 1n, leaseRevoke: { ID: 5n } });
   const compacted = normal({ ID: 1n, compaction: { revision: 5, physical: false } });
   const looked = normal({ ID: 1n, authStatus: {} });

@@ -1,4 +1,5 @@
-// Who is believed that this member was removed: not one that was forced to go on alone while the others serve.
+// Tests when a member trusts a peer's notice that it was removed. It must ignore a peer that forced a new cluster while
+// the others kept serving.
 import { beforeEach, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { silentLog } from '../../../../src/base/log.ts';
@@ -13,21 +14,21 @@ const voters = (...ids: bigint[]): ClusterMember[] =>
 
 let nowMs: number;
 let leader: MemberId;
-/** How long ago member 2 was forced to go on alone, seconds; undefined if it does not say so. */
+/** The seconds since member 2 forced a new cluster, or undefined if it does not report that. */
 let forcedAgo: number | undefined;
-/** How long ago members 1 and 3 had a leader without member 2, seconds. */
+/** The seconds since member 1 (`ownAgo`) and member 3 (`theirAgo`) last had a leader without member 2. */
 let ownAgo: number | undefined;
 let theirAgo: number | undefined;
-/** How far the clock of member 2 is ahead of the others', seconds. */
+/** How many seconds member 2's clock is ahead of the others. */
 let aheadSeconds: number;
 /** For how long member 1 has had a leader, in seconds. */
 let ledSeconds: number;
 let hasAbsenceLog: boolean;
-/** Since when member 2 is connected. */
+/** The time at which member 2 connected. */
 let connectedMs: number | undefined;
 let members: readonly ClusterMember[];
 let removed: number;
-/** By which member, if it was forced to go on alone. */
+/** The member that removed this one by forcing a new cluster, if any. */
 let forcedBy: MemberId | undefined;
 let warnings: number;
 let notices: RemovalNoticeHandler;
@@ -125,7 +126,7 @@ it.each([
   [nowMs, forcedAgo, ownAgo, theirAgo] = [0, 60, own, theirs];
   notices.received(2n);
   expect([removed, warnings]).toEqual([0, 1]);
-  // However long the next leader takes, and after each restart.
+  // The notices stay ignored through an hour without a leader, and after a restart.
   for (; nowMs < 3_600_000; nowMs += 60_000) notices.received(2n);
   start();
   notices.received(2n);
@@ -207,7 +208,7 @@ it('removal notices from a split-off peer stay ignored after leader loss or a re
   start();
   notices.received(2n);
   expect(removed).toBe(0);
-  // The others are still believed.
+  // A notice from another peer is still accepted.
   notices.received(3n);
   expect(removed).toBe(1);
 });

@@ -1,4 +1,4 @@
-// Whether a member that starts for the first time has the data of the others, when some were restored from a backup.
+// Tests the check at a member's first start that its data matches its peers', when some were restored from a backup.
 import { describe, expect, it } from 'vitest';
 import type { Status } from '../../../../src/api/status.ts';
 import { errors } from '../../../../src/api/status.ts';
@@ -19,11 +19,11 @@ interface There {
   readonly bytes?: number;
   /** The leader in each round, when it changes. */
   readonly leaders?: readonly bigint[];
-  /** Gets how long an etcd may read its rows. */
+  /** Called with the timeout for reading an etcd peer's rows. */
   readonly onReadTimeout?: (ms: number | undefined) => void;
-  /** Gets the first revision that an etcd would read its rows for. */
+  /** Called with the revision from which an etcd peer is queried. */
   readonly onFrom?: (revision: number) => void;
-  /** Members that get entries from this one; others get its store first. */
+  /** The members that receive log entries from this one. The others need a snapshot first. */
   readonly replicating?: readonly bigint[];
   /** Members that list themselves as having served. */
   readonly served?: readonly bigint[];
@@ -140,8 +140,8 @@ describe('findDataMismatch at a member’s first start', () => {
     expect(await compare({ own: [1, 1, 1, 8], reads: [undefined, errors.timeout], rounds: [[[2n, 8]]] })).toBe(2);
   });
 
-  // An etcd reads rows only if it has the revision that it is asked for: here data that this member lacks,
-  // there the backup that it should have.
+  // An etcd peer does the slow read of its rows only if it has the requested revision. For a new member, that means a
+  // mismatch worth waiting for. For a restored member, it only means that the peer has the backup.
   it('uses a 60-second peer read timeout unless this member was restored', async () => {
     const times: unknown[] = [];
     for (const restoredRev of [0, 8])
@@ -185,7 +185,8 @@ describe('findDataMismatch at a member’s first start', () => {
   it('fails if the leader has a different backup with the same revision', async () => {
     const restored: There = { own: [8], rounds: [[[2n, 8]]], restoredRev: 8 };
     await expect(compare({ ...restored, hashes: [1, 2] })).rejects.toThrow(withReason('othersLackBackup'));
-    // Such an accident is not to be expected of large ones, which take long to read.
+    // Hashes are compared only on a restored follower with a small store. Large backups are slow to hash, and unlikely
+    // to share a revision by chance.
     for (const more of [{ hashes: [1, undefined] }, { leader: 1n }, { bytes: 1e9 }, { restoredRev: 0 }] as const)
       expect(await compare({ ...restored, hashes: [1, 2], ...more })).toBe(1);
   });
@@ -217,19 +218,19 @@ describe('findDataMismatch at a member’s first start', () => {
     expect(await compare({ own: [8], rounds: [[[2n, 1]], [[2n, 8]]], restoredRev: 8 })).toBe(2);
   });
 
-  // Otherwise it would acknowledge writes with a member that is about to be refused.
+  // Otherwise, the leader could commit writes with a member that is about to be rejected for lacking the backup.
   it('waits on a restored leader until a majority has the backup', async () => {
     const round = (second?: number, third?: number): There['rounds'][number] => [
       ...new Map([second, third].map((r, i) => [BigInt(i + 2), r])),
     ];
     const restored: There = { own: [8], restoredRev: 8, leader: 1n, rounds: [round(1)] };
     expect(await compare({ ...restored, rounds: [round(1), round(1), round(1, 8)] })).toBe(3);
-    // One that gets the whole store has the time that it takes.
+    // There is no time limit while a follower is receiving a snapshot.
     expect(await compare({ ...restored, rounds: [...Array.from({ length: 500 }, () => round(1)), round(8)] })).toBe(
       501,
     );
     await expect(compare({ ...restored, replicating: [2n] })).rejects.toThrow(withReason('othersLackBackup'));
-    // The one that lacked it has stopped. This one may go on when others come.
+    // If the follower without the backup has stopped, the leader does not fail, since other members may still start.
     expect(await compare({ ...restored, rounds: [round(1), round()] })).toBeGreaterThan(2);
   });
 });

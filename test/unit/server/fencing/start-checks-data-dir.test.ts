@@ -1,4 +1,4 @@
-// A start with a copy of the data of a member that runs: who is asked, and what is refused.
+// Tests the start-up checks that reject a copy of a running member's data directory.
 import { describe, expect, it } from 'vitest';
 import { utf8Bytes, utf8Text } from '../../../../src/base/bytes.ts';
 import { otherInitialPeerUrls } from '../../../../src/server/bootstrap/existing-cluster.ts';
@@ -25,14 +25,14 @@ const own = { memberId: 1n, clusterId: computeClusterId([1n, 2n]) };
 
 interface Case {
   readonly members?: readonly ClusterMember[];
-  /** Members that run, by their peer URL. */
+  /** The IDs of the running members, by peer URL. */
   readonly running?: Readonly<Record<string, bigint>>;
-  /** The members as the others know them now. */
+  /** The current member list, as the peers report it. */
   readonly now?: readonly ClusterMember[];
   readonly args?: readonly string[];
   readonly found?: typeof own;
   readonly asked?: string[];
-  /** Ids that this member's store knows as removed. */
+  /** The member IDs that this member's store lists as removed. */
   readonly removed?: readonly bigint[];
   readonly warned?: unknown[];
 }
@@ -110,7 +110,7 @@ describe('checkDataStart with --join', () => {
   });
 
   it('rejects the data of a different single-member cluster', async () => {
-    // A member that refuses the login tells no ids.
+    // Both IDs are 0 if the contacted member rejects the login.
     for (const found of [
       { memberId: 2n, clusterId: 7n },
       { memberId: 0n, clusterId: 0n },
@@ -131,7 +131,7 @@ describe('checkDataStart with --join', () => {
   it('allows a member that has already joined, whoever now answers at the endpoint', async () => {
     await start({ found: { memberId: 2n, clusterId: 7n } });
     await start({ found: { memberId: 2n, clusterId: own.clusterId } });
-    // Ids come from addresses, so a new cluster there may have a member with the same one.
+    // Member IDs are derived from URLs, so a new cluster at the same address may reuse this member's ID.
     await start({ found: { memberId: 1n, clusterId: 7n } });
   });
 });

@@ -1,4 +1,4 @@
-// A start with --force-new-cluster, or the first one after a rescue, while others of the cluster serve.
+// Tests the checks for running peers on a start with --force-new-cluster, and on the first start after a rescue.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -26,26 +26,26 @@ const all = [1n, 2n, 3n].map(member);
 
 interface Case {
   readonly flags?: readonly string[];
-  /** The members that a rescue has removed, without a write since. */
+  /** The members that a rescue removed, provided that nothing was written since. */
   readonly left?: readonly ClusterMember[];
   readonly serving?: string | undefined;
-  /** The members as the others know them. */
+  /** The member list, as the peers report it. */
   readonly now?: readonly ClusterMember[];
   /** The address that this member advertises. */
   readonly at?: string;
-  /** The address at which the others reach it. */
+  /** The address at which the peers reach this member. */
   readonly reached?: string;
-  /** Those that answer, whether they have a leader or not. */
+  /** The peers that respond, with or without a leader. */
   readonly running?: readonly bigint[];
-  /** Those that have not read their data yet. */
+  /** The peers that are still starting, and have not read their data yet. */
   readonly starting?: readonly bigint[];
-  /** The members as this one knows them. */
+  /** This member's own member list. */
   readonly known?: readonly ClusterMember[];
   readonly remote?: Partial<RemoteClusterSource>;
   readonly dataDir?: string;
-  /** Where the member has its directory `member`. */
+  /** The disk that holds the `member` directory. */
   readonly disk?: MemoryDisk;
-  /** Gets the lines of the log. */
+  /** Collects the log lines. */
   readonly said?: unknown[];
 }
 
@@ -121,7 +121,7 @@ it.each([{}, rescued])(
     await expect(start(later)).rejects.toThrow(withReason('othersRanEarlier', '--unsafe-skip-fencing'));
     await start({ ...later, flags: ['--force-new-cluster', '--unsafe-skip-fencing'] });
     await expect(start(later)).resolves.toBeUndefined();
-    // A start beside the others removes it.
+    // A normal start in the cluster also clears the record that peers were seen running.
     await expect(start({ ...how, disk })).rejects.toThrow();
     await start({ flags: [], disk });
     await expect(start(later)).resolves.toBeUndefined();
@@ -137,7 +137,7 @@ it('checkForcedStart passes once the peers seen running are stopped, even if ano
     remote: { isStoppedAt: (urls) => Promise.resolve(urls.every((u) => u === url(id))) },
   });
   await expect(start(stopped(3n))).rejects.toThrow(withReason('othersRanEarlier'));
-  // Without the flag, nobody has asked for this start: they may only be restarting.
+  // Without --force-new-cluster, the start is still rejected, since the peers may only be restarting.
   await expect(start({ ...rescued, ...stopped(2n) })).rejects.toThrow(withReason('othersRanEarlier'));
   await start(stopped(2n));
   expect(disk.list('member')).toEqual([]);

@@ -1,4 +1,4 @@
-// What the JSON gateway makes of requests and answers, before handlers of the test's own.
+// Tests how the JSON gateway translates requests and responses, using fake gRPC handlers.
 import { beforeEach, describe, expect, it } from 'vitest';
 import { Election, KV, Lease, Maintenance } from '../../../../src/api/gen/methods.ts';
 import { Code, errors, RpcError } from '../../../../src/api/status.ts';
@@ -12,7 +12,7 @@ type RangeCall = UnaryCall<{ readonly key: Uint8Array }>;
 type LeaseCall = StreamCall<{ readonly ID: bigint }, { ID: bigint }>;
 let ranges: RangeCall[];
 let leases: LeaseCall[];
-/** What those asked who wait for a leader. */
+/** The requests that the election Observe handler has received. */
 let observed: string[];
 let observer: StreamCall | undefined;
 let gateway: JsonGateway;
@@ -91,7 +91,7 @@ it.each([
   ['POST', {}, 200],
   ['GET', {}, 501],
   ['PUT', {}, 501],
-  // Only forms may name another method.
+  // X-HTTP-Method-Override applies only to form submissions.
   ['POST', { 'x-http-method-override': 'GET' }, 200],
   ['POST', { 'content-type': 'application/x-www-form-urlencoded', 'x-http-method-override': 'GET' }, 501],
   ['POST', { 'content-type': 'application/x-www-form-urlencoded', 'x-http-method-override': 'post' }, 200],
@@ -128,7 +128,7 @@ it('JsonGateway forwards the token and client address, but no certificate user',
     ['authorization', ['token']],
     ['one', ['1']],
   ]);
-  // The name is only for the audit log.
+  // The certificate's name is passed on only for the audit log, not for authentication.
   expect(ranges[0]?.peer).toEqual({
     address: '10.0.0.1:5',
     commonName: undefined,
@@ -151,7 +151,7 @@ describe('JsonGateway: unary calls', () => {
     ['{', 'unexpected EOF'],
     [Buffer.from([0xef, 0xbb, 0xbf, 123, 125]), "invalid character 'ï' looking for beginning of value"],
     [Buffer.from('{"key":"\xff"}', 'latin1'), 'proto: syntax error (line 1:8): invalid UTF-8 in string'],
-    // The sign for a broken character may also be meant.
+    // A literal U+FFFD replacement character is valid, so the error points at the later string.
     [
       Buffer.concat([Buffer.from('{"a":"\ufffd\ufffd","key":"'), Buffer.of(0xff), Buffer.from('"}')]),
       'proto: syntax error (line 1:17): invalid UTF-8 in string',
@@ -160,7 +160,7 @@ describe('JsonGateway: unary calls', () => {
       Buffer.concat([Buffer.from('{"key":"\ufffd'), Buffer.of(0xff), Buffer.from('"}')]),
       'proto: syntax error (line 1:8): invalid UTF-8 in string',
     ],
-    // What comes first in the text is reported; places count from the value's beginning.
+    // The first error is reported. Line and column count from the start of the JSON value.
     [
       '\n {"key":"\\ud800aaaaaa","limit":"x"}',
       'proto: syntax error (line 1:8): invalid escape code "aaaaaa" in string',
@@ -181,7 +181,7 @@ describe('JsonGateway: unary calls', () => {
   });
 
   it('limits the message to the request size limit and its JSON to twice that', async () => {
-    // Two bytes of the message are tag and length.
+    // The field's tag and length take up two bytes of the message.
     const most = base64('x'.repeat(requestBytesMax - 2));
     expect((await post('/v3/kv/range', `{"key":"${most}"}`)).text).toBe(`{"count":"${requestBytesMax - 2}"}`);
     expect(await post('/v3/kv/range', `{"key":"${base64('x'.repeat(requestBytesMax - 1))}"}`)).toMatchObject({
@@ -213,7 +213,7 @@ describe('JsonGateway: unary calls', () => {
     expect(ranges[0]?.cancelled).toBe(false);
     request.onAbort?.();
     expect(ranges[0]?.cancelled).toBe(true);
-    // Before the request was whole: there is no call, and nobody to answer.
+    // If the client disconnects before the body is complete, no call is made and no response is sent.
     const early = begin('/v3/kv/range');
     early.request.onData?.(Buffer.from('{'));
     early.request.onAbort?.();

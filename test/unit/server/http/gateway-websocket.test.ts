@@ -1,4 +1,4 @@
-// The gateway over WebSocket, frame by frame: which upgrades are taken, how large a message may be, and what ends a connection.
+// Tests the WebSocket gateway at the frame level: upgrades, message size limits and closing.
 import { Duplex } from 'node:stream';
 import { beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import { KV, Lease } from '../../../../src/api/gen/methods.ts';
@@ -11,7 +11,7 @@ import { FakeRequest } from './support.ts';
 
 type LeaseCall = StreamCall<{ readonly ID: bigint }, { ID: bigint }>;
 const requestBytesMax = 100;
-/** Of a message: JSON is taken for twice as long as what it says. */
+/** A JSON message may be twice as large as the request size limit. */
 const messageBytesMax = 2 * requestBytesMax;
 let ranges: UnaryCall[];
 let leases: LeaseCall[];
@@ -20,7 +20,7 @@ const gatewayOf = (bytesMax: number): JsonGateway => {
   const table = new GrpcHandlerTable();
   table.addUnary(KV.range, (call) => {
     ranges.push(call as UnaryCall);
-    // The key says how long the answer is to be.
+    // The requested key gives the size of the response, in bytes.
     const n = Number(Buffer.from(call.request.key).toString());
     if (n > 0) call.fail({ code: 5, message: 'x'.repeat(n - '{"code":5,"message":""}'.length) });
     else call.reply(KV.range.response.create());
@@ -41,11 +41,11 @@ beforeEach(() => {
   gateway = gatewayOf(requestBytesMax);
 });
 
-/** A connection of which the test is the other end. */
+/** An in-memory socket, for which the test acts as the client. */
 class Wire extends Duplex {
   written: Buffer = Buffer.alloc(0);
   ended = false;
-  /** Holds back what is written until it is called. */
+  /** While `slow` is set, a write completes only when this function is called. */
   release: (() => void) | undefined;
   slow = false;
 
@@ -67,10 +67,10 @@ class Wire extends Duplex {
 const upgrade = {
   upgrade: 'WebSocket',
   'sec-websocket-version': '13',
-  // The example of RFC 6455.
+  // The example key from RFC 6455.
   'sec-websocket-key': 'dGhlIHNhbXBsZSBub25jZQ==',
 };
-/** What is on its way has come. */
+/** Waits a few event loop turns for pending data to be delivered. */
 const settled = async (): Promise<void> => {
   for (let i = 0; i < 5; i++) await new Promise((resolve) => setImmediate(resolve));
 };
@@ -84,7 +84,7 @@ async function begin(
   await settled();
   return wire;
 }
-/** A connection that was taken, and has said so. */
+/** Opens a WebSocket connection, and consumes the upgrade response. */
 async function open(path: string, head?: Uint8Array): Promise<Wire> {
   const wire = await begin(path, upgrade, head);
   const end = wire.written.indexOf('\r\n\r\n') + 4;
@@ -99,13 +99,13 @@ const mask = Buffer.of(1, 2, 3, 250);
 interface Shape {
   readonly fin?: boolean;
   readonly masked?: boolean;
-  /** Bytes in which the length is told beside the first. */
+  /** The size of the extended payload length field, in bytes. */
   readonly lengthBytes?: 0 | 2 | 8;
-  /** What is told, if it is not the truth. */
+  /** A false payload length to put in the header. */
   readonly length?: bigint;
   readonly reserved?: number;
 }
-/** A frame as a client sends it. */
+/** Encodes a client's WebSocket frame. */
 function frame(kind: number, payload: string | Uint8Array, shape: Shape = {}): Buffer {
   const body = Buffer.from(payload as string);
   const { fin = true, masked = true, reserved = 0 } = shape;
@@ -117,7 +117,7 @@ function frame(kind: number, payload: string | Uint8Array, shape: Shape = {}): B
   if (lengthBytes === 8) head.writeBigUInt64BE(shape.length ?? BigInt(body.length), 2);
   return Buffer.concat(masked ? [head, mask, body.map((b, i) => b ^ (mask[i % 4] as number))] : [head, body]);
 }
-/** What came since the last look, as `kind payload`; of a close its code. */
+/** Returns the frames received since the last call, as `opcode payload`. For a close frame, the payload is its code. */
 function heard(wire: Wire): string[] {
   const out: string[] = [];
   let b = wire.written;
@@ -142,7 +142,7 @@ async function say(wire: Wire, ...frames: readonly Uint8Array[]): Promise<string
 }
 const keepAlive = '/v3/lease/keepalive';
 const result = (id: number): string => `1 {"result":{"ID":"${id}"}}`;
-/** A request that is so many bytes long. */
+/** Returns a JSON request padded to the given size. */
 const sized = (bytes: number): string => '{"ID":1}'.padEnd(bytes);
 
 // The first upgrade loads the frame codec, which takes longer than `settled` waits.
@@ -218,7 +218,7 @@ describe('a WebSocket message', () => {
       const wire = await open(keepAlive);
       for (const bytes of [2 * bytesMax - 1, 2 * bytesMax])
         expect(await say(wire, frame(text, sized(bytes), { lengthBytes }))).toEqual([result(1)]);
-      // The length is enough to know.
+      // An oversized frame is rejected from its header alone.
       const larger = frame(text, sized(2 * bytesMax + 1), { lengthBytes });
       expect(await say(wire, larger.subarray(0, 2 + lengthBytes))).toEqual([`${close} 1009`]);
       expect([wire.ended, leases[0]?.cancelled]).toEqual([true, true]);
@@ -342,7 +342,7 @@ describe('a WebSocket connection', () => {
     const ids = Array.from({ length: 20 }, (_, i) => i + 1);
     for (const id of ids) wire.push(frame(text, `{"ID":${id}}`));
     await settled();
-    // What waits is little more than the connection wants to hold, which is less than three answers.
+    // The gateway buffers little more than the socket's high-water mark, which is less than three responses.
     expect(wire.writableLength).toBeLessThan(4 * result(1).length);
     wire.slow = false;
     wire.release?.();

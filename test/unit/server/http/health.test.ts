@@ -1,4 +1,4 @@
-// What the health pages say of a member that is not well: an alarm, no leader, a store that cannot be read.
+// Tests the health endpoints of a member that has an alarm, no leader or an unreadable store.
 import { beforeEach, expect, it } from 'vitest';
 import { errors, type Status } from '../../../../src/api/status.ts';
 import { silentLog } from '../../../../src/base/log.ts';
@@ -22,7 +22,7 @@ const ranged: unknown[] = [];
 const figure = { inc() {}, set() {} };
 const family = { with: () => figure };
 const member = {
-  // 0: of every kind.
+  // Alarm type 0 lists alarms of all types.
   alarms: { list: (kind: number) => (kind === 0 ? alarms : []) },
   get isLearner() {
     return isLearner;
@@ -49,7 +49,7 @@ const metrics = {
   ranged() {},
 } as unknown as Parts[2];
 
-/** Undefined for a path that is not one of these pages. */
+/** Requests a path. Returns undefined if it is not a health endpoint. */
 function ask(path: string, query = '', asked?: FakeRequestOptions): FakeResponse | undefined {
   const response = new FakeResponse();
   const served = new HealthPages(member, silentLog, metrics, () => servesClients).serve(
@@ -84,7 +84,7 @@ it('a CORRUPT alarm fails /readyz unless it is excluded, but not /livez', () => 
   expect(get('/readyz').body).toMatch(/\[-\]data_corruption failed/);
   expect(get('/readyz').body).toMatch(/\[\+\]serializable_read ok/);
   expect(status('/readyz', 'exclude=data_corruption')).toBe(200);
-  // A restart would mend nothing.
+  // The liveness check passes, since a restart would not fix the corruption.
   expect(status('/livez')).toBe(200);
 });
 
@@ -113,7 +113,7 @@ it('health checks fail with the error message when their read fails', () => {
   expect(get('/health').body).toContain(`RANGE ERROR:${errors.timeout.message}`);
   expect(get('/readyz/linearizable_read').body).toBe(`[-]linearizable_read failed: ${errors.timeout.message}\n\n`);
   expect(status('/readyz/serializable_read')).toBe(200);
-  // What nobody expects is no answer to a probe.
+  // An unexpected error is thrown, not reported as a failed check.
   rangeError = new TypeError('a bug');
   expect(() => get('/livez')).toThrow('a bug');
 });

@@ -9,7 +9,7 @@ import {
   formatJsonPosition,
 } from '../../../../src/server/http/json-reader.ts';
 
-/** What JSON.parse makes of the same text. */
+/** Converts a node to the value that JSON.parse would return for the same text. */
 function valueOf(node: JsonNode): unknown {
   switch (node.kind) {
     case 'array':
@@ -25,7 +25,7 @@ function valueOf(node: JsonNode): unknown {
   }
 }
 
-/** Whether each value and name stands where it says. */
+/** Returns whether every value and property name is at the offset that its node records. */
 function isPlaced(node: JsonNode, text: string): boolean {
   const first = { object: '{', array: '[', null: 'null', true: 'true', false: 'false' };
   if (!text.startsWith(node.kind === 'number' || node.kind === 'string' ? node.raw : first[node.kind], node.at))
@@ -35,7 +35,7 @@ function isPlaced(node: JsonNode, text: string): boolean {
   return node.entries.every(({ at, name, value }) => text.startsWith(`"${name}"`, at) && isPlaced(value, text));
 }
 
-/** A value of any kind, with any blanks around its parts. */
+/** Generates random JSON text with random whitespace. */
 function randomJson(r: SeededRandom, depth = 0): string {
   const blank = (): string => ['', '', ' ', '\n', '\r', '\t ', '  '][r.u32() % 7] as string;
   const list = (one: () => string): string =>
@@ -125,7 +125,7 @@ describe('JsonReader', () => {
     ['"\\u12"', "invalid character '\"' in \\u hexadecimal character escape"],
     ["'a'", "invalid character '\\'' looking for beginning of value"],
     ['\x7f', "invalid character '\\x7f' looking for beginning of value"],
-    // Go shows the first byte of a character.
+    // Go's error message shows only the first byte of a multi-byte character.
     ['é', "invalid character 'Ã' looking for beginning of value"],
   ])('rejects %j with "%s"', (text, message) => {
     expect(() => new JsonReader(text).next()).toThrow(new JsonError(message));
@@ -148,7 +148,7 @@ describe('JsonReader', () => {
     ]);
   });
 
-  // As etcd's gateway answers them.
+  // The expected messages are those of etcd's gateway.
   it.each([
     ['{"key":"\\ud800"}', 'proto: unexpected EOF'],
     ['{"key":"\\ud800abcdef"}', 'proto: syntax error (line 1:8): invalid escape code "abcdef" in string'],
@@ -199,7 +199,7 @@ describe('JsonReader', () => {
   it.each([
     ['0', '0', 1],
     ['-0', '-0', 2],
-    // A number has no zero in front: what follows is another one.
+    // JSON allows no leading zeros, so the number ends after the first zero.
     ['01', '0', 1],
     ['-00', '-0', 2],
     ['9,', '9', 1],
@@ -242,7 +242,7 @@ describe('JsonReader', () => {
     ['1.e5', "invalid character 'e' after decimal point in numeric literal"],
     ['1e.5', "invalid character '.' in exponent of numeric literal"],
     ['\x1f', "invalid character '\\x1f' looking for beginning of value"],
-    // Blanks are the four of JSON alone.
+    // Only space, tab, CR and LF are whitespace in JSON.
     ['\v1', "invalid character '\\v' looking for beginning of value"],
     ['\u00a01', "invalid character 'Â' looking for beginning of value"],
     ['"\\u00g0"', "invalid character 'g' in \\u hexadecimal character escape"],

@@ -1,4 +1,5 @@
-// Large answers of the JSON gateway: whole, in pieces, no faster than the client takes them, and let go of when it leaves.
+// Tests sending large JSON gateway responses in chunks, with backpressure, and releasing them when the client
+// disconnects.
 import { expect, it } from 'vitest';
 import { RangeResponse, TxnResponse } from '../../../../src/api/gen/etcdserverpb.ts';
 import type { HttpResponse } from '../../../../src/wire/http.ts';
@@ -29,7 +30,7 @@ class Client {
     this.written.push(text);
     return this.room;
   }
-  /** @param text  the last piece */
+  /** @param text  the final chunk of the response */
   close(text: string): void {
     this.last = text;
   }

@@ -60,7 +60,7 @@ describe('/debug/pprof/', () => {
       },
     ]);
     expect(JSON.parse(response.text)).toHaveProperty(part);
-    // Behind the answer the next one may begin.
+    // The next profile can start only after this response has finished.
     await new Promise((resolve) => setImmediate(resolve));
   });
 

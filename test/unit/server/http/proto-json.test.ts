@@ -1,4 +1,4 @@
-// The mapping's corners: each answer was compared with a real etcd 3.7.1 once.
+// Tests edge cases of the protobuf JSON mapping. The expected results were checked against etcd 3.7.1.
 import { describe, expect, it } from 'vitest';
 import { JsonError, JsonReader } from '../../../../src/server/http/json-reader.ts';
 import { messageFromJson, messageToJson } from '../../../../src/server/http/proto-json.ts';
@@ -73,7 +73,7 @@ describe('messageFromJson', () => {
     ['1e15', 1e15],
     ['0.5', undefined],
     ['5e-1', undefined],
-    // Digits that are zeros do not make a fraction whole.
+    // These values are fractions, despite their zeros and exponents.
     ['10e-3', undefined],
     ['0.0005e3', undefined],
     ['1e19', undefined],

@@ -60,7 +60,7 @@ const ask = (path: string, asked?: FakeRequestOptions, more: Partial<HttpRoutesO
   answer(createClientHttpHandler({ ...options, ...more }), path, asked);
 
 describe('the metrics endpoint', () => {
-  // Compressed for those who ask for it, as with etcd: Prometheus always does.
+  // As in etcd, metrics are compressed if the client accepts that, which Prometheus always does.
   it.each([
     [undefined, 'plain'],
     ['', 'plain'],
@@ -108,7 +108,7 @@ describe('--host-whitelist', () => {
     expect(status).toBe(good ? 200 : 421);
     if (!good)
       expect([headers, text]).toEqual([{ 'content-type': plain }, expect.stringContaining('--host-whitelist')]);
-    // A certificate says who is asked.
+    // The Host check is skipped over TLS, where the certificate already verifies the host name.
     expect((await ask('/version', { host, secure: true }, { hostWhitelist })).status).toBe(200);
     const log = options.log;
     expect(mayUpgradeToWebSocket(new FakeRequest('/v3/watch', { host }), { cors: ['*'], hostWhitelist, log })).toBe(
@@ -130,7 +130,7 @@ describe('CORS handling', () => {
     ['http://b.example', ['http://a.example'], false, false],
     ['http://b.example', ['http://a.example', 'http://b.example'], false, true],
     ['http://b.example', ['http://a.example', '*'], false, true],
-    // Its own page.
+    // Same-origin requests are allowed.
     ['http://localhost:2379', ['http://a.example'], false, true],
     ['https://localhost:2379', ['http://a.example'], false, false],
     ['https://localhost:2379', ['http://a.example'], true, true],

@@ -1,4 +1,4 @@
-// A request and a response that exist in memory only.
+// In-memory fakes of an HTTP request and response.
 import type { CallPeerInfo } from '../../../../src/wire/call.ts';
 import type { HttpHeaders, HttpRequest, HttpResponse } from '../../../../src/wire/http.ts';
 
@@ -32,7 +32,7 @@ export class FakeRequest implements HttpRequest {
     this.secure = secure;
   }
 
-  /** Brings the body in these pieces, and its end. */
+  /** Delivers the body in the given chunks, then ends the request. */
   body(...pieces: (string | Uint8Array)[]): void {
     for (const piece of pieces) this.onData?.(Buffer.from(piece as string));
     this.onEnd?.();
@@ -48,7 +48,7 @@ export class FakeResponse implements HttpResponse {
   text = '';
   ended = false;
   aborted = false;
-  /** What `write` answers. */
+  /** The value that `write` returns. False signals backpressure. */
   writable = true;
   readonly bufferedBytes = 7;
   onDrain: (() => void) | undefined = undefined;

@@ -1,8 +1,8 @@
-// When leases end on a new leader: those that coincide are spread, 750 a second, as etcd does.
+// Tests that a new leader spreads out simultaneous lease expiries at 750 per second, as etcd does.
 import { describe, expect, it } from 'vitest';
 import { LeaseExpiryScheduler } from '../../../../src/server/lease/expiry-scheduler.ts';
 
-/** Seconds after which leases of these TTLs end, each TTL so many times, in the order in which they are told. */
+/** Schedules `count` leases of each TTL, and returns their expiry times in seconds, in the order they were assigned. */
 function ends(
   ttls: readonly (readonly [ttl: number, count: number])[],
   { extendMs = 0, step = 10_000 } = {},
@@ -12,7 +12,7 @@ function ends(
   const work = new LeaseExpiryScheduler(new Map(leases.entries()), extendMs, (_, ms) => reported.push(ms / 1000));
   let calls = 1;
   while (!work.advance(step)) calls++;
-  // Each lease is looked at twice, to sort it and to give it its end.
+  // Each lease is visited twice: once to sort it, and once to assign its expiry time.
   expect(calls).toBe(Math.ceil((2 * leases.length + 2) / step));
   return reported;
 }
@@ -38,10 +38,11 @@ describe('LeaseExpiryScheduler with simultaneous expiries', () => {
       [12, 1],
     ]);
     expect(reported).toHaveLength(1704);
-    // The run that began at 10 s goes on for 1.2 s: the first one at 11 s is the 901st in it. It is pushed back by little, and the run ends with it.
+    // The 900 leases due at 10 s are spread over 1.2 s. The first lease due at 11 s is delayed as the 901st, and ends
+    // that group.
     expect(reported[900]).toBeCloseTo(10 + 901 / 750, 6);
     expect(reported[901]).toBe(11);
-    // Then new ones begin.
+    // Later leases start new groups, and keep their expiry times.
     expect(reported.slice(902, 904)).toEqual([12, 13]);
     expect([reported[904], reported[904 + 749]]).toEqual([20, 20]);
     expect(reported[904 + 750]).toBeCloseTo(20 + 751 / 750, 6);

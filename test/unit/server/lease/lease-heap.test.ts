@@ -1,4 +1,4 @@
-// The heap of leases: the one to look at next stands first, whatever comes, moves and goes.
+// Tests that LeaseHeap keeps the lease that is due first at the top.
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { type LeaseHeapItem, LeaseHeap } from '../../../../src/server/lease/lease-heap.ts';

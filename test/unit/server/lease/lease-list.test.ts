@@ -1,10 +1,10 @@
-// A list of very many leases is made in short steps, whatever their order.
+// Tests that a large list of leases is sorted in short steps, whatever their initial order.
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { SortedLeaseLister, type ListedLease } from '../../../../src/server/lease/lease-list.ts';
 
 const count = 20_000;
-/** Steps of 2048 leases in one pass over all of them. */
+/** The number of steps in one pass over all leases, at 2048 leases per step. */
 const pauses = Math.floor(count / 2048);
 
 function made(endOf: (n: number) => number): {
@@ -29,7 +29,7 @@ it('SortedLeaseLister sorts randomly ordered leases by expiry in bounded steps',
   const { sorted, steps, longest } = made(() => random.u32() % 5000);
   expect(sorted).toEqual([...sorted].sort(byEnd));
   expect([new Set(sorted).size, longest]).toEqual([count, 2048]);
-  // To gather them, to sort the short runs, to merge these eleven times, and to hand them out.
+  // There are 14 passes: one to collect the leases, one to sort short runs, 11 to merge, and one for the output.
   expect(steps).toBeGreaterThanOrEqual(14 * pauses);
   expect(steps).toBeLessThan(16 * pauses);
 });

@@ -1,4 +1,4 @@
-// Leases at their borders: the very moment of an end, the shortest that gets checkpoints, what is unknown or over.
+// Tests Lessor edge cases: the exact moment of expiry, the shortest checkpointed TTL, and unknown or expired leases.
 import { beforeEach, describe, expect, it } from 'vitest';
 import { errors } from '../../../../src/api/status.ts';
 import { type Lease, Lessor, type LessorOptions } from '../../../../src/server/lease/lessor.ts';
@@ -25,7 +25,7 @@ beforeEach(() => {
 it('a non-primary Lessor reports leases as never expiring and calls waiters immediately', () => {
   store.grant(1n, 10);
   clock.now = 1e9;
-  // Go's longest duration.
+  // The remaining TTL is Go's maximum duration, in seconds.
   expect([store.remaining(1n), store.isEnded(1n), store.renew(1n), store.isPrimary]).toEqual([
     9_223_372_036,
     false,
@@ -153,7 +153,7 @@ describe('lease checkpoints', () => {
     store.renew(1n);
     clock.now = 301_000;
     store.renew(5n);
-    // What is left is rounded up.
+    // The remaining TTL is rounded up.
     expect(store.checkpointsDue(9)).toEqual([
       { id: 1n, remainingTtl: 300 },
       { id: 2n, remainingTtl: 299 },

@@ -1,4 +1,4 @@
-// A new leader lets every lease run for its whole TTL and an election time-out more; a renewal ends that grace.
+// Tests that a new leader extends every lease to its full TTL plus an election timeout, until the lease is renewed.
 import { expect, it } from 'vitest';
 import { Lessor } from '../../../../src/server/lease/lessor.ts';
 import { ModelBackend } from '../mvcc/model-backend.ts';

@@ -1,4 +1,4 @@
-// Guarantees G-L-1, G-L-2, G-L-4, G-L-7 and G-L-9 as far as one member's clock goes.
+// Tests the Lessor of a single member against the lease guarantees G-L-1, G-L-2, G-L-4, G-L-7 and G-L-9.
 import { describe, expect, it } from 'vitest';
 import { Lease as StoredLease } from '../../../../src/api/gen/leasepb.ts';
 import { errors } from '../../../../src/api/status.ts';
@@ -14,9 +14,9 @@ import { ModelBackend } from '../mvcc/model-backend.ts';
 
 class Bench {
   now = 5000;
-  /** What runs in turns to come. */
+  /** The callbacks deferred to later event loop turns. */
   readonly later: (() => void)[] = [];
-  /** Time that passes at each look at the clock. */
+  /** How far each clock read advances the time. */
   msPerRead = 0;
   readonly clock = { mono: () => (this.now += this.msPerRead), defer: (fn: () => void) => void this.later.push(fn) };
   readonly backend: ModelBackend;
@@ -32,7 +32,7 @@ class Bench {
     this.now += seconds * 1000;
   }
 
-  /** Of a store with few leases. */
+  /** Lists the leases synchronously, which works only if there are few. */
   list(): readonly Lease[] {
     let listed: readonly Lease[] | undefined;
     this.store.list((leases) => (listed = leases));
@@ -40,7 +40,7 @@ class Bench {
     return listed;
   }
 
-  /** All turns to come, each over after one step. @returns how many there were */
+  /** Runs all deferred turns, with time for one step in each. Returns the number of turns. */
   turns(between: (turn: number) => void = () => undefined): number {
     let turns = 0;
     for (let next = this.later.shift(); next !== undefined; next = this.later.shift()) {
@@ -208,13 +208,13 @@ describe('listing 20,000 leases', () => {
     b.msPerRead = 0;
     expect(listed).toEqual([]);
     const turns = b.turns((turn) => {
-      // Some that it has come to, some that it has not.
+      // Revoke both leases that the listing has already visited and leases that it has not.
       b.store.revoke(BigInt(count - turn));
       b.store.revoke(BigInt(1 + turn));
       b.store.grant(BigInt(count + 1 + turn), 5000);
     });
     expect(turns).toBeGreaterThan(20);
-    // Equal ones in the order of their grants.
+    // Leases with the same expiry time are listed in the order they were granted.
     wanted.sort(([a], [c]) => a - c);
     expect(listed).toEqual(wanted.map(([, id]) => id));
   });
@@ -261,7 +261,7 @@ describe('Lessor.promote', () => {
       perSecond.set(left, (perSecond.get(left) ?? 0) + 1);
     }
     expect(Math.max(...perSecond.values())).toBeLessThanOrEqual(1000);
-    // A few hundred keep their place.
+    // With fewer than 1,000 leases, the expiry times are not changed.
     const few = new Bench({ follower: true });
     for (let i = 1; i <= 900; i++) few.store.grant(BigInt(i), 60);
     few.store.promote(1000);
@@ -270,7 +270,7 @@ describe('Lessor.promote', () => {
 });
 
 describe('Lessor.promote with many leases', () => {
-  /** Ends by the clock of the leader, rounded. */
+  /** Returns the remaining TTL of each lease, in whole seconds. */
   const ends = (b: Bench, ids: readonly bigint[]): (number | undefined)[] => ids.map((id) => b.store.remaining(id));
   const all = Array.from({ length: 6000 }, (_, i) => BigInt(i + 1));
   const filled = (): Bench => {
@@ -285,11 +285,11 @@ describe('Lessor.promote with many leases', () => {
     expect(atOnce.later).toHaveLength(0);
 
     const b = filled();
-    // A turn is over after one step.
+    // Make each time slice end after one step.
     b.msPerRead = 3;
     b.store.promote(1000);
     b.msPerRead = 0;
-    // The leadership begins at the first look at the clock, two looks ago.
+    // Rewind the clock by two reads, to the time at which the promotion began.
     const promoted = (b.now -= 6);
     expect(ends(b, [1n, 7n])).toEqual([62, 61]);
     let turns = 0;

@@ -1,4 +1,4 @@
-// When compactions come by themselves, and to which revision.
+// Tests when automatic compaction runs, and which revision it compacts to.
 import { describe, expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
 import type { ProposalCallback } from '../../../../src/api/proposal.ts';
@@ -48,7 +48,7 @@ it.each([
 });
 
 describe('periodic auto-compaction', () => {
-  /** Lets minutes go by, each with ten revisions. */
+  /** Advances the clock by `minutes`, adding ten revisions per minute. */
   const work = (t: ReturnType<typeof run>, minutes: number): void => {
     for (let m = 1; m <= minutes; m++) {
       t.member.kv.currentRev += 10;

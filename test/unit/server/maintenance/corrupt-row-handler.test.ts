@@ -1,4 +1,4 @@
-// Whom a damaged row stops, what is said of it, and how the alarm is raised: without a store, whose rows are damaged when the test wants.
+// Tests when a corrupt row stops a member, what is logged, and how the CORRUPT alarm is raised. The store is a fake.
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { ProposalCallback } from '../../../../src/api/proposal.ts';
 import { errors, type Status } from '../../../../src/api/status.ts';
@@ -14,11 +14,11 @@ import { FakeClock } from '../../../support/fake-clock.ts';
 
 let clock: FakeClock;
 let hasPeers: boolean;
-/** What the bucket `meta` holds. */
+/** The content of the `meta` bucket. */
 let meta: Map<string, Uint8Array>;
 let lines: { readonly message: string; readonly fields: LogFields }[];
 let proposed: { readonly request: unknown; readonly completion: ProposalCallback }[];
-/** What a walk over all rows meets: a sound row, a damaged one, or the end of its patience. */
+/** What a full scan encounters, in order: an intact row, a corrupt row, or an error that aborts the scan. */
 let found: ('sound' | StoreCorruptError | Error)[];
 let closed: number;
 let rows: CorruptRowHandler;
@@ -78,7 +78,7 @@ describe('CorruptRowHandler on a single member', () => {
     rows.bind(member, nullPeerTransport);
     expect([rows.areServed, proposed]).toEqual([false, []]);
     rows.met(damaged(5));
-    // Not in the middle of what met it.
+    // The alarm is proposed asynchronously, not during the operation that found the corrupt row.
     expect(proposed).toEqual([]);
     run();
     expect(proposed.map((p) => p.request)).toEqual([{ alarm: { memberID: 1n, action: 1, alarm: 2 } }]);
@@ -152,7 +152,7 @@ describe('CorruptRowHandler on a single member', () => {
     found = Array.from({ length: 2000 }, () => 'sound');
     rows.met(damaged(5));
     const { mono } = clock;
-    // Each look at the clock is a millisecond later.
+    // Each clock read advances the time by 1 ms.
     clock.mono = () => ++clock.now;
     for (let i = 0; i < 3; i++) clock.step();
     clock.mono = mono;

@@ -1,4 +1,5 @@
-// When the leader compares the members' content, and when a comparison tells nothing: it leads no more, or what it holds has moved on meanwhile.
+// Tests when the leader compares the members' hashes, and that it discards the result if it loses leadership or its own
+// data changes meanwhile.
 import { beforeEach, describe, expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
 import { errors, type Status } from '../../../../src/api/status.ts';
@@ -20,14 +21,14 @@ const peer = (change: Partial<PeerKvHash> = {}): PeerKvHash => ({
 let clock: FakeClock;
 let member: { isLeader: boolean };
 let config: Record<string, unknown>;
-/** What this member's hash is, each time it is asked. */
+/** The results of this member's successive hash computations. */
 let hashes: (HashResult | undefined)[];
 let compactions: HashResult[];
 let peers: Map<bigint, PeerKvHash | undefined>;
-/** Revisions that others were asked for. */
+/** The revisions at which the peers were asked for their hashes. */
 let asked: number[];
 let readFails: Status | undefined;
-/** Runs while the others answer. */
+/** Called while the requests to the peers are in flight. */
 let meanwhile: () => void;
 let alarms: bigint[];
 let monitor: CorruptionMonitor;

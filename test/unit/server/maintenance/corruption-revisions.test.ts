@@ -1,4 +1,4 @@
-// How far back the leader looks at what compactions hashed: to the newest revision on which the whole cluster agreed, and never again below it.
+// Tests that the leader checks compaction hashes only back to the newest revision on which all members agreed.
 import { expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';

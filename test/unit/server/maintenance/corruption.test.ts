@@ -1,4 +1,4 @@
-// Which member is blamed when hashes differ, and that nobody is when nothing can be told.
+// Tests which member is reported as corrupt when hashes differ, and that none is if the comparison is inconclusive.
 import { beforeEach, describe, expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
 import {
@@ -144,7 +144,8 @@ describe('CorruptionMonitor with an empty keyspace', () => {
   it('raises no alarm if hashes differ only by compaction progress', async () => {
     own = { ...some, bare: true };
     compactions = [{ ...own, hash: 6 }];
-    // What an etcd tells that has applied it, one that has not, and one that still removes rows of the compaction before; a member like this one.
+    // Peers 2 to 4 are etcd members: 2 has applied the compaction, 3 has not, and 4 is still running the previous one.
+    // Peer 5 is a tsetcd member.
     const peers = {
       2: peer({ hash: 6 }),
       3: peer({ hash: 7 }),

@@ -1,4 +1,4 @@
-// Damaged rows that other members send: who is asked, how often, and what becomes of an answer.
+// Tests repairing corrupt rows with copies from peers: the requests, their retries, and the handling of responses.
 import { beforeEach, expect, it } from 'vitest';
 import { type LogFields, silentLog } from '../../../../src/base/log.ts';
 import { PeerRowRepairer, type RepairableStore } from '../../../../src/server/maintenance/row-repairer.ts';
@@ -9,10 +9,10 @@ import { FakeClock } from '../../../support/fake-clock.ts';
 let clock: FakeClock;
 let lines: unknown[];
 let asked: { readonly revision: Revision; readonly each: (copy: Uint8Array | undefined) => void }[];
-/** How the store takes the next copies. */
+/** The store's results for the next repair attempts. */
 let results: RowRepairResult[];
 let store: RepairableStore;
-/** What the store finds in a place whose bytes do not name a row. */
+/** The rows that the store reports as lost when the corrupt bytes do not identify a row. */
 let lost: readonly StoreCorruptError[] | undefined;
 let rows: PeerRowRepairer;
 
@@ -49,12 +49,12 @@ it('PeerRowRepairer retries while peers are silent, and gives up for a while if 
   for (let i = 0; i < 100; i++) clock.step();
   expect([asked.length, rows.fetch(damage(5))]).toEqual([100, true]);
   asked[0]?.each(undefined);
-  // The member that refused may have just started.
+  // Retries continue for a while, since the peer that refused may have just started.
   for (let i = 0; i < 19; i++) clock.step();
   expect([asked.length, rows.fetch(damage(5))]).toEqual([119, true]);
   clock.step();
   expect([asked.length, rows.fetch(damage(5))]).toEqual([119, false]);
-  // Too late: the member may be stopping for it.
+  // A copy that arrives after the repairer gave up is ignored, since the member may already be stopping.
   asked[1]?.each(copy);
   expect(lines.at(-1)).toBe('recordLost');
   clock.step();

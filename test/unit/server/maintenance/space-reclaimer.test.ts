@@ -1,4 +1,4 @@
-// A member whose store comes close to its quota makes room, and says so once when it cannot.
+// Tests that a member defragments when its store nears the quota, and warns once if that cannot help.
 import { beforeEach, describe, expect, it } from 'vitest';
 import { AlarmType } from '../../../../src/api/gen/etcdserverpb.ts';
 import type { ProposalCallback } from '../../../../src/api/proposal.ts';
@@ -16,7 +16,7 @@ let alarms: { memberId: bigint; alarm: number }[];
 let allowed: number;
 let proposed: unknown[];
 let failure: Status | undefined;
-/** Ends the defragmentations that were begun. */
+/** The callbacks that complete the running defragmentations. */
 let defragments: ((error?: Error) => void)[];
 let warnings: string[];
 let freeSpace: AutoSpaceReclaimer;

@@ -1,4 +1,5 @@
-// Expected bytes and ids were taken from an etcd 3.7.1 with peer URL http://127.0.0.1:42380 and a learner that came and went.
+// Tests storing the cluster's membership. The expected bytes and IDs come from etcd 3.7.1 with the peer URL
+// http://127.0.0.1:42380, after adding and removing a learner.
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -221,7 +222,7 @@ describe('ClusterMembership', () => {
     expect([cluster.isRemoved(one.id), cluster.isDurablyRemoved(one.id)]).toEqual([true, false]);
     cluster.markRemovalDurable(one.id);
     expect([one.id, learner.id, 77n].map((id) => cluster.isDurablyRemoved(id))).toEqual([true, false, false]);
-    // What is read from the store is durable.
+    // A removal that is loaded from the store counts as durable.
     cluster.restore();
     expect(cluster.isDurablyRemoved(learner.id)).toBe(true);
   });
@@ -231,7 +232,7 @@ describe('ClusterMembership', () => {
     for (const m of [one, learner]) cluster.add(m);
     cluster.forceOut([one.id]);
     expect([one.id, learner.id].map((id) => cluster.isDurablyRemoved(id))).toEqual([true, false]);
-    // The store does not know it yet.
+    // The removal has not been applied to the store yet.
     expect([cluster.isRemoved(one.id), cluster.members().length]).toEqual([false, 2]);
   });
 

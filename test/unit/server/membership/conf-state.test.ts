@@ -1,4 +1,4 @@
-// Who votes, by the store and by raft's configuration: the same for every member, whatever the order in which it reads them.
+// Tests deriving raft's ConfState from the stored members. The result must not depend on their order.
 import { describe, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import type { ConfState } from '../../../../src/raft/types.ts';
@@ -28,7 +28,7 @@ const confState = (init: Partial<ConfState>): ConfState => ({
   autoLeave: false,
   ...init,
 });
-// Ids that as signed numbers, or as text, would come in another order.
+// This ID would sort differently as a signed number or as a string.
 const high = 2n ** 63n + 1n;
 
 describe('stored members', () => {

@@ -1,4 +1,4 @@
-// How much watchers of the past may gather before it is handed out.
+// Tests how unsynced watchers catch up: how much is buffered before delivery, and when they share a scan.
 import { expect, test } from 'vitest';
 import type { WatchDelivery } from '../../../../src/server/mvcc/watcher.ts';
 import { Harness, keyRange, watchOptions } from './harness.ts';
@@ -12,7 +12,7 @@ test.each([
   const h = new Harness();
   const value = 'v'.repeat(8 * mebibyte);
   for (let i = 0; i < 6; i++) h.put(keys[i % keys.length] ?? '', value);
-  /** Rows read at each delivery. */
+  /** The total number of rows scanned at the time of each delivery. */
   const reads: number[] = [];
   const stream = h.store.watchers.open(() => (reads.push(h.backend.scanned), true));
   for (const key of keys) stream.watch(watchOptions(keyRange(key), { startRev: 1 }), 0);
@@ -36,7 +36,7 @@ test('a watcher does not wait for thousands of older watchers of another connect
   expect(served.indexOf('light')).toBeLessThan(1024);
 });
 
-/** Opens a stream of its own connection with watchers of the key `k`. */
+/** Opens a stream on a separate connection, with watchers of the key `k`. */
 function watchFrom(h: Harness, startRev: number, deliver: (d: WatchDelivery) => boolean, watchers = 1) {
   const stream = h.store.watchers.open(deliver);
   stream.owner = stream;

@@ -1,4 +1,4 @@
-// A long read at an old revision is whole, though that revision is compacted while it runs: a compaction waits for the readers before it.
+// Tests that a compaction waits for running reads of older revisions, so that they return complete results.
 import { expect, test } from 'vitest';
 import { everything, Harness, query } from './harness.ts';
 import { CompactedError } from '../../../../src/server/mvcc/errors.ts';
@@ -12,7 +12,7 @@ test('a range that started before a compaction still returns every key', () => {
   fill('old');
   const old = h.store.currentRev;
   fill('new');
-  // Each look at the clock costs so much that a slice ends after a few keys.
+  // Each clock read takes 3 ms, so a time slice ends after a few keys.
   h.clock.msPerRead = 3;
   const counts: (number | undefined)[] = [];
   for (let i = 0; i < 3; i++)
@@ -23,7 +23,7 @@ test('a range that started before a compaction still returns every key', () => {
   expect(counts).toEqual([]);
   let compacted = false;
   h.store.compact(h.store.currentRev, () => (compacted = true));
-  // Both go on: neither the readers' turns nor the pauses between batches of the compaction come first.
+  // Interleave the readers' time slices with the compaction's timers, so that both make progress.
   while (h.clock.turn() || h.clock.fire()) h.clock.fire();
   expect(compacted).toBe(true);
   expect(counts).toEqual([keys, keys, keys]);

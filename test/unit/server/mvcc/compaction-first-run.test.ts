@@ -1,4 +1,4 @@
-// The first compaction of a store reads no rows before the first one that replaced another, whatever happened to the store before.
+// Tests that a store's first compaction skips the rows before the first overwrite, whatever the store's history.
 import { expect, it } from 'vitest';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { silentLog } from '../../../../src/base/log.ts';
@@ -44,7 +44,7 @@ class Filled {
     this.versions.set(key, [...(this.versions.get(key) ?? []), { main: this.store.currentRev, isDeleted }]);
   }
 
-  /** Stops and starts, perhaps without the index. */
+  /** Closes and reopens the store, sometimes without its index. */
   async restart(): Promise<void> {
     this.store.close();
     await settle(this.clock, this.backend.close());

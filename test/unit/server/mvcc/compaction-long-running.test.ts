@@ -1,4 +1,4 @@
-// A compaction of hours, on the real store: it opens its scan anew now and then, and must end as a quick one does.
+// Tests an hours-long compaction on the real store. It reopens its scan periodically, which must not change the result.
 import { expect, test } from 'vitest';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { silentLog } from '../../../../src/base/log.ts';
@@ -11,7 +11,9 @@ import { FakeClock } from '../../../support/fake-clock.ts';
 
 const hourMs = 60 * 60 * 1000;
 
-/** Writes, compacts in batches of ten rows with so long between them, and tells what is left. */
+/**
+ * Fills a store and compacts it in batches of ten rows, `sleepMs` apart. Returns the duration, hash and remaining rows.
+ */
 async function compacted(sleepMs: number): Promise<{ tookMs: number; hash: HashResult | undefined; rows: string[] }> {
   const clock = new FakeClock();
   const disk = new MemoryDisk(clock);
@@ -32,7 +34,7 @@ async function compacted(sleepMs: number): Promise<{ tookMs: number; hash: HashR
     backend.setConsistentIndex(++index, 1);
   };
   for (let i = 0; i < 500; i++) write([`k${String(i % 200)}`], String(i));
-  // One revision of several batches: the scan is opened anew in its middle.
+  // This revision spans several batches, so the scan is reopened in the middle of it.
   write(
     Array.from({ length: 35 }, (_, i) => `k${String(i)}`),
     'together',

@@ -24,7 +24,7 @@ afterEach(() => {
 
 class Crash extends Error {}
 
-/** Ends the member when the named point is passed for the n-th time. */
+/** Simulates a crash when the named failpoint is hit for the n-th time. */
 function crashAt(name: string, nth: number): () => boolean {
   let left = nth;
   let hit = false;
@@ -46,7 +46,7 @@ function crashAt(name: string, nth: number): () => boolean {
   return () => hit;
 }
 
-/** 400 rows on 40 keys, tombstones among them. */
+/** Creates a store from 400 random puts and deletes on 40 keys. */
 function filled(seed: number, options: { sleepMs?: number } = {}): Harness {
   const h = new Harness({ journal: true, compactionBatchRows: 30, compactionSleepMs: options.sleepMs ?? 10 });
   const random = new SeededRandom(seed);
@@ -76,13 +76,13 @@ function hashKV(h: Harness, rev: number): HashResult {
 describe('compaction', () => {
   test('keeps the newest version of each key and a tombstone at exactly the compact revision', () => {
     const h = new Harness();
-    h.put('a', '1'); // 2
-    h.put('a', '2'); // 3
-    h.put('b', '1'); // 4
-    h.delete('b'); // 5
-    h.put('c', '1'); // 6
-    h.delete('c'); // 7
-    h.put('a', '3'); // 8
+    h.put('a', '1'); // revision 2
+    h.put('a', '2'); // revision 3
+    h.put('b', '1'); // revision 4
+    h.delete('b'); // revision 5
+    h.put('c', '1'); // revision 6
+    h.delete('c'); // revision 7
+    h.put('a', '3'); // revision 8
     h.compact(7);
     expect(rowsOf(h)).toEqual(['3 a', '7t c', '8 a']);
     expect(h.backend.get('meta', utf8Bytes('scheduledCompactRev'))).toEqual(encodeRevisionKey(7, 0));
@@ -118,7 +118,7 @@ describe('compaction', () => {
     expect(h.store.compactRev).toBe(150);
     h.clock.settle();
     expect(order).toEqual([50, 100, 150]);
-    // The later two found the one before unfinished: no hash is kept, as etcd does.
+    // As in etcd, no hash is kept for a compaction that was requested before the previous one finished.
     expect(hashes[0]).toMatchObject({ hashRevision: 50, compactRevision: -1 });
     expect(hashes.slice(1)).toEqual([undefined, undefined]);
     expect(h.store.compactionHashes().map((x) => x.hashRevision)).toEqual([50]);
@@ -189,7 +189,7 @@ describe('compaction crash recovery', () => {
       }
       setFailpoints(undefined);
       if (!hit()) {
-        // Some points are passed only once.
+        // Some failpoints are hit only once per compaction.
         expect(nth).toBeGreaterThan(1);
         continue;
       }
@@ -198,7 +198,7 @@ describe('compaction crash recovery', () => {
       h.crash();
       expect(h.store.currentRev).toBe(expected.store.currentRev);
       if (h.backend.consistentIndex < replay) {
-        // The mark was not durable yet: nothing may be gone, and the log brings the compaction again.
+        // The compaction request was not durable yet, so no row may be missing. WAL replay then repeats the compaction.
         expect(h.store.compactRev).toBe(-1);
         expect(h.backend.rowCount).toBe(filled(nth).backend.rowCount);
         h.compact(250);
@@ -403,7 +403,7 @@ function rowsOf(h: Harness): string[] {
   return rows;
 }
 
-/** Of the 400 operations of `filled`, those that deleted a missing key. */
+/** Counts the operations of `filled` that created no revision because they deleted a missing key. */
 function missedDeletes(h: Harness): number {
   return 400 - (h.store.currentRev - 1);
 }

@@ -1,4 +1,4 @@
-// A row that cannot be read: who asks for it is told so, the member says whether it goes on, and all else goes on as before.
+// Tests that reading a corrupt row fails and is reported to the member, and that other operations are unaffected.
 import { describe, expect, test } from 'vitest';
 import { indexSweepVersionsPerStep } from '../../../../src/server/mvcc/index-sweep.ts';
 import type { RangeResult } from '../../../../src/server/mvcc/types.ts';
@@ -18,7 +18,7 @@ import { CorruptRowError, type MvccReadError } from '../../../../src/server/mvcc
 
 interface Damage {
   readonly h: Harness;
-  /** What the member was told of. */
+  /** The corruption errors that the store reported to the member. */
   readonly reported: StoreCorruptError[];
   /** Rows with this value cannot be read. */
   value: string;
@@ -59,7 +59,7 @@ function setUp({
   return damage;
 }
 
-/** A sliced range, to its end. */
+/** Runs a time-sliced range request to completion. */
 function sliced(h: Harness, range: KeyRange): { error: MvccReadError | undefined; result: RangeResult | undefined } {
   const answers: { error: MvccReadError | undefined; result: RangeResult | undefined }[] = [];
   h.store.rangeSliced(query(range), { cancelled: false }, (error, result) => void answers.push({ error, result }));
@@ -80,7 +80,7 @@ describe('a range over a corrupt row', () => {
     expect(reported.map((e) => e.message)).toEqual(['x.seg: offset 7: a wrong checksum']);
     expect(sliced(h, range).error).toMatchObject({ code: 'damaged-row', cause: reported[1] });
     expect(rangeText(h.range(keyRange('c')))).toEqual(['c=3 4/4/1']);
-    // Nobody reads a row to count it.
+    // A count-only range succeeds, since it reads no rows.
     expect(h.range(range, { countOnly: true }).count).toBe(range === everything ? 3 : 1);
     expect(reported).toHaveLength(2);
   });
@@ -132,7 +132,7 @@ describe('writes with a corrupt row', () => {
       t.put(bytes('b'), bytes('1'), 0n);
       expect(t.range(query(keyRange('a')))).toEqual({ kvs: [], count: 0, rev: 3 });
       expect(t.corruptRow).toBeInstanceOf(CorruptRowError);
-      // Other errors are its caller's.
+      // Errors other than corruption are still thrown to the caller.
       expect(() => t.range(query(keyRange('a'), { rev: 9 }))).toThrow('');
       t.put(bytes('c'), bytes('1'), 0n);
     });
@@ -169,7 +169,7 @@ describe.each([
     'removes a corrupt tombstone whose key was then %s',
     (then) => {
       const { h } = setUp({ hashedKeysMax });
-      // The versions of the key lie in two steps of the walk through the index.
+      // Add filler keys, so that the versions of the key `bad` span two steps of the index sweep.
       for (let i = 0; i < indexSweepVersionsPerStep - 1; i++) h.put(`a${i}`, '1');
       h.put('bad', 'old');
       h.delete('bad');

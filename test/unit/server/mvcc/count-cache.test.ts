@@ -1,4 +1,4 @@
-// Counts that pagers left behind: which one is nearest, and how many are kept.
+// Tests the cache of key counts for paginated ranges: finding the nearest entry, and eviction.
 import { describe, expect, it } from 'vitest';
 import { RangeCountCache, countCacheStartsMax } from '../../../../src/server/mvcc/count-cache.ts';
 import { bytes } from './harness.ts';
@@ -49,7 +49,7 @@ describe('RangeCountCache retention', () => {
     const counts = new RangeCountCache(1);
     const starts = Array.from({ length: countCacheStartsMax }, (_, i) => String.fromCharCode(97 + i));
     for (const start of starts) counts.put(5, bytes(start), end, 1);
-    // One that is there is renewed, and takes nobody's place.
+    // Storing an existing start key refreshes its entry, and evicts nothing.
     counts.put(5, bytes('a'), end, 2);
     expect([find(counts, 'a'), find(counts, 'b')]).toEqual(['same a 2', 'same b 1']);
     counts.put(5, bytes('y'), end, 1);

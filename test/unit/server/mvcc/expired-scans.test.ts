@@ -1,4 +1,4 @@
-// A bad index page is met while scans are open: the index is made anew, and who was reading goes on as if nothing had been.
+// Tests that open scans resume correctly when a corrupt index page forces an index rebuild.
 import { expect, test } from 'vitest';
 import type { HashResult } from '../../../../src/server/mvcc/types.ts';
 import type { RowScan } from '../../../../src/store/backend.ts';
@@ -15,8 +15,8 @@ function filled(): Harness {
 }
 
 /**
- * Each scan expires at its `rows`-th row, and as often as said. It pauses before its first row, as
- * behind many removed ones. @returns how often one did
+ * Makes up to `times` scans expire at their `rows`-th row. Each scan also pauses before its first row, as it would
+ * after skipping many deleted rows. Returns a function that counts the expiries.
  */
 function expire(h: Harness, rows: number, times: number): () => number {
   const scan = h.backend.scan.bind(h.backend);

@@ -1,4 +1,4 @@
-/** A store on the model backend with short forms of its calls. */
+/** An MVCC store on the model backend, with shorthand methods for tests. */
 import { emptyBytes, bytesToLatin1, prefixEnd, utf8Bytes } from '../../../../src/base/bytes.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { KeyValue } from '../../../../src/api/gen/mvccpb.ts';
@@ -45,7 +45,7 @@ export function watchOptions(range: KeyRange, more: Partial<WatchOptions> = {}):
   return { startRev: 0, filterPut: false, filterDelete: false, prevKv: false, ...range, ...more };
 }
 
-/** `key=value@mod` or `-key@mod`, with the former value in brackets when it came along. */
+/** Formats a put as `key=value@mod` and a delete as `-key@mod`, with any previous value in parentheses. */
 export function eventText(e: WatchEvent): string {
   const kv = decodeKv(e.kv);
   const previous = e.prevKv === undefined ? '' : `(${decodeKv(e.prevKv).value})`;
@@ -78,7 +78,7 @@ export class Harness {
     return new WatchableStore({ log: silentLog, clock: this.clock, ...this.#options, backend: this.backend });
   }
 
-  /** Power loss and restart. */
+  /** Simulates a power loss and a restart. */
   crash(): void {
     this.store.close();
     this.backend = this.backend.crash();
@@ -107,7 +107,7 @@ export class Harness {
     return this.store.range(query(range, more));
   }
 
-  /** A whole compaction. */
+  /** Runs a compaction to completion. */
   compact(rev: number): void {
     let done = false;
     this.store.compact(rev, () => (done = true));

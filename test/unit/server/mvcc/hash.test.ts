@@ -1,4 +1,4 @@
-// HashKV and Hash equal what a real etcd answered after the same operations (recorded by record-hashes.mjs).
+// Tests that HashKV and Hash match etcd's results for the same operations, as recorded by record-hashes.mjs.
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
@@ -63,7 +63,7 @@ function hashOf(h: Harness, rev: number): HashResult | undefined {
   return answer;
 }
 
-/** The small buckets of a member that has just been made. */
+/** Fills the metadata buckets as they are in a newly bootstrapped member. */
 function fillBuckets(h: Harness, member: NonNullable<Step['member']>): void {
   const { backend } = h;
   const { id, peerURLs, name, clientURLs } = member;
@@ -139,7 +139,7 @@ test('BackendHashTask hashes a large bucket in several time slices with the same
 });
 
 test('HashKV of an empty keyspace depends on compaction of the last tombstone, as in etcd', () => {
-  // What two etcds 3.7.1 answered: the second has compacted at the last tombstone.
+  // These hashes come from two etcd 3.7.1 members. The second was compacted at its last tombstone.
   const answers = [2640072730, 2212977663].map((hash) => ({ hash, compactRevision: 4, hashRevision: 6, bare: true }));
   const stores = answers.map((answer, i) => {
     const h = new Harness();

@@ -1,9 +1,9 @@
-// The tree stays flat, in whatever order ranges come and go, and finds no range that a plain list would not.
+// Tests that IntervalTree stays balanced for any order of inserts and deletes, and agrees with a linear search.
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { type KeyInterval, IntervalTree } from '../../../../src/server/mvcc/interval-tree.ts';
 
-/** What an AVL tree of so many nodes may have. */
+/** The maximum height of an AVL tree with `count` nodes. */
 const highest = (count: number): number => Math.floor(1.4405 * Math.log2(count + 2) - 0.3277);
 const range = (n: number, length = 1): KeyInterval => ({
   keyText: String(n).padStart(5, '0'),
@@ -20,7 +20,7 @@ it.each<[string, (i: number, random: SeededRandom) => number]>([
   const tree = new IntervalTree<KeyInterval>();
   const all: KeyInterval[] = [];
   for (let i = 0; i < 1000; i++) {
-    // Every tenth has no end.
+    // Every tenth range is open-ended.
     const item = range(place(i, random), i % 10 === 0 ? 0 : 1 + (random.u32() % 20));
     all.push(item);
     tree.add(item);
@@ -37,7 +37,7 @@ it.each<[string, (i: number, random: SeededRandom) => number]>([
   };
   for (let left = all.length; left > 0; left--) {
     if (left % 50 === 0) check();
-    // Mostly neighbours go, so that one side is thinned out.
+    // Mostly delete neighbouring ranges, to unbalance the tree.
     const at = random.u32() % 3 === 0 ? random.u32() % left : 0;
     tree.delete(all.splice(at, 1)[0] as KeyInterval);
     expect(tree.height).toBeLessThanOrEqual(highest(all.length));

@@ -1,4 +1,4 @@
-// The hand-written row codec agrees with the generated one.
+// Tests that the hand-written row codec agrees with the generated one.
 import { describe, expect, test } from 'vitest';
 import { KeyValue } from '../../../../src/api/gen/mvccpb.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';

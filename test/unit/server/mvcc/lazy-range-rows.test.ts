@@ -1,4 +1,5 @@
-// A long answer whose rows are read while it is sent: nothing is missing, and a compaction waits for the reader and tells it so.
+// Tests large ranges whose rows are read while the response is sent. A compaction must wait for such a reader, and
+// notify it.
 import { describe, expect, test } from 'vitest';
 import { RangeResponse } from '../../../../src/api/gen/etcdserverpb.ts';
 import { bytesToLatin1 } from '../../../../src/base/bytes.ts';
@@ -8,7 +9,7 @@ import { StoreCorruptError } from '../../../../src/store/backend.ts';
 import { everything, Harness, query } from './harness.ts';
 
 const keys = 400;
-/** Rows of 5 kB: the first 256 are more than a megabyte and are gathered, the others are left. */
+/** With 5 kB values, the first 256 rows exceed a megabyte, so the remaining rows are read lazily. */
 const value = 'v'.repeat(5000);
 
 function filled(damaged?: (error: StoreCorruptError) => undefined): Harness {
@@ -24,7 +25,7 @@ function ask(h: Harness, more: object = {}): RangeResult & { readonly unread: La
   expect(result?.unread).toBeDefined();
   return result as RangeResult & { readonly unread: LazyRangeRows };
 }
-/** All that is left, a look at the clock at a time. */
+/** Reads all remaining rows, in the shortest possible time slices. */
 function rest(h: Harness, unread: LazyRangeRows): Uint8Array[] {
   const parts: Uint8Array[] = [];
   for (let calls = 0; !unread.finished; calls++) {
@@ -42,7 +43,7 @@ test('a large range returns every key across its eagerly and lazily read rows', 
   expect([count, kvs, (encoded?.count ?? 0) + unread.rows]).toEqual([keys, [], keys]);
   expect(encoded?.bytes).toBeGreaterThan(1 << 20);
   expect(encoded?.count).toBe(256);
-  // Written meanwhile, and no part of it.
+  // Writes made during the read must not appear in its result.
   h.put('k999', 'x');
   h.delete('k050');
   const parts = rest(h, unread);
@@ -61,7 +62,7 @@ test('LazyRangeRows.dropLast omits the last row and adjusts the byte count', () 
   unread.dropLast();
   const parts = rest(h, unread);
   expect([unread.rows, keysIn(parts).length, keysIn(parts).at(-1)]).toEqual([rows - 1, rows - 1, 'k398']);
-  // It is twice as long as the others.
+  // The dropped row is twice as large as the others.
   expect(unread.bytes).toBe(parts.reduce((sum, part) => sum + part.length, 0));
   expect(bytes - unread.bytes).toBeGreaterThan(2 * value.length);
   unread.close();
@@ -85,7 +86,7 @@ describe('a compaction', () => {
     expect(unread.isAwaited).toBe(false);
     h.store.compact(keys + 1, () => (compacted = true));
     h.clock.settle();
-    // It stands at the compacted revision: nothing that it sees goes.
+    // The reader is at the compaction's revision, so it loses no rows and the compaction need not wait.
     expect([unread.isAwaited, awaited, compacted]).toEqual([false, 0, true]);
     compacted = false;
     h.store.compact(2 * keys, () => (compacted = true));

@@ -22,7 +22,7 @@ export interface ModelKv {
 export class ListModel {
   rev = 1;
   compactRev = -1;
-  /** In revision order; never thrown away. */
+  /** Every version ever written, in revision order. */
   readonly log: ModelVersion[] = [];
   readonly keys = new Map<string, ModelVersion[]>();
   #sub = 0;
@@ -47,7 +47,7 @@ export class ListModel {
     });
   }
 
-  /** `end` undefined: one key; '' = unbounded. */
+  /** Deletes a range. An undefined `end` means a single key, and '' means no upper bound. */
   delete(key: string, end: string | undefined): number {
     const found = this.at(Infinity, key, end);
     for (const kv of found) {
@@ -76,7 +76,7 @@ export class ListModel {
     else list.push(v);
   }
 
-  /** What is visible at a revision, in key order. */
+  /** Returns the key-value pairs that are visible at a revision, in key order. */
   at(rev: number, key: string, end: string | undefined): ModelKv[] {
     const out: ModelKv[] = [];
     for (const [k, versions] of this.keys) {
@@ -95,7 +95,7 @@ export class ListModel {
     return out.sort((a, b) => (a.key < b.key ? -1 : 1));
   }
 
-  /** Rows that are left once a compaction at `compactRev` is through. */
+  /** Returns the rows that remain after a compaction at `compactRev`. */
   rows(): string[] {
     const left = this.log.filter((v) => {
       if (v.main > this.compactRev) return true;

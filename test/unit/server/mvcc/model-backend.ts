@@ -1,8 +1,8 @@
 /**
- * A backend in plain arrays: what the MVCC store is tested on, and what the real engine is compared with.
+ * A simple array-based backend. The MVCC tests run on it, and the real storage engine is compared with it.
  *
- * With `journal` it also models power loss: everything that changes it is written down, a commit marks how much is durable, and `crash`
- * gives the backend that a restart would find.
+ * With `journal`, it also models power loss: it records every change, a commit marks the changes as durable, and
+ * `crash` returns the backend that a restart would find.
  */
 import { framedRowBytes, type RangeRowCollector } from '../../../../src/store/range-row-collector.ts';
 import { versionBatchMax, type VersionList } from '../../../../src/store/version-list.ts';
@@ -43,7 +43,7 @@ interface ModelKey {
 type Change = (b: ModelBackend) => void;
 
 export interface ModelBackendOptions {
-  /** Commits take this long; without a clock they are done at once. */
+  /** With a clock, each commit takes `commitMs`. Without one, commits complete immediately. */
   readonly clock?: Clock;
   readonly commitMs?: () => number;
   readonly journal?: boolean;
@@ -57,7 +57,7 @@ export class ModelBackend implements Backend {
   durableIndex = 0;
   commits = 0;
   openScans = 0;
-  /** Reads of rows, for tests that bound work. */
+  /** The number of row reads, for tests that limit the work done. */
   reads = 0;
   cursorSteps = 0;
   scanned = 0;
@@ -70,11 +70,11 @@ export class ModelBackend implements Backend {
   readonly #leases = new Map<bigint, Set<string>>();
   readonly #journal: Change[] = [];
   #durable = 0;
-  /** Length of the journal when the consistent index was last set; the same while an entry is open. */
+  /** The journal's length when the consistent index was last set. `#whole` holds that length while an entry is open. */
   #atIndex = 0;
   #whole: number | undefined;
   #live = 0;
-  /** Goes up when the set of keys changes, so that cursors seek anew. */
+  /** Incremented when the set of keys changes, so that open cursors seek again. */
   #generation = 0;
 
   constructor(options: ModelBackendOptions = {}) {
@@ -93,7 +93,10 @@ export class ModelBackend implements Backend {
     return this.#rows.reduce((n, row) => n + (row.dead ? 0 : 1), 0);
   }
 
-  /** Knows nothing of how often a key was written, so that each put asks its row: the real engine must say the same. */
+  /**
+   * Omits the version and create revision, which forces each put to read them from the previous row. The real engine's
+   * shortcut must give the same result.
+   */
   latest(key: Uint8Array): NewestVersion | undefined {
     const newest = this.#byText.get(bytesToLatin1(key))?.versions.at(-1);
     return newest === undefined ? undefined : { ...newest, version: 0, createRevision: 0 };
@@ -362,7 +365,7 @@ export class ModelBackend implements Backend {
   }
 
   openEntry(): void {
-    // What is committed ends with the entry before.
+    // While an entry is open, a commit covers only the entries before it.
     this.#whole ??= this.#atIndex;
   }
 
@@ -383,7 +386,7 @@ export class ModelBackend implements Backend {
     this.confState = confState;
   }
 
-  /** Settable: a store whose disk is slow. Who waits is called when a test says so. */
+  /** Set this to simulate a slow disk. The test must then call the callbacks in `waiting`. */
   isBehind = false;
   isBusy = false;
   readonly waiting: (() => void)[] = [];
@@ -405,7 +408,7 @@ export class ModelBackend implements Backend {
     else clock.after(commitMs?.() ?? 1, finish);
   }
 
-  /** What a restart finds after power loss: all that was durable, nothing else. */
+  /** Returns the backend as it would be after a power loss, with only the durable changes. */
   crash(options: ModelBackendOptions = this.#options): ModelBackend {
     invariant(this.#options.journal === true, 'a backend that can crash keeps a journal');
     const after = new ModelBackend(options);
@@ -415,7 +418,7 @@ export class ModelBackend implements Backend {
     return after;
   }
 
-  /** A copy as of now, as a snapshot of it would give. */
+  /** Returns a copy of the current state, as a snapshot would contain it. */
   copy(options: ModelBackendOptions = this.#options): ModelBackend {
     invariant(this.#options.journal === true, 'a backend that can be copied keeps a journal');
     const after = new ModelBackend(options);

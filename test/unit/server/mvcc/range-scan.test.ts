@@ -1,4 +1,4 @@
-// Counts put together from kept neighbours equal counts made by walking.
+// Tests that range counts derived from the count cache equal those of a full scan.
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { RangeCountCache, countCacheGroupsMax } from '../../../../src/server/mvcc/count-cache.ts';
@@ -69,7 +69,7 @@ test.each([1, 2, 3])('RangeScan with cached counts matches a reference model (se
   }
 });
 
-/** What was gathered, and read behind it of what was only measured. */
+/** Returns the collected rows, followed by those that were left to be read lazily. */
 function gatheredRows(
   h: Harness,
   gathered: RangeRowCollector,

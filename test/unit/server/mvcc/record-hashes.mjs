@@ -1,8 +1,6 @@
-// Records what a real etcd answers to HashKV and Hash after seeded writes and compactions.
-//
-//   node test/unit/server/mvcc/record-hashes.mjs PATH/TO/etcd > test/data/mvcc/hashes.json
-//
-// Operations and answers go into one list a scenario; hash.test.ts replays them. Keys and values are latin1 text.
+// Records etcd's HashKV and Hash responses after seeded writes and compactions. Usage:
+// node test/unit/server/mvcc/record-hashes.mjs PATH/TO/etcd > test/data/mvcc/hashes.json
+// Each scenario is a list of operations and responses, which hash.test.ts replays. Keys and values are latin1 text.
 import { spawn } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -63,7 +61,7 @@ class Member {
           if (version.etcdcluster.startsWith('3.7')) return;
         }
       } catch {
-        // Not up yet.
+        // etcd is not listening yet.
       }
       await sleep(50);
     }
@@ -149,7 +147,7 @@ async function scenario(name, seed, build) {
       await member.start(member.dir, member.ports);
       steps.push({ restart: true });
     },
-    /** The other buckets of a young member, and the hash over all. */
+    /** Records the hash of the whole backend, and the member details needed to rebuild its metadata buckets. */
     async hash() {
       const { members } = await member.call('cluster/member/list', {});
       const m = members[0];
@@ -229,7 +227,7 @@ const scenarios = [
     await op.delete('b');
     await op.put('c', '1');
     for (const r of [0, 2, 3, 4, 5]) await op.hashKV(r);
-    // At 5 only b's tombstone is kept; a's row, kept at 2, goes now.
+    // Compacting at 5 keeps only b's tombstone. It deletes a's row, which the compaction at 2 had kept.
     await op.compact(5);
     for (const r of [5, 6]) await op.hashKV(r);
   }),
@@ -244,7 +242,7 @@ const scenarios = [
       await op.put('a', String(i));
       await op.compact(op.rev());
     }
-    // Only the newest ten are remembered.
+    // etcd keeps the hashes of only the last ten compactions.
     for (let r = 1; r <= op.rev(); r++) await op.hashKV(r);
   }),
   await scenario('batches: more rows than one compaction batch', 5, async (op) => {

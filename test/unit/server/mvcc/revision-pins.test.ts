@@ -1,4 +1,4 @@
-// Compactions wait for the readers below them, and for no others.
+// Tests that a compaction waits only for readers that have pinned a lower revision.
 import { expect, it } from 'vitest';
 import { ReadRevisionPins } from '../../../../src/server/mvcc/revision-pins.ts';
 

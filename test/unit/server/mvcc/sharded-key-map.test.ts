@@ -1,4 +1,4 @@
-// A map by keys is a map, and no part of it grows so large that growing takes long.
+// Tests ShardedKeyMap, a map that is split into shards so that no single resize takes long.
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { ShardedKeyMap } from '../../../../src/server/mvcc/sharded-key-map.ts';

@@ -1,4 +1,4 @@
-// What a store does with work that is under way when it is closed, or gets other content.
+// Tests what happens to running operations when the store is closed or its content is replaced.
 import { describe, expect, test } from 'vitest';
 import type { HashResult } from '../../../../src/server/mvcc/types.ts';
 import { bytes, everything, Harness, query } from './harness.ts';
@@ -32,7 +32,7 @@ test('closing the store cancels the timer of a compaction that is paused between
   let compacted = false;
   h.store.compact(900, () => (compacted = true));
   h.clock.settle(() => h.store.stats.compactedRows > 0 && h.clock.deferredCount === 0);
-  // The commit of the batch, then the rest.
+  // Complete the batch's commit, which starts the pause before the next batch.
   h.clock.fire();
   expect(h.clock.idle).toBe(false);
   h.store.close();
@@ -90,7 +90,7 @@ describe('restoring the store from another backend', () => {
     h.clock.settle();
     expect(answers).toEqual(expect.arrayContaining([expected, whole]));
     expect([answers.length, h.backend.openScans]).toEqual([2, 0]);
-    // Compactions of the new content are its own.
+    // The new content can be compacted independently of the abandoned compactions.
     h.compact(600);
     expect(h.store.compactRev).toBe(600);
   });
@@ -129,7 +129,7 @@ test('deleteRange with a limit deletes at most that many keys and returns the ne
     expect([first.deleted, first.rev, Buffer.from(first.next ?? []).toString()]).toEqual([2, 6, 'b\0']);
     const second = t.deleteRange({ ...range, key: first.next ?? bytes('') }, 2);
     expect(second).toMatchObject({ deleted: 1, next: undefined });
-    // Keys that are gone take time as well.
+    // Keys that are already deleted count towards the limit, since skipping them also takes time.
     const third = t.deleteRange(range, 2);
     expect([third.deleted, third.rev, Buffer.from(third.next ?? []).toString()]).toEqual([0, 6, 'c\0']);
     expect(t.deleteRange({ ...range, key: third.next ?? bytes('') }, 2)).toMatchObject({

@@ -156,7 +156,7 @@ describe('rangeSliced', () => {
     expect(turns).toBeGreaterThan(5);
     expect(out.result).toMatchObject({ count: 1000, rev: 2 });
     expect(out.result?.kvs).toHaveLength(1000);
-    // Deletions waited for the reader, and come now.
+    // The compaction waited for the reader, and only now deletes its rows.
     expect(h.backend.rowCount).toBe(1500);
     h.clock.settle();
     expect(h.backend.rowCount).toBe(501);
@@ -198,7 +198,8 @@ describe('counts at past revisions', () => {
     h.put(name(7), 'later');
     const page = (start: string, rev: number): RangeResult =>
       h.range({ key: bytes(start), end: bytes('l') }, { rev, limit: 100 });
-    // From the newest revision the first page knows its total, the next ones derive theirs.
+    // At the current revision, the first page knows the total without a scan, and later pages derive their counts from
+    // it.
     h.backend.cursorSteps = 0;
     let start = 'k';
     for (let i = 0; i < 100; i++) {
@@ -209,7 +210,8 @@ describe('counts at past revisions', () => {
       if (i === 0) h.put('zz', 'the revision moves on');
     }
     expect(h.backend.cursorSteps).toBeLessThan(100 * 110);
-    // At an older revision the first page counts, and a page that repeats its last key finds its neighbour.
+    // At an older revision, the first page scans to count. Later pages use a nearby cached count, even if they overlap
+    // by a key.
     h.backend.cursorSteps = 0;
     start = 'k';
     for (let i = 0; i < 50; i++) {
@@ -217,7 +219,7 @@ describe('counts at past revisions', () => {
       start = name(99 * (i + 1));
     }
     expect(h.backend.cursorSteps).toBeLessThan(keys + 50 * 210);
-    // Back to the start.
+    // Request the first page again.
     h.backend.cursorSteps = 0;
     expect(page('k', 2).count).toBe(keys);
     expect(h.range({ key: bytes('k'), end: bytes('l') }, { rev: 2, countOnly: true }).count).toBe(keys);

@@ -1,10 +1,10 @@
-// Long work leaves the loop to others every two milliseconds, and looks at the clock only now and then.
+// Tests that long operations yield to the event loop every 2 ms, and read the clock only occasionally.
 import { describe, expect, it } from 'vitest';
 import { runInTimeSlices, TimeSliceBudget } from '../../../../src/server/mvcc/time-slices.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
 describe('TimeSliceBudget', () => {
-  /** Rows of this size until the slice is over. */
+  /** Returns how many rows of this size are processed before the time slice ends. */
   const rowsOf = (bytes: number, until = 0): number => {
     const budget = new TimeSliceBudget(new FakeClock({ startMs: 1000 }), until);
     for (let rows = 1; ; rows++) if (rows > 1000 || budget.spend(bytes)) return rows;
@@ -27,7 +27,7 @@ describe('TimeSliceBudget', () => {
       false,
       true,
     ]);
-    // The next look comes as many rows later.
+    // The clock is checked once every 32 rows.
     const budget = new TimeSliceBudget(clock, now);
     const looks = Array.from({ length: 96 }, () => budget.spend(0)).flatMap((over, i) => (over ? [i + 1] : []));
     expect(looks).toEqual([32, 64, 96]);

@@ -1,4 +1,4 @@
-// Held against a plain list under random entering, leaving and taking.
+// Tests UnsyncedWatcherQueue against a simple model under random operations.
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { watcherBucketRevisions, UnsyncedWatcherQueue } from '../../../../src/server/mvcc/unsynced-watcher-queue.ts';
@@ -22,7 +22,7 @@ test.each([1, 2, 3])('UnsyncedWatcherQueue matches a reference model under rando
         step === 3 ? ([...model][pick(model.size)] as Watcher) : waiting.peek(pick(2) === 0 ? 'oldest' : 'newest');
       if (w === undefined) throw new Error('somebody waits');
       waiting.delete(w);
-      // Leaving twice changes nothing.
+      // Deleting a watcher twice has no effect.
       waiting.delete(w);
       expect(model.delete(w)).toBe(true);
     }

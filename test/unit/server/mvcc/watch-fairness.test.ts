@@ -1,4 +1,4 @@
-// Watchers that share a stream of limited capacity, which pauses once. Time is counted in revisions.
+// Tests fairness among watchers that share a rate-limited stream, which pauses once. Time is counted in revisions.
 import { expect, test } from 'vitest';
 import { watchDeliveryBytes } from '../../../../src/server/mvcc/pending-events.ts';
 import type { WatchDelivery } from '../../../../src/server/mvcc/watcher.ts';
@@ -43,7 +43,7 @@ test.each([
   { watchers: 3000, bufferEvents: 16_000 },
 ])('none of $watchers watchers of one key starves with a buffer of $bufferEvents events', (load) => {
   const { behindMax, bufferedEventsMax } = simulate(load);
-  // In a fair round, the last watcher is e^(1 / 1.2) = 2.3 pauses behind.
+  // With fair scheduling, the last watcher lags by e^(1 / 1.2) = 2.3 times the length of the pause.
   expect(behindMax).toBeLessThan(2.4 * pauseRevisions);
   expect(bufferedEventsMax).toBeLessThan(1.1 * Math.max(load.bufferEvents, behindMax));
 });

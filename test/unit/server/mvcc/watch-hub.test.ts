@@ -1,4 +1,4 @@
-// Revisions that are written, or told of, in several turns, and what a receiver does while it is told.
+// Tests WatchHub when a write or a delivery spans several event loop turns, and when receivers act during a delivery.
 import { beforeEach, describe, expect, test, vi } from 'vitest';
 import { pendingWatchBytesMax, pendingWatchChangesMax } from '../../../../src/server/mvcc/watch-notifier.ts';
 import { victimRetryMs, pendingProgressRequestsMax } from '../../../../src/server/mvcc/watch-hub.ts';
@@ -8,7 +8,7 @@ import type { WatchStream } from '../../../../src/server/mvcc/watcher.ts';
 let h: Harness;
 /** Events of each watcher, by its stream and id. */
 let got: Map<string, string[]>;
-/** Streams that take nothing. */
+/** The streams that currently refuse deliveries. */
 let full: Set<string>;
 beforeEach(() => {
   h = new Harness();
@@ -38,7 +38,7 @@ describe('a write txn that pauses midway', () => {
       h.store.pauseWrite();
       const late = open('b');
       watch(late);
-      // One that waits for a later revision misses nothing.
+      // A watcher with a future start revision must not miss events either.
       watch(late, { startRev: 5 });
       txn.put(bytes('y'), bytes('2'), 0n);
       h.store.pauseWrite();
@@ -83,7 +83,7 @@ test('WatchHub yields to the event loop while delivering thousands of events', (
   const stream = open('a');
   for (let i = 0; i < 5; i++) watch(stream);
   const keys = many(1000);
-  // Each look at the clock takes longer than a turn should.
+  // Each clock read uses up a whole time slice.
   h.clock.msPerRead = 3;
   h.txn((t) => {
     for (const key of keys) t.put(bytes(key), bytes('v'), 0n);
@@ -103,7 +103,7 @@ test('WatchHub matches a txn against hundreds of watchers in several time slices
   h.txn((t) => {
     for (const key of keys) t.put(bytes(key), bytes('v'), 0n);
   });
-  // A watcher that is new has the revision behind it, and one that ends hears nothing more.
+  // Neither a watcher created after the txn nor a cancelled watcher receives its events.
   watch(streams[0] as WatchStream);
   streams[1]?.cancel(7);
   let turns = 0;
@@ -122,7 +122,7 @@ test('a transaction does not wait until the watchers of a closed stream are remo
   const [closing, stream] = [open('a'), open('b')];
   for (let i = 0; i < 6400; i++) watch(closing, {}, keyRange(`other${i}`));
   watch(stream);
-  // Each look at the clock takes longer than a turn should.
+  // Each clock read uses up a whole time slice.
   h.clock.msPerRead = 3;
   closing.close();
   h.txn((t) => {
@@ -136,7 +136,7 @@ test('a transaction does not wait until the watchers of a closed stream are remo
 
 describe('WatchHub fan-out to hundreds of watchers', () => {
   const put = (value: string, lookMs = 3): void => {
-    // Each look at the clock takes longer than a turn should.
+    // By default, each clock read uses up a whole time slice.
     h.clock.msPerRead = lookMs;
     h.put('k', value);
     h.clock.msPerRead = 0;
@@ -168,7 +168,7 @@ describe('WatchHub fan-out to hundreds of watchers', () => {
     put('1', 10);
     for (const value of ['2', '3', '4']) h.put('k', value);
     h.clock.drain();
-    // The announcer rests: only time lets it go on.
+    // Delivery is paused until a timer fires.
     expect([deliveries, h.store.watchers.owesEvents]).toEqual([[['k=1@2']], true]);
     h.put('k', '5');
     h.clock.settle();
@@ -188,7 +188,7 @@ describe('WatchHub fan-out to hundreds of watchers', () => {
     expect(h.store.watchers.mustWait).toBe(false);
     h.put('k', value);
     expect(h.store.watchers.mustWait).toBe(true);
-    // One who cannot wait writes nevertheless, and nothing is lost.
+    // A writer that ignores `mustWait` still loses no events.
     h.put('k', 'last');
     h.clock.settle();
     expect(h.store.watchers.mustWait).toBe(false);
@@ -262,7 +262,7 @@ describe('WatchHub fan-out to hundreds of watchers', () => {
     h.clock.msPerRead = 1;
     while (h.clock.turn()) progress.add(other.progressRev);
     expect(h.store.watchers.mustWait).toBe(false);
-    // Progress follows round by round.
+    // The progress revision advances with each round of deliveries.
     expect([...progress]).toEqual([1, 2, pendingWatchChangesMax + 2]);
   });
 
@@ -271,7 +271,7 @@ describe('WatchHub fan-out to hundreds of watchers', () => {
     for (const stream of [a, b]) for (let i = 0; i < 200; i++) watch(stream);
     put('1');
     expect(h.store.watchers).toMatchObject({ owesEvents: true, mustWait: false, pendingEvents: 0 });
-    // Progress does not say that they have the change, unless they have.
+    // A stream's progress revision does not include the put until the stream has received it.
     expect([a, b].map((stream) => [stream.blocked, stream.progressRev])).toEqual([
       [false, 0],
       [false, 1],
@@ -432,7 +432,7 @@ describe('a watch stream that refused a delivery', () => {
     full.clear();
     stream.cancel(0);
     h.clock.drain();
-    // What was kept for the second comes first.
+    // The stream stays blocked, since the second watcher still has a buffered delivery.
     expect([stream.blocked, got.size]).toEqual([true, 0]);
     stream.cancel(1);
     h.clock.drain();
@@ -470,6 +470,6 @@ test('requestProgress notifies only the given watcher of the given stream', () =
   ]);
   full.add('a');
   expect(a.requestProgress(0)).toBe(false);
-  // Refused progress is not kept.
+  // A progress notification that the stream refuses is dropped, not buffered.
   expect([a.blocked, h.store.watchers.pendingEvents]).toEqual([false, 0]);
 });

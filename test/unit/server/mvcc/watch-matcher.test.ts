@@ -1,4 +1,4 @@
-// Matching equals a look at every watcher, while watchers come and go; and stays fast with many.
+// Tests that WatchMatcher agrees with a linear search as watchers are added and removed, and stays fast with many.
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { WatchMatcher, type WatchedKeyRange } from '../../../../src/server/mvcc/watch-matcher.ts';
@@ -21,7 +21,7 @@ test.each([1, 2, 3])('WatchMatcher matches a linear search under random adds and
   const all: Item[] = [];
   const found: Item[] = [];
   for (let n = 0; n < 8_000; n++) {
-    // Grows to some hundreds, shrinks to none, again and again.
+    // The set repeatedly grows to a few hundred watchers and shrinks to none.
     const grow = Math.floor(n / 1000) % 2 === 0 ? random.u32() % 3 > 0 : random.u32() % 3 === 0;
     if (grow || all.length === 0) {
       const item = {
@@ -64,7 +64,7 @@ test('WatchMatcher stays fast with 20,000 ranges added in sorted order', () => {
     matcher.find(`p${String(n).padStart(6, '0')}/x`, found);
     expect(found.length).toBe(1);
   }
-  // A look at every watcher would take minutes.
+  // A linear search would take minutes.
   expect(performance.now() - start).toBeLessThan(5000);
   for (const item of items) matcher.delete(item);
   expect(matcher.size).toBe(0);

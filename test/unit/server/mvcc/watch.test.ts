@@ -6,7 +6,7 @@ import type { WatchableStore } from '../../../../src/server/mvcc/store.ts';
 import { bytes, eventText, everything, Harness, keyRange, prefix, watchOptions } from './harness.ts';
 import type { WatchDelivery, WatchStream } from '../../../../src/server/mvcc/watcher.ts';
 
-/** A stream whose receiver takes everything while `open`, and what it took, by watcher. */
+/** A watch stream that accepts and records deliveries while `open` is true. */
 class Receiver {
   readonly stream: WatchStream;
   readonly deliveries: WatchDelivery[] = [];
@@ -255,7 +255,7 @@ describe('unsynced watchers', () => {
     expect(r.events(2)).toEqual(['a=3@4']);
     expect(r.shape(2)).toEqual(['5: 1']);
     expect(r.stream.size).toBe(1);
-    // They hold their ids, and the stream from being synced as a whole, until they are cancelled.
+    // Until they are cancelled, compacted watchers keep their IDs and block stream-wide progress.
     expect(r.stream.progressRev > 0).toBe(false);
     for (const id of [0, 1, 3]) expect(r.stream.cancel(id)).toBe(true);
     expect(r.stream.cancel(0)).toBe(false);
@@ -306,7 +306,7 @@ describe('unsynced watchers', () => {
   test('catch up with work linear in the number of watchers', () => {
     const { h, r } = setUp();
     h.put('a', 'x');
-    // Each look at a waiting watcher asks whether its stream takes deliveries.
+    // Count the visits to unsynced watchers through the stream's `blocked` property, which each visit reads.
     let looks = 0;
     let blocked = false;
     Object.defineProperty(r.stream, 'blocked', {
@@ -473,7 +473,7 @@ describe('slow watch streams', () => {
       h.put('a', String(i));
       h.put('b', String(i));
     }
-    // The stream is asked once, not at each write.
+    // After the stream refuses one delivery, further writes do not try it again.
     expect(r.refused).toBe(1);
     expect(h.store.watchers.slowWatcherCount).toBe(2);
     expect(h.store.watchers.pendingEvents).toBe(2);
@@ -590,7 +590,7 @@ describe('closing a watch stream', () => {
   test('removes thousands of watchers in time slices and delivers nothing more', () => {
     const { h, r } = setUp();
     for (let i = 0; i < 2000; i++) r.watch(keyRange('a', 'b'));
-    // Each look at the clock is a millisecond later.
+    // Each clock read advances the time by 1 ms.
     h.clock.msPerRead = 1;
     r.stream.close();
     const left = h.store.watchers.watcherCount;

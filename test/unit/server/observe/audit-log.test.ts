@@ -1,4 +1,4 @@
-// `--audit-log`: what a line says of a call, which calls have one, and what is never in it.
+// Tests `--audit-log`: which calls are logged, with which fields, and that values and passwords are left out.
 import { beforeEach, describe, expect, it } from 'vitest';
 import { DeleteRangeResponse, TxnResponse } from '../../../../src/api/gen/etcdserverpb.ts';
 import { Auth, Cluster, KV, Lease, Lock, type MethodDef, Watch } from '../../../../src/api/gen/methods.ts';
@@ -21,7 +21,7 @@ const audit = (...prefixes: string[]): AuditLog =>
   new AuditLog({ clock, prefixes, write: (line) => void lines.push(line) });
 const peer = { address: '10.0.0.1:5', commonName: undefined, viaGateway: false };
 
-/** Ends a call; the line about it, if there is one. */
+/** Completes a call, and returns its audit log entry, if any. */
 function ended<Req, Res>(
   log: AuditLog,
   method: MethodDef<Req, Res>,
@@ -122,7 +122,7 @@ it('AuditLog writes IDs in hexadecimal, keeps names and omits passwords', () => 
   ended(audit(), Auth.userAdd, { name: 'bob', password: 'geheim' });
   expect(entries()[0]).toMatchObject({ user: 'alice', name: 'bob' });
   expect(lines[0]).not.toContain('geheim');
-  // Who logs in is known by the name that is given.
+  // For a login, the user is taken from the request.
   expect(ended(audit(), Auth.authenticate, { name: 'bob', password: 'geheim' }, { user: undefined })).toMatchObject({
     user: 'bob',
   });
@@ -134,7 +134,7 @@ it('AuditLog reads the revision from the response header and omits it if malform
   const header = [0x0a, 2, 0x18, 7];
   for (const rest of [[], [0x12, 3, 0x0a, 1, 0x61]])
     expect(revisionOf([Uint8Array.from([...header, ...rest])])).toBe(7);
-  // A store that nobody has written to stands at 1.
+  // Revision 1, that of an empty store, is valid.
   expect(revisionOf([Uint8Array.of(0x0a, 2, 0x18, 1)])).toBe(1);
   const others = [[], [0x0a], [0x12, 2, 0x18, 7], header.slice(0, 3), [0x0a, 200, 1, ...header]];
   for (const bytes of others) expect(revisionOf([Uint8Array.from(bytes)]), String(bytes)).toBeUndefined();
@@ -223,7 +223,7 @@ describe('AuditLog: written keys', () => {
     ];
     const written = [{ key: 's', lease: '1f' }, { key: 'a', range_end: 'b', deleted: 2 }, { key: 'inner' }];
     expect(ended(audit(), KV.txn, request, { answer })).toMatchObject({ succeeded: true, written, 'at-revision': 300 });
-    // An answer that the handler gave as a message.
+    // The result is the same if the handler returns a message instead of encoded bytes.
     const response = TxnResponse.decode(Buffer.concat(answer));
     expect(ended(audit(), KV.txn, request, { response })).toMatchObject({ succeeded: true, written });
     const other = [

@@ -1,4 +1,4 @@
-// The steps of slow requests: which requests show them, with which figures.
+// Tests which requests are logged as slow, and the steps and statistics in their log lines.
 import { beforeEach, describe, expect, it } from 'vitest';
 import { DeleteRangeResponse, TxnRequest, TxnResponse } from '../../../../src/api/gen/etcdserverpb.ts';
 import { KV, Lease, type MethodDef, Watch } from '../../../../src/api/gen/methods.ts';
@@ -33,7 +33,7 @@ const logAt = (debugEnabled: boolean): Log => ({
   warn: write('warn'),
 });
 
-/** The moment at which each call below is over. */
+/** The time at which every call in these tests ends. */
 const nowMs = 10_000;
 const clock = Object.assign(new FakeClock({ startMs: 1000 }), {
   mono: () => nowMs,
@@ -240,7 +240,7 @@ describe('SlowRequestLog: durations', () => {
     ended(logger({ slowApplyMs: 1000 }), KV.range, 300, { key: utf8Bytes('k') }, { header });
     expect(lines.map((l) => l.message)).toEqual(['trace']);
     lines = [];
-    // Each of the limits counts, whichever is the least.
+    // Each threshold applies independently, whichever is lower.
     ended(logger({ slowMs: 10, slowApplyMs: 1000 }), KV.range, 50, { key: utf8Bytes('k') }, { header });
     expect(lines.map((l) => l.message)).toEqual(['request stats']);
     lines = [];

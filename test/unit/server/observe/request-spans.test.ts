@@ -1,4 +1,4 @@
-// The span of what a traced call does: etcd's names and attributes.
+// Tests that the trace spans of requests have etcd's names and attributes.
 import { describe, expect, it } from 'vitest';
 import { RangeRequest, WatchCreateRequest } from '../../../../src/api/gen/etcdserverpb.ts';
 import { Auth, KV, Lease, type MethodDef } from '../../../../src/api/gen/methods.ts';
@@ -13,7 +13,7 @@ import {
 
 type Begun = readonly [name: string, attributes: SpanAttributes | undefined];
 
-/** What is begun below a call. */
+/** Returns the child spans that `begin` starts under a call's span. */
 function begun(begin: (call: CallSpan) => void): Begun[] {
   const parts: Begun[] = [];
   const span: TraceSpan = {
@@ -98,7 +98,7 @@ describe('the span of a Txn', () => {
       success_first_key: key,
       success_first_type: kind,
       success_first_lease: 0,
-      // An inner transaction may write.
+      // A nested transaction may write, so it does not count as read-only.
       read_only: kind === 'range' || kind === '',
     });
   });

@@ -1,4 +1,4 @@
-// Metrics that are read from somewhere else when somebody asks.
+// Tests server metrics whose values are computed at scrape time.
 import { expect, it } from 'vitest';
 import { DiskError } from '../../../../src/base/disk.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';

@@ -1,4 +1,4 @@
-// Spans on their way to a collector: batches, limits, and collectors that are away.
+// Tests exporting spans to an OTLP collector: batching, limits, and an unreachable collector.
 import { describe, expect, it } from 'vitest';
 import { ExportTraceServiceRequest } from '../../../../src/api/gen/otlp-collector.ts';
 import { Code, RpcError } from '../../../../src/api/status.ts';
@@ -9,7 +9,7 @@ import type { Channel } from '../../../../src/wire/channel.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { nextTurn } from '../../../support/wait.mjs';
 
-/** Lets time pass, with promise callbacks between the timers. */
+/** Advances the fake clock, running promise callbacks between timers. */
 async function pass(clock: FakeClock, ms: number): Promise<void> {
   const end = clock.now + ms;
   do await nextTurn();
@@ -56,7 +56,7 @@ function setUp(): {
   const channel = {
     endpoint: 'collector:4317',
     unary(_method: unknown, request: ExportTraceServiceRequest) {
-      // As it goes over the wire.
+      // Encode and decode the request, as the network would.
       requests.push(ExportTraceServiceRequest.decode(ExportTraceServiceRequest.encode(request)));
       if (answer.next === 'hang') return new Promise(() => {});
       if (answer.next === 'away') return Promise.reject(new RpcError({ code: Code.Unavailable, message: 'away' }));
@@ -132,7 +132,7 @@ describe('OtlpSpanExporter', () => {
     requests.length = 0;
     spans.add(span('y'));
     await pass(clock, 60_000);
-    // Then the batch is lost.
+    // The batch is dropped after its last retry.
     expect(requests.length).toBe(5);
     expect(spans.lost).toBe(101);
     expect(warnings.length).toBe(2);
@@ -210,7 +210,7 @@ describe('OtlpSpanExporter', () => {
     await spans.close();
     await spans.close();
     expect([clock.timers.size, requests.length]).toEqual([0, 1]);
-    // One that is away is not asked twice by a member that stops.
+    // During shutdown, an unreachable collector is not retried.
     const other = setUp();
     other.answer.next = 'away';
     other.spans.add(span('a'));

@@ -1,4 +1,4 @@
-// Which calls are sampled, and what their spans look like when they are over.
+// Tests which calls the tracer samples, and the content of their finished spans.
 import { describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { parseTraceparent } from '../../../../src/server/observe/traceparent.ts';
@@ -28,7 +28,7 @@ describe('parseTraceparent', () => {
     expect(context.state).toBe('a=b');
     expect(parseTraceparent(parent.replace(/01$/, '00'), undefined)!.sampled).toBe(false);
     expect(parseTraceparent(parent.replace(/01$/, '03'), undefined)!.sampled).toBe(true);
-    // A later version may have more fields.
+    // A later traceparent version may have additional fields.
     expect(parseTraceparent(`01${parent.slice(2)}-more`, undefined)!.sampled).toBe(true);
     const states = ['x'.repeat(512), 'x'.repeat(513), Buffer.from('a=b')].map(
       (state) => parseTraceparent(parent, state)?.state.length,
@@ -63,7 +63,7 @@ describe('Tracer', () => {
     const all = setUp(1_000_000).tracer;
     expect(all.call(path, none, '1.2.3.4:5', 0)).toBeDefined();
     expect(all.call(path, new Map([['traceparent', [parent.replace(/01$/, '00')]]]), '1.2.3.4:5', 0)).toBeUndefined();
-    // A damaged one is as none.
+    // A malformed traceparent is treated as absent.
     expect(all.call(path, new Map([['traceparent', ['x']]]), '1.2.3.4:5', 0)).toBeDefined();
   });
 
@@ -127,7 +127,7 @@ describe('Tracer', () => {
     for (let i = 0; i < 200; i++) tracer.call(path, none, '1.2.3.4:5', 0)?.finish(0);
     expect(done.length).toBeGreaterThan(20);
     for (const { traceId, parentId, remoteParent, scope } of done) {
-      // The last 56 bits decide in OpenTelemetry; their first half is enough to see it.
+      // OpenTelemetry samples by the second half of the trace ID. Checking its leading bits is enough here.
       const drawn = Buffer.from(traceId).readUInt32BE(8);
       expect((drawn >>> 1) / 2 ** 31).toBeLessThan(rate / 1e6);
       expect([parentId.length, remoteParent, scope, traceId.length]).toEqual([0, false, 'call', 16]);
@@ -161,7 +161,7 @@ describe('Tracer', () => {
     [99, '99', false],
   ])('records gRPC status %i as %s (marked as failed: %s)', (code, name, failed) => {
     const { tracer, done, time } = setUp(1_000_000);
-    // A clock that arrives before it starts gives no negative time.
+    // A start time in the future must not give a negative duration.
     const call = tracer.call(path, none, '', time.now + 5);
     call?.finish(code);
     call?.finish(0);

@@ -1,4 +1,5 @@
-// A start on a file that an etcd or one of its tools left: it becomes the store, or the one beside it goes on, or nothing is touched.
+// Tests starting on a database file that etcd or its tools wrote. Either the file is imported, the existing store is
+// kept, or the start fails without changing anything.
 // @module-tag windows-disk
 import { beforeEach, describe, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
@@ -32,7 +33,7 @@ beforeEach(() => {
   tool = { ...toolContext(disk), log };
 });
 
-/** What an orderly stop leaves beside the file. */
+/** Creates the tsetcd store that a graceful shutdown leaves next to the database file. */
 function leaveStore(): void {
   disk.mkdir(`${db}.store`, 0o700);
   writeDiskFile(disk, `${db}.store/mine`, utf8Bytes('store'));
@@ -55,7 +56,7 @@ describe('convertEtcdDatabaseInPlace', () => {
   it('fails on a corrupt received snapshot or an unreadable snap directory', async () => {
     await writeEtcdDir(disk, '/e', { index: 1 }, logged);
     leaveStore();
-    // The snapshot’s own database, which would count here.
+    // Write a corrupt snapshot database, which takes precedence because it is newer than `db`.
     writeDiskFile(disk, `${paths.snapDir}/0000000000000002.snap.db`, Buffer.alloc(16_384, 1));
     const before = readDiskFile(disk, db);
     await expect(convertEtcdDatabaseInPlace(tool, paths)).rejects.toBeInstanceOf(UnusableDataError);

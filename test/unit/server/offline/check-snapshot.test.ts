@@ -27,7 +27,7 @@ describe('checkSnapshotRestorable', () => {
     await expect(check(altered)).rejects.toThrow('expected sha256');
   });
 
-  // Damage that came before the digest: a member's own.
+  // The bit is flipped before the digest is computed, as if the member's own database were corrupt.
   it('accepts a snapshot with a flipped bit exactly when it can be restored', async () => {
     const random = new SeededRandom(5);
     const database = (await buildSnapshot(sample)).subarray(0, -32);

@@ -1,4 +1,5 @@
-// Work on data directories of stopped members: defragmentation, storage versions, and moves between etcd and tsetcd.
+// Tests offline operations on data directories: defragmentation, storage versions, and migration between etcd and
+// tsetcd.
 import { describe, expect, it } from 'vitest';
 import { utf8Bytes, utf8Text } from '../../../../src/base/bytes.ts';
 import { DiskError, type DiskFile, type DiskLock, type FileOpenOptions } from '../../../../src/base/disk.ts';
@@ -138,7 +139,7 @@ describe('data directory migration', () => {
       'stat /w:',
     );
     expect(disk.stat('/x')).toBeUndefined();
-    // A store ahead of the log.
+    // Make the store's applied index higher than the end of the WAL.
     const path = '/etcd/member/snap/db';
     const file = disk.open(path, { write: false });
     const content = new BoltStore(new BoltReader(file));
@@ -150,7 +151,7 @@ describe('data directory migration', () => {
     await expect(migrateFromEtcd(tool, { dataDir: '/etcd', ...plainMove, to: '/x' })).rejects.toThrow(
       withReason('walBehindStore', 1, 99),
     );
-    // What was begun is told from a whole one.
+    // The failed migration's target directory is recognised as incomplete.
     await expect(defragDataDir(tool, '/x')).rejects.toThrow();
     expect(() => openDataDir(disk, resolveDataDirPaths({ dataDir: '/x', walDir: '' }), silentLog)).toThrow(
       'incomplete',
@@ -239,7 +240,7 @@ describe('data directory migration', () => {
   });
 });
 
-/** As a read-only mount, or the directory of another user. */
+/** A disk that denies access under `closed`, like a read-only mount or another user's directory. */
 class ClosedDisk extends MemoryDisk {
   closed = '';
   #look(op: string, path: string): void {
@@ -287,7 +288,7 @@ describe('defragDataDir', () => {
     const hash = await computeOfflineHashKv(tool, '/s.db', 0);
     for (const dir of ['/ts', '/etcd']) {
       const { bytesBefore, bytesAfter } = await defragDataDir(tool, dir);
-      // Nothing was dead; a commit more is all that may come.
+      // There was no space to reclaim, and the store may grow by at most one commit.
       expect(bytesAfter).toBeLessThanOrEqual(bytesBefore + 4096);
       expect(await computeOfflineHashKv(tool, dir, 0)).toEqual(hash);
       expect(disk.list(`${dir}/member/snap`).filter((n) => n.startsWith('db'))).toEqual(

@@ -16,7 +16,7 @@ import { type Content, buildBoltFile } from '../../store/bbolt/harness.ts';
 import { writeDiskFile } from './harness.ts';
 
 const clock = new RealClock();
-/** Whose directory it is. */
+/** The ID of the member that owns the directory. */
 const own = 10n;
 
 export const member = (id: bigint, isLearner = false): ClusterMember => ({
@@ -29,9 +29,9 @@ export const member = (id: bigint, isLearner = false): ClusterMember => ({
 
 export interface DatabaseSpec {
   readonly index: number;
-  /** Absent: as etcd 3.4 and older, which stored none. */
+  /** Omit this to simulate etcd 3.4 and older, which stored no term. */
   readonly term?: number;
-  /** Storage version; absent: etcd 3.5 and older. */
+  /** The storage version. Omit it to simulate etcd 3.5 and older. */
   readonly version?: string;
   readonly members?: readonly ClusterMember[];
   readonly cluster?: string;
@@ -67,18 +67,18 @@ export function database({
 }
 
 export interface WalSpec {
-  /** Of the entries from index 1 on. */
+  /** The term of each entry, starting at index 1. */
   readonly terms: readonly number[];
-  /** What entries hold, by index. */
+  /** The type and data of selected entries, by index. */
   readonly holding?: Readonly<Record<number, Pick<Entry, 'Type' | 'Data'>>>;
   readonly commit?: number;
   readonly snapshots?: readonly { readonly index: number; readonly term: number; readonly confState?: ConfState }[];
   readonly segmentBytes?: number;
-  /** Each entry is saved by itself, so that small segments follow one another. */
+  /** Saves each entry separately, so that a small `segmentBytes` produces several segments. */
   readonly oneByOne?: boolean;
 }
 
-/** An etcd's directory: its database, its log, and the snapshots that the log knows. */
+/** Writes an etcd data directory: the database, the WAL, and the snapshots that the WAL records. */
 export async function writeEtcdDir(disk: Disk, dataDir: string, stored: DatabaseSpec, logged: WalSpec): Promise<void> {
   const {
     terms,

@@ -1,4 +1,4 @@
-// A disk in memory with snapshot files on it, and tools that work on it.
+// Helpers that build snapshot files on an in-memory disk, and run the offline tools on it.
 import { createHash } from 'node:crypto';
 import type { Disk } from '../../../../src/base/disk.ts';
 import { silentLog } from '../../../../src/base/log.ts';
@@ -37,7 +37,7 @@ export function del(main: number, sub: number, key: string): RevisionRow {
   return { main, sub, tombstone: true, value: encodeTombstone(Buffer.from(key)) };
 }
 
-/** A small store as etcd's would be: versions, a delete, a lease, a user, members, a compaction at 3. */
+/** A small etcd store with several versions, a delete, a lease, a user, members, and a compaction at revision 3. */
 export const sample: Content = {
   rows: [
     put(2, 0, 'a', '1'),

@@ -1,4 +1,4 @@
-// Looking at stores that no member runs on: numbers as etcd has them, from either kind of store, and nothing changed.
+// Tests that offline inspection gives etcd's results for both store formats, and modifies nothing.
 import assert from 'node:assert/strict';
 import { describe, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
@@ -29,7 +29,7 @@ import {
   readTree,
 } from './harness.ts';
 
-/** HashKV word for word as it is defined. */
+/** A reference implementation of HashKV that follows its definition directly. */
 function hashKvOf(rows: readonly RevisionRow[], rev: number, compactRev: number): number {
   const newest = new Map<string, RevisionRow>();
   for (const row of rows)
@@ -122,7 +122,7 @@ describe('hashkv', () => {
           }
         }
       const compactRev = [undefined, 2, 20, 40, 59, 30][seed - 1];
-      // A compaction has removed what nobody sees any more; half of it, when it was cut off.
+      // Remove the rows that the compaction deletes. Seed 6 simulates a compaction that was interrupted halfway.
       const half = seed === 6;
       const gone = (row: RevisionRow): boolean => {
         if (compactRev === undefined || row.main > compactRev || (half && row.main > compactRev / 2)) return false;
@@ -162,7 +162,7 @@ describe('hashkv', () => {
     }
   });
 
-  /** What a compaction at 30 removes. */
+  /** Returns whether a compaction at revision 30 deletes the row. */
   function isDead(row: RevisionRow, rows: readonly RevisionRow[]): boolean {
     const key = Buffer.from(readKeyValueFields(row.value).key).toString('latin1');
     const newest = rows.findLast(
@@ -190,7 +190,7 @@ describe('hashkv', () => {
     await restoreSnapshot(tool, restoreDefaults);
     const lock = disk.lock('/out/member/lock');
     await expect(computeOfflineHashKv(tool, '/out', 0)).rejects.toThrow('timeout');
-    // Freed after it was found taken three times, however long that takes.
+    // Release the lock after three failed attempts, so that the test does not depend on timing.
     let looks = 0;
     const take = disk.lock.bind(disk);
     disk.lock = (path) => {
@@ -209,7 +209,7 @@ describe('OverlayDisk', () => {
     const tool = toolContext(disk);
     await restoreSnapshot(tool, restoreDefaults);
     const dir = '/out/member/snap/db.store';
-    // A torn tail and a lost index: opening cuts the one and makes the other anew.
+    // Simulate a torn write and a lost index, so that opening must truncate the segment and rebuild the index.
     const segment = disk.list(dir).find((n) => n.endsWith('.seg')) as string;
     const file = disk.open(`${dir}/${segment}`, { write: true });
     file.write(Buffer.alloc(500, 0xab), file.size());

@@ -1,4 +1,5 @@
-// A member's directory on its way between etcd and tsetcd: its place in raft's log, who votes there, which database counts, what is copied, and that it lasts.
+// Tests migrating a data directory between etcd and tsetcd: the raft position, the membership, the choice of database,
+// the copied files, and durability.
 // @module-tag windows-disk
 import { describe, expect, it } from 'vitest';
 import { Metadata } from '../../../../src/api/gen/etcdserverpb.ts';
@@ -115,7 +116,7 @@ describe('migration of the membership', () => {
     2: change(ConfChangeType.ConfChangeAddLearnerNode, b),
     3: change(ConfChangeType.ConfChangeAddLearnerNode, c),
     4: promotion(b),
-    // Refused when they were applied: one that is there is not added again, and d never became a member.
+    // These changes were rejected on apply: an existing member cannot be added again, and d never became a member.
     5: added(c),
     6: change(ConfChangeType.ConfChangeAddNode, c, utf8Bytes('x')),
     7: change(ConfChangeType.ConfChangeAddLearnerNode, a),
@@ -199,7 +200,7 @@ describe('migration of the membership', () => {
     ['3.5.0', 1, false],
     ['3.5.0', 2, true],
     ['3.6.0', 2, false],
-    // Not decided yet, or not told.
+    // The cluster version is not decided yet, or not stored.
     ['3.0.0', 2, false],
     [undefined, 2, false],
   ])(
@@ -227,7 +228,7 @@ describe('migrateFromEtcd', () => {
     ['uses snap/db when it is past the snapshot index', 6, 'current'],
   ])('%s', async (_, index, expected) => {
     const disk = newDisk();
-    // The term of one that is replaced is nobody's concern.
+    // The term of a database that a snapshot replaces is not checked, so it may be wrong.
     const term = index === 3 ? 9 : 3;
     const log = { terms: [1, 1, 2, 2, 3, 3], snapshots: [{ index: 5, term: 3 }] };
     await writeEtcdDir(disk, '/e', { index, term, rows: [put(2, 0, 'is', 'current')] }, log);
@@ -256,7 +257,7 @@ describe('migrateFromEtcd', () => {
     const large = [2, 3, 4].map((main) => put(main, 0, 'k', 'x'.repeat(70_000 * main)));
     await writeEtcdDir(disk, '/e', { index: 2, rows: large }, { terms });
     const reported: OfflineToolProgress[] = [];
-    // Each look at the clock finds the time of a slice used up.
+    // Each clock read uses up a whole time slice.
     let now = 0;
     const hurried = Object.assign(Object.create(clock) as RealClock, {
       mono: () => (now += 100),
@@ -391,7 +392,7 @@ describe('migration of the WAL', () => {
     await writeEtcdDir(disk, '/e', { index: 5 }, { terms, snapshots: known });
     const paths = resolveDataDirPaths({ dataDir: '/e', walDir: '' });
     const snapshotter = new Snapshotter({ disk, dir: paths.snapDir, log: silentLog });
-    // Without a record in the log they are nothing.
+    // Snapshot files that the WAL does not record are ignored.
     for (const place of [
       { index: 5, term: 2 },
       { index: 4, term: 3 },
@@ -438,7 +439,7 @@ describe('migration of the WAL', () => {
     });
     await migrateFromEtcd(toolContext(disk), { ...fromEtcd, to: '/n' });
     await migrateToEtcd(toolContext(disk), { dataDir: '/n', ...plain, to: '/back' });
-    // etcd reads all segments at each start.
+    // etcd reads all WAL segments at start-up, so the broken one must not be copied.
     const { snapshots: known } = readWal(disk, '/back/member/wal', after);
     expect(known.at(-1)).toMatchObject(after);
     expect(disk.list('/back/member/wal')).not.toContain(segments[1]);
@@ -490,7 +491,7 @@ describe('legacy v2 requests in the WAL', () => {
       const members = [member(a), member(c, true)];
       const former = { Type: EntryNormal, Data: Buffer.from([0x08, 1, 0x12, 0]) };
       const stored = { index: 4, members, removed: ['f'], rows, ...(cluster === undefined ? {} : { cluster }) };
-      // The commit index had not reached the disk as far as the store.
+      // The commit index in the WAL lags behind the store's applied index.
       await writeEtcdDir(disk, '/e', stored, { terms, snapshots, holding: { 4: former }, commit: 3 });
       disk.mkdir('/e/member/snap/db.store', 0o700);
       expect(await migrateToEtcd(toolContext(disk), fromEtcd)).toMatchObject({ consistentIndex: 4, rows: 2 });

@@ -1,4 +1,5 @@
-// Names, folders and jobs on a disk that keeps its changes to itself; what files hold is compared with a real one in inspect.test.ts.
+// Tests the file names, directories and thread jobs of OverlayDisk, which keeps its changes off the underlying disk.
+// inspect.test.ts covers file contents.
 import { beforeEach, expect, it } from 'vitest';
 import { utf8Bytes, utf8Text } from '../../../../src/base/bytes.ts';
 import type { DiskError } from '../../../../src/base/disk.ts';

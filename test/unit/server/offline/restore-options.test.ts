@@ -1,4 +1,4 @@
-// What a restore is asked for: members with several addresses, directories by default, revisions beyond those of the snapshot.
+// Tests the options of a snapshot restore: multiple peer URLs, default directories and revision bumps.
 import { beforeEach, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { silentLog } from '../../../../src/base/log.ts';
@@ -49,7 +49,7 @@ it.each([
   const backend = openAt(disk, '/out/member/snap/db.store');
   expect((contentOfBackend(backend).entries.members ?? []).map(([, value]) => decodeMember(value))).toEqual([own]);
   backend.abandon();
-  // Members tell their names when they start.
+  // The raft snapshot has no member names, since members publish them when they start.
   const snapshotter = new Snapshotter({ disk, dir: '/out/member/snap', log: silentLog });
   const snapshot = snapshotter.load(snapshotter.names()[0]!);
   const data = encodeV2StoreSnapshot({ members: [{ ...own, name: '' }], removed: [], version: undefined });
@@ -114,7 +114,7 @@ it('restoreSnapshot reports verification progress, then copy progress', async ()
   const reported: OfflineToolProgress[] = [];
   let now = 0;
   const tool = toolContext(disk);
-  // Each look at the clock finds the time of a slice used up.
+  // Each clock read uses up a whole time slice.
   const clock = Object.assign(Object.create(tool.clock) as typeof tool.clock, {
     mono: () => (now += 100),
     defer: (fn: () => void) => void setImmediate(fn),

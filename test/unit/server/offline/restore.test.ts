@@ -1,4 +1,4 @@
-// Snapshot files become data directories: content, membership, the raft log, refusals, and crashes in the middle.
+// Tests restoring a snapshot to a data directory: content, membership, the raft log, invalid input and crashes.
 // @module-tag windows-disk
 import { describe, expect, it } from 'vitest';
 import { AlarmMember, AlarmType, Metadata } from '../../../../src/api/gen/etcdserverpb.ts';
@@ -216,7 +216,7 @@ describe('restoreSnapshot', () => {
     const { disk, tool } = await prepared();
     writeDiskFile(disk, '/plain.db', readDiskFile(disk, '/s.db').subarray(0, -32));
     await restoreSnapshot(tool, { ...restoreDefaults, path: '/plain.db', skipHashCheck: true });
-    // … and a store of our own.
+    // A tsetcd data directory is also accepted as the source.
     await restoreSnapshot(tool, { ...restoreDefaults, path: '/out', dataDir: '/again', skipHashCheck: true });
     const backend = openAt(disk, '/again/member/snap/db.store');
     expect(contentOfBackend(backend).rows.length).toBe(sample.rows.length);
@@ -293,7 +293,7 @@ describe('restoreSnapshot', () => {
     await expect(restoreSnapshot(tool, { ...restoreDefaults, dataDir: '/o2', walDir: '/wal' })).rejects.toThrow(
       'wal-dir "/wal" exists',
     );
-    // A server takes none of it.
+    // A server refuses to open the incomplete directory.
     expect(() => openDataDir(disk, resolveDataDirPaths({ dataDir: '/out', walDir: '' }), silentLog)).toThrow(
       UnusableDataError,
     );
@@ -310,7 +310,7 @@ it('openDataDir treats a restore in progress as in use, not as an abandoned rest
   release();
   expect(open).toThrow(UnusableDataError);
   complete();
-  // It began to be used after the check that it is empty.
+  // Simulate a second restore that found the directory empty before the first one filled it.
   expect(() => createIncompleteDataDir(disk, '/out', '')).toThrow('not empty');
   expect(open).not.toThrow();
 });
@@ -321,10 +321,10 @@ describe('a crash in the middle of a restore', () => {
     const real = new RealClock();
     let whole = 0;
     let refused = 0;
-    // At each operation once with what the disk happens to have kept, and once with all of it.
+    // Crash twice at each disk operation: once keeping a random part of the unsynced writes, and once keeping all.
     for (let n = 2; ; n++) {
       const crashAt = n >> 1;
-      // What the machine had under way goes down with it.
+      // Pending callbacks must not run after the simulated crash.
       let alive = true;
       const clock: Clock = {
         mono: () => real.mono(),
@@ -373,10 +373,10 @@ describe('a crash in the middle of a restore', () => {
     expect(whole).toBeGreaterThan(0);
   });
 
-  /** @returns whether the directory is whole. */
+  /** Checks the data directory after a crash, and returns whether it is complete. */
   function check(disk: SimDisk, mustBeWhole: boolean): boolean {
     const paths = resolveDataDirPaths({ dataDir: '/out', walDir: '' });
-    // Nothing of the member is there: a start would find an empty directory, as before.
+    // Nothing was written yet, so a server would find an empty directory, as before the restore.
     if (disk.stat(paths.snapDir) === undefined || disk.list(paths.snapDir).length === 0) {
       expect(mustBeWhole).toBe(false);
       return false;

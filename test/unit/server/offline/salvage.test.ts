@@ -1,4 +1,5 @@
-// One damaged row costs one row: tools with a salvage take over the rest, and name what they left out; without it they say what to do.
+// Tests the offline tools on corrupt stores. In salvage mode, they skip and report only the corrupt rows. Otherwise,
+// they fail with a remedy.
 import { describe, expect, it } from 'vitest';
 import type { Disk } from '../../../../src/base/disk.ts';
 import { computeOfflineHashKv } from '../../../../src/server/offline/hash-kv.ts';
@@ -29,7 +30,7 @@ const rows: readonly RevisionRow[] = Array.from({ length: 400 }, (_, i) =>
 );
 const plain = { walDir: '', toWalDir: '' };
 
-/** Changes the file below `dir` that holds `text`, in the middle of that. */
+/** Finds `text` in the files under `dir`, and corrupts one byte of it. */
 function spoil(disk: Disk, dir: string, text: string, change = (byte: number) => byte ^ 1, shift = 3): void {
   for (const name of disk.list(dir)) {
     const path = `${dir}/${name}`;
@@ -101,7 +102,7 @@ describe('offline tools on a store with a corrupt row', () => {
     expect((await readSnapshotStatus(salvaging(), '/ts')).totalKey).toBe(398);
     const hash = await computeOfflineHashKv(salvaging(), '/ts', 0);
     expect(await computeOfflineHashKv(tool, '/new', 0)).toEqual(hash);
-    // Each tool names each damage once.
+    // Each tool reports each corrupt row once.
     expect(lines.length).toBe(8);
   });
 });
@@ -127,7 +128,7 @@ describe('salvage during log replay', () => {
       lease: 0n,
     });
     await new Promise<void>((resolve) => backend.commit(resolve));
-    // As after a kill: no index was left.
+    // Simulate a killed process that left no index.
     backend.abandon();
     for (const name of disk.list('/d/db')) if (!name.endsWith('.seg')) disk.unlink(`/d/db/${name}`);
     spoil(disk, '/d/db', 'value 100 ', change, shift);
@@ -168,7 +169,9 @@ describe('salvage', () => {
   const dir = '/d/db';
   const keyOf = (main: number): string => `key${1000 + main}`;
 
-  /** A closed store of revisions 2 to 201. Each row has 128 bytes, and each commit 20 rows and a user. */
+  /**
+   * Creates a closed store with revisions 2 to 201. Each row has 128 bytes, and each commit adds 20 rows and a user.
+   */
   async function closed(
     options: { readonly segmentBytes?: number; readonly rewritten?: boolean; readonly crashed?: boolean } = {},
   ): Promise<Disk> {
@@ -201,7 +204,7 @@ describe('salvage', () => {
     return disk;
   }
 
-  /** Changes the first segment. */
+  /** Corrupts the first segment file by applying `change` to its bytes. */
   function damage(disk: Disk, change: (file: Buffer, rowAt: (main: number) => number) => unknown): void {
     const path = `${dir}/${disk.list(dir).sort()[0] as string}`;
     const file = readDiskFile(disk, path);
@@ -304,7 +307,7 @@ describe('salvage of a corrupt bbolt file', () => {
     await migrateToEtcd(tool, { dataDir: '/ts', ...plain, to: '/etcd' });
     const path = '/etcd/member/snap/db';
     const file = readDiskFile(disk, path);
-    // The page that holds this value says that it is another one.
+    // Give the page that holds this value a wrong page ID.
     const page = Math.floor(file.indexOf('value 200 ') / 4096);
     file.writeUInt32LE(1, page * 4096);
     writeDiskFile(disk, path, file);

@@ -1,4 +1,4 @@
-// What the offline tools share: paths, digests, errors in words; and that each of them lets go of all that it opened.
+// Tests the offline tools' shared helpers for paths, digests and error messages, and that every tool closes its files.
 import { createHash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { DiskError, type DiskFile, type DiskLock, type FileOpenOptions } from '../../../../src/base/disk.ts';
@@ -101,7 +101,7 @@ it('toOfflineToolError wraps disk and store errors and passes programming errors
   expect(BoltFormatError.name).toBe('BoltFormatError');
 });
 
-/** Knows which files are open, and which locks are held. */
+/** A disk that tracks open files and held locks. */
 class CountingDisk extends MemoryDisk {
   readonly held = new Set<object>();
 
@@ -162,7 +162,7 @@ describe('offline tool cleanup', () => {
     await migrateToEtcd(tool, { dataDir: '/ts', ...plain, to: '/etcd' });
     writeDiskFile(disk, '/bad', Buffer.alloc(4096, 1));
     expect(disk.held.size).toBe(0);
-    // Each of them fits some, and is refused by the others.
+    // Each tool succeeds on some of these paths, and fails on the others.
     for (const at of ['/ts', '/etcd', '/s.db', '/bad', '/none', '/']) {
       await run(tool, at).catch((error: unknown) => expect(error).toBeInstanceOf(OfflineToolError));
       expect(disk.held.size, at).toBe(0);

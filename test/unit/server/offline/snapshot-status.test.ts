@@ -1,4 +1,4 @@
-// The hash of a snapshot's status, from its definition; and how damages are told.
+// Tests the hash of `snapshot status` against a reference implementation, and how skipped corruption is reported.
 import { expect, it } from 'vitest';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { crc32c } from '../../../../src/base/crc32c.ts';

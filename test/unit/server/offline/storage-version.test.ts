@@ -1,4 +1,5 @@
-// Versions of a store that no directory of ours has: none, no term, another major one.
+// Tests migrating the storage version of unusual stores: without a version, without a term, or with another major
+// version.
 // @module-tag windows-disk
 import { expect, it } from 'vitest';
 import { utf8Text } from '../../../../src/base/bytes.ts';
@@ -36,7 +37,7 @@ it('migrateStorageVersion rejects a store without a version or term unless force
   expect(metaOf(disk)).toEqual(before);
   expect(await to('3.6', true)).toEqual({ from: '3.5', to: '3.6' });
   expect(metaOf(disk)).toEqual({ ...before, storageVersion: 5 });
-  // One that names its version needs no term.
+  // A store that records its version needs no term.
   expect(await to('3.7')).toEqual({ from: '3.6', to: '3.7' });
 });
 

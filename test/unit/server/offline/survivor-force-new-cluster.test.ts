@@ -1,4 +1,4 @@
-// The one that goes on alone: nothing in its directory is changed before it was copied, and nobody else changes it meanwhile.
+// Tests forcing a single-member cluster offline: the data directory is copied before any change, and stays locked.
 // @module-tag windows-disk
 import { beforeEach, describe, expect, it } from 'vitest';
 import { ConfChangeCodec } from '../../../../src/api/gen/raftpb.ts';
@@ -108,7 +108,7 @@ it('forceSingleMemberCluster makes the safety copy and the membership change dur
 });
 
 it('forceSingleMemberCluster holds the directory lock until the WAL is written', async () => {
-  /** Tries the lock whenever the log is opened to be changed. */
+  /** Records whether the directory lock is free each time the WAL is opened for writing. */
   class WatchedDisk extends FaultyDisk {
     readonly free: boolean[] = [];
     override open(path: string, how: FileOpenOptions): DiskFile {

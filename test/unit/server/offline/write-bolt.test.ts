@@ -1,4 +1,4 @@
-// A bbolt file that is written anew: the old one stays until the new one is whole and durable.
+// Tests rewriting a bbolt file. The old file must remain until the new one is complete and durable.
 // @module-tag windows-disk
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../../support/seeded-random.ts';
@@ -53,7 +53,7 @@ it.each(['write', 'sync', 'rename'] as const)(
 it('defragDataDir leaves a defragmented bbolt file that survives a power loss', async () => {
   const disk = new SimDisk({ clock, random: new SeededRandom(1), faults: { crashKeeps: 'nothing' } });
   await writeEtcdDir(disk, '/e', { index: 2, rows }, { terms: [1, 1] });
-  // Room that nothing uses, as after deletes.
+  // Append unused space, such as deletes would leave.
   writeDiskFile(disk, db, Buffer.concat([readDiskFile(disk, db), Buffer.alloc(1 << 20)]));
   disk.settle();
   const hash = await computeOfflineHashKv(toolContext(disk), '/e', 0);

@@ -35,7 +35,7 @@ function readAll(kind: 'message' | 'msgapp', bytes: Uint8Array, sizes: (at: numb
   return out;
 }
 
-/** One text for each message: a difference of two long lists is told at once. */
+/** Formats a message as a string, so that long lists of messages are quick to compare. */
 const plain = (m: Message): string =>
   [
     m.type,
@@ -191,7 +191,7 @@ describe('msgapp stream framing', () => {
     for (let i = 0; i < 3000; i++) {
       const kind = i % 2 === 0 ? 'message' : 'msgapp';
       const bytes = random.bytes(random.u32() % 60);
-      // A plausible start gets further in.
+      // Give the random bytes a plausible header, so that they reach more of the decoder.
       if (kind === 'msgapp' && bytes.length > 0) bytes[0] = random.u32() % 3;
       for (let k = kind === 'msgapp' ? 1 : 0; k < Math.min(bytes.length, 8); k++)
         if (random.u32() % 3 !== 0) bytes[k] = 0;
@@ -209,7 +209,7 @@ it.each(['message', 'msgapp'] as const)(
   (kind) => {
     const sent = message({ type: MessageType.MsgApp, term: 3, logTerm: 2, index: 5, commit: 4 });
     const beatBytes = kind === 'message' ? 10 : 1;
-    // It has 4096 bytes at first.
+    // Fill the encoder to around the end of its initial 4096-byte buffer.
     for (let beats = Math.floor(4060 / beatBytes); beats * beatBytes <= 4100; beats++) {
       const encoder = createPeerStreamEncoder(kind);
       for (let i = 0; i < beats; i++) encoder.heartbeat();

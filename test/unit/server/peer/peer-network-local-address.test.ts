@@ -1,4 +1,5 @@
-// With the gate SetMemberLocalAddr connections to peers leave by the first address that the member advertises and that is one of a network.
+// Tests the SetMemberLocalAddr feature gate, which binds outgoing peer connections to the first routable advertised
+// address.
 import { expect, it } from 'vitest';
 import { type Log, silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';

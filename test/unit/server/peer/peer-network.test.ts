@@ -1,4 +1,4 @@
-// The peers' side of a member, put together: what it says of itself, and that nothing of it goes on after its end.
+// Tests a member's assembled peer network: what it reports about the member, and that closing it stops everything.
 import { expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
@@ -22,7 +22,7 @@ it('createPeerNetwork serves its member until closed, then releases timers and t
   disk.thread = () => (threads++, { submit: () => undefined, pending: 0, close: () => threads-- });
   disk.mkdir('member', 0o700);
   const markers = new Markers(disk, 'member', silentLog);
-  // A time in the future is not reported: a clock is wrong.
+  // A removal time in the future comes from a wrong clock, and is not reported.
   markers.write(
     'forced-out',
     new Map([
@@ -80,7 +80,7 @@ it('createPeerNetwork serves its member until closed, then releases timers and t
     removedSenderMessage,
     1,
   ]);
-  // A member tells which others it has removed when it was forced to go on alone.
+  // A member reports the peers that it removed by forcing a new cluster.
   const reported: unknown[] = [];
   const ask = (): void =>
     side.handler(
@@ -93,7 +93,7 @@ it('createPeerNetwork serves its member until closed, then releases timers and t
     );
   ask();
   expect(reported).toEqual(['2 90', undefined]);
-  // A snapshot that begins has a disk thread started.
+  // Begin a snapshot transfer, which starts a disk thread.
   const headers = new Map(
     Object.entries(peerIdentityHeaders({ ...transport.own, memberId: 2n })).map(([name, value]) => [
       name.toLowerCase(),

@@ -16,7 +16,7 @@ import { PeerTimeoutError } from '../../../../src/server/peer/peer-client.ts';
 
 export type Headers = Readonly<Record<string, string>>;
 
-/** What a request has got so far; `status` 0: nothing yet. */
+/** The response to a request so far. `status` is 0 until the response starts. */
 export interface Exchange {
   readonly status: number;
   readonly headers: Headers;
@@ -41,7 +41,7 @@ export class PeerPort {
   });
   readonly #routes: PeerRoutes;
 
-  /** What the test knows of the member; a route that asks for more fails. */
+  /** `member` is a partial fake. A route that needs one of its missing properties fails. */
   constructor(member: object, transport: object = {}, rowCopy: PeerRoutesOptions['rowCopy'] = () => undefined) {
     this.disk.mkdir('snap', 0o700);
     this.#routes = createPeerRoutes({
@@ -64,7 +64,7 @@ export class PeerPort {
     });
   }
 
-  /** Without a body the request stays open, for the test to go on with. */
+  /** Sends a request. Without `body`, the request stays open so that the test can stream one. */
   request(method: string, path: string, headers: Headers = {}, body?: Uint8Array | string): Exchange {
     const exchange = { status: 0, headers: {} as Headers, text: '', ended: false };
     const lower = Object.entries(headers).map(([name, value]) => [name.toLowerCase(), value] as const);
@@ -92,7 +92,7 @@ export class PeerPort {
     return Object.assign(exchange, { request, response });
   }
 
-  /** What another member uses to ask. */
+  /** A PeerClient that sends its requests to this port. */
   get client(): PeerClient {
     const ask = (
       options: PeerRequestOptions,

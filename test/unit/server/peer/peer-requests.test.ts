@@ -1,4 +1,4 @@
-// What members ask each other beside raft: question and answer, through the other's peer port.
+// Tests the non-raft requests between members, from the client function through to the peer port's handler.
 import { describe, expect, it } from 'vitest';
 import { errors, type Status } from '../../../../src/api/status.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
@@ -27,14 +27,14 @@ import { RevisionTimesTable } from '../../../../src/store/times/times-table.ts';
 import { localIdentity, PeerPort } from './peer-port.ts';
 
 const timeoutMs = 1000;
-/** What `request` is told, as one value. */
+/** Calls `ask`, and returns the arguments that its callback received. */
 const told = <T>(ask: (done: (...answer: T[]) => void) => void): T[] => {
   let answer: T[] | undefined;
   ask((...args) => (answer = args));
   expect(answer).toBeDefined();
   return answer as T[];
 };
-/** A peer that gives this answer to everything; none when there is no status. */
+/** A fake peer that gives the same response to every request. With an undefined status, the request fails. */
 const answering = (
   status: number | undefined,
   text = '',
@@ -118,7 +118,7 @@ describe('peer HashKV request', () => {
   it('is the fallback that fetchPeerRevision uses for an etcd peer', () => {
     const revisions: unknown[] = [];
     const timeouts = new Set<number>();
-    /** An etcd at revision 9, compacted at 5, which has no ids to tell. */
+    /** A fake etcd peer at revision 9, compacted at 5, which does not report IDs. */
     const etcd = {
       request(
         { path, body, timeoutMs: ms = 0 }: PeerRequestOptions,
@@ -149,7 +149,7 @@ describe('peer HashKV request', () => {
     expect([newest(etcd, 10), newest(etcd, 8), newest(etcd, 2)]).toEqual([9, 9, 9]);
     expect(newest(etcd, 20)).toBe(19);
     expect(revisions).toEqual([10, 8, 2, -1, 20]);
-    // An etcd with gigabytes reads them for long.
+    // The timeout is long, since etcd may have to read gigabytes of rows.
     expect([...timeouts]).toEqual([60_000]);
     expect(newest(portWith(result).client, 20)).toBe(9);
     expect([newest(answering(undefined, 'away'), 1), newest(answering(500), 1)]).toEqual([undefined, undefined]);
@@ -248,7 +248,7 @@ describe('lease forwarding', () => {
       expect(ask(portWith(errors.timeout, undefined).client)[0]).toBe(errors.noLeader);
       expect(ask(portWith(undefined, info, false).client)[0]).toBe(errors.noLeader);
       expect(ask(answering(200, 'no protobuf'))[0]).toBe(errors.noLeader);
-      // An answer for another lease.
+      // This response has the wrong lease ID.
       expect(ask(answering(200))[0]).toBe(errors.noLeader);
     }
   });

@@ -1,4 +1,4 @@
-// Which way a message takes to a peer, and that a stop leaves none open.
+// Tests whether a message goes to a peer by stream or by POST, and that stopping closes all connections.
 import { EventEmitter } from 'node:events';
 import { beforeEach, expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
@@ -38,7 +38,7 @@ class Stream {
 
 let clock: FakeClock;
 let posts: { readonly path: string; cancelled: boolean; done: (error: Error | undefined, answer: unknown) => void }[];
-/** Probes are asked like posts. */
+/** The probe requests, recorded in the same form as `posts`. */
 let probes: typeof posts;
 let dials: { readonly path: string; destroyed: boolean; readonly request: EventEmitter }[];
 let closed: number;
@@ -107,7 +107,7 @@ it('Peer sends appends on msgapp, other messages on the message stream, or falls
   const msgapp = attach(peer, 'msgapp');
   send(append(5), vote(6));
   expect([posts.length, message.got, msgapp.got]).toEqual([2, [3, 4, 6], [5]]);
-  // Each begins with a heartbeat.
+  // Each stream also sent a heartbeat when it was attached, so the count is two.
   peer.heartbeat();
   expect([message.beats, msgapp.beats, unreachable]).toEqual([2, 2, []]);
   peer.stop();
@@ -130,7 +130,7 @@ it('Peer dials both streams and delivers received messages with the sender ID', 
   const response = Object.assign(new EventEmitter(), { statusCode: 200, headers: { 'x-server-version': '3.7.1' } });
   dials[1]?.request.emit('response', response);
   expect(peer.status.since).toBe(0);
-  // Nothing behind (0, 0) of a new stream: a heartbeat of commit 7.
+  // An msgapp frame with no entries and commit index 7, at a new stream's initial term and index of 0.
   response.emit('data', Buffer.from('0100000000000000000000000000000007', 'hex'));
   expect(received).toEqual([[0, 2n]]);
   response.emit('end');
@@ -163,7 +163,7 @@ it('Peer.stop closes all streams, requests and connections, and is idempotent', 
     [true],
     [true, true],
   ]);
-  // The first stream of a peer makes this member probe it at once.
+  // Attaching the peer's first stream started a probe, which is cancelled too.
   expect(probes.map((p) => p.cancelled)).toEqual([true]);
   expect([closed, unreachable, clock.step()]).toEqual([1, [], false]);
 });

@@ -1,4 +1,4 @@
-// A peer's state is told when it changes, not each time that somebody sees it.
+// Tests that a peer's status is reported only when it changes.
 import { expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
 import { MetricsRegistry } from '../../../../src/base/metrics.ts';

@@ -1,4 +1,4 @@
-// What a member says of a peer whose stream ends: etcd's words, with the reason.
+// Tests that a member logs etcd's messages, with the reason, when a peer's stream ends.
 import { expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
 import { MetricsRegistry } from '../../../../src/base/metrics.ts';
@@ -42,7 +42,7 @@ it('Peer becomes inactive and is reported unreachable when the remote end closes
     ['lost TCP streaming connection with remote peer', 'the peer closed the stream'],
   ]);
   expect(unreachable).toEqual([2n]);
-  // An end of its own making is no news.
+  // Nothing is reported when this member closes the stream itself.
   peer.attach('message', response);
   peer.stop();
   expect(reported).toHaveLength(2);

@@ -1,4 +1,4 @@
-// Posts to a peer: a few at once, a queue with an end, and what each answer means.
+// Tests the POST pipeline to a peer: its concurrency limit, its bounded queue, and the handling of each response.
 import { beforeEach, describe, expect, it } from 'vitest';
 import { MessageCodec } from '../../../../src/api/gen/raftpb.ts';
 import { silentLog } from '../../../../src/base/log.ts';

@@ -1,4 +1,4 @@
-// The way to a peer, measured: how long it takes, and whether the clocks agree.
+// Tests measuring a peer's round-trip time and clock drift.
 import { beforeEach, expect, it } from 'vitest';
 import { type LogFields, silentLog } from '../../../../src/base/log.ts';
 import type { PeerHttpResponse, PeerClient } from '../../../../src/server/peer/peer-client.ts';
@@ -34,7 +34,7 @@ const runTo = (ms: number): void => {
   while (clock.step(ms - clock.now));
   clock.now = ms;
 };
-/** The peer's clock, `driftMs` behind this one's, in Go's nanoseconds. */
+/** Answers a probe after `tookMs`, with a nanosecond timestamp that is `driftMs` behind the local clock. */
 const answer = (driftMs: number, tookMs: number): void => {
   clock.now += tookMs;
   const now = new Date(clock.now - tookMs / 2 - driftMs).toISOString().replace('Z', '123456Z');
@@ -56,7 +56,7 @@ it('PeerProber probes every 4 s and reports the round-trip time after 5 s, then 
   runTo(34_999);
   expect(roundTrips).toEqual([0.1]);
   runTo(35_000);
-  // A new one counts for an eighth.
+  // A new sample has a weight of 1/8 in the moving average.
   expect(roundTrips).toEqual([0.1, 0.1125]);
   runTo(64_000);
   expect([roundTrips.length, warnings]).toEqual([2, []]);

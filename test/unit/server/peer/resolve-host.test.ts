@@ -1,4 +1,4 @@
-// The address of a host, as it stands in this machine's hosts file.
+// Tests resolving a host name that is in this machine's hosts file.
 import { isIP } from 'node:net';
 import { expect, it } from 'vitest';
 import { createHostResolver } from '../../../../src/server/peer/resolve-host.ts';

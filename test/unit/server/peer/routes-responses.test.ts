@@ -1,4 +1,4 @@
-// Status and words of each answer at the peer port: etcd's members read them.
+// Tests the status and body of each peer port response, which etcd members depend on.
 import { describe, expect, it } from 'vitest';
 import { LeaseInternalRequest } from '../../../../src/api/gen/leasepb.ts';
 import { LeaseKeepAliveRequest } from '../../../../src/api/gen/etcdserverpb.ts';

@@ -1,4 +1,4 @@
-// Who is let in at the peer port: members of this cluster that were not removed, with requests that raft can read.
+// Tests that the peer port accepts only well-formed requests from members of this cluster that were not removed.
 import { beforeEach, describe, expect, it } from 'vitest';
 import { MessageCodec } from '../../../../src/api/gen/raftpb.ts';
 import { newRaftMessage } from '../../../../src/raft/message.ts';
@@ -14,7 +14,7 @@ import { localIdentity, PeerPort } from './peer-port.ts';
 import { createPeerRoutes, type PeerRoutesOptions } from '../../../../src/server/peer/routes.ts';
 import type { HttpRequest, HttpResponse } from '../../../../src/wire/http.ts';
 
-// etcd's prober reads the answer, and counts a peer without one as away.
+// etcd's prober parses this response, and treats a peer without one as down.
 it('the peer probing route returns OK and the current time', () => {
   const clock = { wall: () => Date.UTC(2026, 0, 2, 3, 4, 5, 6) };
   const { handler, close } = createPeerRoutes({ member: { clock } } as unknown as PeerRoutesOptions);
@@ -178,7 +178,7 @@ describe('POST /raft/snapshot', () => {
     const sendings = Array.from({ length: 4 }, begin);
     const refused = port.request('POST', '/raft/snapshot', from(2n));
     expect(refused.status).toBe(500);
-    // Its rest is read and dropped, so that the sender sees the answer.
+    // The rejected request's body is read and discarded, so that the sender receives the response.
     expect(refused.request.onData).toBeDefined();
     sendings[0]?.request.onAbort?.();
     expect([begin().status, begin().status]).toEqual([0, 500]);

@@ -25,7 +25,7 @@ export const snapshotOf = (index: number, term = 2): Message => ({
   snapshot: { data: Buffer.from('members'), metadata: { index, term, confState: undefined } },
 });
 
-/** A store of some segments, in which rows were superseded. */
+/** A leader whose store has several segments, with some superseded rows. */
 export class Leader {
   readonly clock = new FakeClock();
   readonly disk = new MemoryDisk(this.clock);
@@ -61,7 +61,7 @@ export class Leader {
     return this.bodyOf(await this.files(), held, term, index);
   }
 
-  /** The same for files that were fixed before. */
+  /** Like `body`, but for a set of files that was captured earlier. */
   async bodyOf(files: StoreFiles, held: PeerStoreInventory['files'], term: number, index: number): Promise<Buffer> {
     const pieces: Buffer[] = [];
     const to = {
@@ -125,7 +125,7 @@ export class Receiver {
     return new Delivery(this);
   }
 
-  /** Has disk and timers do what is due within a second. */
+  /** Runs the disk operations and timers that are due within a second. */
   async settle(): Promise<void> {
     for (let idle = 0; idle < 3;) {
       idle = this.clock.step(1000) ? 0 : idle + 1;
@@ -141,7 +141,7 @@ export class Receiver {
   }
 }
 
-/** One request. */
+/** One store transfer request to the receiver. */
 export class Delivery {
   readonly outcomes: Outcome[] = [];
   begun = 0;

@@ -1,4 +1,4 @@
-// A member goes down at any disk operation while it receives a store: there is the whole store afterwards, or none.
+// Tests crashing a member at each disk operation while it receives a store.
 // @module-tag windows-disk
 import { expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
@@ -56,7 +56,7 @@ it('a crash at any point of a store transfer leaves a complete store or none', a
     snapshotter.removeOrphans();
     if (disk.stat(path) === undefined) {
       none++;
-      // Raft had not heard of it. Received files stay, for the transfer to resume.
+      // The snapshot was not passed to raft. Only the partial files remain, so that the transfer can resume.
       expect([taken, disk.list(dir).filter((name) => name !== partialStoreDirName)]).toEqual([false, []]);
       continue;
     }

@@ -1,10 +1,10 @@
-// Which files of a store travel past the system's page cache.
+// Tests which files of a store transfer bypass the operating system's page cache.
 import { expect, it } from 'vitest';
 import { type Disk, pageCacheBypassBytesMin } from '../../../../src/base/disk.ts';
 import { indexPageLayout } from '../../../../src/store/index/page-format.ts';
 import { Leader, Receiver } from './store-delivery.ts';
 
-/** Counts the bytes that the threads of a disk move with the hint. */
+/** Counts the bytes that disk threads read or write with the hint to bypass the page cache. */
 function countUncached(disk: Disk): { bytes: number } {
   const counted = { bytes: 0 };
   const threadOf = disk.thread.bind(disk);

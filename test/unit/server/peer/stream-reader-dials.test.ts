@@ -1,4 +1,4 @@
-// How a stream is dialled, what each answer means, and that nothing is left of one that ended.
+// Tests how PeerStreamReader dials a stream, handles each response, and cleans up when the stream ends.
 import { EventEmitter, once } from 'node:events';
 import type { ClientRequest } from 'node:http';
 import { PassThrough } from 'node:stream';
@@ -11,7 +11,7 @@ import type { PeerClient } from '../../../../src/server/peer/peer-client.ts';
 import { PeerStreamReader } from '../../../../src/server/peer/stream-reader.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
-/** A request that this test answers. */
+/** A fake HTTP request, to which the test supplies the response. */
 class Dial extends EventEmitter {
   readonly options: {
     readonly method: string;
@@ -48,7 +48,7 @@ let connects: boolean;
 let clock: FakeClock;
 let dials: Dial[];
 let reported: string[];
-/** Errors that the log names. */
+/** The errors that were logged as warnings. */
 let warnings: unknown[];
 let messages: Message[];
 let received: number;
@@ -111,10 +111,10 @@ it('PeerStreamReader delivers messages and redials when the peer ends the stream
   stream.emit('end');
   expect(reported).toEqual(['up', ...lost('read stream Message: EOF')]);
   expect([dials.length, last().destroyed]).toEqual([1, true]);
-  // The last dial is long ago, so that the next one need not wait.
+  // The previous dial was long enough ago that the rate limit does not delay this one.
   runTo(1000);
   expect(dials).toHaveLength(2);
-  // What the old one still says is over.
+  // Late events from the old stream are ignored.
   stream.emit('data', framed(8));
   stream.emit('aborted');
   dials[0]?.emit('error', new Error('late'));
@@ -143,7 +143,7 @@ it('PeerStreamReader dials at most ten times per second', () => {
     runTo(i * 100);
     expect(dials).toHaveLength(i + 1);
   }
-  // Two heads of one failure are one.
+  // A failure that raises two events is reported once.
   expect(reported).toEqual(Array.from({ length: 3 }, () => lost(`${dialling}: away`)).flat());
 });
 
@@ -210,7 +210,6 @@ describe('PeerStreamReader dial', () => {
     runTo(6250);
     expect(reported).toEqual(lost(`${dialling}: i/o timeout`));
     expect(dials.map((d) => d.destroyed)).toEqual([true, false]);
-    // An answer to a dial that was given up is nobody's.
     dials[0]?.answer(200);
     expect(reported).toHaveLength(2);
   });

@@ -1,4 +1,4 @@
-// The sending end of a stream: what goes into one write, when a peer that takes nothing is cut, and who is told.
+// Tests the sending end of a peer stream: batching, aborting a stalled stream, and reporting failures.
 import { beforeEach, describe, expect, it } from 'vitest';
 import { setFailpoints } from '../../../../src/base/failpoint.ts';
 import { newRaftMessage } from '../../../../src/raft/message.ts';
@@ -43,7 +43,7 @@ beforeEach(() => {
 });
 
 const message = (index = 1): Message => ({ ...newRaftMessage(MessageType.MsgAppResp, 2n), from: 1n, index });
-/** Indexes of the messages in a write; a heartbeat is none. */
+/** Returns the indexes of the messages in one write, ignoring heartbeats. */
 const indexesIn = (bytes: Uint8Array | undefined): number[] => {
   const found: number[] = [];
   if (bytes !== undefined)
@@ -112,7 +112,7 @@ describe('PeerStreamWriter with a slow peer', () => {
       writer.heartbeat();
     };
     beatAt(1000, 100);
-    // Less than before: something was taken.
+    // The buffer has shrunk, so the peer is still reading.
     beatAt(4000, 50);
     const unsent = (): number => response.bufferedBytes + (sent.at(-1) ?? 0);
     beatAt(9000, unsent());
@@ -160,7 +160,7 @@ it('PeerStreamWriter restarts the write timeout for a newly attached stream', ()
 });
 
 it('PeerStreamWriter keeps a stream open while 20 MB drain at 2 Mbit/s', () => {
-  // Like Node's socket, this one reports nothing until all that was written is sent.
+  // Like a Node socket, this fake reports no progress until everything written has been sent.
   response.write = (bytes) => (response.bufferedBytes += bytes.length) < 16_384;
   writer.attach(asHttp(response));
   const entries = [{ Type: 0, Term: 1, Index: 1, Data: new Uint8Array(1_000_000) }];

@@ -1,4 +1,4 @@
-// The two lines of each call, at a level that says whether somebody has to look at it.
+// Tests the proxy's log lines for the start and end of a call, and their log levels.
 import { expect, it } from 'vitest';
 import { KV, Watch } from '../../../../src/api/gen/methods.ts';
 import { Code } from '../../../../src/api/status.ts';

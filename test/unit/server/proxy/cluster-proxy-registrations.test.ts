@@ -1,4 +1,4 @@
-// How a proxy follows those that register beside it: from which revision on, what it can read, and when it asks again.
+// Tests how a proxy tracks other registered proxies: the watch's start revision, parsing registrations, and retries.
 import { PassThrough } from 'node:stream';
 import { beforeEach, expect, it } from 'vitest';
 import { Cluster } from '../../../../src/api/gen/methods.ts';
@@ -9,7 +9,7 @@ import { FakeClock } from '../../../support/fake-clock.ts';
 import { callUnary, flushTasks } from './fake-members.ts';
 
 let clock: FakeClock;
-/** What the members are asked, in order. */
+/** The requests sent to the members, in order. */
 let asked: unknown[];
 let stored: readonly object[];
 let away: boolean;
@@ -38,7 +38,7 @@ const client = {
       },
     });
   },
-  // It cannot register itself: that is another matter.
+  // The proxy's own registration always fails, since these tests do not cover it.
   grantLease: () => Promise.reject(new Error('away')),
 };
 
@@ -98,7 +98,7 @@ it('ClusterProxy reloads registrations one second after a failed read or an ende
   expect([asked.length, members()]).toEqual([1, ['edge@self:1']]);
   away = false;
   stored = [kv('p/a', named('a:1', 'ann'))];
-  /** Both of its loops wait for the same second. */
+  /** Runs the one-second retry delay of both the registration loop and the watch loop. */
   const pause = async (): Promise<number> => {
     const before = clock.mono();
     clock.fire();

@@ -1,4 +1,4 @@
-// Whom a gRPC proxy names when a client asks for the members: itself, as one that takes part in elections.
+// Tests that a gRPC proxy answers MemberList with itself as a voting member.
 import { expect, it } from 'vitest';
 import { Cluster } from '../../../../src/api/gen/methods.ts';
 import { silentLog } from '../../../../src/base/log.ts';

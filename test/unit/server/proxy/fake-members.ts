@@ -7,12 +7,12 @@ import type { CallLayer } from '../../../../src/client/layers/layer.ts';
 import type { GrpcHandlerTable, CallPeerInfo, StreamCall, UnaryCall } from '../../../../src/wire/call.ts';
 import type { CallOptions, ClientStream } from '../../../../src/wire/channel.ts';
 
-/** What was begun in this turn has come as far as it can without an answer. */
+/** Lets pending asynchronous work run until it blocks on a response. */
 export async function flushTasks(): Promise<void> {
   for (let i = 0; i < 5; i++) await new Promise((resolve) => setImmediate(resolve));
 }
 
-/** A call that the members were asked. */
+/** A unary call that the proxy sent to the members. */
 export interface RecordedCall {
   readonly method: string;
   readonly request: Record<string, unknown>;
@@ -21,13 +21,13 @@ export interface RecordedCall {
   reject(status: Status): Promise<void>;
 }
 
-/** A stream that the members were asked for. */
+/** A stream that the proxy opened to the members. */
 export class MemberStream implements ClientStream<unknown, unknown> {
   readonly method: MethodDef;
   readonly options: CallOptions;
   readonly sent: Record<string, unknown>[] = [];
   cancelled = false;
-  /** By the member. */
+  /** Whether the member has ended the stream. */
   ended = false;
   halfClosed = false;
   paused = false;
@@ -55,7 +55,7 @@ export class MemberStream implements ClientStream<unknown, unknown> {
     this.paused = false;
   }
 
-  /** A message of the member, as it would come over a network. */
+  /** Sends a message from the member, encoded and decoded as on the network. */
   respond(message: object): void {
     const { response } = this.method;
     this.onMessage?.(response.decode(response.encode(message as never)));
@@ -72,9 +72,9 @@ export class FakeMembers implements CallLayer {
   closed = false;
   readonly calls: RecordedCall[] = [];
   readonly streams: MemberStream[] = [];
-  /** How often a stream was told to have failed. */
+  /** The number of stream failures that the proxy reported. */
   failures = 0;
-  /** Refuses new streams. */
+  /** If set, opening a stream fails with this error. */
   unreachable: Status | Error | undefined;
 
   call<Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>, options: CallOptions = {}): Promise<Res> {
@@ -125,12 +125,12 @@ export class FakeMembers implements CallLayer {
 
 /** A client's stream at the proxy. */
 export class ClientCall {
-  /** What it was sent, read as a client reads it. */
+  /** The decoded messages that the client has received. */
   readonly received: Record<string, unknown>[] = [];
-  /** Undefined while it goes on. */
+  /** The final status, or undefined while the stream is open. */
   status: Status | undefined;
   paused = false;
-  /** Whether it reads; `bufferedBytes` wait for it when it does not. */
+  /** Whether the client is reading. While it is not, `bufferedBytes` is its backlog. */
   reads = true;
   bufferedBytes = 0;
   readonly #call: StreamCall<unknown, unknown>;
@@ -185,14 +185,14 @@ export class ClientCall {
     this.#call.onCancel?.();
     await flushTasks();
   }
-  /** Reads what has waited, and goes on reading. */
+  /** Drains the backlog, and resumes reading. */
   async read(): Promise<void> {
     this.reads = true;
     this.bufferedBytes = 0;
     this.#call.onDrain?.();
     await flushTasks();
   }
-  /** What has come since the last look. */
+  /** Returns the messages received since the last call. */
   take(): Record<string, unknown>[] {
     return this.received.splice(0);
   }
@@ -204,7 +204,7 @@ export interface UnaryResult {
   cancel(): void;
 }
 
-/** A unary call of a client of the proxy; what comes of it shows in the result. */
+/** Makes a unary call to the proxy. The returned object gets the response or failure when it arrives. */
 export function callUnary<Req, Res>(
   table: GrpcHandlerTable,
   method: MethodDef<Req, Res>,

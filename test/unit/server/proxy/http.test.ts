@@ -1,4 +1,4 @@
-// HTTP on the proxy's ports: what each path answers, and when the proxy calls itself well.
+// Tests the proxy's HTTP endpoints, including metrics and health checks.
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { Code, RpcError } from '../../../../src/api/status.ts';
 import type { Client } from '../../../../src/client/client.ts';
@@ -137,7 +137,7 @@ describe('GET /proxy/health', () => {
     for (const event of ['onCreated', 'onEnd'] as const) {
       const { own, watcher } = watched((w) => w[event]?.());
       expect((await get('/proxy/health', { own })).status).toBe(200);
-      // The watch is given back, and hears nothing of that.
+      // The check cancels its watch, and leaves no callback or timer behind.
       expect([watcher.cancelled, watcher.onEnd, vi.getTimerCount()]).toEqual([1, undefined, 0]);
     }
     readError = new Error('away');

@@ -1,4 +1,4 @@
-// Who may share answers, watches and renewals at the proxy.
+// Tests the caller identity that decides which clients of the proxy may share responses, watches and lease renewals.
 import { expect, it } from 'vitest';
 import { credentialsCacheKey, identityFromMetadata } from '../../../../src/server/proxy/identity.ts';
 

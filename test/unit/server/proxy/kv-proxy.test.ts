@@ -1,4 +1,5 @@
-// What the proxy serves from memory, and what makes it forget: before a write leaves, and again when its answer is here.
+// Tests which reads the proxy serves from its cache. A write invalidates the cache both when it is sent and when it
+// completes.
 import { beforeEach, describe, expect, it } from 'vitest';
 import { Auth, KV, Lock, type MethodDef } from '../../../../src/api/gen/methods.ts';
 import { Code, errors } from '../../../../src/api/status.ts';
@@ -46,7 +47,7 @@ function read({ key = 'k', end = '', revision = 0, token = '', serializable = tr
     { metadata: token === '' ? {} : { token } },
   );
 }
-/** Whether a read is answered without the members. */
+/** Returns whether the read is served from the cache. */
 const isKept = (what: Read = {}): boolean => {
   const before = members.calls.length;
   const { response, failure } = read(what);
@@ -54,7 +55,7 @@ const isKept = (what: Read = {}): boolean => {
   members.calls.pop();
   return false;
 };
-/** Reads it once, so that it is kept. */
+/** Performs a read, so that its response is cached. */
 async function keep(what: Read = {}): Promise<void> {
   read(what);
   await members.calls.pop()?.respond({ kvs: [kv(what.key ?? 'k', 'v')], count: 1 });
@@ -62,7 +63,7 @@ async function keep(what: Read = {}): Promise<void> {
 
 describe('KV proxy Range', () => {
   it('serves only serializable reads with the same credentials from the cache', async () => {
-    // A linearizable read is kept as well, and never served from memory.
+    // A linearizable read fills the cache, but is never served from it.
     const first = read({ serializable: false });
     await members.calls.pop()?.respond({ kvs: [kv('k', 'v')], count: 1 });
     expect(first.response).toMatchObject({ count: 1 });
@@ -129,7 +130,7 @@ describe('KV proxy cache', () => {
       const outcome = write();
       const [asked] = members.calls.splice(0);
       expect(isKept()).toBe(false);
-      // What is read meanwhile may be of before.
+      // A response that is cached while the write is in flight may predate the write.
       await keep();
       expect(isKept()).toBe(true);
       read({ key: 'k', end: 'l' });

@@ -1,4 +1,5 @@
-// Renewals through the proxy: one stream to a member for many clients, each question once, each answer to all who asked.
+// Tests that the proxy coalesces many clients' keepalives on one upstream stream, and sends each response to all who
+// wait.
 import { afterEach, describe, expect, it } from 'vitest';
 import { Lease } from '../../../../src/api/gen/methods.ts';
 import { Code, errors } from '../../../../src/api/status.ts';
@@ -38,7 +39,7 @@ describe('lease proxy keepalive', () => {
     expect(idsSent(stream)).toEqual([5n, 6n]);
     stream?.respond({ ID: 5n, TTL: 9 });
     expect([answersOf(a), answersOf(b)]).toEqual([[[5n, 9]], [[5n, 9]]]);
-    // What nobody asked for is nobody's.
+    // A response that no client is waiting for is dropped.
     stream?.respond({ ID: 5n, TTL: 8 });
     await a.send({ ID: 5n });
     expect(idsSent(stream)).toEqual([5n, 6n, 5n]);
@@ -81,7 +82,7 @@ describe('lease proxy keepalive', () => {
     expect(stream?.cancelled).toBe(false);
     await b.cancel();
     expect(stream?.cancelled).toBe(true);
-    // The next one finds nothing left of them.
+    // The next client gets a new upstream stream.
     const c = client();
     await c.send({ ID: 7n });
     expect(members.streams).toHaveLength(2);
@@ -100,7 +101,7 @@ describe('lease proxy keepalive', () => {
     stream?.respond({ ID: 5n, TTL: 9 });
     expect(answersOf(b)).toEqual([[5n, 9]]);
     expect(a.take()).toEqual([]);
-    // Nobody waits for 6 any more, so that it is a new question.
+    // No client is waiting for lease 6 any more, so this renewal is sent upstream again.
     await b.send({ ID: 6n });
     expect(idsSent(stream)).toEqual([5n, 6n, 6n]);
   });
@@ -165,7 +166,7 @@ describe('lease proxy failover', () => {
       const before = clock.mono();
       await members.streams[0]?.end({ code, message: 'gone' });
       expect(members.failures).toBe(1);
-      // What comes meanwhile waits with the others.
+      // A renewal that arrives before the reconnect is queued with the others.
       await a.send({ ID: 7n });
       expect(members.streams).toHaveLength(1);
       expect(clock.fire()).toBe(true);
@@ -225,7 +226,7 @@ it.each([{ code: Code.Unauthenticated, message: 'who are you' }, errors.noLeader
     await members.streams[0]?.end(status);
     expect([a.status, b.status]).toEqual([status, status]);
     expect(clock.idle).toBe(true);
-    // Both have left: the next client begins anew.
+    // Both client streams have ended, so the next client starts with fresh state.
     const next = client();
     await next.send({ ID: 7n });
     await next.cancel();

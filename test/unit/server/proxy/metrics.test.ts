@@ -1,4 +1,4 @@
-// What the proxy counts of its calls, under the names that members use.
+// Tests that the proxy counts calls under the same metric names as members do.
 import { expect, it } from 'vitest';
 import { KV, Watch } from '../../../../src/api/gen/methods.ts';
 import { Code } from '../../../../src/api/status.ts';

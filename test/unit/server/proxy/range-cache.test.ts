@@ -1,4 +1,4 @@
-// What the cache keeps, forgets, and refuses to keep.
+// Tests which responses the proxy's RangeCache stores, invalidates and evicts.
 import { describe, expect, it } from 'vitest';
 import { Gauge } from '../../../../src/base/metrics.ts';
 import { RangeCache } from '../../../../src/server/proxy/range-cache.ts';
@@ -43,7 +43,7 @@ describe('RangeCache', () => {
   it('detects overlap correctly for single keys, bounded and open-ended ranges', () => {
     const ends = ['', 'a', 'b', 'b\0', 'c', '\0'];
     const ranges = ['a', 'b', 'b\0', 'c'].flatMap((key) => ends.map((end) => [key, end] as const));
-    /** Whether a key lies in a range: an empty end is the key alone, a zero byte no end. */
+    /** Returns whether a key is in a range. An empty end means a single key, and a zero byte means no upper bound. */
     const has = ([key, end]: readonly [string, string], at: string): boolean =>
       end === '' ? at === key : at >= key && (end === '\0' || at < end);
     const keys = ['a', 'a1', 'b', 'b\0', 'b1', 'c', 'c1', 'z'];
@@ -91,7 +91,7 @@ describe('RangeCache', () => {
       step();
       counts.push(gauge.value);
     }
-    // After 30 s an answer may still be served, and then no more.
+    // An entry is still valid at exactly 30 s, and expires after that.
     expect(counts).toEqual([1, 1, 2, 1, 1, 1, 1, 0, 1, 0]);
     expect(cache.size).toBe(0);
   });
@@ -111,7 +111,7 @@ describe('RangeCache', () => {
     cache.compacted(7);
     cache.compacted(3);
     expect([5, 6, 7, 0].map((revision) => cache.isCompacted(revision))).toEqual([true, true, false, false]);
-    // One that comes late is not kept.
+    // A response for a revision that is already compacted is not cached.
     for (const revision of [6, 7]) cache.add(cache.begin(b('a'), none, revision), `a@${revision}`, revision, b('v'));
     expect(kept(cache, 'a@6', 'a@7')).toEqual(['a@7']);
   });
@@ -141,7 +141,7 @@ describe('RangeCache', () => {
     expect(cache.size).toBe(2048);
     expect(gauge.value).toBe(2048);
     expect(kept(cache, 'k0', 'k1', 'new')).toEqual(['k0', 'new']);
-    // 64 MiB in all, and a sixteenth of it for one.
+    // The cache holds 64 MiB in total, and at most 4 MiB per entry.
     const largest = new Uint8Array(4 * 1024 * 1024);
     for (let round = 0; round < 2; round++) {
       cache.clear();

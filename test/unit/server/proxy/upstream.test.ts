@@ -1,4 +1,4 @@
-// Calls that go on to the members: with the caller's credentials, time and end, and the members' pace held back to the client's.
+// Tests that the proxy forwards calls with the caller's credentials, deadline, cancellation and backpressure.
 import { beforeEach, describe, expect, it } from 'vitest';
 import { KV, Maintenance } from '../../../../src/api/gen/methods.ts';
 import { RangeResponse, SnapshotResponse } from '../../../../src/api/gen/etcdserverpb.ts';
@@ -57,7 +57,7 @@ describe('ProxyUpstream unary call', () => {
   it('passes response bytes through undecoded in raw mode', async () => {
     open(true);
     const call = callUnary(table, KV.range, {});
-    // What is not decoded is the bytes of the answer.
+    // In raw mode, the upstream call returns the encoded response.
     await members.calls[0]?.respond(RangeResponse.encode({ count: 5 }));
     expect(call.response).toMatchObject({ count: 5 });
   });

@@ -1,4 +1,4 @@
-// Watches on the members that many watchers share: who joins which, and when two become one.
+// Tests which of the proxy's watchers share an upstream watch, and when two upstream watches merge.
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { Event } from '../../../../src/api/gen/mvccpb.ts';
 import { WatchResponse } from '../../../../src/api/gen/etcdserverpb.ts';
@@ -65,7 +65,7 @@ const sent = (): string[] =>
   stream()
     .sent.splice(0)
     .map((m) => Object.keys(m).join());
-/** The member confirms a watch, and says how far it has come. */
+/** Sends the member's `created` response for a watch, at revision 10. */
 const confirm = (watchId: number): void => stream().respond({ created: true, watchId, header: { revision: 10 } });
 const mark = (watchId: number, revision: number): void => stream().respond({ watchId, header: { revision } });
 const events = (watchId: number, ...revisions: readonly number[]): void =>
@@ -75,13 +75,13 @@ const events = (watchId: number, ...revisions: readonly number[]): void =>
     events: revisions.map((modRevision) => ({ kv: { key, modRevision } })),
   });
 
-/** Adds a watcher of a store at 10. */
+/** Adds a watcher while the store is at revision `at`. */
 function join(nextRevision: number, fromNow = false, at = 10): Watching {
   const receiver = new Watching(nextRevision);
   group.add(receiver, fromNow, at);
   return receiver;
 }
-/** Numbers of the watches in which watchers are. */
+/** Returns a number for each watcher. Watchers with the same number share an upstream watch. */
 const places = (...receivers: readonly WatchReceiver[]): number[] => {
   const found = receivers.map((r) => broadcastForReceiver(r));
   return found.map((b) => found.indexOf(b));
@@ -138,7 +138,7 @@ describe('proxy watch coalescing', () => {
     await flushTasks();
     confirm(0);
     confirm(1);
-    // It was reached by an event, or by a mark.
+    // Either an event or a progress notification shows that the revision was reached.
     events(1, 12);
     expect(places(future, join(13, true))).toEqual([0, 0]);
   });
@@ -157,7 +157,7 @@ describe('upstream watches of the same range', () => {
     expect([places(old, now), sent()]).toEqual([[0, 0], ['cancelRequest']]);
     events(0, 11);
     expect([old.told, now.told]).toEqual([['8-9', 'at 10', '11-11'], ['11-11']]);
-    // Nothing is left to be looked after.
+    // After the merge, no timer is left running.
     expect(clock.idle).toBe(true);
   });
 
@@ -184,7 +184,7 @@ describe('upstream watches of the same range', () => {
     }
     expect(pauses).toEqual([250, 500, 1000, 2000, 4000, 8000, 8000]);
     expect(sent()).toEqual(Array.from({ length: 7 }, () => 'progressRequest'));
-    // With one left there is nothing to ask for, and the next two begin anew.
+    // With one watch left, the progress requests stop. A new second watch restarts the backoff.
     broadcastForReceiver(old)?.remove(old);
     expect(clock.idle).toBe(true);
     const again = join(3);
@@ -242,7 +242,7 @@ describe('shared watch cancellation', () => {
     expect([broadcastForReceiver(a), sent()]).toEqual([undefined, []]);
     broadcast?.remove(b);
     expect(stream().cancelled).toBe(true);
-    // The range is forgotten, and made anew.
+    // The empty group was discarded, so the same range gets a new one.
     expect(hub.group(key, none, false)).not.toBe(group);
     hub.enter();
     hub.leave();

@@ -1,4 +1,4 @@
-// Watches through the proxy, message by message: what each client is told, and what the members are asked for it.
+// Tests the messages that the watch proxy exchanges with its clients and with the members.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Event } from '../../../../src/api/gen/mvccpb.ts';
 import { Watch } from '../../../../src/api/gen/methods.ts';
@@ -33,7 +33,7 @@ beforeEach(() => {
 });
 afterEach(async () => {
   for (const c of clients.splice(0)) await c.cancel();
-  // Nothing stays of clients that have left.
+  // Disconnected clients must leave no timer, stream or watcher behind.
   for (let i = 0; i < 3 && clock.fire(); i++) await flushTasks();
   expect([clock.idle, members.streams.every((s) => s.cancelled || s.ended), metrics.watchersCoalescing.value]).toEqual([
     true,
@@ -49,14 +49,14 @@ function client(metadata = {}): ClientCall {
   clients.push(call);
   return call;
 }
-/** A client's watch, with what a member at `revision` says to it. @returns what the client was told */
+/** Creates a client's watch while the member is at `revision`, and returns the client's response. */
 async function create(call: ClientCall, request: object = {}, revision = 10): Promise<unknown> {
   await call.send({ createRequest: { key, ...request } });
   await members.calls.pop()?.respond(header(revision));
   return call.take()[0];
 }
 const stream = (): MemberStream => members.streams.at(-1) as MemberStream;
-/** Requests that a member got since the last look, shortly. */
+/** Summarises the requests that the member has received since the last call. */
 const asked = (): unknown[] =>
   stream()
     .sent.splice(0)
@@ -79,7 +79,7 @@ const events = (watchId: number, ...list: readonly object[]): void => {
   stream().respond({ watchId, events: list, ...header(last.kv.modRevision) });
 };
 const mark = (watchId: number, revision: number): void => stream().respond({ watchId, ...header(revision) });
-/** Messages of events as `id: type@revision`. */
+/** Returns the client's new watch responses, formatted as `id: type@revision`. */
 const seen = (call: ClientCall): string[] =>
   call.take().map((m) => {
     const list = m['events'] as { type: number; kv: { modRevision: number } }[];
@@ -99,7 +99,7 @@ describe('watch proxy create request', () => {
     expect(a.take()).toEqual([]);
     await members.calls.pop()?.respond(header(10));
     expect(a.take()).toMatchObject([{ created: true, canceled: false, watchId: 0, ...header(10) }]);
-    // One more is asked for than is wanted, so that progress can be told.
+    // The upstream watch starts one revision early, so that the member can send progress notifications for it.
     expect([asked(), stream().options.metadata]).toEqual([['from 10'], { token: 'ann' }]);
     confirm(0);
     events(0, put(10));
@@ -188,7 +188,7 @@ describe('watch proxy create request', () => {
   it('shares a permission check only with identical checks not yet sent', async () => {
     const [a, b, c] = [client(), client(), client()];
     for (const call of [a, b, c]) await call.send({ createRequest: { key } });
-    // What the first asked may have been answered before the others came: they share the next one.
+    // The first check may have been evaluated before the other two clients arrived, so they share a second one.
     expect(members.calls).toHaveLength(1);
     await members.calls.pop()?.respond(header(10));
     expect([a, b, c].map((call) => call.take().length)).toEqual([1, 0, 0]);
@@ -248,7 +248,7 @@ describe('watch proxy events', () => {
 
   it('are filtered by NOPUT and NODELETE', async () => {
     const a = client();
-    // 0: no put, 1: no delete.
+    // Filter 0 is NOPUT, and filter 1 is NODELETE.
     await create(a, { filters: [0], watchId: 1 });
     await create(a, { filters: [1], watchId: 2 });
     await create(a, { filters: [0, 1], watchId: 3 });
@@ -320,7 +320,7 @@ describe('watch proxy progress notifications', () => {
     expect(asked()).toEqual(['progress', 'progress']);
     expect(clock.fire()).toBe(true);
     expect([clock.mono() - began, asked()]).toEqual([1000, ['progress']]);
-    // An answer to one watch speaks for that one alone.
+    // A progress notification for one watch says nothing about the others.
     mark(0, 12);
     await flushTasks();
     expect(a.take()).toEqual([]);
@@ -343,7 +343,7 @@ describe('watch proxy progress notifications', () => {
     await create(b);
     await b.send({ progressRequest: {} });
     await b.cancel();
-    // The second watch is not there yet, so that this is no answer for it.
+    // The second watch is not confirmed yet, so this notification does not cover it.
     mark(-1, 12);
     await flushTasks();
     expect(a.take()).toEqual([]);
@@ -394,7 +394,7 @@ describe('watch proxy with a slow client', () => {
       ['0: put@11', '0: put@12', '0: put@13', '0: put@14'],
     ]);
     await a.read();
-    // A watch of its own brings what it missed, and the two are one again when they stand at the same place.
+    // The client catches up on a separate upstream watch, which merges with the shared one at the same revision.
     expect([a.paused, asked()]).toEqual([false, ['from 13']]);
     confirm(1);
     events(1, put(14));
@@ -440,7 +440,7 @@ describe('watch proxy cancellation', () => {
     expect([seen(a), seen(b)]).toEqual([['0: ', '1: put@12'], []]);
     await a.cancel();
     expect(stream().cancelled).toBe(true);
-    // The next client finds nothing left of them.
+    // The next client gets a new upstream stream and watch.
     await create(client());
     expect([members.streams.length, asked()]).toEqual([2, ['from 10']]);
   });

@@ -1,4 +1,4 @@
-// What a store has beyond an earlier snapshot: which of its rows are left, and a file with the later ones.
+// Tests the differential backup RPC, which lists the base backup's surviving rows and sends the newer rows as a file.
 import { expect, it } from 'vitest';
 import { Backup, type ChangesRequest, type ChangesResponse } from '../../../../src/api/gen/tsetcdpb.ts';
 import { KV } from '../../../../src/api/gen/methods.ts';
@@ -18,7 +18,7 @@ async function changesSince(
   return s;
 }
 
-/** Pairs of small numbers, as `kept` has them. */
+/** Decodes the responses' `kept` field as pairs of one-byte numbers. */
 function keptIn(s: RecordedStream<ChangesRequest, ChangesResponse>): string[] {
   const bytes = s.received.flatMap((m) => [...m.kept]);
   return bytes.flatMap((main, i) => (i % 2 === 0 ? [`${main}.${bytes[i + 1]}`] : []));
@@ -62,7 +62,7 @@ it('the differential backup RPC is aborted by a concurrent compaction', async ()
   const { member, snapshots } = services;
   for (let i = 0; i < 600; i++) await services.put(`k${i}`);
   await new Promise<void>((resolve) => member.kv.compact(300, () => resolve()));
-  // The index is read in slices of this clock's time.
+  // Replace the clock that decides when a time slice of the index scan ends.
   const { clock } = member;
   let now = 0;
   Object.defineProperty(member, 'clock', {

@@ -1,4 +1,4 @@
-// Membership calls: their answers and refusals, which tell no revision.
+// Tests the responses and errors of the membership RPCs, whose headers carry no revision.
 import { expect, it } from 'vitest';
 import { Cluster } from '../../../../src/api/gen/methods.ts';
 import { Code, errors } from '../../../../src/api/status.ts';
@@ -54,7 +54,7 @@ it("membership RPCs reject invalid changes with etcd's errors", async () => {
     errors.memberNotFound,
   );
   expect(await rejectionStatus(channel.unary(Cluster.memberPromote, { ID: self.ID }))).toEqual(errors.memberNotLearner);
-  // Of its own text, but of no kind.
+  // This error keeps its message, but has the gRPC code Unknown.
   const tooFew = { code: Code.Unknown, message: errors.memberNotEnoughStarted.message };
   expect(await rejectionStatus(channel.unary(Cluster.memberRemove, { ID: self.ID }))).toEqual(tooFew);
   member.addMember = (_urls, _isLearner, done) => done(errors.memberNotEnoughStarted, undefined);

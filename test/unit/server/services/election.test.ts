@@ -1,4 +1,4 @@
-// Elections: who leads, what it proclaims, what observers are told, and what is left when a caller goes.
+// Tests the Election service: campaigning, proclaiming, observing, and cleaning up after a caller disconnects.
 import { beforeEach, describe, expect, it } from 'vitest';
 import { Election, KV, Lease } from '../../../../src/api/gen/methods.ts';
 import { Code, errors, type Status } from '../../../../src/api/status.ts';
@@ -43,7 +43,7 @@ describe('Election.Campaign', () => {
     await until(() => services.member.kv.watchers.watcherCount === 1);
     expect([won, await leader()]).toEqual([false, 'a']);
     await services.channel.unary(Election.resign, { leader: first.leader });
-    // The revision is the one at which it entered.
+    // The response has the revision at which the candidate's key was created.
     expect(await second).toMatchObject({ header: { revision: 3 }, leader: { rev: 3, lease: 0x1bn } });
     expect(await leader()).toBe('b');
     expect(services.member.kv.watchers.watcherCount).toBe(0);
@@ -90,7 +90,7 @@ describe('a cancelled Election.Campaign', () => {
 
   it.each([
     { lease: 0n, left: [] },
-    // The caller may campaign again with its lease, and find that it leads.
+    // The key is kept, so that the caller can campaign again with the same lease and find that it leads.
     { lease: 0x1an, left: ['e/1a=e'] },
   ])('deletes its key unless the caller supplied the lease (lease $lease)', async ({ lease, left }) => {
     const abort = new AbortController();
@@ -199,7 +199,7 @@ describe('Election.Observe', () => {
     const opened = observe();
     await until(() => opened.received.length === 1);
     opened.stream.pause();
-    // The first fills what the connection takes; the rest is more than waits for a reader at a time.
+    // The first update fills the connection's buffer, and the rest exceed what is queued for one observer.
     for (let i = 0; i < 100; i++)
       await services.channel.unary(Election.proclaim, {
         leader: me,

@@ -1,4 +1,4 @@
-// gRPC's own health service, spoken to as its clients do: by the messages of its published schema.
+// Tests the standard gRPC health service, using messages that are encoded from its published schema.
 import protobuf from 'protobufjs';
 import { expect, it } from 'vitest';
 import { Code, type Status } from '../../../../src/api/status.ts';
@@ -12,10 +12,10 @@ const schema = protobuf.parse(`syntax = "proto3"; package grpc.health.v1;
   message HealthCheckResponse { enum ServingStatus { UNKNOWN = 0; SERVING = 1; NOT_SERVING = 2; SERVICE_UNKNOWN = 3; } ServingStatus status = 1; }
   message HealthListResponse { map<string, HealthCheckResponse> statuses = 1; }`).root;
 
-/** A field of a later schema, which does no harm: number 5, with content that reads like other fields. */
+/** An unknown field (number 5) that decoders must skip. Its content looks like known fields. */
 const later = Buffer.of(0x2a, 5, 0x0a, 1, 0x78, 0x08, 3);
 
-/** A server, and its answers as a client reads them. */
+/** Creates a health service, and a helper that calls it and decodes the responses as a client would. */
 function server() {
   const table = new GrpcHandlerTable();
   let lines = 0;
@@ -29,7 +29,7 @@ function server() {
     const reply = (message: unknown): boolean => {
       const bytes = entry.method.response.encode(message as never);
       answers.push(response.toObject(response.decode(bytes), { enums: String }));
-      // What the proxy and our own client read is the same.
+      // Our own decoder, which the proxy and the client use, must read the same message.
       if (name !== 'List') expect(entry.method.response.decode(Buffer.concat([bytes, later]))).toEqual(message);
       return true;
     };

@@ -1,4 +1,4 @@
-// KV calls before and behind the log: what reaches it, what does not, and when a compaction answers.
+// Tests which KV requests are proposed to raft, which are answered or rejected locally, and when Compact responds.
 import { expect, it } from 'vitest';
 import { AlarmType } from '../../../../src/api/gen/etcdserverpb.ts';
 import { KV, Lease } from '../../../../src/api/gen/methods.ts';
@@ -60,9 +60,9 @@ it('exceeding the quota rejects writes and raises NOSPACE, but still allows dele
     expect(member.alarms.list(0)).toEqual([{ memberId: member.memberId, alarm: AlarmType.NOSPACE }]);
     member.alarms.deactivate(member.memberId, AlarmType.NOSPACE);
   }
-  // A lease is small.
+  // A lease grant is small enough to fit within the quota.
   await channel.unary(Lease.leaseGrant, { ID: 1n, TTL: 60 });
-  // Whether there is room is asked before the shape of the request.
+  // The quota is checked before the request is validated.
   expect(await rejectionStatus(channel.unary(KV.put, { key: new Uint8Array(0), value: new Uint8Array(400) }))).toEqual(
     errors.noSpace,
   );

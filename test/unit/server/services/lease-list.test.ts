@@ -1,4 +1,4 @@
-// Who may not see every key is listed the leases only after each of them was looked at: that takes many turns of the loop when there are many.
+// Tests listing leases as a non-admin user. Each lease needs a permission check, and the checks run in time slices.
 import { expect, it } from 'vitest';
 import { errors, type Status } from '../../../../src/api/status.ts';
 import type { ServiceContext } from '../../../../src/server/services/context.ts';
@@ -6,7 +6,7 @@ import { LeaseListResponder } from '../../../../src/server/services/lease-list.t
 
 const user = { username: 'ann', revision: 1 };
 
-/** @param hidden  the lease that has a key out of reach */
+/** @param hidden  the ID of the lease with a key that the user may not read */
 function listsOf(
   leases: number,
   hidden: number,
@@ -20,9 +20,9 @@ function listsOf(
     enabled: true,
     checkAdmin: (info: unknown) => (info === user ? errors.permissionDenied : undefined),
     checkLease(_info: unknown, id: bigint, write: boolean) {
-      // Nobody has to be able to write the keys.
+      // Listing must not require write permission.
       if (write) return errors.authNotEnabled;
-      // Each takes 10 µs.
+      // Each check takes 10 µs of fake time.
       now += 0.01;
       checksOfTurns.push((checksOfTurns.pop() as number) + 1);
       return id === BigInt(hidden) ? errors.permissionDenied : undefined;

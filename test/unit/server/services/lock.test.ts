@@ -1,4 +1,5 @@
-// Locks: who holds one, and what becomes of the keys of those who wait, lose their lease or go away.
+// Tests the Lock service: acquiring and waiting, and what happens to a waiter's key if it loses its lease or
+// disconnects.
 import { beforeEach, describe, expect, it } from 'vitest';
 import { KV, Lease, Lock } from '../../../../src/api/gen/methods.ts';
 import { Code, errors } from '../../../../src/api/status.ts';
@@ -41,7 +42,7 @@ it('Lock passes to the next waiter at the revision of the unlock', async () => {
   const { key } = await lock(0x1an);
   const second = lock(0x1bn);
   await waiting(1);
-  // Asked for twice under one lease, it is the same place in the line.
+  // A second call with the same lease shares the first call's place in the queue.
   const twin = lock(0x1bn);
   await waiting(2);
   expect((await services.channel.unary(Lock.unlock, { key })).header?.revision).toBe(4);
@@ -59,7 +60,7 @@ it('Lock fails with "session expired" when the waiter\'s lease is revoked', asyn
   const rev = services.member.kv.currentRev;
   await services.channel.unary(Lock.unlock, { key });
   expect(await second).toEqual(errors.sessionExpired);
-  // There was nothing to take away.
+  // Only the unlock added a revision, since the waiter's key was already deleted with its lease.
   expect(services.member.kv.currentRev).toBe(rev + 1);
 });
 
@@ -69,7 +70,7 @@ it('Lock rejects a missing lease with status Unknown and "lease not found"', asy
 });
 
 describe('a Lock call cancelled while acquiring a free lock', () => {
-  /** Asks for the lock, and leaves when the key is proposed. */
+  /** Requests the lock, and cancels the call when the lock key is proposed. */
   const askAndLeave = async (lease: bigint): Promise<void> => {
     const abort = new AbortController();
     const { member } = services;
@@ -123,7 +124,7 @@ describe('a Lock call cancelled just as the lock is released', () => {
     const read = member.linearizableRead.bind(member);
     let reads = 0;
     member.linearizableRead = (done) => {
-      // The first shows that nobody stands before it, the second that its own key is there.
+      // The first read checks for earlier waiters, and the second that the caller's key still exists.
       if (++reads === 2) abort.abort();
       read(done);
     };
@@ -159,7 +160,7 @@ it('shutdown does not hang on lock keys that cannot be deleted without a quorum'
   void rejectionStatus(lock(0x1bn));
   await waiting(1);
   const { member } = services;
-  // As without a majority.
+  // Reads never complete, as in a cluster without a quorum.
   member.linearizableRead = () => {};
   await services.endWaits();
   expect(member.listeners).toBe(1);

@@ -1,4 +1,5 @@
-// Maintenance calls: what status tells, defragmentation, hashes, leader transfer, downgrades, and snapshots that fail.
+// Tests the Maintenance service: status, defragmentation, hashes, leadership transfer, downgrades and failing
+// snapshots.
 import { expect, it } from 'vitest';
 import { Maintenance } from '../../../../src/api/gen/methods.ts';
 import { Code, errors, RpcError, type Status } from '../../../../src/api/status.ts';
@@ -113,7 +114,7 @@ it('Downgrade allows only the previous minor version, and one downgrade at a tim
   for (const good of ['3.6', '3.6.0', '3.6.9-rc.1+x'])
     expect(await ask(validate, good)).toMatchObject({ version: '3.7', header: { revision: 1 } });
   expect(member.cluster.downgrade.enabled).toBe(false);
-  // Nothing to cancel is no error.
+  // Cancelling succeeds even if no downgrade is in progress.
   expect((await ask(cancel)).version).toBe('3.7');
   const index = member.appliedIndex;
   expect((await ask(enable, '3.6.4')).version).toBe('3.7');
@@ -136,7 +137,7 @@ it('Downgrade fails on an unknown action, a failed proposal, no cluster version 
   expect(await ask(enable)).toEqual(errors.noLeader);
 });
 
-/** A snapshot stream from this source of pieces, read to its end. */
+/** Reads a Snapshot stream to its end, with `next` supplying the chunks. */
 async function snapshotOf(
   next: (piece: number) => Uint8Array | undefined,
 ): Promise<{ blobs: number[]; end: Status; closed: number; left: number[] }> {

@@ -198,7 +198,7 @@ export class RaftlessMember implements MemberFacade {
     return () => this.#stops.delete(fn);
   }
 
-  /** How many listeners there are: streams that are over must not leave any. */
+  /** The number of registered listeners. Tests check that finished streams leave none. */
   get listeners(): number {
     return this.#stops.size + this.#losses.size;
   }
@@ -216,7 +216,7 @@ export class RaftlessMember implements MemberFacade {
   }
 }
 
-/** Auth is off: everybody may do everything. */
+/** An auth store with authentication disabled, which permits everything. */
 export const noAuth: AuthStore = {
   enabled: false,
   revision: 1,
@@ -234,7 +234,7 @@ export const noAuth: AuthStore = {
   close() {},
 };
 
-/** A file of zeros, and how many readers of it are open. */
+/** A snapshot source that consists of zeros, and counts its open readers. */
 export class ZeroSnapshot implements DbSnapshotSource {
   readers = 0;
   readonly #bytes: number;
@@ -260,7 +260,7 @@ export class ZeroSnapshot implements DbSnapshotSource {
   }
 }
 
-/** A member with its services, called inside the process. */
+/** A member with its gRPC services, which tests call in-process. */
 export class ServicesFixture {
   readonly member: RaftlessMember;
   readonly table = new GrpcHandlerTable();
@@ -283,7 +283,7 @@ export class ServicesFixture {
     return (await this.channel.unary(KV.put, { key: utf8Bytes(key), value: utf8Bytes(value) })).header?.revision ?? 0;
   }
 
-  /** Opens a stream whose messages are kept. */
+  /** Opens a stream that records the messages it receives. */
   stream<Req, Res>(method: MethodDef<Req, Res>, metadata?: Readonly<Record<string, string>>): RecordedStream<Req, Res> {
     return new RecordedStream(this.channel.stream(method, { metadata }));
   }

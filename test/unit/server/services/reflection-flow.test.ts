@@ -1,4 +1,4 @@
-// Reflection towards a client that does not read: it is asked nothing more until it does.
+// Tests that the reflection service stops reading requests while its client does not read the responses.
 import { expect, it } from 'vitest';
 import { ServerReflection, ServerReflectionRequest } from '../../../../src/api/gen/grpc-reflection.ts';
 import type { Status } from '../../../../src/api/status.ts';
@@ -30,7 +30,7 @@ it('gRPC reflection pauses requests under backpressure and ends after the half-c
   call.onMessage?.(list);
   call.onDrain?.();
   call.onHalfClose?.();
-  // Both versions of reflection itself are all that is served here.
+  // Each response lists two services: the two versions of reflection itself.
   expect(said).toEqual([2, 2, 'pause', 'resume', 'end']);
   call.onMessage?.(ServerReflectionRequest.create());
   expect(said.at(-1)).toBe(3);

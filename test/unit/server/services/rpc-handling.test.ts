@@ -1,4 +1,5 @@
-// What every call passes: metadata, learners, leader; headers; and the answers of services that recordings do not reach.
+// Tests what all RPCs share (metadata, learner and leader checks, and headers), and responses that etcd's recordings do
+// not cover.
 import { createHash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { Cluster, Election, KV, Lease, Lock, Maintenance } from '../../../../src/api/gen/methods.ts';
@@ -85,7 +86,7 @@ describe('LeaseLeases', () => {
     ];
     ids.forEach((id, i) => services.member.lessor.grant(id, 100 + i));
     const ask = () => services.channel.unary(Lease.leaseLeases, {});
-    // Each shows what was there when it was asked for.
+    // Each response lists the leases as of its request, despite the concurrent revoke.
     const first = ask();
     const second = ask();
     await services.channel.unary(Lease.leaseRevoke, { ID: 127n });

@@ -1,4 +1,4 @@
-// What a member serves, as a whole.
+// Tests the complete table of a member's RPC handlers.
 import { expect, it } from 'vitest';
 import type { RequestOp } from '../../../../src/api/gen/etcdserverpb.ts';
 import { KV, methods } from '../../../../src/api/gen/methods.ts';

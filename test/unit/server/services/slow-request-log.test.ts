@@ -1,4 +1,4 @@
-// What calls note for the log of slow ones: rows, and when the member had caught up and was done with the work.
+// Tests what RPC handlers record for the slow request log: row counts, the read index wait and the work time.
 import { beforeEach, expect, it } from 'vitest';
 import { KV } from '../../../../src/api/gen/methods.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';

@@ -1,4 +1,4 @@
-// What the services answer while the member's disk is stalled, and what they leave behind.
+// Tests how the services respond and clean up while the member's disk is stalled.
 import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { Auth, Cluster, Election, KV, Lease, Lock, type MethodDef, methods } from '../../../../src/api/gen/methods.ts';
 import { diskStalledStatus, errors, noConnectionStatus } from '../../../../src/api/status.ts';
@@ -68,10 +68,10 @@ describe("etcd's Go client at a stalled member", () => {
     Proclaim: { leader },
     Resign: { leader },
   };
-  /** These need neither the member's disk nor its latest data, or concern only this member. */
+  /** These RPCs need neither the member's disk nor its latest data, or concern only this member. */
   const local = new Set(['Status', 'Hash', 'HashKV', 'MoveLeader', 'LeaseLeases', Cluster.memberPromote.name]);
   const etcdMethods = methods.filter(({ path }) => /^\/(etcdserverpb|v3lockpb|v3electionpb)\./.test(path));
-  /** The status after which the client calls its next endpoint. It repeats a range after any `Unavailable`. */
+  /** The status that makes the Go client try its next endpoint. For a Range, any `Unavailable` status does. */
   const movesOn = (method: MethodDef) => (method === KV.range ? errors.noLeader : noConnectionStatus);
   const unaryStatus = (method: MethodDef) =>
     rejectionStatus(services.channel.unary(method, { key: name, name, ...requests[method.name] }, { metadata }));
@@ -161,7 +161,7 @@ describe.each<MethodDef>([Lock.lock, Election.campaign])('$name', (method) => {
     const read = stall();
     leave.abort();
     await until(() => read.mock.calls.length > 0);
-    // The clean-up is waiting for the clock, so this call comes first, as it would at a healthy member.
+    // The cleanup is waiting for a timer, so the retried call runs first, as it would on a healthy member.
     recover();
     const repeated = acquire(2n);
     await until(isWaiting);

@@ -1,4 +1,4 @@
-// Streams whose messages wait for a failpoint: as for a client that does not read, nothing is lost and nothing overtakes.
+// Tests that stream responses are neither lost nor reordered while a failpoint holds them.
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { KV, Watch } from '../../../../src/api/gen/methods.ts';
 import { setFailpoints } from '../../../../src/base/failpoint.ts';
@@ -18,7 +18,7 @@ beforeEach(() => {
 });
 afterEach(() => setFailpoints(undefined));
 
-/** Lets one message after the other go, and gives how many were waiting at most. */
+/** Releases held messages one at a time until `done`. Returns the most that were held at once. */
 async function letGo(done: () => boolean): Promise<number> {
   let most = 0;
   await until(() => {
@@ -46,13 +46,13 @@ it.each([true, false])('Watch delivers responses in order through a failpoint (b
       .map((m) => m.events[0]?.kv?.modRevision)
       .sort(),
   ).toEqual([2, 3, 4]);
-  // It reads requests again.
+  // The server has resumed reading the stream's requests.
   w.stream.send({ createRequest: { key: utf8Bytes('c') } });
   await letGo(() => w.received.length === 6);
   await services.put('a');
   w.stream.cancel();
   for (const next of held.splice(0)) next();
-  // The last change waited when the client went.
+  // With a blocking failpoint, the last event was still held when the client cancelled.
   expect(w.received).toHaveLength(waits ? 6 : 7);
   await until(() => services.member.kv.watchers.watcherCount === 0);
   expect(services.errors).toEqual([]);

@@ -1,4 +1,4 @@
-// Traced calls: which pieces of work services tell of, and that each of them ends.
+// Tests which spans the services create for traced calls, and that every span ends.
 import { expect, it } from 'vitest';
 import { KV, Lease, Watch } from '../../../../src/api/gen/methods.ts';
 import type { CallSpan, TraceSpan } from '../../../../src/base/trace.ts';
@@ -25,7 +25,7 @@ class Recorded implements CallSpan {
     this.ended = true;
   }
   finish(): void {}
-  /** `name(parts)`; those that have ended with a full stop. */
+  /** Formats the span as `name(children)`. A dot after the name means that the span has ended. */
   toString(): string {
     return `${this.name}${this.ended ? '.' : ''}${this.parts.length === 0 ? '' : `(${this.parts.join(' ')})`}`;
   }

@@ -1,4 +1,4 @@
-// How events are encoded: what is remembered for the next watcher, and how long a step of very many events takes.
+// Tests encoding watch events: sharing encodings between watchers, and splitting large deliveries into steps.
 import { describe, expect, it } from 'vitest';
 import type { WatchEvent } from '../../../../src/server/mvcc/types.ts';
 import { WatchEventEncoder, encodeLargeDelivery } from '../../../../src/server/services/watch-encoder.ts';
@@ -28,7 +28,7 @@ describe('WatchEventEncoder', () => {
     const large = event(20_000);
     expect(encoder.encode(large)).toBe(encoder.encode(large));
     const many = events(100, 1000);
-    // Some watchers want one event less. Their messages wait in memory at the same time.
+    // Two watchers skip the first event. All four messages are in memory at once, so they should share encodings.
     const lists = [many, many.slice(1), many, many.slice(1)];
     const sent = lists.map((list) => encoder.messages(new Uint8Array(0), 0, list, 0)[0]?.slice(2) ?? []);
     expect(sent.map((parts) => parts.length)).toEqual([100, 99, 100, 99]);
@@ -37,7 +37,7 @@ describe('WatchEventEncoder', () => {
 });
 
 it.each<[string, WatchEvent[], steps: number, parts: number]>([
-  // Encoded 256 at a time, then put together 256 at a time.
+  // Events are first encoded and then concatenated, both in steps of 256.
   ['small events', events(1000, 10), 3 + 4, 4],
   ['exactly two steps of small events', events(512, 10), 2 + 2, 2],
   ['the largest events that are concatenated', events(4, 1018), 1, 1],
@@ -47,6 +47,6 @@ it.each<[string, WatchEvent[], steps: number, parts: number]>([
   let [taken, made] = [0, 0];
   const work = encodeLargeDelivery(new Uint8Array(3), 3, list, 0, (messages) => (made = messages[0]?.length ?? 0));
   while (work.next().done !== true) taken++;
-  // Header and id stand in front.
+  // The two extra parts are the header and the watch ID.
   expect([taken, made]).toEqual([steps, 2 + parts]);
 });

@@ -1,4 +1,5 @@
-// Watch streams: what recordings do not reach. Ids of 64 bits, fragments, back-pressure, many watchers, ends.
+// Tests Watch cases that etcd's recordings do not cover: 64-bit IDs, fragments, backpressure, many watchers and
+// closing.
 import { describe, expect, it } from 'vitest';
 import type { WatchResponse } from '../../../../src/api/gen/etcdserverpb.ts';
 import { Watch } from '../../../../src/api/gen/methods.ts';
@@ -21,7 +22,7 @@ import { ServicesFixture } from './raftless-member.ts';
 const create = (key: string, more: object = {}) => ({ createRequest: { key: utf8Bytes(key), ...more } });
 const keysOf = (r: WatchResponse): string[] => r.events.map((e) => bytesToLatin1(e.kv?.key ?? new Uint8Array(0)));
 
-/** The varint field 2 of a response, exact. */
+/** Reads the watch ID (field 2) from an encoded response, without losing precision. */
 function wireIdOf(parts: readonly Uint8Array[]): bigint {
   const body = Buffer.concat(parts);
   const r = new ProtoReader(body);
@@ -64,7 +65,7 @@ describe('watch ids', () => {
         if (u <= 127n) return Buffer.from(out);
       }
     };
-    // create_request { key "a", watch_id }; cancel_request { watch_id }
+    // Build create and cancel requests from raw protobuf bytes, so that their watch IDs stay exact.
     const request = (tag: number, inner: Buffer): unknown =>
       method.request.decode(Buffer.concat([Buffer.from([tag]), varint(BigInt(inner.length)), inner]));
     const a = 2n ** 53n + 10n;
@@ -129,7 +130,7 @@ describe('watch response encoding', () => {
     expect(encoder.messages(new Uint8Array(0), 1, big, 0)).toHaveLength(1);
     expect(encoder.messages(new Uint8Array(0), 1, big, 1_000_000)).toHaveLength(1);
     expect(encoder.messages(new Uint8Array(0), 1, [big[0]!], 100)).toHaveLength(1);
-    // As etcd: a message of just that length is cut already.
+    // As in etcd, a response of exactly the size limit is fragmented.
     const whole = Buffer.concat([...(encoder.messages(new Uint8Array(0), 1, big, 0)[0] ?? [])]).length;
     expect([whole, whole + 1].map((bytes) => encoder.messages(new Uint8Array(0), 1, big, bytes).length)).toEqual([
       2, 1,
@@ -172,7 +173,7 @@ describe('a watch stream', () => {
     const start = performance.now();
     await services.put('k', 'v');
     await until(() => w.received.length === 2 * n);
-    // Generous: the in-process channel decodes each of them.
+    // The time limit is generous, since the in-process channel also decodes every response.
     expect(performance.now() - start).toBeLessThan(3000);
     expect(new Set(w.received.slice(n).map((m) => m.watchId)).size).toBe(n);
     w.stream.cancel();
@@ -187,7 +188,7 @@ describe('a watch stream', () => {
     w.stream.pause();
     const revisions = 600;
     for (let i = 0; i < revisions; i++) await services.put('k', 'x'.repeat(1000));
-    // Far less than everything is on its way: the rest is with the hub.
+    // The watcher is now marked as slow, so most events stay in the watch hub instead of the stream's buffer.
     expect(services.member.kv.watchers.slowWatcherCount).toBe(1);
     w.stream.send({ progressRequest: {} });
     w.stream.resume();
@@ -218,7 +219,7 @@ describe('a watch stream', () => {
     const rest = w.received.slice(1).filter((m) => m !== all);
     expect(all?.events.length).toBe(count);
     expect(all?.events.every((e, i) => bytesToLatin1(e.kv?.key ?? new Uint8Array(0)) === `k${i}`)).toBe(true);
-    // What came meanwhile, in either order.
+    // The two responses that were produced meanwhile follow, in either order.
     expect(rest.map((m) => (m.created ? 'created' : keysOf(m).join())).sort()).toEqual(['created', 'k']);
     w.stream.send({ cancelRequest: { watchId: 1 } });
     await until(() => w.received.length === 5);

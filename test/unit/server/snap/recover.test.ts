@@ -47,7 +47,7 @@ it.each<[string, (s: Snapshotter) => void, number]>([
   const opened = openWalAtNewestSnapshot(m.options, snapshotter);
   expect([opened.snapshot?.metadata?.index, opened.entries[0]?.Index]).toEqual([expected, expected + 1]);
   expect(m.warnings).toHaveLength(snapshotter.names().length - 2);
-  // That one stays whatever is purged; older ones may go.
+  // A purge removes older snapshots, but never the one that the WAL was opened at.
   expect(snapshotter.purge(1)).toEqual(['0000000000000001-0000000000000003.snap']);
   await closeAndWait(m, opened.wal);
 });

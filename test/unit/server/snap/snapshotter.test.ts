@@ -36,7 +36,7 @@ function snapshotterOf(m: Machine): Snapshotter {
   return new Snapshotter({ disk: m.disk, dir: snapDir, log: m.options.log });
 }
 
-/** Saves entries up to `last`, then at each of `at` a snapshot file and its record. */
+/** Saves entries up to `last`, and a snapshot file with its WAL record at each index in `at`. */
 async function history(m: Machine, wal: WAL, at: readonly number[], last: number): Promise<Snapshotter> {
   const snapshotter = snapshotterOf(m);
   for (let i = 1; i <= last; i++) {
@@ -50,7 +50,7 @@ async function history(m: Machine, wal: WAL, at: readonly number[], last: number
   return snapshotter;
 }
 
-/** What a start would load, if only files below an index count. */
+/** Returns the snapshot that a start would load, considering only those below the index `below`. */
 const newest = (s: Snapshotter, below = Infinity) =>
   s
     .names()
@@ -155,7 +155,7 @@ describe('Snapshotter', () => {
       putFile(m, `${snapDir}/${name}`, Buffer.from('x'));
     expect(s.removeOrphans().sort()).toEqual(['db.tmp.1', 'tmp-0000000000000001-0000000000000009.snap', 'tmp123']);
     expect(s.purge(0)).toEqual([]);
-    // The newest file that the log knows is what a start would use, however few are to be kept.
+    // The newest snapshot recorded in the WAL is kept regardless of the retention count, since a start needs it.
     s.recorded(2);
     expect(s.purge(1)).toEqual(['0000000000000001-0000000000000001.snap']);
     await m.clock.run();
@@ -183,7 +183,7 @@ describe('Snapshotter', () => {
     s.purge(0);
     await m.clock.run();
     expect(m.disk.list(snapDir)).toHaveLength(2);
-    // Raft may still want the one at the newest snapshot.
+    // The store at the newest snapshot's index is kept, since raft may still need it.
     s.recorded(9);
     s.purge(0);
     await m.clock.run();
@@ -213,7 +213,7 @@ describe('recovery from snapshot and WAL', () => {
     const m = createMachine();
     const wal = WAL.create(m.options, metadata);
     const s = await history(m, wal, [4, 8], 10);
-    // Written, but the crash came before its record.
+    // Simulate a crash after writing the snapshot file, but before recording it in the WAL.
     s.saveSync(snapshot(10));
     await closeAndWait(m, wal);
     const r = openWalAtNewestSnapshot(m.options, s);
@@ -243,7 +243,7 @@ describe('recovery from snapshot and WAL', () => {
     const r = openWalAtNewestSnapshot(m.options, s);
     expect(r.snapshot?.metadata?.index).toBe(4);
     expect(r.lastIndex).toBe(6);
-    // The leader sends it again; this time the commit index follows.
+    // The leader sends the snapshot again, and this time the commit index is saved too.
     r.wal.saveSnapshot({ index: 20, term: 2, confState }, () => {});
     await saveAndWait(m, r.wal, [], state(2, 20));
     await saveAndWait(m, r.wal, entries(21, 22, 2), state(2, 21));
@@ -280,7 +280,7 @@ describe('recovery from snapshot and WAL', () => {
         const epoch = m.disk.epoch;
         m.disk.crashAt = m.disk.operations + k;
         try {
-          // The order of rule D-7, on the threads as in production.
+          // Follow the order of durability rule D-7, using the disk threads as production code does.
           s.save(snapshot(12), () => {
             wal.saveSnapshot({ index: 12, term: 1, confState }, () => {
               wal.save(entries(13, 24, 1, 100), state(1, 20), true, () => {

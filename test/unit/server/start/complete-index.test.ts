@@ -1,4 +1,4 @@
-// Which received stores need the thread that completes an index: a copy of a store, made while it goes on, as a leader sends it.
+// Tests when a store received from a running leader needs a worker thread to complete its index.
 import { expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
@@ -20,7 +20,7 @@ async function put(clock: FakeClock, backend: LogBackend, from: number, to: numb
   }
 }
 
-/** What happens to a file on its way. */
+/** Modifies a file in transit. */
 type Change = (name: string, content: Buffer) => void;
 
 /** A received store: `indexed` rows are in its index, `rest` rows only in its log. */
@@ -35,7 +35,7 @@ async function received(
   disk.mkdir('/received', 0o700);
   const backend = open(disk, clock, { segmentBytes: 64 << 20, checkpointBytes: 64 << 20, verify: false });
   await put(clock, backend, 0, indexed);
-  // Makes a checkpoint when much is not in the index yet.
+  // Listing the files triggers an index checkpoint if many rows are not yet in one.
   const first = await settle(
     clock,
     backend.files(() => undefined),

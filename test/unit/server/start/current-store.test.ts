@@ -1,4 +1,4 @@
-// The store in use: what a start demands of it, and what happens to those who read it when another takes its place.
+// Tests CurrentStore: the checks when the store is opened, and what happens to its readers when a snapshot replaces it.
 import { describe, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { silentLog } from '../../../../src/base/log.ts';
@@ -78,7 +78,10 @@ describe('CurrentStore.close', () => {
 });
 
 describe('opening a store with a corrupt bucket entry', () => {
-  /** Its index is lost too: so the log is read, and the damage met. */
+  /**
+   * Creates a store with a corrupt bucket entry and no index, so that opening it scans the log and finds the
+   * corruption.
+   */
   async function damaged(bucket: BucketName, members: number): Promise<MemoryDisk> {
     const disk = newDisk();
     const backend = openBackend({ ...defaultBackendOptions, disk, clock, log: silentLog, dir: paths.backendDir });
@@ -111,7 +114,7 @@ describe('opening a store with a corrupt bucket entry', () => {
 
   it.each<[BucketName, number, string | undefined]>([
     ['lease', 1, undefined],
-    // The others have what is lost here.
+    // A member with peers refuses to start, since they still have the lost lease.
     ['lease', 2, 'bytes that cannot be recognised'],
     ['auth', 1, 'entries of auth, without which'],
     ['authRoles', 1, 'entries of authRoles, without which'],
@@ -125,7 +128,7 @@ describe('opening a store with a corrupt bucket entry', () => {
       await store.close();
       return;
     }
-    // Nothing was written: the next start finds the same.
+    // A failed start writes nothing, so the next one fails in the same way.
     for (let start = 0; start < 2; start++) expect(() => openOn(disk)).toThrow(refusal);
   });
 });
@@ -140,7 +143,7 @@ describe('installing a received snapshot', () => {
       const disk = newDisk();
       write(disk, `${snapDir}/0000000000000384.snap.db`, received);
       const store = openOn(disk);
-      // Its log is longer than that of the received store.
+      // Make the old store's log longer than that of the received store.
       for (let i = 1; i <= 20; i++) store.backend.put('lease', utf8Bytes(`lease ${i}`), utf8Bytes('x'.repeat(1000)));
       store.backend.setConsistentIndex(20, 1);
       void store.swap(snapshot.metadata as SnapshotMetadata);
@@ -182,7 +185,7 @@ describe('installing a received snapshot', () => {
     };
     let next: Backend | undefined;
     store.install(snapshot, readers, (backend) => (next = backend));
-    // Watchers read events of the last change from the former store.
+    // The installation waits while watchers still need events from the old store.
     for (let i = 0; i < 20; i++) await new Promise((resolve) => setImmediate(resolve));
     expect([read, disk.stat(`${snapDir}/0000000000000384.snap.db`) !== undefined]).toEqual([[], true]);
     watchers.owesEvents = false;
@@ -193,7 +196,7 @@ describe('installing a received snapshot', () => {
     const turns = async (): Promise<void> => {
       for (let i = 0; i < 20; i++) await new Promise((resolve) => setImmediate(resolve));
     };
-    // Leases and watchers take their time, each.
+    // Leases and watchers each reload asynchronously, and the installation waits for both.
     expect(waiting).toHaveLength(2);
     for (const done of waiting) {
       await turns();

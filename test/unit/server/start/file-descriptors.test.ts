@@ -1,9 +1,9 @@
-// How a member divides its file descriptors.
+// Tests how a member divides its file descriptor limit between clients and its own files.
 import { expect, it } from 'vitest';
 import { clientConnectionLimit, openSegmentLimit } from '../../../../src/server/start/file-descriptors.ts';
 
 it('clientConnectionLimit reserves file descriptors for the WAL, the store and peers', () => {
-  // Unknown; few; up to twice what is kept back half of them; then all but that.
+  // An unknown limit gives the maximum. Clients get half of a limit up to 300, and all but 150 of a higher one.
   expect([-1, 0, 1, 2, 300, 301, 302, 1024, 1 << 20].map(clientConnectionLimit)).toEqual([
     20_000, 20_000, 1, 1, 150, 151, 152, 874, 20_000,
   ]);

@@ -1,4 +1,4 @@
-// Which mistakes in a request end the member: those that others share.
+// Tests which errors in a request handler stop the member: only those that also affect other requests.
 import { expect, it } from 'vitest';
 import { DiskError } from '../../../../src/base/disk.ts';
 import { InvariantError, invariant } from '../../../../src/base/invariant.ts';

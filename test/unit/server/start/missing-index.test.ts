@@ -1,4 +1,4 @@
-// Which stores get their index before they are opened, and who hears of a long start.
+// Tests when a missing index is built before the store is opened, and how the slow start is reported.
 import { expect, it } from 'vitest';
 import type { Timer } from '../../../../src/base/clock.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
@@ -6,7 +6,7 @@ import { silentLog } from '../../../../src/base/log.ts';
 import { buildMissingIndex, threadedIndexLogBytesMin } from '../../../../src/server/start/missing-index.ts';
 import { checkpointFileName } from '../../../../src/store/revlog/checkpoint/checkpoint.ts';
 
-/** A disk with a log of so many bytes, and perhaps the beginning of a checkpoint. */
+/** Creates a disk with a log of `logBytes` bytes and, optionally, a checkpoint file with the given start. */
 function diskWith(logBytes: number, checkpoint?: string): MemoryDisk {
   const disk = new MemoryDisk({ defer: () => undefined });
   disk.mkdir('/db', 0o700);

@@ -1,4 +1,4 @@
-// What lies in a data directory decides whether a start may touch it.
+// Tests how the files in a data directory decide whether the member may start on it.
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { silentLog } from '../../../../src/base/log.ts';
@@ -16,7 +16,7 @@ const runtime = { name: 'node', os: 'linux', arch: 'amd64', cpus: 1, argv: [] };
 const optionsOn = (disk: MemoryDisk, args: readonly string[] = []): ServerOptions =>
   ({ config: configFromArgs(args), disk, clock, log: silentLog, runtime }) as unknown as ServerOptions;
 
-/** The directory of a member that was stopped in order, with only these files for its store. */
+/** Creates the data directory of a gracefully stopped member, keeping only the store files that match `keep`. */
 async function leftWith(keep: RegExp): Promise<MemoryDisk> {
   const disk = new MemoryDisk(clock);
   const member = await startOn(disk);
@@ -34,7 +34,7 @@ describe('start-up with a bbolt file at snap/db', () => {
     await expect(prepareDataDir(optionsOn(disk), urls, undo)).rejects.toThrow(
       withReason('etcdDataDir', '--data-dir data --to NEW'),
     );
-    // The lock was taken before, and can be given back.
+    // The failed call holds the directory lock until its cleanup steps run.
     await expect(startOn(disk, { upgradesEtcd: true })).rejects.toThrow(withReason('dataDirInUse'));
     for (const step of undo) await step();
     expect(isPlaceholderPath(disk, 'data/member/snap/db')).toBe(false);

@@ -1,4 +1,4 @@
-// What raft asks of the disk, put to the write-ahead log and the snapshot files.
+// Tests the adapter that stores raft's state in the WAL and in snapshot files.
 import { expect, it } from 'vitest';
 import { DiskError } from '../../../../src/base/disk.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';

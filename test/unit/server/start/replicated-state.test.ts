@@ -1,4 +1,5 @@
-// What the flags and the cluster's version make of the replicated state: how short a lease may be, and which of its checkpoints are kept.
+// Tests how flags and the cluster version configure the replicated state, such as the minimum lease TTL and lease
+// checkpoints.
 import { afterEach, describe, expect, it } from 'vitest';
 import { Lease as LeaseCodec } from '../../../../src/api/gen/leasepb.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';

@@ -1,4 +1,4 @@
-// What a member says of itself when it starts. Tools read these fields, and none may have a secret.
+// Tests the fields of a member's start-up log. Tools parse them, and they must contain no secrets.
 import { describe, expect, it } from 'vitest';
 import type { MemberFacade } from '../../../../src/server/consensus/facade.ts';
 import { logBackendQuota, logMemberServing, logServerStart } from '../../../../src/server/start/start-log.ts';
@@ -55,7 +55,7 @@ describe('logServerStart', () => {
       'auto-compaction-retention': '2h0m0s',
       'auto-compaction-interval': '2h0m0s',
     });
-    // A number of revisions is told as the time that it would be in nanoseconds, as etcd has it.
+    // As in etcd, a number of revisions is logged as a duration of that many nanoseconds.
     expect(startFields(['--auto-compaction-mode=revision', '--auto-compaction-retention=1000'])).toMatchObject({
       'auto-compaction-mode': 'revision',
       'auto-compaction-retention': '1µs',

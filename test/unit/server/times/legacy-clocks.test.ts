@@ -1,4 +1,4 @@
-// What a start makes of the file `revision-clocks` that earlier versions left.
+// Tests upgrading from the `revision-clocks` file that earlier versions wrote.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -42,7 +42,7 @@ function unknownAfterUpgrade(content: string): number[] {
   return revisions.filter((_, i) => first?.[i]?.time === 0);
 }
 
-/** A file with one stretch from revision 2, one from 4 and one from 6. */
+/** Builds a legacy file in which the given clocks apply from revisions 2, 4 and 6. */
 const fileOf = (...clocks: (readonly [boot: string, offsetMs: number])[]): string =>
   JSON.stringify({ format: 1, stretches: clocks.map(([boot, offsetMs], i) => ({ boot, offsetMs, first: 2 + 2 * i })) });
 

@@ -1,4 +1,5 @@
-// What a member does about the times of revisions while it runs: asks the others, one after the other, and forgets what a compaction removed.
+// Tests that a running member fetches missing revision times from one peer at a time, and drops those of compacted
+// revisions.
 import { expect, it } from 'vitest';
 import { InternalRaftRequest } from '../../../../src/api/gen/etcdserverpb.ts';
 import { silentLog } from '../../../../src/base/log.ts';
@@ -26,7 +27,7 @@ class Place {
     return new RevisionTimes({ clock: this.clock, disk: this.disk, log: silentLog, dir: '.', isNew: true });
   }
 
-  /** Members that were asked for times, each once. */
+  /** The distinct members that were asked for revision times. */
   get askedMembers(): readonly bigint[] {
     return [...new Set(this.asked)];
   }
@@ -51,7 +52,7 @@ class Place {
       revisionTimes: (id, from, done) => {
         this.asked.push(id);
         if (this.late.has(id)) return done(undefined);
-        // The leader is an etcd.
+        // The leader (member 3) runs etcd, which does not support this request.
         if (this.other === undefined || id === 3n) return done('unknown');
         done(Buffer.concat([...encodeRevisionTimes(this.other, from)]));
       },
@@ -63,7 +64,7 @@ class Place {
     });
   }
 
-  /** Lets some looks pass. */
+  /** Runs the periodic check by firing `fires` timers. */
   pass(fires = 60): void {
     for (let i = 0; i < fires; i++) {
       this.clock.fire();

@@ -11,7 +11,7 @@ import { FakeClock } from '../../../support/fake-clock.ts';
 class PassingClock extends FakeClock {
   passed = 0;
   isWrongBy = 0;
-  /** Time that the monotonic clock has not counted. */
+  /** Time spent suspended, which the monotonic clock does not count. */
   asleep = 0;
 
   override wall(): number {
@@ -26,11 +26,11 @@ interface Entry {
   readonly revision: number;
   readonly user: string;
   readonly proposedMs: number;
-  /** The time in its header; 0 in an entry of etcd. */
+  /** The timestamp in the entry's header, or 0 for an entry that etcd proposed. */
   readonly time: number;
 }
 
-/** A member: its raft log, the store's last commit, and its times. */
+/** A simulated member with a raft log, the store's last commit, and revision times. */
 class Life {
   readonly clock = new PassingClock({ startMs: 1000 });
   readonly disk = new MemoryDisk(this.clock);
@@ -56,11 +56,11 @@ class Life {
     const entry = { isLate };
     this.revision = revision;
     this.times.applied(revision, request, entry);
-    // An entry that writes nothing.
+    // Also apply an entry that creates no new revision.
     this.times.applied(revision, request, entry);
   }
 
-  /** The revision that a time selects; undefined if it is refused. */
+  /** Returns the revision that was current at a time, or undefined if the lookup is refused. */
   at(wallMs: number): number | undefined {
     const answer = this.times.answer(new URLSearchParams({ at: String(wallMs / 1000) })) ?? '';
     return (JSON.parse(answer) as { revision: number }).revision || undefined;
@@ -72,7 +72,7 @@ class Life {
     this.committed = this.revision;
   }
 
-  /** The process ends without a commit, and starts again later. */
+  /** Simulates a kill without a commit, and a restart `downMs` later. */
   kill(downMs: number): void {
     this.times.close();
     this.clock.drain();
@@ -102,7 +102,7 @@ describe('revision timestamps', () => {
       const at = 1_700_000_000_000 + pick(life.clock.passed);
       const newest = life.at(at) ?? 1;
       expect(known(newest)).toBeLessThanOrEqual(at);
-      // The next one is not older than a second before.
+      // The next revision must be later than the requested time, allowing for rounding to seconds.
       if (newest < life.revision) expect(known(newest + 1)).toBeGreaterThan(at - 2000);
     }
   });
@@ -228,7 +228,7 @@ it('RevisionTimes.answer resolves at= and ago= to a revision and rejects invalid
   for (const wrong of ['', 'ago=', 'ago=-1', 'ago=x', 'at=1e99']) expect(answer(wrong), wrong).toBeUndefined();
 });
 
-/** A write each minute, from the second one on. The clock is wrong from one minute to another. */
+/** Simulates an hour with one write per minute. The clock is off by `wrongMs` from minute `from` until minute `to`. */
 function hour(wrongMs: number, from: number, to: number): Life {
   const life = new Life();
   for (let minute = 1; minute <= 60; minute++) {
@@ -241,7 +241,7 @@ function hour(wrongMs: number, from: number, to: number): Life {
   return life;
 }
 
-/** The newest revisions some minutes ago. */
+/** Returns the revision that was current at each of the given numbers of minutes ago. */
 const ago = (life: Life, ...minutes: number[]): (number | undefined)[] =>
   minutes.map((one) => life.at(life.clock.wall() - one * 60_000 + 5000));
 
@@ -295,7 +295,7 @@ describe('revision lookup by time on a single member', () => {
       const between = round < 2 ? 1500 : 30;
       for (let jumps = 1 + pick(3); jumps > 0; jumps--) {
         write(between + pick(between), 0);
-        // A jump exceeds the time for which it lasts, so that all of it is visible in the stamps.
+        // Each clock jump is larger than its duration, so that the timestamps reveal all of the affected writes.
         write(isSingle ? 1 : 2 + pick(7), (pick(2) === 0 ? 1 : -1) * (100_000 + pick(10 ** (4 + pick(7)))));
       }
       write(between, 0);
@@ -329,7 +329,7 @@ describe('revision lookup by time on a single member', () => {
 });
 
 describe('revision timestamping in a cluster', () => {
-  /** A member whose clock is wrong by the first of these, and whose peers' clocks by the others. */
+  /** Creates a member whose clock is off by `wrongMs`, with peers whose clocks are off by `peersWrongMs`. */
   function among(wrongMs: number, ...peersWrongMs: number[]): Life {
     const life = hour(0, 0, 0);
     life.clock.passed += 60_000;

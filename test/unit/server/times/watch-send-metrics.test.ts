@@ -5,6 +5,6 @@ it('WatchSendMetrics records the total and per-event duration of a delivery', ()
   const times = new WatchSendMetrics();
   times.delivered(4, 2);
   expect([times.events.sum, times.perEvent.sum]).toEqual([0.002, 0.0005]);
-  // From a millisecond to eight seconds.
+  // The histogram's buckets range from 1 ms to about 8 s.
   expect([times.events.bounds[0], times.events.bounds.at(-1)]).toEqual([0.001, 8.192]);
 });

@@ -1,4 +1,4 @@
-// Operations of a txn within a txn count against the limit in whichever branch they stand.
+// Tests that the operations of a nested txn count against the operation limit in either branch.
 import { expect, it } from 'vitest';
 import { TxnRequest } from '../../../../src/api/gen/etcdserverpb.ts';
 import type { MessageInit } from '../../../../src/api/proto-io.ts';

@@ -1,4 +1,5 @@
-// Shapes that the recordings do not hold: limits of nested txns, the requests that end a real etcd, deep nesting.
+// Tests request validation that etcd's recordings do not cover: limits of nested txns, requests that crash etcd, and
+// deep nesting.
 import { describe, expect, it } from 'vitest';
 import { DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest } from '../../../../src/api/gen/etcdserverpb.ts';
 import type { MessageInit } from '../../../../src/api/proto-io.ts';
@@ -78,7 +79,7 @@ describe('txn operation limit', () => {
     expect(check([nested([put('a'), put('b')])], [], 3)).toBeUndefined();
     expect(check([nested([put('a'), put('b'), put('c')])], [], 3)).toBe(errors.tooManyOps);
     expect(check([put('x'), nested([put('a'), put('b')])], [], 3)).toBe(errors.tooManyOps);
-    // The longest of compares, success and failure counts, not their sum.
+    // The limit applies to the longest of the compare, success and failure lists, not to their sum.
     expect(check([put('a'), put('b')], [put('a'), put('b'), put('c')], 3)).toBeUndefined();
   });
 

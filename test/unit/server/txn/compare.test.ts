@@ -1,4 +1,4 @@
-// Which branch a txn takes: each target against each result, keys that are not there, and ranges of any length.
+// Tests txn comparisons: every target with every operator, missing keys, and key ranges.
 import { describe, expect, it } from 'vitest';
 import { type Compare, TxnRequest } from '../../../../src/api/gen/etcdserverpb.ts';
 import { KeyValue } from '../../../../src/api/gen/mvccpb.ts';
@@ -10,7 +10,7 @@ import { keysPerStep, unlimitedTimeSlice, runStepsToCompletion } from '../../../
 
 type Row = Partial<KeyValue> & { readonly name: string };
 
-/** Rows in key order, read as the store reads them. */
+/** A fake read view over rows in key order, which counts its reads. */
 function viewOf(rows: readonly Row[]): { range(query: RangeQuery): RangeResult; reads: number } {
   return {
     reads: 0,
@@ -48,7 +48,7 @@ describe('txn compare on a single key', () => {
     expect(outcome(notEqual)).toEqual([true, false, true]);
     expect(outcome(greater)).toEqual([true, false, false]);
     expect(outcome(less)).toEqual([false, false, true]);
-    // Results and targets that the schema has no name for.
+    // Comparisons with an unknown operator or target number succeed.
     expect(outcome(9)).toEqual([true, true, true]);
     expect(holds([row], { key: utf8Bytes('k'), target: 9, result: equal })).toBe(true);
   });
@@ -121,6 +121,6 @@ it('chooseTxnBranches evaluates nested txns in order and skips the branch not ta
   expect(branches([row], txn)).toEqual([true, false, true, false]);
   expect(branches([], txn)).toEqual([false, false]);
   expect(branches([], {})).toEqual([true]);
-  // One that does not hold is enough, wherever it stands.
+  // One failing comparison selects the failure branch, whatever its position.
   expect(branches([row], { compare: [gone, there] })).toEqual([false]);
 });

@@ -1,4 +1,5 @@
-// Operations of a txn on a store: what they answer, what they refuse before anything is written, and in which order they see each other.
+// Tests executing a txn's operations: their responses, the checks before any write, and the visibility of earlier
+// operations.
 import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { TxnRequest, TxnResponse, type RequestOp } from '../../../../src/api/gen/etcdserverpb.ts';
 import type { MessageInit } from '../../../../src/api/proto-io.ts';
@@ -18,7 +19,7 @@ let backend: ModelBackend;
 beforeEach(() => {
   backend = new ModelBackend();
   store = new WatchableStore({ backend, clock: new FakeClock({ startMs: 1000 }), log: silentLog });
-  // Revisions 2, 3 and 4.
+  // These puts create revisions 2, 3 and 4.
   for (const [key, value, lease] of [
     ['a', '1', 5n],
     ['b', '2', 0n],
@@ -38,7 +39,7 @@ const scope = (compactRev = -1) => ({
   hasLease: (id: bigint) => id === 5n || id === 6n,
   counted: (operations: number) => void counted.push(operations),
 });
-/** Operations of the store's transactions. */
+/** The operation counts of the store's transactions. */
 let counted: number[] = [];
 
 function run(
@@ -54,7 +55,7 @@ function run(
   return { error, answer: TxnResponse.decode(Buffer.from(body)) };
 }
 
-/** `key=value@lease`, of all keys. */
+/** Returns all keys, formatted as `key=value@lease`. */
 const content = (): string[] => {
   const { answer } = run([{ requestRange: { key: Buffer.of(0), rangeEnd: Buffer.of(0) } }]);
   return answer.responses[0]!.responseRange!.kvs.map(

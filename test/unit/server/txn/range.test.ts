@@ -176,7 +176,7 @@ describe('buildRangeResponse', () => {
     expect(keys({ minCreateRevision: 11 })).toBe('bc');
     expect(keys({ maxCreateRevision: 11 })).toBe('ac');
     expect(keys({ minModRevision: 21, maxCreateRevision: 10 })).toBe('a');
-    // The count is that of the range.
+    // The count covers the whole range, and ignores the filters.
     expect(answer({ minModRevision: 99 })).toEqual({ kvs: [], more: false, count: 3 });
   });
 

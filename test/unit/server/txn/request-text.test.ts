@@ -1,4 +1,4 @@
-// Requests as the log shows them: their shape and sizes, nothing of their content.
+// Tests formatting requests for the log, which shows their structure and sizes but not their values.
 import { expect, it } from 'vitest';
 import { InternalRaftRequest, RequestOp } from '../../../../src/api/gen/etcdserverpb.ts';
 import type { MessageInit } from '../../../../src/api/proto-io.ts';

@@ -1,4 +1,4 @@
-// What the store says of a revision, in etcd's words; anything else that is thrown is a fault and goes on upwards.
+// Tests mapping the store's revision errors to etcd's statuses. Any other error is rethrown.
 import { expect, it } from 'vitest';
 import { errors } from '../../../../src/api/status.ts';
 import { revisionErrorStatus, readErrorStatusOrThrow } from '../../../../src/server/txn/revision-status.ts';

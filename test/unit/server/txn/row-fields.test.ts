@@ -1,4 +1,4 @@
-// Stored rows are read and cut field by field, in whatever order these stand.
+// Tests decoding and stripping the fields of stored rows, in any field order.
 import { expect, it } from 'vitest';
 import { KeyValue } from '../../../../src/api/gen/mvccpb.ts';
 import { bytesToLatin1, utf8Bytes } from '../../../../src/base/bytes.ts';
@@ -18,7 +18,7 @@ const full = {
   lease: -(2n ** 62n),
 };
 const stored = KeyValue.encode(full);
-/** A field of a later schema: number 9, a varint. */
+/** An unknown varint field (number 9), as a later schema might add. */
 const later = Buffer.of(0x48, 5);
 
 it('decodeRowFields reads all known fields and skips unknown ones', () => {

@@ -1,4 +1,4 @@
-// Which keys a transaction has deleted, after puts and deletes in any order.
+// Tests tracking which keys a transaction has deleted, for any order of puts and deletes.
 import { expect, test } from 'vitest';
 import { DeleteRangeRequest } from '../../../../src/api/gen/etcdserverpb.ts';
 import { bytesToLatin1 } from '../../../../src/base/bytes.ts';

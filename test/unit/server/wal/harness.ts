@@ -66,7 +66,7 @@ export function state(term: number, commit: number, vote = 7n): HardState {
   return { term, vote, commit };
 }
 
-/** Saves and runs the machine until it is done. */
+/** Saves entries, and runs the simulated clock until the save completes. */
 export async function saveAndWait(m: Machine, wal: WAL, list: readonly Entry[], hardState?: HardState): Promise<void> {
   let done = false;
   wal.save(list, hardState, list.length !== 0, () => (done = true));
@@ -81,7 +81,7 @@ export async function closeAndWait(m: Machine, wal: WAL): Promise<void> {
   if (!done) throw new Error('not closed');
 }
 
-/** What matters of a log's content, comparable by `toEqual`. */
+/** Returns the content of an opened WAL in a form that `toEqual` can compare. */
 export function contentOf(
   opened: Pick<OpenedWal, 'entries' | 'hardState' | 'snapshots' | 'metadata' | 'lastIndex'>,
 ): unknown {
@@ -94,7 +94,7 @@ export function contentOf(
   };
 }
 
-/** The bytes of a file up to its last one that is not zero. */
+/** Returns a file's bytes without the trailing zeros. */
 export function usedBytes(m: Machine, path: string): Uint8Array {
   const file = m.disk.open(path, { write: false });
   const bytes = new Uint8Array(file.size());
@@ -111,7 +111,7 @@ export function readFile(m: Machine, path: string): Uint8Array {
   return bytes;
 }
 
-/** Replaces a file by `bytes`, durable. */
+/** Durably replaces a file's content with `bytes`. */
 export function putFile(m: Machine, path: string, bytes: Uint8Array): void {
   const file = m.disk.open(path, { write: true, create: true, truncate: true });
   file.write(bytes, 0);

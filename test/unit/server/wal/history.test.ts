@@ -1,4 +1,4 @@
-// Committed entries of a log in use, read from the disk: never one that another leader's replaced.
+// Tests reading committed entries from an open WAL. Entries that a later leader overwrote must never be returned.
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import type { Entry } from '../../../../src/raft/types.ts';
@@ -16,7 +16,7 @@ import {
 } from './harness.ts';
 import { listLockedSegments } from '../../../support/store/wal-segments.ts';
 
-/** All that is there from an index on, as `index/term`. */
+/** Reads the history from index `from`, formatted as `index/term`. */
 async function read(m: Machine, wal: WAL, from: number): Promise<string[]> {
   const history = wal.history(from);
   const found: Entry[] = [];
@@ -59,7 +59,7 @@ test('WAL history omits entries overwritten by a new leader', async () => {
 test('WAL history does not read across a received snapshot', async () => {
   const m = createMachine();
   const wal = WAL.create(m.options, metadata);
-  // The last two are of a leader that did not commit them.
+  // Entries 5 and 6 come from a leader that never committed them.
   await saveAndWait(m, wal, entries(1, 6, 1), state(1, 4));
   let done = false;
   wal.saveSnapshot({ index: 6, term: 2, confState }, () => (done = true));

@@ -1,4 +1,4 @@
-// The next segment of the log, made ahead of time: how it grows, who gets it, and that none is left behind.
+// Tests preallocating the next WAL segment: its growth, its handover, and cleanup.
 import { describe, expect, it } from 'vitest';
 import { type DiskFile } from '../../../../src/base/disk.ts';
 import { WalSegmentPreallocator } from '../../../../src/server/wal/segment-preallocator.ts';
@@ -10,7 +10,7 @@ const segmentBytes = 8 * megabyte;
 function make(): { m: Machine; spares: WalSegmentPreallocator; open: Set<DiskFile> } {
   const m = createMachine();
   m.disk.mkdir(dir, 0o700);
-  // Every file is given back.
+  // Track the open files, so that tests can check that all are closed.
   const open = new Set<DiskFile>();
   const openFile = m.disk.open.bind(m.disk);
   m.disk.open = (path, options) => {
@@ -71,14 +71,14 @@ describe('WalSegmentPreallocator', () => {
     const other = m.disk.open(first.path, { write: true });
     expect(other.lock()).toBe(false);
     other.close();
-    // None is ready, and the first name is in use.
+    // No spare segment is ready, so an empty one is created under the next free name.
     const second = spares.take();
     expect([second.path, second.file.size()]).toEqual([`${dir}/1.tmp`, 0]);
     spares.advance(segmentBytes / 2);
     await m.clock.run();
     expect(bytesOf(m, '2.tmp')).toBe(megabyte);
     await closed(m, spares);
-    // Those that were handed over are their owner's.
+    // Closing the preallocator does not touch the files that it has handed over.
     expect(m.disk.list(dir)).toEqual(['0.tmp', '1.tmp']);
     expect([...open]).toEqual([first.file, second.file]);
   });

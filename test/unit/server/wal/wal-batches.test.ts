@@ -1,4 +1,4 @@
-// How saves reach the disk: what is one job of its thread, which of them are brief, and what the metrics hear.
+// Tests how WAL saves are grouped into disk jobs, which jobs are flagged as brief, and the reported metrics.
 import { expect, it } from 'vitest';
 import type { DiskOp } from '../../../../src/base/disk.ts';
 import { WAL } from '../../../../src/server/wal/wal.ts';
@@ -20,7 +20,7 @@ interface Job {
   readonly brief: boolean;
 }
 
-/** The jobs that the log's thread gets. */
+/** Records the jobs that are submitted to the WAL's disk thread. */
 function watched(m: Machine): Job[] {
   const jobs: Job[] = [];
   const makeThread = m.disk.thread.bind(m.disk);
@@ -50,10 +50,10 @@ it('WAL flags a disk job as brief only for small saves of a single-member cluste
   };
   expect(await save(100)).toEqual({ kinds: 'write,sync', brief: false });
   expect(await save(100, true)).toEqual({ kinds: 'write,sync', brief: true });
-  // The frame, type, checksum and numbers of an entry take some 30 bytes.
+  // An entry's frame, type, checksum, term and index add about 30 bytes to its size.
   expect((await save(2000, true))?.brief).toBe(true);
   expect((await save(2040, true))?.brief).toBe(false);
-  // The last one of a segment.
+  // The save that fills a segment and starts the next one is not brief.
   for (let i = 0; i < 8; i++) await save(1900, true);
   const cut = jobs.find((j) => j.kinds.includes('rename'));
   expect(cut).toEqual({ kinds: 'write,truncate,sync,truncate,write,sync,rename,syncDir', brief: false });
@@ -73,7 +73,7 @@ it('WAL reports each batch written and each sync to its metrics observer', async
   await saveAndWait(m, wal, entries(1, 3), state(1, 0));
   expect(reported).toEqual(['wrote 0', 'synced 5']);
   expect(bytes).toBe(usedOf(m) - header);
-  // Hard states alone are written without a sync once there are many.
+  // Saves with only a HardState are buffered, and written without a sync once many have accumulated.
   reported.length = 0;
   for (let i = 0; i < 3000; i++) wal.save([], state(1, 1), false, () => undefined);
   await m.clock.run();
@@ -81,7 +81,7 @@ it('WAL reports each batch written and each sync to its metrics observer', async
   await closeAndWait(m, wal);
 });
 
-/** Bytes of the first segment up to its last record, which ends with a multiple of 8. */
+/** Returns the used length of the first segment. Records are padded to a multiple of 8 bytes. */
 function usedOf(m: Machine): number {
   const file = m.disk.open(`${dir}/0000000000000000-0000000000000000.wal`, { write: false });
   const all = Buffer.alloc(file.size());

@@ -1,12 +1,15 @@
-// A process is killed at every disk operation of a script and leaves the system up; the next one reads what was never synced and builds on it; then
-// the power goes. Nothing that the second process read or saved may be missing.
+// Tests a process kill at each disk operation, followed by a restart and a power loss. The second process reads
+// unsynced data from the page cache, and nothing that it read or saved may be lost.
 // @module-tag windows-disk
 import { expect, it } from 'vitest';
 import { SimCrash } from '../../../simulation/sim-disk.ts';
 import { WAL } from '../../../../src/server/wal/wal.ts';
 import { dir, entries, createMachine, metadata, noSnapshot, state } from './harness.ts';
 
-/** Cuts a segment now and then. @returns false when it was killed on the way. */
+/**
+ * Writes several segments, and kills the process at disk operation `k`. Returns false if it was killed before
+ * finishing.
+ */
 function killedAt(m: ReturnType<typeof createMachine>, k: number): boolean {
   m.disk.crash = () => m.disk.kill();
   m.disk.crashAt = m.disk.operations + k;

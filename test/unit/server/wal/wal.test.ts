@@ -182,7 +182,7 @@ describe('WAL save and open', () => {
   });
 
   test('drops entries that conflict with a received snapshot', async () => {
-    // Received: what the log holds at its index is of another term, or nothing.
+    // At the index of a received snapshot, the log has either no entry or one of another term.
     for (const last of [6, 10]) {
       const m = createMachine();
       const wal = WAL.create(m.options, metadata);
@@ -202,7 +202,7 @@ describe('WAL save and open', () => {
         [9, 2],
       ]);
     }
-    // An own one: what lies behind it stays.
+    // A local snapshot matches the log, so the entries after it are kept.
     const m = createMachine();
     const wal = WAL.create(m.options, metadata);
     await saveAndWait(m, wal, entries(1, 10, 1), state(1, 8));
@@ -220,7 +220,7 @@ describe('WAL save and open', () => {
     await closeAndWait(m, wal);
     expect(codeOf(() => WAL.open(m.options, { index: 9, term: 1 }))).toBe('snapshot-not-found');
     expect(codeOf(() => readWal(m.disk, dir, { index: 9, term: 1 }))).toBe('snapshot-not-found');
-    // The failed open gave its locks back.
+    // The failed open released its file locks.
     expect(WAL.open(m.options, noSnapshot).lastIndex).toBe(3);
   });
 
@@ -251,7 +251,7 @@ describe('WAL save and open', () => {
     );
     m.disk.crash();
     expect(() => WAL.open(m.options, noSnapshot)).toThrow(error.message);
-    // The way out when nothing else is left.
+    // As a last resort, deleting the marker file lets the WAL open again.
     m.disk.unlink(`${dir}/entries-lost`);
     expect(WAL.open(m.options, noSnapshot).lastIndex).toBe(3);
   });
@@ -318,7 +318,7 @@ describe('WAL ordering and group commit', () => {
     expect(order).toEqual([]);
     await m.clock.run(() => order.length === 10);
     expect(order).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
-    // The first alone, the other nine together.
+    // The first save is written alone, and the other nine as one batch.
     expect(batches).toEqual([0, 1]);
     expect(m.clock.mono()).toBe(10);
   });
@@ -428,7 +428,7 @@ describe('WAL segments', () => {
     for (const [i, name] of names.entries()) {
       expect(name.startsWith(i.toString(16).padStart(16, '0'))).toBe(true);
       const size = m.disk.stat(`${dir}/${name}`)?.bytes as number;
-      // A closed segment has its used length; it was allowed to run over by its last batch.
+      // A finished segment is truncated to its used length, which its last batch may have taken over the limit.
       if (i < names.length - 1)
         expect(size).toBe(
           usedBytes(m, `${dir}/${name}`).length + ((8 - (usedBytes(m, `${dir}/${name}`).length % 8)) % 8),
@@ -494,7 +494,7 @@ describe('WAL segments', () => {
     wal.releaseTo(third);
     expect(listLockedSegments(m.disk, dir)[0]).toBe(names[3]);
     expect(wal.purge(0)).toEqual([]);
-    // Held by another program.
+    // Simulate another program holding a lock on the second segment.
     const other = m.disk.open(`${dir}/${names[1]}`, { write: true });
     expect(other.lock()).toBe(true);
     expect(wal.purge(2)).toEqual([names[0]]);
@@ -526,7 +526,7 @@ describe('WAL segments', () => {
     const names = listLockedSegments(m.disk, dir);
     await closeAndWait(m, wal);
     m.disk.unlink(`${dir}/${names[names.length - 1]}`);
-    // The last hard state of the segment before may fit, as its content is whole; the commit index was not above it.
+    // The loss may be undetectable, since the remaining segments are intact and cover their own last commit index.
     const code = codeOf(() => WAL.open(m.options, noSnapshot));
     expect(['ends-early', 'no error']).toContain(code);
   });
@@ -587,7 +587,7 @@ describe('WAL on a failing disk', () => {
 });
 
 describe('S-016: WAL validation on open', () => {
-  /** A log made of these records, the crc chain in order. */
+  /** Builds a WAL from the given records, with a valid CRC chain. */
   function logOf(build: (w: WalRecordWriter) => void): ReturnType<typeof createMachine> {
     const m = createMachine();
     m.disk.mkdir(dir, 0o700);

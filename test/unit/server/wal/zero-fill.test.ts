@@ -1,4 +1,4 @@
-// Small writes to a sparse segment take zeros along, and the log reads as without them.
+// Tests that the WAL zero-fills a sparse segment ahead of small writes, without affecting what is read back.
 // @module-tag windows-disk
 import { expect, it } from 'vitest';
 import { WAL } from '../../../../src/server/wal/wal.ts';
@@ -16,7 +16,9 @@ import { listLockedSegments } from '../../../support/store/wal-segments.ts';
 
 const kibibyte = 1024;
 
-/** A machine whose files are sparse, and the ends of its writes that are longer than any record. */
+/**
+ * Creates a machine with sparse files. `longEnds` collects the end offsets of writes that are longer than any record.
+ */
 function sparse(freeBytes = 2 ** 30): { m: Machine; longEnds: number[] } {
   const m = createMachine({ segmentBytes: 400 * kibibyte });
   const longEnds: number[] = [];

@@ -1,4 +1,5 @@
-// Pages made by hand, each with one thing wrong: what is told of it, and what is read all the same where damage may be left out.
+// Tests BoltReader on hand-built pages with one defect each: the error, and what is still read if corruption is
+// skipped.
 import { describe, expect, it } from 'vitest';
 import { encodeKeyValue, encodeTombstone } from '../../../../src/server/mvcc/key-value.ts';
 import { type BoltFormatError, BoltReader } from '../../../../src/store/bbolt/bolt-reader.ts';
@@ -15,7 +16,7 @@ interface Entry {
 }
 const [leafFlag, branchFlag] = [2, 1];
 
-/** A leaf page, or with `bytes` a longer or shorter one. */
+/** Builds a leaf page of `bytes` bytes. */
 function leaf(id: number, entries: readonly Entry[], bytes = 4096): Buffer {
   const b = Buffer.alloc(bytes);
   writeBoltPageHeader(b, 0, { id, flags: leafFlag, count: entries.length, overflow: Math.max(0, bytes / 4096 - 1) });
@@ -42,14 +43,14 @@ function branch(id: number, children: readonly (readonly [key: string, page: num
   return b;
 }
 
-/** A bucket whose root is a page. */
+/** Builds the entry for a bucket with the given root page. */
 function bucket(name: string, page: number): Entry {
   const value = Buffer.alloc(16);
   value.writeUInt32LE(page, 0);
   return { key: name, value, flags: 1 };
 }
 
-/** A file of these pages behind the root, which is page 2 and has the bucket `auth` in page 3. */
+/** Builds a file with the root on page 2, followed by `pages`. By default, the root has the bucket `auth` on page 3. */
 function fileOf(pages: readonly Buffer[], root = leaf(2, [bucket('auth', 3)])): Buffer {
   const body = Buffer.concat([root, ...pages]);
   const meta = { pageBytes: 4096, root: 2, pages: 2 + body.length / 4096, txid: 1n };

@@ -1,4 +1,4 @@
-// A snapshot is of the moment in which it was opened, whatever the store does while it is read.
+// Tests that a snapshot reflects the moment it was opened, however the store changes while it is read.
 import { describe, expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
@@ -10,7 +10,7 @@ import { BoltSnapshot } from '../../../../src/store/bbolt/bolt-snapshot.ts';
 import { defaultBackendOptions, type LogBackend, openBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { randomBelow, readBoltContent, diskFile, toComparable, randomBytes, type Content } from './harness.ts';
 
-/** Writes, deletes, kills and changes of small buckets, with what the store then holds. */
+/** Makes random puts, deletes, compactions and bucket changes on a store, and tracks the expected content. */
 class Life {
   readonly backend: LogBackend;
   readonly #random: SeededRandom;
@@ -53,7 +53,7 @@ class Life {
     this.#rows.set(`${main}.${sub}`, row);
   }
 
-  /** What a compaction does: superseded versions go, oldest first. */
+  /** Removes superseded versions of a key, oldest first, as a compaction does. */
   #kill(): void {
     const names = [...this.#versions.keys()];
     const name = names[randomBelow(this.#random, names.length)];
@@ -79,7 +79,7 @@ class Life {
     }
   }
 
-  /** All but the meta entries that the commit carries. */
+  /** Returns the expected content, without the meta entries that a commit adds. */
   content(): Content {
     const rows = [...this.#rows.values()].sort((a, b) => a.main - b.main || a.sub - b.sub);
     const entries: Partial<Record<BucketName, [Uint8Array, Uint8Array][]>> = {};
@@ -135,7 +135,7 @@ describe('a snapshot of a store in use', () => {
       const pieces: Uint8Array[] = [];
       for (let p = await snapshot.next(); p !== undefined; p = await snapshot.next()) {
         pieces.push(Buffer.from(p));
-        // The memory of a piece is used again once it is given back, and not before.
+        // Overwrite and return most chunks. The snapshot may reuse a chunk's buffer only after it is returned.
         if (random.u32() % 4 > 0) {
           p.fill(0xff);
           snapshot.giveBack(p);
@@ -189,7 +189,7 @@ describe('a snapshot of a store in use', () => {
     if (intact instanceof Error) throw intact;
     let refused = 0;
     for (let i = 0; i < 60; i++) {
-      // The store may still rewrite segments in the background: the list is that of this round, and damage comes only between rewrites.
+      // Wait for background rewrites to finish, so that the segment files do not change while one is corrupted.
       while (backend.stats.rewriting || backend.stats.bulkJobs > 0)
         await new Promise((resolve) => setImmediate(resolve));
       const segments = disk.list('/d/db').filter((name) => name.endsWith('.seg'));

@@ -1,4 +1,4 @@
-// How a store leaves as a bbolt file: in slices that leave time to others, in memory that is used again, and what becomes of it when nobody wants it.
+// Tests streaming a store as a bbolt file: time slicing, buffer reuse and cancellation.
 import { describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { BoltReader } from '../../../../src/store/bbolt/bolt-reader.ts';
@@ -33,7 +33,7 @@ describe('BoltSnapshot', () => {
     const again = await read(snapshot, (piece) => {
       buffers.add(piece.buffer);
       snapshot.giveBack(piece);
-      // What is spoilt by then belongs to nobody.
+      // Overwriting a returned buffer must not affect later chunks.
       piece.fill(0xee);
     });
     expect(again.equals(whole)).toBe(true);
@@ -92,7 +92,7 @@ describe('BoltSnapshot', () => {
     ['light load', 2, 1],
     ['heavy load', 100, 2],
   ])('sizes its time slice to half the time of other work, within bounds: %s', async (_name, othersMs, sliceMs) => {
-    // Each look at the clock takes some work's time.
+    // Each clock read advances the time, to simulate work.
     const lookMs = 0.05;
     const slices: number[] = [];
     let now = 0;

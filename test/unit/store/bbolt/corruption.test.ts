@@ -1,4 +1,4 @@
-// Damaged files: content that is right as far as the format can tell, or an error that names the file; never anything else.
+// Tests that reading a corrupt bbolt file either returns well-formed content or throws an error that names the file.
 import { describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { encodeKeyValue, encodeTombstone } from '../../../../src/server/mvcc/key-value.ts';
@@ -14,7 +14,7 @@ import {
 import { encodeRevisionKey, parseRevisionKey } from '../../../../src/store/bbolt/revision-key.ts';
 import { randomBelow, readBoltContent, diskFile, buildBoltFile, randomBytes, randomContent } from './harness.ts';
 
-/** Reads everything. @returns undefined when it reads, else the error, which must be of the right kind. */
+/** Reads the whole file. Returns undefined on success, and otherwise the error, which must be a BoltFormatError. */
 function problemOf(file: Buffer, bytes?: number): BoltFormatError | undefined {
   try {
     readBoltContent(diskFile(file, '/some.db'), bytes);
@@ -36,7 +36,7 @@ describe('reading a corrupt bbolt file', () => {
         const damaged = Buffer.from(file);
         const flips = 1 + randomBelow(random, 3);
         for (let k = 0; k < flips; k++) {
-          // Half of them in headers and element tables, where they hurt.
+          // Half of the flips hit page headers and element tables, where they break the structure.
           const page = randomBelow(random, file.length / boltPageBytes) * boltPageBytes;
           const at =
             page + (randomBelow(random, 2) === 0 ? randomBelow(random, 200) : randomBelow(random, boltPageBytes));
@@ -59,7 +59,7 @@ describe('reading a corrupt bbolt file', () => {
       else {
         const other = 2 + randomBelow(random, pages - 2);
         file.copy(damaged, page * boltPageBytes, other * boltPageBytes, (other + 1) * boltPageBytes);
-        // With the right number, so that only the walk can tell.
+        // Give the copied page the right ID, so that only the tree traversal can detect it.
         damaged.writeUInt32LE(page, page * boltPageBytes);
       }
       problemOf(damaged);
@@ -73,7 +73,7 @@ describe('reading a corrupt bbolt file', () => {
       expect(problem, `${bytes} bytes`).toBeDefined();
     }
     expect(problemOf(file.subarray(0, file.length - 1))?.message).toContain('truncated');
-    // The bytes that count are told: what follows may be a digest.
+    // With an explicit length, trailing bytes such as a digest are ignored.
     expect(problemOf(Buffer.concat([file, Buffer.alloc(32)]), file.length)).toBeUndefined();
     expect(problemOf(file, file.length - 1)?.message).toContain('truncated');
   });

@@ -7,7 +7,7 @@ import { BoltSnapshot } from '../../../../src/store/bbolt/bolt-snapshot.ts';
 import { BoltStore } from '../../../../src/store/bbolt/bolt-store.ts';
 import { encodeKeyValue, encodeTombstone } from '../../../../src/server/mvcc/key-value.ts';
 
-/** Time stands still; deferred work runs in the next turn. */
+/** A frozen clock. Deferred work runs in the next event loop turn. */
 export const clock = {
   now: 0,
   mono(): number {
@@ -66,7 +66,7 @@ export async function buildBoltFile(content: Content): Promise<Buffer> {
   return file;
 }
 
-/** Bytes as a file to read. */
+/** Wraps bytes as a read-only file. */
 export function diskFile(bytes: Uint8Array, path = '/db'): DiskFile {
   const no = (): never => {
     throw new Error('the file is for reading');
@@ -98,7 +98,7 @@ export function readBoltContent(file: DiskFile, bytes?: number): Content {
   return { rows, entries };
 }
 
-/** To compare by `toEqual`. */
+/** Converts a store's content to a form that `toEqual` can compare. */
 export function toComparable(content: Content): unknown {
   const hex = (b: Uint8Array): string => Buffer.from(b).toString('hex');
   return {
@@ -119,7 +119,10 @@ export function randomBytes(random: SeededRandom, n: number): Buffer {
   return b;
 }
 
-/** Rows as a store has them: several writes a revision, deletes of keys that are there, sizes from a few bytes to several pages. */
+/**
+ * Generates realistic rows: several writes per revision, deletes of existing keys, and sizes from a few bytes to
+ * several pages.
+ */
 export function randomContent(random: SeededRandom, rowCount: number): Content {
   const rows: RevisionRow[] = [];
   const live: Buffer[] = [];
@@ -153,7 +156,7 @@ export function randomContent(random: SeededRandom, rowCount: number): Content {
       const key = randomBytes(random, 1 + randomBelow(random, long ? 3000 : 30));
       keys.set(key.toString('latin1'), key);
     }
-    // The meta keys that a backend reads itself are not made of random bytes.
+    // Random values are safe here, since these keys are not the meta keys that a backend interprets.
     entries[bucket] = [...keys.values()]
       .sort(Buffer.compare)
       .map((k) => [k, randomBytes(random, randomBelow(random, 60))]);

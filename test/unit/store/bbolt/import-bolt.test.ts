@@ -1,4 +1,4 @@
-// What goes from a bbolt file into a new store, in which slices, and what the caller is told.
+// Tests importing a bbolt file into a new store: the content, time slicing and progress reports.
 import { describe, expect, it } from 'vitest';
 import type { BackendBuilder, BucketName, RevisionRow } from '../../../../src/store/backend.ts';
 import type { StoreContent } from '../../../../src/store/bbolt/bolt-store.ts';
@@ -37,7 +37,7 @@ class Builder implements BackendBuilder {
   }
 }
 
-/** Each look at the clock takes some time; what is deferred runs in the next turn. */
+/** A clock that advances by `lookMs` per read. Deferred work runs in the next event loop turn. */
 function slowClock(lookMs: number): BoltImportOptions['clock'] & { turns: number } {
   let now = 0;
   return {
@@ -86,7 +86,7 @@ describe('importBolt', () => {
       auth: Array.from({ length: bytes < 0 ? 320 : 0 }, (_, i) => [String(i), Buffer.alloc(0)]),
     };
     await importBolt(storeOf(rows, entries), new Builder(), { clock, progress: (n) => reported.push(n) });
-    // The clock is looked at after each 32 rows, and every second look ends a slice of 2 ms.
+    // The clock is read every 32 rows, and every second read ends a 2 ms time slice.
     const looks = Math.floor((320 * cost) / 32);
     expect(clock.turns).toBeGreaterThanOrEqual(looks / 3);
     expect(clock.turns).toBeLessThanOrEqual(looks / 2 + 1);

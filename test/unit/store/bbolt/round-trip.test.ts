@@ -1,4 +1,5 @@
-// What is written is what is read, whatever the sizes; the same content gives the same bytes; the shapes that bbolt relies on hold.
+// Tests that written bbolt files read back unchanged, are deterministic, and have the tree structure that bbolt
+// requires.
 import { describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { encodeKeyValue } from '../../../../src/server/mvcc/key-value.ts';
@@ -77,7 +78,7 @@ describe('a written bbolt file', () => {
   });
 
   it('has a valid tree for any number of leaves', async () => {
-    // Values of a page each: leaves = rows, so that every remainder of the branch pages occurs, with two levels of them.
+    // Each value fills a leaf, so varying the row count covers every fill level of the branch pages, on two levels.
     const value = Buffer.alloc(3000);
     const rows = Array.from({ length: 300 }, (_, i) => ({
       main: i + 2,

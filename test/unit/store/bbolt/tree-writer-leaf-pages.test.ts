@@ -1,4 +1,4 @@
-// Leaves of small rows lie on one page each, whatever the lengths: the header of each element counts.
+// Tests that a leaf of small rows always fits on one page, including each element's header.
 import { expect, it } from 'vitest';
 import { boltPageBytes } from '../../../../src/store/bbolt/format.ts';
 import { BoltTreeWriter } from '../../../../src/store/bbolt/tree-writer.ts';
@@ -27,7 +27,7 @@ it.each([true, false])('BoltTreeWriter uses no overflow pages for small rows (co
 it('BoltTreeWriter fills the last overflow page of a large row with small rows', () => {
   const runs: number[] = [];
   const writer = new BoltTreeWriter({ take: (pages) => runs.push(pages), memory: () => undefined }, { copying: false });
-  // Headers and the large row take 5,048 bytes, each of the others 116: 27 of them fit into the rest.
+  // The headers and the large row take 5,048 bytes. The rest of the two pages fits 27 small rows of 116 bytes.
   writer.count(16, 5000);
   for (let i = 0; i < 28; i++) writer.count(16, 84);
   writer.finish(false);

@@ -1,4 +1,4 @@
-// Pages that are exactly full, and one byte more: of leaves, of branches, and of buckets that lie inside their parent.
+// Tests leaf pages, branch pages and inline buckets that are exactly full, or one byte over.
 import { expect, it } from 'vitest';
 import { boltPageBytes, BoltPageFlag } from '../../../../src/store/bbolt/format.ts';
 import { type BoltBucketRoot, BoltTreeWriter } from '../../../../src/store/bbolt/tree-writer.ts';
@@ -9,7 +9,7 @@ interface Run {
   readonly pages: number;
 }
 
-/** The runs of pages of a tree with these entries, in their order: lengths of key and value. */
+/** Writes a tree from [key length, value length] entries, and returns its page runs and root. */
 function treeOf(
   entries: readonly (readonly [key: number, value: number])[],
   inline = false,
@@ -44,7 +44,7 @@ function treeOf(
       pages: b.length / boltPageBytes,
     };
   });
-  // Both readings of a store must give the same file.
+  // The counting pass and the writing pass must produce the same page layout.
   expect(counted).toEqual(runs.map((run) => run.pages));
   return { runs, root };
 }
@@ -81,15 +81,15 @@ it.each<[string, readonly (readonly [number, number])[], Run[]]>([
 ])('BoltTreeWriter lays out pages for %s', (_, entries, runs) => expect(treeOf(entries).runs).toEqual(runs));
 
 it.each<[number, number, number, Run[]]>([
-  // Leaves of one entry each, whose keys fill a branch page with fifteen of them.
+  // Each leaf holds one entry, and fifteen of their keys exactly fill a branch page.
   [15, 256, 3500, [branch(15)]],
   [16, 256, 3500, [branch(14), branch(2), branch(2)]],
   [17, 256, 3500, [branch(15), branch(2), branch(2)]],
   [30, 256, 3500, [branch(15), branch(15), branch(2)]],
   [31, 256, 3500, [branch(15), branch(14), branch(2), branch(3)]],
-  // One byte more in each key.
+  // With one more byte per key, fifteen no longer fit.
   [15, 257, 3500, [branch(13), branch(2), branch(2)]],
-  // Long keys: four children all the same, on as many pages as they need.
+  // With long keys, a branch still takes up to four children, using overflow pages.
   [4, 2000, 2000, [branch(4, 2)]],
   [5, 2000, 2000, [branch(3, 2), branch(2), branch(2)]],
   [6, 2000, 2000, [branch(4, 2), branch(2), branch(2)]],
@@ -102,12 +102,12 @@ it.each<[number, number, number, Run[]]>([
 it('BoltTreeWriter inlines a bucket of up to a quarter page when inlining is allowed', () => {
   const sizeOf = ({ root }: ReturnType<typeof treeOf>): number | undefined =>
     'inline' in root ? root.inline.length : undefined;
-  // The bucket's own header comes on top.
+  // The size includes a 16-byte bucket header on top of the quarter page.
   expect(sizeOf(treeOf([[16, 976]], true))).toBe(1040);
   expect(sizeOf(treeOf([[16, 977]], true))).toBeUndefined();
   expect(sizeOf(treeOf([[16, 976]]))).toBeUndefined();
   expect(sizeOf(treeOf([], true))).toBe(32);
-  // What has filled a leaf before is no small bucket, however little is left.
+  // A bucket that has already filled a leaf is not inlined, however small its last leaf is.
   const { runs, root } = treeOf(many(16, 16, 240), true);
   expect([runs.length, root]).toEqual([3, { page: 4 }]);
 });

@@ -4,16 +4,16 @@ import { SeededRandom } from '../../../support/seeded-random.ts';
 import { type BloomFilterState, murmurHashKey, KeyBloomFilter } from '../../../../src/store/index/key-filter.ts';
 import { IndexPageStore } from '../../../../src/store/index/page-store.ts';
 
-/** The filters of these tests are not small beside the default size. */
+/** Creates a page store whose default cache is small relative to the filters in these tests. */
 const makeStore = (cacheBytes = 1 << 18): IndexPageStore =>
   IndexPageStore.create({ disk: new MemoryDisk({ defer: (fn) => fn() }), path: '/index.pages', cacheBytes });
-/** Keys in the order of their numbers. */
+/** Returns the i-th key. The keys sort in numeric order. */
 const keyOf = (i: number): Buffer => Buffer.from(`/registry/pods/namespace/${String(i).padStart(6, '0')}`);
 const has = (filter: KeyBloomFilter, key: Buffer): boolean => filter.has(key, murmurHashKey(key));
 const count = (n: number, test: (i: number) => boolean): number =>
   Array.from({ length: n }, (_, i) => i).filter(test).length;
 
-/** Adds keys in their order, as a merge does. */
+/** Adds keys in sorted order, as an index merge does. */
 function fill(filter: KeyBloomFilter, keys: readonly Buffer[]): void {
   for (const [i, key] of keys.entries()) {
     if (filter.isFull) filter.divide(keys[i - 1] as Buffer, key);
@@ -21,7 +21,7 @@ function fill(filter: KeyBloomFilter, keys: readonly Buffer[]): void {
   }
 }
 
-// Stored filters rely on it.
+// The filters stored on disk depend on this hash never changing.
 it('murmurHashKey matches the MurmurHash3 test vectors', () => {
   const known = { '': 0, a: 0x3c2569b2, hello: 0x248bfa47, 'hello, world': 0x149bbb7f };
   for (const [text, hash] of Object.entries(known)) expect(murmurHashKey(Buffer.from(text))).toBe(hash);

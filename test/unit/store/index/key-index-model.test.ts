@@ -1,4 +1,4 @@
-// The index against plain lists, with every question that it answers asked again and again.
+// Tests KeyIndex by repeatedly comparing all of its queries with a simple list-based model.
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
@@ -7,7 +7,7 @@ import { KeyIndex } from '../../../../src/store/index/key-index.ts';
 import { IndexPageStore } from '../../../../src/store/index/page-store.ts';
 import { VersionList } from '../../../../src/store/version-list.ts';
 
-/** `runBytes`: the key tree is divided when it has this size. */
+/** Creates an index whose key tree is split into runs when it reaches `runBytes`. */
 function makeIndex(runBytes?: number): { index: KeyIndex; store: IndexPageStore } {
   const store = IndexPageStore.create({
     disk: new MemoryDisk({ defer: (fn) => fn() }),
@@ -29,10 +29,10 @@ interface Place {
 interface Known {
   readonly place: Place;
   readonly lease: bigint;
-  /** How often the key was written, and since when; 0 = not known. */
+  /** The key's version number and create revision, or 0 if the index does not know them. */
   version: number;
   createRevision: number;
-  /** The same as it was when the version was added. */
+  /** The version number and create revision as they were originally written. */
   readonly written: { readonly version: number; readonly createRevision: number };
 }
 
@@ -56,7 +56,7 @@ class Model {
   }
 }
 
-/** What only the newest version has: it is there for the next one. That a row created its key can be told of every row. */
+/** Clears the version number and create revision, which the index knows only for a key's newest and first versions. */
 function supersede(v: Known | undefined): void {
   if (v === undefined || (v.version === 1 && v.createRevision === v.place.main)) return;
   v.version = 0;
@@ -73,7 +73,7 @@ function compare(index: KeyIndex, model: Model, random: SeededRandom, lastMain: 
     const newest = model.newest(key);
     const wanted = newest && { ...newest.place, version: newest.version, createRevision: newest.createRevision };
     const latest = index.latest(name);
-    // An older tree does not know that its newest version is superseded, and still has its count.
+    // An older run is not updated when its newest version is superseded, so it keeps the original version number.
     if (index.hasRuns && latest?.version !== wanted?.version)
       expect(latest).toEqual({ ...newest?.place, ...newest?.written });
     else expect(latest).toEqual(wanted);
@@ -180,7 +180,7 @@ describe('KeyIndex versions', () => {
         versions.push({ place, lease: tombstone ? 0n : lease, ...written, written });
         model.keys.set(key, versions);
       } else if (dice < 9) {
-        // What a compaction removes: old versions, and a tombstone with all that came before it.
+        // Remove what a compaction would: old versions, or a tombstone with all versions before it.
         const at = random.u32() % versions.length;
         const victim = versions[at] as Known;
         if (victim === newest && !victim.place.tombstone) continue;
@@ -228,12 +228,12 @@ describe('KeyIndex metadata buckets', () => {
     const model = new Map(bucketNames.map((name) => [name, new Map<string, string>()]));
     const listOf = (name: BucketName): [string, string][] =>
       [...(model.get(name) ?? [])].sort(([a], [b]) => (a < b ? -1 : 1));
-    // A character a byte: buffers are compared a thousand times slower.
+    // Compare latin1 strings, since comparing buffers is a thousand times slower.
     const text = (b: Uint8Array): string => Buffer.from(b).latin1Slice();
     const plain = (list: readonly [Uint8Array, Uint8Array][]): [string, string][] =>
       list.map(([k, v]) => [text(k), text(v)]);
     for (let i = 0; i < 700; i++) {
-      // In etcd's order their numbers are those on disk.
+      // A bucket's position in `bucketNames` is its number on disk.
       const number = random.u32() % 9;
       const bucket = model.get(bucketNames[number] as BucketName) as Map<string, string>;
       const key = `k${random.u32() % 40}`;
@@ -264,7 +264,7 @@ describe('KeyIndex metadata buckets', () => {
           from = part.next;
         }
         expect(parts.flat()).toEqual(list);
-        // Each holds what it may, and one entry more at most.
+        // Each batch fills the byte limit, and exceeds it by at most one entry.
         const bytes = (p: [string, string][]): number =>
           p.reduce((sum, [k, v]) => sum + k.length + 1 + v.length + 16, 0);
         for (const p of parts.slice(0, -1))

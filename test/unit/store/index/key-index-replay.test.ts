@@ -1,4 +1,5 @@
-// Random versions of few keys, over many pages, against a model: whatever a replay of the log forgets, the newest of what is left is the newest, under its lease.
+// Tests removing random versions from the index during log replay. The newest remaining version of each key must become
+// current, with its lease.
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
@@ -61,7 +62,7 @@ describe('KeyIndex.forget', () => {
         index.append(Buffer.from(name), main, 0, tombstone, 1, main * 40, 40, lease);
         versions.push({ main, tombstone, lease });
       }
-      // The newest ones go as well, one after another: pages lose all that they had of a key.
+      // Remove the newest versions too, so that some pages lose all their versions of a key.
       for (const versions of model.values()) {
         const name = [...model].find(([, v]) => v === versions)![0];
         for (let n = random.u32() % (versions.length + 1); n > 0; n--) {
@@ -81,7 +82,7 @@ it('KeyIndex orders a version appended after removed ones correctly at any page 
   const [before, key] = [Buffer.from('a'), Buffer.from('b')];
   const mains = Array.from({ length: 400 }, (_, i) => i + 3);
   let main = mains.at(-1)!;
-  // Full pages, as a build makes them: what is left of one is not joined with the next.
+  // Bulk-load full pages, so that a partly emptied page cannot be merged with its neighbour.
   index.load(before, 2, 0, false, true, 1, 2, 40, 0n);
   for (const m of mains.toReversed()) index.load(key, m, 0, false, m === main, 1, m, 40, 0n);
   while (mains.length > 20) {

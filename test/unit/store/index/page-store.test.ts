@@ -1,4 +1,4 @@
-// Pages come back as they were at the last checkpoint, whatever happened since; a changed bit is noticed.
+// Tests that IndexPageStore recovers its pages as of the last checkpoint, and detects flipped bits.
 import assert from 'node:assert/strict';
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
@@ -25,7 +25,7 @@ function byteOf(store: IndexPageStore, id: number): number {
   const f = store.fetch(id);
   return (store.chunks[cacheFrameChunk(f)] as Buffer)[cacheFrameOffset(f) + 100] as number;
 }
-/** Writes what there is so far to the file. */
+/** Performs the checkpoint's pending writes. */
 function drain(store: IndexPageStore): void {
   const { ops, buffers } = store.takeCheckpointOps();
   for (const op of ops) if (op.kind === 'write') op.file.write(op.bytes, op.position);
@@ -43,7 +43,7 @@ function checkpoint(store: IndexPageStore): IndexPageTable {
   store.verify();
   return table;
 }
-/** Makes pages that hold what their number says. */
+/** Allocates pages whose content is derived from their ID. */
 function addPages(store: IndexPageStore, count: number): number[] {
   return Array.from({ length: count }, () => {
     store.beginOp();
@@ -110,7 +110,7 @@ describe('IndexPageStore', () => {
       for (let i = random.u32() % 50; i > 0; i--) change();
       for (const [id, byte] of now) assert.equal(byteOf(store, id), byte);
       if (random.u32() % 3 === 0) {
-        // Opened from the checkpoint: what came after is gone.
+        // Reopen from the checkpoint, which discards all later changes.
         store.close();
         store = IndexPageStore.open({ disk, path, cacheBytes, table });
         now = then;
@@ -181,7 +181,7 @@ describe('IndexPageStore', () => {
     let before: readonly Buffer[] = [];
     for (let round = 0; round < 3; round++) {
       store.beginCheckpoint();
-      // Each page changes before it is its turn.
+      // Change every page before the checkpoint gets to write it.
       for (let id = 1; id <= pages; id++) {
         store.beginOp();
         fill(store, id, (id + round + 1) & 255);
@@ -265,7 +265,7 @@ describe('IndexPageStore', () => {
     const cacheBytes = 80 * indexPageBytes;
     const store = IndexPageStore.create({ disk, path, cacheBytes });
     const now = new Map<number, number>();
-    /** Checkpoints that a start may find. */
+    /** The checkpoints that a restart could find on disk. */
     let valid: { table: IndexPageTable; then: Map<number, number> }[] = [];
     const change = (): void => {
       store.beginOp();
@@ -290,7 +290,7 @@ describe('IndexPageStore', () => {
         if (end !== 'given up' || random.u32() % 2 === 0) drain(store);
       }
       if (end === 'given up') {
-        // Writes that were on their way end behind it.
+        // Writes that were already in flight complete after the checkpoint is aborted.
         const { ops, buffers } = store.takeCheckpointOps();
         store.abandonCheckpoint(false);
         for (const op of ops) if (op.kind === 'write') op.file.write(op.bytes, op.position);
@@ -337,7 +337,7 @@ describe('IndexPageStore', () => {
       table = store.checkpointTable();
       store.endCheckpoint();
     }
-    // No more than 256 pages at once, and none that lies well.
+    // A checkpoint moves at most 256 pages, and none once the file is compact.
     expect(Math.max(...moved)).toBeLessThanOrEqual(256);
     expect(moved.at(-1)).toBe(0);
     expect(store.fileBytes).toBeLessThan(2.2 * kept.length * indexPageBytes);
@@ -364,7 +364,7 @@ describe('IndexPageStore', () => {
       cacheFrameOffset(f),
       cacheFrameOffset(f) + indexPageBytes,
     );
-    // Its number, its type, and where its cells begin; nothing of the page before.
+    // The reused page has a new header (ID, type and cell offset), and none of its old content.
     expect([page.readUInt32LE(0), page[4], page.readUInt16LE(8)]).toEqual([leaf, indexPageType.leaf, indexPageBytes]);
     expect(page.subarray(10).every((b) => b === 0)).toBe(true);
     addPages(store, 399);

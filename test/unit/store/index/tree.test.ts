@@ -1,4 +1,4 @@
-// The tree against a sorted array: cells of every size come and go, and pages neither stay empty nor get lost.
+// Tests IndexBTree against a sorted array, with inserts and removals of all sizes. No page may stay empty or leak.
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
@@ -36,7 +36,7 @@ function makeTree(): { tree: IndexBTree; store: IndexPageStore } {
   return { tree: new IndexBTree(store, 0), store };
 }
 
-/** The cell at the tree's place, by every way to read it. */
+/** Reads the cell at the tree's cursor through every accessor. */
 function cellAt(tree: IndexBTree): string {
   let lent = Buffer.alloc(0);
   tree.visitValue((b, from, to) => (lent = Buffer.from(b.subarray(from, to))));
@@ -54,7 +54,7 @@ function compareAll(tree: IndexBTree, cells: readonly Cell[]): void {
     forward.push(cellAt(tree));
   expect(forward).toEqual(expected);
   const back: string[] = [];
-  // Wherever the last search was.
+  // seekLast must work regardless of the previous seek position.
   tree.seek(Buffer.alloc(0), mainRevisionSentinel, subRevisionSentinel);
   tree.seekLast();
   while (tree.stepBack()) back.push(cellAt(tree));
@@ -83,7 +83,7 @@ describe('IndexBTree', () => {
     const cells: Cell[] = [];
     const pick = <T>(list: readonly T[]): T => list[random.u32() % list.length] as T;
     const add = (): void => {
-      // Few keys of each length, so that many have versions; main revisions on both sides of 32 bits.
+      // Use few distinct keys, so that many have several versions, and revisions both below and above 2^32.
       const key = Buffer.alloc(pick(keySizes), 'k');
       if (name === 'keys of two letters') for (let i = 0; i < key.length; i++) key[i] = 107 + (random.u32() & 1);
       else key[key.length - 1] = 97 + (random.u32() % 26);
@@ -128,7 +128,7 @@ describe('IndexBTree', () => {
         if (expected !== undefined) expect(cellAt(tree)).toBe(textOf(expected));
         expect(tree.rank(wanted.key)).toBe(live(cells.filter((c) => Buffer.compare(c.key, wanted.key) < 0)));
       }
-      // A cell changes in place, and the numbers of live keys with it.
+      // Change a cell in place, which must also update the counts of live keys.
       const changed = pick(cells);
       const before = live([changed]);
       tree.seek(changed.key, changed.main, changed.sub);
@@ -143,7 +143,7 @@ describe('IndexBTree', () => {
     store.verify();
   });
 
-  /** Bytes of its cells for each byte of its pages. */
+  /** Returns the fraction of the pages' bytes that cells occupy. */
   const useOf = (store: IndexPageStore, cells: number): number =>
     (cells * (15 + 6 + 8 + 20)) / (store.livePages * indexPageBytes);
   const keyOf = (i: number): Buffer => Buffer.from(String(i).padStart(8, '0'));
@@ -168,7 +168,7 @@ describe('IndexBTree', () => {
         tree.removeHere();
       }
       expect(tree.total()).toBe(n / 20);
-      // Pages with less than a quarter in use are joined.
+      // Pages that are less than a quarter full are merged.
       expect(useOf(store, n / 20)).toBeGreaterThan(0.25);
       tree.verify();
     }
@@ -227,20 +227,21 @@ describe('IndexBTree', () => {
     expect(tree.reuseSeekForInsert(b, 5, 2)).toBe(true);
     expect(tree.reuseSeekForInsert(b, 6, 0)).toBe(true);
     expect([tree.main, tree.sub]).toEqual([5, 1]);
-    // Not newer, another key, a cell that is not the newest.
+    // The position is not reused for a revision that is not newer, for another key, or at a cell that is not the
+    // newest.
     expect(tree.reuseSeekForInsert(b, 5, 1)).toBe(false);
     expect(tree.reuseSeekForInsert(b, 4, 9)).toBe(false);
     expect(tree.reuseSeekForInsert(a, 9, 0)).toBe(false);
     tree.setFlags(0, -1);
     expect(tree.reuseSeekForInsert(b, 9, 0)).toBe(false);
-    // Found in search of a certain revision, the first cell of a page may have newer ones before it.
+    // A seek for a specific revision is not reused, since the previous page may hold newer versions.
     tree.seek(b, 9, 0);
     tree.setFlags(indexCellFlag.newest, 1);
     expect(tree.reuseSeekForInsert(b, 9, 0)).toBe(false);
     tree.seek(b, mainRevisionSentinel, subRevisionSentinel);
     tree.insert(a, 7, 0, indexCellFlag.newest, payload);
     expect(tree.reuseSeekForInsert(b, 9, 0)).toBe(false);
-    // Behind the last cell there is none.
+    // A position after the last cell is not reused.
     tree.seek(Buffer.from('d'), mainRevisionSentinel, subRevisionSentinel);
     expect(tree.reuseSeekForInsert(c, 9, 0)).toBe(false);
   });

@@ -1,4 +1,4 @@
-// The size model step by step, in pages: what a row and a bucket take, and when the file grows by a run of pages.
+// Tests the individual rules of the bbolt size estimate: the pages that rows and buckets take, and when the file grows.
 import { describe, expect, it } from 'vitest';
 import {
   BoltSizeEstimator,
@@ -8,7 +8,7 @@ import {
 } from '../../../../src/store/revlog/bolt-size.ts';
 
 const page = 4096;
-/** A page is filled up to here. */
+/** The number of bytes at which a page counts as full. */
 const filled = 3690;
 const pagesOf = (size: BoltSizeEstimator): [whole: number, inUse: number] => [
   size.sizeBytes / page,
@@ -16,7 +16,7 @@ const pagesOf = (size: BoltSizeEstimator): [whole: number, inUse: number] => [
 ];
 
 it.each([
-  // Ten fit, nine, two; then two on a run of one page, and of two.
+  // A page fits ten, nine or two of these rows. Larger rows are stored in pairs, on as many pages as they need.
   [367, filled / 10],
   [368, filled / 9],
   [1835, filled / 2],
@@ -35,18 +35,18 @@ it('bbolt size estimates include the 16-byte element header', () => {
 
 it.each([
   [0, 0],
-  // A quarter of a page lies inside the root.
+  // A bucket of up to a quarter page is stored inline in the root.
   [1000, 0],
   [1001, 1],
   [filled, 1],
-  // Several leaves have a branch page above them for each 110.
+  // Multiple leaves also need one branch page per 110 leaves.
   [filled + 1, 3],
   [110 * filled, 111],
   [110 * filled + 1, 113],
 ])('BoltSizeEstimator counts a bucket of %i bytes as %i pages', (bytes, pages) => {
   const size = new BoltSizeEstimator(0, [], 0);
   size.changeEntry(3, bytes);
-  // Meta pages, root and freelist come on top; a commit writes the last two anew.
+  // The two meta pages, the root and the freelist add four pages. A commit writes new copies of the last two.
   expect(pagesOf(size)).toEqual([Math.max(6, 4 + pages + 2), 4 + pages]);
   size.changeEntry(3, -bytes);
   expect([pagesOf(size), size.buckets]).toEqual([[6, 4], Array(9).fill(0)]);
@@ -56,7 +56,7 @@ describe('BoltSizeEstimator.commit', () => {
   it('grows the file by the pages written, unless enough pages are free', () => {
     const size = new BoltSizeEstimator(0, [], 0);
     const steps: [number, number][] = [];
-    // Two large rows lie together; the third row follows them on their run, and the fourth splits it off.
+    // The two large rows share a leaf. The third row joins that leaf, and the fourth causes a split.
     for (const bytes of [10_000, 10_000, 50, 50]) {
       size.addRow(bytes);
       size.commit();
@@ -79,7 +79,7 @@ describe('BoltSizeEstimator.commit', () => {
   });
 
   it.each([
-    // A run of fifteen pages takes fifteen free ones, one of sixteen twice as many.
+    // Reusing free space needs 15 free pages for a row of 15 pages, but 32 for a row of 16.
     [19, 61_440, 23],
     [18, 61_440, 33],
     [36, 65_536, 36],

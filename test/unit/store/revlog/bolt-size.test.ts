@@ -1,8 +1,8 @@
-// The size model beside what etcd 3.7.1 reported (endpoint status: dbSize) after the same steps.
+// Tests the bbolt size estimate against the dbSize that etcd 3.7.1 reported after the same operations.
 import { describe, expect, it } from 'vitest';
 import { BoltSizeEstimator } from '../../../../src/store/revlog/bolt-size.ts';
 
-/** Element of a put: header, revision key, KeyValue with numbers below 128. */
+/** The size of a put's bbolt element: the header, the revision key, and a KeyValue whose numbers are below 128. */
 const put = (key: number, value: number): number =>
   16 + 17 + 2 + key + 6 + (value < 128 ? 2 : value < 16384 ? 3 : 4) + value;
 const tombstone = (key: number): number => 16 + 18 + 2 + key;
@@ -102,7 +102,7 @@ describe('BoltSizeEstimator', () => {
       b.addRow(put(32, 256) + 4);
       if (i % 100 === 99) b.commit();
     }
-    // etcd 3.7.1 after 50,000 puts by its benchmark tool, 200 clients.
+    // This is the size of etcd 3.7.1 after 50,000 puts from its benchmark tool with 200 clients.
     expect(Math.abs(b.sizeBytes / 20_692_992 - 1)).toBeLessThan(0.05);
   });
 });

@@ -1,5 +1,5 @@
-// Users, members and leases are written anew to each segment, so that older segments can be rewritten without them. When they are larger than a
-// segment, that image spans several: all of these are needed until a newer image is whole.
+// Tests bucket images: the copies of users, members and leases that are written to each new segment, so that older
+// segments can drop them. A large image spans several segments, which are all needed until a newer image is complete.
 import { expect, it } from 'vitest';
 import { crc32c } from '../../../../src/base/crc32c.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
@@ -15,7 +15,7 @@ const content = (backend: Backend): string[] =>
   buckets.flatMap((b) => backend.entries(b).map(([key, value]) => `${b} ${String(key)} ${crc32c(0, value)}`));
 const segments = (disk: MemoryDisk): string[] => disk.list(dir).filter((name) => name.endsWith('.seg'));
 
-/** What the segments alone bring back, as after a crash that cost the index. */
+/** Returns the content recovered from the segments alone, as after a crash that lost the index. */
 function fromSegments(disk: MemoryDisk, clock: FakeClock): string[] {
   const copy = new MemoryDisk(clock);
   copy.mkdir(dir, 0o700);
@@ -37,10 +37,10 @@ it('bucket data spanning several segments stays recoverable while they are rewri
   disk.mkdir('/data/snap', 0o700);
   const backend = open(disk, clock, sizes);
   let index = 0;
-  // One key, overwritten and compacted in each commit: every segment but the last has a dead row.
+  // Each commit overwrites and compacts this key, so every segment but the last has a dead row.
   const key = bytes('hot');
   const commit = async (): Promise<void> => {
-    // What an image begins with changes each time, so that an older image is not good enough.
+    // Change the image's first entries in every commit, so that an older image would give stale values.
     for (let i = 0; i < 120; i += 9)
       backend.put('authUsers', bytes(String(i).padStart(4, '0')), Buffer.alloc(3800, index));
     const old = backend.latest(key);
@@ -62,7 +62,7 @@ it('bucket data spanning several segments stays recoverable while they are rewri
   let looks = 0;
   const idle = async (until: () => boolean): Promise<void> => {
     const expected = content(backend);
-    // Promises in between may take a turn in which the clock has nothing to do.
+    // Allow a few idle clock steps, since pending promises may schedule more work.
     for (let quiet = 0; !until() && quiet < 3;) {
       quiet = clock.step() ? 0 : quiet + 1;
       for (let k = 0; k < 8; k++) await Promise.resolve();
@@ -73,7 +73,8 @@ it('bucket data spanning several segments stays recoverable while they are rewri
       expect(fromSegments(disk, clock), now).toEqual(expected);
     }
   };
-  // An image takes ten commits, one for each file that is rewritten included: several are, before the next image is whole.
+  // Writing an image takes ten commits, and each segment rewrite makes one. Several segments are therefore rewritten
+  // before the next image is complete.
   for (const commits of [11, 13]) {
     for (let i = 0; i < commits; i++) await commit();
     await idle(() => false);

@@ -1,4 +1,4 @@
-// Whatever is damaged, each reader gives the right answer or reports the damage.
+// Tests that every reader of a corrupt revision log either returns correct data or reports the corruption.
 import { beforeAll, describe, expect, it, vi } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { StoreCorruptError } from '../../../../src/store/backend.ts';
@@ -19,9 +19,11 @@ const options = {
   batchOps: 10_000,
 };
 const sector = 2048;
-/** With this value a row has 512 bytes, so that one more bit in a length leads to another row. */
+/**
+ * This value makes each row 512 bytes long, so that a flipped bit in a length can point at the start of another row.
+ */
 const value = Buffer.alloc(466, 'v');
-/** Each key is written twice, so that rows with an even revision can die. */
+/** Each key is written twice, so that the rows with even revisions can be compacted. */
 const keyOf = (main: number): Buffer => Buffer.from(`key/${main | 1}`);
 const mains = Array.from({ length: 60 }, (_, i) => i + 10);
 const killed = [12, 42, 56];
@@ -32,11 +34,11 @@ interface Place {
   readonly at: number;
   readonly size: number;
   readonly type: number;
-  /** 0 if the record is no row. */
+  /** The row's revision, or 0 if the record is not a row. */
   readonly main: number;
 }
 
-/** A store of one segment with rows, in which changes of users, kills and commits follow some rows. */
+/** A single-segment store whose rows are interleaved with user changes, kill (compaction) records and commits. */
 class Store {
   readonly clock = new FakeClock();
   readonly disk = new MemoryDisk(this.clock);
@@ -65,7 +67,7 @@ class Store {
       if (main % 8 === 0) await store.commit(backend);
     }
     if (isRewritten) await settle(store.clock, backend.defragment());
-    // Without later commits, damage looks like a torn tail.
+    // Without later commits, corruption would look like a torn write at the end of the log.
     for (const index of [70, 71]) {
       backend.setConsistentIndex(index, 1);
       await store.commit(backend);
@@ -107,7 +109,7 @@ class Store {
     this.write(at, Buffer.of((this.read()[at] as number) ^ mask));
   }
 
-  /** @returns a function after which the sector can be read again */
+  /** Simulates losing the sector at an offset. Returns a function that restores it. */
   lose(at: number): () => void {
     const bytes = this.read().subarray(at, at + sector);
     this.write(at, Buffer.alloc(sector));
@@ -147,7 +149,7 @@ function scan(backend: LogBackend): { readonly rows: number[]; readonly errors: 
   return { rows, errors };
 }
 
-/** Offsets of sectors that begin within one row each, behind its key. */
+/** Returns one offset inside each row's value, at which a lost sector can start. */
 const sectors = (files: Map<string, Buffer>): number[] =>
   new Store(files).records().flatMap(({ at, main }) => (main > 0 && main < 62 ? [at + 100] : []));
 
@@ -241,12 +243,12 @@ describe('a snapshot of a corrupt store', { timeout: 60_000 }, () => {
 });
 
 describe('a transient read error', () => {
-  /** Row 28 of a rewritten segment dies while its place cannot be read. */
+  /** Compacts row 28 of a rewritten segment while an unreadable sector hides its position. */
   function killUnreadable(): { readonly store: Store; readonly backend: LogBackend } {
     const store = new Store(rewritten);
     const recover = store.lose((store.records().find((r) => r.main === 25) as Place).at);
     const backend = store.open();
-    // With a dead row of its own, the segment with the kill records is rewritten, too, and drops them.
+    // Give the segment with the kill records a dead row, so that it is also rewritten and drops those records.
     for (const main of [80, 81])
       backend.append({
         main,

@@ -1,5 +1,5 @@
-// The system takes pages that it could not write for clean: a start on the running machine reads them, and no disk has them. What was durable by the
-// store's word is there after a power failure all the same.
+// Tests that data which the store reported as durable survives a failed sync, a restart and a power loss. After a
+// failed sync, the kernel marks the unwritten pages as clean, so the restart reads data that is not on disk.
 // @module-tag windows-disk
 import { expect, it } from 'vitest';
 import type { DiskError } from '../../../../src/base/disk.ts';
@@ -63,7 +63,7 @@ it(
           ended++;
           expect(hasFailedSyncMarker(disk, dir)).toBe(true);
         }
-        // The process ends; the machine stays on.
+        // The process is killed, but the machine keeps its page cache.
         backend.abandon();
         clock.clear();
         disk.kill();

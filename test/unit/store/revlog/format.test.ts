@@ -1,4 +1,5 @@
-// Records as `format.ts` documents them, field by field, and what is no record. These bytes are in every store there is.
+// Tests the record layout that `format.ts` documents, and rejecting invalid records. Existing stores depend on these
+// bytes.
 import { describe, expect, it } from 'vitest';
 import { KeyValue } from '../../../../src/api/gen/mvccpb.ts';
 import { crc32c } from '../../../../src/base/crc32c.ts';
@@ -36,7 +37,7 @@ import {
 
 const large = 2 ** 40 + 5;
 
-/** Numbers and texts of a record's body, as a list of their kinds says; what is left comes last. */
+/** Decodes a record's body into the field types that `kinds` lists, followed by any remaining bytes. */
 function fieldsOf(record: Buffer, kinds: string): unknown[] {
   let at = 12;
   const out: unknown[] = kinds.split(' ').map((kind) => {
@@ -48,7 +49,7 @@ function fieldsOf(record: Buffer, kinds: string): unknown[] {
   return [...out, record.subarray(at).toString('hex')];
 }
 
-/** Writes a field and makes the checksum right again. */
+/** Returns a modified copy of a record, with its checksum recomputed. */
 function withField(record: Buffer, write: (b: Buffer) => void): Buffer {
   const b = Buffer.from(record);
   write(b);
@@ -294,7 +295,7 @@ describe('segment header and trailer', () => {
     const first = encodeSegmentHeader(header);
     const later = withField(first, (b) => b.writeUInt32LE(3, 20));
     expect(newerFormatVersion(later)).toBe(3);
-    // Its checksum may be another one by then.
+    // A newer format is recognised even if it uses a different checksum.
     expect(newerFormatVersion(Buffer.from(later).fill(1, 0, 4))).toBe(3);
     expect(newerFormatVersion(first)).toBeUndefined();
     const damaged = Buffer.from(first);

@@ -1,4 +1,4 @@
-// A model of the backend (plain maps) and random scripts that drive both.
+// A map-based model of the backend, and random operations to run on both the model and the real backend.
 import type { Clock } from '../../../../src/base/clock.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import type { Log } from '../../../../src/base/log.ts';
@@ -13,7 +13,7 @@ import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { type FakeClock } from '../../../support/fake-clock.ts';
 import type { LogBackendOptions } from '../../../../src/store/revlog/log-backend-options.ts';
 
-/** Turns the clock, with promises in between, until the promise is settled. */
+/** Advances the fake clock, running promise callbacks in between, until the promise settles. */
 export async function settle<T>(clock: FakeClock, promise: Promise<T>): Promise<T> {
   let state: 'open' | 'done' = 'open';
   const mark = promise.then(
@@ -29,7 +29,7 @@ export async function settle<T>(clock: FakeClock, promise: Promise<T>): Promise<
   return promise;
 }
 
-/** Turns the clock for so many turns, with promises in between. */
+/** Advances the fake clock by `n` steps, running promise callbacks in between. */
 export async function runTurns(clock: FakeClock, n: number): Promise<void> {
   for (let i = 0; i < n; i++) {
     if (!clock.step()) return;
@@ -37,7 +37,7 @@ export async function runTurns(clock: FakeClock, n: number): Promise<void> {
   }
 }
 
-/** `mvccpb.KeyValue` with what the log looks at: key (1), create (2), mod (3), version (4), value (5), lease (6). */
+/** Encodes an `mvccpb.KeyValue` with the fields key (1), create (2), mod (3), version (4), value (5) and lease (6). */
 export function kvBytes(key: Uint8Array, main: number, value: Uint8Array, lease: bigint): Uint8Array {
   const varint = (n: bigint): number[] => {
     const out: number[] = [];
@@ -75,7 +75,7 @@ const byBytes = (a: Uint8Array, b: Uint8Array): number => Buffer.compare(a, b);
 const hex = (b: Uint8Array): string => Buffer.from(b).toString('latin1');
 const bytes = (s: string): Uint8Array => Buffer.from(s, 'latin1');
 
-/** As vitest's `expect`, for the thousands of comparisons of one run: cheap when it holds. */
+/** A faster replacement for `expect(...).toBe`, for the thousands of comparisons in a run. */
 export function assertEqual(got: unknown, expected: unknown, what: string): void {
   if (got !== expected) throw new Error(`${what}: ${String(got)}, expected ${String(expected)}`);
 }
@@ -113,7 +113,7 @@ export class Model {
     this.index++;
   }
 
-  /** What a compaction at `rev` removes, in the order of revisions. */
+  /** Returns the rows that a compaction at `rev` removes, in revision order. */
   compaction(rev: number): { key: Uint8Array; main: number; sub: number }[] {
     const out: { key: Uint8Array; main: number; sub: number }[] = [];
     for (const [key, list] of this.keys) {
@@ -158,7 +158,7 @@ export interface ScriptOptions {
   readonly longKeys?: boolean;
 }
 
-/** Draws the next change. */
+/** Generates the next random operation. */
 export function randomOp(random: SeededRandom, model: Model, options: ScriptOptions): Op {
   const dice = random.u32() % 100;
   if (dice < 70) {
@@ -208,7 +208,7 @@ export function applyOp(backend: Backend, op: Op, index: number): void {
   backend.setConsistentIndex(index, 1);
 }
 
-/** Compares everything that the backend can tell with the model. */
+/** Compares the result of every backend query with the model. */
 export function compare(backend: Backend, model: Model, random: SeededRandom): void {
   const keys = model.sortedKeys();
   assertEqual(backend.consistentIndex, model.index, 'consistent index');
@@ -329,7 +329,7 @@ export function open(disk: Disk, clock: Clock, options?: Partial<LogBackendOptio
   });
 }
 
-/** The second thread that reads segments, in this one. It ends before it gives its answer number `end`. */
+/** An in-thread fake of the worker that scans segments. It exits before sending response number `end`. */
 export function segmentHelper(disk: Disk, end = Infinity): SegmentScanWorker {
   const reading = new SegmentScanner({ disk, dir: '/data/snap/db', batchBytes: 20_000 });
   const answers: ReturnType<SegmentScanWorker['take']>[] = [];
@@ -341,7 +341,7 @@ export function segmentHelper(disk: Disk, end = Infinity): SegmentScanWorker {
   };
 }
 
-/** All rows visible at a revision, as an answer has them; so many taken from the index at once. */
+/** Returns all rows visible at a revision, encoded as in a response. It reads `atOnce` index entries at a time. */
 export function gatherAll(
   backend: Backend,
   rev: number,

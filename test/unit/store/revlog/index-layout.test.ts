@@ -1,4 +1,4 @@
-// An index whose pages another version wrote is not read: its checksums fit, its meaning does not.
+// Tests that an index with an unknown page layout is not used, even though its checksums are valid.
 import { expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { loadCheckpoint } from '../../../../src/store/revlog/checkpoint/checkpoint.ts';

@@ -1,4 +1,5 @@
-// An index that is made anew from the log, where a row stays in a segment that is mostly alive while what superseded it went with a rewrite.
+// Tests rebuilding the index from the log, including when an old row is still in its segment but a rewrite has removed
+// the row that superseded it.
 import { expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
@@ -25,15 +26,15 @@ it('an index rebuild does not resurrect deleted keys whose tombstones were compa
     const tombstone = bytes === undefined;
     const kv = tombstone ? tombstoneBytes(key) : kvBytes(key, main, Buffer.alloc(bytes, main), lease);
     apply({ kind: 'write', main, rows: [{ key, tombstone, kv, lease }] });
-    // A segment ends with a commit only.
+    // Let the store commit, since segments rotate only at a commit.
     if (main % 20 === 0) await runTurns(clock, 20);
   };
-  // A segment that stays: nearly all of it lives for ever.
+  // This segment is never rewritten, since nearly all of its rows stay live.
   for (let i = 0; i < 60; i++) await write(Buffer.from(`stays/${i}`), 200);
   for (const key of victims) await write(key, 10, key === victims[1] ? 7n : 0n);
   await write(victims[2] as Uint8Array, 10, 8n);
   for (let i = 0; i < 60; i++) await write(Buffer.from(`stays/too/${i}`), 200);
-  // Segments that go: tombstones among versions of one key.
+  // These segments will be rewritten: they hold the tombstones, among superseded versions of one key.
   for (let i = 0; i < 200; i++) {
     await write(Buffer.from('busy'), 200);
     const victim = i % 20 === 10 ? victims[(i - 10) / 20] : undefined;

@@ -1,4 +1,4 @@
-// The index knows how often a key was written and when it was created: a put reads nothing of the log, and the rows are as if it had.
+// Tests that the index stores each key's version number and create revision, so that a put need not read the log.
 import { describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { silentLog } from '../../../../src/base/log.ts';
@@ -13,7 +13,7 @@ import { FakeClock } from '../../../support/fake-clock.ts';
 import { open, settle, runTurns } from './harness.ts';
 
 const dir = '/data/snap/db';
-/** Next to nothing stays in memory, so that a row that is looked at is read from its file. */
+/** The cache is tiny, so that any access to a row causes a file read. */
 const cold: Partial<BackendOptions> = { segmentBytes: 60_000, cacheBytes: 64 * 1024, checkpointBytes: 100_000 };
 
 function newDisk(clock: FakeClock): FaultyDisk {
@@ -24,7 +24,9 @@ function newDisk(clock: FakeClock): FaultyDisk {
 
 const keyOf = (n: number): Buffer => Buffer.from(n % 11 === 0 ? `long/${'x'.repeat(500)}${n}` : `key/${n}`);
 
-/** A store whose keys are written, deleted and compacted at random, beside what each of them must say. */
+/**
+ * Makes random puts, deletes and compactions on a store, and tracks each key's expected version and create revision.
+ */
 class Writer {
   readonly counts = new Map<number, { version: number; createRevision: number }>();
   readonly clock: FakeClock;

@@ -1,5 +1,5 @@
-// The process is killed at every operation of the disk, started again, and later the machine loses its power. What the second process read as its
-// state may have been in the system's memory alone: it must have made that durable, because it tells the write-ahead log how far it may be cut.
+// Tests a process kill at each disk operation, followed by a restart and a power loss. The restarted store may read its
+// state from the page cache. It must make that state durable, since the WAL is truncated accordingly.
 // @module-tag windows-disk
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../../support/seeded-random.ts';
@@ -19,7 +19,7 @@ function script(length: number): Op[] {
   });
 }
 
-/** @returns whether the script came to its end before operation `killAt`. */
+/** Runs the operations with a kill at disk operation `killAt`. Returns whether they finished before the kill. */
 async function run(ops: readonly Op[], killAt: number): Promise<boolean> {
   const clock = new FakeClock();
   const disk = new SimDisk({ clock, random: new SeededRandom(killAt), faults: { crashKeeps: 'nothing' } });

@@ -1,4 +1,5 @@
-// Segments of several megabytes: the bits of their dead rows take more than one page, their rows more than one block, and both are kept over rewrites and starts.
+// Tests multi-megabyte segments across rewrites and restarts. Their dead-row bitmaps span several pages, and their rows
+// several blocks.
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
@@ -8,11 +9,11 @@ import { FakeClock } from '../../../support/fake-clock.ts';
 import { compare, applyOp, kvBytes, Model, type Op, open, settle, runTurns } from './harness.ts';
 import { LogFixture, type Row } from './log-fixture.ts';
 
-/** Bytes of a file whose dead rows are marked in one page: a bit for each 32. */
+/** The size of the file region that one bitmap page covers, at one bit per 32 bytes. */
 const stretchBytes = 32 * bitsPerBitmapPage;
 
 describe('dead rows in a large segment', () => {
-  /** Some rows in each of four stretches; the first of each lies right at its beginning. */
+  /** Writes a few rows into each of four bitmap regions, the first exactly at the region's start. */
   function made(): { log: LogFixture; file: LogSegmentFile; stretches: Row[][] } {
     const log = new LogFixture();
     const file = log.store.tail;
@@ -56,7 +57,8 @@ describe('dead rows in a large segment', () => {
     const { log, file, stretches } = made();
     const marked: Row[] = [];
     const views: { readonly view: ReturnType<typeof log.store.snapshot>; readonly dead: Row[] }[] = [];
-    // From the last stretch to the first, and the next rows of each, so that pages come and change under every reader.
+    // Mark rows as dead from the last region to the first, so that bitmap pages are added and changed while readers are
+    // open.
     for (const n of [0, 2, 1, 3])
       for (const stretch of stretches.toReversed()) {
         views.push({ view: log.store.snapshot(0), dead: [...marked] });
@@ -67,7 +69,7 @@ describe('dead rows in a large segment', () => {
     const inOrder = (rows: readonly Row[]): Row[] => log.rows.filter((row) => rows.includes(row));
     for (const { view, dead } of views)
       expect(deadOf(log, (f, offset) => view.isDead(f, offset))).toEqual(inOrder(dead));
-    // Also when the originals go.
+    // The readers keep their view even after the file's own bitmaps are freed.
     log.store.freeBits(file);
     for (const { view, dead } of views) {
       expect(deadOf(log, (f, offset) => view.isDead(f, offset))).toEqual(inOrder(dead));
@@ -92,7 +94,7 @@ it('a store with large segments keeps its content across rewrites and restarts',
     for (let i = 0; i < count; i++) {
       const key = Buffer.from(`k${random.u32() % 300}`);
       const main = model.main + 1;
-      // Some rows are larger than what is read and copied at once.
+      // Some rows are larger than the block size for reading and copying.
       const value = Buffer.alloc(i % 300 === 299 ? 300_000 : random.u32() % 6000, i);
       apply({ kind: 'write', main, rows: [{ key, tombstone: false, kv: kvBytes(key, main, value, 0n), lease: 0n }] });
       if (i % 50 === 49) await runTurns(clock, 30);
@@ -105,7 +107,7 @@ it('a store with large segments keeps its content across rewrites and restarts',
   compact();
   let over = false;
   const defragmented = backend.defragment().then(() => (over = true));
-  // Hundreds of rows die meanwhile.
+  // Compact hundreds of rows while the defragmentation runs.
   for (let i = 0; i < 10 && !over; i++) {
     await write(100);
     compact();

@@ -1,4 +1,5 @@
-// A store that is given up removes nothing: by the time the disk gets to it, its directory may be another store's. Nobody waits for it for ever.
+// Tests that an abandoned store deletes no files, since another store may own the directory by then, and leaves no
+// caller waiting.
 import { afterEach, expect, it } from 'vitest';
 import type { DiskOp, DiskThread } from '../../../../src/base/disk.ts';
 import { setFailpoints } from '../../../../src/base/failpoint.ts';
@@ -13,7 +14,7 @@ const dir = '/data/snap/db';
 
 afterEach(() => setFailpoints(undefined));
 
-/** Counts what threads are told to remove. */
+/** A disk that records the files that its threads are asked to delete. */
 class WatchedDisk extends MemoryDisk {
   readonly removed: string[] = [];
 
@@ -154,7 +155,7 @@ it(
     for (let seed = 1; seed <= 40; seed++) {
       const random = new SeededRandom(seed);
       const clock = new FakeClock();
-      // Its threads and files refuse work once they are closed, as real ones do.
+      // Like real ones, this disk's threads and files reject operations once they are closed.
       const disk = new MemoryDisk(clock);
       disk.mkdir('/data/snap', 0o700);
       const small = { cacheBytes: 64 * 4096, verify: false, segmentBytes: 8192, checkpointBytes: 4096, batchOps: 20 };

@@ -1,4 +1,4 @@
-// A disk that is slower than its writers: what waits for it in memory is bounded, because apply can wait.
+// Tests that LogBackend bounds its pending writes on a slow disk by making the applier wait.
 import { expect, it } from 'vitest';
 import { setFailpoints } from '../../../../src/base/failpoint.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';

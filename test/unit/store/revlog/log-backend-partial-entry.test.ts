@@ -1,4 +1,4 @@
-// An entry whose rows come in several turns: commits, views and a crash know it whole or not at all.
+// Tests that a raft entry that is applied over several turns is atomic for commits, views and crashes.
 import { expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
@@ -10,7 +10,7 @@ function put(backend: LogBackend, name: string, main: number, sub = 0): void {
   backend.append({ main, sub, tombstone: false, key, kv: kvBytes(key, main, Buffer.from('v'), 0n), lease: 0n });
 }
 
-/** Revisions of a view's rows. */
+/** Returns the revisions of the rows in a new view of the backend. */
 function rows(backend: LogBackend): string[] {
   const view = backend.view();
   const scan = view.rows();
@@ -58,7 +58,7 @@ it('LogBackend defers a commit until a partially applied raft entry is complete'
   const again = open(disk, clock);
   expect(again.consistentIndex).toBe(6);
   expect(rows(again)).toEqual(['2.0', '3.0', '3.1', '3.2']);
-  // The first entry after a start may be such a one.
+  // The first entry after a restart is also invisible while it is partially applied.
   put(again, 'e', 4);
   again.openEntry();
   expect(rows(again)).toHaveLength(4);
@@ -68,7 +68,7 @@ it('LogBackend defers a commit until a partially applied raft entry is complete'
 it('LogBackend discards a partially applied raft entry when it is closed', async () => {
   const { clock, disk, backend } = started();
   await settle(clock, new Promise<void>((resolve) => backend.commit(resolve)));
-  // More than is written ahead of a commit.
+  // Add so many rows that some are written to disk before the commit.
   for (let sub = 0; sub < 20_000; sub++) put(backend, `key ${sub}`, 3, sub);
   backend.openEntry();
   await settle(clock, backend.close());

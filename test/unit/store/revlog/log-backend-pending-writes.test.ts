@@ -1,11 +1,11 @@
-// What was handed to the disk is read from memory until it is there: a slow disk must not look like a damaged one.
+// Tests that rows are read from memory until their write completes, so that a slow disk does not look corrupt.
 import { expect, it } from 'vitest';
 import type { DiskThread } from '../../../../src/base/disk.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { kvBytes, open, settle, runTurns } from './harness.ts';
 
-/** Its threads run a job only when they are let. */
+/** A disk whose thread jobs can be held until the test releases them. */
 class SlowDisk extends MemoryDisk {
   held: (() => void)[] | undefined;
 
@@ -33,7 +33,7 @@ it('LogBackend reads rows that still wait for a slow disk, even beyond its cache
   const clock = new FakeClock();
   const disk = new SlowDisk(clock);
   disk.mkdir('/data/snap', 0o700);
-  // An eighth of the cache is what stays in memory of rows that were written.
+  // Recently written rows normally get an eighth of the cache.
   const backend = open(disk, clock, { segmentBytes: 1 << 28, cacheBytes: 8 << 20, checkpointBytes: 1 << 28 });
   await settle(clock, new Promise<void>((resolve) => backend.commit(resolve)));
   const key = Buffer.from('a');

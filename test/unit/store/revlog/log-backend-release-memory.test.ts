@@ -1,4 +1,4 @@
-// A store that nobody asks for anything gives up memory, and answers as before.
+// Tests that an idle store can release its caches and still return the same data.
 import { expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
@@ -43,7 +43,7 @@ it('LogBackend.releaseMemory writes the index and evicts cached pages and rows',
   expect([backend.stats.indexFrames, disk.stat('/data/snap/db/index.ckpt') !== undefined]).toEqual([0, true]);
   expect(released).toBeGreaterThan(before * 4096);
   expectRows(backend);
-  // There is nothing left to be written.
+  // The second call has no index pages to write, and releases only what was read since.
   const read = Math.ceil(backend.stats.indexFrames / 256) * 2 ** 20;
   expect(await settle(clock, backend.releaseMemory())).toBe(read);
   await settle(clock, backend.close());

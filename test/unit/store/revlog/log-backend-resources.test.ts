@@ -1,4 +1,5 @@
-// A store gives back what it took: files, disk threads and timers, however its life ends; and it says truly what it takes.
+// Tests that LogBackend releases its files, disk threads and timers however it is shut down, and reports its resource
+// use correctly.
 import { describe, expect, it } from 'vitest';
 import type { DiskFile, DiskThread, FileOpenOptions } from '../../../../src/base/disk.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
@@ -8,7 +9,7 @@ import { kvBytes, open, settle, runTurns } from './harness.ts';
 
 const dir = '/data/snap/db';
 
-/** Knows which files and threads are open. */
+/** A disk that tracks open files and threads. */
 class WatchedDisk extends FaultyDisk {
   readonly held: string[] = [];
 
@@ -37,7 +38,7 @@ function makeDisk(clock: FakeClock): WatchedDisk {
   return disk;
 }
 
-/** Writes over a few keys again and again, so that most rows die, and lets the store work. */
+/** Repeatedly overwrites a few keys, so that most rows become dead, and lets background work run. */
 async function write(backend: LogBackend, clock: FakeClock, from: number, to: number): Promise<void> {
   for (let main = from; main < to; main++) {
     const key = Buffer.from(`key${main % 5}`);
@@ -122,7 +123,7 @@ describe('LogBackend cleanup', () => {
     await write(backend, clock, 2, 500);
     expect(disk.held.length).toBeGreaterThan(2);
     await end(backend, clock, disk);
-    // What was on its way ends, and plans nothing new.
+    // Pending work must finish without scheduling more.
     for (let i = 0; i < 1000 && clock.step(); i++) for (let k = 0; k < 4; k++) await Promise.resolve();
     expect(clock.step()).toBe(false);
     expect(disk.held).toEqual([]);
@@ -168,7 +169,7 @@ it('LogBackend reports its disk usage and the number of open reads', async () =>
   await runTurns(clock, 50);
   const onDisk = disk.list(dir).reduce((sum, name) => sum + (disk.stat(`${dir}/${name}`)?.bytes ?? 0), 0);
   const checkpoint = disk.stat(`${dir}/index.ckpt`)?.bytes ?? 0;
-  // Pages of the index that are free lie in the file still.
+  // The tolerance allows for free pages that are still in the index file.
   expect(Math.abs(backend.diskBytes + checkpoint - onDisk)).toBeLessThan(40 * 4096);
   expect(backend.diskBytes).toBeGreaterThan(900 * 300);
   const [view, scan] = [backend.view(), backend.scan(0, Infinity)];

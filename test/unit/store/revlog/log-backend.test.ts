@@ -1,4 +1,5 @@
-// Behaviour of the backend that random scripts do not show: entry boundaries, errors of the disk, builds, sizes, readers that stay.
+// Tests LogBackend cases that the random tests do not cover: entry boundaries, disk errors, bulk builds, sizes and
+// long-lived readers.
 import { describe, expect, it, vi } from 'vitest';
 import { RangeResponse } from '../../../../src/api/gen/etcdserverpb.ts';
 import { DiskError } from '../../../../src/base/disk.ts';
@@ -67,13 +68,13 @@ describe('LogBackend metadata buckets', () => {
     let steps = 0;
     while (clock.step()) {
       for (let k = 0; k < 8; k++) await Promise.resolve();
-      // It comes to an end.
+      // The background work must terminate.
       expect(++steps).toBeLessThan(2_000);
     }
     const written = segments().reduce((n, name) => n + (disk.stat(`/data/snap/db/${name}`)?.bytes ?? 0), 0);
     expect(written).toBeLessThan(8 * 250 * 900);
     backend.abandon();
-    // All from the log.
+    // Delete the index, so that everything is recovered from the log.
     for (const name of disk.list('/data/snap/db')) if (!name.endsWith('.seg')) disk.unlink(`/data/snap/db/${name}`);
     const again = open(disk, clock, { segmentBytes: 4096 });
     expect(again.consistentIndex).toBe(250);
@@ -313,7 +314,7 @@ describe('LogBackend reads', () => {
     expect(rows).toBe(198);
     scan.close();
     const forgotten = view.rows();
-    // Readers are looked at with each commit: at the first one it had just been read from.
+    // Idle readers are checked at each commit. The first check still sees recent activity, so expiry takes two.
     for (const main of [200, 201]) {
       expect(backend.stats.heldBytes).toBeGreaterThan(0);
       clock.now += 2 * 60 * 60 * 1000;

@@ -1,4 +1,4 @@
-// When rows go to the disk, in which jobs, and when a segment is left for the next.
+// Tests when rows are written to disk, in which disk jobs, and when segments rotate.
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { DiskOp, DiskThread } from '../../../../src/base/disk.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
@@ -9,7 +9,7 @@ import { kvBytes, open, settle } from './harness.ts';
 const dir = '/data/snap/db';
 const megabyte = 1 << 20;
 
-/** Keeps the jobs of the store's own thread back until they are let go. */
+/** A disk that can hold the jobs of the store's thread until the test releases them. */
 class HeldDisk extends MemoryDisk {
   readonly jobs: string[] = [];
   held: (() => void)[] | undefined;
@@ -46,7 +46,7 @@ let disk: HeldDisk;
 let backend: LogBackend;
 let main: number;
 
-/** What happens without time passing. */
+/** Runs all work that is due without advancing the time. */
 async function now(): Promise<void> {
   for (let i = 0; i < 50 && clock.step(0); i++) for (let k = 0; k < 8; k++) await Promise.resolve();
 }
@@ -100,7 +100,7 @@ describe('a revision log commit', () => {
     expect(disk.jobs).toEqual([]);
     entry(megabyte / 2);
     expect(disk.jobs).toEqual(['write 0.5,write 0.5']);
-    // In the middle of an entry too.
+    // Large records are also written ahead in the middle of a raft entry.
     append(1.5 * megabyte);
     backend.openEntry();
     expect(disk.jobs.slice(1)).toEqual(['write 1.5']);
@@ -146,7 +146,7 @@ describe('a revision log segment', () => {
       await committed();
       sizes.push(segments().length);
     }
-    // Four rows fill one; what images and commits take beside them is little.
+    // Four rows fill a segment. Bucket images and commit records take little space.
     expect(sizes).toEqual([1, 1, 1, 2, 2, 2, 2, 3, 3, 3, 3, 4]);
     expect(backend.stats.segments).toBe(4);
     await settle(clock, backend.close());

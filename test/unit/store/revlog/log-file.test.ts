@@ -1,4 +1,4 @@
-// A segment file: the directory of its rows, its footer, and what is read where the disk or the bytes are bad.
+// Tests a segment file's row directory and footer, and reading it despite disk errors or corruption.
 import { describe, expect, it } from 'vitest';
 import { DiskError } from '../../../../src/base/disk.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
@@ -23,7 +23,7 @@ const header: SegmentHeader = {
 };
 const makeDisk = (): FaultyDisk => new FaultyDisk({ defer: (fn) => fn() });
 
-/** Writes rows with values of these sizes, of revisions 2.0, 2.1, 3.0, 3.1, … */
+/** Writes rows with the given value sizes at revisions 2.0, 2.1, 3.0, 3.1, and so on. */
 function writeRows(file: LogSegmentFile, sizes: readonly number[]): { main: number; sub: number; offset: number }[] {
   return sizes.map((bytes, i) => {
     const [main, sub, offset] = [2 + (i >> 1), i & 1, file.end];
@@ -94,7 +94,7 @@ describe('RowDirectory', () => {
       96 + 4100,
       96 + 8200,
     ]);
-    // No place behind the end of what was asked for.
+    // The result never exceeds the given end offset.
     expect(directory.offsetAfter(96, 1000)).toBe(1000);
   });
 });
@@ -134,7 +134,7 @@ describe('a sealed LogSegmentFile', () => {
     expect(file.hasDirectory).toBe(true);
     file.dropDirectory();
     expect(file.hasDirectory).toBe(false);
-    // One that is written to has its directory nowhere else.
+    // A segment that is still being written keeps its row directory, since there is no copy on disk.
     made.dropDirectory();
     expect(made.hasDirectory).toBe(true);
   });
@@ -207,7 +207,7 @@ describe('LogSegmentFile.read', () => {
     file.file.write(Buffer.alloc(9000), 0);
     disk.fault = (op) => (op === 'read' ? 'EACCES' : undefined);
     expect(() => file.read(Buffer.alloc(10), 0)).toThrow(DiskError);
-    // Also when it comes behind a first one.
+    // Other errors are also rethrown if they occur during the retry after an EIO.
     disk.fault = (op, _path, from, to) => (op !== 'read' ? undefined : to - from > 4096 ? 'EIO' : 'EACCES');
     expect(() => file.read(Buffer.alloc(9000), 0)).toThrow('EACCES');
   });
@@ -241,7 +241,7 @@ describe('walkSegmentRecords', () => {
     const { file, rows } = make();
     const bad = rows[4]!.offset;
     file.file.write(Buffer.of(1), bad + 100);
-    // A checksum is looked at when asked for; a length and a type always.
+    // Checksums are verified only on request. Lengths and types are always checked.
     expect(offsetsOf(file, 0, file.end, false)).toHaveLength(sizes.length);
     expect(() => offsetsOf(file, 0, file.end)).toThrow(withReason('recordChecksumMismatch', `offset ${bad}:`));
     const seen: number[] = [];

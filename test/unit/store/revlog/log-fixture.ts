@@ -25,7 +25,7 @@ export const headerOf = (first: number, last = first, generation = 0): LogSegmen
   deadAsOf: logStartPosition,
 });
 
-/** A log with its own writer: rows are in memory until `write`, and in a finished file behind `roll`. */
+/** A revision log with a manual writer. Rows stay in memory until `write`, and `roll` seals the segment. */
 export class LogFixture {
   readonly disk = new MemoryDisk({ defer: (fn) => fn() });
   readonly readers = new SegmentReaderPool(this.disk);
@@ -79,7 +79,7 @@ export class LogFixture {
   }
 }
 
-/** Three segments of some 800 KB and a last one that is not written yet. */
+/** Creates a log with three segments of about 800 KB, and a fourth that is still in memory. */
 export function makeLog(keepBytes: number): LogFixture {
   const made = new LogFixture();
   const random = new SeededRandom(3);

@@ -1,4 +1,4 @@
-// A store that grows keeps the directories of a limited number of segments in memory.
+// Tests that a growing store caches the row directories of only a limited number of segments.
 import { afterEach, expect, it, vi } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';

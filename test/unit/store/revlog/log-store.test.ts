@@ -1,4 +1,4 @@
-// Rows in files and in memory: each is found wherever it lies, and the dead ones are known as of every moment.
+// Tests that LogStore finds rows in files and in memory, and that its snapshots see a fixed set of dead rows.
 import { beforeAll, describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
@@ -24,7 +24,7 @@ describe.each([0, 600_000, Infinity])('SegmentStore with %d bytes cached', (keep
     const kept: [Row, Uint8Array][] = [];
     for (const list of [rows, [...rows].reverse(), rows.filter((_, i) => i % 2 === 0), mixed])
       for (const r of list) kept.push([r, made.read(r)]);
-    // What was read stays as it is.
+    // Later reads must not have overwritten the buffers of earlier ones.
     for (const [r, kv] of kept) if (Buffer.compare(kv, r.kv) !== 0) throw new Error(`row ${r.main}.${r.sub}`);
   });
 
@@ -80,7 +80,7 @@ describe.each([0, 600_000, Infinity])('SegmentStore with %d bytes cached', (keep
     if (first === undefined) throw new Error('there is a file');
     for (const isWrong of [false, true]) {
       for (const file of store.files) file.dropDirectory();
-      // Offsets in the directory, which is at the end of the file.
+      // In the second round, corrupt the offsets in the row directory at the end of the file.
       const file = disk.open(first.path, { write: true });
       const former = Buffer.alloc(4000);
       file.read(former, first.end + 16);
@@ -171,7 +171,7 @@ describe('SegmentStore with a corrupt row', () => {
     if (how !== 'alone') read(before);
     expect(() => read(bad)).toThrow(expect.objectContaining(what));
     read(after);
-    // Asked for by another revision than it has.
+    // Reading an intact row under the wrong revision also fails.
     expect(() => made.read({ ...after, main: after.main + 1 })).toThrow(withReason('rowChecksumMismatch'));
   });
 });
@@ -224,7 +224,7 @@ describe('SegmentStore snapshots', () => {
     expect(store.retiredBytes).toBe(old[0].end + old[1].end);
     one.release();
     expect(gone).toEqual([]);
-    // The bits of the old files are free; who reads them has a copy.
+    // The old files' dead-row bitmaps are freed, but the remaining reader has its own copy.
     expect(old.map((f) => f.bitmaps)).toEqual([[], []]);
     const r = made.rows[0] as Row;
     expect(two.isDead(old[0], r.offset)).toBe(true);
@@ -232,7 +232,7 @@ describe('SegmentStore snapshots', () => {
     two.release();
     expect(gone).toEqual(old);
     expect(store.retiredBytes).toBe(0);
-    // Without readers it goes at once.
+    // Without readers, a replaced segment is deleted immediately.
     store.replace([store.files[1] as LogSegmentFile], LogSegmentFile.create(made.disk, '', headerOf(3, 3, 1)));
     expect(gone).toHaveLength(3);
   });

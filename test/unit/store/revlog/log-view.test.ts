@@ -1,4 +1,4 @@
-// Small buckets as of one moment, while entries come, change and go.
+// Tests that a view shows the metadata buckets as of its creation, while entries are added, changed and deleted.
 import { describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { type BucketName } from '../../../../src/store/backend.ts';
@@ -21,7 +21,7 @@ const confState = {
 };
 type Entry = [Uint8Array, Uint8Array];
 
-/** A backend that has nothing but small buckets, of which it gives two entries at a time. */
+/** A fake backend with only metadata buckets, which returns their entries two at a time. */
 class Buckets implements BucketEntrySource {
   consistentIndex = 7;
   consistentTerm = 2;

@@ -1,4 +1,5 @@
-// Stores whose index holds a long key with each of its versions are opened as they are and go on being written; from then on versions share it.
+// Tests that older indexes, which store a long key once per version, still open and accept writes. New versions share
+// one copy of the key.
 import { describe, expect, it } from 'vitest';
 import type { Log } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
@@ -33,7 +34,7 @@ function mark(disk: MemoryDisk): string {
   return bytes.latin1Slice();
 }
 
-/** What the rows of the log say: the index has to agree. */
+/** Builds the expected model from the log's rows, to compare the index with. */
 function modelOf(backend: LogBackend): Model {
   const model = new Model();
   const scan = backend.scan(0, Infinity);
@@ -50,7 +51,7 @@ function modelOf(backend: LogBackend): Model {
   return model;
 }
 
-/** Fails when an index is built again. */
+/** A logger that fails the test if the index is rebuilt. */
 const log: Log = {
   ...silentLog,
   warn: (message) => {

@@ -1,4 +1,5 @@
-// Raft's configuration as etcd writes it into its store: ids are numbers of 64 bits, and empty lists are left out.
+// Tests that raft metadata is encoded as in etcd's store. In a ConfState, IDs are 64-bit numbers and empty lists are
+// omitted.
 import { expect, it } from 'vitest';
 import type { ConfState } from '../../../../src/raft/types.ts';
 import {

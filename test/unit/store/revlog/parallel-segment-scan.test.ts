@@ -1,4 +1,4 @@
-// Other threads read parts of the log when the index is built anew. The index is the same without them, and when they end too early.
+// Tests rebuilding the index with worker threads. The result must be the same without workers, or if they exit early.
 import { expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
@@ -21,7 +21,7 @@ import type { Op } from './harness.ts';
 
 const dir = '/data/snap/db';
 
-/** A log of more than ten segments, with versions, tombstones, leases, entries of small buckets and dead rows. */
+/** Creates a log of over ten segments, with versions, tombstones, leases, metadata entries and dead rows. */
 async function makeLog(): Promise<{ clock: FakeClock; disk: MemoryDisk; model: Model }> {
   const clock = new FakeClock();
   const disk = new MemoryDisk(clock);
@@ -63,7 +63,7 @@ it.each([
   disk.unlink(`${dir}/index.ckpt`);
   const warnings: string[] = [];
   const log: Log = { ...silentLog, warn: (message) => void warnings.push(message) };
-  // Every other finished segment is an answer, and then come the sorted files.
+  // The worker sends one response for every second sealed segment, followed by its sorted files.
   const answers = end === -1 ? Math.floor((segments - 1) / 2) : end;
   const helper = answers === undefined ? {} : { startSegmentHelper: () => segmentHelper(disk, answers) };
   const backend = openBackend({ ...smallOptions, disk, dir, clock, log, verify: true, ...helper });

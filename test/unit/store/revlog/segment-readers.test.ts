@@ -1,10 +1,11 @@
-// Finished segments share a few descriptors: those that are read stay open, and a process that has no more is no reason to fail.
+// Tests the pool of file descriptors for sealed segments: frequently read files stay open, and running out of
+// descriptors is not an error.
 import { expect, it } from 'vitest';
 import { DiskError } from '../../../../src/base/disk.ts';
 import { SegmentReaderPool } from '../../../../src/store/revlog/segment-readers.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
 
-/** Files 0 … 9, each of which holds its number, and the names of those that are open. */
+/** Creates files 0 to 9, each containing its number, on a disk that tracks which files are open. */
 function makeDisk(): { disk: FaultyDisk; open: string[]; opened: string[] } {
   const disk = new FaultyDisk({ defer: (fn) => fn() });
   for (let i = 0; i < 10; i++) disk.open(`/${i}`, { write: true, create: true }).write(Buffer.of(i), 0);
@@ -40,7 +41,7 @@ it('SegmentReaderPool limits open files and keeps frequently read ones open', ()
     read(0);
     read(i);
   }
-  // One that is read between all others was opened once, or a second time when the hand came by.
+  // File 0 is read between all the others, so the pool rarely evicts and reopens it.
   expect(opened.filter((path) => path === '/0').length).toBeLessThanOrEqual(3);
   for (const f of files) f.close();
   expect(open).toEqual([]);

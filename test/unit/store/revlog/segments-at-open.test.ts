@@ -1,4 +1,4 @@
-// Which segment files count at a start, and what becomes of one whose end cannot be read.
+// Tests which segment files a store uses when it opens, and how it handles a segment with a corrupt end.
 import { beforeEach, describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { silentLog, type Log } from '../../../../src/base/log.ts';
@@ -123,7 +123,7 @@ describe('segment selection on open', () => {
     expect(names.some((name) => (parseSegmentName(name)?.generation ?? 0) > 0)).toBe(true);
     const expected = reopened() as { rows: string[] };
     expect(expected.rows).toEqual(before.rows.slice(58));
-    // As a crash before their removal leaves them.
+    // Put the replaced segments back, as if the store had crashed before deleting them.
     const replaced = [...old.keys()].filter((name) => !names.includes(name));
     expect(replaced.length).toBeGreaterThan(0);
     for (const name of [...replaced, 'begun.seg.tmp']) {

@@ -1,4 +1,4 @@
-// The files of a store as of one commit: a copy of them, made while the store goes on, opens as the store of that moment.
+// Tests that a copy of a running store's files opens as the store at a single commit.
 import { describe, expect, it } from 'vitest';
 import type { Disk } from '../../../../src/base/disk.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
@@ -16,7 +16,7 @@ function readAll(opened: OpenedStoreFile): Uint8Array {
   return content;
 }
 
-/** Copies one more file. @returns false when all are there */
+/** Copies the next file. Returns false if all files are already copied. */
 function copyNext(disk: Disk, files: StoreFiles, dir: string): boolean {
   const next = files.files.find((f) => disk.stat(`${dir}/${f.name}`) === undefined);
   if (next === undefined) return false;
@@ -69,7 +69,7 @@ async function run(seed: number): Promise<void> {
   expect(compared).toBeGreaterThan(3);
   compare(backend, model, random);
   await settle(clock, backend.close());
-  // Nothing was kept for the copies.
+  // No segment that was pinned for a copy is left behind.
   const again = open(disk, clock);
   expect(disk.list('/data/snap/db').filter((name) => name.endsWith('.seg'))).toHaveLength(again.stats.segments);
   again.abandon();
@@ -113,7 +113,7 @@ it('LogBackend.files rejects on a closed store even when an index checkpoint is 
 });
 
 describe('LogBackend.files on Windows', () => {
-  /** A store with a checkpoint of its index. `list` makes another one. */
+  /** Creates a store with an index checkpoint. The returned `list` function triggers another checkpoint. */
   async function setUp() {
     const clock = new FakeClock();
     const disk = new MemoryDisk(clock);

@@ -1,4 +1,5 @@
-// A table that is made anew while it grows: what is known stays, what another member knows comes in, what is gone from the store goes.
+// Tests rebuilding the revision times table during writes: known times are kept, gaps are filled from a peer, and
+// compacted revisions are dropped.
 import { expect, it } from 'vitest';
 import { fillUnknownTimes, trimCompactedTimes } from '../../../../src/store/times/rebuild.ts';
 import { decodeRevisionTimes, encodeRevisionTimes } from '../../../../src/store/times/times-file.ts';
@@ -10,7 +11,7 @@ interface Steps {
   next(): IteratorResult<void, RevisionTimesTable>;
 }
 
-/** Runs the steps, and writes a revision now and then. */
+/** Runs a rebuild to completion, calling `meanwhile` between its steps. */
 function finished(steps: Steps, meanwhile: () => void): RevisionTimesTable {
   for (;;) {
     const step = steps.next();
@@ -43,7 +44,7 @@ it.each([1, 2, 3, 4])("fillUnknownTimes fills gaps from another member's table (
   const otherKnows = table.last - 200;
   for (let revision = 1; revision <= otherKnows; revision++)
     other.add(revision, truth(revision).time, truth(revision).user);
-  // As it comes from there: from some revision on.
+  // Encode and decode the peer's table as a transfer would, starting at the first unknown revision.
   const from = isKnown.indexOf(false);
   const received = new RevisionTimesTable();
   const reading = decodeRevisionTimes(Buffer.concat([...encodeRevisionTimes(other, from)]), received);

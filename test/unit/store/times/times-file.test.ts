@@ -47,7 +47,7 @@ class Place {
   }
 }
 
-/** What a table says of each revision. */
+/** Returns the table's entry for each revision, as JSON. */
 const told = (table: RevisionTimesTable): string[] =>
   Array.from({ length: table.last + 1 }, (_, revision) => JSON.stringify(table.find(revision)));
 
@@ -91,7 +91,7 @@ it('RevisionTimesFile returns only the times that precede a corruption', () => {
     check(bytes.subarray(0, at));
     const flipped = Buffer.from(bytes);
     flipped[at] = (flipped[at] as number) ^ 0x10;
-    // A later version is another test.
+    // Skip byte 12, the format version, which has its own test.
     if (at !== 12) check(flipped);
   }
   expect(new Set(place.warnings)).toEqual(new Set(['revisionTimesCorrupt']));
@@ -122,7 +122,7 @@ it('RevisionTimesFile warns instead of throwing when the file is unreadable or m
   const table = new RevisionTimesTable();
   table.add(5, 100, 'a');
   place.save(place.open(), table);
-  // A sound frame with half a number.
+  // Build a valid frame that contains a truncated varint.
   const content = Buffer.from([0x85]);
   const head = Buffer.alloc(6);
   head.writeUInt16LE(0x8001, 0);
@@ -152,7 +152,6 @@ it('RevisionTimesFile keeps saved times on a full disk and retries after a minut
   place.disk.fault = () => undefined;
   place.save(file, table);
   expect(place.open().read().last).toBe(5);
-  // The next attempt comes after a minute.
   place.clock.after(60_000, () => undefined);
   place.clock.fire();
   place.save(file, table);

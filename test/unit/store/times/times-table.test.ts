@@ -7,7 +7,7 @@ type Known = Pick<RevisionTimeRun, 'time' | 'user'>;
 
 const users = ['', 'root', 'ann', 'Jörg', undefined, 'x'.repeat(200)];
 
-/** The same in an array, by revision. */
+/** Creates a random table, and a model with the same content in an array indexed by revision. */
 function filled(seed: number): { readonly table: RevisionTimesTable; readonly model: (Known | undefined)[] } {
   const next = random(seed);
   const pick = (below: number): number => Math.floor(next() * below);

@@ -1,4 +1,4 @@
-// The client's side of a connection against frames made by hand, on a socket that exists in memory only.
+// Tests the HTTP/2 client connection with hand-built frames on an in-memory socket.
 import { beforeEach, describe, expect, it } from 'vitest';
 import {
   Http2ClientConnection,
@@ -43,7 +43,7 @@ beforeEach(() => {
   });
 });
 
-/** Frames of this turn. */
+/** Returns the frames that the client has written since the last call. */
 async function sent(): Promise<Frame[]> {
   await Promise.resolve();
   return socket.take();
@@ -56,7 +56,7 @@ const setting = (...values: readonly (readonly [number, number])[]): Buffer =>
     Buffer.concat(values.map(([id, value]) => Buffer.concat([Buffer.of(0, id), u32(value)]))),
   );
 const receive = (...frames: Buffer[]): void => void socket.emit('data', Buffer.concat(frames));
-/** Behind the server's settings, with nothing left to look at. */
+/** Completes the handshake with the given server settings, and discards the frames sent so far. */
 async function ready(...values: readonly (readonly [number, number])[]): Promise<void> {
   receive(setting(...values));
   await sent();
@@ -167,7 +167,7 @@ describe('Http2ClientConnection request', () => {
     b.stream.write(Buffer.from('b'));
     b.stream.end();
     expect([short(await sent()).length, b.stream.id]).toEqual([1, 0]);
-    // One that is given up meanwhile is never sent.
+    // A request that is cancelled while queued is never sent.
     c.stream.reset(Http2ErrorCode.cancel);
     expect(await sent()).toEqual([]);
     receive(ok(1, Http2Flag.endHeaders | Http2Flag.endStream));
@@ -198,7 +198,7 @@ describe('Http2ClientConnection request', () => {
     expect(await bodies()).toEqual(['4/0']);
     receive(setting([Http2Setting.initialWindowSize, 13]));
     expect(await bodies()).toEqual(['3/0']);
-    // A smaller window counts for what was sent already.
+    // Lowering the initial window size also applies to data already sent, and cancels out this update.
     receive(setting([Http2Setting.initialWindowSize, 11]), frame(Http2FrameType.windowUpdate, 0, 1, u32(2)));
     expect(await bodies()).toEqual([]);
     expect(stream.sentAll).toBe(false);

@@ -1,4 +1,4 @@
-// HPACK against the examples of RFC 7541 (appendix C) and against itself.
+// Tests HPACK against the examples in RFC 7541, appendix C, and with round trips.
 import { describe, expect, it } from 'vitest';
 import { ProtoWriter } from '../../../../src/api/proto-io.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';

@@ -1,4 +1,4 @@
-// Messages that one stream sends in a turn share DATA frames, and arrive as they were sent.
+// Tests that messages sent on a stream in one event loop turn share DATA frames, and arrive intact.
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { Watch } from '../../../../src/api/gen/methods.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';

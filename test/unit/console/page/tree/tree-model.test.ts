@@ -1,4 +1,4 @@
-// The tree against answers and changes that arrive in any order: it ends up showing what the store has.
+// Tests that the console's key tree converges on the store's content, in whatever order responses and events arrive.
 import fc from 'fast-check';
 import { beforeEach, expect, it } from 'vitest';
 import type {
@@ -12,7 +12,7 @@ import type {
 import { KeyTreeModel, type KeyTreeDataSource } from '../../../../../src/console/page/tree/tree-model.ts';
 import { nextTurn } from '../../../../support/wait.mjs';
 
-/** A store that keeps its past, so that an answer may be as old as it likes. */
+/** A fake store that keeps every past state, so that it can give arbitrarily stale responses. */
 class Past {
   readonly states: ReadonlySet<string>[] = [new Set()];
 
@@ -48,7 +48,7 @@ const me: CurrentUserInfo = {
 };
 
 let past: Past;
-/** Answers that the page waits for; each was right when it was asked for. */
+/** The undelivered responses. Each reflects the store at the time of its request. */
 let answers: (() => void)[];
 
 let time: number;
@@ -89,7 +89,7 @@ const line = (changes: readonly FeedKeyChange[], more: Partial<FeedMessage> = {}
   skipped: 0,
   ...more,
 });
-/** Answers everything that is asked, and what is asked then. */
+/** Delivers responses until the model makes no more requests. */
 async function answerAll(model: KeyTreeModel): Promise<void> {
   for (let quiet = 0; quiet < 3; quiet++) {
     if (answers.length > 0) quiet = 0;
@@ -99,7 +99,7 @@ async function answerAll(model: KeyTreeModel): Promise<void> {
     await nextTurn();
   }
 }
-/** What the view asks for when it draws all rows. */
+/** Makes the requests that the view would make when it renders all rows. */
 function look(model: KeyTreeModel): void {
   void model.count(model.rows.flatMap((r) => (r.kind === 'node' ? [r.node] : [])));
   model.refresh(model.rows);

@@ -1,4 +1,4 @@
-// What the page says is different between two texts.
+// Tests the console's line and word diff of two texts.
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { diffTexts, type DiffRow } from '../../../../../src/console/page/value/text-diff.ts';

@@ -21,7 +21,7 @@ it.each([1, 2, 3, 5, 100])('HttpBodySplitter splits a body that arrives in chunk
   });
   const body = Buffer.from('abcdefghij');
   for (let at = 0; at < body.length; at += chunkBytes) parts.push(body.subarray(at, at + chunkBytes));
-  // Nobody has asked for the rest.
+  // The remaining bytes were never requested, so they are not delivered.
   expect(got).toEqual(['ab', '()', 'cdef', 'g']);
 });
 

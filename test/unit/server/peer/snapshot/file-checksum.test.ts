@@ -1,4 +1,4 @@
-// The checksum of a segment that is sent: what changes it, and what does not.
+// Tests which changes to a transferred segment file its checksum detects.
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../../../support/seeded-random.ts';
 import { createFileChecksum } from '../../../../../src/server/peer/snapshot/file-checksum.ts';

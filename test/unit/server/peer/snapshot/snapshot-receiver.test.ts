@@ -1,4 +1,5 @@
-// A database that another member sends: its file has its name when it is whole and durable, and nothing is left of one that was cut off.
+// Tests receiving a database snapshot. The file gets its final name only when complete and durable, and an interrupted
+// transfer leaves nothing behind.
 import { describe, expect, it } from 'vitest';
 import { MessageCodec } from '../../../../../src/api/gen/raftpb.ts';
 import { type Message, MessageType } from '../../../../../src/raft/types.ts';
@@ -16,7 +17,7 @@ const snapshot = (index: number, data = Buffer.alloc(500, 'm')): Message => ({
   snapshot: { data, metadata: { index, term: 2, confState: undefined } },
 });
 
-/** The message behind its length, as it stands in front of the database. */
+/** Encodes the length-prefixed raft message that precedes the database. */
 function framed(message: Message): Buffer {
   const body = MessageCodec.encode(message);
   const length = Buffer.alloc(8);
@@ -30,7 +31,7 @@ interface Outcome {
   readonly bytes: number;
 }
 
-/** One transfer, and what was told of it. */
+/** One snapshot transfer, with a record of its callbacks. */
 class Transfer {
   readonly clock = new FakeClock();
   readonly disk = new FaultyDisk(this.clock);
@@ -38,7 +39,7 @@ class Transfer {
   readonly begun: (number | undefined)[] = [];
   saved = 0;
   paused = false;
-  /** Files that are open. */
+  /** The number of open files. */
   open = 0;
   readonly request = {
     pause: () => (this.paused = true),
@@ -72,7 +73,7 @@ class Transfer {
     return this;
   }
 
-  /** Has the disk's thread report what it has done. */
+  /** Completes all pending disk operations. */
   settle(): this {
     while (this.clock.step());
     return this;
@@ -100,7 +101,7 @@ describe('receiveSnapshot', () => {
       expect(t.outcomes).toEqual([{ error: undefined, index: 42, bytes: database.length }]);
       expect([t.saved, t.open, t.disk.list('snap')]).toEqual([1, 0, ['42.snap.db']]);
       expect(t.content('snap/42.snap.db').equals(database)).toBe(true);
-      // The connection may break after its request is done.
+      // A disconnect after the request has completed has no effect.
       t.request.onAbort?.();
       expect([t.outcomes.length, t.disk.list('snap')]).toEqual([1, ['42.snap.db']]);
     },
@@ -156,7 +157,7 @@ describe('receiveSnapshot', () => {
     t.settle();
     expect(t.outcomes).toMatchObject([{ error, index: undefined }]);
     expect([t.disk.list('snap'), t.open, t.saved]).toEqual([[], 0, 0]);
-    // What still comes is read and dropped, so that the sender gets its answer.
+    // The rest of the body is read and discarded, so that the sender receives the response.
     expect(t.paused).toBe(false);
     t.send(database).request.onEnd?.();
     t.request.onAbort?.();

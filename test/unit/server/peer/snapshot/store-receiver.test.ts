@@ -1,4 +1,5 @@
-// A store that arrives as files: it is whole or not there, whatever is cut off, damaged or full, and what has arrived counts for the next delivery.
+// Tests receiving a store as separate files. After a disconnect, corruption or a full disk, the store is complete or
+// absent, and the next transfer reuses the files already received.
 import { describe, expect, it } from 'vitest';
 import { parsePeerStoreInventory } from '../../../../../src/server/peer/snapshot/store-transfer-format.ts';
 import { formatSegmentName } from '../../../../../src/store/revlog/format.ts';
@@ -33,7 +34,7 @@ describe('store transfer', () => {
     const kept = held(r);
     expect(kept.length).toBeGreaterThan(2);
     expect(r.disk.list('snap/tmp-store')).toHaveLength(kept.length);
-    // The leader goes on as well.
+    // The leader's store changes between the two attempts.
     leader.change(300);
     const second = await leader.body(parsePeerStoreInventory(JSON.stringify(r.inbox.held))?.files);
     const whole = await leader.body();
@@ -107,7 +108,6 @@ describe('store transfer', () => {
     for (let at = 0; at < body.length; at += 2000) {
       d.send(body.subarray(at, at + 2000));
       await r.settle();
-      // Seven minutes.
       r.clock.now += 420_000;
       await r.settle();
     }
@@ -120,7 +120,7 @@ describe('store transfer', () => {
     const d = r.begin().send(body.subarray(0, body.length * 0.7));
     await r.settle();
     expect(held(r).length).toBeGreaterThan(0);
-    // Nothing arrives any more, and nobody says that the connection is gone.
+    // The connection goes silent without being closed.
     while (r.clock.step());
     expect([r.clock.now, r.disk.list('snap'), held(r)]).toEqual([600_000, [], []]);
     expect(d.outcomes).toMatchObject([{ refusal: { kind: 'aborted' } }]);
@@ -287,7 +287,7 @@ it('a transferred store with a corrupt row is rejected and its files are removed
   const d = r.begin().send(await leader.body());
   await r.settle();
   expect(d.outcomes).toMatchObject([{ refusal: { kind: 'save', text: expect.stringContaining('checksum') } }]);
-  // What had arrived before is kept for a while.
+  // Files received earlier are kept until a timer expires, so run all timers.
   while (r.clock.step());
   expect([r.disk.list('snap'), r.inbox.held]).toEqual([[], { format: 1, index: 6, isBusy: false, files: {} }]);
 });
@@ -305,7 +305,7 @@ it('closing StoreTransferInbox aborts the running transfer and leaves no timers'
 });
 
 describe('the index in a store transfer', () => {
-  /** Names of the files that were sent, and what the member says about its index. */
+  /** Transfers the store. Returns the names of the files sent, and what the receiver reports about its index. */
   async function received(leader: Leader, index?: number): Promise<string[]> {
     const r = new Receiver();
     const body = await leader.body({}, 2, index);

@@ -1,4 +1,5 @@
-// Answers in parts take turns: each has two milliseconds, all together four in one turn of the loop, and one whose client is slow waits for it.
+// Tests the scheduling of chunked range responses. Each gets 2 ms at a time, all share 4 ms per event loop turn, and a
+// response to a slow client waits for that client.
 import { beforeEach, expect, it } from 'vitest';
 import type { LazyRangeRows } from '../../../../../src/server/mvcc/lazy-range-rows.ts';
 import type { ServiceContext } from '../../../../../src/server/services/context.ts';
@@ -7,7 +8,7 @@ import { FakeClock } from '../../../../support/fake-clock.ts';
 
 let clock: FakeClock;
 let parts: ChunkedRangeSender;
-/** Who read, and for how long it might. */
+/** The name of the response and the time budget, for each read. */
 let reads: string[];
 beforeEach(() => {
   clock = new FakeClock();
@@ -15,12 +16,12 @@ beforeEach(() => {
   reads = [];
 });
 
-/** An answer whose rows take so many reads, of so many ms each. */
+/** A fake range response that needs a given number of reads, each taking `readMs`. */
 class Answer {
   readonly name: string;
   readonly #readMs: number;
   left: number;
-  /** Whether the client takes what is sent. */
+  /** Whether the client accepts more data without backpressure. */
   flows = true;
   sent = 0;
   cancelled = false;
@@ -96,7 +97,7 @@ it('ChunkedRangeSender reads one chunk per drain event for a slow client', () =>
     slow.onDrain?.();
     expect([turn(), turn()]).toEqual([['slow 2'], []]);
   }
-  // A compaction waits for it.
+  // When a compaction is waiting for the response, it is read without waiting for a drain.
   slow.onAwaited?.();
   expect([turn(), slow.finished, slow.closed]).toEqual([['slow 2'], true, 1]);
 });

@@ -1,4 +1,4 @@
-// What is done with very many rows once they are read takes several turns of the loop, and so does a txn that reads them.
+// Tests that processing a very large range, or a read-only txn with one, is spread over several event loop turns.
 import { beforeEach, describe, expect, it } from 'vitest';
 import {
   RangeRequest,
@@ -20,7 +20,7 @@ const rows = 3000;
 const everything = { key: utf8Bytes('k'), rangeEnd: utf8Bytes('l'), serializable: true };
 const keyOf = (i: number): string => `k${String(i).padStart(4, '0')}`;
 
-/** A millisecond goes by between two looks, so that all long work pauses; and turns are counted. */
+/** A clock that advances by 1 ms per read, so that all long work yields. It also counts event loop turns. */
 class SlowClock extends RealClock {
   turns = 0;
   #now = 0;
@@ -53,7 +53,7 @@ class Call {
   readonly requestBytes = new Uint8Array(0);
   readonly connectionLoad = { largeReads: 0 };
   cancelled = false;
-  /** The turn in which the last row was read, and that of the answer. */
+  /** The event loop turns in which the last row was read and the response was sent. */
   readTurn = 0;
   answerTurn = 0;
   answer: Buffer | undefined;
@@ -136,7 +136,7 @@ describe('a large read-only Txn', () => {
     expect(header?.revision).toBe(3);
     expect(responses[0]?.responseRange?.kvs).toHaveLength(rows);
     expect(bytesToLatin1(responses[0]!.responseRange!.kvs[0]!.value)).toBe('later');
-    // One that was asked for by its number stays compacted.
+    // A txn that names the compacted revision fails instead of restarting.
     const old = txn({ revision: 2 });
     await until(() => old.failed !== undefined);
     expect(old.failed).toEqual(errors.compacted);

@@ -1,4 +1,4 @@
-// Which reads wait for their turn: ranges that may be of any size, not those of a few hundred keys, nor single keys in transactions.
+// Tests that only potentially large ranges are queued. Ranges with a small limit and single-key reads in a txn are not.
 import { expect, it } from 'vitest';
 import { RangeRequest, TxnRequest } from '../../../../../src/api/gen/etcdserverpb.ts';
 import { KV } from '../../../../../src/api/gen/methods.ts';

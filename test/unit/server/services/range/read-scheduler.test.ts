@@ -1,4 +1,5 @@
-// Ranges of unknown size take turns: by connection, behind connections that do not read, and never in the way of small ones.
+// Tests the scheduling of unbounded ranges: they are limited per connection, wait while it is congested, and never
+// delay small reads.
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import {
   RangeRequest,
@@ -23,7 +24,7 @@ class Connection implements ConnectionLoad {
   readonly peer = { address: `test:${Connection.count++}`, commonName: undefined, viaGateway: false };
   largeReads = 0;
   congested = false;
-  /** Most ranges gathered for it at a time. */
+  /** The peak number of concurrent ranges on this connection. */
   most = 0;
 }
 

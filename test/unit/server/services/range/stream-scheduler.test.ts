@@ -15,7 +15,7 @@ beforeEach(() => {
   steps = '';
 });
 
-/** Sends one row a step, and then has the state `after`. */
+/** A fake stream that sends one row per step, and then enters the state `after`. */
 class Stream implements ScheduledRangeStream {
   state: ScheduledRangeStream['state'] = 'ready';
   after: ScheduledRangeStream['state'] = 'ready';
@@ -50,7 +50,7 @@ it('RangeStreamScheduler shares one time budget per event loop turn among 100 st
   for (let i = 0; i < 100; i++) new Stream('x', 1000);
   clock.msPerRead = 0.25;
   clock.turn();
-  // Each step looks at the clock twice.
+  // Each step reads the clock twice and so takes 0.5 ms, which allows eight steps per turn.
   expect(steps).toHaveLength(8);
 });
 
@@ -90,7 +90,7 @@ it('RangeStreamScheduler alternates between starved streams and the shortest str
   starving('a', 200, 3);
   starving('c', 50, 1);
   new Stream('x', 3);
-  // Each step takes a whole turn.
+  // Make each step use up a whole turn's time budget.
   clock.msPerRead = 4;
   clock.drain();
   expect(steps).toBe('axbxcx');

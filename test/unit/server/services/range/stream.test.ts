@@ -1,4 +1,4 @@
-// RangeStream: chunks that joined are the answer of Range, and what it refuses.
+// Tests that RangeStream's chunks add up to the response of Range, and which requests it rejects.
 import { beforeEach, describe, expect, it } from 'vitest';
 import {
   RangeRequest_SortOrder as Order,
@@ -22,7 +22,7 @@ const keyOf = (i: number): string => `k${String(i).padStart(2, '0')}`;
 const all = Array.from({ length: keys }, (_, i) => keyOf(i));
 
 let services: ServicesFixture;
-/** Revision 2 has all keys, and the one after it another value of the first. */
+/** Starts a member that writes all keys at revision 2, and updates the first key at revision 3. */
 function start(valueBytes: number, options: ConstructorParameters<typeof ServicesFixture>[0] = {}): void {
   services = new ServicesFixture(options);
   const { kv } = services.member;
@@ -41,7 +41,7 @@ function open(request: Partial<RangeRequest>): Stream {
   stream.stream.send({ key: utf8Bytes('k'), rangeEnd: utf8Bytes('l'), ...request });
   return stream as unknown as Stream;
 }
-/** The chunks: their keys, and what the last one tells. */
+/** Reads a RangeStream to its end. Returns the keys, the chunk sizes and the last chunk's metadata. */
 async function read(request: Partial<RangeRequest>) {
   const stream = services.stream(KV.rangeStream);
   stream.stream.send({ key: utf8Bytes('k'), rangeEnd: utf8Bytes('l'), ...request });
@@ -114,7 +114,7 @@ it.each([
 ])('RangeStream chunk sizes are %s', async (_, maxRequestBytes, sizes) => {
   start(1000, limited(maxRequestBytes));
   expect((await read({})).sizes).toEqual(sizes);
-  // Values go up with keys here.
+  // At revision 2, sorting by value gives the same order as sorting by key.
   expect(await read({ sortTarget: Target.VALUE, revision: 2 })).toMatchObject({
     sizes,
     keys: all,
@@ -210,7 +210,7 @@ describe('concurrent RangeStream calls', () => {
   const brief = (kvs: readonly KeyValue[]): string[] =>
     kvs.map(({ key, value }) => `${bytesToLatin1(key)} ${bytesToLatin1(value)}`);
 
-  /** Opens streams whose clients begin to read when all are open. */
+  /** Opens a stream for each request, and starts reading only when all are open. */
   async function together(requests: readonly Partial<RangeRequest>[], meanwhile = (): unknown => undefined) {
     const streams = requests.map((request) => {
       const stream = services.stream(KV.rangeStream);
@@ -263,7 +263,7 @@ describe('concurrent RangeStream calls', () => {
 });
 
 describe('RangeStream when a snapshot replaces the store', () => {
-  /** The content of the member's store at another place: there were other rows before, which are compacted. */
+  /** Copies the member's store with an extra compacted row in front, so that every row has a different position. */
   function received(): ModelBackend {
     const { backend } = services.member;
     const next = new ModelBackend();

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { inFlightBytesMin, InFlightLimit } from '../../../../../src/server/services/sharing/in-flight-limit.ts';
 
-/** Values of 100 kB, with the window always full, at 30 MB/s on a network without delay. */
+/** Simulates 100 kB writes that keep the window full, on a 30 MB/s network without latency. */
 function saturate(limit: InFlightLimit): number {
   for (let i = 0; i < 500; i++) {
     const committedBytes = i === 0 ? 100_000 : limit.bytes;

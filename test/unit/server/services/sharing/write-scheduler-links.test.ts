@@ -1,4 +1,4 @@
-// The scheduler in front of a modelled log: writes pass a link in order, and are committed a round trip later.
+// Tests WriteScheduler on a simulated network, in which writes cross a link in order and commit one round trip later.
 import { describe, expect, it } from 'vitest';
 import { type ScheduledWrite, WriteScheduler } from '../../../../../src/server/services/sharing/write-scheduler.ts';
 import { FakeClock } from '../../../../support/fake-clock.ts';
@@ -9,7 +9,7 @@ const slowLink = { mbPerSecond: 1.25, roundTripMs: 2 };
 class Model {
   readonly clock = new FakeClock();
   link: { mbPerSecond: number; roundTripMs: number };
-  /** A write is stored by the first sync that begins after its arrival. The disk is never idle. */
+  /** The disk syncs continuously. A write becomes durable with the first sync that starts after it arrives. */
   readonly wal = { syncMs: 0 };
   readonly lightMs: number[] = [];
   readonly bulkMs: number[] = [];
@@ -26,7 +26,7 @@ class Model {
     leader: 1n,
     requestTimeoutMs: 7000,
   };
-  /** Three members. Like followers, they see no entry in their logs until it is committed. */
+  /** The schedulers of three members. Like followers, they see an entry in their log only once it is committed. */
   readonly #schedulers = [0, 1, 2].map(() => new WriteScheduler(this.clock, 256 << 20));
 
   constructor(link: Model['link']) {
@@ -61,7 +61,7 @@ class Model {
     this.clock.every(everyMs, () => this.put('light', bytes, (ms) => this.lightMs.push(ms)));
   }
 
-  /** Callers that put one value after another, until the returned function is called. */
+  /** Starts callers that put values in a loop. Returns a function that stops them. */
   startBulkLoad({ callers = 50, connections = 50, bytes = 1e6, members = 1, firstMember = 0 }): () => void {
     let isRunning = true;
     const next = (i: number, ms?: number): void => {
@@ -72,7 +72,7 @@ class Model {
     return () => (isRunning = false);
   }
 
-  /** Returns the rate during that time, MB/s. */
+  /** Advances the clock, and returns the commit rate during that time, in MB/s. */
   run(ms: number): number {
     const before = this.committedBytes;
     this.clock.advance(ms);
@@ -214,7 +214,7 @@ it('WriteScheduler keeps the queue from growing while three members fill a link'
   model.startBulkLoad({ callers: 39, bytes: 500_000, members: 3 });
   model.startLightClient(200);
   model.run(60_000);
-  // Without a limit, it would be 3.9 s.
+  // Without the scheduler's limit, the light client's latency would reach 3.9 s.
   expect(Math.max(...model.lightMs)).toBeLessThan(2300);
 });
 

@@ -1,4 +1,5 @@
-// The larger the index, the less often it is written: writes at random change most of its pages each time.
+// Tests that a larger index is checkpointed less often, since random writes dirty most of its pages between
+// checkpoints.
 import { expect, it } from 'vitest';
 import { FaultyDisk } from '../../../../support/faulty-disk.ts';
 import { FakeClock } from '../../../../support/fake-clock.ts';
@@ -34,7 +35,7 @@ it('a large index is checkpointed less often, to limit write amplification', asy
   await write(10_000);
   renamed = bytes = 0;
   await write(20_000);
-  // Up to four times as much log as with a small index.
+  // Up to four times as much log is written between checkpoints as with a small index.
   expect(checkpoints()).toBeGreaterThan(0);
   expect(checkpoints()).toBeLessThanOrEqual(Math.ceil(bytes / options.checkpointBytes / 2));
   backend.abandon();
@@ -55,7 +56,7 @@ it('the index is checkpointed once the write rate drops', async () => {
     if (op === 'rename' && path.endsWith('.ckpt.tmp')) written.push(Math.floor(clock.now / 60_000));
     return undefined;
   };
-  // Three minutes with 2 MB each, then a row every second.
+  // Write 2 MB per minute for three minutes, then one row per second.
   for (let second = 0; second < 600; second++) {
     for (let i = 0; i < (second < 180 ? 34 : 1); i++) {
       const main = backend.lastMain + 1;

@@ -1,4 +1,5 @@
-// A checkpoint that fails, at whatever step, costs nothing but itself: the index goes on, the one before stays whole, and the next one is complete.
+// Tests that a checkpoint can fail at any step: the index keeps working, the previous checkpoint stays valid, and the
+// next one succeeds.
 import { describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../../support/seeded-random.ts';
 import type { DiskError } from '../../../../../src/base/disk.ts';
@@ -32,14 +33,14 @@ class Fixture {
     this.index.append(Buffer.from(key), this.#main, 0, false, 1, this.#main * 40, 40, 0n);
   }
 
-  /** Deletes a key, and forgets all its versions. */
+  /** Deletes a key, and removes all of its versions from the index. */
   drop(key: string): void {
     this.#main++;
     this.index.append(Buffer.from(key), this.#main, 0, true, 1, this.#main * 40, 40, 0n);
     this.index.kill(Buffer.from(key), { main: this.#main, sub: 0 });
   }
 
-  /** The revision that the checkpoint shows, and what it ended with. */
+  /** Runs a checkpoint, and returns the revision that it covers and its outcome. */
   async checkpoint(
     meanwhile?: () => void,
   ): Promise<{ readonly shows: number; readonly error: DiskError | undefined; readonly ended: number }> {
@@ -74,7 +75,7 @@ class Fixture {
     return { shows, error, ended };
   }
 
-  /** What a start would find: the checkpoint's revision and all its versions. */
+  /** Loads the checkpoint as a restart would, and returns its revision and number of versions. */
   onDisk(): { readonly shows: number; readonly versions: number } | undefined {
     const { loaded } = loadCheckpoint(this.disk, dir);
     if (loaded === undefined) return undefined;
@@ -119,7 +120,7 @@ describe('index checkpoint failure', () => {
       expect(failed.error?.code).toBe(code);
       f.store.verify();
       f.index.verify();
-      // Whichever has the name is whole.
+      // Whether the checkpoint on disk is the old or the new one, it must be complete.
       const there = f.onDisk();
       expect(there?.versions).toBe((there?.shows ?? 0) - 1);
       expect(f.disk.list(dir).filter((n) => n.endsWith('.tmp'))).toEqual([]);
@@ -163,7 +164,7 @@ describe('the index file', () => {
     await f.checkpoint();
     const full = bytes(f);
     expect(full).toBeGreaterThan(400 * 4096);
-    // Every 300th stays, wherever its page lies.
+    // Keep every 300th key, so that live pages are scattered across the file.
     for (let i = 0; i < keys; i++) if (i % 300 !== 0) f.drop(`key/${i}`);
     for (let i = 0; i < 4; i++) {
       f.put('key/0');

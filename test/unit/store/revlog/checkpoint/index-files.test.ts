@@ -1,4 +1,4 @@
-// An index that is damaged, or cannot be read any more: the store builds it again when it opens.
+// Tests that the store rebuilds a corrupt or unreadable index when it opens.
 import { describe, expect, it } from 'vitest';
 import { StoreCorruptError } from '../../../../../src/store/backend.ts';
 import type { IndexRebuildNeededError } from '../../../../../src/store/index/page-format.ts';
@@ -21,7 +21,7 @@ function put(backend: LogBackend, i: number, main: number): void {
   });
 }
 
-/** A closed store of so many keys, opened again with a cache that holds few of its index pages. */
+/** Creates a store with `keys` keys, and reopens it with a cache that holds few of its index pages. */
 async function opened(
   keys: number,
   cacheBytes = 64 * 4096,
@@ -103,7 +103,7 @@ describe('an unreadable index file', () => {
     breakIndex(disk);
     let main = keys + 1;
     const write = (): void => {
-      // An entry that writes a new key first, and then one whose page has to be read.
+      // Each entry first writes a new key, then an existing key whose index page must be read from disk.
       for (let i = 0; i < keys; i += 50) {
         main++;
         for (const [sub, name] of [Buffer.from(`new/${i}`), key(i)].entries())

@@ -1,4 +1,4 @@
-// Rows in the order of revisions, as of one moment: which of them a scan gives, and what it does at damaged ones.
+// Tests LogScan, which returns a snapshot's rows in revision order, and how it handles corrupt rows.
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../../support/seeded-random.ts';
@@ -102,7 +102,7 @@ describe('LogScan', () => {
 });
 
 describe('LogScan at a corrupt row', () => {
-  /** Rows 30 and 400 with wrong bytes in their value, the length of 60 with too high a number. */
+  /** Creates a log in which rows 30 and 400 have corrupt values, and row 60 has too large a length. */
   function damaged(): { made: LogFixture; bad: Row[]; rest: Row[] } {
     const made = makeLog(0);
     const bad = [30, 60, 400].map((i) => made.rows[i] as Row);

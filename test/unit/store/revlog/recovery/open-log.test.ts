@@ -1,4 +1,4 @@
-// What an open may change on the disk: nothing in a store that another version wrote, and no rows in any.
+// Tests that opening a store never changes its rows, and changes nothing at all if the store has a newer format.
 import { crc32 } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../../src/base/memory-disk.ts';
@@ -36,7 +36,7 @@ function filesOf(disk: MemoryDisk): Files {
   );
 }
 
-/** What the files hold, in short; an index that was begun does not count. */
+/** Returns the name, size and checksum of each file, ignoring an unfinished index. */
 function contentOf(disk: MemoryDisk): string[] {
   return [...filesOf(disk)]
     .map(([name, b]) => `${name} ${b.length} ${crc32(b)}`)
@@ -81,7 +81,7 @@ async function built(clock: FakeClock): Promise<MemoryDisk> {
 }
 
 describe('opening a store in a newer format', () => {
-  /** As a later version might write it: another number in front, and nothing else that this one would have to know. */
+  /** Rewrites a segment header with the next format version, as a future release might. */
   function later(b: Buffer, how: 'our checksum' | 'another checksum'): void {
     b.writeUInt32LE(revlogFormatVersion + 1, recordHeaderBytes + 8);
     writeRecordHeader(b, 0, headerRecordBytes, revlogRecordType.header);
@@ -143,7 +143,7 @@ describe('opening a newly built store', () => {
     for (const index of [true, false])
       for (let n = 0; n < 200; n++) {
         const at = n < headerRecordBytes ? n : random.u32() % (intact.length - 400);
-        // With its index the rows are read when they are asked for.
+        // With an index, opening reads no rows, so it would not detect a corrupt one.
         if (index && at >= headerRecordBytes) continue;
         const again = new MemoryDisk(clock);
         again.mkdir(dir, 0o700);
@@ -173,7 +173,7 @@ it('open renames a last segment without a header to .broken, keeping earlier suc
       .list(dir)
       .filter((n) => n.endsWith('.seg'))
       .at(-1) as string;
-    // The next segment was begun; its rows came to the disk, its header did not.
+    // Simulate a crash in which a new segment's rows reached the disk, but its header did not.
     const next = `${(parseInt(tail.slice(0, 9), 16) + 1).toString(16).padStart(9, '0')}`;
     const path = `${dir}/${next}-${next}-0000.seg`;
     const file = disk.open(path, { write: true, create: true, truncate: true });
@@ -196,7 +196,7 @@ it('open succeeds when leftover files cannot be deleted, and deletes them later'
   const before = disk.list(dir).filter((name) => name.endsWith('.seg'));
   const leftover = '000000001-000000001-0001.seg.tmp';
   put(disk, leftover, Buffer.alloc(100));
-  // As file systems that write elsewhere first answer when they are full.
+  // On a full copy-on-write file system, even deleting a file fails with ENOSPC.
   disk.fault = (op) => (op === 'unlink' ? 'ENOSPC' : undefined);
   backend = open(disk, clock);
   await runTurns(clock, 10);

@@ -7,7 +7,7 @@ import {
 } from '../../../../../src/store/revlog/format.ts';
 import { SegmentRecordVerifier } from '../../../../../src/store/revlog/recovery/record-verifier.ts';
 
-/** Two rows and the shortest record there is. */
+/** Builds two row records and one record of the minimum size. */
 function records(value = Buffer.from('a value of some bytes')): Buffer {
   const size = rowRecordBytes(false, value.length);
   const b = Buffer.alloc(2 * size + 12);

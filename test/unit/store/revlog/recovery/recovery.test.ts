@@ -1,4 +1,4 @@
-// Commits are found by what they hold, wherever they lie in a large file.
+// Tests finding commit records by their content, at any offset in a large file.
 import { expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../../src/base/memory-disk.ts';
 import { type CommitRecord, encodeCommitRecord } from '../../../../../src/store/revlog/format.ts';
@@ -52,7 +52,7 @@ it.each([
   expect(readCommitRecord(file, commit.at)).toEqual(commit);
   expect(readCommitRecord(file, { segment: 3, offset: offset + 1 })).toBeUndefined();
   expect(readCommitRecord(file, { segment: 4, offset })).toBeUndefined();
-  // It says that the log was durable up to the end of the one before.
+  // A commit record proves that the log was durable up to the end of the previous commit.
   expect([isDurableBeyond(file, 0), isDurableBeyond(file, offset - 11)]).toEqual([true, true]);
   expect([isDurableBeyond(file, offset - 10), isDurableBeyond(file, offset + 1)]).toEqual([false, false]);
 });
@@ -61,7 +61,7 @@ it('findFirstCommitRecord skips commits whose recorded position differs from the
   const commit = commitAt(5000);
   const elsewhere = encodeCommitRecord(commitAt(900));
   const file = fileWith([commit, commitAt(9000)]);
-  // As part of a value, or of another segment's copy.
+  // Misplaced commit records can occur inside a value, or in data copied from another segment.
   file.file.write(elsewhere, 1200);
   file.file.write(encodeCommitRecord(commitAt(2000, { at: { segment: 2, offset: 2000 } })), 2000);
   file.file.write(Buffer.from('TSCOMMIT'), 3);

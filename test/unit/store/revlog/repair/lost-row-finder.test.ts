@@ -1,4 +1,5 @@
-// A lost sector reads as zeros, which name no row. Scans report it as soon as one row in it is needed, and the store finds out which ones they are.
+// Tests a lost sector, which reads as zeros and so identifies no rows. A scan that needs one of its rows must report
+// it, and the store must work out which rows were lost.
 import { beforeEach, expect, it } from 'vitest';
 import { StoreCorruptError, type RowScan } from '../../../../../src/store/backend.ts';
 import { recordHeaderBytes, revlogRecordType } from '../../../../../src/store/revlog/format.ts';
@@ -18,7 +19,7 @@ let clock: FakeClock;
 let disk: FaultyDisk;
 let other: LogBackend;
 
-/** Of three rows in a row, two are dead: their key was written again. */
+/** Two of every three rows are dead, because their key was overwritten. */
 const isDead = (main: number): boolean => main % 3 !== 0;
 
 async function fill(at: FaultyDisk): Promise<void> {
@@ -89,7 +90,9 @@ function mainsOf(scan: RowScan): number[] {
   return mains;
 }
 
-/** Repairs what a scan meets, with the rows of the other member, until it meets nothing. @returns the repaired revisions */
+/**
+ * Repeats a scan until it succeeds, repairing each corrupt row from the other member. Returns the repaired revisions.
+ */
 function repairAll(backend: LogBackend): number[] {
   const repaired = new Set<number>();
   for (let round = 0; round < 500; round++) {
@@ -134,7 +137,7 @@ it('live rows in a lost sector are found and repaired even if it starts with dea
   overwrite(from, Buffer.alloc(sector));
   const backend = open(disk, clock, { ...sizes, verify: false });
   expect(() => mainsOf(backend.scan(0, Infinity))).toThrow(StoreCorruptError);
-  // Where the wanted revisions begin within the sector.
+  // A scan that starts inside the lost sector also fails.
   expect(() => mainsOf(backend.scan(lost[2] as number, Infinity))).toThrow(StoreCorruptError);
   expect(repairAll(backend)).toEqual(lost);
   expect(mainsOf(backend.scan(0, Infinity))).toEqual(mainsOf(other.scan(0, Infinity)));
@@ -149,7 +152,7 @@ it('a corrupt commit record loses no rows, during repair or an index rebuild', (
   expect(repairAll(backend)).toEqual([]);
   expect(mainsOf(backend.scan(0, Infinity))).toEqual(mainsOf(other.scan(0, Infinity)));
   backend.abandon();
-  // Nor when the index is made anew.
+  // An index rebuild loses no rows either.
   for (const name of disk.list(dir).filter((n) => n.startsWith('index'))) disk.unlink(`${dir}/${name}`);
   const anew = open(disk, clock, { ...sizes, verify: false, toleratesCorruption: true });
   expect(anew.corruptAtOpen).toEqual([]);

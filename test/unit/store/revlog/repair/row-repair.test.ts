@@ -1,4 +1,4 @@
-// A damaged row gets the copy of another member, byte for byte; a copy of anything else changes nothing.
+// Tests repairing a corrupt row with an exact copy from another member. A wrong copy must change nothing.
 import { beforeEach, describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../../support/seeded-random.ts';
 import { StoreCorruptError, type StoredVersion } from '../../../../../src/store/backend.ts';
@@ -16,7 +16,7 @@ const keyOf = (main: number): Buffer => Buffer.from(`key/${main}`);
 
 let clock: FakeClock;
 let disk: FaultyDisk;
-/** Opened without damage: the other member. */
+/** The intact store of another member. */
 let other: LogBackend;
 
 async function fill(at: FaultyDisk, defragmented: boolean, segmentBytes = 60_000): Promise<void> {
@@ -36,7 +36,7 @@ async function fill(at: FaultyDisk, defragmented: boolean, segmentBytes = 60_000
     if (main % 40 === 0) await runTurns(clock, 20);
   }
   if (defragmented) {
-    // Something has to be dead in each segment.
+    // Give every segment a dead row, so that defragmentation rewrites them all.
     for (let main = 2; main <= last; main += 20) {
       const key = keyOf(main);
       backend.append({
@@ -69,7 +69,7 @@ function change(path: string, from: number, bytes: Uint8Array): void {
   file.close();
 }
 
-/** Where a row lies. */
+/** Returns the file, offset and size of a row. */
 function placeOf(main: number): { path: string; offset: number; size: number } {
   for (const name of disk.list(dir).filter((n) => n.endsWith('.seg'))) {
     const path = `${dir}/${name}`;
@@ -121,7 +121,7 @@ describe.each([false, true])('row repair (rewritten segments: %s)', (defragmente
       const error = readError(backend, main);
       const what = `row ${main}, byte ${at - offset}`;
       if (error === undefined) {
-        // The record can be found in spite of it, as the length of one in a segment written anew.
+        // In a rewritten segment, some corruption, such as that of the length field, does not prevent the read.
         expect(defragmented, what).toBe(true);
         change(path, at, before.subarray(at, at + 1));
         continue;
@@ -156,7 +156,7 @@ it.each([
   disk.fault = (op, where, from, to) => {
     if (!isBad || where !== path || from >= bad + page || to <= bad || (op !== 'read' && op !== 'write'))
       return undefined;
-    // The system cannot fill up the rest of a page that it cannot read.
+    // A partial write to the bad page fails too, since the kernel would have to read the rest of the page.
     if (op === 'read' || from > bad || to < bad + page) return 'EIO';
     isBad = false;
     return undefined;

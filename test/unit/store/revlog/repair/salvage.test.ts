@@ -1,4 +1,4 @@
-// What the bytes of a damaged row still tell, and where the log goes on behind it.
+// Tests identifying a corrupt row from its remaining bytes, and finding the next intact record.
 import { describe, expect, it } from 'vitest';
 import { KeyValue } from '../../../../../src/api/gen/mvccpb.ts';
 import { encodeRowRecord, rowRecordBytes } from '../../../../../src/store/revlog/format.ts';
@@ -57,7 +57,7 @@ describe('identifyCorruptRow', () => {
       expect(identifyCorruptRow(bad, 0, all)).toEqual(unknown);
     }
     expect(identifyCorruptRow(b.subarray(0, 28), 0, all)).toEqual(unknown);
-    // Its key may be lost, or reach beyond what there is.
+    // Corrupt the key's field, or give it a length beyond the end of the data.
     for (const [at, byte] of [
       [29, 0x12],
       [30, 0],
@@ -73,7 +73,7 @@ describe('identifyCorruptRow', () => {
 
 it('findIntactRow finds a row by revision, even after corrupt bytes', () => {
   const rows = [recordOf(5, 0, 'a', Buffer.from('x')), recordOf(5, 1, 'b'), recordOf(6, 0, 'c')];
-  // Its revision may be in a value too.
+  // This row's value contains another row's revision bytes, which must not be mistaken for that row.
   const quoted = recordOf(7, 0, 'd', Buffer.concat([Buffer.alloc(20), (rows[2] as Buffer).subarray(12, 29)]));
   const b = Buffer.concat([Buffer.alloc(7, 1), quoted, ...rows]);
   const at = 7 + quoted.length;
@@ -150,6 +150,6 @@ it('scanCorruptRange does not reread a value full of plausible record headers', 
     return log.subarray(from, to);
   };
   expect(scanCorruptRange(read, () => new RowDirectory(), { offset: 0, end: log.length }).next).toBe(damaged.length);
-  // Once for the search, and once for the range that it found.
+  // The data is read twice: once for the search, and once for the corrupt range that it found.
   expect(bytesRead).toBeLessThan(3 * log.length);
 });

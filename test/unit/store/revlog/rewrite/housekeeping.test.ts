@@ -1,4 +1,5 @@
-// Background work that the disk refuses (no room, no descriptors, a bad sector) is given up and tried again; only commits end the member.
+// Tests that background work is retried after disk errors (no space, no file descriptors, a bad sector). Only a failed
+// commit is fatal.
 import { describe, expect, it } from 'vitest';
 import type { DiskError, DiskThread } from '../../../../../src/base/disk.ts';
 import type { Log } from '../../../../../src/base/log.ts';
@@ -15,7 +16,10 @@ interface Run {
   readonly struck: number;
 }
 
-/** Random changes with commits, compactions and a defragmentation, while the disk fails where `fault` says, and after it has come round. */
+/**
+ * Runs random changes, commits, compactions and a defragmentation while `fault` injects disk errors, and again after
+ * the disk recovers.
+ */
 async function run(
   seed: number,
   code: string,
@@ -61,7 +65,7 @@ async function run(
   disk.fault = () => undefined;
   const leftovers = (): string[] => disk.list(dir).filter((name) => name.endsWith('.tmp'));
   expect(leftovers().length, 'at most what could not be removed').toBeLessThanOrEqual(code === 'EIO' ? 50 : 0);
-  // Half a minute later it goes on by itself.
+  // The background work resumes by itself after 30 seconds.
   for (let i = 0; i < 3; i++) {
     clock.now += 31_000;
     await change(60);
@@ -193,7 +197,7 @@ it('rewrites reclaim space on a nearly full disk one segment at a time, emptiest
     applyOp(backend, op, model.index);
     await runTurns(clock, 3);
   };
-  // Of each segment less stays than of the one before.
+  // Each segment keeps fewer live rows than the previous one.
   for (let part = 0; part < 8; part++)
     for (let i = 0; i < 40; i++) await write(i % 20 < 8 - part ? `stays ${part} ${i}` : 'busy', 400);
   for (let i = 0; i < 40; i++) await write(`end ${i}`, 400);
@@ -229,7 +233,7 @@ it('an idle store stops its background work, whatever the size of its metadata b
   }
 });
 
-/** Its background thread takes its time, as large files do. */
+/** A disk whose background thread is slow, as it would be with large files. */
 class SlowDisk extends FaultyDisk {
   readonly #time: FakeClock;
 

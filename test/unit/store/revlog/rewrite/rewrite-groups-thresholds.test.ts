@@ -1,4 +1,4 @@
-// Which segments are rewritten, at the borders of each rule.
+// Tests the thresholds at which segments are chosen for a rewrite.
 import { expect, it } from 'vitest';
 import {
   chooseNextRewrite,
@@ -7,10 +7,10 @@ import {
 } from '../../../../../src/store/revlog/rewrite/rewrite-groups.ts';
 
 const segmentBytes = 6400;
-/** Files with these numbers of bytes in all, and dead. */
+/** Describes segments from [total bytes, dead bytes] pairs. */
 const files = (...sizes: readonly (readonly [end: number, dead: number])[]): RewriteCandidate[] =>
   sizes.map(([end, deadBytes], i) => ({ first: i + 1, last: i + 1, sealed: true, end, rowBytes: end, deadBytes }));
-/** Numbers of the files in each group. */
+/** Returns the segment numbers in each planned rewrite group. */
 const groupsOf = (list: readonly RewriteCandidate[], share = 0.5, before = Infinity): number[][] =>
   planRewriteGroups(list, { segmentBytes, share, before }, () => false).map((group) => group.map((f) => f.first));
 
@@ -62,7 +62,7 @@ it.each<[string, readonly (readonly [number, number])[], number[][]]>([
   ],
   ['seven segments are small', Array.from({ length: 7 }, () => [800, 0] as const), []],
   ['eight segments are small', Array.from({ length: 8 }, () => [800, 0] as const), [[1, 2, 3, 4, 5, 6, 7, 8]]],
-  // Eight eighths are a segment; the ninth begins another group, which is too small.
+  // Eight of these fill one segment. The ninth starts another group, which is too small to rewrite.
   ['nine segments are small', Array.from({ length: 9 }, () => [800, 0] as const), [[1, 2, 3, 4, 5, 6, 7, 8]]],
 ])('planRewriteGroups applies its thresholds when %s', (_, sizes, groups) =>
   expect(groupsOf(files(...sizes))).toEqual(groups),
@@ -78,7 +78,7 @@ it('chooseNextRewrite rewrites no log segment that has nothing to reclaim, even 
   const small = files([300, 0], [400, 100], [500, 300]);
   const spare = segmentBytes / 4;
   expect(chooseNextRewrite([small], segmentBytes, 800 + spare)).toEqual({ files: small, needed: 800 + spare });
-  // Of the two with dead rows the one with less to copy.
+  // With too little space for the group, the segment that has dead rows and the least data to copy is chosen.
   expect(chooseNextRewrite([small], segmentBytes, 799 + spare)).toEqual({ files: [small[2]], needed: 200 + spare });
   expect(chooseNextRewrite([small], segmentBytes, 200 + spare).files).toEqual([small[2]]);
   expect(chooseNextRewrite([small], segmentBytes, 199 + spare)).toEqual({ files: undefined, needed: 200 + spare });
