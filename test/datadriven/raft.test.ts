@@ -1,4 +1,4 @@
-// Every transcript in testdata/ plays as it is recorded. DATADRIVEN_RECORD=1 records anew.
+// Replays every raft transcript in testdata/ and compares the output. DATADRIVEN_RECORD=1 records the output again.
 import { readdirSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';

@@ -1,4 +1,4 @@
-/** The members, their disks and the network between them that the verbs act on. Nothing happens by itself. */
+/** The simulated members, disks and network of a raft transcript. They change only when a command acts on them. */
 import type { Random } from '../../src/base/random.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { decodeConfChangeEntry, isConfChangeEntry } from '../../src/raft/confchange/codec.ts';
@@ -30,7 +30,7 @@ export interface Actor {
   readonly settings: Partial<RaftConfig>;
   disk: Disk;
   node: RawNode | undefined;
-  /** Readys on their way to the WAL. */
+  /** Ready batches that are not yet synced to the WAL. */
   writes: Ready[];
   toApply: (Entry | Snapshot)[];
   applied: number;
@@ -42,14 +42,14 @@ export interface Actor {
 export class Stage {
   readonly actors = new Map<number, Actor>();
   network: Message[] = [];
-  /** Lines of the members' logs and of what happened since the last answer. */
+  /** The log lines and events since the previous command's output. */
   #lines: string[] = [];
 
   say(line: string): void {
     this.#lines.push(line);
   }
 
-  /** Groups of up to three lines that repeat are written once, with their number. */
+  /** Returns and clears the output. A repeated group of up to three lines appears once, with a repeat count. */
   takeLines(): string[] {
     const lines = this.#lines;
     this.#lines = [];
@@ -128,7 +128,7 @@ export class Stage {
     actor.node.snapshotSource = () => snapshotOf(actor);
   }
 
-  /** Takes one Ready: its messages enter the network, its durable part waits for `sync`. */
+  /** Takes one Ready from the node, sends its messages, and queues its disk write until `sync` is called. */
   ready(actor: Actor): Ready {
     const ready = this.node(actor.id).ready();
     this.network.push(...ready.messages);
@@ -139,7 +139,7 @@ export class Stage {
     return ready;
   }
 
-  /** The oldest write becomes durable; what depended on it enters the network. */
+  /** Makes the oldest pending write durable, and sends the messages that waited for it. */
   sync(actor: Actor): boolean {
     const ready = actor.writes.shift();
     if (ready === undefined) return false;
@@ -184,7 +184,7 @@ export class Stage {
   }
 }
 
-/** A random source that answers with the member's jitter. */
+/** A random source that always returns the member's election jitter. */
 function jitterOf(actor: Actor): Random {
   const random = new SeededRandom(1);
   random.u32 = () => actor.jitter;

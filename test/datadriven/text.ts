@@ -1,4 +1,4 @@
-/** How things look in a transcript. */
+/** Formats raft's data structures as text for the transcripts. */
 import { decodeConfChangeEntry, isConfChangeEntry } from '../../src/raft/confchange/codec.ts';
 import { StateType, type ProgressStatus, type RaftStatus } from '../../src/raft/machine.ts';
 import {

@@ -1,12 +1,12 @@
 /**
- * Transcripts: a text file of commands and what they answered.
+ * Transcripts: text files of commands and their recorded output.
  *
  *   # A comment says what the next commands show.
  *   verb word word key=value key=(a b c)
  *   ----
- *   what the verb answered, up to an empty line
+ *   the output of the command, up to an empty line
  *
- * DATADRIVEN_RECORD=1 writes the answers anew; the difference is then read and judged like any other change.
+ * DATADRIVEN_RECORD=1 records the output again. Review the resulting diff like any other change.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 
@@ -17,7 +17,7 @@ export interface Command {
 }
 
 interface Block {
-  /** Comments and empty lines before the command, as they stand. */
+  /** The comments and empty lines before the command, verbatim. */
   readonly before: readonly string[];
   readonly line: string;
   readonly answer: string;
@@ -25,7 +25,7 @@ interface Block {
 
 interface Parsed {
   readonly blocks: readonly Block[];
-  /** Comments behind the last command. */
+  /** The comments after the last command. */
   readonly rest: readonly string[];
 }
 
@@ -34,7 +34,10 @@ export interface Played {
   readonly played: string;
 }
 
-/** Plays a file against `run`; with DATADRIVEN_RECORD the file is written anew, and both sides are what was played. */
+/**
+ * Passes each command of a file to `run`, and returns the recorded and the actual transcript. With DATADRIVEN_RECORD,
+ * it rewrites the file and returns the actual transcript as both.
+ */
 export function playTranscript(path: string, run: (command: Command) => string): Played {
   const recorded = readFileSync(path, 'utf8');
   const { blocks, rest } = parse(recorded);
@@ -58,12 +61,12 @@ function parse(text: string): Parsed {
   for (let i = 0; i < lines.length;) {
     const line = (lines[i++] ?? '').trimEnd();
     if (line === '' || line.startsWith('#')) {
-      // The empty line behind an answer is written with it.
+      // Skip the empty line that ends a command's output, since it is added again when the output is written.
       if (line !== '' || before.length > 0) before.push(line);
       continue;
     }
     const answer: string[] = [];
-    // A command without an answer waits to be recorded.
+    // A new command has no output section until it is recorded.
     if ((lines[i] ?? '').trimEnd() === '----') {
       for (i++; i < lines.length && lines[i] !== ''; i++) answer.push(lines[i] ?? '');
     }

@@ -1,6 +1,8 @@
-// campaign N · tick N [count] · jitter N ticks · propose N word… (one batch) · propose N size=bytes · read N context · transfer N to
-// forget N · report-unreachable N of · report-snapshot N of ok|failed
-// conf N [v1] [+4 -3 l5 ~2] [explicit|implicit]: proposes a configuration change; no changes ask to leave the joint configuration.
+// Transcript commands that call the raft API of member N:
+// - campaign N · tick N [count] · jitter N ticks · propose N word… (one batch) · propose N size=bytes
+// - read N context · transfer N to · forget N · report-unreachable N of · report-snapshot N of ok|failed
+// - conf N [v1] [+4 -3 l5 ~2] [explicit|implicit]: proposes a configuration change. An empty change leaves the joint
+//   configuration.
 import { ConfChangeTransition, ConfChangeType, type ConfChangeSingle } from '../../../src/raft/types.ts';
 import type { Stage } from '../stage.ts';
 import type { Command } from '../transcript.ts';

@@ -1,5 +1,8 @@
-// deliver [to=N] [from=N] [type=MsgX] [count=N] [last=yes] [keep=yes]: hands over messages that wait in the network, oldest first; `last` takes only the
-//   newest, `keep` leaves a copy behind.   drop …: the same choice is lost.   network: what waits.
+// Transcript commands for the simulated network:
+// - deliver [to=N] [from=N] [type=MsgX] [count=N] [last=yes] [keep=yes]: delivers the matching messages, oldest first.
+//   `last` selects only the newest, and `keep` leaves a copy in the network.
+// - drop …: discards the messages that the same options select.
+// - network: lists the undelivered messages.
 import { MessageType } from '../../../src/raft/types.ts';
 import type { Stage } from '../stage.ts';
 import { textOfMessage } from '../text.ts';

@@ -1,7 +1,11 @@
-// members voters=(1 2 3) [learners=(4)] [outgoing=(…)] [learners-next=(…)] [autoleave=yes] [log=(1 1 2)] [snapshot=index@term] [commit=N]
-//   [applied=N] [term=N] [vote=N] [only=(1 2)] [bootstrap=yes] [settings]: makes these members, all with this configuration and this
-//   log (terms of its entries). With bootstrap the log holds the changes that added the voters, as in a fresh cluster: new members need them.
-// Settings: prevote, checkquorum =yes; inflight, message-bytes, committed-bytes =N.
+// The transcript command that creates members, all with the same configuration and log:
+//
+// members voters=(1 2 3) [learners=(4)] [outgoing=(…)] [learners-next=(…)] [autoleave=yes] [log=(1 1 2)]
+//   [snapshot=index@term] [commit=N] [applied=N] [term=N] [vote=N] [only=(1 2)] [bootstrap=yes] [settings]
+//
+// `log` lists the term of each entry. With `bootstrap`, the log holds the configuration changes that added the voters,
+// as in a new cluster. Members that join later need those entries.
+// Settings: prevote=yes, checkquorum=yes, inflight=N, message-bytes=N, committed-bytes=N.
 import type { RaftConfig } from '../../../src/raft/machine.ts';
 import { encodeConfChange } from '../../../src/raft/confchange/codec.ts';
 import { ConfChangeType, EntryType, type ConfState, type Entry, type MemberId } from '../../../src/raft/types.ts';

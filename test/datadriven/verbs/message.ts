@@ -1,5 +1,7 @@
-// message N type=MsgX|number from=N [to=N] [term=N] [index=N] [log-term=N] [commit=N] [entries=(index@term …)] [reject=yes] [hint=N] [snapshot=index@term]
-//   [context=text] [voters=(…)]: hands a made-up message to member N.
+// The transcript command that delivers a hand-written message to member N:
+//
+// message N type=MsgX|number from=N [to=N] [term=N] [index=N] [log-term=N] [commit=N] [entries=(index@term …)]
+//   [reject=yes] [hint=N] [snapshot=index@term] [context=text] [voters=(…)]
 import { newRaftMessage } from '../../../src/raft/message.ts';
 import { MessageType } from '../../../src/raft/types.ts';
 import { ids, numbers, type Stage } from '../stage.ts';

@@ -1,5 +1,6 @@
-// commit (1 2 3) [(outgoing)]: the index that a majority, or both majorities, have reached; `_` has not answered.
-// vote (y n _) [(outgoing)]: the state of the election.
+// Transcript commands for quorum calculations. `_` stands for a voter that has not responded.
+// - commit (1 2 3) [(outgoing)]: prints the index that a majority, or both joint majorities, have reached.
+// - vote (y n _) [(outgoing)]: prints the result of the election.
 import { jointCommittedIndex, jointVoteResult } from '../../../src/raft/quorum/joint.ts';
 import type { Stage } from '../stage.ts';
 import type { Command } from '../transcript.ts';

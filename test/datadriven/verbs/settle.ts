@@ -1,11 +1,13 @@
-// elect N: campaigns and settles without a word.
-// settle [1 2 …]: these members (all) take Readys, sync, apply and exchange messages until nothing is left to do. Messages to others stay.
+// Transcript commands that run the cluster until it is idle:
+// - settle [1 2 …]: the listed members (by default, all) process Readys, sync, apply and exchange messages. Messages to
+//   other members stay in the network.
+// - elect N: member N campaigns, and the cluster settles without printing the steps.
 import type { Stage } from '../stage.ts';
 import { textOfMessage } from '../text.ts';
 import { StateType } from '../../../src/raft/machine.ts';
 import type { Command } from '../transcript.ts';
 
-/** More rounds than any transcript needs: a storm that does not end is an error. */
+/** More rounds than any transcript needs. The limit turns an endless exchange of messages into an error. */
 const roundsMax = 500;
 
 export function settle(stage: Stage, { words }: Command): void {

@@ -1,4 +1,6 @@
-// status [N …]: role, indexes, configuration, and on a leader what it knows of the others.   log N: the log with its borders.
+// Transcript commands that print a member's state:
+// - status [N …]: the role, indexes and configuration, and for a leader the progress of its followers.
+// - log N: the log and its boundary indexes.
 import type { Stage } from '../stage.ts';
 import { textOfEntry, textOfStatus } from '../text.ts';
 import type { Command } from '../transcript.ts';

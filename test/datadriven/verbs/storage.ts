@@ -1,7 +1,12 @@
-// ready N: takes one Ready and shows it.   sync N [count=N]: its oldest writes become durable.   apply N [count=N]: applies what was handed out.
-// compact N index: drops the log up to there.   crash N: forgets all that was not synced or applied.   restart N.
-// commit-lost N index: only this much of the commit index is on disk, as after a torn write.
-// saved N: what was applied is in the backend, so a restart begins there.
+// Transcript commands for the storage of member N:
+// - ready N: takes one Ready and prints it.
+// - sync N [count=N]: makes the oldest pending writes durable.
+// - apply N [count=N]: applies the committed entries of earlier Readys.
+// - compact N index: discards the log up to the index.
+// - crash N: loses everything that was not synced or applied.
+// - restart N: starts the member from its disk.
+// - commit-lost N index: lowers the commit index on disk, as a torn write would.
+// - saved N: persists the applied state in the backend, so that a restart resumes from it.
 import { copyConfState } from '../../support/conf-state.ts';
 import type { Stage } from '../stage.ts';
 import { textOfEntry, textOfMessage } from '../text.ts';
