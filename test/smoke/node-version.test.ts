@@ -1,4 +1,4 @@
-// The program starts under exactly those versions of Node that `engines` admits.
+// Tests that the program accepts exactly the Node versions that `engines` in package.json allows.
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';

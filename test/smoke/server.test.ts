@@ -1,4 +1,4 @@
-// The program `tsetcd server` as its operators meet it: signals, exit codes, what it refuses, what it logs.
+// Tests the `tsetcd server` process: signals, exit statuses, start-up errors and logging.
 import { spawn, spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -15,7 +15,7 @@ const isWindows = process.platform === 'win32';
 
 type One = Awaited<ReturnType<typeof startSingleMember>>;
 
-/** Runs the server to its end; for starts that must fail. */
+/** Runs the server until it exits. Use it for starts that must fail. */
 const refused = async (
   args: readonly string[],
   env: Readonly<Record<string, string>> = {},
@@ -149,10 +149,10 @@ it.skipIf(isWindows)('the server imports an etcd data directory automatically wh
     const client = connect({ endpoints: [member.endpoint] });
     const { header } = await client.put('k', 'v');
     client.close();
-    // Asked for like that, the header fields of requests are written as a Go program writes them.
+    // With GODEBUG=http2debug=2, the server logs request headers in Go's format.
     expect(member.log).toContain(` http2: decoded hpack field header field ":authority" = "${member.endpoint}"\n`);
     await member.stop();
-    // What is left without these is what an etcd leaves.
+    // Without tsetcd's own files, the data directory looks like one that etcd wrote.
     const snap = join(member.options.dataDir, 'member/snap');
     rmSync(join(snap, 'db.store'), { recursive: true });
     rmSync(join(snap, 'db.exported'));
@@ -167,7 +167,7 @@ it.skipIf(isWindows)('the server imports an etcd data directory automatically wh
     const got = await again.get('k');
     expect(got.kvs.map((kv) => kv.modRevision)).toEqual([header?.revision]);
     again.close();
-    // And leaves one again.
+    // At shutdown, the server writes a database file for etcd again.
     await member.stop();
     expect(readFileSync(join(snap, 'db')).length).toBeGreaterThan(0);
   } finally {
