@@ -1,4 +1,5 @@
-// What a machine can check of the house style: import directions, banned globals in core modules, unused files, leftovers.
+// Checks the style rules that can be automated: import directions, banned globals in core modules, unused files and
+// leftovers.
 import { existsSync, readFileSync, readdirSync } from 'node:fs';
 import { dirname, join, posix, sep } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -12,7 +13,7 @@ const files = readdirSync(src, { recursive: true, encoding: 'utf8' })
   .sort();
 const text = new Map(files.map((f) => [f, readFileSync(join(src, f), 'utf8')]));
 
-/** Longest match wins; the module of a file is where it lives. */
+/** The modules, by directory. A file belongs to the module with the longest matching path. */
 const modules = [
   'base',
   'raft',
@@ -81,7 +82,10 @@ const belowConsensus: readonly Module[] = [
   'server/txn',
   'server/apply',
 ];
-/** What each module may import besides itself. A missing module may import everything: the entry, the server's start, the commands. */
+/**
+ * The other modules that each module may import. Unlisted modules (the entry point, the server's start-up and the
+ * commands) may import anything.
+ */
 const allowed: Partial<Record<Module, readonly Module[]>> = {
   base: [],
   raft: ['base'],
@@ -118,7 +122,7 @@ const allowed: Partial<Record<Module, readonly Module[]>> = {
     'server/mvcc',
   ],
   console: ['base', 'api', 'wire', 'client', 'decode', 'bulk'],
-  // What runs in the browser knows of the rest only how its server speaks, and how texts are laid out.
+  // Browser code needs only the console server's protocol and the text formatting.
   'console/page': ['console', 'decode'],
   host: ['base', 'host/platform'],
   'host/platform': ['base'],
@@ -127,7 +131,7 @@ const allowed: Partial<Record<Module, readonly Module[]>> = {
   'server/snap': ['base', 'raft', 'api', 'store', 'server/wal'],
   'server/mvcc': ['base', 'api', 'store'],
   'server/lease': ['base', 'api', 'store'],
-  // The auth store reads credentials from a call's metadata: types of the wire only.
+  // The auth store reads credentials from gRPC metadata, for which it imports only types from `wire`.
   'server/auth': ['base', 'api', 'store', 'wire'],
   'server/membership': ['base', 'api', 'raft', 'store'],
   'server/alarm': ['base', 'api', 'store'],
@@ -156,8 +160,8 @@ const allowed: Partial<Record<Module, readonly Module[]>> = {
 };
 
 /**
- * Folders of `src/commands` and what each may import of the others. The first three know no command; of commands, those on keys and those on members
- * are used by later ones. Files that lie loose put everything together.
+ * The directories of `src/commands`, and the sibling directories that each may import. The first three are shared
+ * infrastructure and import no command. Files directly in `src/commands` assemble the program.
  */
 const commandFolders: Readonly<Record<string, readonly string[]>> = (() => {
   const frame = ['process', 'printers', 'cli'];
@@ -193,7 +197,7 @@ function importsOf(file: string): Import[] {
 const imports = files.flatMap(importsOf);
 const resolveLocal = (i: Import): string => posix.join(posix.dirname(i.from), i.to);
 
-/** One chain of imports for each import that leads back to a file that is still being visited. */
+/** Finds import cycles by depth-first search, and returns each as a list of files. */
 function findCycles(graph: ReadonlyMap<string, readonly string[]>): string[][] {
   const cycles: string[][] = [];
   const finished = new Set<string>();
@@ -210,7 +214,7 @@ function findCycles(graph: ReadonlyMap<string, readonly string[]>): string[][] {
 
 const filesPerDirectoryMax = 40;
 
-/** Modules that must not touch the outside: time, randomness, files, sockets and the process come in through seams. */
+/** Modules that may use time, randomness, files, sockets and the process only through injected dependencies. */
 const core: readonly Module[] = [
   'raft',
   'base',
@@ -226,7 +230,7 @@ const bannedModules =
 const bannedGlobals =
   /\b(Date\.now|new Date\(\)|performance\.now|setTimeout|setInterval|setImmediate|Math\.random|process\.(?!memoryUsage)|crypto\.random\w*|randomBytes|randomUUID|queueMicrotask)\b/;
 
-/** Comments and strings do not run. */
+/** Strips comments and string literals, so that the checks match only code. */
 function codeOf(source: string): string {
   return source
     .replace(/\/\*[\s\S]*?\*\//g, '')
@@ -271,7 +275,7 @@ describe('tidy', () => {
       ]),
     );
     const cycles = findCycles(graph);
-    // The roles turn into each other. Finding them also shows that the search works.
+    // The files of raft's roles import each other for role changes. Finding those cycles shows that the search works.
     const isAmongRoles = (cycle: readonly string[]): boolean => cycle.every((f) => f.startsWith('raft/'));
     expect(cycles.some(isAmongRoles)).toBe(true);
     expect(cycles.filter((cycle) => !isAmongRoles(cycle)).map((cycle) => cycle.join(' → '))).toEqual([]);
@@ -395,7 +399,7 @@ describe('tidy', () => {
   });
 
   it('a test file with long forms has the tag `long`, without which nothing runs them', () => {
-    // `scripts/test/containers.mjs --long` runs those of the images.
+    // `scripts/test/containers.mjs --long` runs the long tests of the container images, so they need no tag.
     const untagged = listTestFiles('test')
       .filter((file) => file.text.includes('TSETCD_FULL') && !file.tags.includes('long'))
       .filter(({ path }) => !/^test\/(tidy|system\/(containers|kubernetes)\/)/.test(path));
@@ -442,7 +446,7 @@ describe('tidy', () => {
     );
     expect(links.length).toBeGreaterThan(20);
     expect(links.filter(({ to }) => !existsSync(join(top, to)))).toEqual([]);
-    // A heading's name in a link: lower case, hyphens for spaces, no other signs.
+    // Computes a heading's anchor: lower case, with hyphens for spaces and no other punctuation.
     const nameOf = (heading: string): string =>
       heading
         .toLowerCase()
