@@ -178,8 +178,8 @@ export class PeerClient {
   readonly #forwarded = {
     sent: new Set<ForwardedRequest>(),
     waiting: new Set<ForwardedRequest>(),
-    /** Those of `sent` that wait for the handshake of a new connection, so the peer has received nothing yet. */
-    dialling: new Set<ForwardedRequest>(),
+    /** The requests in `sent` that have waited long for a TLS handshake. The peer has received nothing of them. */
+    stalled: new Set<ForwardedRequest>(),
   };
 
   constructor(options: PeerClientOptions) {
@@ -270,16 +270,24 @@ export class PeerClient {
     const url = this.url;
     let over = false;
     let req: ClientRequest | undefined;
+    let stallTimer: DeferredTimeout | undefined;
+    const endHandshakeWait = (): void => {
+      stallTimer?.cancel();
+      this.#forwarded.stalled.delete(forwarded);
+    };
     const forwarded: ForwardedRequest = {
       send: () => {
         const dials = this.#dialling.size;
         const isRestart = req !== undefined;
-        // The agent keeps the abandoned request's connection for later ones.
         req?.destroy();
         attempt();
         if (over || isRestart || this.#dialling.size <= dials) return;
-        this.#forwarded.dialling.add(forwarded);
-        req?.once('socket', () => this.#forwarded.dialling.delete(forwarded));
+        // A restart wastes the handshake, so without this delay, no connection to a distant peer would be added.
+        stallTimer = new DeferredTimeout(this.#options.dialMs / 2, () => {
+          this.#forwarded.stalled.add(forwarded);
+          this.#sendForwarded();
+        });
+        req?.once('socket', endHandshakeWait);
       },
       fail: (error) => finish(error, undefined),
     };
@@ -287,7 +295,7 @@ export class PeerClient {
       over = true;
       timer?.cancel();
       this.#forwarded.waiting.delete(forwarded);
-      this.#forwarded.dialling.delete(forwarded);
+      endHandshakeWait();
       // The agent frees the connection only after this callback.
       if (this.#forwarded.sent.delete(forwarded)) process.nextTick(() => this.#sendForwarded());
     };
@@ -360,11 +368,11 @@ export class PeerClient {
 
   /** Sends the forwarded requests that have waited longest, as far as the limits allow. */
   #sendForwarded(): void {
-    const { sent, waiting, dialling } = this.#forwarded;
+    const { sent, waiting, stalled } = this.#forwarded;
     // Otherwise later requests would keep the peer busy on the open connections, while these time out.
-    for (const next of [...dialling]) {
+    for (const next of stalled) {
       if (this.#isClosed || !this.#hasIdleTlsConnection()) break;
-      dialling.delete(next);
+      stalled.delete(next);
       next.send();
     }
     for (const next of waiting) {

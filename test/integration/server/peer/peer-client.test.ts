@@ -89,7 +89,7 @@ it('PeerClient moves forwarded requests from unfinished handshakes to an idle co
     if (sockets.push(socket) === 1) server.emit('connection', socket);
   });
   await new Promise<void>((resolve) => busy.listen(0, '127.0.0.1', resolve));
-  const client = clientThat(undefined, { port: (busy.address() as AddressInfo).port });
+  const client = clientThat(undefined, { port: (busy.address() as AddressInfo).port, dialMs: 500 });
   const forward = (path: string): Promise<unknown> =>
     new Promise((resolve) =>
       client.request({ method: 'POST', path, bytesMax: 1000, isForwarded: true }, (error, answer) =>
@@ -99,13 +99,24 @@ it('PeerClient moves forwarded requests from unfinished handshakes to an idle co
   try {
     expect(await Promise.all(['/a', '/b', '/c'].map(forward))).toEqual([200, 200, 200]);
     for (const socket of sockets.slice(1)) server.emit('connection', socket);
-    await until('the late handshakes', () => connections === 3);
-    await forward('/d');
-    expect(paths.sort()).toEqual(['/a', '/b', '/c', '/d']);
+    await until('the late connections to close', () => sockets.slice(1).every((socket) => socket.destroyed));
+    expect(paths.sort()).toEqual(['/a', '/b', '/c']);
   } finally {
     client.close();
     busy.close();
   }
+});
+
+it('PeerClient keeps the connections that a burst of forwarded requests has opened', async () => {
+  const client = clientThat(undefined, { dialMs: 60_000 });
+  await ask(client);
+  const forward = (): Promise<unknown> =>
+    new Promise((resolve) => client.request({ method: 'POST', path: '/', bytesMax: 1000, isForwarded: true }, resolve));
+  for (let burst = 0; burst < 3; burst++) {
+    await Promise.all(Array.from({ length: 4 }, forward));
+    expect(connections).toBe(4);
+  }
+  client.close();
 });
 
 it('PeerClient sends a TLS alert and no request to a server that fails verification', async () => {
