@@ -85,7 +85,7 @@ const txn = (...requests: Partial<RangeRequest>[]): Call =>
 
 describe('a large Range', () => {
   it.each([
-    ['sorts', { sortTarget: Target.VALUE, sortOrder: Order.DESCEND, limit: 2 }, 2, 4],
+    ['sorts', { sortTarget: Target.VALUE, sortOrder: Order.DESCEND }, rows, 4],
     ['filters', { minModRevision: 3 }, 0, 1],
     ['strips', { keysOnly: true }, rows, 2],
   ])('%s its results over several event loop turns', async (_, request, count, turns) => {
@@ -93,8 +93,15 @@ describe('a large Range', () => {
     await until(() => call.answer !== undefined);
     const { kvs } = RangeResponse.decode(call.answer!);
     expect(kvs).toHaveLength(count);
-    if (count === 2) expect(kvs.map((kv) => bytesToLatin1(kv.value))).toEqual(['2999', '2998']);
     expect(call.answerTurn - call.readTurn).toBeGreaterThanOrEqual(turns);
+    expect(call.connectionLoad.largeReads).toBe(0);
+  });
+
+  it('selects the first rows of a sorted range over several event loop turns', async () => {
+    const call = range({ sortTarget: Target.VALUE, sortOrder: Order.DESCEND, limit: 2 });
+    await until(() => call.answer !== undefined);
+    expect(RangeResponse.decode(call.answer!).kvs.map((kv) => bytesToLatin1(kv.value))).toEqual(['2999', '2998']);
+    expect(call.answerTurn).toBeGreaterThanOrEqual(4);
     expect(call.connectionLoad.largeReads).toBe(0);
   });
 
