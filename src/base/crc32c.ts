@@ -5,8 +5,11 @@
  * Example: `crc32c(0, utf8('123456789'))` is 0xe3069283. Checksums can be chained: that of `a` followed by `b` is
  * `crc32c(crc32c(0, a), b)`. etcd's WAL chains one checksum through all records this way.
  */
+import { type Crc32cFolder, createCrc32cFolder, foldBytesMax, foldBytesMin } from './wasm/crc32c-fold.ts';
 
 const tables = makeCrc32cTables(8);
+/** Created for the first long input. */
+let folder: { readonly fold: Crc32cFolder | undefined } | undefined;
 
 /**
  * Makes `count` tables of 256 numbers in one array. Table k has the effect of a byte that is
@@ -28,6 +31,24 @@ export function makeCrc32cTables(count: number): Int32Array {
 
 /** Continues `seed` (0 at the start) over `bytes[start, end)`. Returns an unsigned 32-bit value. */
 export function crc32c(seed: number, bytes: Uint8Array, start = 0, end = bytes.length): number {
+  return end - start < foldBytesMin ? crcByTables(seed, bytes, start, end) : crcByFolding(seed, bytes, start, end);
+}
+
+function crcByFolding(seed: number, bytes: Uint8Array, start: number, end: number): number {
+  const { fold } = (folder ??= { fold: createCrc32cFolder() });
+  if (fold === undefined || end > bytes.length) return crcByTables(seed, bytes, start, end);
+  let crc = seed;
+  let at = start;
+  while (end - at >= foldBytesMin) {
+    const part = bytes.subarray(at, Math.min(end, at + foldBytesMax));
+    const remainder = fold(~crc, part);
+    crc = crcByTables(~0, remainder, 0, remainder.length);
+    at += part.length;
+  }
+  return crcByTables(crc, bytes, at, end);
+}
+
+function crcByTables(seed: number, bytes: Uint8Array, start: number, end: number): number {
   const t = tables;
   let c = ~seed;
   let i = start;

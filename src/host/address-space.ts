@@ -2,7 +2,7 @@
  * Keeps the process within an address space limit (`ulimit -v`, systemd's `LimitAS`). V8 reserves far more address
  * space than it uses, and aborts the process if none is left for a heap or a thread.
  */
-import { disableWebAssembly } from '../base/web-assembly.ts';
+import { disableWebAssembly } from '../base/wasm/web-assembly.ts';
 import { processMetricReaders } from './process-metrics.ts';
 
 /**

@@ -4,7 +4,7 @@
  * same memory.
  */
 import { makeCrc32cTables } from '../../base/crc32c.ts';
-import { webAssemblyIfEnabled } from '../../base/web-assembly.ts';
+import { type WebAssemblyApi, webAssemblyIfEnabled } from '../../base/wasm/web-assembly.ts';
 import type { RangeRowCollector } from '../range-row-collector.ts';
 import { rowCopyWasm } from './row-copy-wasm.ts';
 
@@ -22,12 +22,6 @@ interface RowCopyExports {
   readonly memory: { readonly buffer: ArrayBuffer };
   crc(from: number, end: number, seed: number): number;
   copyRow(at: number, size: number, mainHigh: number, mainLow: number, sub: number, to: number): number;
-}
-
-/** The part of the `WebAssembly` global that is used here; TypeScript's standard types do not declare it. */
-interface WebAssemblyApi {
-  readonly Module: new (bytes: Uint8Array) => object;
-  readonly Instance: new (module: object) => { readonly exports: unknown };
 }
 
 const two32 = 4294967296;
@@ -84,7 +78,7 @@ export class WasmRowCopier {
     return true;
   }
 
-  /** Like `crc32c` in `src/base`, for bytes of the input buffer, and three times as fast. */
+  /** Like `crc32c` in `src/base`, for bytes of the input buffer, and faster for short ones. */
   inputCrc(from: number, to: number, seed = 0): number {
     return this.#crc(inputAt + from, inputAt + to, seed) >>> 0;
   }

@@ -3,6 +3,12 @@
  * of it for each WebAssembly memory.
  */
 
+/** The part of the `WebAssembly` global that is used here; TypeScript's standard types do not declare it. */
+export interface WebAssemblyApi {
+  readonly Module: new (bytes: Uint8Array) => object;
+  readonly Instance: new (module: object) => { readonly exports: unknown };
+}
+
 let isDisabled = false;
 
 /** Makes this thread use the JavaScript fallbacks instead of WebAssembly from now on. */
