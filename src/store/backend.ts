@@ -155,6 +155,8 @@ export interface RowScanOptions {
    * sets `isPaused`; the caller resumes later.
    */
   readonly pauses?: boolean;
+  /** Makes a row's value valid only until the next call, so that the scan can reuse its buffer. */
+  readonly lent?: boolean;
   /**
    * Called for each corrupt record, in order; the scan then continues with the next intact one. Without this option,
    * `next` throws `StoreCorruptError` at a corrupt row, and again on every later call.
@@ -349,11 +351,8 @@ export interface BackendView {
   readonly consistentIndex: number;
   readonly consistentTerm: number;
   readonly confState: ConfState | undefined;
-  /**
-   * Reads the view's rows, starting at revision `from`. With `lent`, a row's value is valid only until the next call,
-   * which avoids an allocation per row.
-   */
-  rows(options?: RowScanOptions & { readonly lent?: boolean; readonly from?: number }): RowScan;
+  /** Reads the view's rows, starting at revision `from`. */
+  rows(options?: RowScanOptions & { readonly from?: number }): RowScan;
   readonly rowCount: number;
   /**
    * The entries of a bucket, sorted by key. Includes the meta keys consistent_index, term and

@@ -139,7 +139,7 @@ export class HashKvTask implements TimeSlicedTask {
     this.#compactRev = options.compactRev;
     this.#hasher = new KvHasher(options);
     this.#done = options.done;
-    this.#scan = this.#backend.scan(0, Math.max(options.rev + 1, 0), { pauses: true });
+    this.#scan = this.#backend.scan(0, Math.max(options.rev + 1, 0), { pauses: true, lent: true });
   }
 
   slice(until: number): boolean {

@@ -61,11 +61,16 @@ export async function streamSnapshotToClient<Req, Res>(
     };
     let rest: Uint8Array = emptyBytes;
     for (let chunk = await reader.next(); chunk !== undefined && !scope.over; chunk = await reader.next()) {
-      const bytes: Uint8Array = rest.length === 0 ? chunk : Buffer.concat([rest, chunk]);
       let at = 0;
-      for (; bytes.length - at >= chunkBytes && !scope.over; at += chunkBytes)
-        await send(bytes.subarray(at, at + chunkBytes));
-      rest = bytes.subarray(at);
+      if (rest.length > 0) {
+        at = chunkBytes - rest.length;
+        rest = Buffer.concat([rest, chunk.subarray(0, at)]);
+        if (rest.length < chunkBytes) continue;
+        await send(rest);
+      }
+      for (; chunk.length - at >= chunkBytes && !scope.over; at += chunkBytes)
+        await send(chunk.subarray(at, at + chunkBytes));
+      rest = chunk.subarray(at);
     }
     if (!scope.over && rest.length > 0) await send(rest);
     if (scope.over) return;

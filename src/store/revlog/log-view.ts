@@ -9,7 +9,7 @@ import { bucketNameToNumber } from '../bucket-numbers.ts';
 import type { LogScan, LogSnapshot } from './recovery/log-scan.ts';
 import { encodeConfStateJson, encodeMetaIndex } from './meta.ts';
 
-export type ViewScanOptions = RowScanOptions & { readonly lent?: boolean; readonly from?: number };
+export type ViewScanOptions = RowScanOptions & { readonly from?: number };
 
 export interface BucketEntrySource extends Pick<
   Backend,

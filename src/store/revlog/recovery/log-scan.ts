@@ -160,7 +160,7 @@ export class LogScan implements RowScan {
    * A buffer that is reused for every block read. Set only with the `lent` option, where a returned row need only stay
    * valid until the next call.
    */
-  readonly #reusedBuffer: Buffer | undefined;
+  #reusedBuffer: Buffer | undefined;
 
   readonly #onCorrupt: RowScanOptions['onCorrupt'];
   readonly #pauses: boolean;
@@ -172,13 +172,7 @@ export class LogScan implements RowScan {
   #skippedBytes = 0;
 
   /** Takes ownership of one reference to the snapshot, and releases it at the end. */
-  constructor(
-    store: ScannedSegments,
-    snapshot: LogSnapshot,
-    from: number,
-    to: number,
-    options: RowScanOptions & { readonly lent?: boolean } = {},
-  ) {
+  constructor(store: ScannedSegments, snapshot: LogSnapshot, from: number, to: number, options: RowScanOptions = {}) {
     this.#store = store;
     this.#reusedBuffer = options.lent === true ? Buffer.allocUnsafeSlow(blockBytes) : undefined;
     this.#onCorrupt = options.onCorrupt;
@@ -313,6 +307,8 @@ export class LogScan implements RowScan {
     const { file } = this.#snapshot.files[this.#fileIndex] as { file: LogSegmentFile };
     const bytes = Math.min(Math.max(this.#blockBytes, atLeast), this.#end - this.#offset);
     this.#blockBytes = blockBytes;
+    if (this.#reusedBuffer !== undefined && this.#reusedBuffer.length < bytes)
+      this.#reusedBuffer = Buffer.allocUnsafeSlow(bytes);
     this.#block = this.#store.readByteRange(file, this.#offset, this.#offset + bytes, this.#reusedBuffer);
     this.#blockStart = this.#offset;
     this.#offset += bytes;
