@@ -39,6 +39,8 @@ const closingMs = 10_000;
  * after a write sees its result.
  */
 interface ConnectionState {
+  /** Kept for later requests, since reading a client's certificate takes longer than most of them. */
+  peer?: CallPeerInfo;
   /** The response to the current request. */
   response: Http1Response | undefined;
   readonly waiting: (() => void)[];
@@ -158,7 +160,8 @@ export class Http1Binding {
     const line = this.#connections.get(socket);
     if (line === undefined) return;
     line.idle?.cancel();
-    const request = new Http1Request(req, this.#options.peerOf(socket), this.#options.secureOf(socket));
+    line.peer ??= this.#options.peerOf(socket);
+    const request = new Http1Request(req, line.peer, this.#options.secureOf(socket));
     const response = new Http1Response(res, request);
     const begin = (): void => {
       line.response = response;

@@ -262,7 +262,8 @@ export class TlsFiles {
     if (certificate === undefined) return "tls: client didn't provide a certificate";
     const wrong = socket.authorized ? undefined : this.#checkChain(socket, certificate, 'client');
     if (wrong !== undefined) return `tls: failed to verify certificate: ${wrong}`;
-    if (!this.#hasAllowedName(readCommonName(socket), certificate)) return notAllowed;
+    const common = this.#options.allowedCommonNames.length > 0 ? readCommonName(socket) : '';
+    if (!this.#hasAllowedName(common, certificate)) return notAllowed;
     const revoked = this.#revocation(certificate);
     if (revoked !== undefined || sanLookup === undefined) return revoked;
     return sanMismatch(certificate, socket.remoteAddress, sanLookup);

@@ -3,6 +3,7 @@
  * decides what flow control allows, and when to write.
  */
 import type { Socket } from 'node:net';
+import type { TLSSocket } from 'node:tls';
 import type { ProtoWriter } from '../../api/proto-io.ts';
 import {
   Http2Flag,
@@ -173,19 +174,30 @@ export class FrameWriter {
     if (w === undefined) return;
     if (pingToAck !== undefined) writePingFrame(w, pingToAck, true);
     this.#writer = undefined;
+    if (w.pos === 0 && this.#chunks.length === 0) return this.#pool.give(w);
+    // A TLS socket never completes a write at once, so its buffer is reused only when it reports completion.
+    const onWritten = (socket as Partial<TLSSocket>).encrypted === true ? this.#reuseWhenWritten(w) : undefined;
     if (this.#chunks.length === 0) {
-      if (w.pos > 0) socket.write(w.buf.subarray(0, w.pos));
+      socket.write(w.buf.subarray(0, w.pos), onWritten);
     } else {
       this.#seal(w);
       socket.cork();
+      const last = this.#chunks.pop() as Uint8Array;
       for (const chunk of this.#chunks) socket.write(chunk);
+      socket.write(last, onWritten);
       socket.uncork();
       this.#chunks = [];
       this.#chunkBytes = 0;
     }
     // If the socket buffers nothing, the kernel has copied all bytes and the buffer can be reused.
     // Otherwise the socket still refers to it.
-    if (socket.writableLength === 0) this.#pool.give(w);
+    if (onWritten === undefined && socket.writableLength === 0) this.#pool.give(w);
+  }
+
+  #reuseWhenWritten(w: ProtoWriter): (error?: Error | null) => void {
+    return (error) => {
+      if (error === undefined || error === null) this.#pool.give(w);
+    };
   }
 
   /** Releases the unsent output of a closed connection. */
