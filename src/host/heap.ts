@@ -32,6 +32,8 @@ const youngGenerationBytesMax = 6 * 2 ** 20;
 export function limitHeapGrowth(): void {
   if (!isMeasuredNode()) return;
   setFlagsFromString(`--heap-growing-percent=${heapGrowthPercent}`);
+  // Otherwise the short-lived buffers of large values start one full collection after another.
+  if (process.versions.node.startsWith('26.')) setFlagsFromString('--external-memory-accounted-in-global-limit');
   // The young generation grows only during collections, and shrinks when the member is idle.
   new PerformanceObserver(() => {
     setFlagsFromString(`--semi-space-growth-factor=${realHeapControl.youngBytes() < youngGenerationBytesMax ? 2 : 1}`);
@@ -95,7 +97,7 @@ export function collectGarbageWhenIdle(clock: Clock, heap: HeapControl): Timer {
   });
 }
 
-/** Growth of buffer memory after which V8 collects by itself, regardless of the memory limit. */
+/** Growth of buffer memory after which V8 collects by itself, roughly, regardless of the memory limit. */
 const v8ExternalGrowthBytes = 64 * 2 ** 20;
 /** Interval for checking buffer memory under a small memory limit, ms. */
 const externalCheckIntervalMs = 50;
