@@ -145,7 +145,7 @@ it.each([
   ['28.0.0', false],
 ])('V8 tuning flags are set on Node %s: %s', (version, isSet) => {
   const entryPoints = [join(import.meta.dirname, '../../../src/host/heap.ts')];
-  const { outputFiles } = buildSync({ entryPoints, format: 'cjs', write: false });
+  const { outputFiles } = buildSync({ entryPoints, bundle: true, platform: 'node', format: 'cjs', write: false });
   const input = `Object.defineProperty(process.versions, 'node', { value: '${version}' });
     require('node:v8').setFlagsFromString = console.log;
     ${outputFiles[0].text}
