@@ -12,13 +12,13 @@ import {
   watch,
   writeFileSync,
 } from 'node:fs';
-import { runCli } from '../../../support/command-line.ts';
+import { runCli } from '../../support/command-line.ts';
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { connect, op, type Client } from '../../../../src/client/index.ts';
-import { atFileEnd } from '../../../support/teardown.ts';
-import { command, startSingleMember, type MemberProcess } from '../../../support/member.ts';
-import { Workspace } from '../../../support/sidecar/workspace.ts';
-import { until } from '../../../support/wait.mjs';
+import { connect, op, type Client } from '../../../src/client/index.ts';
+import { atFileEnd } from '../../support/teardown.ts';
+import { command, startSingleMember, type MemberProcess } from '../../support/member.ts';
+import { Workspace } from '../../support/sidecar/workspace.ts';
+import { until } from '../../support/wait.mjs';
 
 let member: MemberProcess;
 let client: Client;

@@ -3,13 +3,13 @@
 // @module-tag long
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
-import { Terminal } from '../../../support/terminal.ts';
+import { Terminal } from '../../support/terminal.ts';
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { connect, type Client } from '../../../../src/client/index.ts';
-import { atFileEnd, atTestEnd } from '../../../support/teardown.ts';
-import { command, freePorts, startSingleMember, type MemberProcess } from '../../../support/member.ts';
-import { Workspace, type Job } from '../../../support/sidecar/workspace.ts';
-import { until } from '../../../support/wait.mjs';
+import { connect, type Client } from '../../../src/client/index.ts';
+import { atFileEnd, atTestEnd } from '../../support/teardown.ts';
+import { command, freePorts, startSingleMember, type MemberProcess } from '../../support/member.ts';
+import { Workspace, type Job } from '../../support/sidecar/workspace.ts';
+import { until } from '../../support/wait.mjs';
 
 let member: MemberProcess;
 let client: Client;
