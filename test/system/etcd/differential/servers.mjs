@@ -23,11 +23,11 @@ export class DifferentialServer extends MemberProcess {
    */
   constructor(kind, { name = 'default', ports: [clientPort, peerPort], program, flags = [] }) {
     const directory = scratch();
-    const link = kind === 'etcd' ? undefined : program;
+    const command = kind === 'etcd' || program === undefined ? undefined : [process.execPath, program];
     super({
       kind,
       name,
-      link,
+      command,
       dataDir: join(directory.dir, 'data'),
       clientPort,
       peerPort,
