@@ -150,9 +150,9 @@ function dial(
       finish(null, socket);
       return;
     }
-    // Send a TLS alert with the reason, after the peer has finished its handshake.
-    const alert = secret === undefined ? undefined : buildClientTlsAlert(socket, secret);
+    // Send a TLS alert with the reason, after the peer has finished its handshake. Bun reports the secret only by then.
     setImmediate(() => {
+      const alert = secret === undefined ? undefined : buildClientTlsAlert(socket, secret);
       if (alert !== undefined) raw.write(alert);
       socket.destroy();
     });
