@@ -95,6 +95,10 @@ export class RangeScan {
       this.count = this.#rows;
       return true;
     }
+    if (this.#options.bytesMax !== undefined) {
+      this.count = total ?? Infinity;
+      return true;
+    }
     const known = total ?? this.#knownTotal();
     if (known !== undefined) {
       this.count = known;

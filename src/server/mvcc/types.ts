@@ -15,7 +15,10 @@ export interface RangeQuery extends KeyRange {
    * result needs neither sorting nor filtering.
    */
   readonly gather?: boolean;
-  /** With a `limit`: also stops after the row with which `kvs` reaches this many bytes. */
+  /**
+   * With a `limit`: also stops after the row with which `kvs` reaches this many bytes. The rest of the range is not
+   * scanned, so `count` may be Infinity.
+   */
   readonly bytesMax?: number;
   /** Chooses and orders the rows of the result, so that the others need not be kept. Not used for a single key. */
   readonly select?: RowSelector | undefined;

@@ -67,6 +67,8 @@ export function* selectFirstRows(
     if (bytes > smallRangeBytesMax && best.length > 2 * limit) {
       yield* keepBest();
       bound = best.at(-1)?.by;
+      // In a descending read, each further row often precedes all others. The next sort then takes linear time.
+      best.reverse();
     }
   }
   yield* keepBest();

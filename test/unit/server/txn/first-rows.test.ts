@@ -1,5 +1,5 @@
 // Sorted and filtered reads with a limit, compared with sorting the whole range.
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import {
   RangeRequest,
   RangeRequest_SortOrder as Order,
@@ -9,8 +9,11 @@ import {
 } from '../../../../src/api/gen/etcdserverpb.ts';
 import { KeyValue } from '../../../../src/api/gen/mvccpb.ts';
 import { bytesToLatin1 } from '../../../../src/base/bytes.ts';
+import { rowPageLimits } from '../../../../src/server/mvcc/types.ts';
 import { executeReadTxn } from '../../../../src/server/txn/execute.ts';
+import { selectFirstRows } from '../../../../src/server/txn/first-rows.ts';
 import { buildRangeResponse, toRangeQuery } from '../../../../src/server/txn/range.ts';
+import { runStepsToCompletion } from '../../../../src/server/txn/steps.ts';
 import { bytes, everything, Harness } from '../mvcc/harness.ts';
 
 const listKeys = (kvs: readonly KeyValue[]): string[] => kvs.map((kv) => `${bytesToLatin1(kv.key)}@${kv.modRevision}`);
@@ -55,4 +58,36 @@ describe.each([
       });
     }
   });
+});
+
+it('a descending read of ordered rows takes only a few comparisons per row', () => {
+  const page = Array.from({ length: 50 }, () => KeyValue.encode({ key: bytes('k'), value: Buffer.alloc(100) }));
+  let comparisons = 0;
+  const order = {
+    sortKey: (_kv: Uint8Array, position: number) => position,
+    get isDescending() {
+      comparisons++;
+      return true;
+    },
+  };
+  const { count } = runStepsToCompletion(selectFirstRows(() => Array.from({ length: 200 }, () => page), order, 1000));
+  expect(comparisons / count).toBeGreaterThan(1);
+  expect(comparisons / count).toBeLessThan(4);
+});
+
+it('a sorted read in a transaction does not count the rest of its range for each page', () => {
+  const h = new Harness();
+  const pages = 8;
+  for (let i = 0; i < pages; i++) h.put(`k${i}`, 'v'.repeat(rowPageLimits.bytesMax));
+  const revision = h.store.currentRev;
+  h.put('later', '');
+  const requestRange = { key: bytes('k'), rangeEnd: bytes('l'), sortTarget: Target.CREATE, limit: 1, revision };
+  const cursor = vi.spyOn(h.backend, 'cursor');
+  const { body } = executeReadTxn(
+    h.store,
+    TxnRequest.decode(TxnRequest.encode({ success: [{ requestRange }] })),
+    scope,
+  );
+  expect(TxnResponse.decode(body).responses[0]?.responseRange).toMatchObject({ count: pages, more: true });
+  expect(cursor).toHaveBeenCalledTimes(pages + 1);
 });
