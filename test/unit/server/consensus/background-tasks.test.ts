@@ -359,6 +359,20 @@ describe('expired leases', () => {
     expect(bench.proposed).toEqual([]);
   });
 
+  it('are not collected while a full batch waits for revocation, and again once it shrinks', () => {
+    const scan = (): void => {
+      bench.runFor(500);
+      bench.reads.shift()?.(undefined);
+    };
+    bench.due = ids(1500);
+    for (let i = 0; i < 4; i++) scan();
+    expect(bench.due).toHaveLength(500);
+    for (let i = 0; i < 500; i++) bench.answer();
+    scan();
+    while (bench.proposed.length > 0) bench.answer();
+    expect(bench.duties.expiredLeases).toBe(1500);
+  });
+
   it('are left to the next leader if the term changes while revokes are queued', () => {
     bench.due = ids(40);
     bench.runFor(500);

@@ -1,5 +1,5 @@
 // Tests the messages that the watch proxy exchanges with its clients and with the members.
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { Event } from '../../../../src/api/gen/mvccpb.ts';
 import { Watch } from '../../../../src/api/gen/methods.ts';
 import { Code, errors, formatGrpcStatus } from '../../../../src/api/status.ts';
@@ -183,6 +183,24 @@ describe('watch proxy create request', () => {
     members.closed = true;
     await members.calls.pop()?.reject(away);
     expect(a.take()).toMatchObject([{ canceled: true, cancelReason: 'away' }]);
+  });
+
+  it('retries at most 128 permission checks at once, and completes all after the outage', async () => {
+    const waiting = Array.from({ length: 150 }, () => client());
+    await Promise.all(waiting.map((call, i) => call.send({ createRequest: { key: Buffer.from(`k${i}`) } })));
+    expect(members.calls).toHaveLength(waiting.length);
+    vi.useFakeTimers({ toFake: ['setTimeout'] });
+    try {
+      await Promise.all(
+        members.calls.splice(0).map((call) => call.reject({ code: Code.Unavailable, message: 'down' })),
+      );
+      await vi.runAllTimersAsync();
+    } finally {
+      vi.useRealTimers();
+    }
+    expect(members.calls).toHaveLength(128);
+    while (members.calls.length > 0) await members.calls.shift()?.respond(header(10));
+    for (const call of waiting) expect(call.take()).toMatchObject([{ created: true, canceled: false }]);
   });
 
   it('shares a permission check only with identical checks not yet sent', async () => {
