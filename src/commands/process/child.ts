@@ -3,6 +3,7 @@ import type { ChildProcess } from 'node:child_process';
 import { CommandError, ExitCode } from './exit.ts';
 import { quote } from '../../base/text/quote.ts';
 import { programCommand } from '../../host/platform/commands.ts';
+import { spawnProgram } from '../../host/platform/spawn-program.ts';
 
 /** Go's names of signals, which etcdctl prints. */
 const goSignalNames: Readonly<Partial<Record<NodeJS.Signals, string>>> = {
@@ -32,11 +33,10 @@ export async function runChildCommand(
   env: NodeJS.ProcessEnv,
   stdin: 'ignore' | 'inherit' = 'ignore',
 ): Promise<CommandError | undefined> {
-  const { spawn } = await import('node:child_process');
   let child: ChildProcess;
   try {
     const command = programCommand(words, env);
-    child = spawn(command.file, command.args, { ...command.options, stdio: [stdin, 'inherit', 'inherit'] });
+    child = spawnProgram(command.file, command.args, { ...command.options, stdio: [stdin, 'inherit', 'inherit'] });
   } catch (error) {
     // `spawn` throws for some start failures, and emits an `error` event for the others.
     return startFailure(words, error);

@@ -19,6 +19,7 @@ import {
   type ProcessEntry,
   type TreeDefinition,
 } from './process-table.ts';
+import { spawnProgram } from './spawn-program.ts';
 import { TreeGuard } from './tree-guard.ts';
 
 /** Signals whose meaning is up to the program that receives them. */
@@ -48,10 +49,9 @@ export class ProcessTree {
     const hasTable = self?.pid === process.pid;
     this.sharesTerminal = isWindows || (role === 'job' && hasTable && self.isForeground);
     const env = this.sharesTerminal ? { ...options.env, [markerVariable]: '1' } : options.env;
-    const { spawn } = process.getBuiltinModule('node:child_process');
     if (role === 'job' && !isWindows) this.#guard = new TreeGuard();
     try {
-      this.child = spawn(file, args, { ...options, env, stdio, detached: !this.sharesTerminal });
+      this.child = spawnProgram(file, args, { ...options, env, stdio, detached: !this.sharesTerminal });
     } catch (error) {
       this.release();
       throw error;

@@ -1,7 +1,7 @@
 // What a member or a command needs from its runtime, and what must not influence it.
 import { copyFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { beforeAll, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
 import {
   httpGet,
   isCompiled,
@@ -72,4 +72,25 @@ it('the heap profile is served, or the compiled build says that it has none', as
       ? { status: 404, body: expect.stringContaining('use a Node build') }
       : { status: 200, body: expect.stringContaining('"head"') },
   );
+});
+
+describe.runIf(process.platform === 'linux').each(['lock job', 'exec app/'])('%s', (words) => {
+  const runJob = (job: string) => {
+    const { dir } = scratch();
+    writeFileSync(join(dir, 'plain-script'), 'echo "$1"; exit 7', { mode: 0o755 });
+    const script = `"$@" put app/A 1 >/dev/null; "$@" ${words} -- ${job}`;
+    return run('bash', ['-c', script, 'bash', launcher, program, `--endpoints=${member.endpoint}`], { cwd: dir });
+  };
+
+  it('runs a script without a #! line', async () => {
+    expect(await runJob('./plain-script "a  b"')).toMatchObject({ code: 7, stdout: 'a  b\n' });
+  });
+
+  it('passes on the pipes of process substitution', async () => {
+    expect(await runJob('cat <(echo a) <(echo b)')).toMatchObject({ code: 0, stdout: 'a\nb\n' });
+  });
+
+  it('accepts an argument that names a closed descriptor', async () => {
+    expect(await runJob('echo /dev/fd/987')).toMatchObject({ code: 0, stdout: '/dev/fd/987\n' });
+  });
 });
