@@ -1,8 +1,9 @@
 /** Serves HTTP/1.1 with `node:http`, adapted to the interfaces of `http.ts`. Sockets come from the listener. */
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import { createServer, type IncomingMessage, type Server, type ServerOptions, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { Clock, Timer } from '../base/clock.ts';
+import { consumesUpgradeBody } from '../host/platform/runtime.ts';
 import type { CallPeerInfo } from './call.ts';
 import type { HttpHandler, HttpHeaders, HttpRequest, HttpResponse, UpgradeHandler } from './http.ts';
 import { plainTextContentType, sendHttpResponse } from './http-responses.ts';
@@ -53,6 +54,10 @@ interface ConnectionState {
   idle?: Timer | undefined;
 }
 
+const asksForWebSocket = (req: IncomingMessage): boolean => req.headers.upgrade?.toLowerCase() === 'websocket';
+const hasBody = ({ headers }: IncomingMessage): boolean =>
+  headers['transfer-encoding'] !== undefined || Number(headers['content-length']) > 0;
+
 export class Http1Binding {
   readonly #server: Server;
   readonly #options: Http1Options;
@@ -61,7 +66,7 @@ export class Http1Binding {
 
   constructor(options: Http1Options) {
     this.#options = options;
-    this.#server = createServer({
+    const serverOptions: ServerOptions & { shouldUpgradeCallback(req: IncomingMessage): boolean } = {
       maxHeaderSize: options.limits.headerListBytesMax,
       headersTimeout: options.limits.headersMs,
       // No request timeout, since streaming requests stay open; `sweep` limits the time for a body. Node
@@ -71,7 +76,10 @@ export class Http1Binding {
       // is being closed.
       keepAliveTimeout: 0,
       connectionsCheckingInterval: Math.min(5_000, Math.ceil(options.limits.headersMs / 4)),
-    });
+      // `#declineUpgrade` cannot replay a body that the runtime has consumed, so such a request stays an ordinary one.
+      shouldUpgradeCallback: (req) => !consumesUpgradeBody || !hasBody(req) || asksForWebSocket(req),
+    };
+    this.#server = createServer(serverOptions);
     // Disable Node's header count limit, which silently drops the excess headers. Our own check rejects such a request.
     this.#server.maxHeadersCount = 0;
     // `httpAllowHalfOpen` lets a response continue after the client has closed its sending side. It is missing from
@@ -227,7 +235,7 @@ export class Http1Binding {
 
   #upgrade(req: IncomingMessage, socket: Duplex, head: Buffer): void {
     const upgrade = this.#options.upgrade;
-    if (upgrade === undefined || req.headers.upgrade?.toLowerCase() !== 'websocket') {
+    if (upgrade === undefined || !asksForWebSocket(req)) {
       this.#declineUpgrade(req, socket, head);
       return;
     }

@@ -21,6 +21,9 @@ export const runtimeVersionSuffix: string = isCompiled ? `, compiled with Bun ${
 /** Bun's inspector lacks the sampling heap profiler. */
 export const hasHeapProfiler: boolean = !isBun;
 
+/** Whether `node:http` parses the body of an upgrade request, instead of leaving it on the socket. Also true for Bun. */
+export const consumesUpgradeBody: boolean = Number.parseInt(process.versions.node, 10) >= 26;
+
 /** The script that `process.execPath` needs to start this program again; undefined for an executable. */
 export function findProgramScript(): string | undefined {
   return isCompiled || process.getBuiltinModule('node:sea')?.isSea() === true ? undefined : process.argv[1];
