@@ -1,4 +1,4 @@
-// The programs that load members, and what one run of one gives.
+// Runs the load generators, and parses their results.
 import { spawn } from 'node:child_process';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
@@ -7,7 +7,7 @@ import { bin, cpuSeconds, top } from './members.mjs';
 
 export const median = (values) => values.slice().sort((a, b) => a - b)[Math.floor(values.length / 2)];
 
-/** The client library as it was built. */
+/** Loads the client library from dist/. */
 export const library = () => createRequire(import.meta.url)(join(top, 'dist/client.cjs'));
 
 /** @param signal  ends the program */
@@ -23,7 +23,7 @@ export function tool(name, argv, signal) {
       try {
         cpu = cpuSeconds(child.pid);
       } catch {
-        // It has just ended.
+        // The process has just exited.
       }
     }, 50);
     child.on('close', (code) => {
@@ -35,9 +35,9 @@ export function tool(name, argv, signal) {
   });
 }
 
-/** The last of its kind: some loads sum up how they prepared first. */
+/** The number in the last match, since some loads first print a summary of their set-up. */
 export const last = (re, text) => Number([...text.matchAll(new RegExp(re, 'g'))].at(-1)?.[1] ?? NaN);
-/** One run of a load: rate, latencies in ms, CPU of members and load generator. */
+/** Runs a load once. Returns its rate, its latencies in ms, and the CPU time of the members and the load generator. */
 export async function load(members, ops, name, argv) {
   const [before, mainBefore] = [members.cpu(), members.mainThreadCpu()];
   const t = performance.now();
@@ -59,7 +59,7 @@ export async function load(members, ops, name, argv) {
 /** etcd's own load generator. */
 export const bench = (members, ops, ...argv) =>
   load(members, ops, 'benchmark', [argv[0], '--precise', ...members.toolFlags, ...argv.slice(1)]);
-/** Ours: test/reference/load. */
+/** Runs the load generator in test/reference/load. */
 export const ours = (members, ops, ...argv) => load(members, ops, 'load', [...members.toolFlags, ...argv]);
 export const etcdctl = (members, ...argv) => tool('etcdctl', [...members.toolFlags, ...argv]);
 

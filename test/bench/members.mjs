@@ -1,4 +1,4 @@
-// The members that a benchmark drives: one or three processes of etcd or of tsetcd, with or without TLS, and what they cost.
+// Starts the etcd or tsetcd processes of a benchmark, with or without TLS, and measures their resource use.
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
@@ -13,12 +13,13 @@ export const bin = join(top, '.cache/reference/bin');
 const { TSETCD_PROGRAM: single } = process.env;
 /** The Node that runs the checkout. */
 export const node = process.env.TSETCD_NODE ?? process.execPath;
-// With this variable, Node 20 reads all authorities at each start. That takes 80 ms, twice as long as the start itself.
+// With this variable, Node 20 reads all CA certificates at each start. That takes 80 ms, twice as long as the start
+// itself.
 delete process.env.NODE_EXTRA_CA_CERTS;
 const ticksPerSecond = 100;
 /** Polls often, since the time to start is measured. */
 const startLimits = { timeoutMs: 120_000, pollMsMax: 2 };
-/** Pause between two looks at a member that joins. */
+/** Interval at which a joining member's status is polled. */
 const lookMs = 50;
 
 const freePort = async () => (await freePorts(1))[0];
@@ -29,7 +30,6 @@ export function cpuSeconds(pid) {
   return (Number(f[11]) + Number(f[12])) / ticksPerSecond;
 }
 
-/** One process. */
 export class Member extends ServerProcess {
   constructor(kind, name, dir, scheme, nodeFlags, program) {
     super();
@@ -48,7 +48,7 @@ export class Member extends ServerProcess {
     this.url = `${this.scheme}://${this.endpoint}`;
     this.peer = `${this.scheme}://127.0.0.1:${await freePort()}`;
   }
-  /** Starts it and waits for its first healthy answer. */
+  /** Starts the member, and waits until it is healthy. */
   start(cluster, extra) {
     return this.run(this.command(cluster, extra));
   }
@@ -72,7 +72,7 @@ export class Member extends ServerProcess {
     const words = this.kind === 'etcd' ? [join(bin, 'etcd')] : [...ours, 'server'];
     return [...words, ...flags];
   }
-  /** A call by the JSON gateway, in which ids and indexes are texts. */
+  /** Calls the JSON gateway, which returns IDs and indexes as strings. */
   async ask(path, request = {}) {
     const response = await fetch(`${this.url}/v3/${path}`, { method: 'POST', body: JSON.stringify(request) });
     if (!response.ok) throw new Error(`${path}: ${await response.text()}`);
@@ -89,11 +89,12 @@ export class Member extends ServerProcess {
   }
 }
 
-/** All members of one kind; with one member nothing else than that. */
+/** A cluster whose members all run the same program. */
 export class Cluster {
   /**
-   * @param options `members` (1 or 3), `tls` (for clients and peers), `dir` where its folder is made, `nodeFlags` for Node itself, `program` to run instead of tsetcd,
-   * `Kind` of a member that is neither etcd nor tsetcd, `users` who get client certificates, which the members then require
+   * Options: `members` is 1 or 3. `tls` applies to clients and peers. `dir` is the parent of the cluster's directory.
+   * `program` replaces this checkout's tsetcd. `Kind` is the member class for other servers, such as ZooKeeper. `users`
+   * get client certificates, which the members then require.
    */
   constructor(kind, { members = 1, tls = false, users = [], dir, nodeFlags = [], program, Kind = Member }) {
     this.kind = kind;
@@ -142,7 +143,7 @@ export class Cluster {
     this.learner = learner.spawnCommand(learner.command(all, ['--initial-cluster-state=existing']));
     return { learner, id: member.ID };
   }
-  /** An empty learner joins, until it has applied all that there was at the beginning. @returns a function that removes it */
+  /** Adds an empty learner, and waits until it has caught up. Returns a function that removes it. */
   async join() {
     const [first] = this.members;
     const { raftAppliedIndex: wanted } = await first.status();
@@ -168,7 +169,7 @@ export class Cluster {
   get endpoints() {
     return this.members.map((m) => (this.tls ? m.url : m.endpoint)).join(',');
   }
-  /** How etcd's tools are told where to go. */
+  /** The connection flags for etcd's tools. */
   get toolFlags() {
     return [`--endpoints=${this.endpoints}`, ...(this.tls ? [`--cacert=${join(this.dir, 'pki/ca.crt')}`] : [])];
   }
@@ -189,7 +190,7 @@ export class Cluster {
   mainThreadCpu() {
     return this.kind === 'tsetcd' ? this.members.map(({ pid }) => cpuSeconds(`${pid}/task/${pid}`)) : [];
   }
-  /** Of the largest member. */
+  /** The memory use of the largest member. */
   memory() {
     const of = (field) =>
       Math.max(
@@ -200,7 +201,10 @@ export class Cluster {
       );
     return { rssAnonMB: of('RssAnon'), vmRssMB: of('VmRSS') };
   }
-  /** What was written by calls, answers to clients too: Linux counts whole large folios as `write_bytes` for small pages. */
+  /**
+   * Counts the bytes of all write system calls, including responses to clients. Linux's `write_bytes` would count a
+   * whole large folio for each small page.
+   */
   writtenMB() {
     const bytes = this.members.map((m) =>
       Number(/wchar: (\d+)/.exec(readFileSync(`/proc/${m.pid}/io`, 'utf8'))?.[1] ?? 0),

@@ -89,7 +89,7 @@ console.log(
 console.log(`load average at the start: ${loadavg()[0].toFixed(2)}`);
 const results = {};
 const workloads = workloadsFor(count);
-// The name of one, or the beginning of several.
+// An argument is a workload's exact name, or else a prefix of several names.
 const isWanted = (name) =>
   wanted.length === 0 || wanted.some((x) => (x in workloads ? x === name : name.startsWith(x)));
 for (const [name, workload] of Object.entries(workloads)) {

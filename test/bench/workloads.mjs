@@ -1,4 +1,4 @@
-// What is measured: each workload drives the members of one kind and gives its figures.
+// The benchmark's workloads. Each one loads a cluster of one program, and returns its metrics.
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
@@ -20,10 +20,7 @@ import { secure } from './secure.mjs';
 import { sidecars } from './sidecars.mjs';
 import { threeMembers } from './three-members.mjs';
 
-/**
- * What a script or a control plane meets: a member that has just started, and one client that puts 1 kB after 1 kB. The first 1,200 puts, and the
- * same after 5,000.
- */
+/** Measures one client's first 1,200 puts of 1 kB on a member that has just started, and again after 5,000 puts. */
 async function youngMember(members) {
   const puts = (total) =>
     bench(
@@ -44,7 +41,9 @@ async function youngMember(members) {
     Object.fromEntries(['meanMs', 'p50ms', 'p99ms', 'serverCpuUs'].map((name) => [`${prefix} ${name}`, figures[name]]));
   return { ...named(first, 'first'), ...named(later, 'later') };
 }
-/** What the puts of 1,000 clients cost a fresh member and a warm one, and what memory it takes before them, after them, and when it has been left alone. */
+/**
+ * Measures puts by 1,000 clients on a cold and a warm member, and its memory before, afterwards and once it is idle.
+ */
 async function firstPuts(members) {
   const memory = () => members.memory().rssAnonMB;
   const freshMB = memory();
@@ -55,9 +54,9 @@ async function firstPuts(members) {
   await sleep(idleMs);
   return { firstCpuUs: first.serverCpuUs, warmCpuUs: warm.serverCpuUs, freshMB, afterMB, idleMB: memory() };
 }
-/** tsetcd looks every ten seconds whether it has been idle for twenty. */
+/** Long enough for tsetcd to notice that it is idle, and to release memory. */
 const idleMs = 35_000;
-/** Beside two programs that want a processor each, all the time; they end by themselves should nobody end them. */
+/** Runs `work` beside two busy-looping processes, which exit by themselves after a time limit. */
 async function besideTwoLoops(work) {
   const loops = [0, 1].map(() =>
     spawn(process.execPath, ['-e', `for (const end = Date.now() + ${busyMsMax}; Date.now() < end; );`], {
@@ -93,8 +92,8 @@ async function fanOut(members, watchers, puts) {
 }
 
 /**
- * Median wall time of command lines, ms. With hyperfine where it is installed; else, and then in turn so that a drift of the machine meets all
- * alike, with a clock of our own.
+ * The median wall time of each command line, in ms. Uses hyperfine if it is installed. Otherwise the commands take
+ * turns, so that a change in the machine's speed affects all equally.
  */
 function startTimes(commands, runs, dir) {
   if (spawnSync('hyperfine', ['--version']).status === 0) {
@@ -130,9 +129,7 @@ function peers(count) {
 }
 
 /**
- * Name → what it needs and what it measures. `warm` runs before the measured load on the same members: both programs are measured as they are
- * after their first seconds; `put-1-cold` shows those seconds.
- *
+ * The workloads by name. `warm` runs on the same members before the measured load; `put-1-cold` measures without it.
  * @param count scales a number of operations
  */
 export function workloadsFor(count) {
@@ -161,7 +158,7 @@ export function workloadsFor(count) {
     'put-1-cold': { run: (m) => put(m, count(5000), 1, 1) },
     young: { run: youngMember },
     'three-young': { members: 3, run: youngMember },
-    // How far Node itself is from it: a server that only writes, syncs and answers.
+    // The limit of Node itself: a server that only writes, syncs and responds.
     'young-node-alone': { program: bare, run: youngMember },
     'three-young-node-alone': { program: bare, members: 3, run: youngMember },
     busy: { run: (m) => besideTwoLoops(() => youngMember(m)) },
@@ -205,10 +202,10 @@ export function workloadsFor(count) {
     // A Kubernetes control plane: pods by transactions, watchers that list by RangeStream and follow, leases, compaction (test/reference/kubeload).
     kubernetes: kubernetes(5000, 5000),
     'kubernetes-compactions': kubernetes(2000, 1000),
-    // The same when V8 has compiled what transactions need.
+    // The `kubernetes` workload, after V8 has optimized the code for transactions.
     'kubernetes-warm': { warm: (m) => txns(m, count(50_000)), ...kubernetes(5000, 5000) },
-    // One command line from its start to its end, in ms and in start-ups of an empty Node program. TSETCD_PROGRAM=packages/tsetcd-linux-x64 is the single
-    // executable; TSETCD_NODE the Node to compare with, which should be the same.
+    // The duration of a command, in ms and as a multiple of an empty Node program's. To measure an executable, set
+    // TSETCD_PROGRAM to it, and TSETCD_NODE to the Node to compare with.
     'cli-start': {
       async run(m) {
         const { TSETCD_PROGRAM: single } = process.env;
@@ -259,7 +256,7 @@ export function workloadsFor(count) {
         return { ms };
       },
     },
-    // A store of 1,000,000 keys: what it costs to fill, to page through, to start with. `--keys 10000000` for ten times as many.
+    // The cost of filling, listing and reopening a store of 1,000,000 keys. `--keys` sets another number.
     restart: {
       once: true,
       async run(m, { keys }) {

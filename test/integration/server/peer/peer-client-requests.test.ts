@@ -1,4 +1,4 @@
-// Requests to a peer without TLS: which URL is used, when it is another's turn, and that nothing stays open.
+// Tests requests to a peer without TLS: the choice of URL, failover to the next one, and the closing of connections.
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import {
   type AddressInfo,
@@ -28,7 +28,7 @@ let sockets: Set<Socket>;
 let asked: { readonly request: IncomingMessage; body: string }[];
 let answer: (request: IncomingMessage, response: ServerResponse, body: string) => void;
 let client: PeerClient;
-/** Answers of all kinds that questions of this test got. */
+/** The number of requests in this test that have completed, with a response or an error. */
 let answered: number;
 const socketPath = join(temp.dir, 'peer');
 
@@ -152,7 +152,7 @@ it('PeerClient retries a request after a reset only on a reused connection', asy
   cut = false;
   expect((await ask({ method: 'POST', path: '/raft', body: 'put' })).error).toContain('ECONNRESET');
   expect(asked).toHaveLength(4);
-  // A new connection that is cut has not been idle.
+  // A reset on a new connection cannot be due to an idle timeout, so the request is not retried.
   client.close();
   client = clientOf([`http://127.0.0.1:${port}`]);
   cut = false;
@@ -212,7 +212,7 @@ it('PeerClient fails a request to an invalid URL and switches to the next URL', 
 it('PeerClient does not time out a dial that completed while the event loop was blocked', async () => {
   client = clientOf([`http://127.0.0.1:${port}`], () => undefined, 50);
   const got = ask();
-  // The system connects in the meantime.
+  // The kernel completes the connection while the event loop is blocked.
   process.nextTick(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 500));
   expect(await got).toMatchObject({ error: undefined, answer: { status: 200 } });
 });
