@@ -504,7 +504,8 @@ export class BackupSimulation {
     line?: ChainBaseOptions,
     everyMs = this.#one([0, 12 * hourMs, 7 * 24 * hourMs]),
   ): Promise<Manifest | undefined> {
-    // A base backup never comes from a lagging member, since the recorded changes would not connect to it.
+    // Only a backup outside a continuous chain (`line`) may come from a lagging member. A chain would get a revision
+    // gap.
     const state = line === undefined && this.#below(10) === 0 ? cluster.behind : cluster.state();
     const number = this.#states.push(state) - 1;
     if (this.#below(6) === 0) storage.changesLeft = this.#below(8);

@@ -105,7 +105,7 @@ export function doubleBarrierModel(run: Run): Model {
         await part.barrier.enter({ signal });
       } catch (error) {
         part.state = 'outside';
-        // The key of an aborted call may appear late, and count until it is deleted.
+        // A failed or aborted call may write its key late, which then takes a place in the barrier until it is deleted.
         if (error.code === 'barrier-full' && hasFailed) return error.message;
         hasFailed = true;
         throw error;

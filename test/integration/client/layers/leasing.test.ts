@@ -45,7 +45,7 @@ let plain: Client;
 let spy: Spy;
 let client: ReturnType<typeof withLeasing>;
 let round = 0;
-/** A key that is unique to the current test, and the prefix of its ownership keys. */
+/** Each test gets its own key `k`, and its own `prefix` under which the leasing layer records owners. */
 let k: string;
 let prefix: string;
 

@@ -148,7 +148,9 @@ class Trial {
   main = 1;
   #held: Held[] = [];
   #durable: { table: IndexPageTable; roots: IndexRoots; model: Model } | undefined;
-  /** The peak number of key trees, and how often a checkpoint found a merge in progress. */
+  /**
+   * `runsMax` is the peak number of sorted runs in the index. `merging` counts the checkpoints taken during a merge.
+   */
   runsMax = 1;
   merging = 0;
   /** The peak number of partitions in a key filter. */

@@ -8,7 +8,9 @@ import { FakeClock } from '../../../../support/fake-clock.ts';
 
 let clock: FakeClock;
 let parts: ChunkedRangeSender;
-/** The name of the response and the time budget, for each read. */
+/**
+ * One entry per read of a fake response: its label, a space, and the milliseconds that the read was allowed to take.
+ */
 let reads: string[];
 beforeEach(() => {
   clock = new FakeClock();
