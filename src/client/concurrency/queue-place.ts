@@ -70,7 +70,7 @@ export class QueuePlace {
   async acquire(acquisition: Acquisition, mode: Mode, options: WaitOptions, takeTurn: TakeTurn): Promise<boolean> {
     const [session, key] = [this.#session, this.#key];
     // The lease of an orphaned session lives until its TTL runs out, and a call that does not wait can still use it.
-    const lost = mode === 'try' && session.isOrphaned ? undefined : session.lost;
+    const lost = mode === 'try' && session.isOrphaned && !session.closed ? undefined : session.lost;
     const { signal, release } = combineAbortSignals(options.signal, lost);
     try {
       signal.throwIfAborted();

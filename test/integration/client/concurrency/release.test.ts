@@ -402,3 +402,15 @@ it.each([
   expect(txn).toHaveBeenCalledTimes(sends);
   await elected;
 });
+
+it('tryLock fails while its session is being closed, and does not keep the holder from unlocking', async () => {
+  const closing = await Session.create(client);
+  const holder = new Mutex(closing, 'job');
+  await holder.lock();
+  // The revocation has not reached the cluster yet.
+  vi.spyOn(client, 'revokeLease').mockResolvedValueOnce({});
+  await closing.close();
+  await expect(new Mutex(closing, 'job').tryLock()).rejects.toMatchObject({ name: 'LeaseExpiredError' });
+  await holder.unlock();
+  expect(await countKeys()).toBe(0);
+});
