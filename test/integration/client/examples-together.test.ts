@@ -56,8 +56,9 @@ const uses: Record<string, (example, copy: Copy) => Promise<unknown>> = {
   async 'grpc-service'({ serve, findByName, callerOf }, { client, id, signal }) {
     const server = new grpc.Server();
     signal.addEventListener('abort', () => server.forceShutdown());
-    await serve(client, 'echo', server);
+    // The resolver must be registered before either copy creates a caller, so this precedes the first `await`.
     if (id === 0) findByName(client);
+    await serve(client, 'echo', server);
     const caller = callerOf('echo');
     await promisify(caller.waitForReady.bind(caller))(Date.now() + 30_000).finally(() => caller.close());
   },
