@@ -2,6 +2,6 @@ apiVersion: v2
 name: tsetcd
 description: A tsetcd cluster, with optional TLS, authentication and continuous backup
 type: application
-version: 0.3.1
-appVersion: 0.3.1
+version: 0.4.0
+appVersion: 0.4.0
 kubeVersion: '>=1.27.0-0'
