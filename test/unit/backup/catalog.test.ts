@@ -1,4 +1,4 @@
-// Tests the backup catalog: listing backups, choosing one to restore, and cleaning up after killed runs.
+// Tests the backup catalog: listing backups, choosing one to restore, and cleaning up after killed backup jobs.
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { BackupError } from '../../../src/backup/backup-error.ts';
 import {
@@ -181,7 +181,7 @@ it('readBackupCatalog omits a differential backup whose full backup is corrupt',
     `${b}.db is 99 bytes long instead of 100`,
     `${c}.db needs ${b}.db, which is 99 bytes long instead of 100`,
   ]);
-  // If several differential backups need the corrupt one, only the newest is named.
+  // If several differential backups need the corrupt full backup, the message names only the newest of them.
   const d = 'etcd-20260104T030405Z-0000000d';
   held
     .add(manifestFileName(d), encodeManifest(entry(d, { since: backupDataFileName(b) })))
@@ -287,7 +287,8 @@ describe('backup selection', () => {
     const more = entry(a, { sha256: 'a'.repeat(64), contains: `${'b'.repeat(16)},${'c'.repeat(16)}` });
     expect(chooseBase(of(latest, users), 'x', wanted).name).toBe(backupDataFileName(b));
     expect(chooseBase(of(latest, users, more), 'x', wanted).name).toBe(backupDataFileName(a));
-    // Two identical backups, such as those of a cluster that is out of space, each appear to contain the other.
+    // Two identical backups (of a cluster that is out of space, for example) each appear to contain the other. The
+    // newer backup is then chosen.
     const same = { sha256: 'd'.repeat(64), contains: 'd'.repeat(16) };
     expect(chooseBase(of(entry(c, same), entry(b, same)), 'x', wanted).name).toBe(backupDataFileName(c));
   });
@@ -297,14 +298,14 @@ describe('backup selection', () => {
     const lost = entry(a, { sha256: 'a'.repeat(64), history: 'lost', revision: 9, contains: 'c'.repeat(16) });
     const now = entry(b, { sha256: 'b'.repeat(64), history: 'now', revision: 3 });
     expect(chooseBase(of(latest, now, lost), 'x', wanted).name).toBe(backupDataFileName(b));
-    // Here the new cluster was restored from a backup that contains the misdated one.
+    // The result is the same if the replacement cluster was restored from a backup that includes the data of `latest`.
     expect(chooseBase(of(latest, { ...now, contains: 'c'.repeat(16) }, lost), 'x', wanted).name).toBe(
       backupDataFileName(b),
     );
   });
 
   it('skips a future-dated backup if one of the same history has a higher revision', () => {
-    // Manifests of early versions do not record which other backups they contain.
+    // The manifests below have no `contains` field, like those that early versions wrote.
     const trace = { term: 2, index: 9, compacted: 0, below: 0, keys: '', tail: '' };
     const [ahead, now] = [
       entry(c, { sha256: 'c'.repeat(64) }),
@@ -313,7 +314,7 @@ describe('backup selection', () => {
     const nowMs = Date.parse(now.time);
     expect(chooseBase(of(ahead, now), 'x', { ...wanted, nowMs }).name).toBe(backupDataFileName(b));
     expect(chooseBase(of(ahead, now), 'x', wanted).name).toBe(backupDataFileName(c));
-    // Without a higher revision as evidence, the local clock may be the wrong one, so the backup is not skipped.
+    // If no other backup has a higher revision, the future-dated one is chosen, since the local clock may be wrong.
     expect(chooseBase(of({ ...ahead, revision: 8 }, now), 'x', { ...wanted, nowMs }).name).toBe(backupDataFileName(c));
     const { trace: _trace, ...early } = now;
     expect(chooseBase(of(ahead, early), 'x', { ...wanted, nowMs }).name).toBe(backupDataFileName(c));
@@ -342,7 +343,7 @@ describe('backup selection', () => {
     };
     const of1 = mentioning('=c1 ', backupDataFileName(a), 'here');
     expect(offered()).toEqual([mentioning('=c2 ', backupDataFileName(b), 'here'), of1]);
-    // The second cluster has no backup yet.
+    // At the requested time, cluster c2 had no backup yet, so the error lists only c1.
     expect(offered(Date.parse(further.time))).toEqual([of1]);
     expect(() => chooseBase(all, 'x', { ...wanted, atMs: 0 })).toThrow(withReason('noBackupOldEnough'));
   });
@@ -375,7 +376,7 @@ describe('backup selection', () => {
       withReason('ambiguousHistory', 'c1', '--backup', 'host-x', 'etcd-20260102T22', 'host-y'),
     );
     expect(chooseBase(turns('xxxyyy'), 'x', wanted).history).toBe('x');
-    // One backup of the lost cluster has a wrong time.
+    // A single misdated backup of the lost cluster `y` does not make the choice ambiguous.
     expect(chooseBase(turns('xxyxyy'), 'x', wanted).history).toBe('x');
   });
 
@@ -409,7 +410,7 @@ it('lastBefore finds the last backup of a lost cluster among those of its replac
   expect(before(all({ history: 'x' }, { history: 'x' }, { history: 'y' }))).toBe(backupDataFileName(a));
   expect(before(all({ history: 'x' }, { history: 'x' }))).toBeUndefined();
   expect(before(all({ history: 'x' }, { history: 'y', clusterId: 'c2' }))).toBeUndefined();
-  // A clock was wrong, so the backup with the earlier timestamp contains the later one.
+  // Because of a wrong clock, `further` has an earlier timestamp than `later`, although it has the newer data.
   const [later, further] = [
     { history: 'y', sha256: 'b'.repeat(64) },
     { history: 'y', sha256: 'a'.repeat(64), contains: 'b'.repeat(16) },
@@ -492,7 +493,8 @@ describe('cleanUpKilledBackupRuns', () => {
       .add(`${c}.json.part`, 1, 0);
     expect(await cleanUpKilledBackupRuns(held.storage, await held.storage.list(), 5000, 1000)).toEqual([]);
     expect(held.removed.splice(0)).toEqual([`${c}.json.part`]);
-    // The heartbeat file was copied here while the backup was running, and the backup itself much later.
+    // A copy tool brought the job's heartbeat file (`.run`) first, and the finished backup much later. Only the
+    // heartbeat file may be removed.
     held.add(`${a}.run`, 1, 0).add(backupDataFileName(a), 1, 1001);
     expect(await cleanUpKilledBackupRuns(held.storage, await held.storage.list(), 5000, 1000)).toEqual([]);
     expect(held.removed).toEqual([`${a}.run`]);

@@ -8,7 +8,7 @@ const log = {
   info: (_: string, fields: Record<string, unknown>) => lines.push(fields),
   drops: () => false,
 } as unknown as Log;
-/** The monotonic clock began at 1 s past midnight. */
+/** A frozen clock, on which monotonic time 0 corresponds to 00:00:01 UTC. */
 const clock = { mono: () => 5000, wall: () => Date.UTC(2026, 0, 1) + 6000 };
 function told(trace: Partial<SlowRequestTrace>): Record<string, unknown> | undefined {
   lines.length = 0;

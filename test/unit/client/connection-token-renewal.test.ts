@@ -6,7 +6,7 @@ import { FailoverConnection } from '../../../src/client/connection.ts';
 import type { ClientOptions, TokenStore } from '../../../src/client/options.ts';
 import type { CallOptions, Channel } from '../../../src/wire/channel.ts';
 
-/** A member that answers only calls with a token issued since it was restored. */
+/** Connects to a fake member. After `restore` is called, requests with a previously issued token time out. */
 function restored(tokens?: TokenStore): {
   readonly connection: FailoverConnection;
   readonly logins: () => number;

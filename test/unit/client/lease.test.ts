@@ -199,7 +199,8 @@ describe('LeaseKeeper with an unresponsive member', () => {
       await vi.advanceTimersByTimeAsync(100);
       if (script.streams.length > before + opened.length) opened.push(ms + 100);
     }
-    // The next keepalive is due in 2.3 s. The keeper then waits 2 s for each endpoint.
+    // The next keepalive is due after 2.3 s (a third of the 10 s TTL, less the second that has passed). The keeper then
+    // opens a stream to another endpoint after every 2 s without a response.
     expect(opened.map((ms) => Math.round(ms / 1000))).toEqual([5, 7, 9]);
     expect([script.failures, script.streams[before - 1]?.cancelled, lost.length]).toEqual([6, true, 1]);
   });

@@ -1,3 +1,4 @@
+// Tests reading a key range in pages.
 import { expect, it } from 'vitest';
 import type { RangeResponse } from '../../../src/api/gen/etcdserverpb.ts';
 import { Code, errors, RpcError } from '../../../src/api/status.ts';

@@ -33,7 +33,10 @@ const sent = (send: () => void): Promise<unknown> => {
 };
 const request = (): Promise<unknown> => sent(() => client.requestProgress());
 
-/** Opens a watch that the member confirms at revision 9. Returns its log. */
+/**
+ * Opens a watch that the member confirms at revision 9. Returns an array that collects the watch's events and progress
+ * notifications.
+ */
 async function watch(watchId: number, startRevision: number): Promise<string[]> {
   const log: string[] = [];
   await sent(() => {
@@ -78,7 +81,7 @@ it.each([
   const log = await watch(0, 3);
   await request();
   notify(9);
-  // An older event is still delivered, even if the client trusted the notification.
+  // The event at revision 4 must be delivered, even if the client has already reported progress up to revision 9.
   event(0, 4);
   expect(log).toEqual([`progress ${revision}`, 'event 4']);
 });

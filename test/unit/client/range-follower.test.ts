@@ -1,4 +1,4 @@
-// Tests how recipes wait for the first change to a set of ranges after the revision that they have read.
+// Tests waitForState, with which client recipes read some key ranges and then wait for the first change to them.
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { WatchResponse, type WatchRequest } from '../../../src/api/gen/etcdserverpb.ts';
 import type { MessageInit } from '../../../src/api/proto-io.ts';
@@ -10,7 +10,7 @@ import { ScriptedLayer } from './scripted-layer.ts';
 let script: ScriptedLayer<WatchRequest, WatchResponse>;
 const settled = (): Promise<unknown> => vi.advanceTimersByTimeAsync(50);
 
-/** Resolves at the second read. */
+/** Calls waitForState, and resolves when a change makes it read the state a second time. */
 function waitForReread(rereadOn: WatchedRange[], signal: AbortSignal): Promise<void> {
   let reads = 0;
   return waitForState(new Client(script.layer), { operation: 'test', signal }, async () =>
@@ -35,7 +35,7 @@ describe('waitForState', () => {
   const answer = (message: MessageInit<WatchResponse>): void =>
     script.last.answer(WatchResponse.decode(WatchResponse.encode(message)));
   let abort: AbortController;
-  /** How the wait ended. */
+  /** 'waits' while waitForReread is pending, 'over' once it has resolved, or the error with which it rejected. */
   let outcome: unknown;
   beforeEach(async () => {
     abort = new AbortController();

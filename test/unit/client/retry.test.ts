@@ -93,7 +93,10 @@ describe('client failover', () => {
   });
 
   describe('among endpoints that are not connected yet', () => {
-    /** `come` gives each endpoint's time to connect, in ms. With undefined, it fails after the connect timeout. */
+    /**
+     * Creates a connection to slow endpoints. `come` maps each endpoint to the milliseconds that connecting takes, or
+     * to undefined if connecting times out.
+     */
     function dialled(
       come: Record<string, number | undefined>,
       connectTimeoutMs = 60,
@@ -136,8 +139,8 @@ describe('client failover', () => {
       const made = new FailoverConnection({
         endpoints: ['away', 'stopping', 'busy'],
         connectTimeoutMs: 20_000,
-        // This timeout expires before the first rejection, but must not apply: a member that rejects a call was
-        // reached.
+        // `reachTimeoutMs` expires before the first rejection arrives. The call must not fail as unreachable, since a
+        // member that rejects a call has been reached.
         reachTimeoutMs: 0,
         connect: (target) =>
           ({

@@ -51,8 +51,9 @@ export class ScriptedLayer<Req, Res> {
   hangs = 0;
   /** The member that all streams go to. */
   slot = { endpoint: { text: 'script' } } as BalancerEndpoint;
-  /** The number of requests to log in again. `canLogin` says whether the client has credentials. */
+  /** The number of times that the client discarded its token in order to log in again. */
   logins = 0;
+  /** Whether the client has credentials with which to log in again. */
   canLogin = true;
 
   get layer(): CallLayer {

@@ -17,7 +17,7 @@ it('limitMallocRetention sets the malloc thresholds, and trims on demand', () =>
     },
   };
   const trim = limitMallocRetention(ffi);
-  // M_TRIM_THRESHOLD and M_MMAP_THRESHOLD of malloc.h.
+  // In malloc.h, -1 is M_TRIM_THRESHOLD and -3 is M_MMAP_THRESHOLD.
   const reported = [
     [-1, 131_072],
     [-3, 131_072],

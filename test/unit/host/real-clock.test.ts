@@ -43,7 +43,7 @@ describe('RealClock.every', () => {
         timer.cancel();
         resolve();
       });
-      // The clock's timers do not keep the process alive.
+      // Stop waiting after a minute if the third tick never comes.
       setTimeout(() => resolve(), 60_000).unref();
     });
     await sleep(20);

@@ -254,7 +254,7 @@ test('RaftLog.stable matches a disk model under random writes and conflicts', ()
       if (dice < 4) {
         if (random.u32() % 3 === 0) term++;
         const first = log.committed + 1 + (random.u32() % (log.lastIndex - log.committed + 1));
-        // Sometimes an entry of an earlier term replaces a newer one again (the ABA problem).
+        // Sometimes use an earlier term, so that an index returns to a term that it had before (the ABA problem).
         const past = Math.max(log.termAt(first - 1) ?? 0, term - (random.u32() % 3));
         log.merge(entries(first, ...Array.from({ length: 1 + (random.u32() % 3) }, () => past)));
       } else if (dice < 7) {

@@ -4,7 +4,10 @@ import { RawNode } from '../../../src/raft/raw-node.ts';
 import { MessageType, type Message } from '../../../src/raft/types.ts';
 import { entry, message, raftConfig, voters } from './support.ts';
 
-/** A follower of member 1 in term 1; `take` gives the indexes that it acknowledges. */
+/**
+ * Creates a follower of member 1 in term 1. The returned `take` function delivers a message to it, and returns the log
+ * indexes that it acknowledges.
+ */
 function follower(quietCommits?: boolean): { node: RawNode; take: (over: Partial<Message>) => number[] } {
   const node = new RawNode(raftConfig(2, voters(1, 2, 3), quietCommits === undefined ? {} : { quietCommits }));
   const take = (over: Partial<Message>): number[] => {

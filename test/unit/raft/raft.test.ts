@@ -189,7 +189,7 @@ test('a leader sends heartbeats every heartbeatTicks ticks', () => {
 test('with CheckQuorum, a leader steps down after a full election timeout without a quorum', () => {
   const member = createLeader(voters(1, 2, 3), { checkQuorum: true, heartbeatTicks: 9 });
   const role = (): StateType => member.node.state;
-  // The responses from the election still count for the first quorum check.
+  // The leader passes its first quorum check, since the responses from the election count as recent activity.
   member.tick(10);
   expect(role()).toBe(StateType.Leader);
   member.step(T.MsgHeartbeatResp, 3);

@@ -29,7 +29,7 @@ const membersMax = 6;
 interface Machine {
   applied: number;
   confState: ConfState;
-  /** Hash chain over everything applied. */
+  /** A running hash of all applied entries. */
   hash: number;
 }
 
@@ -45,7 +45,7 @@ interface Member {
   readonly id: MemberId;
   disk: Disk;
   machine: Machine;
-  /** Readys handed to the WAL, oldest first. */
+  /** The Ready batches that are not yet synced to the WAL, oldest first. */
   writes: Ready[];
   /** Committed entries and snapshots to be applied, in order. */
   toApply: (Entry | Snapshot)[];
@@ -318,7 +318,7 @@ export class RandomCluster {
   }
 
   #saveMachine(member: Member): void {
-    // A received snapshot is on disk before it is installed.
+    // Do not overwrite newer state on disk. A received snapshot is saved there before the state machine installs it.
     if (member.machine.applied <= member.disk.machine.applied) return;
     member.disk.machine = { ...member.machine, confState: copyConfState(member.machine.confState) };
   }
@@ -406,7 +406,7 @@ export class RandomCluster {
     }
   }
 
-  // --- what must hold --------------------------------------------------------------------------------------------------------------------
+  // --- safety checks --------------------------------------------------------------------------------------------------------------------
 
   #check(member: Member, node: RawNode): void {
     if (node.state === StateType.Leader) {
@@ -454,7 +454,7 @@ export class RandomCluster {
   }
 }
 
-/** `expect` is too slow for checks made at every step. */
+/** Asserts equality without `expect`, which is too slow to call at every simulation step. */
 function same(actual: unknown, wanted: unknown, what: string): void {
   if (actual !== wanted) expect.fail(`${what}: ${String(actual)} instead of ${String(wanted)}`);
 }

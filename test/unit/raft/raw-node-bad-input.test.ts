@@ -1,4 +1,5 @@
-// Tests that RawNode never throws on messages from the network (G-R-10), and that its output stays consistent.
+// Tests that RawNode never throws on messages from the network, and that its output stays consistent (rule G-R-10 in
+// docs/internals/rules.md).
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { decodeConfChangeEntry } from '../../../src/raft/confchange/codec.ts';

@@ -131,7 +131,8 @@ test('RawNode limits unapplied committed entries to maxCommittedBytes', () => {
   node.proposeBatch(Array.from({ length: 10 }, () => new Uint8Array(100)));
   node.appendDone(node.ready().token);
   expect(node.ready().committedEntries.map((e) => e.Index)).toEqual([2, 3]);
-  // The limit leaves 18 bytes. While any bytes are left, one more entry is handed out whatever its size.
+  // Two entries of 116 bytes leave 18 of the 250 bytes. While any bytes are left, raft returns one more entry, whatever
+  // its size.
   expect(node.ready().committedEntries.map((e) => e.Index)).toEqual([4]);
   expect(node.hasReady()).toBe(false);
   node.applied(3);

@@ -111,7 +111,8 @@ test('a leader drops a MsgAppResp for an index beyond its log', () => {
 });
 
 test.each<[number, number, number, string[]]>([
-  // The follower's log matches the leader's, ends in a term that the leader lacks, ends in an older term, or is empty.
+  // In the next four cases, the follower's log (1) matches the leader's, (2) ends in a term that the leader lacks, (3)
+  // ends in an older term, and (4) is empty.
   [5, 4, 2, ['log=4@2']],
   [5, 5, 3, ['log=4@2']],
   [5, 3, 1, ['log=2@1']],
@@ -154,7 +155,7 @@ function ahead(ends: readonly number[], settings: Settings = {}): TestNode {
 
 test('a leader that loses its quorum sends MsgTimeoutNow to the most up-to-date voter', () => {
   const leader = ahead([2, 5, 4, 3, 9], { checkQuorum: true, heartbeatTicks: 9 });
-  // The earlier responses still count for the first quorum check.
+  // The leader passes its first quorum check, since the followers responded during the set-up.
   leader.tick(10).run();
   expect(leader.tick(10).run().slice(-1)).toEqual(['1→3 MsgTimeoutNow term=1']);
   expect(leader.node.state).toBe(StateType.Follower);

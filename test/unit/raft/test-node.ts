@@ -1,4 +1,7 @@
-/** A single raft node with ID 1, whose peers the test plays. Its storage and state machine never lag. */
+/**
+ * A single raft node with ID 1. The test supplies its peers' messages, and entries are persisted and applied without
+ * delay.
+ */
 import type { Random } from '../../../src/base/random.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { decodeConfChangeEntry } from '../../../src/raft/confchange/codec.ts';

@@ -98,7 +98,8 @@ test.each<[string, FailingFiles['code'], FailingOp]>([
   const content = new SeededRandom(2).bytes((1 << 20) + 17);
   const file = disk.open(path, { write: true, create: true });
   disk.syncDir('data');
-  // After the content, the disk holds stale data. Recovery overwrote it with zeros, which also failed to sync.
+  // Fill the file with stale bytes, then overwrite them with `content` followed by zeros, as recovery does. The sync of
+  // both overwrites fails.
   file.write(new Uint8Array(1 << 21).fill(7), 0);
   file.sync();
   file.write(content, 0);

@@ -96,7 +96,8 @@ it('chain retention keeps the latest state of every chain, whatever its timestam
   ];
   const needs = planChainRetention(entries, files, [{ unit: 'h', count: 1 }]);
   expect([...needs.bases]).toEqual(expect.arrayContaining(['lost', 'new']));
-  // The second chain's first segment starts before its newest base backup, but is kept because it extends past it.
+  // Nothing expires. The second chain's first segment starts before that chain's newest base backup, but is kept
+  // because it also holds later revisions.
   expect(needs.expired).toEqual([]);
 });
 

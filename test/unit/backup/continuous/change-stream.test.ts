@@ -164,7 +164,8 @@ it('ChangeStream retries without fragmentation when no events arrive', async () 
   const first = await next();
   expect(follower.retryUnfragmented()).toBe(true);
   expect([await first.end, script.failures]).toEqual(['over', 0]);
-  // The unfragmented retry is not repeated, since such a message may take too long on a slow connection.
+  // The stream retries without fragmentation only once, since an unfragmented response may take too long on a slow
+  // connection.
   for (let i = 0; i < 2; i++) {
     const { end } = await next();
     if (i > 0) events([11]);

@@ -34,7 +34,7 @@ it('LeaseTtlCollector fetches the leases of changed keys first, and the rest gra
   expect(first.length).toBeLessThan(600);
   const found = new Map(first.map(({ id, ttlSeconds }) => [id, ttlSeconds]));
   for (let i = 0; i < 10; i++) for (const { id, ttlSeconds } of await times.take()) found.set(id, ttlSeconds);
-  // Every lease is collected except a backup's marker lease.
+  // All TTLs are collected except that of lease 7, which a backup created only to mark its place in the history.
   expect(found.size).toBe(2000);
   expect([found.get(7n), found.get(8n), found.get(3000n)]).toEqual([undefined, 1008, 4000]);
 });

@@ -40,7 +40,7 @@ it('ReplicationLag reports each failure of an outage once, and clears it after c
   standing.saw(11, 2000);
   expect(standing.tryClearProblem(true)).toBe(false);
   tail.add([row]);
-  // The problem remains while there is no watch, since the next change would not arrive.
+  // The outage is not cleared while no watch is open, since the backup would miss the next change.
   expect(standing.tryClearProblem(false)).toBe(false);
   expect(standing.tryClearProblem(true)).toBe(true);
   expect([standing.fault, standing.tryClearProblem(true), standing.fails('watch', 'd')]).toEqual([

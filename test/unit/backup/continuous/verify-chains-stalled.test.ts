@@ -3,7 +3,10 @@ import type { Manifest } from '../../../../src/backup/catalog.ts';
 import { type BackupChainState, chainStateFileName } from '../../../../src/backup/continuous/chain-state.ts';
 import { findStalledChains } from '../../../../src/backup/continuous/verify-chains.ts';
 
-/** Two running jobs back up one cluster. Each has just made its daily base backup. */
+/**
+ * Returns the IDs of the backup chains that are reported as stalled. Each chain belongs to a running continuous backup
+ * job of the same cluster, which has just made its daily base backup.
+ */
 function findStalled(chains: Record<string, Pick<BackupChainState, 'timeMs' | 'fault'>>): string[] {
   const nowMs = 1_000_000;
   const ids = Object.keys(chains);

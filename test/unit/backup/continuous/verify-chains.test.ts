@@ -62,8 +62,8 @@ it('backup verify fails for segments whose base lost its chain ID, but not befor
 });
 
 /**
- * Each row describes a later backup: whether it is continuous, its cluster, and the seconds since the stalled job's
- * last report.
+ * Each case describes a backup that was taken after a continuous job stalled. The columns after the title say whether
+ * that backup is continuous, which cluster it is of, and how many seconds ago the stalled job last reported.
  */
 it.each([
   ['a scheduled backup while the job is stalled', false, 'c', 20, false],

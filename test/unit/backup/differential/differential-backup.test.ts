@@ -17,7 +17,10 @@ function rows(...all: readonly (readonly [main: number, sub: number])[]): Retain
   return kept;
 }
 
-/** The rows that survived a compaction at revision 10: 3.0 and 5.1 (main.sub), and all from revision 10 on. */
+/**
+ * The header for a store that was compacted at revision 10. Of the older records, only revisions 3.0 and 5.1 (main.sub)
+ * survived.
+ */
 const head = encodeDifferentialHeader(since, 10, rows([5, 1], [3, 0]));
 const difference = DifferentialBackup.in(readOnlyFile(head, 'later.db'));
 

@@ -94,7 +94,7 @@ it('retention keeps a full backup as long as a differential backup needs it', ()
   ]);
 });
 
-/** Adds random delays to the storage, so that two concurrent runs can interleave at any point. */
+/** Adds random delays to the storage, so that two concurrent backup jobs can interleave at any point. */
 function slow(storage: BackupStorage, next: () => number): BackupStorage {
   const slowness = 1 + 9 * next();
   const pause = async (): Promise<void> => {

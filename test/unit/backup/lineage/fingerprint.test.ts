@@ -1,5 +1,5 @@
-// Tests how fingerprints of their content show whether two backups share a history. The cluster ID cannot show this,
-// since a recreated cluster has the ID of the lost one.
+// Tests using content fingerprints to decide whether two backups come from the same cluster history. The cluster ID
+// cannot decide this, since a recreated cluster has the same ID as the cluster that it replaces.
 import { describe, expect, it } from 'vitest';
 import { crc32c } from '../../../../src/base/crc32c.ts';
 import { isFingerprint, type FingerprintedBackup, Fingerprinter } from '../../../../src/backup/lineage/fingerprint.ts';
@@ -8,7 +8,8 @@ import { ModelStore } from '../../../support/store/model-store.ts';
 let marks = 0n;
 
 /**
- * Returns the fingerprint that a backup of this store would record, and adds the backup's marker lease to the store.
+ * Returns the fingerprint that a backup of `store` would record. Like a real backup, it also leaves a lease in the
+ * store as a marker, which later backups can recognise.
  */
 function traced(store: ModelStore, history = 'h', sealed = false, unmarked = false): FingerprintedBackup {
   const tracer = new Fingerprinter();

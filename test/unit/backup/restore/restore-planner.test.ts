@@ -38,7 +38,7 @@ it('the restore planner prefers a backup chain that extends past a newer manual 
   const [hand, first] = [entry('hand', 15, 20), entry('first', 10, 0, { line: a })];
   for (const at of [undefined, 25, 80])
     expect(taken(files, at, hand, first)).toEqual(['first', '--backup=first --revision=30']);
-  // The clock of the machine that runs the continuous backup is behind.
+  // The chain is still preferred if the continuous backup's clock is behind, so that its changes look older.
   expect(taken([changes(a, 11, 20, 14)], undefined, hand, first)[0]).toBe('first');
   expect(taken([changes(a, 11, 15, 14)], undefined, hand, first)).toEqual(['hand', '--backup']);
   // The clock of the machine that took the manual backup was ahead.

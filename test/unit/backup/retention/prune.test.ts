@@ -12,7 +12,10 @@ const idOf = (n: number): string => `etcd-20260102T030405Z-${String(n).padStart(
 const trace = { term: 2, index: 9, below: 0, keys: '', tail: '', compacted: 1 };
 const fields = { clusterId: 'c', memberId: 'm', host: 'h', version: '3.7.0', sha256: '', revision: 1, bytes: 0, trace };
 
-/** A location with expired full backups. `pin` begins a differential backup of the newest. */
+/**
+ * Creates a backup location with `count` expired full backups. The returned `pin` function reserves the newest one as
+ * the base of a new differential backup.
+ */
 function setUp(count: number) {
   const storage = new MemoryStorage('location', () => 0);
   const entries = Array.from({ length: count }, (_, n) => {

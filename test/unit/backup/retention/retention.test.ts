@@ -24,7 +24,7 @@ describe('backup retention', () => {
     ];
     expect(names(times, '2h')).toEqual(['2026-01-05T00:50Z', '2026-01-05T02:00Z']);
     expect(names(times, '7d')).toEqual(['2026-01-04T23:59Z', '2026-01-05T02:00Z']);
-    // The fifth of January 2026 is a Monday.
+    // 5 January 2026 is a Monday, so it starts a new week.
     expect(names(times, '4w')).toEqual(['2026-01-04T23:59Z', '2026-01-05T02:00Z']);
     expect(names([...times, '2025-12-31T23:59Z'], '2y')).toEqual(['2025-12-31T23:59Z', '2026-01-05T02:00Z']);
   });
@@ -47,7 +47,8 @@ describe('backup retention', () => {
   it('keeps the backup with the highest revision, whatever its timestamp', () => {
     const week = [1, 2, 3, 4, 5, 6, 7].map((day) => far(`2026-02-0${day}T00:00Z`, day));
     const [first = far('', 0)] = week;
-    // The clock was set back a month. The misdated backup counts as one of the seven, so the week's first is deleted.
+    // The last backup was taken with the clock a month behind. It still counts towards the seven that are kept, so the
+    // backup of 1 February is deleted.
     expect(gone([...week, far('2026-01-07T00:00Z', 8)], '7d')).toEqual([first.name]);
     // The clock was a year ahead for the first backup. The backup with the highest revision is still kept.
     const ahead = [far('2027-01-01T00:00Z', 1), far('2026-01-01T00:00Z', 2), far('2026-01-02T00:00Z', 3)];

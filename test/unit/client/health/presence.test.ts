@@ -141,7 +141,7 @@ it('computeClusterHealth ignores the stale leader that a partitioned learner rep
   const apart = learner(connected(3, 1, 0), connected(3, 2, 0));
   expect(leaderOf(answers(1, 0), trouble(2, 'refused'), apart)).toBe(0n);
   expect(classifyMembers(members, [answers(1, 0), trouble(2, 'refused'), apart], [])[2]?.presence).toBe('cut-off');
-  // The former leader still runs, and has lost the majority.
+  // Member 2, which the learner still follows, reports that it no longer leads, so the cluster has no leader.
   expect(leaderOf(answers(2, 0), learner(connected(3, 2, 1)))).toBe(0n);
   // The leader is unreachable from this client, but the learner is still connected to it.
   expect(leaderOf(answers(1, 0), trouble(2, 'silent'), learner(connected(3, 2, 1)))).toBe(2n);

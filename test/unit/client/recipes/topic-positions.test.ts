@@ -48,7 +48,8 @@ describe('a Topic subscriber', () => {
   it('commits its position on next(), and resumes from it after a compaction', async () => {
     published(12);
     expect((await first).value).toMatchObject({ text: 'at 12', revision: 12 });
-    // Script the responses: the commit, the unchanged position, one retained message after it, and the next commit.
+    // Queue the member's responses to four requests: saving the position, rereading it, listing the messages after it
+    // (one is left), and saving the next position.
     script.answers.push(
       written(13),
       { header: { revision: 30 }, kvs: [{ value: b('12'), modRevision: 13 }] },

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { type WriteMode, WriteQueue } from '../../../../src/commands/process/write-queue.ts';
 import { stubModule } from '../../../support/stub-module.ts';
 
-/** The sizes of the writes that the items result in. */
+/** Pushes `items` through a WriteQueue, and returns the size in bytes of each resulting `fs.write` call. */
 async function measureWrites(mode: WriteMode, items: readonly string[]): Promise<number[]> {
   const writes: Uint8Array[] = [];
   const write = (_fd: number, bytes: Uint8Array, done: () => void): void => {

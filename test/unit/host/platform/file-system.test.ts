@@ -9,7 +9,7 @@ import {
   unlinkFileAsync,
 } from '../../../../src/host/platform/file-system.ts';
 
-/** The error codes of the next calls; calls after those succeed. */
+/** The error codes with which the next file system calls fail. Once the list is empty, calls succeed. */
 const refusals = vi.hoisted((): string[] => []);
 
 vi.mock('../../../../src/host/platform/os.ts', () => ({ isWindows: true }));

@@ -103,7 +103,8 @@ it('doctor reports a broken link between two members, with both peer URLs', () =
     [mentioning('apart:', 'm1 (http://10.0.0.1:2380)', 'm2 (http://10.0.0.2:2380)', 'm3')],
   ]);
   expect(found.findings[0]?.remedy).toContain('curl -k http://10.0.0.2:2380/version');
-  // Promoting a learner with a broken link would make the cluster depend more on the third member.
+  // If member 1 is a learner, the remedy is to fix its link before promoting it. Otherwise, the quorum would depend on
+  // member 3.
   const withLearner = report({ probes: visits, members: well.members?.map((m) => ({ ...m, isLearner: m.ID === 1n })) });
   expect(withLearner.findings.find((f) => f.id === 'learner')?.remedy).toMatch(
     /^first fix its connections to the other members/,
@@ -352,7 +353,7 @@ describe('doctor on cluster members', () => {
     const hashes = [1n, 2n, 3n].map((member) => ({ member, comparable: '', hash: member === 3n ? 1 : 2 }));
     const cut = report({ probes: [...others, apart], hashes });
     expect([cut.spare, cut.findings.map((f) => f.id)]).toEqual([0, ['quorum-at-risk', 'two-clusters']]);
-    // The same split, diagnosed through the forced member.
+    // Member 3 looks healthy when it is checked alone. The split is reported once the other members are checked too.
     expect(report({ probes: [apart], members: membersOf({ ID: 3n }) })).toMatchObject({ verdict: 'healthy' });
     const both = report({ probes: [apart, ...others], members: membersOf({ ID: 3n }), hashes });
     expect(both.findings.map((f) => f.id)).toEqual(['two-clusters']);
@@ -566,7 +567,8 @@ describe('doctor on cluster members', () => {
       visitOf(3),
     ];
     expect(said({ probes: visits })).toEqual([mentioning('warning downgrade:', '3.6')]);
-    // Mixed versions cause no advice to finish the upgrade, since the newer version may no longer start.
+    // During a downgrade, `doctor` does not advise upgrading the older members, since the newer version may no longer
+    // start.
     visits[2] = visitOf(3, {}, { version: '3.6.4' });
     expect(said({ probes: visits })).toEqual([mentioning('warning downgrade:', '3.6')]);
   });
@@ -816,7 +818,8 @@ describe('doctor on connectivity', () => {
     expect(said({ members: membersOf(shared, shared, shared), probes: visits })).toEqual([
       'critical silent: balancer:2379 is a load balancer for several members, and one of them accepts connections, but does not answer: probably m3',
     ]);
-    // No probe reached m2 or m3 through the balancer. The metrics show that m2 is connected, so m3 is the suspect.
+    // No status request reached m2 or m3 through the load balancer. The metrics of m1 show that m2 is connected, so m3
+    // is reported as hanging.
     const peers = new ScrapedMetrics(
       'etcd_server_id{server_id="1"} 1\netcd_network_active_peers{Remote="2"} 1\netcd_network_active_peers{Remote="3"} 0\n',
     );
@@ -824,7 +827,7 @@ describe('doctor on connectivity', () => {
     expect(said({ members: membersOf(shared, shared, shared), probes: two }).at(-1)).toMatch(
       /^critical silent: .*: probably m3$/,
     );
-    // A member that failed one probe but answered another is not reported.
+    // A member that failed one status request but answered another is not reported.
     const slow = [visitOf(1, { status: undefined, failure: trouble }), ...well.probes];
     expect(said({ probes: slow })).toEqual([]);
   });

@@ -2,7 +2,8 @@ import { describe, expect, it, vi } from 'vitest';
 import { PodCluster } from '../../../../src/ops/pod/pod-cluster.ts';
 import { PodNames } from '../../../../src/ops/pod/pod-names.ts';
 
-// The cluster's DNS gives a definite ENOTFOUND only for absolute names. Other lookups fail with a temporary error.
+// The fake Kubernetes DNS returns ENOTFOUND only for absolute names, which end in a dot. Other lookups fail with the
+// temporary error EAI_AGAIN.
 vi.mock('node:dns/promises', () => ({
   lookup: (name: string) =>
     Promise.reject(Object.assign(new Error(name), { code: name.endsWith('.local.') ? 'ENOTFOUND' : 'EAI_AGAIN' })),

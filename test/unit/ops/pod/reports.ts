@@ -1,7 +1,8 @@
+// Builders for the cluster states that the tests of Kubernetes pods share.
 import type { Membership, PodMember, PodReport } from '../../../../src/ops/pod/facts.ts';
 import { computeClusterId } from '../../../../src/server/membership/ids.ts';
 
-/** The cluster was bootstrapped with pods 0 to 2. A member's ID is its ordinal plus 10. */
+/** The ID of a cluster that was bootstrapped with pods 0 to 2. In these tests, pod N has member ID N + 10. */
 export const clusterId = computeClusterId([10n, 11n, 12n]);
 
 export function list(ordinals: readonly number[], changes: Record<number, Partial<PodMember>> = {}): Membership {

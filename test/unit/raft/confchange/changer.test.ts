@@ -201,7 +201,7 @@ test.each<[string, Partial<ConfState>]>([
 function alwaysMeet(a: ReadonlySet<bigint>, b: ReadonlySet<bigint>): boolean {
   const need = (n: number): number => Math.floor(n / 2) + 1;
   const common = [...a].filter((id) => b.has(id)).length;
-  // Count the shared voters that each majority needs after it has used all of its unshared ones.
+  // `inA` and `inB` are the fewest common voters that a majority of `a` and of `b` must include.
   const inA = Math.max(0, need(a.size) - (a.size - common));
   const inB = Math.max(0, need(b.size) - (b.size - common));
   return inA + inB > common;

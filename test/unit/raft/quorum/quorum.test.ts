@@ -5,7 +5,7 @@ import { majorityCommittedIndex, majorityVoteResult, type VoteResult } from '../
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { majoritySize } from '../../../../src/base/majority.ts';
 
-/** The highest index in the list that enough voters have reached. */
+/** Returns the highest index in `acked` that a majority of the voters has reached. */
 function indexByCounting(acked: readonly number[]): number {
   if (acked.length === 0) return Infinity;
   const reached = (index: number): number => acked.filter((a) => a >= index).length;

@@ -48,7 +48,7 @@ describe('AlarmStore', () => {
   it('persists alarms in etcd’s format across a restart', () => {
     const backend = new ModelBackend();
     new AlarmStore(backend).activate(0x667880157b8812c8n, noSpace);
-    // Taken from a real etcd's file.
+    // The expected key was copied from a database file that etcd wrote.
     expect(backend.entries('alarm').map(([key, value]) => [Buffer.from(key).toString('hex'), value.length])).toEqual([
       ['08c8a5a0dcd782a0bc661001', 0],
     ]);

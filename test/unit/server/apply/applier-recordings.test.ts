@@ -74,8 +74,8 @@ function replay(scenario: Scenario): void {
 for (const name of areas) {
   describe(`Applier matches etcd’s recorded responses: ${name}`, () => {
     for (const scenario of loadArea(name).scenarios) {
-      // Lease scenarios that need streams or sleeps are left to the conformance tests. In other areas, only those steps
-      // are skipped.
+      // Lease scenarios that need streams or sleeps are left to the conformance tests. Scenarios of other kinds are
+      // replayed without those steps.
       if (name === 'lease' && scenario.steps.some((s) => Object.keys(s).some((k) => needsStreamsOrTime.has(k))))
         continue;
       it(scenario.name, () => {

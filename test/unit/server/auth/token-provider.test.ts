@@ -54,7 +54,7 @@ describe('simple tokens', () => {
     const expected = (rounds * 16) / 52;
     let chi = 0;
     for (const n of counts.values()) chi += (n - expected) ** 2 / expected;
-    // This is the chi-squared critical value for 51 degrees of freedom at p = 0.001.
+    // 87 is about the chi-squared critical value at p = 0.001 for 52 letters (51 degrees of freedom).
     expect(chi).toBeLessThan(87);
   });
 

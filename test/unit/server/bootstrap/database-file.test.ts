@@ -164,7 +164,7 @@ describe('reconcileDatabaseFile', () => {
       'changed',
       ['db', 'db.exported'],
     ],
-    // Otherwise, a later interrupted shutdown would bring the stale file back.
+    // If `db.adopted` were kept, the start after an interrupted shutdown could move that stale file back to `db`.
     [
       'deletes the source file of a completed import',
       { 'db/s': store, 'db.adopted': other },

@@ -30,7 +30,7 @@ interface There {
   readonly cluster?: string;
   readonly downgrading?: boolean;
   readonly clusterId?: bigint;
-  /** Whether the cluster has had a leader, unlike one that was only restored from a backup. */
+  /** Whether the cluster has ever had a leader. A cluster that was just restored from a backup has not. */
   readonly hasBegun?: boolean;
   /** The number of initial member list requests that get no response. */
   readonly silent?: number;
@@ -38,7 +38,7 @@ interface There {
   readonly asked?: string[][];
   /** The peer URLs that are unreachable. */
   readonly gone?: readonly string[];
-  /** False when the others have no leader. */
+  /** Set to false to simulate existing members that have no leader. */
   readonly serves?: boolean;
 }
 
@@ -223,7 +223,8 @@ describe('host names in peer URLs', () => {
   it('are resolved to addresses when compared with the cluster’s member list', async () => {
     const list = '--initial-cluster=a=http://one.example:2380,b=http://two.example:2380';
     expect(await join({}, [list], resolve)).toMatchObject({ memberId: 0xbn });
-    // The cluster's list of members decides, as in etcd, not the URLs that this member advertises.
+    // As in etcd, --initial-cluster is validated against the cluster's member list, not against the URLs that this
+    // member advertises.
     await expect(join({}, [list.replaceAll(':2380', ':2381')], resolve)).rejects.toThrow('error validating peerURLs');
     await expect(
       join({}, ['--initial-cluster=a=http://two.example:2380,b=http://10.0.0.2:2380'], resolve),

@@ -7,8 +7,8 @@ import {
 } from '../../../../src/server/bootstrap/database-file.ts';
 
 /**
- * Runs the file operations of an accepted start, without comparing anything with the WAL. A bbolt file that would have
- * to be converted is kept.
+ * Puts the database files in `snapDir` in order as a member does at start-up, and returns the kind of database found.
+ * Unlike a real start, it does not check the WAL or convert a bbolt file.
  */
 export function reconcileDatabaseFile(disk: Disk, snapDir: string): DatabaseFileKind {
   const { kind } = findDatabaseFiles(disk, snapDir);

@@ -38,7 +38,7 @@ const memberOf = (id: bigint): ClusterMember => ({
 });
 const entry = (Index: number, Term: number): Entry => ({ Type: 0, Term, Index, Data: new Uint8Array(0) });
 
-/** Entries 1 … 5; the store has applied four of them. */
+/** A raft log with entries 1 to 5, of which the store has applied the first four. */
 const log = [entry(1, 1), entry(2, 1), entry(3, 2), entry(4, 2), entry(5, 3)];
 
 interface Former {

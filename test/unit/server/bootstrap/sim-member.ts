@@ -32,7 +32,10 @@ export class ImageDisk extends SimDisk {
   }
 }
 
-/** The code of a crashed member still runs its error handlers. They must not reach the disk of the next start. */
+/**
+ * Wraps `disk` so that it is usable only until the next simulated crash. A crashed member's error handlers still run,
+ * and must not change the files that the next start reads.
+ */
 function untilCrash(disk: SimDisk): Disk {
   const { epoch } = disk;
   return new Proxy(disk, {

@@ -1,5 +1,5 @@
-// Tests the proposals that a member makes by itself, and that it makes none twice, in another leader's term, or after
-// stopping.
+// Tests the raft proposals that a member makes by itself, such as lease revokes. None may be made twice, in another
+// leader's term, or after the member has stopped.
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { InternalRaftRequest } from '../../../../src/api/gen/etcdserverpb.ts';
 import type { ApplyResult, AuthInfo, ProposalCallback } from '../../../../src/api/proposal.ts';
@@ -41,8 +41,9 @@ class Bench {
   asked: (() => void)[] | undefined;
   storageVersion: string | undefined;
   snapshots = 0;
-  /** The expired leases. `renewed` holds those that were renewed after they became due. */
+  /** The IDs of the leases that the fake lessor reports as expired. */
   due: bigint[] = [];
+  /** The IDs of the leases that were renewed after they were reported as expired. */
   readonly renewed = new Set<bigint>();
   readonly gone = new Set<bigint>();
   checkpoints: { id: bigint; remainingTtl: number }[] = [];

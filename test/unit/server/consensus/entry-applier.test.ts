@@ -33,7 +33,7 @@ let mustWait: boolean;
 let lines: (LogFields & { readonly message: string })[];
 /** The measured apply times, as [key or request type, milliseconds]. */
 let measured: [string, number][];
-/** Tells a long-running entry whether its time slice is over. */
+/** The applier calls `pace.isOver` during a long-running entry, to decide whether to yield to the event loop. */
 let pace: { isOver(): boolean };
 
 const done = (error?: Status): ApplyResult => ({ error, rev: 2, body: [], whenCompacted: undefined });

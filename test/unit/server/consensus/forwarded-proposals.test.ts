@@ -7,7 +7,7 @@ import { ForwardedProposalQueue } from '../../../../src/server/consensus/forward
 const electionMs = 1000;
 let taken: string[];
 let lead: bigint;
-/** Whether raft accepts proposals. It does not during a leadership transfer. */
+/** Whether the fake raft node accepts proposals. A real node drops them during a leadership transfer. */
 let takes: boolean;
 let proposals: ForwardedProposalQueue;
 

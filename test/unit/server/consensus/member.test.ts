@@ -230,7 +230,7 @@ describe('leadership transfer on graceful shutdown', () => {
     expect(outcome.done).toBe(false);
     runFor(1);
     expect(outcome.done).toBe(true);
-    // The leadership transfer completes late.
+    // A leadership transfer that completes after the timeout must not cause an error.
     follow(2n);
     runFor(50);
   });

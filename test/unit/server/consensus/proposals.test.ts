@@ -22,10 +22,10 @@ let raft: { state: StateType; lead: bigint; term: number };
 let log: Uint8Array[];
 let answers: (Status | ApplyResult | undefined)[];
 let proposals: ProposalTracker;
-/** Raft's result for a proposal. If it rejects one proposal of a batch, it rejects the whole batch. */
+/** Decides whether the fake raft node accepts a proposal. One rejected proposal rejects its whole batch. */
 let verdict: (data: Uint8Array) => StepResult;
 let wakes: number;
-/** The tracing calls for sampled writes, with the entry's size. */
+/** The recorded tracing calls, each as `proposed N` or `dropped N`, where N is the entry's size in bytes. */
 let spans: string[];
 
 beforeEach(() => {

@@ -34,7 +34,7 @@ beforeEach(() => {
   read('first');
   reads.feed();
   read('second');
-  // The second read waits, since only one round runs at a time.
+  // The second read waits, since only one ReadIndex request is in flight at a time.
   reads.feed();
   expect(asked.length).toBe(1);
   wakes = 0;
@@ -81,7 +81,7 @@ it('ReadIndex resends a request after 500 ms and at the leader’s first commit'
   reads.firstCommitInTerm();
   expect([asked.length, wakes]).toEqual([5, 1]);
   reads.leaderChanged();
-  // The second read's round has not started, so there is no request to resend.
+  // No ReadIndex request has been sent for the second read yet, so there is nothing to resend.
   reads.firstCommitInTerm();
   expect([asked.length, wakes]).toEqual([5, 3]);
   reads.feed();
@@ -119,7 +119,8 @@ it('ReadIndex keeps confirmed reads and fails unconfirmed ones when the leader c
 });
 
 it('ReadIndex.stop fails every pending and later read exactly once', () => {
-  // The first read waits for entries to be applied, the second for confirmation, and the third for a round.
+  // Put three reads in different states: the first waits for entries to be applied, the second for its ReadIndex
+  // response, and the third for its ReadIndex request to be sent.
   reads.readStates([{ index: 9, context: asked[0] as Uint8Array }]);
   reads.feed();
   read('third');

@@ -1,4 +1,4 @@
-// Tests the logging of linearizable reads: slow rounds, unanswered requests and late responses.
+// Tests what linearizable reads log when a ReadIndex request is slow, unanswered, or answered late.
 import { beforeEach, expect, it } from 'vitest';
 import { errors, type Status } from '../../../../src/api/status.ts';
 import { type Log, type LogFields, silentLog } from '../../../../src/base/log.ts';
@@ -101,7 +101,9 @@ function readAfter(ms: number): void {
   reads.read((error) => answers.push(error));
   reads.feed();
 }
-/** Completes enough rounds for an estimate of the round-trip time, and leaves one round in progress. */
+/**
+ * Completes 32 ReadIndex requests of `ms` each, so that the round-trip time is known, and leaves one more in flight.
+ */
 function learnRoundTrip(ms: number): void {
   for (let i = 0; i < 32; i++) {
     now += ms;

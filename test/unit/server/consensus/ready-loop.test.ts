@@ -40,7 +40,10 @@ let loop: ReadyLoop;
 let tick: () => void;
 let state: StateType;
 let stepResult: StepResult;
-/** Counts of the messages and ticks passed to raft, the feed calls, and the cancelled timers. */
+/**
+ * Call counters: `stepped` for messages passed to raft, `ticks` for raft ticks, `feeds` for calls of the `feed` hook,
+ * and `cancelled` for cancelled timers.
+ */
 let counts: { stepped: number; ticks: number; feeds: number; cancelled: number };
 /** Events that are not recorded in `steps`: ends of time slices, late heartbeats, local snapshots and log lines. */
 let reported: string[];
@@ -924,7 +927,8 @@ describe('ReadyLoop: log retention', () => {
     send();
     expect(asked).toEqual(expected ? [end] : []);
     expect(steps.some((step) => step.startsWith('send snapshot'))).toBe(!expected);
-    // After receiving a snapshot, the follower needs only the later entries, however small the store is.
+    // Once the follower has received the snapshot, the leader sends later entries from the WAL, even if another
+    // snapshot would be smaller.
     if (expected) return;
     [endsAt, storeBytes] = [20, 0];
     send();

@@ -39,8 +39,8 @@ it('RequestIdGenerator issues no duplicate ID when the clock goes backwards', ()
   );
   expect(Math.min(...firsts)).toBeGreaterThan(last);
   expect(new Set(firsts).size).toBe(firsts.length);
-  // Without a saved time, IDs come from the opposite half of the ID space. After the next restart, they follow the
-  // clock again.
+  // A generator without a saved timestamp shifts its 40-bit timestamps by 2^39, to avoid IDs issued before the restart.
+  // After the next restart, the IDs follow the clock again.
   const blind = new RequestIdGenerator(7n, start);
   blind.advanceTime(start + 5000);
   expect(blind.nextLow()).toBe(((start + 2 ** 39) % 2 ** 40) * 256 + 1);

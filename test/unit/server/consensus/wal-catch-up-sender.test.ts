@@ -22,7 +22,7 @@ let sent: Message[];
 /** The index of the last entry in the WAL. */
 let onDisk: number;
 let closed: number;
-/** The term changes after this many messages. */
+/** The number of sent messages after which the fake leader's term increases. */
 let messagesInTerm: number;
 let sender: WalCatchUpSender;
 

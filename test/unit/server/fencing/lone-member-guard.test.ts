@@ -189,6 +189,6 @@ it.each([
   second.recovered();
   await second.lone.started();
   expect([before, after, await stopsFor(second, '4')]).toEqual(expected);
-  // Peers that did not cause a stop are recorded in the marker file, so that they stay refused.
+  // The peers that did not make the member stop are saved in the `sole-by-choice` file, so that they stay refused.
   expect([...markers.read('sole-by-choice').keys()]).toEqual([2n, 3n, 4n].filter((_, i) => expected[i] === 0));
 });

@@ -18,7 +18,7 @@ const {
   MsgHeartbeatResp,
 } = MessageType;
 
-/** Members 1 to `count`; those in `served` have served clients. */
+/** Builds a list of members 1 to `count`. Those in `served` have client URLs, which shows that they have started. */
 const listOf = (count: number, ...served: number[]): Members =>
   Array.from({ length: count }, (_, i) => ({
     id: BigInt(i + 1),
@@ -31,7 +31,10 @@ const list = (...served: number[]): Members => listOf(3, ...served);
 const all = list(1, 2, 3);
 const row = (text: string): Uint8Array => Buffer.from(text);
 
-/** Member 1, at revision 9. It has the row of revision 5; that of 6 is corrupt, and the others are compacted. */
+/**
+ * A fake member with ID 1, at revision 9. Revision 5 is readable, revision 6 is corrupt, and the other revisions are
+ * compacted.
+ */
 class Member {
   nowMs = 0;
   hasLeader = false;

@@ -53,8 +53,8 @@ it('findUnappliedForcedRemovals returns forced removals that are committed but n
   const initial = { entries, applied: 1, hardState: { term: 1, vote: 0n, commit: 6 } };
   const ids = (noted: readonly bigint[]): readonly bigint[] =>
     findUnappliedForcedRemovals({ read: () => new Map(noted.map((id) => [id, 10])) }, initial);
-  // The removal of 2 is already applied, and that of 8 is uncommitted. A recorded ID without a removal entry comes from
-  // an interrupted rescue.
+  // Member 2 is omitted because its removal is already applied, and member 8 because its removal is uncommitted. IDs
+  // without a removal entry, which an interrupted attempt to force a new cluster leaves, are omitted too.
   expect(ids([2n, 3n, 4n, 5n, 7n, 8n, 9n])).toEqual([3n, 5n]);
   expect(ids([])).toEqual([]);
 });

@@ -16,8 +16,9 @@ let nowMs: number;
 let leader: MemberId;
 /** The seconds since member 2 forced a new cluster, or undefined if it does not report that. */
 let forcedAgo: number | undefined;
-/** The seconds since member 1 (`ownAgo`) and member 3 (`theirAgo`) last had a leader without member 2. */
+/** The seconds since member 1 last had a leader while member 2 was absent. */
 let ownAgo: number | undefined;
+/** The seconds since member 3 last had a leader while member 2 was absent. */
 let theirAgo: number | undefined;
 /** How many seconds member 2's clock is ahead of the others. */
 let aheadSeconds: number;
@@ -152,7 +153,7 @@ it('a regular removal is not attributed to a peer that forced a new cluster earl
 });
 
 it('a removal notice from a split-off peer is still ignored after a two-hour clock jump', () => {
-  // All clocks of the majority are two hours ahead.
+  // The clocks of members 1 and 3 have jumped two hours (7,200 s) ahead of member 2's clock.
   [nowMs, forcedAgo, ownAgo, theirAgo, aheadSeconds] = [0, 60, 7220, 7220, -7200];
   notices.received(2n);
   expect([removed, warnings]).toEqual([0, 1]);

@@ -7,25 +7,25 @@ import { ErrorWithReason } from '../../../../src/base/error-with-reason.ts';
 import { withReason } from '../../../support/error-reason.ts';
 
 interface There {
-  /** This member's revision: at first, and after each linearizable read. */
+  /** This member's successive revisions. Each linearizable read advances to the next one. */
   readonly own: readonly number[];
   readonly reads?: readonly (Status | undefined)[];
-  /** The other members' revisions in each round. */
+  /** The peers' responses to each successive request for their revisions, as [member ID, revision] pairs. */
   readonly rounds: readonly (readonly [bigint, number | undefined][])[];
   readonly restoredRev?: number;
   readonly leader?: bigint;
-  /** Hashes of the data at the restored revision: here, and at the leader. */
+  /** The hash of the data at the restored revision, as [this member's hash, the leader's hash]. */
   readonly hashes?: readonly [number, number | undefined];
   readonly bytes?: number;
-  /** The leader in each round, when it changes. */
+  /** The successive leaders, one for each 50 ms of fake time. Overrides `leader`. */
   readonly leaders?: readonly bigint[];
-  /** Called with the timeout for reading an etcd peer's rows. */
+  /** Receives the `readTimeoutMs` argument of each request for the peers' revisions. */
   readonly onReadTimeout?: (ms: number | undefined) => void;
-  /** Called with the revision from which an etcd peer is queried. */
+  /** Receives the start revision of each request for member 2's revision. */
   readonly onFrom?: (revision: number) => void;
   /** The members that receive log entries from this one. The others need a snapshot first. */
   readonly replicating?: readonly bigint[];
-  /** Members that list themselves as having served. */
+  /** The peers that list themselves with client URLs, which shows that they have served clients. */
   readonly served?: readonly bigint[];
 }
 
@@ -140,8 +140,8 @@ describe('findDataMismatch at a member’s first start', () => {
     expect(await compare({ own: [1, 1, 1, 8], reads: [undefined, errors.timeout], rounds: [[[2n, 8]]] })).toBe(2);
   });
 
-  // An etcd peer does the slow read of its rows only if it has the requested revision. For a new member, that means a
-  // mismatch worth waiting for. For a restored member, it only means that the peer has the backup.
+  // An etcd peer is slow to respond only if it has the requested revision. A new member must wait for that response,
+  // since it reveals a data mismatch. A restored member need not, since its peers should have the backup's revision.
   it('uses a 60-second peer read timeout unless this member was restored', async () => {
     const times: unknown[] = [];
     for (const restoredRev of [0, 8])
@@ -218,7 +218,8 @@ describe('findDataMismatch at a member’s first start', () => {
     expect(await compare({ own: [8], rounds: [[[2n, 1]], [[2n, 8]]], restoredRev: 8 })).toBe(2);
   });
 
-  // Otherwise, the leader could commit writes with a member that is about to be rejected for lacking the backup.
+  // If the leader did not wait, it could commit writes with a member that is about to be rejected for lacking the
+  // backup.
   it('waits on a restored leader until a majority has the backup', async () => {
     const round = (second?: number, third?: number): There['rounds'][number] => [
       ...new Map([second, third].map((r, i) => [BigInt(i + 2), r])),

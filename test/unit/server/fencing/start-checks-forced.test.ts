@@ -1,4 +1,5 @@
-// Tests the checks for running peers on a start with --force-new-cluster, and on the first start after a rescue.
+// Tests that a member checks for running peers when it starts with --force-new-cluster, or for the first time after a
+// rescue (which forces a new cluster offline).
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -26,7 +27,7 @@ const all = [1n, 2n, 3n].map(member);
 
 interface Case {
   readonly flags?: readonly string[];
-  /** The members that a rescue removed, provided that nothing was written since. */
+  /** The members that were removed by forcing a new cluster, if no client has written since. */
   readonly left?: readonly ClusterMember[];
   readonly serving?: string | undefined;
   /** The member list, as the peers report it. */

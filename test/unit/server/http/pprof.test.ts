@@ -60,7 +60,7 @@ describe('/debug/pprof/', () => {
       },
     ]);
     expect(JSON.parse(response.text)).toHaveProperty(part);
-    // The next profile can start only after this response has finished.
+    // Let the handler finish, so that the next test can start a profile.
     await new Promise((resolve) => setImmediate(resolve));
   });
 

@@ -38,11 +38,11 @@ describe('LeaseExpiryScheduler with simultaneous expiries', () => {
       [12, 1],
     ]);
     expect(reported).toHaveLength(1704);
-    // The 900 leases due at 10 s are spread over 1.2 s. The first lease due at 11 s is delayed as the 901st, and ends
-    // that group.
+    // At 750 per second, the 900 leases due at 10 s take until 11.2 s. The first lease due at 11 s is queued behind
+    // them, and the second keeps its expiry time.
     expect(reported[900]).toBeCloseTo(10 + 901 / 750, 6);
     expect(reported[901]).toBe(11);
-    // Later leases start new groups, and keep their expiry times.
+    // Later leases keep their expiry times, except those beyond the first 750 that are due at 20 s.
     expect(reported.slice(902, 904)).toEqual([12, 13]);
     expect([reported[904], reported[904 + 749]]).toEqual([20, 20]);
     expect(reported[904 + 750]).toBeCloseTo(20 + 751 / 750, 6);

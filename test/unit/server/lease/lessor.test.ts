@@ -1,4 +1,5 @@
-// Tests the Lessor of a single member against the lease guarantees G-L-1, G-L-2, G-L-4, G-L-7 and G-L-9.
+// Tests the Lessor of a single member against the lease guarantees in docs/internals/rules.md (G-L-1, G-L-2, G-L-4,
+// G-L-7 and G-L-9).
 import { describe, expect, it } from 'vitest';
 import { Lease as StoredLease } from '../../../../src/api/gen/leasepb.ts';
 import { errors } from '../../../../src/api/status.ts';
@@ -40,7 +41,10 @@ class Bench {
     return listed;
   }
 
-  /** Runs all deferred turns, with time for one step in each. Returns the number of turns. */
+  /**
+   * Runs the deferred callbacks until none is left, and returns their number. The clock runs so fast that each callback
+   * yields after one step of work.
+   */
   turns(between: (turn: number) => void = () => undefined): number {
     let turns = 0;
     for (let next = this.later.shift(); next !== undefined; next = this.later.shift()) {
@@ -289,7 +293,7 @@ describe('Lessor.promote with many leases', () => {
     b.msPerRead = 3;
     b.store.promote(1000);
     b.msPerRead = 0;
-    // Rewind the clock by two reads, to the time at which the promotion began.
+    // Undo two clock reads of 3 ms each, to return to the time at which `promote` began.
     const promoted = (b.now -= 6);
     expect(ends(b, [1n, 7n])).toEqual([62, 61]);
     let turns = 0;

@@ -49,7 +49,8 @@ it('PeerRowRepairer retries while peers are silent, and gives up for a while if 
   for (let i = 0; i < 100; i++) clock.step();
   expect([asked.length, rows.fetch(damage(5))]).toEqual([100, true]);
   asked[0]?.each(undefined);
-  // Retries continue for a while, since the peer that refused may have just started.
+  // One peer has answered that it has no copy. The repairer keeps asking for a while, since that peer may have just
+  // started.
   for (let i = 0; i < 19; i++) clock.step();
   expect([asked.length, rows.fetch(damage(5))]).toEqual([119, true]);
   clock.step();

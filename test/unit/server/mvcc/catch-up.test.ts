@@ -100,7 +100,8 @@ test('full streams that share a scan each count their shared events once', () =>
     h.put('k', 'v'.repeat(1000));
     h.clock.drain();
   }
-  // Each stream takes its buffered events, and is full again when the scan ends.
+  // Let the streams accept only the deliveries that are already buffered, so that they are blocked again when their
+  // watchers have read the missed events.
   credit = streams.reduce((sum, { victims }) => sum + victims.size, 0);
   for (const stream of streams) stream.resume();
   h.clock.drain();

@@ -58,7 +58,7 @@ function filled(seed: number, options: { sleepMs?: number } = {}): Harness {
   return h;
 }
 
-/** The state at every revision from `from`. */
+/** Returns all key-value pairs as text, for each revision from `from` to the current one. */
 function states(h: Harness, from: number): string[][] {
   const all: string[][] = [];
   for (let rev = from; rev <= h.store.currentRev; rev++) all.push(rangeText(h.range(everything, { rev })));

@@ -169,7 +169,8 @@ describe.each([
     'removes a corrupt tombstone whose key was then %s',
     (then) => {
       const { h } = setUp({ hashedKeysMax });
-      // Add filler keys, so that the versions of the key `bad` span two steps of the index sweep.
+      // The compaction walks the index in batches. Add filler keys, so that the versions of the key `bad` fall into two
+      // batches.
       for (let i = 0; i < indexSweepVersionsPerStep - 1; i++) h.put(`a${i}`, '1');
       h.put('bad', 'old');
       h.delete('bad');

@@ -15,8 +15,8 @@ function filled(): Harness {
 }
 
 /**
- * Makes up to `times` scans expire at their `rows`-th row. Each scan also pauses before its first row, as it would
- * after skipping many deleted rows. Returns a function that counts the expiries.
+ * Makes up to `times` backend scans fail as expired when they reach row number `rows`. Each scan also pauses before its
+ * first row, as it would after skipping many deleted rows. Returns a function that reports how many scans expired.
  */
 function expire(h: Harness, rows: number, times: number): () => number {
   const scan = h.backend.scan.bind(h.backend);

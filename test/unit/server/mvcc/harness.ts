@@ -1,4 +1,4 @@
-/** An MVCC store on the model backend, with shorthand methods for tests. */
+/** An MVCC store on the in-memory ModelBackend, with shorthand methods for tests. */
 import { emptyBytes, bytesToLatin1, prefixEnd, utf8Bytes } from '../../../../src/base/bytes.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { KeyValue } from '../../../../src/api/gen/mvccpb.ts';

@@ -70,8 +70,9 @@ export class ModelBackend implements Backend {
   readonly #leases = new Map<bigint, Set<string>>();
   readonly #journal: Change[] = [];
   #durable = 0;
-  /** The journal's length when the consistent index was last set. `#whole` holds that length while an entry is open. */
+  /** The length of `#journal` when the consistent index was last set. */
   #atIndex = 0;
+  /** While a raft entry is partly applied, the length that `#journal` had before that entry. */
   #whole: number | undefined;
   #live = 0;
   /** Incremented when the set of keys changes, so that open cursors seek again. */
@@ -94,8 +95,8 @@ export class ModelBackend implements Backend {
   }
 
   /**
-   * Omits the version and create revision, which forces each put to read them from the previous row. The real engine's
-   * shortcut must give the same result.
+   * Returns a key's newest version with `version` and `createRevision` set to 0, so that each put must read them from
+   * the previous record. The real backend takes them from its index, and must give the same result.
    */
   latest(key: Uint8Array): NewestVersion | undefined {
     const newest = this.#byText.get(bytesToLatin1(key))?.versions.at(-1);
@@ -125,7 +126,7 @@ export class ModelBackend implements Backend {
     return undefined;
   }
 
-  /** With `pauses`, it pauses at every third key that is not visible. */
+  /** Iterates over the keys in `range` at `rev`. With `pauses`, the cursor pauses at every third key that it skips. */
   cursor(range: KeyRange, rev: number, { pauses = false }: VersionCursorOptions = {}): VersionCursor {
     const start = bytesToLatin1(range.key);
     const end = range.end === undefined ? start + '\0' : bytesToLatin1(range.end);
@@ -365,7 +366,7 @@ export class ModelBackend implements Backend {
   }
 
   openEntry(): void {
-    // While an entry is open, a commit covers only the entries before it.
+    // While a raft entry is partly applied, a commit covers only the changes of earlier entries.
     this.#whole ??= this.#atIndex;
   }
 

@@ -43,7 +43,8 @@ test.each([
   { watchers: 3000, bufferEvents: 16_000 },
 ])('none of $watchers watchers of one key starves with a buffer of $bufferEvents events', (load) => {
   const { behindMax, bufferedEventsMax } = simulate(load);
-  // With fair scheduling, the last watcher lags by e^(1 / 1.2) = 2.3 times the length of the pause.
+  // After the pause, the stream drains 1.2 times as fast as events are written. With fair scheduling, the slowest
+  // watcher then lags by at most e^(1 / 1.2) = 2.3 times the length of the pause.
   expect(behindMax).toBeLessThan(2.4 * pauseRevisions);
   expect(bufferedEventsMax).toBeLessThan(1.1 * Math.max(load.bufferEvents, behindMax));
 });

@@ -6,7 +6,7 @@ import { bytes, eventText, everything, Harness, keyRange, watchOptions } from '.
 import type { WatchStream } from '../../../../src/server/mvcc/watcher.ts';
 
 let h: Harness;
-/** Events of each watcher, by its stream and id. */
+/** The events that each watcher has received. The map's keys are the stream name plus the watcher ID, such as `a0`. */
 let got: Map<string, string[]>;
 /** The streams that currently refuse deliveries. */
 let full: Set<string>;
@@ -83,7 +83,7 @@ test('WatchHub yields to the event loop while delivering thousands of events', (
   const stream = open('a');
   for (let i = 0; i < 5; i++) watch(stream);
   const keys = many(1000);
-  // Each clock read uses up a whole time slice.
+  // Each clock read takes 3 ms, which exceeds the 2 ms after which the hub yields to the event loop.
   h.clock.msPerRead = 3;
   h.txn((t) => {
     for (const key of keys) t.put(bytes(key), bytes('v'), 0n);
@@ -122,7 +122,7 @@ test('a transaction does not wait until the watchers of a closed stream are remo
   const [closing, stream] = [open('a'), open('b')];
   for (let i = 0; i < 6400; i++) watch(closing, {}, keyRange(`other${i}`));
   watch(stream);
-  // Each clock read uses up a whole time slice.
+  // Each clock read takes 3 ms, which exceeds the 2 ms after which the hub yields to the event loop.
   h.clock.msPerRead = 3;
   closing.close();
   h.txn((t) => {
@@ -136,7 +136,7 @@ test('a transaction does not wait until the watchers of a closed stream are remo
 
 describe('WatchHub fan-out to hundreds of watchers', () => {
   const put = (value: string, lookMs = 3): void => {
-    // By default, each clock read uses up a whole time slice.
+    // By default, each clock read takes 3 ms, which exceeds the 2 ms after which the hub yields to the event loop.
     h.clock.msPerRead = lookMs;
     h.put('k', value);
     h.clock.msPerRead = 0;

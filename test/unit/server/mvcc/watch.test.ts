@@ -29,12 +29,12 @@ class Receiver {
     return watcher === undefined ? NaN : watcher.id;
   }
 
-  /** Events of one watcher as text, in order. */
+  /** Returns the events that watcher `id` has received, in order and as text. */
   events(id: number): string[] {
     return this.deliveries.filter((d) => d.watcher.id === id).flatMap((d) => d.events.map(eventText));
   }
 
-  /** Deliveries of one watcher: header revision and number of events. */
+  /** Summarises each response to watcher `id` as `header revision: number of events`. */
   shape(id: number): string[] {
     return this.deliveries
       .filter((d) => d.watcher.id === id)
@@ -306,7 +306,7 @@ describe('unsynced watchers', () => {
   test('catch up with work linear in the number of watchers', () => {
     const { h, r } = setUp();
     h.put('a', 'x');
-    // Count the visits to unsynced watchers through the stream's `blocked` property, which each visit reads.
+    // Count the reads of `stream.blocked`. The hub reads it each time that it examines an unsynced watcher.
     let looks = 0;
     let blocked = false;
     Object.defineProperty(r.stream, 'blocked', {

@@ -156,7 +156,7 @@ describe('SlowRequestLog: traces', () => {
     applyBegan = nowMs - 10;
     ended(logger(), KV.txn, 400, { success: [{ requestPut: { key: utf8Bytes('k') } }] }, { header, responses: [] });
     expect(find('trace')).toMatchObject({ steps: ["'process raft request'  (duration: 390ms)"] });
-    // The branch that was taken has no operation.
+    // The request count and size are 0, since the txn's executed branch has no operations.
     expect(find('request stats')).toMatchObject({ 'request count': 0, 'request size': 0 });
   });
 
@@ -240,7 +240,7 @@ describe('SlowRequestLog: durations', () => {
     ended(logger({ slowApplyMs: 1000 }), KV.range, 300, { key: utf8Bytes('k') }, { header });
     expect(lines.map((l) => l.message)).toEqual(['trace']);
     lines = [];
-    // Each threshold applies independently, whichever is lower.
+    // `slowMs` and `slowApplyMs` apply independently: exceeding either one logs its own line.
     ended(logger({ slowMs: 10, slowApplyMs: 1000 }), KV.range, 50, { key: utf8Bytes('k') }, { header });
     expect(lines.map((l) => l.message)).toEqual(['request stats']);
     lines = [];

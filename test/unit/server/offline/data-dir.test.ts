@@ -288,7 +288,7 @@ describe('defragDataDir', () => {
     const hash = await computeOfflineHashKv(tool, '/s.db', 0);
     for (const dir of ['/ts', '/etcd']) {
       const { bytesBefore, bytesAfter } = await defragDataDir(tool, dir);
-      // There was no space to reclaim, and the store may grow by at most one commit.
+      // There is no space to reclaim. The 4096 bytes allow for the commit that the defragmentation itself writes.
       expect(bytesAfter).toBeLessThanOrEqual(bytesBefore + 4096);
       expect(await computeOfflineHashKv(tool, dir, 0)).toEqual(hash);
       expect(disk.list(`${dir}/member/snap`).filter((n) => n.startsWith('db'))).toEqual(

@@ -90,7 +90,10 @@ export function readDiskFile(disk: Disk, path: string): Buffer {
 
 const emptyBlock = Buffer.alloc(2 ** 16);
 
-/** Hashes the size, and the blocks that contain data with their offsets. A preallocated WAL segment is mostly zeros. */
+/**
+ * Hashes a file's size, and the offset and content of each non-zero block. Skipping zeros saves time, since they make
+ * up most of a preallocated WAL segment.
+ */
 function hashSparseFile(disk: Disk, path: string): string {
   const file = disk.open(path, { write: false });
   const size = file.size();

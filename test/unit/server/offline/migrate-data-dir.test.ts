@@ -228,7 +228,7 @@ describe('migrateFromEtcd', () => {
     ['uses snap/db when it is past the snapshot index', 6, 'current'],
   ])('%s', async (_, index, expected) => {
     const disk = newDisk();
-    // The term of a database that a snapshot replaces is not checked, so it may be wrong.
+    // Give the outdated database a wrong term (9), to show that its term is not checked when a snapshot replaces it.
     const term = index === 3 ? 9 : 3;
     const log = { terms: [1, 1, 2, 2, 3, 3], snapshots: [{ index: 5, term: 3 }] };
     await writeEtcdDir(disk, '/e', { index, term, rows: [put(2, 0, 'is', 'current')] }, log);
@@ -257,7 +257,7 @@ describe('migrateFromEtcd', () => {
     const large = [2, 3, 4].map((main) => put(main, 0, 'k', 'x'.repeat(70_000 * main)));
     await writeEtcdDir(disk, '/e', { index: 2, rows: large }, { terms });
     const reported: OfflineToolProgress[] = [];
-    // Each clock read uses up a whole time slice.
+    // Each clock read advances the time by 100 ms, so the copy yields and reports progress as often as it can.
     let now = 0;
     const hurried = Object.assign(Object.create(clock) as RealClock, {
       mono: () => (now += 100),

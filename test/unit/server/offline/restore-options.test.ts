@@ -114,7 +114,7 @@ it('restoreSnapshot reports verification progress, then copy progress', async ()
   const reported: OfflineToolProgress[] = [];
   let now = 0;
   const tool = toolContext(disk);
-  // Each clock read uses up a whole time slice.
+  // Each clock read advances the time by 100 ms, so the restore yields and reports progress as often as it can.
   const clock = Object.assign(Object.create(tool.clock) as typeof tool.clock, {
     mono: () => (now += 100),
     defer: (fn: () => void) => void setImmediate(fn),

@@ -20,7 +20,7 @@ import {
   toolContext,
 } from './harness.ts';
 
-/** CRC-32C over the name of each bucket and its keys and values, in the order of their bytes. */
+/** Computes the expected hash: a CRC-32C over each bucket's name, keys and values, in sorted order. */
 function hashOf(content: Content): number {
   const parts: Uint8Array[] = [];
   for (const bucket of [...bucketNames, 'key' as const].sort()) {

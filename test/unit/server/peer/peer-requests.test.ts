@@ -248,7 +248,7 @@ describe('lease forwarding', () => {
       expect(ask(portWith(errors.timeout, undefined).client)[0]).toBe(errors.noLeader);
       expect(ask(portWith(undefined, info, false).client)[0]).toBe(errors.noLeader);
       expect(ask(answering(200, 'no protobuf'))[0]).toBe(errors.noLeader);
-      // This response has the wrong lease ID.
+      // An empty response body does not contain the requested lease ID, so it counts as a failure.
       expect(ask(answering(200))[0]).toBe(errors.noLeader);
     }
   });

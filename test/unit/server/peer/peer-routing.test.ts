@@ -38,7 +38,7 @@ class Stream {
 
 let clock: FakeClock;
 let posts: { readonly path: string; cancelled: boolean; done: (error: Error | undefined, answer: unknown) => void }[];
-/** The probe requests, recorded in the same form as `posts`. */
+/** The health probes sent to the peer, recorded in the same form as `posts`. */
 let probes: typeof posts;
 let dials: { readonly path: string; destroyed: boolean; readonly request: EventEmitter }[];
 let closed: number;
@@ -130,7 +130,8 @@ it('Peer dials both streams and delivers received messages with the sender ID', 
   const response = Object.assign(new EventEmitter(), { statusCode: 200, headers: { 'x-server-version': '3.7.1' } });
   dials[1]?.request.emit('response', response);
   expect(peer.status.since).toBe(0);
-  // An msgapp frame with no entries and commit index 7, at a new stream's initial term and index of 0.
+  // These bytes encode a MsgApp with no entries and commit index 7. Its term and index are implied, and are 0 on a new
+  // stream.
   response.emit('data', Buffer.from('0100000000000000000000000000000007', 'hex'));
   expect(received).toEqual([[0, 2n]]);
   response.emit('end');
@@ -163,7 +164,7 @@ it('Peer.stop closes all streams, requests and connections, and is idempotent', 
     [true],
     [true, true],
   ]);
-  // Attaching the peer's first stream started a probe, which is cancelled too.
+  // Attaching the peer's first stream started a health probe, which `stop` cancels too.
   expect(probes.map((p) => p.cancelled)).toEqual([true]);
   expect([closed, unreachable, clock.step()]).toEqual([1, [], false]);
 });

@@ -1,3 +1,4 @@
+// Tests that a follower forwards lease renewals to the leader in batches.
 import { expect, it } from 'vitest';
 import { errors, type Status } from '../../../../src/api/status.ts';
 import type { PeerClient } from '../../../../src/server/peer/peer-client.ts';
@@ -13,7 +14,9 @@ import { PeerPort } from './peer-port.ts';
 const missing = 404n;
 const hanging = 408n;
 
-/** A follower, and a leader at which a lease's TTL is the absolute value of its id. */
+/**
+ * Connects a follower to a fake leader, which answers each renewal with the absolute value of the lease ID as its TTL.
+ */
 function connect({ hasBatches = true, isLeader = true } = {}) {
   const renewLease = (id: bigint, done: (error: Status | undefined, ttl: number) => void): void => {
     if (id !== hanging) done(id === missing ? errors.leaseNotFound : undefined, Math.abs(Number(id)));

@@ -14,7 +14,7 @@ import { localIdentity, PeerPort } from './peer-port.ts';
 import { createPeerRoutes, type PeerRoutesOptions } from '../../../../src/server/peer/routes.ts';
 import type { HttpRequest, HttpResponse } from '../../../../src/wire/http.ts';
 
-// etcd's prober parses this response, and treats a peer without one as down.
+// etcd members poll this route to check a peer's health, and treat the peer as down without a valid response.
 it('the peer probing route returns OK and the current time', () => {
   const clock = { wall: () => Date.UTC(2026, 0, 2, 3, 4, 5, 6) };
   const { handler, close } = createPeerRoutes({ member: { clock } } as unknown as PeerRoutesOptions);

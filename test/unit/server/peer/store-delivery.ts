@@ -1,4 +1,7 @@
-/** A leader's store, and a member that receives its files. The network is left out: the body of the request is a buffer. */
+/**
+ * Fixtures for transferring a leader's store files to another member. The request body is passed as a buffer, without a
+ * network.
+ */
 import { silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
@@ -56,7 +59,7 @@ export class Leader {
     );
   }
 
-  /** The body of the request with which the store is sent. */
+  /** Encodes the store's current files as the body of a transfer request. */
   async body(held: PeerStoreInventory['files'] = {}, term = 2, index: number = indexPageLayout.runs): Promise<Buffer> {
     return this.bodyOf(await this.files(), held, term, index);
   }

@@ -130,7 +130,7 @@ describe('KV proxy cache', () => {
       const outcome = write();
       const [asked] = members.calls.splice(0);
       expect(isKept()).toBe(false);
-      // A response that is cached while the write is in flight may predate the write.
+      // Cache a read while the write is in flight. It may be stale, so the write's completion must invalidate it.
       await keep();
       expect(isKept()).toBe(true);
       read({ key: 'k', end: 'l' });

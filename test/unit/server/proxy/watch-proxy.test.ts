@@ -206,7 +206,8 @@ describe('watch proxy create request', () => {
   it('shares a permission check only with identical checks not yet sent', async () => {
     const [a, b, c] = [client(), client(), client()];
     for (const call of [a, b, c]) await call.send({ createRequest: { key } });
-    // The first check may have been evaluated before the other two clients arrived, so they share a second one.
+    // The permission check for `a` was sent before `b` and `c` arrived and may be outdated, so `b` and `c` share a
+    // second check.
     expect(members.calls).toHaveLength(1);
     await members.calls.pop()?.respond(header(10));
     expect([a, b, c].map((call) => call.take().length)).toEqual([1, 0, 0]);

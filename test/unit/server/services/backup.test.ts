@@ -42,7 +42,8 @@ it('the differential backup RPC lists rows that survived compaction and sends ne
   await services.put('c');
   await services.put('e');
   await new Promise<void>((resolve) => member.kv.compact(9, () => resolve()));
-  // `a` was written again at 6, `b` deleted, `c` written again at 8, and `e` is later than 6.
+  // Of the revisions up to 6, the compaction keeps only 6 (key `a`) and 5 (key `d`). Key `b` was deleted, and `c` was
+  // overwritten at revision 8.
   const left = await changesSince(services, 6);
   expect([keptIn(left), left.received[0]?.compacted]).toEqual([['6.0', '5.0'], 9]);
   expect(keptIn(await changesSince(services, 5))).toEqual(['5.0']);
@@ -62,7 +63,7 @@ it('the differential backup RPC is aborted by a concurrent compaction', async ()
   const { member, snapshots } = services;
   for (let i = 0; i < 600; i++) await services.put(`k${i}`);
   await new Promise<void>((resolve) => member.kv.compact(300, () => resolve()));
-  // Replace the clock that decides when a time slice of the index scan ends.
+  // Use a clock that advances by 1 ms per read, so that the RPC's index scan yields to the event loop midway.
   const { clock } = member;
   let now = 0;
   Object.defineProperty(member, 'clock', {

@@ -1,4 +1,4 @@
-// Lock and Campaign calls whose writes time out, in an overload or without a quorum.
+// Tests Lock and Campaign calls whose writes time out because the cluster is overloaded or has no quorum.
 import { describe, expect, it } from 'vitest';
 import { Election, KV, Lock } from '../../../../src/api/gen/methods.ts';
 import { errors } from '../../../../src/api/status.ts';

@@ -1,6 +1,6 @@
 /**
- * A member without raft, for testing the services: real modules on the model backend, with proposals applied in the
- * next event loop turn.
+ * A member without raft, for testing the gRPC services. It runs the real server modules on the in-memory ModelBackend,
+ * and applies each proposal in the next event loop turn.
  */
 import { StallMonitor } from '../../../../src/server/consensus/stall-monitor.ts';
 import {

@@ -161,7 +161,8 @@ describe.each<MethodDef>([Lock.lock, Election.campaign])('$name', (method) => {
     const read = stall();
     leave.abort();
     await until(() => read.mock.calls.length > 0);
-    // The cleanup is waiting for a timer, so the retried call runs first, as it would on a healthy member.
+    // The deletion of the cancelled call's key is waiting for a timer. The repeated call therefore runs first, as it
+    // would if it were sent to a healthy member.
     recover();
     const repeated = acquire(2n);
     await until(isWaiting);

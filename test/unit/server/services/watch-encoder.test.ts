@@ -28,7 +28,7 @@ describe('WatchEventEncoder', () => {
     const large = event(20_000);
     expect(encoder.encode(large)).toBe(encoder.encode(large));
     const many = events(100, 1000);
-    // Two watchers skip the first event. All four messages are in memory at once, so they should share encodings.
+    // Of four watchers, two skip the first event. Their responses must still share one encoding of each event.
     const lists = [many, many.slice(1), many, many.slice(1)];
     const sent = lists.map((list) => encoder.messages(new Uint8Array(0), 0, list, 0)[0]?.slice(2) ?? []);
     expect(sent.map((parts) => parts.length)).toEqual([100, 99, 100, 99]);
@@ -37,7 +37,7 @@ describe('WatchEventEncoder', () => {
 });
 
 it.each<[string, WatchEvent[], steps: number, parts: number]>([
-  // Events are first encoded and then concatenated, both in steps of 256.
+  // Each step encodes or concatenates up to 256 events. The sums below are encoding steps + concatenation steps.
   ['small events', events(1000, 10), 3 + 4, 4],
   ['exactly two steps of small events', events(512, 10), 2 + 2, 2],
   ['the largest events that are concatenated', events(4, 1018), 1, 1],

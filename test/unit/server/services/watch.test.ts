@@ -219,7 +219,7 @@ describe('a watch stream', () => {
     const rest = w.received.slice(1).filter((m) => m !== all);
     expect(all?.events.length).toBe(count);
     expect(all?.events.every((e, i) => bytesToLatin1(e.kv?.key ?? new Uint8Array(0)) === `k${i}`)).toBe(true);
-    // The two responses that were produced meanwhile follow, in either order.
+    // The two responses that were produced while the large one was being encoded arrive after it, in either order.
     expect(rest.map((m) => (m.created ? 'created' : keysOf(m).join())).sort()).toEqual(['created', 'k']);
     w.stream.send({ cancelRequest: { watchId: 1 } });
     await until(() => w.received.length === 5);
@@ -265,7 +265,7 @@ describe('watch event batching', () => {
   const gather = (ms: number): Record<string, string> => ({ [watchBatchDelayMetadataKey]: String(ms) });
   const shown = (m: WatchResponse): unknown =>
     m.created ? 'created' : m.canceled ? 'canceled' : [keysOf(m).join(), m.header?.revision];
-  /** Timers wait until the test fires them. */
+  /** A clock whose timers run only when the test fires them. */
   class HeldClock extends RealClock {
     readonly waiting: (() => void)[] = [];
     override after(ms: number, fn: () => void): Timer {

@@ -280,7 +280,8 @@ describe('recovery from snapshot and WAL', () => {
         const epoch = m.disk.epoch;
         m.disk.crashAt = m.disk.operations + k;
         try {
-          // Follow the order of durability rule D-7, using the disk threads as production code does.
+          // Save the snapshot file before its WAL record (rule D-7 in docs/internals/rules.md), using the disk threads
+          // as production code does.
           s.save(snapshot(12), () => {
             wal.saveSnapshot({ index: 12, term: 1, confState }, () => {
               wal.save(entries(13, 24, 1, 100), state(1, 20), true, () => {

@@ -23,7 +23,10 @@ async function put(clock: FakeClock, backend: LogBackend, from: number, to: numb
 /** Modifies a file in transit. */
 type Change = (name: string, content: Buffer) => void;
 
-/** A received store: `indexed` rows are in its index, `rest` rows only in its log. */
+/**
+ * Creates a store as received from a leader. Its index covers the first `indexed` records, but not the `rest` records
+ * after them.
+ */
 async function received(
   indexed: number,
   rest: number,

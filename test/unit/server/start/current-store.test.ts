@@ -114,7 +114,7 @@ describe('opening a store with a corrupt bucket entry', () => {
 
   it.each<[BucketName, number, string | undefined]>([
     ['lease', 1, undefined],
-    // A member with peers refuses to start, since they still have the lost lease.
+    // A member that has lost a lease refuses to start if it has peers, since its state would differ from theirs.
     ['lease', 2, 'bytes that cannot be recognised'],
     ['auth', 1, 'entries of auth, without which'],
     ['authRoles', 1, 'entries of authRoles, without which'],

@@ -3,7 +3,8 @@ import { expect, it } from 'vitest';
 import { clientConnectionLimit, openSegmentLimit } from '../../../../src/server/start/file-descriptors.ts';
 
 it('clientConnectionLimit reserves file descriptors for the WAL, the store and peers', () => {
-  // An unknown limit gives the maximum. Clients get half of a limit up to 300, and all but 150 of a higher one.
+  // If the descriptor limit is unknown (-1 or 0), clients get the maximum of 20,000 connections. Otherwise, the member
+  // reserves half of the descriptors for itself, but at most 150.
   expect([-1, 0, 1, 2, 300, 301, 302, 1024, 1 << 20].map(clientConnectionLimit)).toEqual([
     20_000, 20_000, 1, 1, 150, 151, 152, 874, 20_000,
   ]);

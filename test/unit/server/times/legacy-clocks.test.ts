@@ -12,7 +12,10 @@ const path = 'member/revision-clocks';
 const revisions = [2, 3, 4, 5, 6, 7];
 const sample = readFileSync(join(import.meta.dirname, '../../../data/stores/revision-clocks-1'), 'utf8');
 
-/** The revisions whose times are unknown after a start with this file, and after another start. */
+/**
+ * Starts with `content` as the legacy file, and returns the revisions whose times are then unknown. Also checks that a
+ * second start gives the same result.
+ */
 function unknownAfterUpgrade(content: string): number[] {
   const clock = new FakeClock();
   const disk = new MemoryDisk(clock);

@@ -291,11 +291,12 @@ describe('revision lookup by time on a single member', () => {
         }
       };
       const isSingle = round % 2 === 0;
-      // The first two rounds span many blocks of the table.
+      // The first two iterations write enough revisions to fill many blocks of the RevisionTimesTable.
       const between = round < 2 ? 1500 : 30;
       for (let jumps = 1 + pick(3); jumps > 0; jumps--) {
         write(between + pick(between), 0);
-        // Each clock jump is larger than its duration, so that the timestamps reveal all of the affected writes.
+        // The clock is wrong by at least 100 s, which is longer than these writes take. All of their timestamps are
+        // therefore detectably out of order.
         write(isSingle ? 1 : 2 + pick(7), (pick(2) === 0 ? 1 : -1) * (100_000 + pick(10 ** (4 + pick(7)))));
       }
       write(between, 0);

@@ -39,7 +39,7 @@ const scope = (compactRev = -1) => ({
   hasLease: (id: bigint) => id === 5n || id === 6n,
   counted: (operations: number) => void counted.push(operations),
 });
-/** The operation counts of the store's transactions. */
+/** The operation counts that txns have reported for the `etcd_mvcc_txn_total` metric. */
 let counted: number[] = [];
 
 function run(

@@ -1,4 +1,4 @@
-// Sorted and filtered reads with a limit, compared with sorting the whole range.
+// Tests that sorted and filtered reads with a limit give the same result as sorting the whole range.
 import { describe, expect, it, vi } from 'vitest';
 import {
   RangeRequest,

@@ -1,4 +1,5 @@
-// Tests how WAL saves are grouped into disk jobs, which jobs are flagged as brief, and the reported metrics.
+// Tests how WAL saves are grouped into disk jobs, which jobs are flagged `brief` (small enough to run on the event
+// loop), and the reported metrics.
 import { expect, it } from 'vitest';
 import type { DiskOp } from '../../../../src/base/disk.ts';
 import { WAL } from '../../../../src/server/wal/wal.ts';
@@ -50,10 +51,10 @@ it('WAL flags a disk job as brief only for small saves of a single-member cluste
   };
   expect(await save(100)).toEqual({ kinds: 'write,sync', brief: false });
   expect(await save(100, true)).toEqual({ kinds: 'write,sync', brief: true });
-  // An entry's frame, type, checksum, term and index add about 30 bytes to its size.
+  // A `brief` job has at most 2,048 bytes, and the WAL record adds about 30 bytes to an entry's data.
   expect((await save(2000, true))?.brief).toBe(true);
   expect((await save(2040, true))?.brief).toBe(false);
-  // The save that fills a segment and starts the next one is not brief.
+  // A save that fills a segment and starts the next one is not flagged `brief`, however small it is.
   for (let i = 0; i < 8; i++) await save(1900, true);
   const cut = jobs.find((j) => j.kinds.includes('rename'));
   expect(cut).toEqual({ kinds: 'write,truncate,sync,truncate,write,sync,rename,syncDir', brief: false });

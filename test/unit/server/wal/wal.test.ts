@@ -41,7 +41,7 @@ describe('WalRecordWriter', () => {
   test('writes the same header for a new WAL as etcd, byte for byte', () => {
     const m = createMachine();
     WAL.create(m.options, Buffer.from('08c0c0caafc1ba96892e1087d5edba8fd59dc104', 'hex'));
-    // Recorded from etcd 3.7.1.
+    // The expected bytes were recorded from etcd 3.7.1.
     expect(Buffer.from(usedBytes(m, `${dir}/0000000000000000-0000000000000000.wal`)).toString('hex')).toBe(
       '04000000000000840804100000000000' +
         '1d000000000000830801108d9cf9161a1408c0c0caafc1ba96892e1087d5edba8fd59dc104000000' +

@@ -72,7 +72,7 @@ const twoLeaves = (...children: (readonly [string, number])[]): Buffer[] => [
   leaf(5, [{ key: 'm' }, { key: 'n' }]),
 ];
 
-/** Matches the error for a corrupt page. @param values  the other numbers in its message */
+/** Matches the error for a corrupt page. `values` lists further numbers that its message must contain. */
 const atPage = (page: number, reason: string, ...values: number[]): Error =>
   expect.objectContaining({
     page,

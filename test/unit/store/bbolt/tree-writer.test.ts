@@ -9,7 +9,10 @@ interface Run {
   readonly pages: number;
 }
 
-/** Writes a tree from [key length, value length] entries, and returns its page runs and root. */
+/**
+ * Writes a tree from [key length, value length] entries. Returns its root and, in `runs`, the kind, entry count and
+ * page count of each node.
+ */
 function treeOf(
   entries: readonly (readonly [key: number, value: number])[],
   inline = false,
@@ -55,7 +58,7 @@ const leaf = (count: number, pages = 1): Run => ({ kind: 'leaf', count, pages })
 const branch = (count: number, pages = 1): Run => ({ kind: 'branch', count, pages });
 
 it.each<[string, readonly (readonly [number, number])[], Run[]]>([
-  // A page has a header of 16 bytes, and 16 for each entry.
+  // A 4096-byte page has a 16-byte header, and each entry takes 16 bytes in addition to its key and value.
   ['entries that fill a page', many(15, 16, 240), [leaf(15)]],
   ['one entry more than fits a page', many(16, 16, 240), [leaf(15), leaf(1), branch(2)]],
   ['entries that exceed a page by one byte', [...many(14, 16, 240), [16, 241]], [leaf(14), leaf(1), branch(2)]],
@@ -87,7 +90,7 @@ it.each<[number, number, number, Run[]]>([
   [17, 256, 3500, [branch(15), branch(2), branch(2)]],
   [30, 256, 3500, [branch(15), branch(15), branch(2)]],
   [31, 256, 3500, [branch(15), branch(14), branch(2), branch(3)]],
-  // With one more byte per key, fifteen no longer fit.
+  // With 257-byte keys, fifteen keys no longer fit on one branch page.
   [15, 257, 3500, [branch(13), branch(2), branch(2)]],
   // With long keys, a branch still takes up to four children, using overflow pages.
   [4, 2000, 2000, [branch(4, 2)]],

@@ -7,7 +7,7 @@ import { KeyIndex } from '../../../../src/store/index/key-index.ts';
 import { IndexPageStore } from '../../../../src/store/index/page-store.ts';
 import { VersionList } from '../../../../src/store/version-list.ts';
 
-/** Creates an index whose key tree is split into runs when it reaches `runBytes`. */
+/** Creates an index that starts a new B-tree (a "run") whenever the current one reaches `runBytes`. */
 function makeIndex(runBytes?: number): { index: KeyIndex; store: IndexPageStore } {
   const store = IndexPageStore.create({
     disk: new MemoryDisk({ defer: (fn) => fn() }),
@@ -29,14 +29,15 @@ interface Place {
 interface Known {
   readonly place: Place;
   readonly lease: bigint;
-  /** The key's version number and create revision, or 0 if the index does not know them. */
+  /** The key's version number, or 0 if the index does not know it. */
   version: number;
+  /** The key's create revision, or 0 if the index does not know it. */
   createRevision: number;
   /** The version number and create revision as they were originally written. */
   readonly written: { readonly version: number; readonly createRevision: number };
 }
 
-/** Versions by key, the newest last. */
+/** A simple reference implementation of the index, which lists each key's versions from oldest to newest. */
 class Model {
   readonly keys = new Map<string, Known[]>();
 
@@ -73,7 +74,8 @@ function compare(index: KeyIndex, model: Model, random: SeededRandom, lastMain: 
     const newest = model.newest(key);
     const wanted = newest && { ...newest.place, version: newest.version, createRevision: newest.createRevision };
     const latest = index.latest(name);
-    // An older run is not updated when its newest version is superseded, so it keeps the original version number.
+    // If the index has several B-trees, the older trees are not updated when a key is overwritten. They may therefore
+    // still return the version number that was originally written.
     if (index.hasRuns && latest?.version !== wanted?.version)
       expect(latest).toEqual({ ...newest?.place, ...newest?.written });
     else expect(latest).toEqual(wanted);

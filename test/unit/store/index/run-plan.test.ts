@@ -3,7 +3,7 @@ import type { KeyBloomFilter } from '../../../../src/store/index/key-filter.ts';
 import { planRunMerge } from '../../../../src/store/index/run-plan.ts';
 
 const filter = {} as KeyBloomFilter;
-/** Describes an index with an empty current tree, followed by older runs of the given sizes. */
+/** Describes the B-trees ("runs") of an index: an empty current tree, followed by older trees of the given sizes. */
 const runs = (...sizes: number[]): { bytes: number; filter: KeyBloomFilter; inputs: number }[] =>
   [0, ...sizes].map((bytes) => ({ bytes, filter, inputs: 0 }));
 

@@ -36,7 +36,7 @@ function makeTree(): { tree: IndexBTree; store: IndexPageStore } {
   return { tree: new IndexBTree(store, 0), store };
 }
 
-/** Reads the cell at the tree's cursor through every accessor. */
+/** Reads the B-tree entry at the cursor through every accessor, and returns it as text. */
 function cellAt(tree: IndexBTree): string {
   let lent = Buffer.alloc(0);
   tree.visitValue((b, from, to) => (lent = Buffer.from(b.subarray(from, to))));
@@ -128,7 +128,7 @@ describe('IndexBTree', () => {
         if (expected !== undefined) expect(cellAt(tree)).toBe(textOf(expected));
         expect(tree.rank(wanted.key)).toBe(live(cells.filter((c) => Buffer.compare(c.key, wanted.key) < 0)));
       }
-      // Change a cell in place, which must also update the counts of live keys.
+      // Change an entry in place, which must also update the tree's counts of live keys.
       const changed = pick(cells);
       const before = live([changed]);
       tree.seek(changed.key, changed.main, changed.sub);
@@ -143,7 +143,7 @@ describe('IndexBTree', () => {
     store.verify();
   });
 
-  /** Returns the fraction of the pages' bytes that cells occupy. */
+  /** Returns how full the tree's pages are, from 0 to 1, if they hold `cells` entries. */
   const useOf = (store: IndexPageStore, cells: number): number =>
     (cells * (15 + 6 + 8 + 20)) / (store.livePages * indexPageBytes);
   const keyOf = (i: number): Buffer => Buffer.from(String(i).padStart(8, '0'));

@@ -16,7 +16,8 @@ const pagesOf = (size: BoltSizeEstimator): [whole: number, inUse: number] => [
 ];
 
 it.each([
-  // A page fits ten, nine or two of these rows. Larger rows are stored in pairs, on as many pages as they need.
+  // A page fits ten rows of 367 bytes, nine of 368, or two of 1,835. Larger rows are stored in pairs, on as many pages
+  // as they need.
   [367, filled / 10],
   [368, filled / 9],
   [1835, filled / 2],
@@ -79,7 +80,8 @@ describe('BoltSizeEstimator.commit', () => {
   });
 
   it.each([
-    // Reusing free space needs 15 free pages for a row of 15 pages, but 32 for a row of 16.
+    // A row of 15 pages (61,440 bytes) reuses free space if 15 pages are free. A row of 16 pages (65,536 bytes) does so
+    // only if 32 are free.
     [19, 61_440, 23],
     [18, 61_440, 33],
     [36, 65_536, 36],

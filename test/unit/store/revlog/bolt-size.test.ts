@@ -102,7 +102,7 @@ describe('BoltSizeEstimator', () => {
       b.addRow(put(32, 256) + 4);
       if (i % 100 === 99) b.commit();
     }
-    // This is the size of etcd 3.7.1 after 50,000 puts from its benchmark tool with 200 clients.
+    // 20,692,992 is the dbSize of etcd 3.7.1 after 50,000 puts from its benchmark tool with 200 clients.
     expect(Math.abs(b.sizeBytes / 20_692_992 - 1)).toBeLessThan(0.05);
   });
 });

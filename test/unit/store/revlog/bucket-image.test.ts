@@ -37,10 +37,11 @@ it('bucket data spanning several segments stays recoverable while they are rewri
   disk.mkdir('/data/snap', 0o700);
   const backend = open(disk, clock, sizes);
   let index = 0;
-  // Each commit overwrites and compacts this key, so every segment but the last has a dead row.
+  // Each commit overwrites and compacts this key, so that every segment but the last has space to reclaim.
   const key = bytes('hot');
   const commit = async (): Promise<void> => {
-    // Change the image's first entries in every commit, so that an older image would give stale values.
+    // Change the first users in every commit, so that recovering from an older copy of the bucket would give stale
+    // values.
     for (let i = 0; i < 120; i += 9)
       backend.put('authUsers', bytes(String(i).padStart(4, '0')), Buffer.alloc(3800, index));
     const old = backend.latest(key);
@@ -73,8 +74,8 @@ it('bucket data spanning several segments stays recoverable while they are rewri
       expect(fromSegments(disk, clock), now).toEqual(expected);
     }
   };
-  // Writing an image takes ten commits, and each segment rewrite makes one. Several segments are therefore rewritten
-  // before the next image is complete.
+  // Writing a full copy of the buckets to the log takes ten commits, and each segment rewrite makes one commit. Several
+  // segments are therefore rewritten before the next copy is complete.
   for (const commits of [11, 13]) {
     for (let i = 0; i < commits; i++) await commit();
     await idle(() => false);

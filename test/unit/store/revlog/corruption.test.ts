@@ -94,7 +94,7 @@ class Store {
     file.close();
   }
 
-  /** The records up to the last row. */
+  /** Returns the position and type of each record in the segment, up to the last key-value record. */
   records(): Place[] {
     const b = this.read();
     const list: Place[] = [];
@@ -243,12 +243,16 @@ describe('a snapshot of a corrupt store', { timeout: 60_000 }, () => {
 });
 
 describe('a transient read error', () => {
-  /** Compacts row 28 of a rewritten segment while an unreadable sector hides its position. */
+  /**
+   * Compacts revision 28 while an unreadable sector prevents the store from finding its record in the rewritten
+   * segment.
+   */
   function killUnreadable(): { readonly store: Store; readonly backend: LogBackend } {
     const store = new Store(rewritten);
     const recover = store.lose((store.records().find((r) => r.main === 25) as Place).at);
     const backend = store.open();
-    // Give the segment with the kill records a dead row, so that it is also rewritten and drops those records.
+    // The last segment will record that revision 28 was compacted. Add a compacted revision (80) to that segment, so
+    // that a defragmentation rewrites it and drops that record.
     for (const main of [80, 81])
       backend.append({
         main,
@@ -318,7 +322,8 @@ describe('a transient read error', () => {
     await expect(store.snapshot(backend)).rejects.toMatchObject({ code: 'row-count' });
     await settle(store.clock, backend.defragment());
     await settle(store.clock, backend.close());
-    // A member that refuses this store must do so at the next start, too.
+    // The corruption that the index rebuild finds must be reported again at the next open, so that a restart does not
+    // hide it.
     store.openWithoutIndex().abandon();
     const rebuilt = store.open();
     expect(rebuilt.corruptAtOpen).toHaveLength(1);

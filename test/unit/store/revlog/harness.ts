@@ -75,7 +75,7 @@ const byBytes = (a: Uint8Array, b: Uint8Array): number => Buffer.compare(a, b);
 const hex = (b: Uint8Array): string => Buffer.from(b).toString('latin1');
 const bytes = (s: string): Uint8Array => Buffer.from(s, 'latin1');
 
-/** A faster replacement for `expect(...).toBe`, for the thousands of comparisons in a run. */
+/** A faster replacement for `expect(...).toBe`, since each random test makes thousands of comparisons. */
 export function assertEqual(got: unknown, expected: unknown, what: string): void {
   if (got !== expected) throw new Error(`${what}: ${String(got)}, expected ${String(expected)}`);
 }

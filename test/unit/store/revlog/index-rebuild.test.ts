@@ -69,7 +69,7 @@ it('an index rebuild is complete after a failed page write and after a killed st
   const model = new Model();
   let backend = open(disk, clock, { ...options, verify: false });
   for (let i = 0; i < 4000; i++) {
-    // Long keys, so that the index is larger than its cache.
+    // Use long keys, so that the index is larger than its cache.
     const key = Buffer.from(String(Math.imul(i, 2654435761) >>> 0).padStart(200, '0'));
     const main = model.main + 1;
     const op: Op = {

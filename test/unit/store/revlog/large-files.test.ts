@@ -1,5 +1,5 @@
-// Tests multi-megabyte segments across rewrites and restarts. Their dead-row bitmaps span several pages, and their rows
-// several blocks.
+// Tests multi-megabyte segment files across rewrites and restarts. At this size, the bitmap that marks a segment's
+// compacted ("dead") rows spans several pages, and the rows span several read blocks.
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
@@ -13,7 +13,10 @@ import { LogFixture, type Row } from './log-fixture.ts';
 const stretchBytes = 32 * bitsPerBitmapPage;
 
 describe('dead rows in a large segment', () => {
-  /** Writes a few rows into each of four bitmap regions, the first exactly at the region's start. */
+  /**
+   * Writes a few rows into each of four file regions of `stretchBytes`. Each region begins exactly at the start of a
+   * row.
+   */
   function made(): { log: LogFixture; file: LogSegmentFile; stretches: Row[][] } {
     const log = new LogFixture();
     const file = log.store.tail;
@@ -24,7 +27,7 @@ describe('dead rows in a large segment', () => {
       log.add(main++, 0, 10);
       log.add(main++, 0, 3);
       log.add(main++, 0, 400_000);
-      // Header and revision of a row take 29 bytes.
+      // Fill the file exactly to the end of the region. A row's header and revision take 29 bytes.
       log.add(main++, 0, stretch * stretchBytes - file.end - 29);
       expect(file.end).toBe(stretch * stretchBytes);
       stretches.push(log.rows.slice(from));

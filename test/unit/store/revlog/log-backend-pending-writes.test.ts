@@ -33,7 +33,7 @@ it('LogBackend reads rows that still wait for a slow disk, even beyond its cache
   const clock = new FakeClock();
   const disk = new SlowDisk(clock);
   disk.mkdir('/data/snap', 0o700);
-  // Recently written rows normally get an eighth of the cache.
+  // Recently written rows normally get an eighth of the cache (1 MiB here). The test writes over 5 MB.
   const backend = open(disk, clock, { segmentBytes: 1 << 28, cacheBytes: 8 << 20, checkpointBytes: 1 << 28 });
   await settle(clock, new Promise<void>((resolve) => backend.commit(resolve)));
   const key = Buffer.from('a');

@@ -38,7 +38,7 @@ function makeDisk(clock: FakeClock): WatchedDisk {
   return disk;
 }
 
-/** Repeatedly overwrites a few keys, so that most rows become dead, and lets background work run. */
+/** Repeatedly overwrites a few keys, so that most of the log becomes reclaimable, and lets background work run. */
 async function write(backend: LogBackend, clock: FakeClock, from: number, to: number): Promise<void> {
   for (let main = from; main < to; main++) {
     const key = Buffer.from(`key${main % 5}`);
@@ -78,7 +78,7 @@ it('LogBackend keeps at most openSegmentsMax sealed segments open', async () => 
   const rows = again.scan(0, Infinity);
   while (rows.next() !== undefined);
   expect(again.stats.segments).toBeGreaterThan(5);
-  // The last segment is open for writing.
+  // Three segments are open: the two that `openSegmentsMax` allows, and the one that is being written.
   expect(disk.held.filter((name) => name.endsWith('.seg'))).toHaveLength(3);
   again.abandon();
 });

@@ -314,7 +314,8 @@ describe('LogBackend reads', () => {
     expect(rows).toBe(198);
     scan.close();
     const forgotten = view.rows();
-    // Idle readers are checked at each commit. The first check still sees recent activity, so expiry takes two.
+    // Each commit checks for idle readers. The first check still sees recent activity, so the reader expires only at
+    // the second commit.
     for (const main of [200, 201]) {
       expect(backend.stats.heldBytes).toBeGreaterThan(0);
       clock.now += 2 * 60 * 60 * 1000;

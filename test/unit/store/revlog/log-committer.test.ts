@@ -100,7 +100,7 @@ describe('a revision log commit', () => {
     expect(disk.jobs).toEqual([]);
     entry(megabyte / 2);
     expect(disk.jobs).toEqual(['write 0.5,write 0.5']);
-    // Large records are also written ahead in the middle of a raft entry.
+    // Large records are written before the commit even while their raft entry is only partly applied.
     append(1.5 * megabyte);
     backend.openEntry();
     expect(disk.jobs.slice(1)).toEqual(['write 1.5']);
@@ -146,7 +146,7 @@ describe('a revision log segment', () => {
       await committed();
       sizes.push(segments().length);
     }
-    // Four rows fill a segment. Bucket images and commit records take little space.
+    // Four rows fill a segment, since its metadata and commit records take little space.
     expect(sizes).toEqual([1, 1, 1, 2, 2, 2, 2, 3, 3, 3, 3, 4]);
     expect(backend.stats.segments).toBe(4);
     await settle(clock, backend.close());

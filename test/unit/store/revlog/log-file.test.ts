@@ -1,4 +1,5 @@
-// Tests a segment file's row directory and footer, and reading it despite disk errors or corruption.
+// Tests a segment file's footer and RowDirectory (its index from revisions to offsets), and reading the file despite
+// disk errors or corruption.
 import { describe, expect, it } from 'vitest';
 import { DiskError } from '../../../../src/base/disk.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
@@ -134,7 +135,8 @@ describe('a sealed LogSegmentFile', () => {
     expect(file.hasDirectory).toBe(true);
     file.dropDirectory();
     expect(file.hasDirectory).toBe(false);
-    // A segment that is still being written keeps its row directory, since there is no copy on disk.
+    // `dropDirectory` has no effect on a segment that is still being written, since its offset index is not on disk
+    // yet.
     made.dropDirectory();
     expect(made.hasDirectory).toBe(true);
   });

@@ -1,4 +1,5 @@
-// A revision log without a backend: its files, the pages that mark dead rows, and the rows written to it.
+// A test fixture for the revision log without a backend. It holds the segment files, the bitmaps of compacted rows, and
+// a list of the rows written.
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { IndexPageStore } from '../../../../src/store/index/page-store.ts';
@@ -25,7 +26,7 @@ export const headerOf = (first: number, last = first, generation = 0): LogSegmen
   deadAsOf: logStartPosition,
 });
 
-/** A revision log with a manual writer. Rows stay in memory until `write`, and `roll` seals the segment. */
+/** A revision log that the test drives. Rows stay in memory until it calls `write`, and `roll` starts a new segment. */
 export class LogFixture {
   readonly disk = new MemoryDisk({ defer: (fn) => fn() });
   readonly readers = new SegmentReaderPool(this.disk);

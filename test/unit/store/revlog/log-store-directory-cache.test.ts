@@ -1,4 +1,5 @@
-// Tests that a growing store caches the row directories of only a limited number of segments.
+// Tests that a growing store caches the RowDirectory (the index from revisions to file offsets) of only a limited
+// number of segments.
 import { afterEach, expect, it, vi } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';

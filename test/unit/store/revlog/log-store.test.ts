@@ -1,4 +1,4 @@
-// Tests that LogStore finds rows in files and in memory, and that its snapshots see a fixed set of dead rows.
+// Tests that LogStore finds rows in files and in memory, and that later compactions do not affect its snapshots.
 import { beforeAll, describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
@@ -80,7 +80,7 @@ describe.each([0, 600_000, Infinity])('SegmentStore with %d bytes cached', (keep
     if (first === undefined) throw new Error('there is a file');
     for (const isWrong of [false, true]) {
       for (const file of store.files) file.dropDirectory();
-      // In the second round, corrupt the offsets in the row directory at the end of the file.
+      // If `isWrong` is set, corrupt the index of row offsets at the end of the segment file.
       const file = disk.open(first.path, { write: true });
       const former = Buffer.alloc(4000);
       file.read(former, first.end + 16);
@@ -224,7 +224,7 @@ describe('SegmentStore snapshots', () => {
     expect(store.retiredBytes).toBe(old[0].end + old[1].end);
     one.release();
     expect(gone).toEqual([]);
-    // The old files' dead-row bitmaps are freed, but the remaining reader has its own copy.
+    // The old files' bitmaps of compacted rows are freed, but the reader `two` still has its own copy.
     expect(old.map((f) => f.bitmaps)).toEqual([[], []]);
     const r = made.rows[0] as Row;
     expect(two.isDead(old[0], r.offset)).toBe(true);

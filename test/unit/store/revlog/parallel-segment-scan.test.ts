@@ -63,7 +63,8 @@ it.each([
   disk.unlink(`${dir}/index.ckpt`);
   const warnings: string[] = [];
   const log: Log = { ...silentLog, warn: (message) => void warnings.push(message) };
-  // The worker sends one response for every second sealed segment, followed by its sorted files.
+  // The worker scans half of the sealed segments, sends one response for each, and then sorts. An `end` of -1 makes it
+  // exit just before sorting.
   const answers = end === -1 ? Math.floor((segments - 1) / 2) : end;
   const helper = answers === undefined ? {} : { startSegmentHelper: () => segmentHelper(disk, answers) };
   const backend = openBackend({ ...smallOptions, disk, dir, clock, log, verify: true, ...helper });

@@ -122,7 +122,7 @@ it('RevisionTimesFile warns instead of throwing when the file is unreadable or m
   const table = new RevisionTimesTable();
   table.add(5, 100, 'a');
   place.save(place.open(), table);
-  // Build a valid frame that contains a truncated varint.
+  // Build a record with a valid header, whose content is a truncated varint.
   const content = Buffer.from([0x85]);
   const head = Buffer.alloc(6);
   head.writeUInt16LE(0x8001, 0);

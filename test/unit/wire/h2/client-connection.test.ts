@@ -198,7 +198,7 @@ describe('Http2ClientConnection request', () => {
     expect(await bodies()).toEqual(['4/0']);
     receive(setting([Http2Setting.initialWindowSize, 13]));
     expect(await bodies()).toEqual(['3/0']);
-    // Lowering the initial window size also applies to data already sent, and cancels out this update.
+    // Lowering the initial window size from 13 to 11 cancels out the WINDOW_UPDATE of 2 bytes, so nothing is sent.
     receive(setting([Http2Setting.initialWindowSize, 11]), frame(Http2FrameType.windowUpdate, 0, 1, u32(2)));
     expect(await bodies()).toEqual([]);
     expect(stream.sentAll).toBe(false);

@@ -89,7 +89,7 @@ const line = (changes: readonly FeedKeyChange[], more: Partial<FeedMessage> = {}
   skipped: 0,
   ...more,
 });
-/** Delivers responses until the model makes no more requests. */
+/** Delivers responses until the KeyTreeModel makes no more requests. */
 async function answerAll(model: KeyTreeModel): Promise<void> {
   for (let quiet = 0; quiet < 3; quiet++) {
     if (answers.length > 0) quiet = 0;

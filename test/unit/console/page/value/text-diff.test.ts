@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { diffTexts, type DiffRow } from '../../../../../src/console/page/value/text-diff.ts';
 
-/** A row with its changed words in brackets. */
+/** Formats each line of a diff as text, with the changed words in brackets. */
 const read = (rows: readonly DiffRow[]): readonly string[] =>
   rows.map(({ sign, spans: pieces }) => sign + pieces.map((p) => (p.changed ? `[${p.text}]` : p.text)).join(''));
 

@@ -8,9 +8,7 @@ import { FakeClock } from '../../../../support/fake-clock.ts';
 
 let clock: FakeClock;
 let parts: ChunkedRangeSender;
-/**
- * One entry per read of a fake response: its label, a space, and the milliseconds that the read was allowed to take.
- */
+/** A log of the reads from the fake responses, each as `<response name> <time budget in ms>`. */
 let reads: string[];
 beforeEach(() => {
   clock = new FakeClock();
@@ -99,7 +97,7 @@ it('ChunkedRangeSender reads one chunk per drain event for a slow client', () =>
     slow.onDrain?.();
     expect([turn(), turn()]).toEqual([['slow 2'], []]);
   }
-  // When a compaction is waiting for the response, it is read without waiting for a drain.
+  // When a compaction is waiting for this response to finish, the sender continues without waiting for the client.
   slow.onAwaited?.();
   expect([turn(), slow.finished, slow.closed]).toEqual([['slow 2'], true, 1]);
 });

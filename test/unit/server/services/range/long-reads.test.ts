@@ -53,8 +53,9 @@ class Call {
   readonly requestBytes = new Uint8Array(0);
   readonly connectionLoad = { largeReads: 0 };
   cancelled = false;
-  /** The event loop turns in which the last row was read and the response was sent. */
+  /** The event loop turn in which the handler finished reading from the store. */
   readTurn = 0;
+  /** The event loop turn in which the handler sent its response. */
   answerTurn = 0;
   answer: Buffer | undefined;
   failed: Status | undefined;

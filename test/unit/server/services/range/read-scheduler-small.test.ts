@@ -7,7 +7,7 @@ import type { UnaryCall } from '../../../../../src/wire/call.ts';
 import { ServicesFixture } from '../raftless-member.ts';
 import { until } from '../../../../support/wait.mjs';
 
-/** A client connection as the services see it. */
+/** The properties of a client connection that the gRPC services use. */
 interface Connection {
   largeReads: number;
   congested: boolean;

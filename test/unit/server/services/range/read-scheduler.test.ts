@@ -18,7 +18,7 @@ import { until } from '../../../../support/wait.mjs';
 const rows = 12_000;
 const value = 'v'.repeat(100);
 
-/** One client connection, as far as the services see it. */
+/** A fake client connection, with only the properties that the gRPC services use. */
 class Connection implements ConnectionLoad {
   static count = 0;
   readonly peer = { address: `test:${Connection.count++}`, commonName: undefined, viaGateway: false };

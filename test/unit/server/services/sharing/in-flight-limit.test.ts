@@ -1,7 +1,10 @@
 import { expect, it } from 'vitest';
 import { inFlightBytesMin, InFlightLimit } from '../../../../../src/server/services/sharing/in-flight-limit.ts';
 
-/** Simulates 100 kB writes that keep the window full, on a 30 MB/s network without latency. */
+/**
+ * Simulates as many concurrent 100 kB writes as `limit` allows, on a 30 MB/s network without latency. Returns the
+ * resulting limit in bytes.
+ */
 function saturate(limit: InFlightLimit): number {
   for (let i = 0; i < 500; i++) {
     const committedBytes = i === 0 ? 100_000 : limit.bytes;

@@ -214,7 +214,7 @@ it('WriteScheduler keeps the queue from growing while three members fill a link'
   model.startBulkLoad({ callers: 39, bytes: 500_000, members: 3 });
   model.startLightClient(200);
   model.run(60_000);
-  // Without the scheduler's limit, the light client's latency would reach 3.9 s.
+  // Without the scheduler, the latency of the client with small writes would reach 3.9 s.
   expect(Math.max(...model.lightMs)).toBeLessThan(2300);
 });
 
@@ -246,7 +246,7 @@ it.each([
   model.startBulkLoad({ callers: 4e6 / bytes, bytes });
   model.run(3000);
   model.link = { mbPerSecond: 40, roundTripMs };
-  // Without a limit, 4 MB would be committed per round trip.
+  // The callers have 4 MB outstanding, so the ideal rate is 4 MB per round trip. The scheduler must reach 80% of it.
   expect(model.run(100 * roundTripMs)).toBeGreaterThan((0.8 * 4000) / roundTripMs);
 });
 
@@ -257,7 +257,8 @@ it.each([100, 500])('WriteScheduler keeps up the rate of large writes once a syn
   model.run(1000);
   model.wal.syncMs = syncMs;
   model.run(20 * syncMs);
-  // Without a limit, each caller would complete a write in two syncs.
+  // Ideally, each of the 40 callers completes a 100 kB write every two syncs. The scheduler must reach 80% of that
+  // rate.
   expect(model.run(40 * syncMs)).toBeGreaterThan((0.8 * 40 * 100) / (2 * syncMs));
 });
 

@@ -27,7 +27,7 @@ const commitAt = (offset: number, more: Partial<CommitRecord> = {}): CommitRecor
   ...more,
 });
 
-/** A file of zeros with these commits in it. */
+/** Creates a zero-filled segment file that contains only the given commit records. */
 function fileWith(commits: readonly CommitRecord[], bytes = 9 * megabyte): LogSegmentFile {
   const disk = new MemoryDisk({ defer: (fn) => fn() });
   const file = new LogSegmentFile('/segment', disk.open('/segment', { write: true, create: true }), headerOf(3));

@@ -1,5 +1,5 @@
-// Tests a lost sector, which reads as zeros and so identifies no rows. A scan that needs one of its rows must report
-// it, and the store must work out which rows were lost.
+// Tests a lost disk sector, which reads as zeros. A scan that needs a row from that sector must report corruption, and
+// the store must work out which revisions the sector held.
 import { beforeEach, expect, it } from 'vitest';
 import { StoreCorruptError, type RowScan } from '../../../../../src/store/backend.ts';
 import { recordHeaderBytes, revlogRecordType } from '../../../../../src/store/revlog/format.ts';
@@ -19,7 +19,7 @@ let clock: FakeClock;
 let disk: FaultyDisk;
 let other: LogBackend;
 
-/** Two of every three rows are dead, because their key was overwritten. */
+/** Returns whether revision `main` is obsolete because its key was overwritten, as two of every three are. */
 const isDead = (main: number): boolean => main % 3 !== 0;
 
 async function fill(at: FaultyDisk): Promise<void> {

@@ -36,7 +36,7 @@ async function fill(at: FaultyDisk, defragmented: boolean, segmentBytes = 60_000
     if (main % 40 === 0) await runTurns(clock, 20);
   }
   if (defragmented) {
-    // Give every segment a dead row, so that defragmentation rewrites them all.
+    // Make a row in every segment obsolete, so that defragmentation rewrites all segments.
     for (let main = 2; main <= last; main += 20) {
       const key = keyOf(main);
       backend.append({

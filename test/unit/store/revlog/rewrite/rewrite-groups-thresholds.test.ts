@@ -7,7 +7,7 @@ import {
 } from '../../../../../src/store/revlog/rewrite/rewrite-groups.ts';
 
 const segmentBytes = 6400;
-/** Describes segments from [total bytes, dead bytes] pairs. */
+/** Describes segments from [total bytes, reclaimable bytes] pairs. */
 const files = (...sizes: readonly (readonly [end: number, dead: number])[]): RewriteCandidate[] =>
   sizes.map(([end, deadBytes], i) => ({ first: i + 1, last: i + 1, sealed: true, end, rowBytes: end, deadBytes }));
 /** Returns the segment numbers in each planned rewrite group. */
@@ -62,7 +62,7 @@ it.each<[string, readonly (readonly [number, number])[], number[][]]>([
   ],
   ['seven segments are small', Array.from({ length: 7 }, () => [800, 0] as const), []],
   ['eight segments are small', Array.from({ length: 8 }, () => [800, 0] as const), [[1, 2, 3, 4, 5, 6, 7, 8]]],
-  // Eight of these fill one segment. The ninth starts another group, which is too small to rewrite.
+  // Eight 800-byte segments merge into one full segment of 6,400 bytes. The ninth is left over, and is not rewritten.
   ['nine segments are small', Array.from({ length: 9 }, () => [800, 0] as const), [[1, 2, 3, 4, 5, 6, 7, 8]]],
 ])('planRewriteGroups applies its thresholds when %s', (_, sizes, groups) =>
   expect(groupsOf(files(...sizes))).toEqual(groups),
@@ -78,7 +78,8 @@ it('chooseNextRewrite rewrites no log segment that has nothing to reclaim, even 
   const small = files([300, 0], [400, 100], [500, 300]);
   const spare = segmentBytes / 4;
   expect(chooseNextRewrite([small], segmentBytes, 800 + spare)).toEqual({ files: small, needed: 800 + spare });
-  // With too little space for the group, the segment that has dead rows and the least data to copy is chosen.
+  // If the disk lacks the space to rewrite the whole group, one segment is chosen: of those with reclaimable space, the
+  // one with the least data to copy.
   expect(chooseNextRewrite([small], segmentBytes, 799 + spare)).toEqual({ files: [small[2]], needed: 200 + spare });
   expect(chooseNextRewrite([small], segmentBytes, 200 + spare).files).toEqual([small[2]]);
   expect(chooseNextRewrite([small], segmentBytes, 199 + spare)).toEqual({ files: undefined, needed: 200 + spare });
