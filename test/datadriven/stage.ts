@@ -35,7 +35,7 @@ export interface Actor {
   toApply: (Entry | Snapshot)[];
   applied: number;
   confState: ConfState;
-  /** Added to the election timeout, in ticks. */
+  /** The number of ticks that is added to this member's election timeout. */
   jitter: number;
 }
 
