@@ -1,4 +1,5 @@
-// Java's HttpClient and `curl --http2` offer an upgrade to h2c. Runtimes differ in how they parse such a request's body.
+// Tests HTTP/1.1 requests that offer an upgrade to cleartext HTTP/2 (h2c), as Java's HttpClient and `curl --http2` do.
+// JavaScript runtimes differ in how they parse the body of such a request.
 import { once } from 'node:events';
 import { request } from 'node:http';
 import { expect, it } from 'vitest';
