@@ -331,7 +331,8 @@ describe('tidy', () => {
       /process\.(memoryUsage\(|kill\(process\.pid)/,
       /\brenameSync\(/,
     ];
-    // Windows has two separators: `dirname` and `basename` know both. Here, `path` is never a key or a URL.
+    // Code must split file paths with `dirname` and `basename`, since Windows also uses backslashes. Only the modules
+    // in `handlesFiles` are checked, because there a variable named `path` is never a key or a URL.
     const splitsPath = /\b(path|file|dir)\.(lastIndexOf|split)\('\/'\)/;
     const handlesFiles = /^(store|server\/(wal|snap|times|bootstrap|offline|start))\//;
     const wrong = [...text]
@@ -375,13 +376,13 @@ describe('tidy', () => {
       'client/index.ts',
       'server/embed.ts',
       'testing/index.ts',
-      // Bundled by scripts/build/page.mjs.
+      // The console's entry points are bundled by scripts/build/page.mjs.
       'console/page/first.ts',
       'console/page/main.tsx',
       'console/page/plotter.ts',
       'console/page/editor.ts',
       'console/page/yaml-worker.ts',
-      // Read by scripts/generate/man-pages.mjs.
+      // commands/man.ts is imported by scripts/generate/man-pages.mjs.
       'commands/man.ts',
       ...files.filter((f) => f.startsWith('host/workers/') || f.startsWith('workers/')),
     ]);
