@@ -32,7 +32,7 @@ const killsEveryMs = 10_000;
 const cluster = new Cluster(flags.kind, { members: Number(flags.members), tls: flags.tls, dir: tmpdir() });
 const place = join(cluster.dir, 'place');
 mkdirSync(place);
-/** Revision and time of acknowledged writes, in order. */
+/** A `[revision, time]` pair for each acknowledged write, in the order of acknowledgement. */
 const acknowledged = [];
 let [isOver, failed, backup] = [false, 0];
 
@@ -54,7 +54,7 @@ async function write(client) {
   let at;
   for (let sent = 0; !isOver; await sleep(tickMs)) {
     const due = ((performance.now() - started) / 1000) * Number(flags.rate);
-    // After a pause, the load does not make up for what it missed.
+    // If the writer is more than a second behind schedule, skip the missed puts instead of sending them in a burst.
     if (due - sent > Number(flags.rate)) sent = due;
     for (; sent < due; sent++)
       client.put(`key/${Math.floor(Math.random() * keys)}`, value()).then(
@@ -93,7 +93,9 @@ async function disturb() {
   }
 }
 
-/** Restores random revisions, two at a time. @returns how many have the hash that a member gives for that revision */
+/**
+ * Restores random revisions, two at a time. Returns how many restored stores match the cluster's hash at that revision.
+ */
 async function restoreMoments(client, last) {
   const tool = async (...words) => (await promisify(execFile)(node, [join(top, 'bin/tsetcd'), ...words])).stdout;
   let [left, equal] = [Number(flags.moments), 0];

@@ -1,10 +1,13 @@
-// As little HTTP/2 as the load generators need, for bare-put.mjs. `node:http2` is slower than tsetcd's own server, so
-// it would not give a lower limit. Request headers and the client's flow-control windows are ignored.
+// A minimal HTTP/2 server for bare-put.mjs, which measures the lowest possible cost of a put in Node. `node:http2` is
+// unsuitable because it is slower than tsetcd's own server. Request headers and the client's flow-control windows are
+// ignored.
 const Type = { data: 0, headers: 1, settings: 4, ping: 6, windowUpdate: 8 };
 const Flag = { endStream: 1, ack: 1, endHeaders: 4 };
 const prefaceBytes = 24;
 const frameHeaderBytes = 9;
-/** HPACK-encoded: the headers are `:status` 200 and `content-type`, and the trailer is `grpc-status` 0. */
+/**
+ * In HPACK encoding, `responseHeaders` holds `:status: 200` and `content-type`, and `trailers` holds `grpc-status: 0`.
+ */
 const responseHeaders = Buffer.from('\x88\x0f\x10\x10application/grpc', 'latin1');
 const trailers = Buffer.from('\x00\x0bgrpc-status\x010', 'latin1');
 const emptyMessage = Buffer.alloc(5);
@@ -19,7 +22,10 @@ function encodeFrame(type, flags, stream, payload) {
   return frame;
 }
 
-/** A request message that ends its stream goes to `onCall`, any other to `onStream`. HTTP/1 gets a healthy status. */
+/**
+ * Serves one connection. A request message that ends its stream is passed to `onCall`, and all other messages to
+ * `onStream`. HTTP/1 requests get a response that reports the server as healthy.
+ */
 export function serveGrpc(socket, { onCall, onStream }) {
   const output = [];
   const flush = () => socket.write(Buffer.concat(output.splice(0)));

@@ -1,6 +1,6 @@
-// The lower limit for a member on Node: responds to every gRPC call with an empty message, once its bytes are synced
-// here and on one other member. It has no raft, store or header decoding. Watchers get one event per call.
-// Takes its addresses and its directory from a member's flags.
+// A stub server that shows the lowest possible cost of a put in Node. It responds to every gRPC call with an empty
+// message, once the request is synced to disk locally and on one peer. It has no raft, store or header decoding.
+// Watchers get one event per call. The addresses and the data directory come from the usual server flags.
 import { fdatasyncSync, fsyncSync, mkdirSync, openSync, writeSync } from 'node:fs';
 import net from 'node:net';
 import { join } from 'node:path';
@@ -21,7 +21,8 @@ function save(bytes) {
   fdatasyncSync(log);
 }
 
-// A peer message is a length of four bytes and a batch of calls. Each is acknowledged by one byte.
+// A peer message is a four-byte length followed by a batch of calls. The receiver acknowledges each message with one
+// byte.
 function servePeer(socket) {
   let bytes = Buffer.alloc(0);
   socket.on('error', () => socket.destroy());

@@ -51,7 +51,7 @@ const clientOf = ({ endpoint }) =>
     connect: connectHttp2,
   });
 
-/** Puts at a fixed rate, whether or not the earlier ones were answered. */
+/** Sends puts at a fixed rate, without waiting for the responses to earlier puts. */
 class SteadyPuts {
   #done = [];
   #open = new Set();
@@ -120,7 +120,10 @@ async function untilCaughtUp(member, leader) {
   }
 }
 
-/** `begin` returns the member that catches up. `prepare` runs under the same load, but is not measured. */
+/**
+ * Measures catch-up while the leader handles puts. `prepare` runs first and is not timed. `begin` then starts or
+ * resumes the lagging member, and returns that member.
+ */
 async function besidePuts(leader, begin, prepare) {
   const load = new SteadyPuts(leader);
   let begun, s;
@@ -146,7 +149,7 @@ const ofThree = (run) => ({
   },
 });
 
-/** Workloads by name, as in workloads.mjs. */
+/** Returns the catch-up workloads by name. `count` scales an operation count down for quick runs. */
 export const catchUp = (count) => ({
   'catch-up-behind': ofThree(async ({ m, leader, away }) => {
     await away.stop('SIGKILL');
@@ -173,7 +176,7 @@ export const catchUp = (count) => ({
   ),
   'catch-up-empty': ofThree(async ({ m, leader, keys }) => {
     await tool('load', ['-endpoints', leader.endpoint, 'fill', '-keys', String(keys)]);
-    // Advance the log beyond the last raft snapshot that the fill triggered.
+    // Write more entries, so that the raft log extends beyond the last snapshot taken while the store was filled.
     await puts(leader, count(20_000));
     return besidePuts(leader, async () => (await m.addLearner()).learner);
   }),

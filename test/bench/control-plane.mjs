@@ -1,4 +1,5 @@
-// A real Kubernetes control plane on three members with TLS creates and schedules the pods of a deployment. There is no kubelet, so no pod starts.
+// Measures how fast a real Kubernetes control plane creates and schedules a deployment's pods, on three members with
+// TLS. There is no kubelet, so the pods never start.
 import { spawn } from 'node:child_process';
 import { generateKeyPairSync } from 'node:crypto';
 import { once } from 'node:events';
@@ -15,7 +16,10 @@ const token = 'benchmark';
 const podsPerNode = 100;
 const waitMsMax = 600_000;
 const pollMs = 250;
-/** The default of 20 to 50 requests per second would make the rate limiter the subject of the measurement. */
+/**
+ * These flags raise Kubernetes' client rate limit, since its default of 20 to 50 requests per second would be the
+ * bottleneck.
+ */
 const withoutRateLimit = ['--kube-api-qps=5000', '--kube-api-burst=5000'];
 
 class ControlPlane {

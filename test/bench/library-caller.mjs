@@ -1,5 +1,6 @@
-// `library-caller.mjs CLIENT ENDPOINT CHECKOUT`, a child process of library-gets.mjs. For each message, sends gets
-// from 100 callers through one client for that many ms, and responds with the calls, the time and its CPU time.
+// `library-caller.mjs CLIENT ENDPOINT CHECKOUT`, a child process of library-gets.mjs. The parent sends a duration in
+// ms. This process then runs 100 concurrent loops of gets on one client, and replies with the number of calls, the
+// elapsed time and its CPU time.
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -19,7 +20,10 @@ function createGet() {
   return () => client.getText('key');
 }
 
-/** The upper limit for a library on grpc-js: no encoding, decoding, deadline, retry or stack trace. */
+/**
+ * Returns a get function that calls grpc-js without encoding, decoding, deadline, retry or stack trace. No library
+ * built on grpc-js can be faster.
+ */
 function createBareGet() {
   const { Client, credentials } = createRequire(import.meta.url)('@grpc/grpc-js');
   const options = { 'grpc.enable_channelz': 0, 'grpc.enable_retries': 0 };

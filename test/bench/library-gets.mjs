@@ -1,4 +1,5 @@
-// Compares both transports of the library with npm's `etcd3`, and with grpc-js alone (`bare`).
+// Compares the get rate of our client library, on both of its transports, with npm's `etcd3` and with plain grpc-js
+// (`bare`).
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';

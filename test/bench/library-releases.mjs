@@ -44,7 +44,8 @@ async function countCalls() {
 async function idle() {
   for (const checkout of checkouts) {
     const { connect } = await load(checkout);
-    // One process cannot make the calls of thousands of clients through grpc-js. 0.1.0 has no other transport.
+    // Use the built-in transport, because grpc-js is too slow for thousands of clients in one process. Version 0.1.0
+    // has only grpc-js.
     const { version } = JSON.parse(readFileSync(join(checkout, 'package.json'), 'utf8'));
     const options = version === '0.1.0' ? {} : { transport: 'builtin' };
     const clients = [];
@@ -62,7 +63,10 @@ async function idle() {
   }
 }
 
-/** Passes items through six queues until the signal fires, and prints how many were neither received nor left. */
+/**
+ * Enqueues and dequeues items on six queues until `signal` aborts. Prints the number of lost items, which were neither
+ * received nor left in a queue.
+ */
 async function consume(checkout, signal) {
   const { connect, Queue } = await load(checkout);
   const steady = connect(cluster.members[0].endpoint);
@@ -88,7 +92,7 @@ async function defrag() {
   execFileSync('cc', ['-o', slowSync, join(top, 'test/bench/outages/slow-sync.c')]);
   await follower.stop('SIGTERM');
   const command = follower.command.bind(follower);
-  // Only the defragmentation is slow, since clients would avoid a member that always is.
+  // Delay only the syncs of `db.tmp`, which defragmentation writes. Clients would avoid a member that is always slow.
   follower.command = (...args) => ['env', 'SLOW_SYNC_FILE=db.tmp', slowSync, amount, ...command(...args)];
   await cluster.startOne(follower);
   const done = new AbortController();

@@ -1,4 +1,5 @@
-// The library in a process of its own: `node --expose-gc library.mjs cluster STARTS` or `… view ENDPOINT KEYS`. Prints its figures as JSON.
+// Benchmarks the client library in a separate process, and prints the results as JSON:
+// `node --expose-gc library.mjs cluster STARTS` or `node --expose-gc library.mjs view ENDPOINT KEYS`.
 import { createHook } from 'node:async_hooks';
 import { op, connect } from '../../dist/client.js';
 import { sleep } from '../support/wait.mjs';
@@ -32,7 +33,7 @@ async function cluster(starts) {
   const warmUp = Math.ceil(starts / 10);
   for (let i = 0; i < warmUp; i++) await cycle();
   const before = await heapMb();
-  // Unlike `getActiveResourcesInfo`, this also sees the timers that do not keep the process alive.
+  // Track open timers and sockets with an async hook, because `getActiveResourcesInfo` omits unref'd timers.
   const open = new Set();
   const hook = createHook({
     init: (id, type) => /^(Timeout|TCP)/.test(type) && open.add(id),
@@ -51,7 +52,10 @@ async function cluster(starts) {
   };
 }
 
-/** Loads a view of JSON values, then changes every key in transactions of 100. */
+/**
+ * Measures a view (the client's live copy of a prefix): loads JSON values, then changes every key in transactions of
+ * 100 puts.
+ */
 async function view(endpoint, keys) {
   const [writer, reader] = [connect(endpoint), connect(endpoint)];
   const writeAll = async (version) => {

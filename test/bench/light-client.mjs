@@ -1,4 +1,5 @@
-// A well-behaved application: it puts and lists at a fixed rate, watches, and keeps a lease of 10 s.
+// Simulates an application with a light load: it puts and lists keys at a fixed rate, watches them, and keeps a 10 s
+// lease alive.
 import { connect } from '../../dist/client.js';
 
 const prefix = 'light/';

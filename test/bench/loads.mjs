@@ -10,7 +10,7 @@ export const median = (values) => values.slice().sort((a, b) => a - b)[Math.floo
 /** Loads the client library from dist/. */
 export const library = () => createRequire(import.meta.url)(join(top, 'dist/client.cjs'));
 
-/** @param signal  ends the program */
+/** Runs a program from `bin`, and resolves with its output and CPU time. Aborting `signal` kills the program. */
 export function tool(name, argv, signal) {
   return new Promise((resolve, reject) => {
     const child = spawn(join(bin, name), argv, { stdio: ['ignore', 'pipe', 'pipe'] });
@@ -35,7 +35,9 @@ export function tool(name, argv, signal) {
   });
 }
 
-/** The number in the last match, since some loads first print a summary of their set-up. */
+/**
+ * Returns the number captured by the last match of `re`. Earlier matches may come from a load generator's set-up phase.
+ */
 export const last = (re, text) => Number([...text.matchAll(new RegExp(re, 'g'))].at(-1)?.[1] ?? NaN);
 /** Runs a load once. Returns its rate, its latencies in ms, and the CPU time of the members and the load generator. */
 export async function load(members, ops, name, argv) {
@@ -50,13 +52,13 @@ export async function load(members, ops, name, argv) {
     p50ms: last(/50% in ([\d.e+-]+) secs/, out) * 1000,
     p99ms: last(/\b99% in ([\d.e+-]+) secs/, out) * 1000,
     serverCpuUs: ((members.cpu() - before) / ops) * 1e6,
-    // The busiest event loop limits the rate on a machine with more cores.
+    // Report the CPU time of the busiest main thread, which would be the bottleneck on a machine with more cores.
     mainThreadUs: (Math.max(...members.mainThreadCpu().map((after, i) => after - mainBefore[i])) / ops) * 1e6,
     loadCpuUs: (cpu / ops) * 1e6,
   };
 }
 
-/** etcd's own load generator. */
+/** Runs `benchmark`, etcd's own load generator. */
 export const bench = (members, ops, ...argv) =>
   load(members, ops, 'benchmark', [argv[0], '--precise', ...members.toolFlags, ...argv.slice(1)]);
 /** Runs the load generator in test/reference/load. */
@@ -78,7 +80,10 @@ export const put = (members, total, clients, conns) =>
 
 export const quantile = (list, q) => list.toSorted((a, b) => a - b)[Math.floor((list.length - 1) * q)] ?? NaN;
 
-/** Measures a put and a get every `probeMs` for as long as `work` takes. @returns its seconds and figures, and the p99 of both in ms */
+/**
+ * Runs `work` while timing a put and a get every `probeMs`. Returns the metrics from `work`, its duration in seconds
+ * (`s`), and the p99 latencies in ms (`put`, `get`).
+ */
 export async function beside(client, probeMs, work) {
   let isOver = false;
   const follow = async (call) => {

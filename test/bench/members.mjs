@@ -9,15 +9,15 @@ import { sleep } from '../support/wait.mjs';
 
 export const top = join(dirname(fileURLToPath(import.meta.url)), '../..');
 export const bin = join(top, '.cache/reference/bin');
-/** A single executable to be measured instead of the checkout. */
+/** TSETCD_PROGRAM names a standalone tsetcd executable to measure instead of this checkout. */
 const { TSETCD_PROGRAM: single } = process.env;
-/** The Node that runs the checkout. */
+/** The Node executable used to run tsetcd from this checkout. */
 export const node = process.env.TSETCD_NODE ?? process.execPath;
 // With this variable, Node 20 reads all CA certificates at each start. That takes 80 ms, twice as long as the start
 // itself.
 delete process.env.NODE_EXTRA_CA_CERTS;
 const ticksPerSecond = 100;
-/** Polls often, since the time to start is measured. */
+/** The poll interval is short, because benchmarks measure a member's start-up time. */
 const startLimits = { timeoutMs: 120_000, pollMsMax: 2 };
 /** Interval at which a joining member's status is polled. */
 const lookMs = 50;
@@ -104,7 +104,7 @@ export class Cluster {
     const names = members === 1 ? ['default'] : Array.from({ length: members }, (_, i) => `m${i + 1}`);
     this.members = names.map((name) => new Kind(kind, name, this.dir, tls ? 'https' : 'http', nodeFlags, program));
   }
-  /** @returns ms until all are healthy */
+  /** Starts all members, and returns the time in ms until all of them were healthy. */
   async start() {
     const pki = join(this.dir, 'pki');
     if (this.members[0].endpoint === undefined) {
@@ -148,7 +148,7 @@ export class Cluster {
     const [first] = this.members;
     const { raftAppliedIndex: wanted } = await first.status();
     const { learner, id } = await this.addLearner();
-    // A learner never becomes healthy: it answers no linearizable read.
+    // Poll the applied index. A learner never passes the health check, because it serves no linearizable reads.
     for (let there = 0; there < Number(wanted); await sleep(lookMs)) {
       try {
         there = Number((await learner.status()).raftAppliedIndex);
@@ -173,12 +173,12 @@ export class Cluster {
   get toolFlags() {
     return [`--endpoints=${this.endpoints}`, ...(this.tls ? [`--cacert=${join(this.dir, 'pki/ca.crt')}`] : [])];
   }
-  /** A user's certificate, for etcd's tools. */
+  /** Returns the flags that make etcd's tools connect with this user's client certificate. */
   tlsFlags(user) {
     const pki = join(this.dir, 'pki');
     return [`--cacert=${pki}/ca.crt`, `--cert=${pki}/${user}.crt`, `--key=${pki}/${user}.key`];
   }
-  /** A user's certificate, for Node. */
+  /** Returns Node's TLS options for connecting with this user's client certificate. */
   tlsOptions(user) {
     const read = (name) => readFileSync(join(this.dir, 'pki', name));
     return { ca: read('ca.crt'), cert: read(`${user}.crt`), key: read(`${user}.key`) };
@@ -186,11 +186,14 @@ export class Cluster {
   cpu() {
     return this.members.reduce((sum, m) => sum + cpuSeconds(m.pid), 0);
   }
-  /** The CPU seconds of each member's main thread. Empty for the other programs, which have no single event loop. */
+  /**
+   * Returns the CPU seconds of each tsetcd member's main thread. The list is empty for etcd and ZooKeeper, which have
+   * no single event loop.
+   */
   mainThreadCpu() {
     return this.kind === 'tsetcd' ? this.members.map(({ pid }) => cpuSeconds(`${pid}/task/${pid}`)) : [];
   }
-  /** The memory use of the largest member. */
+  /** Returns the highest memory use among the members, in MB. */
   memory() {
     const of = (field) =>
       Math.max(
@@ -202,8 +205,8 @@ export class Cluster {
     return { rssAnonMB: of('RssAnon'), vmRssMB: of('VmRSS') };
   }
   /**
-   * Counts the bytes of all write system calls, including responses to clients. Linux's `write_bytes` would count a
-   * whole large folio for each small page.
+   * Returns the MB that all members passed to write system calls, including responses to clients. Linux's `write_bytes`
+   * counter would overstate small writes, because it counts whole multi-page blocks (folios) of the page cache.
    */
   writtenMB() {
     const bytes = this.members.map((m) =>

@@ -1,4 +1,5 @@
-// `npm run bench -- mirror`: `make-mirror --sync` beside etcdctl's mirror, with a round trip of 80 ms to the destination.
+// `npm run bench -- mirror`: compares our `make-mirror --sync` with etcdctl's `make-mirror`, with a round-trip time of
+// 80 ms to the destination.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -9,12 +10,12 @@ import { bench } from './loads.mjs';
 import { bin, Cluster, node, top } from './members.mjs';
 import { Link } from './outages/link.mjs';
 
-/** etcdctl needs a round trip per key, so it is stopped after this long, ms. */
+/** The time limit for each mirror to catch up. etcdctl is stopped early, because it needs one round trip per key. */
 const waitMsMax = { etcd: 10_000, tsetcd: 600_000 };
 const countKeys = async ({ members: [member] }) =>
   Number((await member.ask('kv/range', { key: btoa('\0'), range_end: btoa('\0'), count_only: true })).count ?? 0);
 
-/** Runs `work` beside a mirror of `source`, and then waits until the destination has as many keys. */
+/** Runs `work` while `source` is mirrored to a new cluster, and then waits until all keys have been copied. */
 async function measure(source, work) {
   const destination = new Cluster(source.kind, { dir: source.dir });
   const link = Object.assign(new Link(), { delayMs: 40 });

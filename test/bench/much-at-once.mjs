@@ -19,9 +19,9 @@ async function watchersBehind(members, watchers) {
   return { seconds: last(/seconds ([\d.]+)/, out) };
 }
 
-/** Workloads by name, as in workloads.mjs. `count` makes a number smaller for a quick run. */
+/** Returns this file's workloads by name. `count` scales an operation count down for quick runs. */
 export const muchAtOnce = (count) => ({
-  // One request that deletes 300,000 keys.
+  // Deletes 300,000 keys with a single request.
   'delete-many': {
     members: 3,
     once: true,

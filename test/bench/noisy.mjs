@@ -1,4 +1,5 @@
-// `npm run bench -- noisy`: what a light client experiences while another program overloads the same member, the leader.
+// `npm run bench -- noisy`: measures the effect on a low-traffic client when another process overloads the same member,
+// the leader.
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';

@@ -1,9 +1,12 @@
-// `npm run bench -- put-cost`: what a put costs the warm leader of three members, when all 1,000 clients call it.
+// `npm run bench -- put-cost`: measures the cost per put on the warmed-up leader of three members, with all 1,000
+// clients connected to the leader.
 import { readFileSync, statSync } from 'node:fs';
 import { load } from './loads.mjs';
 
 const loadFlags = '--clients=1000 --conns=100 --key-size=16 --val-size=256 --sequential-keys --key-space-size=1000000';
-/** A line of `--trace-gc`: the heap before and after a collection, and its pause. */
+/**
+ * Matches a line of `--trace-gc` output, capturing the heap size before and after the collection, and the pause time.
+ */
 const collectionLine = /(?<beforeMB>[\d.]+) \(\S+\) -> (?<afterMB>[\d.]+) \(\S+\) MB,.*? (?<pauseMs>[\d.]+) \//g;
 
 /** @param count  scales an operation count down for quick runs */

@@ -1,8 +1,8 @@
-// gRPC calls without retries, whose responses are discarded undecoded, so that a load needs little CPU.
+// A minimal gRPC client for load generators. To save CPU time, it neither retries calls nor decodes responses.
 import { connect, constants } from 'node:http2';
 import protobuf from 'protobufjs';
 
-/** Encodes a message, given as its values by field number. */
+/** Encodes a protobuf message from an object that maps field numbers to values. */
 function encode(fields) {
   const writer = protobuf.Writer.create();
   for (const [number, values] of Object.entries(fields))
@@ -20,7 +20,10 @@ export function frame(fields) {
 
 export const openSession = (url) => connect(url, { maxSessionMemory: 1000 }).on('error', () => {});
 
-/** Resolves with whether the call succeeded, and its latency. It is cancelled after `deadlineMs`, if that is given. */
+/**
+ * Makes one gRPC call, and resolves with its success flag and latency. The call is cancelled after the optional
+ * `deadlineMs`.
+ */
 export const rawCall = (session, method, body, deadlineMs) =>
   new Promise((resolve) => {
     const startMs = performance.now();

@@ -39,7 +39,7 @@ if (!existsSync(join(bin, 'etcd'))) {
   process.exit(1);
 }
 
-/** Runs one round of a workload. If it fails, prints the error and returns no metrics. */
+/** Runs a workload once on a new cluster. If the workload fails, prints the error and returns no metrics. */
 async function measure(name, workload, kind) {
   const { members: count, tls, users, nodeFlags } = workload;
   const [family, program] = baselines.has(kind) ? ['tsetcd', resolve(baselines.get(kind))] : [kind, workload.program];
@@ -65,14 +65,14 @@ async function measure(name, workload, kind) {
 }
 
 const show = (v) => (v >= 1000 ? Math.round(v).toString() : v >= 10 ? v.toFixed(1) : v.toFixed(3));
-/** `label median [min…max]` as a list of one cell, or of none if nothing was measured. */
+/** Formats measurements as `['label median [min…max]']`. Returns an empty array if nothing was measured. */
 function formatCell(label, measured) {
   const values = measured.filter(Number.isFinite);
   if (values.length === 0) return [];
   return [`${label} ${show(median(values))} [${show(Math.min(...values))}…${show(Math.max(...values))}]`];
 }
 
-/** The figures of the round with the median ratio, which divide to it. */
+/** Finds the repetition (round) with the median ratio of tsetcd to etcd, and formats its two measurements. */
 function formatMedianRound(etcd, tsetcd) {
   const measured = etcd
     .map((value, round) => [value, tsetcd[round]])
@@ -102,7 +102,8 @@ for (const [name, workload] of Object.entries(workloads)) {
   }
   const runs = Object.fromEntries(kinds.map((k) => [k, []]));
   for (let round = 0; round < (workload.once ? 1 : rounds); round++)
-    // Alternate, so that a change in the machine's speed affects all programs equally.
+    // Reverse the order of the servers in every other round, so that a change in the machine's speed affects them
+    // equally.
     for (const kind of round % 2 === 0 ? kinds : kinds.toReversed()) {
       if ((workload.only ?? kind) !== kind) continue;
       runs[kind].push(await measure(name, workload, kind));
@@ -111,7 +112,7 @@ for (const [name, workload] of Object.entries(workloads)) {
   console.log(`\n${name}`);
   for (const field of new Set(kinds.flatMap((k) => runs[k].flatMap((r) => Object.keys(r))))) {
     const valuesOf = (kind) => (runs[kind] ?? []).map((metrics) => metrics[field]);
-    // Divide within each round. The two medians may come from different rounds, in which the machine's speed differed.
+    // Compute one ratio per round. A ratio of medians could mix rounds in which the machine's speed differed.
     const ratiosTo = (kind) => valuesOf('tsetcd').map((value, round) => value / valuesOf(kind)[round]);
     const cells = [
       ...kinds.flatMap((kind) => formatCell(kind, valuesOf(kind))),

@@ -1,5 +1,5 @@
-// `runaway.mjs LOAD URL`: one of the loads of noisy.mjs. It discards responses undecoded, so that it needs little CPU.
-// Stops after 12 s, and prints the number of its completed calls.
+// `runaway.mjs LOAD URL`: overloads a member with the named workload, for noisy.mjs. To save CPU time, responses are
+// not decoded. Stops after 12 s, and prints the number of completed calls.
 import { frame, openSession, rawCall } from './raw-grpc.mjs';
 
 const durationMs = 12_000;
@@ -14,7 +14,7 @@ const hundredPuts = (n) => Array.from({ length: 100 }, (_, i) => ({ 2: { 1: `noi
 const loads = {
   fill: { callers: 4, calls: 500, next: (n) => call('KV/Txn', frame({ 2: hundredPuts(n) })) },
   lists: { callers: 100, calls: 10_000, next: repeat('KV/Range', frame(allKeys)) },
-  // The newest key: descending by mod revision, with a limit of 1.
+  // The numbered RangeRequest fields select the newest key: limit 1 (field 3), descending (5), by mod revision (6).
   'sorted-lists': { callers: 100, calls: 10_000, next: repeat('KV/Range', frame({ ...allKeys, 3: 1, 5: 2, 6: 3 })) },
   'large-puts': { callers: 50, calls: 1000, next: repeat('KV/Put', frame({ 1: 'large', 2: 'v'.repeat(1e6) })) },
   'old-watches': { callers: 500, calls: 500, next: repeat('Watch/Watch', frame({ 1: { ...allKeys, 3: 1 } })) },

@@ -21,11 +21,16 @@ const memoryMs = 500;
 const updatesPerSecond = 2000;
 /** The phase with updates has this many compactions. */
 const compactions = 6;
-/** The store is filled in this many parts, whose rates tell whether writes slow down. */
+/**
+ * The store is filled in this many stages. Comparing their put rates shows whether writes slow down as the store grows.
+ */
 const parts = 15;
-/** While writing a part, the load alternates this many times between the measured member and an empty one. */
+/**
+ * In each stage of the fill, writes alternate this many times between the measured member and an initially empty
+ * member.
+ */
 const turns = 10;
-/** The update phase repeatedly writes one key out of this many. */
+/** The update phase keeps overwriting a subset of the keys: one in every `hotEvery`. */
 const hotEvery = 15;
 const deadRows = 30_000;
 
@@ -56,8 +61,8 @@ async function fill(m, client, { folder = 'random', from = 0, to, order = scatte
 }
 
 /**
- * Writes a part of the keys, in turn with an empty member that writes the first part. So the ratio of
- * their rates holds even if the machine's speed changes during the fill.
+ * Writes the keys numbered `from` to `to`, alternating with the same number of writes to a new, empty member. The ratio
+ * of the two put rates is then independent of changes in the machine's speed.
  */
 async function fillBesideEmpty(m, client, { from, to }) {
   const empty = new Cluster(m.kind, { dir: m.dir });

@@ -1,5 +1,6 @@
-// `npm run bench -- scheduler`: what large writes cost a light client, and what the write scheduler costs large writes.
-// The peer connections of three members pass through relays on 127.0.0.1.
+// `npm run bench -- scheduler`: measures how much large writes delay a "light client" that sends only small requests,
+// and how much the server's write scheduler slows the large writes. The three members' peer connections pass through
+// relays on 127.0.0.1.
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
@@ -17,7 +18,7 @@ const countOk = (results) => results.filter(({ ok }) => ok).length;
 const percentile = (results, share) =>
   results.map(({ ms }) => ms).sort((a, b) => a - b)[Math.floor(results.length * share)];
 
-/** A cluster whose links can be slowed, and the light client's results in it. */
+/** Runs a cluster whose peer links can be slowed, and records the outcomes of the small requests sent to it. */
 class Scenario {
   links = [];
   #shape = {};
@@ -37,7 +38,7 @@ class Scenario {
     await cluster.start();
     this.leader = await cluster.findLeader();
     this.followers = cluster.members.filter((member) => member !== this.leader);
-    // The first calls of a cold member would be the slowest of the run.
+    // Warm up the leader. Otherwise the slowest measured calls would simply be the first ones.
     const [session] = await this.connect(this.leader, 1);
     for (let i = 0; i < 200; i++) await rawCall(session, 'KV/Put', smallPut);
   }
@@ -67,7 +68,7 @@ class Scenario {
     return sessions;
   }
 
-  /** Sends a small request, and records its outcome in the light client's results. */
+  /** Sends a small request, and records its outcome for the benchmark's results. */
   callSmall(session, method = 'KV/Put', body = smallPut) {
     const call = rawCall(session, method, body, smallDeadlineMs);
     this.#smallCalls.push(call);
@@ -104,7 +105,10 @@ class Scenario {
   }
 }
 
-/** 40 puts of 500 kB at once over 10 Mbit/s. A single connection sends a small put after every large one. */
+/**
+ * Sends 40 concurrent puts of 500 kB while the peer links are limited to 10 Mbit/s. If `connections` is 1, 40 small
+ * puts are also sent on that connection.
+ */
 const burst = (connections, via) => async (scenario) => {
   const member = via === 'follower' ? scenario.followers[0] : scenario.leader;
   const [light, ...sessions] = await scenario.connect(member, 1 + connections);
@@ -136,7 +140,10 @@ const bulk =
     return { mbPerSecond: (1000 * countOk(results)) / (performance.now() - startMs) };
   };
 
-/** The peer connections are reset while a follower forwards five large puts. Then another client writes there. */
+/**
+ * Resets the peer connections while a follower forwards five large puts. Another client then writes through that
+ * follower.
+ */
 async function lostWrites(scenario) {
   const [light, heavy] = await scenario.connect(scenario.followers[0], 2);
   for (const link of scenario.links) link.cut();
@@ -147,7 +154,10 @@ async function lostWrites(scenario) {
   for (let i = 0; i < 10; i++) await scenario.callSmall(light);
 }
 
-/** As from a proxy: one connection to a distant follower has 90 kB puts at 1.8 MB/s and the light client's puts. */
+/**
+ * Simulates a proxy: one connection to a distant follower carries both 90 kB puts (1.8 MB/s) and the measured small
+ * puts.
+ */
 async function mixedConnection(scenario) {
   const [mixed, other] = await scenario.connect(scenario.followers[0], 2);
   scenario.shape({ roundTripMs: 250 });

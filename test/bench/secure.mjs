@@ -1,5 +1,5 @@
-// The cluster that the manual recommends: three members with mutual TLS for clients and peers, authentication, and a user who is not root.
-// The loads run in order on the same members, so memory includes what earlier loads left.
+// Benchmarks the set-up that the manual recommends: three members, mutual TLS for clients and peers, authentication,
+// and a non-root user. The workloads run in order on the same members, so memory use is cumulative.
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { connect, createSecureContext } from 'node:tls';
@@ -21,7 +21,7 @@ async function enableAuth(members) {
     'user grant-role root root',
     'user add app:app-password',
     'role add app',
-    // The last argument is the empty key.
+    // The trailing space produces an empty last argument, so the permission starts at the empty key.
     'role grant-permission app readwrite --from-key ',
     'user grant-role app app',
     'auth enable',
@@ -91,7 +91,7 @@ function loadsFor(members, count) {
     stm: calls(10, 50, 3000, 'stm --keys=1000 --keys-per-txn=4'),
     lock: calls(10, 10, 400, 'stm --stm-locker=lock-client'),
     keepalive: calls(30, 300, 15_000, 'lease-keepalive'),
-    // The tool's latencies of events time only its own queue.
+    // Report only the rate. The watch latencies that etcd's `benchmark` prints measure only its internal queue.
     watch: async () => ({ rate: (await benchmark(members, `${watch} --put-total=${count(600)}`)).rate }),
     'put-10kB': calls(10, 50, 5000, `put ${keys} --val-size=10000`),
     'put-200kB': calls(10, 10, 300, `put ${keys} --val-size=200000`),
@@ -102,7 +102,7 @@ function loadsFor(members, count) {
   };
 }
 
-/** @param count  scales a number of operations */
+/** @param count  scales an operation count down for quick runs */
 export const secure = (count) => ({
   members: 3,
   tls: true,

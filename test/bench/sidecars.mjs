@@ -1,4 +1,4 @@
-// The cost of `tsetcd render` and `tsetcd register`, against either kind of member.
+// Measures the latency and resource use of `tsetcd render` and `tsetcd register`, against an etcd or tsetcd server.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
@@ -12,7 +12,7 @@ const settleMs = 200;
 const render = `render web/ --decode json --template-file tmpl --to out --watch --settle ${settleMs}ms`;
 const rssAnonMB = (pid) => Number(/RssAnon:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))[1]) / 1024;
 
-/** Gives `measure` the means to change keys and start commands, and ends these commands afterwards. */
+/** Calls `measure` with helper functions that change keys and start commands. Stops these commands afterwards. */
 async function withWorkspace(members, measure) {
   const { connect } = await import(join(top, 'dist/client.js'));
   const client = connect({ endpoints: members.endpoints.split(',') });
@@ -44,7 +44,9 @@ async function withWorkspace(members, measure) {
   }
 }
 
-/** The time from sending a change to seeing the new file, minus the settle time. */
+/**
+ * Measures the time from a key change until `render` has rewritten its file, excluding the command's debounce delay.
+ */
 async function measureLatency({ change, changeMany, writtenAt, start }, keys) {
   await changeMany(keys, keys);
   const pid = start(render);
@@ -67,7 +69,10 @@ async function measureLatency({ change, changeMany, writtenAt, start }, keys) {
   };
 }
 
-/** Idle cost at 1,000 keys, and memory after one and two rounds of changes. The first round also warms the process up. */
+/**
+ * Measures both commands' idle resource use with 1,000 keys, and their memory after each of two batches of changes. The
+ * first batch also serves as a warm-up.
+ */
 async function measureFootprint({ changeMany, writtenAt, start }, checkUrl, changes, seconds) {
   await changeMany(1000, 1000);
   const pids = { render: start(render), register: start(`register web host:80 --check ${checkUrl}`) };

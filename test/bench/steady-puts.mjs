@@ -22,7 +22,7 @@ function field(tag, text) {
   ]);
 }
 
-/** @param key  gives the next key @returns the number of puts that were acknowledged */
+/** Sends puts at a fixed rate, calling `key` for each key name. Returns the number of acknowledged puts. */
 export async function steadyPuts(url, { perSecond, seconds, key, value }) {
   const session = connect(url);
   const valueField = field(0x12, value);

@@ -70,11 +70,11 @@ const cpuMs = (): number => {
   return (u.user + u.system) / 1000;
 };
 
-/** CPU of the event loop's thread so far, ms. */
+/** Returns the CPU time that the main thread has used so far, in ms. */
 const loopMs = (): number =>
   Number(readFileSync(`/proc/self/task/${process.pid}/schedstat`, 'latin1').split(' ')[0]) / 1e6;
 
-/** The longest event loop iteration so far, in wall-clock time and in CPU time. */
+/** The longest event loop iteration so far: `slowest` in wall-clock time, and `slowestCpu` in CPU time. */
 let slowest = 0;
 let slowestCpu = 0;
 let last = performance.now();

@@ -1,4 +1,5 @@
-// Three members with few and with many clients, cold and warm. Each workload runs without TLS, and with TLS for clients and peers.
+// Workloads for three-member clusters, with few or many clients, and with or without a warm-up. Each workload has a
+// plaintext variant and a variant with client and peer TLS.
 import { bench, etcdctl, put } from './loads.mjs';
 
 const fromTenClients = (members, total, command, ...flags) =>

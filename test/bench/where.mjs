@@ -9,7 +9,7 @@ import { Cluster, cpuSeconds, top } from './members.mjs';
 import { workloadsFor } from './workloads.mjs';
 
 const { values, positionals } = parseArgs({ allowPositionals: true, options: { total: { type: 'string' } } });
-/** Workload, and the number of calls that it makes by default. */
+/** Maps each command-line argument to a workload's name and its default number of calls. */
 const loads = {
   put: ['put-1000', 200_000],
   range: ['range-linear-1000', 200_000],

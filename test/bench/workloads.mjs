@@ -1,4 +1,4 @@
-// The benchmark's workloads. Each one loads a cluster of one program, and returns its metrics.
+// Defines the workloads of `npm run bench`. A workload sends requests to one cluster, and returns the measured metrics.
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
@@ -42,7 +42,8 @@ async function youngMember(members) {
   return { ...named(first, 'first'), ...named(later, 'later') };
 }
 /**
- * Measures puts by 1,000 clients on a cold and a warm member, and its memory before, afterwards and once it is idle.
+ * Measures puts by 1,000 clients before and after a warm-up. Also samples the member's memory at the start, after the
+ * puts, and once it is idle.
  */
 async function firstPuts(members) {
   const memory = () => members.memory().rssAnonMB;
@@ -86,7 +87,8 @@ async function fanOut(members, watchers, puts) {
     `--put-total=${puts}`,
     '--put-rate=0',
   );
-  // The tool starts these clocks after it has received an event, so they time only its own queue.
+  // Drop the latencies. etcd's `benchmark` starts timing only after it has received an event, so they measure its
+  // internal queue.
   for (const name of ['meanMs', 'p50ms', 'p99ms']) delete metrics[name];
   return metrics;
 }
@@ -117,7 +119,10 @@ function startTimes(commands, runs, dir) {
   return Object.fromEntries(Object.entries(times).map(([name, list]) => [name, median(list)]));
 }
 
-/** The same calls to etcd, tsetcd and ZooKeeper: 1,000 clients on 100 connections, 100,000 keys of 256 bytes. */
+/**
+ * Returns the workloads that compare etcd, tsetcd and ZooKeeper, with 1,000 clients on 100 connections and 100,000 keys
+ * of 256 bytes.
+ */
 function peers(count) {
   const [total, keys] = [count(200_000), count(100_000)];
   const calls = (m, op, n) => {
@@ -129,8 +134,8 @@ function peers(count) {
 }
 
 /**
- * The workloads by name. `warm` runs on the same members before the measured load; `put-1-cold` measures without it.
- * @param count scales a number of operations
+ * Returns the workloads by name. A workload's optional `warm` function warms up the members before `run` is measured.
+ * @param count  scales an operation count down for quick runs
  */
 export function workloadsFor(count) {
   const many = count(200_000);
@@ -147,7 +152,8 @@ export function workloadsFor(count) {
     async run(m) {
       const before = m.cpu();
       const size = [`-pods=${count(pods)}`, `-compact=${compactRevisions}`, '-watchers=100'];
-      // A lost previous value is reported as `lostPrevKv`, so that the round still has its other metrics.
+      // With `-saturated`, kubeload counts watch events that lack their previous value as `lostPrevKv` instead of
+      // failing, so the other metrics are still reported.
       const { out, cpu } = await tool('kubeload', ['-endpoints', m.endpoints, ...size, '-saturated']);
       const seen = JSON.parse(out.slice(out.indexOf('{')));
       return { ...seen, serverCpuSeconds: m.cpu() - before, loadCpuSeconds: cpu };
@@ -158,7 +164,8 @@ export function workloadsFor(count) {
     'put-1-cold': { run: (m) => put(m, count(5000), 1, 1) },
     young: { run: youngMember },
     'three-young': { members: 3, run: youngMember },
-    // The limit of Node itself: a server that only writes, syncs and responds.
+    // The `node-alone` workloads show the best that Node can do, using a stub server that only writes, syncs and
+    // responds.
     'young-node-alone': { program: bare, run: youngMember },
     'three-young-node-alone': { program: bare, members: 3, run: youngMember },
     busy: { run: (m) => besideTwoLoops(() => youngMember(m)) },
@@ -186,7 +193,7 @@ export function workloadsFor(count) {
     ...catchUp(count),
     ...peers(count),
     ...scale,
-    // Puts by 1000 callers inside the process, no network (in-process.mjs).
+    // Measures puts from 1,000 concurrent callers inside the member's own process, without a network.
     'in-process': {
       bare: true,
       only: 'tsetcd',
@@ -195,11 +202,13 @@ export function workloadsFor(count) {
         return JSON.parse(execFileSync(process.execPath, words).toString());
       },
     },
-    // The library (library.mjs): 1,000 test clusters of three members; a view of 100,000 keys.
+    // These workloads measure the client library. `test-cluster` starts 1,000 three-member test clusters, and `view`
+    // keeps a local copy of 100,000 keys.
     'test-cluster': { bare: true, only: 'tsetcd', run: () => library('cluster', count(1000)) },
     'library-gets': { setup: oneKey, warm: (m) => range(m, count(20_000)), run: libraryGets },
     view: { run: (m) => library('view', m.endpoints, count(100_000)) },
-    // A Kubernetes control plane: pods by transactions, watchers that list by RangeStream and follow, leases, compaction (test/reference/kubeload).
+    // Simulates a Kubernetes control plane (test/reference/kubeload): pods are written in transactions, and clients
+    // list them with RangeStream and then watch. Leases and compactions are included.
     kubernetes: kubernetes(5000, 5000),
     'kubernetes-compactions': kubernetes(2000, 1000),
     // The `kubernetes` workload, after V8 has optimized the code for transactions.
@@ -312,5 +321,7 @@ export function workloadsFor(count) {
   };
 }
 
-/** ms from the start of the process to its first healthy answer, which takes a linearizable read. */
+/**
+ * Starts the members, and returns the time in ms until they pass a health check, which includes a linearizable read.
+ */
 const firstRead = (members) => members.start();

@@ -31,7 +31,7 @@ export class ZooKeeperMember extends Member {
       config,
     ]);
   }
-  /** @returns whether it answers "ruok" with "imok" */
+  /** Sends ZooKeeper's health check command `ruok`, and resolves with whether the server replies `imok`. */
   isHealthy() {
     return new Promise((resolve) => {
       const [host, port] = this.endpoint.split(':');

@@ -1,5 +1,5 @@
-// The rows of `npm run bench -- outages`. Select some by name or prefix: `npm run bench -- outages-hung outages-regions`.
-// Member 0 is the leader when a fault begins.
+// Defines the faults that `npm run bench -- outages` injects. Member 0 is the leader when a fault begins.
+// Select faults by name or prefix: `npm run bench -- outages-hung outages-regions`.
 import { sleep } from '../../support/wait.mjs';
 import { runIsolated } from './faulty-cluster.mjs';
 import { writeLargeValues } from './loads.mjs';
@@ -20,7 +20,10 @@ function writeBurst({ members: [leader] }) {
   return Promise.allSettled(Array.from({ length: 40 }, put));
 }
 
-/** Resets all peer connections while a follower forwards large writes, which are lost. The leader stays. */
+/**
+ * Resets all peer connections while a follower forwards large writes, so that these writes are lost. The leader does
+ * not change.
+ */
 async function resetUnderLargeWrites({ links, members }) {
   links[1][0].cut();
   const writes = writeLargeValues(members[1].endpoint);
@@ -29,7 +32,10 @@ async function resetUnderLargeWrites({ links, members }) {
   await writes;
 }
 
-/** `inject` may return metrics of its own. A fault lasts until it has returned, and at least `seconds` (default: 20). */
+/**
+ * The faults by name. `inject` causes the fault, and may return extra metrics. The fault ends once `inject` has
+ * returned and `seconds` (default: 20) have passed.
+ */
 export const faults = {
   'slow-leader-disk': { inject: (c) => c.delaySyncs([0], 400) },
   // This sync delay is just below the threshold that triggers a leadership transfer.

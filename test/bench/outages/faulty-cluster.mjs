@@ -1,5 +1,6 @@
-// Three members in network namespaces, whose peer traffic passes through `Link`s and whose syncs can be delayed.
-// Use it only in a process started by `runIsolated`: it changes the network, and leaves its children to the namespace.
+// Runs three members in network namespaces, with controllable peer links and disk sync delays. Use this cluster only in
+// a process started by `runIsolated`: it reconfigures the network, and relies on the PID namespace to kill its child
+// processes.
 import { execFile, execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { renameSync, writeFileSync } from 'node:fs';
@@ -86,7 +87,7 @@ export class FaultyCluster {
       Object.assign(link, { delayMs: roundTripMs / 2, mbitPerSecond });
   }
 
-  /** Delays each sync of these members until `heal`. */
+  /** Delays every disk sync of these members by `ms`, until `heal` is called. */
   delaySyncs(members, ms) {
     for (const i of members) {
       writeFileSync('/run/sync-ms', String(ms));
@@ -94,7 +95,7 @@ export class FaultyCluster {
     }
   }
 
-  /** Ends sync delays, cuts and pauses. */
+  /** Restores the normal sync times, reconnects all links, and resumes paused members. */
   heal() {
     this.#syncMs.forEach((ms, i) => this.delaySyncs([i], ms));
     for (const link of this.links.flat()) link.heal();

@@ -1,5 +1,5 @@
 // `latency.mjs TOPOLOGY KIND DIR`: ten writers and ten readers call a follower, with random pauses. Prints their median
-// latencies as JSON, beside the lowest that raft allows.
+// latencies as JSON, along with the theoretical minimum for raft.
 import { connect } from '../../../dist/client.js';
 import { sleep } from '../../support/wait.mjs';
 import { median } from '../loads.mjs';
@@ -34,7 +34,8 @@ cluster.shape(0, 2, roundTripMs[1]);
 cluster.shape(1, 2, roundTripMs[2]);
 const [putMs, readMs] = await Promise.all(calls.map((call) => measure(call, 3, 200)));
 
-// A put goes to the leader, is synced by two members, and comes back. A read needs the leader's commit index.
+// Compute the minimum latencies. A put needs a round trip to the leader and a sync on two members. A read needs only
+// the round trip, to fetch the commit index.
 const commitMs = median([syncMs[0], roundTripMs[0] + syncMs[1], roundTripMs[1] + syncMs[2]]);
 console.log(JSON.stringify({ putMs, putLimitMs: roundTripMs[0] + commitMs, readMs, readLimitMs: roundTripMs[0] }));
 process.exit(0);

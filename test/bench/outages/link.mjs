@@ -1,4 +1,5 @@
-// One direction of the network between two members, as a TCP relay with latency, limited bandwidth and cuts.
+// A TCP relay that simulates one direction of the network between two members, with latency, limited bandwidth and
+// partitions.
 
 /** Connections share the bandwidth in turns of this many bytes. */
 const quantumBytes = 8192;
@@ -13,7 +14,7 @@ export class Link {
   #sockets = new Set();
   #sleepUntil;
 
-  /** @param isExact  false: delays may be a millisecond late, but never block the event loop */
+  /** If `isExact` is false, delays may be up to a millisecond too long, but they never block the event loop. */
   constructor({ isExact = true } = {}) {
     this.#sleepUntil = isExact ? sleepExactlyUntil : sleepUntil;
   }
@@ -29,7 +30,7 @@ export class Link {
     for (const resume of blocked) resume();
   }
 
-  /** Silences the established connections for good, like a firewall that has lost its state. */
+  /** Silently drops all further data on the established connections, like a firewall that has lost its state. */
   blackHole() {
     this.#generation++;
   }
@@ -69,7 +70,7 @@ export class Link {
 
   #transmit(bytes) {
     if (this.mbitPerSecond === Infinity) return undefined;
-    // The allowance of 5 ms makes up for timers that fire late.
+    // Let a transmission start up to 5 ms in the past, so that late timers do not reduce the bandwidth.
     this.#busyUntilMs = Math.max(this.#busyUntilMs, performance.now() - 5) + bytes / (125 * this.mbitPerSecond);
     return sleepUntil(this.#busyUntilMs);
   }

@@ -1,5 +1,5 @@
-// Loads that can run beside any fault. Each takes the members' endpoints, and resolves with a function that stops it
-// and returns its metrics.
+// Client workloads that run while a fault is injected. Each `start…` function takes the members' endpoints, and
+// resolves with a function that stops the workload and returns its metrics.
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -7,7 +7,7 @@ import { connect } from '../../../dist/client.js';
 import { LightClient } from '../light-client.mjs';
 import { bin } from '../members.mjs';
 
-/** Four light clients of our library: one knows all members, and each of the others knows one. */
+/** Starts four low-traffic clients that use our library: one with all endpoints, and one for each single endpoint. */
 export async function startLibraryClients(endpoints) {
   const clients = [endpoints, ...endpoints.map((one) => [one])].map((known) => new LightClient(known));
   for (const client of clients) await client.start();
@@ -23,7 +23,7 @@ export async function startLibraryClients(endpoints) {
   };
 }
 
-/** A light client of etcd's Go library, which knows all members. */
+/** Starts a low-traffic client that uses etcd's Go library, with all endpoints. */
 export async function startGoClient(endpoints) {
   const child = spawn(join(bin, 'lightclient'), endpoints, { stdio: ['pipe', 'pipe', 'ignore'] });
   const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
@@ -40,7 +40,9 @@ export async function startGoClient(endpoints) {
   };
 }
 
-/** Keeps 1,500 leases of 10 s through one client, which starts at the first member and knows all. */
+/**
+ * Keeps 1,500 leases with a 10 s TTL alive. The client connects to the first member, and can fail over to the others.
+ */
 export async function startManyLeases(endpoints) {
   const client = connect({ endpoints: endpoints[0], transport: 'builtin' });
   let lost = 0;

@@ -1,4 +1,4 @@
-// `measure.mjs FAULT KIND DIR`: runs the loads through one fault, and prints what they experienced as JSON.
+// `measure.mjs FAULT KIND DIR`: injects one fault while client workloads run, and prints the clients' metrics as JSON.
 import { sleep } from '../../support/wait.mjs';
 import { faults } from './faults.mjs';
 import { FaultyCluster } from './faulty-cluster.mjs';

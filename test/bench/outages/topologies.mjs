@@ -1,7 +1,10 @@
-// `npm run bench -- latency`: three members whose disks and links, not their CPUs, limit the latency.
+// Defines the three-member clusters of `npm run bench -- latency`, in which disk and network delays outweigh CPU time.
 import { runIsolated } from './faulty-cluster.mjs';
 
-/** Member 0 leads. `roundTripMs` is for the pairs 0–1, 0–2 and 1–2; `syncMs` is by member. */
+/**
+ * Member 0 is the leader. `roundTripMs` lists the member pairs 0–1, 0–2 and 1–2. `syncMs` lists each member's disk sync
+ * time.
+ */
 export const topologies = {
   zone: { roundTripMs: [1, 1, 1], syncMs: [2, 2, 2] },
   '20ms': { roundTripMs: [20, 20, 20], syncMs: [20, 20, 20] },
