@@ -1,13 +1,17 @@
-// Turns an area's recorded scenarios into tests, with one server per scenario.
+// Creates a test for each scenario recorded from etcd in one API area, such as `kv-put`. Each scenario gets its own
+// server.
 import { describe, it } from 'vitest';
 import { loadArea } from './corpus.ts';
 import { replay } from './replay.ts';
 import { startServer } from './targets.ts';
 
-/** Names a scenario (or part of one) to run alone. */
+/** If TSETCD_ONLY is set, only the scenarios whose names contain its value are run. */
 const only = process.env['TSETCD_ONLY'] ?? '';
 
-/** @param options.waits  the scenarios mostly wait, so run them concurrently; unsuitable for timing-sensitive ones */
+/**
+ * Set `options.waits` to run the scenarios concurrently. This suits scenarios that mostly wait, but not
+ * timing-sensitive ones.
+ */
 export function replayArea(name: string, options: { readonly waits: boolean }): void {
   const area = loadArea(name);
   const group = options.waits ? describe.concurrent : describe;

@@ -31,7 +31,10 @@ export function loadArea(name: string): Area {
   return JSON.parse(readFileSync(join(dataDir, 'api', `${name}.json`), 'utf8'), maskPartialSort) as Area;
 }
 
-/** Without a sort order, etcd sorts only the first `limit + 1` keys. tsetcd sorts all, so only their number must match. */
+/**
+ * Replaces the expected keys with wildcards if a range has a limit and a sort target, but no sort order. In that case
+ * etcd sorts only the first `limit + 1` keys while tsetcd sorts all, so only the number of keys is compared.
+ */
 function maskPartialSort(_name: string, step: Json): Json {
   if (!isObject(step) || !isObject(step['request']) || !isObject(step['response'])) return step;
   const { sort_order: order = 'NONE', sort_target: target = 'KEY', limit } = step['request'];
@@ -143,7 +146,7 @@ function fieldIn(field: protobuf.Field, v: Json): unknown {
   if (resolvedType instanceof protobuf.Enum) return v;
   if (field.type === 'bytes') return jsonToBytes(v);
   if (field.type === 'string') return jsonToText(v);
-  // fromObject takes decimal text for 64-bit fields.
+  // protobufjs's `fromObject` accepts 64-bit integers as decimal strings.
   if (is64(field.type)) return String(v as string);
   return v;
 }

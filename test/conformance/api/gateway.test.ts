@@ -1,4 +1,4 @@
-// Recorded JSON gateway scenarios.
+// Replays the JSON gateway scenarios recorded from etcd.
 import { replayArea } from './areas.ts';
 
 replayArea('gateway', { waits: true });

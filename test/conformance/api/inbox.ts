@@ -62,7 +62,9 @@ const kindOf = (m: JsonObject): Kind =>
 const idOf = (m: JsonObject): string => (m['watch_id'] as string | undefined) ?? '0';
 const events = (m: JsonObject): JsonObject[] => m['events'] as JsonObject[];
 
-/** Whether the messages hold at least what the step waits for. */
+/**
+ * Returns whether `messages` contains at least as many control messages, progress notifications and events as `want`.
+ */
 export function containsExpected(messages: readonly JsonObject[], want: JsonObject): boolean {
   const count = { control: 0, progress: 0 };
   const perWatch = new Map<string, number>();
@@ -77,7 +79,11 @@ export function containsExpected(messages: readonly JsonObject[], want: JsonObje
   );
 }
 
-/** @throws Error when a revision is split without being a fragment, or a header is older than its events. */
+/**
+ * Groups watch messages by kind, and their events by watch ID.
+ * @throws if one revision's events span messages that are not fragments, or a header's revision is below that of its
+ * events
+ */
 export function normalizeWatchMessages(messages: readonly JsonObject[]): JsonObject {
   const lists: Record<'control' | 'progress', JsonObject[]> = { control: [], progress: [] };
   const perWatch: Record<string, Json[]> = {};

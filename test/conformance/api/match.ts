@@ -1,4 +1,4 @@
-// Comparison of a recorded answer with an observed one.
+// Compares a server's response with the response recorded from etcd.
 import { isObject, type Json, type Variables } from './corpus.ts';
 
 const show = (v: Json | undefined): string => {

@@ -47,7 +47,9 @@ interface PendingCall {
   answer: Answer | undefined;
 }
 
-/** @throws Error naming the step and the first difference. */
+/**
+ * Replays a scenario against a server. At the first difference from the recording, throws an error that names the step.
+ */
 export async function replay(scenario: Scenario, address: Address): Promise<void> {
   const player = new Player(address);
   try {
@@ -85,7 +87,10 @@ class Player {
     this.#client.close();
   }
 
-  /** Waits for a leader, published client URLs and a decided cluster version: what recordings start from. */
+  /**
+   * Waits until the server has a leader, published client URLs and a cluster version, as etcd had when the recordings
+   * began.
+   */
   async ready(): Promise<void> {
     const end = Date.now() + readyLimitMs;
     const ask = async (call: string): Promise<JsonObject | undefined> => {
@@ -167,8 +172,6 @@ class Player {
     }
   }
 
-  // Unary calls.
-
   #metadata(step: Step): grpc.Metadata {
     const metadata = new grpc.Metadata();
     for (const [k, v] of Object.entries(substitute(step['metadata'] ?? {}, this.#variables) as JsonObject))
@@ -243,8 +246,6 @@ class Player {
     const { answer } = this.#pendingCall(step['pending'] as string);
     if (answer !== undefined) throw new Error(`expected to wait, but it answered ${short(answer)}`);
   }
-
-  // Streams.
 
   #open(step: Step, path: string): Inbox {
     const method = findMethod(path);
@@ -330,8 +331,6 @@ class Player {
     else if (path.endsWith('/Snapshot')) this.#check(step, 'summary', snapshotSummary(s.messages));
     else this.#check(step, 'messages', s.messages);
   }
-
-  // HTTP.
 
   #httpRequest(spec: JsonObject): http.ClientRequest {
     const s = substitute(spec, this.#variables) as JsonObject;

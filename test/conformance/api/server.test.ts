@@ -1,4 +1,4 @@
-// Recorded maintenance, cluster and transport scenarios, and long random mixes.
+// Replays the maintenance, cluster and gRPC transport scenarios recorded from etcd, and long random request sequences.
 import { replayArea } from './areas.ts';
 
 for (const area of ['maintenance', 'cluster', 'grpc']) replayArea(area, { waits: true });

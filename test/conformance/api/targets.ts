@@ -8,11 +8,13 @@ import type { Address } from './replay.ts';
 export interface RunningServer extends Address {
   /** Stops the server immediately and deletes its files. */
   stop(): Promise<void>;
-  /** The last lines of its log, for a failed test. */
+  /** Returns the last lines of the server's log, to be shown when a test fails. */
   logTail(): string;
 }
 
-/** `TSETCD_REFERENCE` names a real etcd; `TSETCD_SPAWN=1` asks for processes of `bin/tsetcd server`. */
+/**
+ * Set TSETCD_REFERENCE to an etcd executable to test that server, or TSETCD_SPAWN=1 to run tsetcd as a child process.
+ */
 const reference = process.env['TSETCD_REFERENCE'] ?? '';
 const command =
   reference !== '' ? [reference] : process.env['TSETCD_SPAWN'] === '1' ? [...program, 'server'] : undefined;
@@ -20,7 +22,7 @@ const command =
 /** The minimum bcrypt cost, because these tests are not about password hashing. */
 const bcryptCost = 4;
 
-/** @param args  further flags, as `--name=value` */
+/** @param args  additional server flags, in the form `--name=value` */
 export async function startServer(args: readonly string[] = []): Promise<RunningServer> {
   const [clientPort = 0, peerPort = 0] = await freePorts(2);
   return command === undefined ? embedded(clientPort, peerPort, args) : spawned(command, clientPort, peerPort, args);

@@ -1,4 +1,7 @@
-/** The recorded command lines: `test/data/cli/*.json`, format in FORMAT.md beside them. */
+/**
+ * Loads the CLI scenarios recorded from etcd's tools (`test/data/cli/*.json`). FORMAT.md in that directory describes
+ * them.
+ */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { repoRoot } from '../../support/member.ts';

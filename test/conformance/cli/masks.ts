@@ -8,7 +8,7 @@ const size = '[\\d.]+ [kMG]?B';
 const took = '[0-9.]+(?:ns|µs|us|ms|s|m[0-9.]+s)';
 
 const replacements: readonly Replace[] = [
-  // Headers, as JSON (decimal ids, or hexadecimal ones in quotes), fields and decoded protobuf.
+  // Mask the IDs and the term in response headers, in the `json`, `fields` and `protobuf` output formats.
   [/"cluster_id":\d+/g, '"cluster_id":"<cluster>"'],
   [/"cluster_id":"[0-9a-f]+"/g, '"cluster_id":"<cluster:hex>"'],
   [/"member_id":\d+/g, '"member_id":"<member>"'],
@@ -16,7 +16,7 @@ const replacements: readonly Replace[] = [
   [/"raft_term":\d+/g, '"raft_term":"<term>"'],
   [/^"RaftTerm" : \d+$/gm, '"RaftTerm" : <term>'],
   [/^( *1: <id>\n *2: <id>\n(?: *3: \d+\n)? *4: )\d+$/gm, '$1<term>'],
-  // Member and lease IDs.
+  // Mask member and lease IDs.
   [/"(ID|id|lease|memberID|leader)":\d{10,20}/g, '"$1":"<id>"'],
   [/"ID":"[0-9a-f]{10,16}"/g, '"ID":"<id:hex>"'],
   [/\blease [0-9a-f]{16}\b/g, 'lease <lease>'],
@@ -38,12 +38,12 @@ const replacements: readonly Replace[] = [
   [/attached keys\(\[(.+)\]\)/g, (_m, list) => `attached keys([${sortedList(list, ' ')}])`],
   [/"keys":\[("[^\]]*")\]/g, (_m, list) => `"keys":[${sortedList(list, ',')}]`],
   [/(?:^"Key" : .*\n){2,}/gm, (m) => `${sortedList(m.trimEnd(), '\n')}\n`],
-  // Durations.
+  // Mask durations.
   [new RegExp(`\\btook = ${took}`, 'g'), 'took = <dur>'],
   [new RegExp(`\\btook ${took}`, 'g'), 'took <dur>'],
   [/"took":"[^"]+"/g, '"took":"<dur>"'],
   [/^"Took" : \S+$/gm, '"Took" : <dur>'],
-  // State of a member.
+  // Mask the raft indexes, database sizes and versions in a member's status.
   [/"(raftIndex|raftTerm|raftAppliedIndex|dbSize|dbSizeInUse)":\d+/g, '"$1":"<n>"'],
   [/"(version|storageVersion)":"\d+\.\d+\.\d+[^"]*"/g, '"$1":"<ver>"'],
   [/^"(RaftIndex|RaftAppliedIndex|DBSize|DBSizeInUse)" : \d+$/gm, '"$1" : <n>'],
@@ -56,7 +56,7 @@ const replacements: readonly Replace[] = [
     (_m, endpoint, member, quota, leader, learner) =>
       `${endpoint}, ${member.startsWith('{') ? member : '<id>'}, <ver>, <ver>, <size>, <size>, <pct>, ${quota}, ${leader}, ${learner}, <n>, <n>, <n>, `,
   ],
-  // Hashes and sizes.
+  // Mask hashes and sizes.
   [/"hash":\d+/g, '"hash":"<hash>"'],
   [/"totalSize":\d+/g, '"totalSize":"<n>"'],
   [/^"Hash" : \d+$/gm, '"Hash" : <hash>'],
@@ -68,7 +68,7 @@ const replacements: readonly Replace[] = [
   ],
   [/^"Version" : \d+\.\d+\.\d+$/gm, '"Version" : <ver>'],
   [/expected sha256 \[[^\]]*\], got \[[^\]]*\]/g, 'expected sha256 [...], got [...]'],
-  // Versions and names of the program.
+  // Mask the program's name and version.
   [/^(?:etcdctl|etcdutl|tsetcd|tsetcd util) version: \d\S*$/gm, '<prog> version: <ver>'],
   [/^(API version:|Server version) \d\S*$/gm, '$1 <ver>'],
   [/\b(?:etcdctl|tsetcd) del --prefix/g, '<prog> del --prefix'],
@@ -226,7 +226,7 @@ export function protobufText(body: Buffer, indent = ''): string | undefined {
 }
 
 const logLine = [
-  // tsetcd names an unreachable endpoint in a hint, where etcdctl uses a log line.
+  // Treat hints as log lines: tsetcd reports an unreachable endpoint in a `hint:` line, whereas etcdctl logs it.
   /^hint: /,
   /^\{"level":"[a-z]+".*\}$/,
   /^\d{4}-\d\d-\d\dT\S+\t(debug|info|warn|error|dpanic|panic|fatal)\t/i,

@@ -134,17 +134,20 @@ class Command {
     }
   }
 
-  /** Its exit code, or undefined when it does not end in time. */
+  /** Resolves with the command's exit code, or with undefined if it is still running after `ms`. */
   async ended(ms: number): Promise<number | string | undefined> {
     const timer = sleep(ms).then(() => undefined);
     return Promise.race([this.exit, timer]);
   }
 }
 
-/** Under its own name, tsetcd warns of a deletion of all keys. */
+/** Matches the warning about deleting all keys, which the CLI prints only when invoked as `tsetcd`. */
 const wholeKeySpaceWarning = /^Warning: the prefix is empty.*\n.* rollback .*\n/m;
 
-/** Under its own name, tsetcd fails where etcdctl answers an unknown subcommand with its help and status 0. */
+/**
+ * Detects an intended difference: for an unknown subcommand, `tsetcd` fails, whereas etcdctl prints its help and exits
+ * with status 0.
+ */
 const isRefusedSubcommand = (step: Step, got: { exit?: unknown; stderr?: Buffer }): boolean =>
   (step.exit ?? 0) === 0 &&
   step.cmp?.stdout !== undefined &&
@@ -189,7 +192,7 @@ export class ScenarioRun {
     this.#recorded = options.recorded;
   }
 
-  /** Runs all steps; resolves with what differed, empty when nothing did. */
+  /** Runs all steps, and resolves with the list of differences from the recording. */
   async run(): Promise<readonly Difference[]> {
     try {
       await this.#setUp();
@@ -206,8 +209,6 @@ export class ScenarioRun {
     }
     return this.#differences;
   }
-
-  // ---- members
 
   get #spec(): Exclude<Scenario['server'], false | undefined> {
     return this.#scenario.server === false ? {} : (this.#scenario.server ?? {});
@@ -316,7 +317,7 @@ export class ScenarioRun {
         );
       return [200, 404].includes(await this.#health(s));
     });
-    // A new member is healthy before its cluster version is committed.
+    // `downgrade` needs the cluster version, which may not be committed yet when a new member first reports healthy.
     if (this.#scenario.steps[0]?.run?.[0] === 'downgrade')
       await until('the cluster version', async () => {
         const response = await fetch(`${s.clientUrl}/version`);
@@ -360,8 +361,6 @@ export class ScenarioRun {
     await Promise.all(this.#servers.map((s) => this.#stop(s, 'SIGKILL')));
     this.#place.remove();
   }
-
-  // ---- steps
 
   #environment(): NodeJS.ProcessEnv {
     const { PATH } = process.env;
@@ -497,7 +496,7 @@ export class ScenarioRun {
       (out, [value, name]) => (value === '' ? out : out.split(value).join(name)),
       text,
     );
-    // A number in JSON also follows a colon, and may begin with the port's digits.
+    // The lookarounds keep the pattern from matching a JSON number that happens to start with the port's digits.
     return named.replace(new RegExp(`(?<!"):${this.#vars['freePort']}(?!\\d)`, 'g'), ':{freePort}');
   }
 

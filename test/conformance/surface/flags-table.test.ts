@@ -11,7 +11,7 @@ import { surfaceTable } from './surface-table.ts';
 const rows = surfaceTable('etcd-flags');
 const reasons = readFileSync(join(repoRoot, 'docs/reference/configuration.md'), 'utf8');
 
-/** Converts a row's default value to the form used on the command line. */
+/** Converts a flag's default value from its notation in the table of etcd's flags to command-line syntax. */
 function asGiven(row: Readonly<Record<string, string>>): string {
   const text = row['default'] ?? '';
   if (text.startsWith('(empty')) return '';

@@ -4,7 +4,10 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { freePorts, type MemberProcess, startSingleMember } from '../../support/member.ts';
 import { surfaceTable } from './surface-table.ts';
 
-/** Rows that need a special set-up, each with the test that covers it. */
+/**
+ * The HTTP paths that this file skips because they need a special set-up. Each entry has a predicate, and names the
+ * tests that cover the matching paths.
+ */
 const elsewhere: readonly (readonly [(row: Readonly<Record<string, string>>) => boolean, string])[] = [
   [
     (r) => r['listener'] === 'peer',
@@ -52,7 +55,7 @@ function ask(
   });
 }
 
-/** Request bodies for calls that would otherwise block, or change state that other rows depend on. */
+/** Request bodies for calls that would otherwise block, or change state that the tests of other paths depend on. */
 const bodies: Readonly<Record<string, string>> = {
   '/v3/watch': '{"create_request":{"key":"YQ=="}}',
   '/v3/lease/keepalive': '{"ID":1}',

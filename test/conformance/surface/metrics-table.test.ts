@@ -97,7 +97,7 @@ describe('metrics', () => {
       await client.get('k0');
       await httpGet(`${m.url}/readyz`, 10_000);
     }
-    // The first round trips are reported after five seconds.
+    // Wait for the peer round-trip time metric, which members first report after five seconds.
     scrapes = await until(
       'members to have measured each other',
       async () => {
@@ -178,7 +178,8 @@ describe('metrics', () => {
             : p.value,
         );
       };
-      // A busy machine can cause elections and lost connections, so repeat until a sample has none.
+      // A busy machine can cause elections and lost connections, so repeat the scrapes until none of `quietAlerts`
+      // fires.
       await until(
         'alerts to be quiet',
         async () => {

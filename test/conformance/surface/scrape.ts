@@ -57,7 +57,7 @@ export function select(scrape: Scrape, selector: string): Sample[] {
   );
 }
 
-/** The metrics that an expression names, each with its matchers. */
+/** Returns the metric selectors in a PromQL expression, including their label matchers. */
 export function extractSelectors(expression: string): string[] {
   return (
     [...expression.matchAll(/\b(?:etcd|grpc|process)_[a-zA-Z0-9_]+(?:\{[^}]*\})?/g)]

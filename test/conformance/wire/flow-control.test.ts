@@ -1,4 +1,4 @@
-// Random flow-control windows: no response loses a byte or exceeds a window, and no loop runs forever.
+// Tests HTTP/2 flow control with random window sizes. The server must not lose data, exceed a window or loop forever.
 // @module-tag long
 import { describe, expect, it } from 'vitest';
 import { KV } from '../../../src/api/gen/methods.ts';
@@ -351,7 +351,8 @@ describe('HTTP/2 flow control', () => {
     fields.splice(4, 2);
     client.send(frame(Type.headers, 4, 1, headerBlock(fields)));
     await turn();
-    // The body has been sent, and END_STREAM waits for the request to end. This makes the stream's window -19.
+    // The 19-byte response body has been sent, but not END_STREAM. Setting the initial window size to 0 now makes the
+    // stream's window -19.
     client.send(frame(Type.settings, 0, 0, Buffer.concat([Buffer.from([0, 4]), u32(0)])));
     client.send(frame(Type.data, 1, 1));
     await turn();

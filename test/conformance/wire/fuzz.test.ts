@@ -32,7 +32,7 @@ const seed0 = Number(process.env.TSETCD_SEED ?? 1);
 /** The number of mutated cases derived from each valid frame sequence. */
 const mutations = 16;
 
-/** A client's HPACK encoder that uses every way to write a field. */
+/** An HPACK encoder that chooses randomly among all valid representations of a header field. */
 class RandomEncoder {
   readonly #random: SeededRandom;
   #table: (readonly [string, string])[] = [];
@@ -82,7 +82,7 @@ class RandomEncoder {
 const paths = [KV.range.path, KV.put.path, Watch.watch.path, KV.rangeStream.path, '/foo.Bar/Baz', '/health'];
 const pick = <T>(r: SeededRandom, list: readonly T[]): T => list[r.u32() % list.length] as T;
 
-/** Frames of some valid calls, interleaved. */
+/** Generates the interleaved HTTP/2 frames of one to six valid calls. */
 function validFrames(r: SeededRandom, plainHttp: boolean): Buffer[] {
   const encoder = new RandomEncoder(r);
   const lines: Buffer[][] = [];
@@ -132,7 +132,8 @@ function validFrames(r: SeededRandom, plainHttp: boolean): Buffer[] {
     ];
     const frames = [frame(1, flags, id, Buffer.concat(head))];
     if (cut < headerBytes.length) frames.push(frame(9, 4, id, headerBytes.subarray(cut)));
-    // Header blocks must be in the order in which they were encoded.
+    // Send the header frames now: HPACK is stateful, so header blocks must arrive in the order in which they were
+    // encoded.
     out.push(...frames);
     if (!noBody) {
       let at = 0;

@@ -173,7 +173,7 @@ export class FakeSocket extends EventEmitter {
     this.emit('drain');
   }
 
-  /** Frames written since the last call. */
+  /** Returns and clears the HTTP/2 frames written to this socket so far. */
   take(): Frame[] {
     const { frames } = parseFrames(Buffer.concat(this.#chunks));
     this.#chunks = [];
