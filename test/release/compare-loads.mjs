@@ -1,4 +1,5 @@
-// Runs each load on both releases in turn, and reports the metrics that got worse.
+// Runs each workload alternately on the previous release and on the release candidate, and reports the metrics that got
+// worse.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -6,13 +7,16 @@ import { median } from '../bench/loads.mjs';
 import { runIsolated } from '../bench/outages/faulty-cluster.mjs';
 import { loads } from './loads.mjs';
 
-/** The highest value that is no regression, given the previous release's. The margins cover the spread between runs. */
+/**
+ * For each metric, computes the highest acceptable value from the previous release's value. The margins allow for
+ * measurement noise.
+ */
 const tolerated = {
   failed: (before) => 1.5 * before,
   p99Ms: (before) => 1.5 * before + 250,
   peakMemoryMiB: (before) => 1.25 * before,
 };
-/** Lock calls wait for their holders, so they have metrics of their own. */
+/** Lock calls block until the lock is free, so they are measured separately, with the same margins. */
 Object.assign(tolerated, { lockFailed: tolerated.failed, lockP99Ms: tolerated.p99Ms });
 
 export async function compareLoads({ previous, candidate, only, rounds }) {

@@ -1,4 +1,5 @@
-// Lists the public types of a built checkout as lines, such that an added export, member or option changes no line.
+// Lists a build's public types as lines of text, for comparing releases. Adding an export, member or option only adds
+// lines, and never changes an existing line.
 import { join } from 'node:path';
 import ts from 'typescript';
 
@@ -7,7 +8,7 @@ const entryPoints = {
   'tsetcd/server': 'server/embed.d.ts',
   'tsetcd/testing': 'testing/index.d.ts',
 };
-/** Enough for a class, its method, the method's options, and one option. */
+/** The nesting limit for listed types. It is deep enough to reach the options of a class's method. */
 const depthMax = 3;
 
 export function listExportedTypes(dir) {
@@ -26,7 +27,10 @@ export function listExportedTypes(dir) {
   const isOurs = (symbol) => symbol?.declarations?.[0]?.getSourceFile().fileName.startsWith(root) === true;
   const lines = [];
 
-  /** The names of our object types are left out, since only their members matter to a program. */
+  /**
+   * Formats a type as text. The names of tsetcd's object types are omitted, since compatibility depends only on their
+   * members.
+   */
   function format(type) {
     if (type.isUnion()) return [...new Set(type.types.map(format))].sort().join(' | ');
     if (

@@ -14,7 +14,7 @@ function separateMembers(cluster) {
 }
 
 export const loads = {
-  /** One connection, like that of a proxy, carries large and small values, beside a second client. */
+  /** One connection carries both large and small puts, as a proxy's would, while a second client also writes. */
   async 'mixed-sizes'({ cluster, connect, measure }) {
     separateMembers(cluster);
     const [shared, other] = [connect(1), connect(1)];
@@ -25,7 +25,9 @@ export const loads = {
     ]);
   },
 
-  /** Members are linked at 10 Mbit/s, and 40 clients each put 500 kB once. Only another client's small puts count. */
+  /**
+   * With peer links of 10 Mbit/s, 40 clients each put 500 kB once. Only the small puts of one more client are measured.
+   */
   async 'slow-link-burst'({ cluster, connect, measure }) {
     const [light, ...bulk] = await inParallel(41, () => connect(0));
     await Promise.all([light, ...bulk].map((client) => client.put('key', 'v')));
@@ -36,7 +38,10 @@ export const loads = {
     await traffic;
   },
 
-  /** Members are 60 ms apart. Transactions write one key, and would count a large prefix on a conflict. */
+  /**
+   * With a round-trip time of 60 ms between members, runs transactions that write one key. Their failure branch counts
+   * the keys under a large prefix.
+   */
   async 'distant-members'({ cluster, connect, measure, library: { op } }) {
     const client = connect(0);
     for (let batch = 0; batch < 700; batch++)
@@ -67,7 +72,7 @@ export const loads = {
     await atRate(5, 25, () => measure(client.put('key', 'v')));
   },
 
-  /** A follower's disk hangs for 8 s while Lock calls wait there. */
+  /** A follower's disk hangs for 8 s while Lock calls are waiting on that follower. */
   async 'disk-stall'({ cluster, connect, measure, measureLock }) {
     const [leader, follower] = cluster.members;
     const client = connect(0);
@@ -85,7 +90,7 @@ export const loads = {
     await waiting;
   },
 
-  /** A follower pauses for 6 s, under clients that know all members and are willing to wait. */
+  /** A follower is paused for 6 s while a client with all three endpoints keeps writing. */
   async 'member-pause'({ cluster, connect, measure }) {
     const client = connect(0, 1, 2);
     const traffic = atRate(20, 10, () => measure(client.put('key', 'v')));
@@ -96,7 +101,10 @@ export const loads = {
     await traffic;
   },
 
-  /** A follower freezes, and a client that knows all members releases six locks. Their waiters are at the leader. */
+  /**
+   * A follower is paused, and a client with all three endpoints releases six locks. The client waiting for these locks
+   * is connected to the leader.
+   */
   async 'lock-handover'({ cluster, connect, measureLock, library: { Mutex, Session } }) {
     const client = connect(0, 1, 2);
     const [holder, waiter] = await Promise.all([client, connect(0)].map((c) => Session.create(c)));
@@ -122,7 +130,7 @@ export const loads = {
     await atRate(10, 3, () => measure(other.put('small', 'v')));
   },
 
-  /** Clients retry large writes at a member that has no quorum. Only local reads can succeed. */
+  /** Clients keep sending large writes to a member that has no quorum. Only serializable reads can succeed. */
   async 'no-quorum'({ cluster, connect, measure }) {
     for (const i of [1, 2]) cluster.members[i].child.kill('SIGSTOP');
     await sleep(3000);

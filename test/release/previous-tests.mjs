@@ -1,4 +1,5 @@
-// Runs the previous release's tests, unchanged, in a copy of its tree that contains the candidate's product.
+// Runs the previous release's unchanged tests against the release candidate, by copying the candidate's code into a
+// copy of the old source tree.
 import { spawnSync } from 'node:child_process';
 import {
   cpSync,
@@ -61,7 +62,8 @@ function compareRuns(label, files, { tests, client, server }) {
   try {
     for (const name of readdirSync(tests))
       if (!['node_modules', '.cache'].includes(name)) cpSync(join(tests, name), join(dir, name), { recursive: true });
-    // Source files that the candidate has removed stay, since a test may import a helper function from one.
+    // Copy over the old tree without deleting anything, since an old test may import a helper from a source file that
+    // has since been removed.
     if (client !== tests) for (const name of product) cpSync(join(client, name), join(dir, name), { recursive: true });
     symlinkSync(join(client, 'node_modules'), join(dir, 'node_modules'));
     mkdirSync(join(dir, '.cache'));
@@ -81,7 +83,10 @@ function writeDispatcher(file, { client, server }) {
   writeFileSync(file, `#!/usr/bin/env node\nrequire(${isServer} ? ${serverPath} : ${clientPath});\n`);
 }
 
-/** A file that cannot be loaded is a failure, and so is an error outside all tests. The output is kept in a log file. */
+/**
+ * Runs the test files, and saves the output to a log file. Files that fail to load and errors outside any test also
+ * count as failures.
+ */
 function runVitest(label, cwd, files, env = {}) {
   if (files.length === 0) return { passed: 0, failures: [] };
   const [report, log] = ['json', 'log'].map((extension) => join(releasesDir, `${label}.${extension}`));

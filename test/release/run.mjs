@@ -20,10 +20,16 @@ import { runRollingUpgrade } from './rolling-upgrade.mjs';
 import { compareSurface } from './surface.mjs';
 import { checkEntries, judgeDifferences } from './verdict.mjs';
 
-/** Version 0.2.0. Loads are also compared with it, so that one release's loss cannot become the baseline. */
+/**
+ * The commit of version 0.2.0. Performance is also compared with this version, so that a regression in one release
+ * cannot become the new baseline.
+ */
 const loadBaseline = '15ac1c8d';
 
-/** Each part returns the number of things that it found `unchanged`, and its `differences`: see `judgeDifferences`. */
+/**
+ * The checks that `--part` selects. Each returns a count of `unchanged` items, and a list of `differences` for
+ * `judgeDifferences`.
+ */
 const parts = {
   surface: compareSurface,
   tests: runPreviousTests,
@@ -76,7 +82,9 @@ for (const part of flags.part)
 console.log(`\n${passed} passed, ${failed} failed`);
 process.exit(failed > 0 || passed === 0 ? 1 : 0);
 
-/** Returns the releases that a part is compared with. `setups` needs only one run, since it covers all releases. */
+/**
+ * Returns the earlier releases to compare with in the check named `part`. `setups` covers all releases in a single run.
+ */
 function listReleases(part) {
   return part === 'loads' ? [lastRelease, loadBaseline] : [lastRelease];
 }

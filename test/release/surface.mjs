@@ -1,4 +1,4 @@
-// Lists what each release offers as lines of text. A line that only the previous release has is a difference.
+// Lists each release's public interface as lines of text, and reports the lines that only the previous release has.
 import { readdirSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -37,7 +37,9 @@ const readFiles = (dir, pattern) =>
     .filter((name) => pattern.test(name))
     .map((name) => ({ name, text: readFileSync(join(dir, name), 'utf8') }));
 
-/** Commands, flags, defaults, variables and configuration keys, from the man pages that their declarations generate. */
+/**
+ * Extracts the commands, flags, defaults, environment variables and configuration keys from the generated man pages.
+ */
 function listFlags(dir) {
   return readFiles(join(dir, 'man'), /\.1$/).flatMap(({ name, text }) => {
     const entries = text.replaceAll('\\-', '-').split(/^\.(?:TP|SH.*)\n/m);
@@ -63,7 +65,10 @@ function findHttpPaths(dir) {
   return new Set(sources.flatMap(({ text }) => findAll(text, /['"](\/[a-z][\w/-]*)['"]/g)));
 }
 
-/** The paths that a running cluster serves, with their status for GET, and its metrics with their types and labels. */
+/**
+ * Starts a cluster, and lists its HTTP paths (with the status of a GET request) and its metrics (with types and
+ * labels).
+ */
 async function probeCluster(dir, paths) {
   const cluster = new Cluster('tsetcd', { members: 3, dir: tmpdir(), program: join(dir, 'bin/tsetcd') });
   try {
@@ -73,7 +78,7 @@ async function probeCluster(dir, paths) {
       await member.ask('kv/put', { key: btoa('key') });
       const page = await (await fetch(`${member.url}/metrics`)).text();
       metric.push(...findAll(page, /^# TYPE (.*)/gm));
-      // The values of labels, such as ids, differ between clusters.
+      // Keep only the label names, because label values such as IDs differ between clusters.
       metric.push(...findAll(page.replace(/="(?:[^"\\]|\\.)*"/g, ''), /^(\w+\{.*\}) /gm));
     }
     const [{ url, peer }] = cluster.members;

@@ -1,6 +1,9 @@
-// Decides which differences from a release `accepted.yaml` excuses. That file describes its entries.
+// Decides which differences from an earlier release are allowed by `accepted.yaml`. That file documents its own format.
 
-/** @throws if an entry could excuse more than one test, or a figure of any size */
+/**
+ * Throws if an entry of `accepted.yaml` is incomplete. In particular, a metric needs a `ceiling`, and a failing test
+ * its `error` text.
+ */
 export function checkEntries(entries) {
   for (const entry of entries) {
     const { reason, part, release, name, ceiling, error } = entry;
@@ -15,9 +18,10 @@ export function checkEntries(entries) {
 }
 
 /**
- * @param entries  those for one part and one release
- * @param differences  each has a `name`; a figure also has its `value`, and a test its `error`
- * @returns the differences as `accepted` and `rejected`, and the `unused` entries. An entry excuses one difference.
+ * Matches differences with the entries of `accepted.yaml`. Each entry allows one difference.
+ * @param entries  the entries for one check and one release
+ * @param differences  each has a `name`; a metric also has a `value`, and a failing test an `error`
+ * @returns the `accepted` and `rejected` differences, and the `unused` entries
  */
 export function judgeDifferences(entries, differences) {
   const verdict = { accepted: [], rejected: [], unused: [...entries] };
