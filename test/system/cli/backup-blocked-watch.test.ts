@@ -12,7 +12,10 @@ import { runCli } from '../../support/command-line.ts';
 import { startSingleMember, launcher, program, scratch } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
-/** A TCP proxy. Once shut, it closes watch connections and refuses new connections, but keeps the others open. */
+/**
+ * A TCP proxy that can be shut. It then closes the connections that carry a watch and refuses new connections, while
+ * all other connections stay open.
+ */
 class Door {
   readonly #server = createServer((client) => this.#accept(client));
   readonly #watches = new Set<Socket>();

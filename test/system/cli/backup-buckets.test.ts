@@ -68,7 +68,8 @@ it('backup run works on an S3 bucket without delete permission', { timeout: 60_0
     method === 'DELETE' ? { status: 403, body: errorXml('AccessDenied') } : undefined;
   const env = s3Environment(service.endpoint, { id: 'a', secret: 'b' });
   try {
-    // The mock reports old modification times, so the second run treats the first run's `.run` file as stale.
+    // The mock S3 service reports old modification times, so the second backup treats the `.run` marker file left by
+    // the first as stale.
     for (let i = 0; i < 2; i++) {
       const made = await backup(env, 'run', '--to=s3://bkt/x');
       expect(made, made.stderr).toMatchObject({ code: 0 });

@@ -175,7 +175,7 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
     const last = await revisionNow();
     reported.push(backup.told);
     expect(await backup.end('SIGTERM'), backup.told).toBe(0);
-    // Lost connections and killed runs must not have triggered a second full backup.
+    // Neither lost connections nor killed backup processes may have triggered a second full backup (a `.db` file).
     expect(
       readdirSync(join(temp.dir, 'place')).filter((name) => name.endsWith('.db')),
       reported.join('\n'),
@@ -307,13 +307,14 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
       1,
       expect.stringContaining(`changes from revision ${second} to ${second} are missing`),
     ]);
-    // Without the first segment too, the location looks as if `--keep` had pruned it, which is only a warning.
+    // If the oldest change segment is missing too, the backup looks as if `--keep` had pruned it. That causes a
+    // warning, not an error.
     const pruned = await without(first);
     expect([pruned.code, pruned.stderr]).toEqual([0, expect.stringContaining('later changes are not in it')]);
   });
 
   it('reads from the longer chain when two runs started independently at the same time', async () => {
-    // The two runs write to separate locations, so neither sees the other's backup.
+    // The two backup processes write to separate directories, so neither sees the other's files.
     await client.put('pair', '1');
     const longer = await follow('--to=pair');
     const shorter = await follow('--to=pair-other');
@@ -555,7 +556,8 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
       `the key was deleted by revision ${revision + 2}: no backup of this history has that change\n`,
     );
     expect(await told('seen')).not.toContain('deleted');
-    // The compaction also broke the chain in the default backup location. Start a new one there for the later tests.
+    // The compaction also left a gap in the continuous backup that the other tests share. Run that backup once, so that
+    // it starts a new chain.
     await (await new Following(temp.dir, member.endpoint).ready(/^following/m)).end('SIGTERM');
   });
 
@@ -588,7 +590,8 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
     };
     const ofLost = backups.filter(({ line }) => line === continuous[0]?.line);
     expect(ofLost).toHaveLength(1);
-    // Both histories contain this revision. `show` uses the current history, and explains how to select the old one.
+    // This revision number exists both before and after the rollback. `backup show` uses the newer data, and explains
+    // how to select the older data.
     const revision = `--revision=${before + 2}`;
     const shown = await runCli(['backup', 'show', '--from=set-back', revision], { cwd: temp.dir });
     expect(shown.stdout).toMatch(/^other\n1$/m);

@@ -46,7 +46,7 @@ describe.each(kinds)('`tsetcd backup` against %s', { timeout: 120_000 }, (kind) 
   });
   afterAll(() => client.close());
 
-  /** Restores with the given flags, starts a member on it, and reads a key there. */
+  /** Restores a backup with these flags, starts a member on the restored data, and returns the value of `key`. */
   async function restored(key: string, ...flags: string[]): Promise<string | undefined> {
     const [clientPort = 0, peerPort = 0] = await freePorts(2);
     const dataDir = join(temp.dir, `restored-${clientPort}`);
@@ -357,7 +357,8 @@ it.each(places)(
     const env = { ...s3?.env, ETCDCTL_ENDPOINTS: member.endpoint, TMPDIR: temp.dir };
     const backup = (...words: string[]): Promise<RunResult> =>
       run(launcher, [program, 'backup', ...words], { env, timeoutMs: 60_000 + kills * 2000 });
-    // A run without a heartbeat for this long counts as dead. Ten seconds leaves a margin for slow machines.
+    // A backup process that writes no heartbeat for this long counts as dead. Ten seconds leaves a margin for slow
+    // machines.
     const silence = '--silence=10s';
     try {
       for (let i = 0; i < 40; i++) await client.put(`fill/${i}`, Buffer.alloc(500_000, i));
@@ -379,7 +380,7 @@ it.each(places)(
         if (i % 4 > 1) words.push('--whole-every=1h');
         const child = spawn(launcher, words, { env: { ...process.env, ...env }, stdio: 'ignore' });
         const ended = new Promise((resolve) => child.once('close', resolve));
-        // Kill the run at a random time. The range exceeds the duration of a backup, so that some runs finish.
+        // Kill the backup after a random delay of up to 1.2 times its normal duration, so that some backups finish.
         const timer = setTimeout(() => child.kill('SIGKILL'), Math.random() * wholeMs * 1.2);
         await ended;
         clearTimeout(timer);
@@ -396,12 +397,12 @@ it.each(places)(
         expect(made, made.stderr).toMatchObject({ code: 0 });
         rmSync(dataDir, { recursive: true });
       }
-      // Once the killed runs count as dead, the next backup deletes their leftover files.
+      // Once the killed processes' heartbeats have expired, the next backup deletes their leftover files.
       await until(
         'nothing but whole backups',
         async () => {
           await sleep(500);
-          // A run can be aborted if the machine stalls for several seconds, so retry on failure.
+          // A backup can be aborted if the machine stalls for several seconds, so retry on failure.
           if ((await backup('run', '--to', to, silence, '--keep=1y')).code !== 0) return false;
           const { entries, uploads } = leftIn(dir);
           return entries.length === 2 && uploads === 0;

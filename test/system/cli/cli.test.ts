@@ -7,8 +7,8 @@ import { loadAreas, runsInProcess } from '../../conformance/cli/corpus.ts';
 import { ourPrograms, Replayer } from './replay.ts';
 
 /**
- * TSETCD_FULL=1 runs every scenario. Otherwise those that take a minute are left out, and of those that the conformance
- * tests replay in process, only the first of each area runs again here.
+ * TSETCD_FULL=1 runs every scenario. By default, scenarios that take a minute are skipped. So are those that
+ * test/conformance already replays in process, except the first in each area.
  */
 const slowToo = process.env['TSETCD_FULL'] === '1';
 

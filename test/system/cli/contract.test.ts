@@ -1,4 +1,5 @@
-// What scripts can rely on (docs/guides/scripting.md), checked for every command. A new command needs a row here.
+// Checks the scripting guarantees of docs/guides/scripting.md for every command. Add each new command to the tables
+// below.
 import { spawn, spawnSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
@@ -302,8 +303,8 @@ describe.each([
         program,
         ...split(line, { ENDPOINT: endpoint.address }),
       ];
-      // The timeouts are long, so that only the signal can end the command. A continuous backup never gives up on its
-      // own, but makes a last attempt to save the latest changes.
+      // The timeouts are long, so that only the signal can end the command. A continuous backup gets a short timeout:
+      // it never exits on a timeout, but after the signal it tries once more to save the latest changes.
       const env = {
         ...environment(endpoint.address),
         ETCDCTL_COMMAND_TIMEOUT: line.includes('--continuous') ? '1s' : '1h',

@@ -45,7 +45,7 @@ const formatSteps = (...words: string[]): Step[] =>
     ...(f === 'protobuf' ? [] : [{ run: [...words, '-w', f, '--hex'] }]),
   ]);
 
-/** Keys with different revisions, versions, values and leases. */
+/** Set-up commands that create keys with different revisions, versions, values and leases. */
 const seedKeys: Step[] = [
   run('put', 'a', '1'),
   run('put', 'b', 'two'),
@@ -78,7 +78,8 @@ function getLine(rng: Rng): string[] {
   if (rng.chance(25)) out.push(`--rev=${rng.pick(revisions)}`);
   if (rng.chance(35)) out.push(`--sort-by=${rng.pick(['KEY', 'VERSION', 'create', 'MODIFY', 'VALUE', 'mod', ''])}`);
   if (rng.chance(35)) out.push(`--order=${rng.pick(['ASCEND', 'DESCEND', 'descend', 'asc', ''])}`);
-  // Without an order, etcd applies the limit before it sorts.
+  // Add an explicit order. Without `--order`, etcd applies the limit before sorting, so its result would differ from
+  // tsetcd's.
   if (/--limit=.* --sort-by=\w+( --order=)?$/.test(out.join(' '))) out.push('--order=ASCEND');
   if (rng.chance(10)) out.push(`--consistency=${rng.pick(['l', 's', 'x'])}`);
   for (const flag of ['min-create-rev', 'max-create-rev', 'min-mod-rev', 'max-mod-rev'])
@@ -219,7 +220,7 @@ function txnInput(rng: Rng): string {
   return `${some(rng.chance(50) ? good : compares, 2)}\n${some(requests, 2)}\n${some(requests, 1)}\n`;
 }
 
-/** Every command with the wrong number of arguments. */
+/** The commands that are run with wrong numbers of arguments. */
 const commandWords = (
   'put get del txn watch compaction|lease grant|lease revoke|lease timetolive|lease list|lease keep-alive --once|' +
   'member add|member list|member promote|member remove|member update|endpoint health|endpoint status|endpoint hashkv|alarm list|' +
@@ -401,7 +402,8 @@ const fixed: Record<string, Scenario> = {
   usage: {
     name: 'wrong numbers of arguments',
     mask: [['^stty: .*\\n', '']],
-    // No step may change the cluster for later steps. The names and IDs are invalid, so only these two could.
+    // Skip `auth enable` and `auth disable`, which could affect later steps. The other commands are harmless, because
+    // their names and IDs are invalid.
     steps: uninterruptedUsage.filter((s) => !/^(auth enable|auth disable)$/.test((s.run ?? []).join(' '))),
   },
   'util-usage': {
@@ -1155,7 +1157,7 @@ const fixed: Record<string, Scenario> = {
   },
   cluster: {
     name: 'three members',
-    // Members are sorted by ID, and the IDs differ between runs.
+    // Mask JSON output, because it lists members by ID, and the IDs differ between runs.
     mask: [['^\\[?\\{"(header|endpoint|Endpoint)".*', '<json>']],
     server: { members: 3 },
     steps: [

@@ -1,4 +1,5 @@
-// A sample of the comparison with etcd's own tools. `test:long` runs more of it, and differential.mjs all of it.
+// Compares our CLI with etcd's tools on a sample of command lines. `npm run test:long` uses a larger sample, and
+// differential.mjs runs them all.
 import { afterAll, describe, expect, it } from 'vitest';
 import { differences, referencePrograms } from './differential.ts';
 import { cases } from './differential-cases.ts';
@@ -8,7 +9,7 @@ const programs = referencePrograms();
 if (process.env['TSETCD_REQUIRE_REFERENCE'] === '1' && programs === undefined)
   throw new Error('the reference programs are not installed');
 
-/** These groups contain about 200 command lines. */
+/** The groups of differential-cases.ts that are sampled. Together they contain about 200 command lines. */
 const sampled = ['leases', 'get', 'write', 'txn'];
 
 describe.runIf(programs !== undefined)('the CLI behaves like the real etcd tools', { timeout: 300_000 }, () => {

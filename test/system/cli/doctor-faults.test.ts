@@ -113,7 +113,10 @@ interface Trouble {
   readonly found: string;
   /** How many more members can fail after this fault. */
   readonly spare?: number;
-  /** The finding whose remedy the test runs, and the findings that remain afterwards. */
+  /**
+   * The test runs the command that `doctor` suggests for the finding `id`. `left` lists the findings expected
+   * afterwards.
+   */
   readonly pasted?: readonly [id: string, left: string];
   readonly options?: Partial<ClusterOptions>;
 }
@@ -198,7 +201,7 @@ const troubles: readonly Trouble[] = [
     size: 4,
     stage: (c) => c.member(3).stop('SIGKILL'),
     found: 'even-voters quorum-at-risk refused',
-    // `refused` remains, because the exported endpoints still include the removed member.
+    // The finding `refused` remains after the fix, because ETCDCTL_ENDPOINTS still includes the removed member.
     pasted: ['even-voters', 'refused'],
   },
   {

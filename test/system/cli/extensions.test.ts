@@ -212,7 +212,7 @@ describe('tsetcd-only commands', { timeout: 120_000 }, () => {
         `\n${Array.from({ length: 100 }, (_, j) => `put big/${String(i * 100 + j).padStart(4, '0')} w${'v'.repeat(j)}\n`).join('')}\n\n`,
       );
     const sorted = ['--sort-by=CREATE', '--order=ASCEND'];
-    // Sorting by create revision gives key order here but prevents paging, so it provides the expected output.
+    // The `sorted` flags disable paging without changing the order of these keys, so they produce the reference output.
     for (const format of ['simple', 'json', 'fields', 'protobuf', 'jsonl', 'yaml', 'grid']) {
       const whole = await ok(['get', 'big/', '--prefix', '-w', format, ...sorted]);
       // The long timeout makes the test time out if paging ever waits for a deadline.

@@ -1,4 +1,5 @@
-// One table over the commands that run for long: each leaves the pipes that it shares as it found them.
+// Tests that long-running commands do not disturb the pipes that they share with other processes, for example by making
+// them non-blocking.
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, constants, openSync, readFileSync, readSync, symlinkSync, writeSync } from 'node:fs';
@@ -27,7 +28,7 @@ beforeEach(async () => {
   symlinkSync(program, work.path('etcdctl'));
 });
 
-/** Stands between a command and the member, so that the test sees and ends its connections. */
+/** Starts a TCP proxy in front of the member, so that the test can observe and close a command's connections. */
 async function startRelay() {
   const sockets = new Set();
   let requests = 0;
@@ -52,7 +53,10 @@ async function startRelay() {
   };
 }
 
-/** A named pipe whose blocking descriptor `shared` goes to the command and to other processes. */
+/**
+ * Creates a named pipe. The test uses the descriptor `own`, and passes the blocking descriptor `shared` to child
+ * processes.
+ */
 function openPipe(name, sharedEnd = constants.O_WRONLY) {
   execFileSync('mkfifo', [work.path(name)]);
   const own = openSync(work.path(name), constants.O_RDWR | constants.O_NONBLOCK);
@@ -114,7 +118,10 @@ const ownLines = [
   'make-mirror --sync --prefix a --dest-prefix c ENDPOINT',
   'backup run --continuous --to backups',
 ];
-/** These keep no connection to the member, so their output shows that they run. */
+/**
+ * Commands that keep no connection to the member. Each entry has a title, the output that shows the command has
+ * started, and its command line.
+ */
 const otherRows = [
   ['env sh -c', 'ready', () => ['env', 'sh', '-c', 'echo ready; sleep 200']],
   ['exec', 'ready', () => [...command, 'exec', 'a/', '--', 'sh', '-c', 'sleep 0.3; echo ready; sleep 200']],
@@ -127,7 +134,10 @@ async function expandLine(line) {
   return line.replace('LEASE', lease).replace('ENDPOINT', member.endpoint).split(' ');
 }
 
-/** Runs a command beside a writer that fills their pipe. `exercise` resolves when the command has done its work. */
+/**
+ * Checks that a command leaves its input and output pipes in blocking mode, and that another process can still write to
+ * the output pipe. `exercise` must resolve once the command has done its work.
+ */
 async function expectPipesUnchanged(words, exercise) {
   const [input, output] = [openPipe('in', constants.O_RDONLY), openPipe('out')];
   execFileSync('sh', ['-c', 'echo watch a >in'], { cwd: work.dir });
@@ -147,7 +157,8 @@ describe.runIf(process.platform === 'linux')('a command that shares its pipes', 
   it.each(rows)('leaves them blocking through a reconnect: %s %s', async (name, line) => {
     await expectPipesUnchanged([...names[name](), ...(await expandLine(line))], async () => {
       await relay.connected();
-      // A lost response to the first write would end some commands.
+      // Wait for the key before dropping the connection, because `lock` and `elect` exit if the response to their first
+      // write is lost.
       if (/^(lock|elect a)/.test(line)) await until('the key', async () => (await client.list('a/')).length > 0);
       if (!line.startsWith('make-mirror --prefix') && name !== 'the real etcdctl') await relay.reconnect();
     });
@@ -329,7 +340,8 @@ describe.runIf(process.platform === 'linux')('the error of a command whose log i
     for (const key of ['a/ok/x', 'a/b-c', 'a/b_c']) await client.put(key, '');
     const job = start([...command, ...line.split(' ')], ['ignore', sharesOutput ? log.shared : 'ignore', log.shared]);
     await relay.connected();
-    // Longer than the wait for other messages.
+    // The command must keep waiting to write its error to the full pipe. It would give up on any other message within
+    // 1.5 s.
     expect(await Promise.race([job.exit, sleep(1500, 'waiting')])).toBe('waiting');
     return { log, job };
   }
@@ -394,7 +406,7 @@ it.runIf(process.platform === 'linux').each(['simple', 'jsonl', 'csv'])(
     const script = `{ ${watch} & ${watch}; } | while read -r line; do echo "$line"; done | sort | uniq -u | cut -c-80`;
     const job = work.start('sh', '-c', script, 'sh', ...command);
     await job.exit;
-    // A line that appears only once is garbled.
+    // Both commands print the same lines, so any line that `uniq -u` finds only once has been garbled.
     expect(job.output()).toBe('');
   },
 );

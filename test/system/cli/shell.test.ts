@@ -87,7 +87,10 @@ describe('`tsetcd shell`', { timeout: 120_000 }, () => {
         const { body } = await httpGet(`http://${told.endpoint.replace('http://', '')}/metrics`);
         return Number(new RegExp(`^etcd_debugging_mvcc_${name}_total (.*)`, 'm').exec(body)?.[1]);
       };
-      /** Each line, with the output or state at which it is interrupted. */
+      /**
+       * The lines to type. If an entry has a second element, Ctrl-C is pressed when that output appears ('watching':
+       * when a watch is open).
+       */
       const lines = [
         ['put mixed/a 1'],
         [`move-leader ${member}`],

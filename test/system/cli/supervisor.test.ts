@@ -28,7 +28,10 @@ const hasKeys = (count: number): Promise<unknown> =>
 
 const asInit = ['--user', '--map-root-user', '--pid', '--kill-child'];
 const canBeInit = spawnSync('unshare', [...asInit, 'true']).status === 0;
-/** Root without CAP_KILL may not signal other users, like the caller of sudo. */
+/**
+ * Drops CAP_KILL, so that root cannot signal other users' processes. This simulates an ordinary user whose child runs
+ * under sudo.
+ */
 const withoutKill = ['setpriv', '--bounding-set=-kill'];
 const asNobody = 'setpriv --reuid=65534';
 const canChangeUser = spawnSync('sh', ['-c', `${withoutKill.join(' ')} ${asNobody} true`]).status === 0;
@@ -128,7 +131,7 @@ describe.each(['lock a --on-lost stop --stdin', 'register a h:1 --drain 0s', 'ex
 
   it.each(['a pipe', 'a terminal'])('leaves no other process group after SIGKILL, on %s', async (where) => {
     const script = `trap 'kill -KILL $PPID' USR2; timeout 200 sh -c "kill -USR2 $PPID; sleep 200" & wait; wait`;
-    // The pipeline ends when no process has its pipe open any more.
+    // `cat` exits only when no process holds the pipe open, so a surviving process would make the test time out.
     const pipeline = ['sh', '-c', '"$@" | cat', 'sh', ...words(script)];
     expect(await (where === 'a pipe' ? work.start(...pipeline) : startOnTerminal(pipeline)).exit).toBe(0);
   });

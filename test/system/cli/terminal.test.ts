@@ -226,7 +226,8 @@ describe('the CLI on a terminal', { timeout: 120_000 }, () => {
     }
   });
 
-  // The slow disk is injected through NODE_OPTIONS.
+  // This test skips the compiled executable, because it simulates a slow disk by preloading a script through
+  // NODE_OPTIONS.
   it.skipIf(isCompiled())('a slow snapshot restore shows its progress and rate, except when piped', async () => {
     const { endpoint, remove } = await startSingleMember();
     const [file, copy] = [join(dir, 'large.db'), join(dir, 'copy of large.db')];
@@ -242,7 +243,7 @@ describe('the CLI on a terminal', { timeout: 120_000 }, () => {
     } finally {
       await remove();
     }
-    // A disk that is slow for the first hundred reads of the snapshot. Reads of the program's own files do not count.
+    // This preload script simulates a slow disk by delaying the first hundred reads of the snapshot file.
     const slowDisk = join(dir, 'slow-disk.cjs');
     writeFileSync(
       slowDisk,

@@ -48,7 +48,7 @@ async function login(page: Page, name = 'root'): Promise<void> {
   await page.getByRole('button', { name: 'Log in' }).last().click();
 }
 
-/** Ends the session on the server. The page does not know it yet. */
+/** Logs out through the API, so that the page still believes that its session is valid. */
 async function endSession(page: Page): Promise<void> {
   await page.evaluate(async () => {
     const headers = {

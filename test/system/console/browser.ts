@@ -7,7 +7,9 @@ import { type Browser, chromium, type Page } from 'playwright-core';
 import { launcher, program } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
-/** Chromium as distributions install it. The headless shell comes first, since it opens a page with much less CPU time. */
+/**
+ * The path of Chromium on PATH, if it is installed. The headless shell is preferred, since it uses much less CPU time.
+ */
 export const browserPath = ['chromium-headless-shell', 'chromium', 'chromium-browser', 'google-chrome']
   .flatMap((name) => (process.env['PATH'] ?? '').split(delimiter).map((dir) => join(dir, name)))
   .find((path) => existsSync(path));

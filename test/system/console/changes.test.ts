@@ -1,4 +1,5 @@
-// Recent changes, restores, imports, comparisons and merges in a real browser. One page serves all tests of a server.
+// Tests the console's list of recent changes, restores, imports, comparisons and merges in a real browser. All tests
+// against one server share a page.
 import type { Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { utf8Text } from '../../../src/base/bytes.ts';
@@ -17,7 +18,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
     await page.emulateMedia({ colorScheme: kind === 'etcd' ? 'dark' : 'light' });
   });
   afterEach(async ({ task }) => {
-    // A test that failed may have left a dialog open.
+    // After a failed test, open a new page, since the old page may still have a dialog open.
     if (task.result?.state === 'fail') page = (await at.open()).page;
     await page.getByRole('dialog').waitFor({ state: 'detached' });
     const close = page.locator('.undo').getByRole('button', { name: 'Close' });

@@ -135,7 +135,8 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
     await page.getByRole('menuitem', { name: 'Delete' }).click();
     const dialog = page.getByRole('dialog');
     await dialog.getByLabel('Type many/').fill('many/');
-    // Click from inside the page, at the first progress report. A click through Playwright may come after the last.
+    // Click Stop from a script in the page as soon as progress is shown. A Playwright click might arrive after the
+    // deletion has finished.
     await page.evaluate(`new MutationObserver(() => {
       const buttons = [...document.querySelectorAll('dialog button')];
       if (buttons.some((button) => /[1-9].* of 30,000…/.test(button.textContent)))

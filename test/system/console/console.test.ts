@@ -207,7 +207,8 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
     const { page } = opened;
     await client.put('feed/first', 'x');
     await page.locator('.live li', { hasText: 'feed/first' }).waitFor();
-    // Write a key just before the page sends its new subscription, so that the event falls between the two feeds.
+    // Write a key just before the page sends its new WebSocket subscription, so that the event falls between the old
+    // and the new subscription.
     await page.exposeFunction('between', () => client.put('feed/between', 'x').then(() => undefined));
     await page.evaluate(`
       const { send } = WebSocket.prototype;

@@ -119,6 +119,6 @@ describe.skipIf(browserPath === undefined)('console change feed', () => {
       await ui.stop();
       temp.remove();
     }
-    // On a busy machine, each of the tabs takes seconds.
+    // The timeout is long, because opening each tab takes seconds on a busy machine.
   }, 180_000);
 });

@@ -1,4 +1,4 @@
-/** A member, its console and browser pages, shared by the tests of one `describe`. */
+/** A fixture that starts a member, the web console and a browser for the tests of one `describe` block. */
 import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, expect } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.ts';

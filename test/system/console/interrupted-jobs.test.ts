@@ -11,11 +11,14 @@ import { listen, FaultProxy } from './fault-proxy.ts';
 
 /** A long timeout, for machines that are busy with other tests. */
 const patient = { timeout: 30_000 };
-/** These keys need dozens of transactions. With added latency, that leaves time to interrupt the job. */
+/**
+ * Changing 6,000 keys takes dozens of transactions. With `slowMs` of added latency, a test has time to interrupt the
+ * job.
+ */
 const [folders, keysOfEach] = [60, 100];
 const all = folders * keysOfEach;
 const slowMs = 25;
-/** With this delay, a change lasts until another page has stopped it, however busy the machine is. */
+/** This higher latency keeps a bulk change running until a second page has stopped it, even on a busy machine. */
 const slowerMs = 250;
 
 /** Fills `many/` in a fixed order, so that two new clusters get the same keys at the same revisions. */

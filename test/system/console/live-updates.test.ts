@@ -47,7 +47,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console live updates aga
     client?.close();
   });
 
-  /** Writes a burst of changes, far more than the feed reports individually. */
+  /** Writes 400 changes in a burst, far more than the console's change feed reports as individual events. */
   const flood = async (): Promise<void> => {
     const puts = Array.from({ length: 100 }, (_, i) => op.put(`busy/${i}`, 'x'));
     for (let i = 0; i < 4; i++)
@@ -156,7 +156,8 @@ describe.skipIf(browserPath === undefined)('console after the cluster is recreat
     try {
       const { page } = await openPage(browser, ui.url);
       await row(page, '0').waitFor();
-      // The page identifies its store by the change feed, so that must be open before the member stops.
+      // Wait for a live update before stopping the member. The page can detect a replaced cluster only if its change
+      // feed was already open.
       await client.put('old/0-live', '');
       await row(page, '0-live').waitFor();
       await member.stop();

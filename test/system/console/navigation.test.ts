@@ -43,7 +43,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console navigation again
     const { page } = opened;
     await page.getByRole('link', { name: 'Cluster' }).click();
     await page.getByLabel('Actions:').focus();
-    // The first press opens the menu, at its first item.
+    // The first ArrowDown opens the menu, and the second moves to the menu's second item.
     for (const key of ['ArrowDown', 'ArrowDown', 'Enter']) await page.keyboard.press(key);
     await page.getByRole('dialog').getByRole('button', { name: 'Defragment' }).waitFor();
     await at.expectNoProblems(opened);

@@ -1,5 +1,6 @@
-// Screenshots of the console: `npm run build`, then `node test/system/console/screenshots.mjs [DIRECTORY]`. With a directory, every
-// view is taken at three widths, light and dark; without one, those of the documentation are renewed.
+// Takes screenshots of the console: `npm run build`, then `node test/system/console/screenshots.mjs [DIRECTORY]`.
+// With DIRECTORY, every view is captured at three widths, in the light and dark themes. Without it, the documentation's
+// screenshots are regenerated.
 import { execFileSync, spawn } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -88,7 +89,10 @@ async function fill() {
   }
 }
 
-/** Starts a console for a new context, and opens it. */
+/**
+ * Adds a CLI context (a named set of connection settings), starts `tsetcd ui` with it, and opens the console in a new
+ * page.
+ */
 async function openConsole(browser, ...context) {
   execFileSync(process.execPath, [program, 'context', 'add', ...context, `--endpoints=${endpoints}`], options);
   const ui = spawn(process.execPath, [program, '--context', context[0], 'ui'], options);
@@ -101,7 +105,7 @@ async function openConsole(browser, ...context) {
 
 const go = (page, hash) => page.evaluate((to) => void (location.hash = to), hash);
 const press = (page, name) => page.getByRole('button', { name, exact: true }).last().click();
-/** Closes the open dialog, and chooses from the menu of a prefix. */
+/** Closes any open dialog, navigates to `prefix`, and clicks `item` in the prefix's menu. */
 async function choose(page, prefix, item) {
   await page.keyboard.press('Escape');
   await go(page, `prefix/${prefix}`);
@@ -109,7 +113,7 @@ async function choose(page, prefix, item) {
   await page.getByRole('menuitem', { name: item }).click();
 }
 const openDiff = (page) => page.locator('summary', { hasText: 'database.json' }).click();
-/** How to reach each view from the one before. */
+/** Each function navigates to one view of the console, starting from the previous view in this list. */
 const views = {
   async keys(page) {
     for (const text of ['services/', 'config/']) await page.locator('.row', { hasText: text }).first().click();

@@ -1,4 +1,4 @@
-// The table of a prefix, values with their secrets masked, the header, and the tables of leases and users.
+// Tests the console's tables of keys, leases and users, its masking of secrets, and its page header.
 // TSETCD_FULL=1 fills the large table with 100,000 keys.
 // @module-tag slow
 // @module-tag long
@@ -41,7 +41,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console of %s', (kin
     expect(await column(3)).toEqual(['x', database.replace('hunter2', '••••••••'), '••••••••']);
     expect(await column(4)).toEqual(['1 B', '48 B', '9 B']);
     expect(await column(5)).toEqual([expect.stringContaining(' min '), '–', '–']);
-    // Only tsetcd knows when a key was written.
+    // tsetcd records when a key was written. etcd does not, so the column shows the revision instead.
     await expect
       .poll(async () => (await column(6))[1], patient)
       .toMatch(kind === 'etcd' ? /^revision 2$/ : /\d\d:\d\d:\d\d$/);

@@ -1,4 +1,4 @@
-// Patroni and Traefik on three members of the image `tsetcd`, one of which is killed.
+// Runs Patroni and Traefik against three containers of the `tsetcd` image, and kills one of the members.
 import { writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -30,7 +30,7 @@ async function startCluster(network: Network) {
   return { endpoints, ctl, killLeader };
 }
 
-/** PostgreSQL refuses to run as root. */
+/** The user ID of `nobody`, used because PostgreSQL refuses to run as root. */
 const postgresUser = 65534;
 
 function startPatroni(host: Host, endpoints: readonly string[]) {
@@ -54,10 +54,10 @@ function startPatroni(host: Host, endpoints: readonly string[]) {
     },
   };
   writeFileSync(join(dir, 'patroni.yml'), JSON.stringify(config));
-  // Only root can enter the parent of the volume, so the process gets it at another path, in its own mount namespace.
+  // Only root can enter the volume's parent directory, so bind-mount the volume at /mnt in a private mount namespace.
   const user = `--reuid=${postgresUser} --regid=${postgresUser} --clear-groups`;
   const script = `mount --bind "$1" /mnt && cd /mnt && exec setpriv ${user} "$2" patroni.yml`;
-  // PostgreSQL detaches from its parent; in a PID namespace it still ends with Patroni.
+  // PostgreSQL detaches from its parent, so use a PID namespace to make sure that it is killed when Patroni exits.
   const namespaces = ['--ipc', '--pid', '--fork', '--mount-proc'];
   return host.start(['unshare', ...namespaces, 'sh', '-c', script, 'sh', dir, application('patroni')]);
 }

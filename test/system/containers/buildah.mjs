@@ -1,4 +1,4 @@
-// How tests call buildah: without a daemon or a registry, and with a storage of their own.
+// Defines the buildah flags for tests, which use a private image store and need no daemon or registry.
 import { join } from 'node:path';
 
 export const containersCache = join(import.meta.dirname, '../../../.cache/containers');
@@ -11,7 +11,7 @@ export const buildahFlags = [
 
 export const buildFlags = [
   '--isolation=chroot',
-  // The OCI format has no health check.
+  // Use Docker's image format, because the OCI format does not support HEALTHCHECK.
   '--format=docker',
   '--pull-never',
   '--build-arg=BUILD_IMAGE=localhost/node',

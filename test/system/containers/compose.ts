@@ -1,4 +1,6 @@
-/** Runs the services of a file in deploy/compose, as Compose itself resolves them. */
+/**
+ * Runs the services of a Compose file in deploy/compose, using the configuration that `docker-compose config` prints.
+ */
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { repoRoot } from '../../support/member.ts';
@@ -21,7 +23,7 @@ export interface Service {
   process: Process;
 }
 
-/** Like `docker compose up --wait`. */
+/** Starts the file's services and waits until they are healthy, like `docker compose up --wait`. */
 export async function composeUp(network: Network, file: string): Promise<Service[]> {
   const args = ['--file', join(repoRoot, 'deploy/compose', file), 'config', '--format=json'];
   const { services } = JSON.parse(execFileSync(toolPath('docker-compose'), args, { encoding: 'utf8' })) as {

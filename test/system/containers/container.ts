@@ -1,4 +1,4 @@
-/** Runs the images that `scripts/test/containers.mjs` has built, with the rules of `docker run`. */
+/** Emulates `docker run` for the images that `scripts/test/containers.mjs` has built. */
 import { execFileSync } from 'node:child_process';
 import { chownSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -49,7 +49,7 @@ export interface ContainerOptions {
   readonly entrypoint?: readonly string[] | undefined;
   readonly command?: readonly string[] | undefined;
   readonly env?: Readonly<Record<string, string>>;
-  /** Path in the container → path on this machine. */
+  /** Maps each path in the container to the host path that is mounted there. */
   readonly mounts?: Readonly<Record<string, string>>;
   readonly user?: string | undefined;
 }
@@ -71,7 +71,10 @@ export function startContainer(host: Host, options: ContainerOptions): Process {
   ]);
 }
 
-/** Like `docker exec`: another command with the same environment and mounts. Returns its output. @throws if it fails */
+/**
+ * Runs a command with a container's environment and mounts, like `docker exec`. Returns its output, or throws if it
+ * fails.
+ */
 export async function execIn(host: Host, options: ContainerOptions, ...words: string[]): Promise<string> {
   const { code, stdout, stderr } = await startContainer(host, { ...options, entrypoint: words, command: [] }).exited;
   if (code !== 0) throw new Error(`${words.join(' ')} exited with ${code}:\n${stdout}${stderr}`);
@@ -92,7 +95,7 @@ export async function startHealthy(host: Host, options: ContainerOptions): Promi
   return container;
 }
 
-/** An empty directory that only this user can read. */
+/** Creates an empty directory that only the user ID `owner` can access. */
 export function createVolume(owner = 1000): string {
   const dir = join(scratch().dir, 'volume');
   mkdirSync(dir, { mode: 0o700 });

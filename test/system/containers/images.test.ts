@@ -1,4 +1,4 @@
-// The two images, as `scripts/test/containers.mjs` builds them from the Dockerfile.
+// Tests the `etcd` and `tsetcd` container images, which `scripts/test/containers.mjs` builds from the Dockerfile.
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -163,7 +163,8 @@ it.skipIf(!isLongForm)(
   { timeout: 900_000 },
   () => {
     const [arch, elfMachine] = process.arch === 'x64' ? ['arm64', 183] : ['amd64', 62];
-    // With `--platform`, buildah 1.28 ignores the Dockerfile's `FROM --platform` and looks for a foreign build image.
+    // Set TARGETARCH instead of `--platform`. With that flag, buildah 1.28 ignores the Dockerfile's `FROM --platform`,
+    // and looks for a build image of the other architecture.
     buildah(
       'build',
       ...buildFlags,

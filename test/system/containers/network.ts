@@ -1,6 +1,6 @@
 /**
- * Hosts with their own addresses and ports, as network namespaces on one bridge. Nothing connects them to this machine's
- * network, so programs can use their default ports and listen on all interfaces.
+ * Simulates hosts as network namespaces on one bridge. They are isolated from this machine's network, so programs can
+ * use their default ports and listen on all interfaces.
  */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -16,7 +16,10 @@ export interface Result {
   readonly stderr: string;
 }
 
-/** Like `until`, but polls less often, for probes that start processes. A probe that throws is retried. */
+/**
+ * Retries `probe` until it returns a result without throwing. It polls less often than `until`, because each attempt
+ * may start a process.
+ */
 export async function eventually<T>(
   what: string,
   probe: () => Promise<T | false | undefined> | T | false | undefined,
@@ -36,7 +39,7 @@ export async function eventually<T>(
   }
 }
 
-/** The process and all its descendants, parents first. */
+/** Returns the PIDs of a process and all its descendants, parents first. */
 function listTree(pid: number): number[] {
   try {
     const children = execFileSync('sh', ['-c', `cat /proc/${pid}/task/*/children`], {
@@ -89,7 +92,10 @@ export class Process {
     return this.#stdout + this.#stderr;
   }
 
-  /** SIGTERM goes to the program, as from a container engine, and not to buildah around it. SIGKILL goes to all. */
+  /**
+   * Stops the process. As in a container engine, SIGTERM goes to the contained program, not to its buildah wrapper.
+   * SIGKILL goes to the whole process tree.
+   */
   stop(signal: 'SIGTERM' | 'SIGKILL' = 'SIGTERM'): Promise<Result> {
     const tree = this.#isRunning ? listTree(this.#child.pid!) : [];
     const program = tree.find((pid) => !isBuildah(pid));
@@ -97,7 +103,7 @@ export class Process {
       try {
         process.kill(pid, signal);
       } catch {
-        // It has exited in the meantime.
+        // The process has already exited.
       }
     }
     return this.exited;
@@ -133,14 +139,14 @@ export class Host {
     return new Process([...enter(this.#namespace), ...words], env, input);
   }
 
-  /** Returns the standard output. @throws if the command fails */
+  /** Runs a command on this host. Returns its standard output, or throws if it fails. */
   async run(words: readonly string[], env?: NodeJS.ProcessEnv, input?: string): Promise<string> {
     const { code, stdout, stderr } = await this.start(words, env, input).exited;
     if (code !== 0) throw new Error(`${words.join(' ')} exited with ${code}:\n${stdout}${stderr}`);
     return stdout;
   }
 
-  /** Returns the body. @throws unless the request succeeds */
+  /** Requests a URL from this host. Returns the response body, or throws if the request fails. */
   curl(url: string, flags: readonly string[] = [], input?: string): Promise<string> {
     return this.run(
       ['curl', '--silent', '--show-error', '--fail-with-body', '--max-time', '20', ...flags, url],
@@ -152,7 +158,7 @@ export class Host {
 
 export class Network {
   readonly #dir = scratch().dir;
-  /** Containers mount these two files in place of a DNS server. */
+  /** Containers mount `hostsFile` and `resolverFile`, so that they can resolve names without a DNS server. */
   readonly hostsFile = join(this.#dir, 'hosts');
   readonly resolverFile = join(this.#dir, 'resolv.conf');
   #bridge: Promise<number> | undefined;
@@ -191,7 +197,10 @@ export class Network {
     return new Host(this, address, namespace);
   }
 
-  /** Replaces all names. The file is overwritten in place, because it is mounted, and is never empty in between. */
+  /**
+   * Replaces all entries of the hosts file. Containers have it mounted, so it is overwritten in place, and padded
+   * instead of truncated.
+   */
   setNames(names: readonly (readonly [name: string, address: string])[]): void {
     const text = ['127.0.0.1 localhost', ...names.map(([name, address]) => `${address} ${name}`)].join('\n');
     writeFileSync(this.hostsFile, `${text.padEnd(4095)}\n`, { flag: names.length === 0 ? 'w' : 'r+' });

@@ -51,7 +51,7 @@ memberForAll(
     job.backupMade({ timeMs: clock.wall(), revision: 1, bytes: 1 } as Manifest);
     const mirror = new MirrorStatus({ mono: () => 0 });
     mirror.interruption = undefined;
-    // A certificate for one day, in the middle of its life.
+    // This certificate is valid for one day, from 12 hours before time 0 until 12 hours after.
     const certificate = {
       setting: 'cert-file',
       subject: 'CN=a',
@@ -101,7 +101,8 @@ it.each(otherRules)(
     const [series, value] = troubles[alert] ?? ['', 0];
     const inTrouble = table.changed((labels, { at, value: was }) => {
       if (labels['__name__'] !== series || at < last) return was;
-      // NaN marks a histogram: add 1,000 observations that took longer than a second.
+      // A `value` of NaN means that the metric is a histogram. In that case, add 1,000 observations of more than a
+      // second.
       return Number.isNaN(value) ? was + (Number(labels['le'] === '+Inf' ? 2 : labels['le']) > 1 ? 1000 : 0) : value;
     });
     expect(evaluate(expr, inTrouble, last)).toHaveLength(1);

@@ -1,4 +1,7 @@
-/** A directory and an in-memory member with the files and keys that the command reference's examples name. */
+/**
+ * Provides a directory and an in-memory member, containing the files and keys that the command reference's examples
+ * use.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -45,7 +48,10 @@ const keys = {
 export class ExampleFixture {
   readonly #scratch = scratch();
   readonly dir = this.#scratch.dir;
-  /** The environment of commands, and the values for `$NAME` in them. `FREE1` and `FREE2` are unused addresses. */
+  /**
+   * The environment variables for commands, also substituted for `$NAME` in command lines. `FREE1` and `FREE2` hold
+   * unused local addresses.
+   */
   readonly env: Record<string, string> = {
     PATH: [join(this.dir, 'bin'), process.env['PATH']].join(delimiter),
     HOME: this.dir,
@@ -55,7 +61,7 @@ export class ExampleFixture {
   };
   member!: EmbeddedMember;
 
-  /** Everything that the fixture starts ends with the test. */
+  /** Creates a fixture, which is cleaned up automatically when the current test ends. */
   static async open(): Promise<ExampleFixture> {
     const fixture = new ExampleFixture();
     atTestEnd(fixture.#scratch.remove);

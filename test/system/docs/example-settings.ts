@@ -1,4 +1,7 @@
-/** What the command reference's examples assume. An example needs a row only if `ExampleFixture` is not enough. */
+/**
+ * Defines extra set-up for the command reference's examples. An example needs an entry only if the defaults of
+ * `ExampleFixture` are not enough.
+ */
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { startCluster } from '../../../src/testing/index.ts';
@@ -16,11 +19,14 @@ interface ExampleSettings {
   readonly before?: readonly (string | Step)[];
   /** Local substitutes for the example's addresses, paths, IDs and times. */
   readonly replace?: Readonly<Record<string, string>>;
-  /** Further flags, which avoid the default ports or answer a prompt. */
+  /** Flags to append to the example, to avoid the default ports or to skip a confirmation prompt. */
   readonly flags?: string;
   readonly stdin?: string;
   readonly status?: number;
-  /** For a command that keeps running: the output or the condition that shows it working. It then gets SIGTERM. */
+  /**
+   * For a long-running command, the output or condition that shows that it works. The test then stops the command with
+   * SIGTERM.
+   */
   readonly isRunning?: RegExp | Step;
 }
 
@@ -28,7 +34,10 @@ const shell =
   (line: string): Step =>
   ({ dir }) =>
     execFileSync('sh', ['-ec', line], { cwd: dir, stdio: 'pipe' }).toString().trim();
-/** Sets a variable to a part of a command's output. */
+/**
+ * Returns a set-up step that runs the command `line`, and stores the output that matches `part` in an environment
+ * variable.
+ */
 const capture =
   (variable: string, line: string, part: RegExp): Step =>
   async (fixture) => {
@@ -99,7 +108,10 @@ function createAgeKey(fixture: ExampleFixture): void {
   fixture.env['RECIPIENT'] = shell('age-keygen -o key.txt; age-keygen -y key.txt')(fixture) as string;
 }
 
-/** The data directories of stopped members of one cluster: `default` and, if there is a second one, `m4`. */
+/**
+ * Returns commands that create data directories for one cluster. The first is for the member `default`, and the
+ * optional second for `m4`.
+ */
 function createDataDirs(...dirs: string[]): string[] {
   const members = dirs.map((dir, i) => ({ dir, name: ['default', 'm4'][i], url: `http://$FREE${i + 1}` }));
   const cluster = members.map(({ name, url }) => `${name}=${url}`).join();
@@ -116,9 +128,9 @@ const enableAuth = ['user add root:secret', 'user grant-role root root', 'auth e
 const peerFlags = '--listen-peer-urls=http://$FREE2 --initial-advertise-peer-urls=http://$FREE2';
 const clientFlags = '--listen-client-urls=http://$FREE1 --advertise-client-urls=http://$FREE1';
 
-/** All rows whose pattern matches an example apply to it, in this order. */
+/** An example gets the settings of every entry whose pattern matches its command line, in this order. */
 export const exampleSettings: readonly (readonly [RegExp, ExampleSettings])[] = [
-  // Users and certificates
+  // Settings for the examples about users and certificates.
   [/^auth .*--user/, { before: enableAuth }],
   [/^auth .*--cert/, { before: [useClientCertificates] }],
   [/^auth enable$|root root$/, { before: ['user add root:secret'] }],
@@ -142,7 +154,7 @@ export const exampleSettings: readonly (readonly [RegExp, ExampleSettings])[] = 
   ],
   [/^cert check alice/, { before: ['cert issue alice --for client', shell('cp pki/* .')] }],
 
-  // Backups and data directories
+  // Settings for the examples about backups and data directories.
   [/--from=\/mnt\/backups(?!.*--encryption)/, { before: ['backup run --to=mnt/backups'] }],
   [/--encryption-key-file/, { before: ['backup run --to=mnt/backups --encryption-key-file=backup.key'] }],
   [/\/mnt\/copied/, { before: ['backup run --to=mnt/copied', shell('rm mnt/copied/*.json')] }],
@@ -176,7 +188,7 @@ export const exampleSettings: readonly (readonly [RegExp, ExampleSettings])[] = 
   [/^cluster rescue \/var/, { before: createDataDirs('var/lib/etcd') }],
   [/^cluster rescue \/mnt/, { before: createDataDirs('mnt/m1/etcd', 'mnt/m4/etcd'), flags: '--yes' }],
 
-  // Clusters
+  // Settings for the examples about cluster administration.
   [/^(member (remove|update)|move-leader|cluster replace)/, { before: [useThreeMembers] }],
   [/^member promote/, { before: [useProcess, addLearner] }],
   [/^(member|move-leader)/, { replace: { '8e9e05c52164694d': '$MEMBER', '91bc3c398fb3c146': '$MEMBER' } }],
@@ -200,7 +212,7 @@ export const exampleSettings: readonly (readonly [RegExp, ExampleSettings])[] = 
     },
   ],
 
-  // Keys
+  // Settings for the examples about keys and leases.
   [/(compaction|--physical|rev|--to)[ =]1000/, { replace: { 1000: '4' } }],
   [
     /694d81417acd4754/,
@@ -216,7 +228,7 @@ export const exampleSettings: readonly (readonly [RegExp, ExampleSettings])[] = 
     {
       before: [
         ({ member }) => {
-          // The last put may be in flight when the member closes.
+          // Ignore errors, because the last put may still be in flight when the member closes.
           const timer = setInterval(() => void member.client.put('config/app', 'new').catch(() => {}), 50);
           atTestEnd(() => clearInterval(timer));
         },
@@ -235,7 +247,7 @@ export const exampleSettings: readonly (readonly [RegExp, ExampleSettings])[] = 
     },
   ],
 
-  // Servers and services
+  // Settings for the examples that start servers and services.
   [/^server$/, { flags: `${clientFlags} ${peerFlags} --initial-cluster=default=http://$FREE2` }],
   [
     /^server --name=a/,
@@ -269,7 +281,7 @@ export const exampleSettings: readonly (readonly [RegExp, ExampleSettings])[] = 
   [/^register/, { replace: { '127.0.0.1/health': '$ENDPOINT/health' }, isRunning: /: registered/ }],
   [/^render .*--watch/, { isRunning: /ran .*nginx/ }],
 
-  // Addresses and paths
+  // These entries replace the examples' addresses and paths with local ones.
   [
     /:2379/,
     {

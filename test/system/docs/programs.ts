@@ -38,7 +38,7 @@ export function assembleProgram(blocks: readonly Block[]): Program | undefined {
   return { source: [...imports, bodies.join(`\nconsole.log('${border}');\n`), 'process.exit();'].join('\n'), prints };
 }
 
-/** Runs a program in a folder where the package is installed. @returns what each of its blocks prints */
+/** Runs a page's program in `dir`, where the package must be installed. Returns the output of each code block. */
 export function run({ source }: Program, dir: string, env: NodeJS.ProcessEnv): string[] {
   const file = join(dir, 'program.mjs');
   writeFileSync(file, transformSync(source, { loader: 'ts', target: 'node20' }).code);

@@ -57,7 +57,8 @@ export class Session {
       TMPDIR: this.dir,
     };
     this.#shell = spawn('bash', ['--noprofile', '--norc'], { cwd: this.dir, stdio: 'pipe', env });
-    // Use one pipe. With two, a command's last error output could be read after the marker that ends its output.
+    // Merge stderr into stdout. With separate pipes, error output could arrive after the marker that signals the end of
+    // a command.
     this.#shell.stdin?.write('exec 2>&1\n');
     this.#shell.stdout?.setEncoding('utf8').on('data', (text: string) => (this.#said += text));
   }
@@ -151,7 +152,7 @@ export class Session {
     return Number(/^etcd_debugging_mvcc_watcher_total (\d+)/m.exec(body)?.[1]);
   }
 
-  /** Ends everything that was started here. */
+  /** Stops the shell and its background jobs, and removes the session's directory. */
   async close(): Promise<void> {
     const over = new Promise((resolve) => this.#shell.on('close', resolve));
     this.#shell.stdin?.end('kill $(jobs -p) 2>/dev/null; wait\n');

@@ -1,8 +1,14 @@
-/** Per-page settings: local substitutes for what a page names, and the commands that other tests cover. */
+/**
+ * Settings for testing each documentation page: local replacements for its addresses and paths, and the commands to
+ * skip because other tests cover them.
+ */
 export interface PageSettings {
   /** Maps text on the page to its replacement in the test. */
   readonly substitutions?: Readonly<Record<string, string>>;
-  /** Maps the start of each skipped command to the file that tests it, and to the text in that file that does so. */
+  /**
+   * The commands to skip, keyed by their first words. `file` tests the command instead, and must contain the text
+   * `words`.
+   */
   readonly testedElsewhere?: Readonly<Record<string, readonly [file: string, words: string]>>;
   /** Set-up commands to run before the page's examples. */
   readonly before?: readonly string[];
@@ -48,7 +54,7 @@ export const settings: Readonly<Record<string, PageSettings>> = {
     },
   },
   'docs/guides/service-discovery.md': {
-    // test/system/processes/service-discovery.test.ts reloads a real nginx.
+    // The nginx reload is stubbed out here. test/system/processes/service-discovery.test.ts tests it with a real nginx.
     substitutions: {
       '10.0.0.5': '127.0.0.1',
       '10.0.0.6': '127.0.0.1',

@@ -18,7 +18,10 @@ const top = join(import.meta.dirname, '../../..');
 const program = process.env['TSETCD_PROGRAM'] ?? join(top, 'bin/tsetcd');
 const { values } = parseArgs({ options: { only: { type: 'string' }, verbose: { type: 'boolean', default: false } } });
 
-/** Cases that use only flags. Ports and a data directory are added unless the case is `bare`. */
+/**
+ * Test cases that use only flags. Flags for the ports and the data directory are added unless a case sets them or names
+ * a configuration file.
+ */
 const flagCases = [
   [],
   ['--nosuch'],
@@ -483,7 +486,7 @@ const warnings = (text) =>
     ),
   ].sort();
 
-/** The last log line's level, message and error, or the first plain line. */
+/** Extracts the level, message and error of the last JSON log line that is not `info`, and the first non-JSON line. */
 function lastWords(text) {
   const lines = parsedLines(text);
   const plain = text.split('\n').filter((l) => l !== '' && !l.startsWith('{'));
@@ -516,9 +519,9 @@ const acceptedDifferences = [
   // etcd ignores these settings silently.
   [/^file, flag and variable$/, /"serves":true,"warnings":\["flags and variables are ignored[^"]*"\]/],
   [/^file .*(nosuch|experimental-)/, /"serves":true,"warnings":\["unrecognized key in the configuration file"\]/],
-  // etcd warns about a variable that it reads.
+  // etcd warns about this variable even though it uses it. tsetcd does not warn.
   [/ETCD_UNSUPPORTED_ARCH/, /"serves":true,"warnings":\[\]/],
-  // Both refuse to start, with different wording.
+  // Both servers refuse to start with these settings, but their error messages differ.
   [/^--auth-token jwt,sign-method=RS256$/, /"code":1,.*auth: invalid auth options/],
   [/^file "(a: b: c|\\tname: x|name: \\"x|&a name: \*b)"$/, /"code":1,.*error converting YAML to JSON/],
   [/^file "(quota-backend-bytes: x|listen-metrics-urls: \[)/, /"code":1,.*cannot unmarshal/],

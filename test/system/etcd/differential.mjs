@@ -29,7 +29,7 @@ const { values } = parseArgs({
     only: { type: 'string' },
   },
 });
-/** The number of tsetcd members in each kind of run that restarts them. */
+/** The number of tsetcd members in the two modes that restart members, `lives` and `cluster`. */
 const members = { lives: 1, cluster: 3 };
 const kinds = {
   data: dataRun,

@@ -1,4 +1,5 @@
-// A short differential run: the same random calls to a real etcd and to tsetcd, also while its members are killed. Longer: TSETCD_FULL=1 TSETCD_SEED=5.
+// Sends the same random calls to etcd and tsetcd and compares the responses, also while tsetcd members are killed.
+// For a longer run, set TSETCD_FULL=1 TSETCD_SEED=5.
 // @module-tag long
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -7,7 +8,7 @@ import { referenceProgram, run, repoRoot } from '../../support/member.ts';
 const script = join(repoRoot, 'test/system/etcd/differential.mjs');
 const calls = process.env['TSETCD_FULL'] === '1' ? '20000' : undefined;
 const seed = process.env['TSETCD_SEED'] ?? '7';
-/** With restarts, a busy machine makes about ten calls a second. */
+/** Allow 100 ms per call, which is about what a busy machine needs when members are being restarted. */
 const timeoutMs = 150_000 + 100 * Number(calls ?? 0);
 
 describe.skipIf(referenceProgram('etcd') === undefined)('tsetcd compared with etcd', () => {

@@ -22,7 +22,10 @@ const peerUrl = (m: MemberProcess): string => `http://127.0.0.1:${m.options.peer
 const initialCluster = (members: readonly MemberProcess[]): string =>
   members.map((m) => `${m.options.name}=${peerUrl(m)}`).join();
 
-/** Starts three members, writes `old`, saves a snapshot, and writes `later`. Each machine has the tools of its kind. */
+/**
+ * Starts three members, puts the key `old`, saves a snapshot, and puts the key `later`. Each member is administered
+ * with the tools of its own implementation.
+ */
 async function startCluster(kinds: readonly ServerKind[]) {
   const temp = scratch();
   const link = (name: string): string => join(temp.dir, name);
@@ -67,7 +70,10 @@ async function startCluster(kinds: readonly ServerKind[]) {
     const urls = [`--initial-advertise-peer-urls=${peerUrl(m)}`, `--initial-cluster=${initialCluster(all)}`];
     await tool(m, 'etcdutl', 'snapshot', 'restore', snapshot, ...own, ...urls);
   };
-  /** A change is refused until the members have been connected for five seconds. */
+  /**
+   * Runs `etcdctl member …` with retries, because membership changes are refused until the members have been connected
+   * for five seconds.
+   */
   const changeMembers = (...args: string[]) =>
     until('the change to be accepted', async () => {
       const { code, stderr } = await tryTool(a, 'etcdctl', `--endpoints=${a.endpoint}`, 'member', ...args);
@@ -101,7 +107,7 @@ for (const kinds of [
     async () => {
       const { a, b, c, all, etcdctl, keys, start, restore, changeMembers, add } = await startCluster(kinds);
 
-      // Disaster recovery with a new token, one machine after another.
+      // Follow the disaster recovery procedure: restore the members one by one, with a new cluster token.
       for (const m of all) {
         await restore(m, '--initial-cluster-token=recovered');
         start(m);
@@ -109,13 +115,14 @@ for (const kinds of [
       for (const m of all) await m.ready();
       expect(await Promise.all(all.map(keys))).toEqual([['old'], ['old'], ['old']]);
 
-      // A member is replaced.
+      // Replace the third member.
       const [id = ''] = /^\w+(?=, started, m2,)/m.exec(await etcdctl(a, 'member', 'list')) ?? [];
       await c.stop();
       await a.ready();
       await changeMembers('remove', id);
       await add(c, [a, b]);
-      // --force-new-cluster keeps only entries recorded as committed. Repeat the put, since later writes record that.
+      // Put three times. --force-new-cluster keeps only entries that the WAL marks as committed, and a put's commit
+      // index is saved only with later writes.
       for (const key of ['new', 'new', 'new']) await etcdctl(a, 'put', key, 'value');
       expect(await keys(c)).toEqual(['new', 'old']);
 
@@ -159,7 +166,7 @@ it('a start refused by fencing succeeds once the cause is fixed, or with --unsaf
   await a.ready();
   expect(await keys(a)).toEqual(['new', 'old']);
 
-  // The flag overrides a refusal whose cause remains.
+  // ETCD_UNSAFE_SKIP_FENCING allows --force-new-cluster even though member `b` is still running.
   await add(b, [a]);
   await kill(a);
   start(a, forced);

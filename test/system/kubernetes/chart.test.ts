@@ -37,7 +37,10 @@ class Release {
     return this.waitFor(replicas);
   }
 
-  /** Waits for that many ready pods of the current revision and voting members, and no others. */
+  /**
+   * Waits until there are exactly `replicas` pods, all ready and up to date, and the cluster has exactly these pods as
+   * voting members.
+   */
   waitFor(replicas: number): Promise<Member[]> {
     const names = Array.from({ length: replicas }, (_, i) => this.podName(i));
     return eventually(

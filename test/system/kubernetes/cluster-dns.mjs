@@ -1,5 +1,5 @@
-// Cluster DNS for a test's network namespace. As CoreDNS does, it caches each answer for 30 s, including "no such name".
-// `node cluster-dns.mjs FILE` serves the addresses in a JSON object.
+// A DNS server for a test's network namespace. Like CoreDNS, it caches each answer for 30 s, including "no such name".
+// Usage: `node cluster-dns.mjs FILE`, where FILE is a JSON object that maps names to addresses.
 import { createSocket } from 'node:dgram';
 import { readFileSync } from 'node:fs';
 
@@ -38,7 +38,9 @@ function parseQuestion(query) {
   return { name: labels.join('.').toLowerCase(), type: query.readUInt16BE(offset + 1), end: offset + 5 };
 }
 
-/** A pointer to the question's name, type A, class IN, TTL 0, and four bytes of data. */
+/**
+ * Encodes a DNS answer record: a pointer to the question's name, type A, class IN, TTL 0, and the four-byte address.
+ */
 function encodeRecord(address) {
   return Buffer.concat([Buffer.from('c00c00010001000000000004', 'hex'), Buffer.from(address.split('.').map(Number))]);
 }

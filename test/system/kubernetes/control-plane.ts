@@ -13,7 +13,10 @@ import { passesProbe, type Pod, resolveContainer } from './pod.ts';
 
 const pki = '/etc/kubernetes/pki';
 
-/** The etcd to run: the image tag, from which kubeadm derives the flags, and optionally a replacement executable. */
+/**
+ * Selects the etcd to run. kubeadm derives the flags from the image `tag`. `program` optionally replaces the image's
+ * executable.
+ */
 export interface EtcdRelease {
   readonly tag: string;
   readonly program?: string;
@@ -62,7 +65,10 @@ export class ControlPlaneNode {
     return parse(readFileSync(join(this.root, `etc/kubernetes/manifests/${name}.yaml`), 'utf8')) as Pod;
   }
 
-  /** Lets kubeadm write the static pod, and runs it. For a single node, only the image differs from the default. */
+  /**
+   * Generates etcd's static pod manifest with kubeadm, and runs the pod. For a single node, only the image differs from
+   * kubeadm's defaults.
+   */
   async startEtcd({ tag, program }: EtcdRelease, nodes: readonly ControlPlaneNode[]): Promise<void> {
     const value = nodes.map(({ name, host }) => `${name}=https://${host.address}:2380`).join(',');
     const extraArgs = nodes.length === 1 ? [] : [{ name: 'initial-cluster', value }];
@@ -96,7 +102,7 @@ export class ControlPlaneNode {
     }
   }
 
-  /** Runs a command of the image with the static pod's volumes. */
+  /** Runs a command in the etcd image, with the volumes of etcd's static pod. */
   exec(...words: string[]): Promise<string> {
     return execIn(this.host, this.#etcdOptions!, ...words);
   }
@@ -109,7 +115,7 @@ export class ControlPlaneNode {
 
 export class ControlPlane {
   readonly nodes: readonly ControlPlaneNode[];
-  /** Runs the API server, the controller manager and the scheduler. */
+  /** The node that runs the API server, the controller manager and the scheduler. */
   readonly first: ControlPlaneNode;
   #components: Process[] = [];
 
@@ -179,7 +185,7 @@ export class ControlPlane {
     ];
   }
 
-  /** @throws unless the API server accepts the request */
+  /** Sends a request to the API server. Returns the response body, or throws if the request fails. */
   request(method: 'GET' | 'POST' | 'PATCH' | 'DELETE', path: string, body?: object): Promise<string> {
     const [url, flags] = this.#curlArgs(path);
     const type = method === 'PATCH' ? 'application/merge-patch+json' : 'application/json';
@@ -195,7 +201,7 @@ export class ControlPlane {
     return (await this.get<{ items: T[] }>(path)).items;
   }
 
-  /** The output has one line of JSON per event. */
+  /** Starts a curl process that watches an API path, and prints one line of JSON per event. */
   watch(path: string): Process {
     const [url, flags] = this.#curlArgs(path);
     return this.first.host.start(['curl', '--silent', '--no-buffer', ...flags, url]);

@@ -57,7 +57,7 @@ export class Kubelet {
     });
   }
 
-  /** Like `kubectl exec`. */
+  /** Runs a command in the named pod, like `kubectl exec`. */
   exec(name: string, ...words: string[]): Promise<string> {
     const { host, options } = this.pods.get(name)!;
     return execIn(host, options!, ...words);
@@ -77,7 +77,7 @@ export class Kubelet {
       running.isDeleted = true;
       running.isReady = false;
       void running.process?.stop();
-      // The next pod of this name starts when this one has released its volume.
+      // Keep the entry until the pod has exited, so that its replacement cannot start while the volume is still in use.
       void running.finished?.then(() => this.pods.delete(name));
     }
     const added: RunningPod[] = [];
@@ -118,7 +118,7 @@ export class Kubelet {
     await this.#plane
       .request('PATCH', `${namespace}/pods/${pod.metadata.name}/status`, {
         metadata: { uid: pod.metadata.uid },
-        // `minReadySeconds` counts from this time.
+        // Kubernetes counts `minReadySeconds` from `lastTransitionTime`.
         status: { phase, conditions: [{ ...ready, lastTransitionTime: new Date().toISOString() }] },
       })
       .then(
@@ -153,7 +153,7 @@ export class Kubelet {
       (await this.#plane.get<{ data: Record<string, string> }>(`${namespace}/configmaps/${name}`)).data[key];
     const isWanted = (): boolean => !running.isDeleted && !this.#isStopped;
     const succeeds = async (container: ContainerSpec): Promise<boolean> => {
-      // This fails while the release is being uninstalled.
+      // `resolveContainer` can fail while the Helm release is being uninstalled, so only log the error.
       const options = await resolveContainer(running.pod, container, { volumes, readConfigMap }).catch(
         (error) => void (running.log += error),
       );

@@ -31,14 +31,14 @@ async function waitForStorageVersion({ first }: ControlPlane, version: string): 
 async function expectEqualHashes({ first }: ControlPlane): Promise<void> {
   const { header } = JSON.parse(await first.etcdctl('get', 'none', '-w', 'json')) as { header: { revision: number } };
   const flags = ['--cluster', `--rev=${header.revision}`, '-w', 'json'];
-  // A member may not have applied that revision yet.
+  // Retry, because a member may not have applied the requested revision yet.
   const output = await eventually('the hashes', () => first.etcdctl('endpoint', 'hashkv', ...flags));
   const hashes = (JSON.parse(output) as { HashKV: { hash: number } }[]).map(({ HashKV }) => HashKV.hash);
   expect(hashes).toEqual([hashes[0], hashes[0], hashes[0]]);
 }
 
 describe.skipIf(!isLongForm)('a control plane of three members', { timeout: 900_000 }, () => {
-  // Like etcd, a cluster changes its version by one minor release at a time.
+  // Each case lists the intermediate versions, because a cluster can move only one minor version at a time.
   it.each([
     ['3.6', ['3.7', '3.6']],
     ['3.5', ['3.6', '3.7', '3.6', '3.5']],
@@ -49,7 +49,7 @@ describe.skipIf(!isLongForm)('a control plane of three members', { timeout: 900_
     let [current, replicas] = [from, 0];
     for (const version of steps) {
       if (version < current) {
-        // Refused until the leader has noticed that an earlier downgrade is complete.
+        // Retry, because the request is refused until the leader has noticed that the previous downgrade is complete.
         await eventually('the downgrade', () => plane.first.etcdctl('downgrade', 'enable', version));
         await waitForClusterVersion(plane, version);
         await waitForStorageVersion(plane, version);

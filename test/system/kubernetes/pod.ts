@@ -1,4 +1,7 @@
-/** The part of a pod's specification that the tests act on, and how a kubelet turns it into containers. */
+/**
+ * Defines the subset of a pod specification that the tests use, and converts it to container options as a kubelet
+ * would.
+ */
 import type { ContainerOptions, Image } from '../containers/container.ts';
 import type { Host } from '../containers/network.ts';
 
@@ -58,7 +61,7 @@ export interface Pod {
 }
 
 export interface PodResources {
-  /** Volume name → directory on this machine. */
+  /** Maps each volume name to its directory on the host. */
   readonly volumes: ReadonlyMap<string, string>;
   readonly readConfigMap?: (name: string, key: string) => Promise<string | undefined>;
 }
@@ -69,7 +72,7 @@ export async function resolveContainer(
   resources: PodResources,
 ): Promise<ContainerOptions> {
   const env: Record<string, string> = {};
-  // `$(NAME)` stays as it is unless the variable is defined; `$$` is an escaped `$`.
+  // Expand variables as Kubernetes does: an undefined `$(NAME)` is left unchanged, and `$$` is an escaped `$`.
   const expand = (text: string): string =>
     text.replace(/\$\$|\$\(([^)]*)\)/g, (all, name?: string) => (name === undefined ? '$' : (env[name] ?? all)));
   for (const { name, value = '', valueFrom } of container.env ?? []) {

@@ -17,7 +17,7 @@ export interface Manifest {
   readonly spec: { readonly replicas: number; readonly template: Pod };
 }
 
-/** `helm template` for a release named `etcd`. */
+/** Runs `helm template` for a release named `etcd`, and returns the parsed manifests. */
 export async function renderChart(values: object, chart = currentChart): Promise<Manifest[]> {
   const args = ['template', 'etcd', chart, '--namespace=default', '--set=image.repository=tsetcd', '--values=-'];
   const helm = promisify(execFile)(join(containersCache, 'kubernetes/bin/helm'), args);

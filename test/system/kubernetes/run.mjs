@@ -36,7 +36,7 @@ const dir = values.dir ?? mkdtempSync(join(tmpdir(), 'tsetcd-kubernetes-'));
 mkdirSync(dir, { recursive: true });
 const go = (...args) => execFileSync('go', args, { cwd: dir, stdio: ['ignore', 'pipe', 'inherit'], encoding: 'utf8' });
 
-/** Files of the module cache are read-only, and so are their copies. */
+/** Recursively makes files writable. Files copied from Go's module cache are read-only. */
 function makeWritable(path) {
   const folder = statSync(path).isDirectory();
   chmodSync(path, folder ? 0o755 : 0o644);

@@ -1,5 +1,6 @@
-// The chart's pods and hooks as real processes, from `helm template`, behind a DNS cache of 30 s. Each scenario has its own
-// network, mount and PID namespaces. They spend most of their time waiting for that cache, so they run concurrently.
+// Runs the pods and hooks that `helm template` renders as real processes, behind a DNS server with a 30 s cache. Each
+// scenario has its own network, mount and PID namespaces. Scenarios run concurrently, because they mostly wait for DNS
+// entries to expire.
 import { execFile } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,7 +12,7 @@ import { repoRoot } from './render.ts';
 const timeout = isLongForm ? 1_200_000 : 400_000;
 const root = scratch().dir;
 
-/** Resolves with `passed`, or with the scenario's output. */
+/** Runs a scenario in a child process. Resolves with 'passed' on success, and with the process's output on failure. */
 function runScenario(name: string): Promise<string> {
   const cwd = join(root, name);
   mkdirSync(cwd);

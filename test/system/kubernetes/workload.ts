@@ -9,7 +9,7 @@ import type { Metadata, Pod } from './pod.ts';
 export const namespace = '/api/v1/namespaces/default';
 const deployments = '/apis/apps/v1/namespaces/default/deployments';
 
-/** A node without a kubelet, and a deployment without replicas. */
+/** Creates a Node object (with no kubelet behind it) and a Deployment with zero replicas. */
 export async function createDeployment(plane: ControlPlane): Promise<void> {
   await plane.request('POST', '/api/v1/nodes', {
     metadata: { name: 'worker' },
@@ -76,7 +76,10 @@ export class Writer {
     }
   }
 
-  /** The API server may end a watch when etcd loses its leader; clients then resume it. */
+  /**
+   * Watches the ConfigMaps, and resumes whenever the watch ends. The API server may end a watch when etcd loses its
+   * leader.
+   */
   async #follow(from: string): Promise<void> {
     while (this.#state !== 'stopped') {
       this.#watch = this.#plane.watch(
@@ -101,7 +104,9 @@ export class Writer {
     await eventually('more writes', () => this.acknowledged.length >= wanted);
   }
 
-  /** Stops. Every acknowledged write must be stored, and the watch must have seen the writes once and in order. */
+  /**
+   * Stops writing. Checks that every acknowledged write is stored, and that the watch saw each write once and in order.
+   */
   async verify(): Promise<void> {
     this.#state = 'watching';
     await this.#done;

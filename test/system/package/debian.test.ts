@@ -1,4 +1,5 @@
-// The Debian package's postinst, in a scratch root with recording stand-ins for the system's commands.
+// Tests the Debian package's postinst script in a temporary root directory, with stubs that record calls to system
+// commands.
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

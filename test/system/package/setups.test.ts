@@ -18,7 +18,7 @@ const isFull = process.env['TSETCD_FULL'] === '1';
 const checkout = join(realpathSync(program), '../..');
 const { dir } = scratch();
 const tarball = join(dir, 'tsetcd.tgz');
-// The variables that npm and vitest set would point child processes at this project.
+// Drop the environment variables that npm and vitest set, since they would point child processes at this repository.
 const inherited = Object.entries(process.env).filter(
   ([name]) =>
     !/^(npm_(package|lifecycle|execpath|config_(local_prefix|user_agent))|VITEST|NODE_(ENV|PATH|OPTIONS))/.test(name),
@@ -53,7 +53,10 @@ function writeProject(project: string, files: Readonly<Record<string, string>> =
   }
 }
 
-/** Packs a copy without lifecycle scripts, which would rebuild the checkout under other tests. */
+/**
+ * Packs a copy of the package without its npm lifecycle scripts, which would rebuild the checkout while other tests are
+ * using it.
+ */
 async function pack(): Promise<void> {
   const copy = join(dir, 'package');
   const read = (file: string) => JSON.parse(readFileSync(join(checkout, file), 'utf8'));
@@ -75,7 +78,7 @@ async function publishSources(): Promise<() => void> {
   const git = `git --git-dir='${base}/tsetcd.git' --work-tree=. -c user.name=test -c user.email=test@example.com`;
   await run(`git init -q --bare '${base}/tsetcd.git'; ${git} add -A; ${git} commit -qm sources`, checkout);
   env.COMMIT = (await run(`${git} rev-parse HEAD`, checkout)).trim();
-  // Yarn Berry accepts no git+file URL.
+  // Serve the repository over git://, because Yarn Berry does not accept git+file URLs.
   const server = createServer((socket) => {
     const daemon = spawn('git', ['daemon', '--inetd', '--export-all', '--log-destination=none', `--base-path=${base}`]);
     pipeline(socket, daemon.stdin, () => undefined);

@@ -13,7 +13,7 @@ export interface Setup {
   readonly files: Readonly<Record<string, string>>;
   /** Shell commands, which must succeed and print "fine". */
   readonly script: string;
-  /** Also runs without TSETCD_FULL. */
+  /** If true, this setup runs by default. The other setups run only with TSETCD_FULL=1. */
   readonly isQuick?: boolean;
 }
 
@@ -155,7 +155,8 @@ export const setups: Readonly<Record<string, Setup>> = {
     isQuick: true,
   },
   webpack: {
-    // The minifier of 5.114.5 drops an assignment from TypeScript's output for `a?.b()`, which grpc-js contains.
+    // Exclude webpack 5.114.5. Its minifier drops an assignment from TypeScript's output for `a?.b()`, which grpc-js
+    // contains.
     packages: "'webpack@>=5 <5.114.5 || ^5.114.6' webpack-cli",
     files: main,
     script: 'webpack --mode=production --target=node --entry=./main.mjs --output-path=out; node out/main.js',

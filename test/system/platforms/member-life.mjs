@@ -88,13 +88,15 @@ class Member {
     assert.doesNotMatch(this.process.output, /"level":"fatal"|check file permission|EPERM|ENOTEMPTY/);
   }
 
-  /** Runs a command of the control tool against this member. */
+  /** Runs a tsetcd client command against this member. */
   run(args, options) {
     return run([`--endpoints=${this.url}`, '--command-timeout=120s', '--dial-timeout=120s', ...args], options);
   }
 }
 
-/** Starts a member from what `restore` writes into its directory. */
+/**
+ * Runs the command in `restore` to create a data directory, and checks that a member serves reads and writes from it.
+ */
 async function checkRestored(name, restore) {
   const member = await Member.create(name);
   await run([...restore, ...member.identity, `--initial-cluster=${name}=${member.peerUrl}`]);
@@ -207,5 +209,5 @@ try {
   await Promise.all([...running].map(({ exited }) => exited));
   rmSync(dir, { recursive: true, force: true, maxRetries: 10 });
 }
-// Clients of a failed step may still be open.
+// Exit explicitly, because clients left open by a failed step would keep the process alive.
 process.exit();

@@ -41,7 +41,7 @@ describe.each(kinds)('clusterHealth with three %s members', { timeout: 120_000 }
       c.net?.cut('m2', other);
       c.net?.cut(other, 'm2');
     }
-    // If m2 led, the others have no leader for a moment.
+    // Retry: if m2 was the leader, m0 and m1 need a moment to elect a new one.
     await until(
       'm2 alone to miss a leader',
       async () => (await seen([endpoint])).members.join() === 'm0 serves,m1 serves,m2 cut-off',

@@ -55,7 +55,8 @@ it('graceful shutdown is prompt for a member that never had a quorum', async () 
   const from = Date.now();
   expect((await member.stop()).signal).toBe('SIGTERM');
   expect(member.log).toContain('closed etcd server');
-  // The shutdown must not use the 5 s that it would wait for a start-up that can finish without peers.
+  // A shutdown waits up to 5 s for start-up to finish, but must skip that wait when start-up is blocked on missing
+  // peers.
   expect(Date.now() - from).toBeLessThan(4_900);
 });
 

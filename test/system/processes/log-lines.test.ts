@@ -191,7 +191,7 @@ it("a three-member cluster logs etcd's messages with the same levels and fields"
   const all = (): string => cluster.members.map((m) => m.log).join('\n');
   await until('the leader to miss it', () => all().includes('"failed to get version"'), 60_000);
   await third.start();
-  // Refused until the members have been connected for some seconds.
+  // Retry, because the removal is refused until the members have been connected for a few seconds.
   await until(
     'the member to be removed',
     () =>

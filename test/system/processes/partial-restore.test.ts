@@ -121,13 +121,13 @@ describe.each<ServerKind>(['tsetcd', 'etcd'])('a partially restored cluster whos
     expect(last.log).toContain('"reason":"memberLacksBackup"');
     for (const m of cluster.members.slice(0, 2)) await m.ready();
     expect(await valueOn(a, 'old')).toBe('value');
-    // It must also refuse while the restored members are down, since empty members could elect a leader among
-    // themselves.
+    // The empty member must also refuse to start while the restored members are down, since empty members could elect a
+    // leader among themselves.
     for (const m of cluster.members.slice(0, 2)) await m.stop();
     last.spawn();
     expect(await last.exit).toEqual({ code: 20, signal: null });
     expect(last.log).toContain('this one lacks data from it');
-    // The error must not suggest the override, which would let empty members serve without the restored data.
+    // The error must not suggest --unsafe-skip-fencing, which would let empty members serve without the restored data.
     expect(last.log).not.toContain('--unsafe-skip-fencing');
   }, 300_000);
 

@@ -99,7 +99,8 @@ it('the vote of an etcd member that lost its data is ignored, so acknowledged wr
 it('--force-new-cluster is not blocked by an empty peer that keeps restarting', async () => {
   cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'] });
   const [survivor, emptied, gone] = [cluster.member(0), cluster.member(1), cluster.member(2)];
-  // --force-new-cluster keeps only entries recorded as committed. Write several times, since later writes record that.
+  // Write several keys. --force-new-cluster keeps only entries that the WAL marks as committed, and a put's commit
+  // index is saved only with later writes.
   for (const key of ['old', 'later', 'last']) await cluster.client(survivor).put(key, 'value');
   for (const m of cluster.members) await m.stop('SIGKILL');
   rmSync(emptied.options.dataDir, { recursive: true });

@@ -13,7 +13,10 @@ import { sleep } from '../../support/wait.mjs';
 
 const seconds = process.env['TSETCD_FULL'] === '1' ? 1800 : 20;
 const firstSeed = Number(process.env['TSETCD_SEED'] ?? 1);
-/** Clocks may differ by five seconds, and times are rounded to seconds. */
+/**
+ * The tolerated error in a revision's timestamp. Clocks may differ by five seconds, and timestamps are rounded to
+ * seconds.
+ */
 const errorMs = 6500;
 const roundMs = 60_000;
 
@@ -64,7 +67,7 @@ class Trial {
         const { header } = await this.#cluster.client(member).put(`k${pick(50)}`, 'value');
         this.#writes.push({ revision: Number(header?.revision), sentMs, ackedMs: Date.now() });
       } catch {
-        // A failed put may still have been applied.
+        // Do not record a failed put, since it may or may not have been applied.
       }
       await sleep(pick(4) === 0 ? pick(1500) : pick(20));
     }

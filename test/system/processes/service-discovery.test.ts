@@ -1,4 +1,5 @@
-// nginx, Traefik and CoreDNS follow two registered Python servers, while requests go through nginx without a pause.
+// Tests that nginx, Traefik and CoreDNS track the registrations of two Python servers, under continuous requests
+// through nginx.
 import { spawnSync } from 'node:child_process';
 import { Resolver } from 'node:dns/promises';
 import { existsSync } from 'node:fs';
@@ -20,7 +21,7 @@ async function installReaders(): Promise<void> {
   expect(await run('micromamba', args)).toMatchObject({ code: 0 });
 }
 
-/** nginx tries no second server, so a request to one that has stopped counts as a failure. */
+/** This configuration disables nginx's failover, so any request routed to a stopped server fails visibly. */
 const nginxConfig = (port: number): string => `daemon off;
 pid nginx.pid;
 events {}

@@ -33,7 +33,8 @@ it.runIf(process.platform === 'linux')(
         await until('the member', () => log.includes('ready to serve'));
         expect(await client.getText('big69')).toHaveLength(1_000_000);
         const peak = Number(/^VmPeak:\s+(\d+)/m.exec(readFileSync(`/proc/${child.pid}/status`, 'utf8'))?.[1]);
-        // Bun reserves more for its heaps where the limit allows it.
+        // The executable compiled with Bun gets a higher bound, because Bun reserves more address space when `ulimit
+        // -v` allows it.
         expect(peak).toBeLessThan((isCompiled() ? 8 : 6) * gibibyteInKiB);
       } finally {
         child.kill('SIGKILL');

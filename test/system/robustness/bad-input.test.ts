@@ -251,7 +251,7 @@ describe('a malformed gRPC request', () => {
       '/etcdserverpb.Watch/Watch',
     ]) {
       const answer = await post(sessions[0]!, path, body);
-      // A watch stream without a message waits for one, even when the client has half closed it.
+      // A Watch stream gets no response until it receives a complete message, even if the client has half-closed it.
       const silent = path.endsWith('Watch') && body.length < 5;
       expect(answer.http, path).toBe(silent ? 0 : 200);
       expect(answer.code, path).not.toBe('0');
@@ -287,7 +287,7 @@ describe('a malformed gRPC request', () => {
       // Use a separate connection, because the server may close it when many calls are cancelled.
       const session = connectHttp2(ours.url);
       session.on('error', () => undefined);
-      // Locks and campaigns may wait for ever: the time limit of `post` cancels them.
+      // Lock and Campaign calls may block forever, but the timeout in `post` cancels them.
       await Promise.all(bodies.map(({ path, body }) => post(session, path, body).catch(() => undefined)));
       session.destroy();
     }

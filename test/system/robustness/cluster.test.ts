@@ -98,7 +98,7 @@ describe(`a three-member cluster (${kills} kills, seed ${seed})`, () => {
           }
         }
       };
-      /** A linearizable read is never older than what was acknowledged before it began. */
+      /** Keeps checking that a linearizable read sees every write that was acknowledged before the read began. */
       const read = async (): Promise<void> => {
         while (!over) {
           const floor = history.highest;
@@ -180,7 +180,7 @@ describe(`a three-member cluster (${kills} kills, seed ${seed})`, () => {
     leader.child = undefined;
     await cluster.leader();
     await client.put('removed', 'x');
-    // A removed member that comes back is told so, and stops.
+    // If the removed member is restarted, it logs that it was removed and exits.
     const before = leader.log.length;
     leader.spawn();
     const again = await leader.exit;

@@ -1,4 +1,4 @@
-// Random failures and operator mistakes: see drill/drill.ts.
+// Runs drills: randomized tests that combine cluster failures with operator commands and mistakes (see drill/drill.ts).
 // @module-tag slow
 // @module-tag long
 import { readFileSync } from 'node:fs';

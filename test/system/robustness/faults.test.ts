@@ -91,7 +91,7 @@ describe('a disk error (F-1)', () => {
       for (let i = 0; i < 20; i++) await first.put(`big${i}`, Buffer.alloc(100_000, 'x'));
       first.close();
       await member.stop();
-      // Every write beyond 3,000 KiB of a file now fails with EFBIG.
+      // Restart the member with a file size limit, so that writes beyond 3,000 KiB fail with EFBIG.
       const o = member.options;
       const flags = [
         '--data-dir',
@@ -193,7 +193,8 @@ describe('the data directory (D-14, F-12)', () => {
     cpSync(member.options.dataDir, dir, { recursive: true });
     const clock = new RealClock();
     const disk: Disk = new RealDisk();
-    // The shutdown exported the store in etcd's format. Discard that export, since the store is about to change.
+    // On shutdown, the member saved a copy of its store in etcd's file format. Discard that copy, since the test is
+    // about to modify the store.
     expect(reconcileDatabaseFile(disk, `${dir}/member/snap`)).toBe('store');
     const backend = openBackend({
       ...defaultBackendOptions,
@@ -298,7 +299,7 @@ describe('a stalled thread pool', () => {
   it('does not block puts', async () => {
     const member = await startMember({ dataDir: join(temp.dir, 'pool') });
     await member.client.put('k', 'warm');
-    // Four jobs that hold all of libuv's threads for some seconds.
+    // Occupy every thread of libuv's pool with a PBKDF2 job, calibrated to take about three seconds.
     const size = Number(process.env['UV_THREADPOOL_SIZE'] ?? 4);
     const iterations = await new Promise<number>((resolve) => {
       const start = performance.now();

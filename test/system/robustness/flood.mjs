@@ -58,7 +58,10 @@ const streams = (n, make) => {
 };
 const constant = (b) => () => () => b;
 
-/** For each flood class, creates one connection's generator of frame batches. The first batch follows the preface. */
+/**
+ * The kinds of flood. Each entry is called once per connection, and returns a function that builds the next batch of
+ * frames to send after the HTTP/2 preface.
+ */
 const classes = {
   'rapid-reset': () =>
     streams(100, (id) =>
@@ -90,7 +93,7 @@ const classes = {
   },
   priority: constant(batch(200, (i) => frame(2, 0, 1 + 2 * i, Buffer.alloc(5)))),
   'window-update': constant(batch(200, () => frame(8, 0, 0, u32(1)))),
-  // Announces a 4 MiB message, and then sends one byte per frame.
+  // Announces a 1.5 MB message, and then sends one byte per frame.
   fragments: () => {
     let first = true;
     return () => {
@@ -185,7 +188,6 @@ function open() {
     alive = false;
     done.closed++;
     socket.destroy();
-    // Reconnect after a short delay.
     setTimeout(open, 100);
   };
   socket.on('error', over);

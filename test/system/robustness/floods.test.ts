@@ -121,7 +121,8 @@ describe(`a member under an HTTP/2 flood for ${seconds} s`, () => {
       await sleep(full ? 1_000 : 0);
       const after = full ? await probe(2_000) : undefined;
       expect(member.child?.exitCode).toBe(null);
-      // Requests can time out on a busy machine, so only the full run, which needs an idle one, forbids failures.
+      // Requests can time out on a busy machine, so failures are forbidden only with TSETCD_FULL=1, which assumes an
+      // idle machine.
       if (full) expect(during.failures).toEqual([]);
       expect(during.ms.length, during.failures[0]).toBeGreaterThan(0);
       expect(sent.bytes).toBeGreaterThan(0);

@@ -1,18 +1,18 @@
 /**
- * Records a member's writes by revision and replays them on an in-memory member. Both must have the same hash, whatever
- * faults the first one had.
+ * Records the writes to a member under test, and replays them on a fault-free in-memory member. The two members must
+ * end up with the same hash.
  */
 import { expect } from 'vitest';
 import { type Client, Code, EtcdError, op, rpc, type KeyValue } from '../../../src/client/index.ts';
 import { startMember, type EmbeddedMember } from '../../../src/server/embed.ts';
 import { until } from '../../support/wait.mjs';
 
-/** Whether a failed write may yet have happened. */
+/** Returns whether a write that failed with this error may still have been applied. */
 export function isAmbiguous(error: unknown): boolean {
   return error instanceof EtcdError && (error.code === Code.Unavailable || error.code === Code.DeadlineExceeded);
 }
 
-/** One change of one key; `value` undefined deletes. */
+/** A put of one key, or a delete if `value` is undefined. */
 export interface Change {
   readonly key: string;
   readonly value: string | undefined;
@@ -73,7 +73,7 @@ export class History {
       const there = seen.get(rev);
       expect(there, `revision ${rev} has events`).toBeDefined();
       const acked = this.changes.get(rev);
-      // A delete of a key that is not there leaves no event.
+      // Compare only the puts, because deleting an absent key produces no event.
       if (acked !== undefined)
         expect(acked.filter((c) => c.value !== undefined)).toEqual(there?.filter((c) => c.value !== undefined));
       this.changes.set(rev, there as Change[]);

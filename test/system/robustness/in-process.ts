@@ -71,7 +71,7 @@ export async function startOn(
   };
 }
 
-/** Files below a directory by relative path. */
+/** Reads all files under `dir` into a map keyed by relative path. */
 export function readTree(dir: string): Map<string, Uint8Array> {
   const files = new Map<string, Uint8Array>();
   for (const name of readdirSync(dir, { recursive: true, encoding: 'utf8' }).sort()) {

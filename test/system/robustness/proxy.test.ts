@@ -1,5 +1,5 @@
-// The gRPC proxy under load: it is killed and comes back, members are killed behind it, and no watcher misses an event or sees one twice.
-//
+// Kills and restarts the gRPC proxy and the members behind it under load. No watcher may miss an event or see one
+// twice.
 // @module-tag long
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { connect, type Client, utf8Text } from '../../../src/client/index.ts';

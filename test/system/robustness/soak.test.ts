@@ -1,5 +1,6 @@
-// Mixed load with compaction, scrapes and watches: private memory, size on disk and open handles level off.
-// Ten minutes: TSETCD_FULL=1 npm test test/system/robustness/soak. TSETCD_SOAK_SECONDS sets another duration.
+// Tests that a member's memory, disk use and open handles level off under mixed requests, compactions, metric scrapes
+// and watches.
+// For ten minutes: TSETCD_FULL=1 npm test test/system/robustness/soak. TSETCD_SOAK_SECONDS sets another duration.
 // @module-tag slow
 // @module-tag long
 import { readdirSync } from 'node:fs';
@@ -150,13 +151,13 @@ describe(`a member under mixed load for ${seconds} s`, () => {
       const middle = samples.slice(third, 2 * third);
       const last = samples.slice(2 * third);
       const grown = (of: (s: Sample) => number): number => median(last, of) - median(middle, of);
-      // A short run is still filling caches and its first WAL segments.
+      // A short test gets looser limits, because the member is still filling its caches and its first WAL segments.
       const long = seconds >= 300;
       expect(grown((s) => s.rssAnon)).toBeLessThan(long ? 12e6 : 60e6);
       expect(median(last, (s) => s.rssAnon)).toBeLessThan(250e6);
       expect(grown((s) => s.handles)).toBeLessThanOrEqual(4);
       expect(grown((s) => s.db)).toBeLessThan(long ? 10e6 : 60e6);
-      // Most of the time there are two WAL segments of 64 MB: the current one, and the preallocated one.
+      // The limit allows for the usual two WAL segments of 64 MB: the current segment and a preallocated segment.
       expect(median(last, (s) => s.disk)).toBeLessThan(150e6);
       const segments = readdirSync(`${member.options.dataDir}/member/wal`);
       const hasFirstSegment = segments.some((name) => name.startsWith('0000000000000000-'));

@@ -143,7 +143,8 @@ it('an interrupted snapshot transfer resumes where it stopped', async () => {
     joiner.disk.stat('data/member/snap/tmp-store') === undefined
       ? []
       : joiner.disk.list('data/member/snap/tmp-store').filter((name) => name.endsWith('.seg'));
-  // On a slow machine there are fewer segments, and they are larger.
+  // Measure the store's segment files instead of assuming their number, since a slow machine produces fewer and larger
+  // ones.
   const segments = leader.disk.list('data/member/snap/db.store').filter((name) => name.endsWith('.seg'));
   const bytes = segments.reduce(
     (sum, name) => sum + (leader.disk.stat(`data/member/snap/db.store/${name}`)?.bytes ?? 0),

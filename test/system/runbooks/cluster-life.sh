@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Takes the production checklist's cluster through its life, with the runbooks' commands and those that tsetcd prints.
-# The argument selects a story: short, operations or upgrade.
+# Sets up and operates the production checklist's cluster, using the runbooks' commands and those that tsetcd prints.
+# The argument selects a scenario: short, operations or upgrade.
 # shellcheck disable=SC2016,SC2034,SC2154
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/../../../docs/runbooks/lib.sh"
@@ -35,7 +35,7 @@ has_text() { grep -qF -e "$2" "$1" || fail "'$2' is missing from: $(cat "$1")"; 
 service_has() { [ "$(on "${machine[$1]}" systemctl show tsetcd --value -p "$2")" = "$3" ]; }
 has_logged() { on "${machine[$1]}" journalctl -b -u tsetcd -o cat | grep -F -e "$2" >/dev/null; }
 
-# On a busy test machine, doctor is right to report slowness.
+# Runs doctor, and ignores its findings about slowness, which a busy test machine can cause.
 diagnose() {
   tsetcd doctor -w json --command-timeout "${1:-3s}" >"$work/doctor.log" || true
   jq -r '["\(.members) members, \(.spare) may fail"] + ([.findings[].id | select(test("^(slow-|late-|leader-changes)") | not)] | unique) | join("; ")' "$work/doctor.log"
@@ -164,7 +164,7 @@ grow() {
 restore() {
   follow restore-to-a-time
   tsetcd put app/state right
-  # The job may date a change slightly after its write, so take the time only once it is stored.
+  # The backup may timestamp a change slightly late, so read the clock only once the change is backed up.
   is_stored() { backup show app/state | grep -x right; }
   retry 'the change to be stored' is_stored
   TIME=$(date -u +%FT%T.%3NZ)

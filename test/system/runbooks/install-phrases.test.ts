@@ -1,5 +1,5 @@
-// Installed copies of install.sh outlive upgrades, and recognize an unusable member by these phrases in the output of
-// `endpoint health`. So the program must keep printing them, although other diagnostics may be reworded.
+// Tests that `endpoint health` keeps printing the phrases by which install.sh recognizes an unusable member. These
+// phrases must never be reworded, because old copies of install.sh stay in use after an upgrade.
 import { spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -15,7 +15,10 @@ const ca = new TestCA(scratch().dir);
 const san = 'IP:127.0.0.1';
 const valid = ca.issue('valid', { san });
 
-/** Starts a server that fails every call with one of the member's errors, or never responds. Returns its address. */
+/**
+ * Starts a gRPC server that fails every call with `status`, or never responds if `status` is undefined. Returns its
+ * address.
+ */
 async function serve({ cert, key }: CertKeyPair, status?: Status): Promise<string> {
   const server = createSecureServer({ cert: readFileSync(cert), key: readFileSync(key) });
   server.on('stream', (stream) => {
@@ -37,7 +40,8 @@ const failures = [
   { phrase: 'cannot be resolved', address: () => 'member.invalid:2379', isOffline: true },
   { phrase: 'has expired', address: () => serve(ca.issue('expired', { san, days: -1 })) },
   { phrase: 'is for another name', address: () => serve(ca.issue('other', { san: 'DNS:other.test' })) },
-  // These errors are printed if the client's retries end before its timeout.
+  // These two cases need a long timeout, because the server's error is printed only if the client runs out of retries
+  // first.
   { phrase: 'etcdserver: no leader', address: () => serve(valid, errors.noLeader), timeout: '50s' },
   { phrase: 'etcdserver: request timed out', address: () => serve(valid, errors.timeout), timeout: '50s' },
 ];

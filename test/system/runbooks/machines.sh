@@ -9,7 +9,7 @@ ip link set lan up
 declare -A nspawn init
 home=$work/100/home/ops
 
-# The users of the machines may be unable to read the checkout, or Node.
+# Copy Node and tsetcd, because users in the containers may be unable to read the originals.
 mkdir "$work/opt"
 cp "$(command -v node)" "$work/opt"
 binds=("--bind-ro=$BASE_HOST/usr:/usr" "--bind-ro=$work/opt:/opt")
@@ -23,7 +23,7 @@ copy_release new "$here/../../.."
 copy_release old "$OLD_RELEASE"
 install_release() { ln -sf "/opt/$2/bin/tsetcd" "$work/$1/local/bin"; }
 
-# The files that all machines begin with. They share the base's /usr.
+# Each machine starts with a copy of this directory. All machines share /usr from the base Debian installation.
 template=$work/template
 mkdir -p "$template"/{usr/lib,local/bin}
 tar -C "$BASE_HOST" --exclude=./usr --exclude='./dev/*' -c . | tar -C "$template" -x
@@ -35,7 +35,7 @@ mkdir -m 700 "$template/home/ops/.ssh"
 ssh-keygen -q -t ed25519 -N '' -f "$template/home/ops/.ssh/id_ed25519"
 cp "$template"/home/ops/.ssh/{id_ed25519.pub,authorized_keys}
 echo "* $(cat "$template/etc/ssh/ssh_host_ed25519_key.pub")" >"$template/etc/ssh/ssh_known_hosts"
-# The default key exchange takes ten times as long.
+# Speed up ssh: its default key exchange takes ten times as long as curve25519.
 printf 'KexAlgorithms curve25519-sha256\nLogLevel ERROR\n' >"$template/etc/ssh/ssh_config.d/test.conf"
 chown -R --reference "$template/home/ops" "$template/home/ops"
 : >"$template/etc/machine-id"
@@ -80,7 +80,7 @@ boot() {
   done
 }
 
-# cut_power N…: afterwards, the machines do not even refuse connections.
+# cut_power N…: simulates a power failure. Connection attempts then get no response, not even a refusal.
 cut_power() {
   local n
   for n in "$@"; do kill -KILL "${init[$n]}"; done

@@ -1,4 +1,4 @@
-// Runs those of src/host's branches for Bun whose effect cannot be seen from outside a healthy member.
+// Tests the Bun-specific code in src/host whose effects cannot be observed from outside a healthy member.
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,7 +13,7 @@ const run = (file: string, ...args: string[]) =>
 
 describe.runIf(isCompiled())('compiled by Bun,', () => {
   beforeAll(async () => {
-    // With this in place of node:v8, a call of one of its functions fails the probe.
+    // Replace node:v8 with an empty module, so that the test program fails if it calls any function of node:v8.
     writeFileSync(join(dir, 'no-v8.cjs'), 'module.exports = {};');
     await build({
       entryPoints: [join(import.meta.dirname, 'host-probe.mjs')],

@@ -7,7 +7,10 @@ import { connect, rpc } from '../../../src/client/index.ts';
 import { command, scratch, startSingleMember } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
-/** `start` and `end` are line numbers in the trace. They differ if another thread made a call in between. */
+/**
+ * A system call in strace's output. `start` and `end` are the lines on which it began and returned, which differ if
+ * another thread made a call in between.
+ */
 interface SystemCall {
   text: string;
   readonly start: number;
@@ -30,18 +33,21 @@ function parseTrace(trace: string): SystemCall[] {
 }
 
 const temp = scratch();
-/** Small batches may be synced on the event loop, and large ones on another thread. */
+/**
+ * Mix value sizes to cover both code paths: small writes may be synced on the event loop, and large writes on another
+ * thread.
+ */
 const writes = Array.from({ length: 30 }, (_, i) => ({ key: `traced-${i}-key`, bytes: i % 3 === 0 ? 300_000 : 10 }));
 
 async function traceMember(name: string, args: readonly string[]): Promise<SystemCall[]> {
   const file = join(temp.dir, name);
   const filter = 'trace=/^(p?write|send|f(data)?sync|rename)';
-  // With -D, the member itself is the child process, and receives the signals.
+  // With `strace -D`, the member remains the test's direct child process, and so receives the test's signals.
   const strace = ['strace', '-D', '-f', '-y', '-s', '8192', '-e', filter, '-o', file];
   const member = await startSingleMember({ command: [...strace, ...command, 'server'], args });
   const client = connect(member.endpoint);
   for (const { key, bytes } of writes) {
-    // The read puts the key into the response, which identifies the acknowledgement in the trace.
+    // Also read the key in the txn, so that the response contains the key and can be found in strace's output.
     const put = { key: Buffer.from(key), value: Buffer.alloc(bytes, 'v') };
     await client.call(rpc.KV.txn, {
       success: [{ requestPut: put }, { requestRange: { key: put.key, keysOnly: true } }],

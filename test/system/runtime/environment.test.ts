@@ -1,4 +1,5 @@
-// What a member or a command needs from its runtime, and what must not influence it.
+// Tests that tsetcd gets the features it needs from its JavaScript runtime, and is not affected by the runtime's
+// configuration.
 import { copyFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
@@ -41,7 +42,7 @@ it.runIf(isExecutable)(
     copyFileSync(program, join(dir, 'tsetcd'));
     const copy = ['-i', '-C', dir, `PATH=${dir}`, 'tsetcd'];
     const { endpoint } = await startSingleMember({ command: ['env', ...copy, 'server'] });
-    // The member hashes the password in a worker thread.
+    // Adding a user checks that worker threads work, because the member hashes the password in a worker thread.
     expect((await run('env', [...copy, 'user', 'add', 'a:b', `--endpoints=${endpoint}`])).stdout).toBe(
       'User a created\n',
     );

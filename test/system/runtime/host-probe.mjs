@@ -1,10 +1,11 @@
-// The program that bun-host.test.ts compiles. Its first argument selects a probe, whose result it prints as JSON.
+// The program that bun-host.test.ts compiles. It runs the function of `probes` named by its first argument, and prints
+// the result as JSON.
 import { open, stat } from 'node:fs/promises';
 
 const probes = {
   async pool(fifo) {
     (await import('../../../src/host/thread-pool.ts')).enlargeThreadPool();
-    // Without a writer, each of these blocks a thread, as a hanging disk would.
+    // Opening a FIFO that has no writer blocks a thread of the pool, as a hung disk would.
     for (let i = 0; i < 7; i++) void open(fifo);
     return (await stat(fifo)).isFIFO();
   },

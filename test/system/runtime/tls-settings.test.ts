@@ -1,4 +1,5 @@
-// Each TLS setting of a member process must admit one client and reject another, since a runtime could ignore it.
+// Tests that each TLS setting of a member admits one client and rejects another, since Node or Bun could silently
+// ignore a setting.
 import { copyFileSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect, type ConnectionOptions } from 'node:tls';
@@ -22,7 +23,7 @@ const as = ({ cert, key }: CertKeyPair, ...chain: string[]): ConnectionOptions =
 });
 const viaIntermediate = as(intermediate.issue('carol', { san }), intermediate.ca);
 
-/** Sends an HTTP request. `outcome` is `served`, or the code of the TLS error, or `closed`. */
+/** Sends an HTTPS request. The result's `outcome` is 'served', 'closed' or a TLS error code. */
 function request(port: number, options: ConnectionOptions) {
   return new Promise<{ outcome: string; server?: string; session?: Buffer; isResumed?: boolean }>((resolve) => {
     const result = { outcome: 'closed' };
@@ -37,7 +38,7 @@ function request(port: number, options: ConnectionOptions) {
   });
 }
 
-/** Starts a member that has, beside its plain ports, one with mutual TLS for clients or for peers. */
+/** Starts a member with an additional mutual TLS port. `side` selects whether it is a client port or a peer port. */
 async function startMember(side: string, flags: readonly string[]) {
   const [clientPort, peerPort, port] = await freePorts(3);
   const [cert, key] = ['pem', 'key'].map((extension) => join(temp.dir, `${port}.${extension}`));

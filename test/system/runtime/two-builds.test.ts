@@ -1,4 +1,5 @@
-// The executable that TSETCD_PROGRAM names shares data directories, backups and clusters with this checkout's Node build.
+// Tests that the standalone executable in TSETCD_PROGRAM and this checkout's Node build can share data directories,
+// backups and clusters.
 import { randomBytes } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -26,7 +27,7 @@ describe.runIf(isExecutable).each([
   { name: 'the Node build, after the executable,', writer: command, reader: nodeBuild },
   { name: 'the executable, after the Node build,', writer: nodeBuild, reader: command },
 ])('$name', ({ writer, reader }) => {
-  // Larger than a chunk of an encrypted file.
+  // The value is large enough to span more than one chunk of an encrypted backup file.
   const value = randomBytes(100_000).toString('hex');
 
   async function startWriter() {

@@ -67,7 +67,7 @@ describe('a client', () => {
       stdio: 'pipe',
     });
     const secret = 'pw-Lr09-of-bob';
-    // While its request is pending, the command has read the password and is still running.
+    // Inspect /proc from the request handler, at which point the command has read the password and is still running.
     const readProc = (file: string): string => readFileSync(`/proc/${child.pid}/${file}`, 'latin1');
     let observed = { password: '', cmdline: '', environ: '' };
     m.on(Auth.userAdd, ({ password }) => {
@@ -104,7 +104,7 @@ describe('members without a quorum', () => {
           (e: RpcError) => e.message,
         ),
       );
-    // About 60 MB more than the limit of 256 MiB on pending writes.
+    // Send 330 MB, which exceeds the 256 MiB limit on pending writes by about 60 MB.
     const answers = await Promise.all([...ofSize(330, value), ...ofSize(3000, Buffer.from('x'))]);
     expect(answers).not.toContain('done');
     expect(answers.filter((a) => a.includes('too many requests')).length).toBeGreaterThan(50);

@@ -450,7 +450,7 @@ describe('a member with auth enabled', () => {
       for (const secret of [...Object.values(secrets), ...tokens])
         expect(bytes.includes(secret), `${secret} in ${file}`).toBe(false);
     }
-    // A failed login is logged with its user, address and reason (S-012).
+    // A failed login is logged with its user, address and reason (security checklist item S-012).
     const failures = member.log.split('\n').filter((l) => l.includes('"invalid authentication was requested"'));
     expect(failures.map((l) => JSON.parse(l) as object)).toEqual([
       expect.objectContaining({

@@ -34,7 +34,8 @@ function modelAt(ops: readonly Op[], n: number): Model {
 }
 
 /**
- * Runs the script until the crash, recovers and verifies the store, then continues the script and verifies it again.
+ * Applies `ops` until the simulated crash, then recovers and verifies the store. Applies the remaining operations, and
+ * verifies it again.
  */
 async function runTo(
   crashAt: number,
@@ -101,7 +102,7 @@ async function runTo(
   if (!crashed) return { operations, crashed: false };
   clock.clear();
   crashed = false;
-  // A second crash, in the middle of the recovery.
+  // If `again` is set, crash a second time, that many disk operations into the recovery.
   disk.crashAt = again === undefined ? undefined : disk.operations + again;
   await attempt(async () => {
     backend = open(disk, clock, options);

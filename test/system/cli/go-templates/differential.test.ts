@@ -18,7 +18,10 @@ const data = {
   Map: { b: 'B', '😀': 'E', ﬁ: 'F', a: 'A' },
 };
 
-/** `<name>` expands to one of the alternatives of that name. The first one ends the recursion. */
+/**
+ * A grammar for random templates: `<name>` expands to one of the strings in `grammar[name]`. The first string of each
+ * list is used to end the recursion.
+ */
 const grammar: Record<string, string[]> = {
   nodes: ['<node>', '<node><node>', '<text><node><text>'],
   text: ['t', ' ', '\n', ' \t\r\n', '\u00a0', '\f ', 'é', '}}'],

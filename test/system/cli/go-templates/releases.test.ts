@@ -102,7 +102,8 @@ it.runIf(process.env['TSETCD_FULL'] === '1')(
     let restored = 0;
     for (let i = 0; i < 50_000; i++) {
       const [template, strict] = [expand('<action>'), i % 2 === 0];
-      // 0.3.0 refuses these two forms, so it gets their equivalents: the rest of the template must keep its result.
+      // Version 0.3.0 rejects the number `08` and a trailing `%` in a format string. Give it equivalent syntax, so that
+      // the rest of the template can still be compared.
       const equivalent = template.replace(/\b08\b/g, '8').replace(/(?<!%)%"/, '%%"');
       const [ours, released] = [current(template, strict), last(equivalent, strict)];
       const expected = released.text ?? older(template, strict).text;

@@ -94,7 +94,7 @@ it.skipIf(referenceProgram('etcd') === undefined).each(kinds)(
 
     for (const { method, request } of generator.opening()) await compare('root', method.name, request);
     for (let round = 0; round < rounds; round++) {
-      // Random changes alone would soon leave nobody with any permission.
+      // Give one user permissions again, since the random changes would otherwise soon leave all users without any.
       const name = pick(users.slice(1));
       await administer('UserAdd', { name, password });
       await administer('UserChangePassword', { name, password });

@@ -191,7 +191,7 @@ describe.skipIf(referenceProgram('etcd') === undefined)('JWT validation compared
       for (const [what, token] of tokens(m, revision)) {
         const [theirs, ours] = (await Promise.all(channels.map((c) => answer(c, token)))) as [string, string];
         if (ours === 'served') served++;
-        // etcd accepts a token that never expires, but tsetcd rejects it (S-038).
+        // etcd accepts a token that never expires, but tsetcd rejects it (security checklist item S-038).
         if (endless.has(what)) {
           expect([theirs, ours]).toEqual(['served', '16 etcdserver: invalid auth token']);
           continue;

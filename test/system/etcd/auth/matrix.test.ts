@@ -16,7 +16,10 @@ const people = ['nobody', 'unknown', 'without', 'reader', 'writer', 'both', 'roo
 type Who = (typeof people)[number];
 const forms = ['plain', 'gateway', 'txn', 'nested'] as const;
 type Form = (typeof forms)[number];
-/** The permission that a request needs on the keys under `m/`. Other requirements come from the table of auth rules. */
+/**
+ * The permission that a request needs on the test's keys, which are under `m/`. Other requirements come from
+ * `findAuthRule`.
+ */
 type Keys = 'read' | 'write' | 'read and write' | 'nothing';
 type Outcome = 'served' | 'no user' | 'bad token' | 'denied' | 'ended';
 
@@ -25,10 +28,13 @@ interface Question {
   readonly keys?: Keys;
   /** A label that distinguishes several cases for the same method. */
   readonly as?: string;
-  /** Builds a request that is harmless if it succeeds. `n` gives each cell of the matrix its own lease. */
+  /**
+   * Builds a request that is harmless if it succeeds. `n` is a counter that lets each LeaseRevoke call use a different
+   * lease.
+   */
   readonly request: (n: number) => object;
   readonly need?: 'user' | 'admin';
-  /** A user who is allowed despite `need`, because the request is about that user or its role. */
+  /** A user who may make this request without meeting `need`, because it concerns that user's own account or role. */
   readonly own?: Who;
 }
 
@@ -125,7 +131,7 @@ const mayKeys: Readonly<Record<Who, readonly Keys[]>> = {
   root: ['nothing', 'read', 'write', 'read and write'],
 };
 
-/** Returns the outcome that the table of auth rules predicts. */
+/** Returns the expected outcome of request `q` by the user `who`, according to the server's auth rules. */
 function expected(q: Question, who: Who): Outcome {
   const need = q.need ?? findAuthRule(methodOf(q.method))?.need;
   if (need === 'open') return q.method === 'AuthStatus' && who === 'unknown' ? 'bad token' : 'served';
@@ -212,7 +218,10 @@ class Server {
     }
   }
 
-  /** Sends the request as `who` and returns the outcome, or undefined if it cannot be sent in this form. */
+  /**
+   * Sends the request as `who`, and returns the outcome. Returns undefined if the request cannot be sent in this `form`
+   * (plain gRPC, gateway, txn or nested txn).
+   */
   async ask(q: Question, who: Who, form: Form): Promise<Outcome | undefined> {
     let method = methodOf(q.method);
     const n = q.method === 'LeaseRevoke' ? this.#n++ : 0;
@@ -341,7 +350,8 @@ describe('S-001, S-003, S-006, S-049: the authorization matrix', () => {
       for (const q of questions)
         for (const form of forms)
           for (const who of people) {
-            // Let root disable authentication only in the last form, after all other calls.
+            // Root calls AuthDisable only through the gateway. It must come last, since all other calls need
+            // authentication enabled.
             if (q.method === 'AuthDisable' && who === 'root' && form !== 'gateway') continue;
             const outcome = await server.ask(q, who, form);
             if (outcome === undefined) continue;

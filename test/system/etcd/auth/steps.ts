@@ -317,7 +317,7 @@ export class ServerUnderTest {
     }
   }
 
-  /** The first message of a stream; its status when it ends without one. */
+  /** Resolves with a stream's first message, or reports the stream's status if it ends without a message. */
   #first(method: MethodDef, request: object, options: object): Promise<object> {
     return new Promise((resolve, reject) => {
       const stream = this.channel.stream(method, options);
@@ -332,9 +332,9 @@ export class ServerUnderTest {
   }
 }
 
-/** Long enough for an answer on a busy machine. */
+/** The deadline for calls that may block. It is long enough for an unblocked call to finish on a busy machine. */
 const waitMs = 6000;
-/** Calls that wait for something to happen. */
+/** The RPCs that can block indefinitely. */
 const waits = new Set(['Lock', 'Campaign', 'Observe']);
 /** Methods whose responses are server-specific, so their content is not compared. */
 const opaque = new Set(['Status', 'Hash', 'Snapshot', 'MemberList', 'Downgrade']);

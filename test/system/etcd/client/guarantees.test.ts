@@ -1,5 +1,5 @@
-// The client library against real etcd releases, directly and through our gRPC proxy, with progress requests, compactions and
-// killed members.
+// Tests the client library's watch and lock guarantees against real etcd releases, directly and through our gRPC proxy,
+// under progress requests, compactions and member kills.
 // @module-tag builtin-transport
 // @module-tag long
 import { expect, it } from 'vitest';
@@ -14,7 +14,7 @@ import { RecordedWatch, Writer } from './watch-workload.ts';
 
 const eventsMin = process.env['TSETCD_FULL'] === '1' ? 1_000_000 : 5000;
 const seed = Number(process.env['TSETCD_SEED'] ?? 1);
-/** A member is killed in the middle of each round of this many writes. */
+/** The test writes in rounds of this many transactions, and kills a member in the middle of each round. */
 const roundSteps = 60;
 const watchesMax = 24;
 
@@ -54,7 +54,8 @@ for (const release of releases)
         watches.push(new RecordedWatch(client, pick(['k/', 'k/', `k/${pick([1, 2])}`, 'k/33']), from));
       };
       const compact = async (): Promise<void> => {
-        // Older releases omit deletions at the compacted revision without an error.
+        // Compact only at a revision without deletions, because watches in older etcd releases silently omit deletions
+        // at the compacted revision.
         const step = writer.steps
           .slice(0, -roundSteps / 3)
           .findLast(({ changes }) => changes.every(({ value }) => value !== undefined));

@@ -1,4 +1,4 @@
-// The commands that read history, against real etcd releases.
+// Tests the commands that read a key's history against real etcd releases.
 // @module-tag builtin-transport
 import { expect, it } from 'vitest';
 import { type Client, connect } from '../../../../src/client/index.ts';

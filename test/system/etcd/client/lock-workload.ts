@@ -1,4 +1,7 @@
-/** Sessions that compete for a lock and an election while somebody deletes and restores their keys. */
+/**
+ * A workload in which sessions compete for a lock and an election, while their keys are repeatedly deleted and
+ * restored.
+ */
 import { type Client, compare, Election, LeaseExpiredError, Mutex, op, Session } from '../../../../src/client/index.ts';
 import { isClusterOutageError } from '../../../../src/client/outage.ts';
 import { sleep } from '../../../support/wait.mjs';
@@ -7,12 +10,12 @@ const timeoutMs = 1000;
 
 export class LockWorkload {
   readonly violations: string[] = [];
-  /** How often ownership was checked in the store. */
+  /** The number of times that an owner's claim was verified against the keys in the store. */
   checks = 0;
   readonly #random: () => number;
   readonly #stop = new AbortController();
   readonly #running: Promise<void>[];
-  /** The owner's key for each name and fencing token. */
+  /** Maps "<lock or election name> <fencing token>" to the key of the owner that received this token. */
   readonly #owners = new Map<string, string>();
 
   constructor(clients: readonly Client[], random: () => number) {
@@ -44,7 +47,8 @@ export class LockWorkload {
     return this.#repeat(async () => {
       if (session === undefined || session.lost.aborted) session = await Session.create(client, { timeoutMs });
       const owner = name === 'lock' ? new Mutex(session, name) : new Election(session, name);
-      // A write that a killed member has accepted is answered only after etcd's request timeout.
+      // Limit the wait. If a member is killed after accepting a write, the call would otherwise block until etcd's
+      // request timeout.
       const wait = { signal: AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)]) };
       try {
         await (owner instanceof Mutex ? owner.lock(wait) : owner.campaign('', wait));
@@ -60,7 +64,10 @@ export class LockWorkload {
     });
   }
 
-  /** While the owner's key exists, every other key of the queue must be newer. */
+  /**
+   * Checks that no two owners share a fencing token, and that the owner's key, if it still exists, is older than every
+   * waiter's key.
+   */
   async #check(client: Client, name: string, key: Uint8Array, revision: number): Promise<void> {
     const own = Buffer.from(key).toString();
     const before = this.#owners.get(`${name} ${revision}`) ?? own;

@@ -1,9 +1,9 @@
-/** Clusters of the etcd releases that `scripts/reference.mjs` installs. */
+/** Starts clusters of the etcd releases that `scripts/reference.mjs` installs. */
 import { join } from 'node:path';
 import { atFileEnd } from '../../../support/teardown.ts';
 import { freePorts, MemberProcess, referenceBin, scratch } from '../../../support/member.ts';
 
-/** Names of the programs; `etcd` is the reference. */
+/** The executable name of each release. Plain `etcd` is 3.7, the version that tsetcd reimplements. */
 export const releases = ['etcd-3.4', 'etcd-3.5', 'etcd-3.6', 'etcd'] as const;
 
 const args = ['--heartbeat-interval=30', '--election-timeout=300', '--pre-vote'];

@@ -1,4 +1,5 @@
-// Views against processes, over the network. Longer: TSETCD_FULL=1 TSETCD_SEED=2 npm test etcd/client/view
+// Tests views (the client's live copies of a prefix) against server processes that fail.
+// Longer: TSETCD_FULL=1 TSETCD_SEED=2 npm test etcd/client/view
 // @module-tag builtin-transport
 // @module-tag long
 import { it, onTestFinished } from 'vitest';

@@ -1,4 +1,4 @@
-/** Random writes whose history is known without a watch, and watches that are compared with it. */
+/** Makes and records random writes, and checks that watches deliver exactly those changes. */
 import { expect } from 'vitest';
 import { type Client, compare, op, WatchCanceledError, type Watcher } from '../../../../src/client/index.ts';
 import { isClusterOutageError } from '../../../../src/client/outage.ts';
@@ -19,7 +19,10 @@ interface Step {
 
 const describeChange = (revision: number, { key, value }: Change): string => `${revision} ${key} ${value ?? 'deleted'}`;
 
-/** The only writer of `k/`. Each step is one transaction that takes effect once, however often it is sent. */
+/**
+ * Makes all writes under `k/`, and records them in `steps`. Each write is an idempotent transaction, so it can be
+ * retried safely.
+ */
 export class Writer {
   readonly steps: Step[] = [];
   readonly #client: Client;
@@ -31,7 +34,7 @@ export class Writer {
     this.#random = random;
   }
 
-  /** @param share  the fraction of the keys to change; 1 puts them all */
+  /** Changes a random fraction (`share`) of the keys in one transaction. A `share` of 1 puts every key. */
   async write(share: number): Promise<void> {
     const number = this.steps.length;
     const deletes = share < 1 && this.#random() < 0.5;
@@ -100,7 +103,10 @@ export class RecordedWatch {
     return this.watcher.ended || this.#reached >= revision;
   }
 
-  /** @param compacted  the newest revision that a compaction was requested for */
+  /**
+   * Checks the received events against the writes in `steps`. `compacted` is the highest revision for which a
+   * compaction was requested.
+   */
   verify(steps: readonly Step[], compacted: number): void {
     const name = `the watch of ${this.#prefix} from ${this.#from}`;
     const expected = steps

@@ -175,7 +175,8 @@ const overtaken = /revision of auth store is old|invalid auth token/;
 
 /**
  * Sends reads concurrently with a permission change. A server may order them either way, so each response must match
- * that server's response before or after the change. Only those two are compared between the servers.
+ * that server's response from before or after the change. Only the before and after responses are compared between the
+ * servers.
  */
 async function inFlight(pair, { g, token, root, change }) {
   const reads = Array.from({ length: readsInFlight }, () =>

@@ -11,7 +11,10 @@ export const keyCalls = [
   [0.4, 'revoke'],
 ];
 
-/** Makes one call of this kind on both servers. `both` also records the response's revision, which `pair` does not. */
+/**
+ * Sends one random call of this kind to both servers. Calls made through `both` also record the response's revision,
+ * unlike those made directly through `pair`.
+ */
 export async function keyCall(kind, { pair, both, g }) {
   switch (kind) {
     case 'put':

@@ -48,7 +48,10 @@ export class Normaliser {
   }
 }
 
-/** The path at which two normalised values differ, with both sides; undefined when they are alike. */
+/**
+ * Returns the path of the first difference between `a` and `b`, with the two differing values, or undefined if they are
+ * equal.
+ */
 export function difference(a, b, path = '') {
   if (Array.isArray(a) && Array.isArray(b)) {
     for (let i = 0; i < Math.max(a.length, b.length); i++) {

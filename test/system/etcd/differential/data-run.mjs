@@ -1,9 +1,9 @@
-// Random key-value, transaction, lease, watch, compaction and maintenance calls, one after the other, to both servers.
+// Sends a random sequence of key-value, transaction, lease, watch, compaction and maintenance calls to etcd and tsetcd.
 import { sleep } from '../../../support/wait.mjs';
 import { keyCall, keyCalls } from './calls.mjs';
 import { Generator } from './generate.mjs';
 
-/** Time after which a watch that starts in the past has caught up, on both servers. */
+/** How long to wait for a watch that starts at an old revision to catch up on both servers. */
 const catchUpMs = 400;
 
 export async function dataRun(pair, rng, steps) {
@@ -103,7 +103,7 @@ export async function dataRun(pair, rng, steps) {
   watches.close();
 }
 
-/** Fields of a status that depend on how a server stores things. */
+/** The Status response fields that are not compared, because they depend on the storage implementation. */
 const statusOwn = ['dbSize', 'dbSizeInUse', 'raftIndex', 'raftAppliedIndex', 'header'];
 
 async function alarms(both, rng, g) {
@@ -150,7 +150,7 @@ async function admin(pair, rng) {
   );
 }
 
-/** The watch streams of both servers; a stream may be replaced by a new one. */
+/** Manages matching watch streams on etcd and tsetcd. A stream can be closed and replaced during the test. */
 class Watches {
   #pair;
   #streams = [];

@@ -94,7 +94,7 @@ function ask(server, { method, path, headers: sent = {}, body, firstLine }) {
 function parsed(text) {
   try {
     const value = JSON.parse(text);
-    // Ids of leases are random.
+    // Mask long numbers, because lease IDs are random.
     return { json: JSON.parse(JSON.stringify(value).replace(/"\d{17,}"/g, '"an id"')), end: /\s*$/.exec(text)[0] };
   } catch {
     return text;

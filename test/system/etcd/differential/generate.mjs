@@ -31,10 +31,10 @@ const keys = [
 
 export class Generator {
   rng;
-  /** The latest revision and the last compacted revision seen in responses. */
+  /** The latest revision seen in a response. */
   revision = 1;
   compacted = 0;
-  /** Ids of leases that were granted. */
+  /** The IDs of the leases granted so far. */
   leases = [];
   #nextLease = 1000;
   #nextTtl = 5000;
@@ -97,7 +97,8 @@ export class Generator {
     if (rng.chance(0.35)) r.revision = this.someRevision();
     if (rng.chance(0.4)) r.sort_order = rng.chance(0.03) ? 7 : rng.int(3);
     if (rng.chance(0.4)) r.sort_target = rng.chance(0.03) ? 9 : rng.int(5);
-    // Without an order, etcd applies the limit before it sorts.
+    // Drop the limit. Without a sort order, etcd applies the limit before sorting, so its result would differ from
+    // tsetcd's.
     if (r.sort_target && !r.sort_order) delete r.limit;
     if (rng.chance(0.15)) r.keys_only = true;
     if (rng.chance(0.15)) r.count_only = true;
@@ -186,7 +187,10 @@ export class Generator {
     };
   }
 
-  /** @param ignore  allows puts with ignore_value or ignore_lease, and therefore excludes open-ended deletes */
+  /**
+   * Generates a txn operation. If `ignore` is set, puts may use ignore_value or ignore_lease, but deletes are never
+   * open-ended, since that combination crashes etcd.
+   */
   #op(depth, ignore) {
     const { rng } = this;
     const kind = rng.weighted([

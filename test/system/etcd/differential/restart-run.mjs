@@ -7,7 +7,7 @@ import { Generator } from './generate.mjs';
 
 /** The number of calls between two injected faults. */
 const callsPerLife = 40;
-/** Time for compactions in the background to end on all members. */
+/** How long to wait for equal hashes while members finish their background compactions. */
 const hashMs = 20_000;
 
 export async function restartRun(pair, rng, steps) {

@@ -1,5 +1,5 @@
-// The tsetcd side of a run with restarts: one member, or three that act as one target. Faults are injected between
-// calls, so that no call's outcome is ambiguous.
+// A tsetcd cluster of one or three members that is compared with etcd while its members restart. Faults are injected
+// between calls, so that no call's outcome is ambiguous.
 import { freePorts } from '../../../support/free-ports.mjs';
 import { DifferentialServer } from './servers.mjs';
 import { Target } from './target.mjs';
@@ -21,7 +21,7 @@ export class RestartingCluster {
   #disturbance = Promise.resolve();
   #rng;
 
-  /** @param members  1 or 3 */
+  /** Starts a cluster. `members` is its size, either 1 or 3. */
   static async start({ members, program, rng }) {
     const side = new RestartingCluster();
     side.#rng = rng;

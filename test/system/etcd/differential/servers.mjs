@@ -1,4 +1,4 @@
-// The two servers of a differential run, on free ports and in scratch folders.
+// Starts the etcd and tsetcd servers of a differential test, on free ports and in temporary directories.
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import '../../../support/register-type-stripping.mjs';
@@ -13,7 +13,7 @@ const commonFlags = [
   '--advertise-client-urls=http://127.0.0.1:1',
 ];
 
-/** A member with its own directory, and with the flags that make both kinds answer alike. It may be started several times. */
+/** A restartable member with its own directory, configured so that etcd and tsetcd give comparable responses. */
 export class DifferentialServer extends MemberProcess {
   #scratch;
 
@@ -63,7 +63,7 @@ export class DifferentialServer extends MemberProcess {
   }
 }
 
-/** Resolves once the server is healthy. `kind`: `etcd` or `tsetcd`. */
+/** Starts a server, and resolves once it is healthy. `kind` is 'etcd' or 'tsetcd'. */
 export async function startServer(kind, flags = [], program = undefined) {
   const server = new DifferentialServer(kind, { ports: await freePorts(2), flags, program });
   try {

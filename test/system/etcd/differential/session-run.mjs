@@ -5,7 +5,7 @@ export async function sessionRun(pair, rng, steps) {
   // Use separate names, because a lock and an election with the same name would block each other.
   const lockNames = ['lock', 'x/', ''].map((n) => Buffer.from(n));
   const electionNames = ['election', 'y/', '\0'].map((n) => Buffer.from(n));
-  /** Keys of locks held, and leader keys of campaigns won. */
+  /** `held` lists the locks that are currently held, and `led` the elections that have been won. */
   let held = [];
   let led = [];
   for (let i = 0; i < steps; i++) {

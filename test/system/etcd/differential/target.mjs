@@ -1,5 +1,5 @@
-// Calls to one server, with messages as plain objects: bytes are base64, 64-bit numbers are strings, enums are numbers. What a server left out
-// of a message is missing in the object, so that an explicit default shows as a difference.
+// A gRPC client whose messages are plain objects: bytes are base64, 64-bit numbers are strings, and enums are numbers.
+// Fields that the server omitted stay absent, so an explicitly encoded default value shows up as a difference.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import grpc from '@grpc/grpc-js';
@@ -45,7 +45,7 @@ const limits = {
   'grpc.use_local_subchannel_pool': 1,
 };
 
-/** Time a call gets before it counts as hanging. */
+/** A call that takes longer than this is considered hung. */
 const deadlineMs = 20_000;
 
 export class Target {

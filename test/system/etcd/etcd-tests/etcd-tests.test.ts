@@ -1,4 +1,4 @@
-// A handful of etcd's own end-to-end tests, on our program; the whole suite is run by hand: node scripts/test/etcd-tests.mjs.
+// Runs a few of etcd's own end-to-end tests against tsetcd. To run the whole suite: `node scripts/test/etcd-tests.mjs`.
 import { rmSync } from 'node:fs';
 import { afterAll, describe, expect, it } from 'vitest';
 import { isPrepared, programs, runTest } from '../../../../scripts/test/etcd-tests.mjs';

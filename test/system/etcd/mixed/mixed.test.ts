@@ -38,7 +38,7 @@ describe.skipIf(etcd === undefined).each(clusters)('a mixed cluster of %s, %s, %
   const first = (kind: ServerKind): MemberProcess =>
     cluster.members.find((m) => m.options.kind === kind) as MemberProcess;
 
-  /** Puts, deletes, txns and leases through each member. */
+  /** Sends puts, deletes, transactions and lease requests through every running member. */
   const writes = async (n: number): Promise<void> => {
     await Promise.all(
       cluster.running.flatMap((m) => {

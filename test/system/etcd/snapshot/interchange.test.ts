@@ -88,7 +88,10 @@ async function withClient<T>(
   }
 }
 
-/** Keys with several versions, deletes, large values, leases, a compaction in the middle, users and roles. */
+/**
+ * Fills the store with overwritten and deleted keys, large values, leases, users and roles, and compacts part of the
+ * history.
+ */
 async function fill(member: MemberProcess): Promise<void> {
   await withClient(
     member,
@@ -189,7 +192,7 @@ const restoreFlags = (member: { peerPort: number }): string[] => {
   return ['--initial-cluster', `default=${url}`, '--initial-advertise-peer-urls', url];
 };
 
-/** Restores with one of the tools and starts one of the servers on it. */
+/** Restores a snapshot with `tool`, and starts a server of the given `kind` on the restored directory. */
 async function restored(tool: typeof util, kind: Kind, snapshot: string, dir: string): Promise<MemberProcess> {
   const [clientPort = 0, peerPort = 0] = await freePorts(2);
   await ok(tool('snapshot', 'restore', snapshot, '--data-dir', dir, ...restoreFlags({ peerPort })));

@@ -1,4 +1,7 @@
-/** Runs the scenario or seed that the argument names, in the current directory. See ../scenarios.test.ts. */
+/**
+ * Runs one Helm chart scenario in the current directory, for ../scenarios.test.ts. The argument is a scenario's name,
+ * or the seed of a random scenario.
+ */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
@@ -87,7 +90,7 @@ const scenarios: Record<string, () => Promise<void>> = {
     await install({ replicas: 3 });
     await release.upgrade({ replicas: 0 });
     await install({ replicas: 3 });
-    // A rescue may lose writes that the survivor has not received.
+    // Pause the writer, because `cluster rescue` may lose writes that the surviving member has not received.
     writer.isPaused = true;
     await writer.verify();
     await loseQuorumAndRescue();
@@ -99,7 +102,7 @@ const scenarios: Record<string, () => Promise<void>> = {
 
   async secure() {
     writer.isPaused = true;
-    // Argo CD runs this hook before the Secrets exist.
+    // Run the pre-upgrade hook before the Secrets exist, as Argo CD does.
     await release.runHooks(await renderChart(secureValues), 'pre-upgrade');
     createSecrets();
     await release.upgrade(secureValues);
@@ -131,7 +134,7 @@ const scenarios: Record<string, () => Promise<void>> = {
     await release.pod(0).exec('tsetcd', 'backup', 'run', '--to=/var/lib/saved/good', ...patient);
     await release.upgrade({ replicas: 0 });
     rmSync('data-etcd-0', { recursive: true });
-    // Without authentication, no hook waits for the restore.
+    // Disable authentication, so that no Helm hook waits for this restore, which is meant to fail.
     await release.upgrade({ replicas: 1, restore: { args: ['--from=/var/lib/saved/typo'] }, auth: {} });
     await waitFor('the restore to fail', () => release.pod(0).log.includes('backup restore failed'));
     await release.upgrade({ replicas: 0 });

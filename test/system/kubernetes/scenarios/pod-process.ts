@@ -1,4 +1,7 @@
-/** Runs a pod's commands with the built program: at a new address, as PID 1, and with its volumes at their real paths. */
+/**
+ * Simulates a pod with the local tsetcd build. Its commands run as PID 1, with a new IP address and with the pod's
+ * volumes mounted.
+ */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -53,7 +56,7 @@ export class PodProcess {
     return (this.#exited ??= this.#runContainers());
   }
 
-  /** Like `kubectl exec`. */
+  /** Runs a command in this pod and returns its output, like `kubectl exec`. */
   async exec(...command: string[]): Promise<string> {
     const child = await this.#spawn({ ...this.template.spec.containers[0]!, command, args: [] });
     let output = '';
@@ -133,7 +136,10 @@ export class PodProcess {
   }
 }
 
-/** Sends SIGTERM to the child of `unshare`. Returns false until the program is loaded, since PID 1 drops earlier signals. */
+/**
+ * Sends SIGTERM to the child of the `unshare` process `parent`. Returns false if tsetcd has not started yet, because
+ * PID 1 ignores signals for which it has no handler.
+ */
 function terminate(parent: number): boolean {
   try {
     const pid = parseInt(readFileSync(`/proc/${parent}/task/${parent}/children`, 'utf8'));

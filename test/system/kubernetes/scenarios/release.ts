@@ -1,4 +1,4 @@
-/** Stands in for Helm's history and hooks, and for the StatefulSet controller. */
+/** Simulates a Helm release: its revision history, its hooks, and the StatefulSet controller. */
 import assert from 'node:assert/strict';
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -36,7 +36,7 @@ export class Release {
     return this.pods.get(ordinal)!;
   }
 
-  /** Installs or upgrades, keeping the earlier values. */
+  /** Installs or upgrades the release, merging `changes` into the previous Helm values. */
   async upgrade(changes: object, chart?: string): Promise<void> {
     report(`upgrade ${JSON.stringify(changes)}`);
     const values = { ...this.#history.at(-1)?.values, ...changes };
@@ -59,7 +59,7 @@ export class Release {
     }
   }
 
-  /** Deletes pods, and starts their successors. */
+  /** Deletes pods, and starts their replacements. The pods in `lostVolumes` also lose their data. */
   async deletePods(ordinals: readonly number[], { lostVolumes = [] as readonly number[] } = {}): Promise<void> {
     report(`delete pods [${ordinals.join()}] and volumes [${lostVolumes.join()}]`);
     await this.#stop(ordinals);
@@ -67,7 +67,10 @@ export class Release {
     this.#startMissing();
   }
 
-  /** Replaces a pod as a drain does, which ignores `minReadySeconds`. Its peers must be able to reach it once it is ready. */
+  /**
+   * Replaces a pod as `kubectl drain` does, ignoring `minReadySeconds`. Checks that DNS has the new pod's address by
+   * the time the pod is ready.
+   */
   async evict(ordinal: number): Promise<void> {
     await this.waitUntilReady();
     await this.deletePods([ordinal]);
@@ -84,7 +87,7 @@ export class Release {
   async #apply(values: object, manifests: readonly Manifest[], event: string): Promise<void> {
     await this.runHooks(manifests, `pre-${event}`);
     this.#history.push({ values, manifests });
-    // The kubelet updates a mounted ConfigMap in running pods.
+    // Rewrite the ConfigMap's files, as the kubelet does for running pods that mount it.
     const { metadata, data } = this.#find('ConfigMap');
     mkdirSync(metadata.name, { recursive: true });
     for (const [key, value] of Object.entries(data)) writeFileSync(`${metadata.name}/${key}`, value);

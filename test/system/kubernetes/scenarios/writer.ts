@@ -1,4 +1,4 @@
-/** Writes throughout a scenario, and checks the cluster against what was acknowledged. */
+/** Writes keys throughout a scenario, and checks that the cluster keeps every acknowledged write. */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { PodProcess } from './pod-process.ts';
@@ -36,7 +36,10 @@ export class Writer {
     void this.#write();
   }
 
-  /** Waits for ready pods and another write. Every pod must then list exactly the requested voters, and have every write. */
+  /**
+   * Waits until the pods are ready and one more write succeeds. Then checks that every pod lists the expected voters
+   * and has every acknowledged write.
+   */
   async verify(): Promise<void> {
     await this.#release.waitUntilReady();
     const count = this.#acknowledged.length;

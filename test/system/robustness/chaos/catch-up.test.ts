@@ -11,10 +11,10 @@ import { quantile } from './experiment.ts';
 const putsPerSecond = 200;
 const args = ['--log-level', 'info', '--snapshot-count', '1000', '--snapshot-catchup-entries', '500'];
 
-/** Puts at a fixed rate, whether or not the ones before are answered. */
+/** Sends puts at a fixed rate, without waiting for the responses to earlier puts. */
 class PutLoad {
   readonly done: { readonly at: number; readonly ms: number }[] = [];
-  /** Why puts failed, and how often. */
+  /** The number of failed puts for each error message. */
   readonly errors = new Map<string, number>();
   #sent = 0;
   readonly #clients: Client[];
@@ -134,7 +134,8 @@ describe('snapshot catch-up under load', () => {
       await Promise.all(Array.from({ length: 200 }, (_, n) => client.put(`there/${i}/${n}`, 'v'.repeat(256))));
     await besidePuts(leader, async () => {
       const joiner = await there.addMember('m3', 'tsetcd', async (url) => {
-        // Members connected for less than five seconds count as unhealthy.
+        // Retry, because MemberAdd fails with "unhealthy cluster" until the members have been connected for five
+        // seconds.
         await until('the learner to be added', () =>
           client.call(rpc.Cluster.memberAdd, { peerURLs: [url], isLearner: true }).then(
             () => true,

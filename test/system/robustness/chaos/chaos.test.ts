@@ -12,7 +12,9 @@ import { runSeed as seed } from '../../../support/run-seed.ts';
 
 const seconds = process.env['TSETCD_FULL'] === '1' ? 600 : 0;
 const mixed = referenceProgram('etcd') === undefined ? '' : ',etcd+tsetcd+tsetcd,etcd+etcd+tsetcd';
-/** Each cluster is one server kind for all members, or three kinds joined by `+`. */
+/**
+ * The clusters to test. Each is written as one implementation (`tsetcd`), or as one per member (`etcd+tsetcd+tsetcd`).
+ */
 const clusters = (process.env['TSETCD_CHAOS_KINDS'] ?? `tsetcd${mixed}`).split(',');
 const some: readonly Fault[] = ['kill leader', 'pause leader', 'isolate leader', 'kill all'];
 /** The faults for mixed clusters. They test that tsetcd and etcd agree on elections, committed writes and catch-up. */
@@ -47,7 +49,8 @@ describe(`a cluster under faults (seed ${seed})`, () => {
       expect(r.problems).toEqual([]);
       expect(r.answered).toBeGreaterThan(r.operations / 2);
       expect(r.leaderless.length).toBeGreaterThan(0);
-      // These limits apply only to tsetcd. etcd runs for comparison, and needs up to 3.2 s after 'deafen leader'.
+      // These limits apply only to tsetcd. etcd runs for comparison, and can be without a leader for up to 3.2 s after
+      // the fault 'deafen leader'.
       if (seconds > 0 && cluster === 'tsetcd') {
         expect(r.answered / r.seconds).toBeGreaterThan(200);
         expect(quantile(r.leaderless, 0.95)).toBeLessThan(3000);

@@ -36,7 +36,7 @@ export interface Operation {
   revision: number;
   /** The requested changes. For `revoke`, the deletions it may cause. For `cas`, those of the success branch. */
   readonly changes: readonly Change[];
-  /** `cas`: the key must have this mod revision. */
+  /** For a compare-and-swap (`cas`): the mod revision that the key must have. */
   readonly expects?: { readonly key: string; readonly modRevision: number };
   /** For `cas`: whether the comparison succeeded. */
   succeeded?: boolean;
@@ -47,7 +47,7 @@ export interface Operation {
   pairs?: readonly Pair[];
 }
 
-/** All events of one revision, in order of keys in the response. */
+/** All watch events of one revision, in the order in which they were delivered. */
 export interface Revision {
   readonly revision: number;
   readonly events: readonly (Change & { readonly createRevision: number; readonly version: number })[];
@@ -81,7 +81,7 @@ export function checkHistory(
       byValue.set(e.value, r.revision);
     }
   }
-  /** Revisions that some request accounts for. */
+  /** The revisions that have been matched to a request so far. */
   const explained = new Set<number>();
   /** The revision at which each write was applied, including writes that got no response. */
   const placed = new Map<Operation, number>();
@@ -147,7 +147,10 @@ export function checkHistory(
 const text = (o: Operation): string =>
   `the ${o.kind} of ${JSON.stringify(o.expects ?? o.range ?? o.changes[0]?.key)} (revision ${o.revision}, ${o.outcome}${o.changes[0]?.value === undefined ? '' : `, value ${o.changes[0].value}`})`;
 
-/** A revision has the changes of its request and no other. A delete of a key that is not there leaves no event. */
+/**
+ * Checks that revision `at` contains exactly the changes that `o` requested. A delete may be missing, since deleting an
+ * absent key produces no event.
+ */
 function compare(o: Operation, at: Revision, fail: (text: string) => void): void {
   for (const e of at.events)
     if (!o.changes.some((c) => c.key === e.key && c.value === e.value))

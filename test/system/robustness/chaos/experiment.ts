@@ -1,6 +1,6 @@
 /**
- * The kill experiment: three members under mixed requests while members are killed and paused and links are cut, one fault after the other. The
- * same for tsetcd, for a real etcd, and for clusters of both.
+ * Sends mixed requests to three members while injecting one fault at a time: kills, pauses and network partitions. The
+ * members can be tsetcd, etcd or a mix of both.
  */
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { ProcessCluster, type ServerKind } from '../../../support/cluster.ts';
@@ -318,7 +318,7 @@ class Run {
   }
 }
 
-/** The value below which a share of the sorted values lies. */
+/** Returns a quantile of the sorted values. For example, a `share` of 0.5 gives the median. */
 export function quantile(sorted: readonly number[], share: number): number {
   return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))] ?? 0;
 }

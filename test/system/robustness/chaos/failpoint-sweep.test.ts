@@ -224,7 +224,8 @@ describe.each([1, 3])(`a cluster of %d with a crashing member (seed ${seed})`, (
           break;
       }
     } catch (error) {
-      // Expected if the member panics. The log is printed only if the test fails, and then shows why it did not.
+      // An error is expected when the member panics. This output is shown only if the test fails, to explain why the
+      // failpoint was not reached.
       console.log(`while triggering ${name}: ${error}`);
     } finally {
       void victim.exit?.then(() => {

@@ -1,4 +1,4 @@
-/** Watches from outside whether the cluster has a leader: one that a quorum, itself included, agrees on. */
+/** Polls the members' status to find the leader. A member counts as leader if a quorum that includes it agrees. */
 import { connect, rpc, type Client } from '../../../../src/client/index.ts';
 import type { MemberProcess } from '../../../support/member.ts';
 

@@ -53,7 +53,8 @@ describe(`membership changes under load (seed ${seed})`, () => {
     );
   const add = async (name: string, isLearner: boolean): Promise<MemberProcess> => {
     const joiner = await cluster.addMember(name, 'tsetcd', async (url) => {
-      // A failed attempt may have been applied anyway, and a retry would then be rejected as a duplicate.
+      // Check the member list first. A failed attempt may have been applied anyway, and a retry would then be rejected
+      // as a duplicate.
       await accepted('the addition', async (client) => {
         const there = (await client.members()).some((m) => m.peerURLs.includes(url));
         if (!there) await client.call(rpc.Cluster.memberAdd, { peerURLs: [url], isLearner });

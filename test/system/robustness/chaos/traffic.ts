@@ -40,7 +40,7 @@ function pairOf(kv: KeyValue): Pair {
   };
 }
 
-/** Whether the request may have been done although it failed. */
+/** Returns whether a request that failed with this error may still have been applied. */
 function unknown(error: unknown): boolean {
   if (!(error instanceof EtcdError)) throw error;
   // These three codes mean that the request was rejected before it was proposed. Any other error is ambiguous.

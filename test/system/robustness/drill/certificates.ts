@@ -1,4 +1,6 @@
-/** The certificates of a drill's cluster, made without openssl: a process for each would take longer than the drill. */
+/**
+ * Creates the test cluster's certificates in process. Starting openssl for each would take longer than the test itself.
+ */
 import { type IssuedCertificate, issueCertificate, createCa } from '../../../../src/ops/certificates/issue.ts';
 import type { CertificatePurpose } from '../../../../src/ops/certificates/common.ts';
 

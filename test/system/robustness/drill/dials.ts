@@ -16,7 +16,7 @@ const members = new AsyncLocalStorage<Member>();
 /** Calls `run` in a member's async context, so that the connections it opens are attributed to that member. */
 export const asMember = <T>(member: Member, run: () => T): T => members.run(member, run);
 
-/** To be called with each socket that begins to connect. */
+/** Tells the test network which member opened this socket. Call it for every outgoing connection. */
 export function recordDial(socket: Socket): void {
   const member = members.getStore();
   if (member !== undefined) socket.once('connect', () => member.net.registerDial(socket.localPort ?? 0, member.name));

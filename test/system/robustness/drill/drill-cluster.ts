@@ -1,6 +1,6 @@
 /**
- * The drill's cluster and its faults. Members run in this process, except real etcd members. The results of commands
- * are checked against the members' actual state.
+ * A cluster with fault injection, for the randomized operator tests in drill.ts. tsetcd members run in this process,
+ * and etcd members as child processes. It exposes the members' actual state, so that command results can be checked.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -46,7 +46,7 @@ const noFiles = (): never => {
 
 export type Program = 'tsetcd' | 'etcd';
 
-/** A machine of the cluster: it keeps its name, ports and folder, whatever runs on it. */
+/** A simulated machine. It keeps its name, ports and directory when its member is restarted or replaced. */
 export interface Machine {
   readonly name: string;
   readonly dir: string;
@@ -57,14 +57,14 @@ export interface Machine {
   server: RunningMember | undefined;
   /** The server implementation that this machine runs. */
   program: Program;
-  /** The error that stopped the member, if the drill did not stop it. */
+  /** The error that stopped the member, unless the test stopped it on purpose. */
   fatal: Error | undefined;
   /** Resolves when a member that stopped by itself has released its ports and files. */
   ended: Promise<void> | undefined;
   cut: boolean;
-  /** Ends a member that is still starting. */
+  /** Stops a member that is still starting. */
   abortStart: (() => Promise<void>) | undefined;
-  /** The member's id, once it has served. */
+  /** The member's ID, or 0 until it has started serving. */
   id: bigint;
   hasData: boolean;
 }
@@ -123,7 +123,7 @@ export class DrillCluster {
     this.#ports.push(port);
     if (options.tls !== 'none')
       this.#certificates = await makeCertificates(join(this.dir, 'pki'), options.tls === 'peers end soon');
-    // This port is reserved for the drill, but nothing listens on it.
+    // Nothing listens on this reserved port, so it provides an unreachable URL.
     this.#nowhereUrl = this.#url(port);
     for (let i = 0; i < options.members; i++) await this.addMachine();
     const initial = this.machines.map((s) => `${s.name}=${s.peerUrl}`).join(',');
@@ -400,7 +400,8 @@ export class DrillCluster {
     while (performance.now() < end) {
       const { health, leader } = this;
       const members = leader?.server?.member.cluster.members() ?? [];
-      // A removed member is included until it has shut down.
+      // `able` lists the members that should follow the leader. It includes a removed member until that member has shut
+      // down.
       const able = this.up.filter((s) => !s.cut && !members.some((m) => m.id === s.id && m.isLearner));
       const isDone =
         spare === undefined ? leader !== undefined && health.fit.length >= able.length : health.spare >= spare;
@@ -409,7 +410,10 @@ export class DrillCluster {
     }
   }
 
-  /** Waits up to `settleMs` until the members have noticed which peers are down. Commands cannot learn that earlier. */
+  /**
+   * Waits up to `settleMs` until the members have noticed which peers are down. Until then, commands cannot detect the
+   * failure either.
+   */
   async waitForFailureDetection(): Promise<void> {
     const away = this.machines.filter((s) => s.id !== 0n && (s.cut || s.server === undefined));
     const others = this.up.filter((s) => !s.cut);

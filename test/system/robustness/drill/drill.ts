@@ -1,7 +1,7 @@
 /**
- * One drill: starts a random cluster, may inject a failure, then runs operator commands. After each command, no
- * acknowledged write is lost, no serving member has stopped, and fault tolerance has not dropped, unless the command
- * warned about it.
+ * A drill is a randomized test: it starts a cluster, may inject a failure, and then runs operator commands. After each
+ * command, it checks that no acknowledged write is lost, no serving member has stopped, and fault tolerance has not
+ * dropped, unless the command warned about it.
  */
 import { installSocketGuard } from '../../../support/socket-guard.ts';
 import { random } from '../../../support/random.ts';
@@ -17,19 +17,22 @@ export interface Result {
   readonly steps: readonly string[];
   /** A description of the violation, or undefined if the drill passed. */
   readonly fault: string | undefined;
-  /** Set if timing cannot explain the violation, so that a slower rerun is unnecessary. */
+  /** Set if `fault` cannot be caused by a timeout, so the seed need not be rerun with a slower clock. */
   readonly isCertain?: boolean;
-  /** Violations, with their steps, that timing might explain and that were therefore retried more slowly. */
+  /**
+   * The failures (with their steps) of earlier attempts at this seed. They might have been timeouts, so the seed was
+   * rerun with a slower clock.
+   */
   readonly doubtful?: readonly string[];
   /** Set if the drill hung. Its worker process cannot be reused. */
   readonly isStuck?: boolean;
 }
 
 const commandsMax = 2;
-/** The ports of earlier drills. A late reconnection attempt to one of them is not a violation. */
+/** The ports used by earlier test clusters in this process. Late attempts to reconnect to them are tolerated. */
 const former = new Set<number>();
 
-/** Only one drill in this many includes real etcd members, because they are slow. */
+/** Only one seed in this many uses real etcd members, because they are slow. */
 const etcdEvery = 32;
 
 export const hasEtcd = (seed: number): boolean =>
@@ -47,7 +50,10 @@ function programsOf(seed: number): readonly Program[] {
   ] as readonly Program[];
 }
 
-/** @param steps  gets each step when it begins, for the report of a drill that hangs */
+/**
+ * Runs the randomized test for one seed. Each step is appended to `steps` as it begins, so that the caller can report
+ * where a test hangs.
+ */
 export async function drill(seed: number, only: readonly string[] | undefined, steps: string[]): Promise<Result> {
   const next = random(seed);
   const randomInt: RandomInt = (n) => Math.floor(next() * n);

@@ -1,5 +1,5 @@
-// Runs drills in parallel processes, since they mostly wait. The code is bundled first, because loading the source
-// files one by one takes longer than ten drills.
+// Runs drills (the randomized tests of drill.ts) in parallel worker processes, since they mostly wait. The code is
+// bundled first, because loading the source files one by one takes longer than ten drills.
 import { build } from 'esbuild';
 import { fork } from 'node:child_process';
 import { mkdirSync, readFileSync, rmSync } from 'node:fs';
@@ -9,12 +9,13 @@ import { join, relative } from 'node:path';
 const top = join(import.meta.dirname, '../../../..');
 /** From this directory, the bundle finds `dist/workers` and `.cache` by the same relative paths as the sources. */
 const folder = join(top, 'dist/drill');
-/** A drill process uses the CPU for only about a fifth of its run time. */
+/** Several workers share a core, because each uses the CPU for only about a fifth of its run time. */
 const processesPerCore = 3;
 /** Starting a process costs as much as several drills, so each process should run at least this many. */
 const drillsPerProcess = 4;
 /**
- * A process that reports nothing for this long is killed. This exceeds the limit in `program.ts` for three attempts.
+ * A worker that reports nothing for this long is killed. This allows for three attempts of 15 minutes (`drillMsMax` in
+ * program.ts).
  */
 const silentMsMax = 50 * 60_000;
 

@@ -42,7 +42,7 @@ export class Load {
     while (!isDone && !this.#over && this.#stage.leader === leader) await sleep(waitMs);
   }
 
-  /** Waits for `n` more writes, as long as the cluster takes any. */
+  /** Waits for `n` more acknowledged writes. Gives up if the cluster has no quorum, or after `furtherMs`. */
   async waitForWrites(n: number): Promise<void> {
     const wanted = this.acknowledged.size + n;
     const end = performance.now() + furtherMs;

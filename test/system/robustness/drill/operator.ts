@@ -16,7 +16,7 @@ import {
   runAndInterrupt,
 } from './run-command.ts';
 
-/** The bytes of a member's log. */
+/** Returns the concatenated contents of the WAL files in a data directory. */
 function logOf(dir: string): string {
   const wal = join(dir, 'member/wal');
   return readdirSync(wal)
@@ -25,7 +25,10 @@ function logOf(dir: string): string {
     .join('');
 }
 
-/** Runs `cluster rescue`, and returns the member that it kept, or a violation. */
+/**
+ * Runs `cluster rescue`. Returns the machine whose data the command chose (`kept`), or a description of what it did
+ * wrong (`fault`).
+ */
 async function rescued(
   context: DrillContext,
   dirs: readonly Machine[],
@@ -100,7 +103,10 @@ const backup: OperatorAction = async (context) => {
     : { fault: `a backup ends with revision ${newest}, and ${revision} was acknowledged before it began: ${stderr}` };
 };
 
-/** Checks that in a protected context, `member add` asks for confirmation and states the effect on fault tolerance. */
+/**
+ * Checks that `member add` asks for confirmation and states its effect on fault tolerance, if the CLI's settings mark
+ * the cluster as protected.
+ */
 const protectedAdd: OperatorAction = async (context) => {
   const { cluster, randomInt } = context;
   if (cluster.leader === undefined) return {};

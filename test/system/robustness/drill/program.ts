@@ -1,13 +1,13 @@
 /**
- * A worker process of `drills.mjs`: receives seeds and returns each drill's result. With arguments, it runs them as a
- * tsetcd command, which the operator can interrupt.
+ * The worker process of `drills.mjs`: it receives seeds, and replies with each test's result. If started with
+ * arguments, it runs them as a tsetcd command instead, so that a test can interrupt that command with a signal.
  */
 import { availableParallelism, loadavg } from 'node:os';
 import { runControl } from '../../../../src/commands/control.ts';
 import { drill, hasEtcd, type Result } from './drill.ts';
 import { speedUpTime } from './fast-time.ts';
 
-/** The time scale of a drill: `fastest` on an idle machine, and `slowest` on an overloaded one. */
+/** The factor by which timers are sped up: `fastest` on an idle machine, down to `slowest` on an overloaded machine. */
 const fastest = 5;
 const slowest = 1 / 4;
 
@@ -15,7 +15,10 @@ const slowest = 1 / 4;
 const drillMsMax = 15 * 60_000;
 const later = setTimeout;
 
-/** Returns the time scales to try in order. A failure that a timeout could explain must recur at the slower scales. */
+/**
+ * Returns the clock speed factors to try, fastest first. A failure that might be a timeout counts only if it recurs at
+ * the slower speeds.
+ */
 function paces(seed: number): number[] {
   const [load = 0] = loadavg();
   const fitting = (fastest * availableParallelism()) / Math.max(load, 1);
@@ -25,7 +28,9 @@ function paces(seed: number): number[] {
   return [first, ...(first > 2 ? [2] : []), Math.max(slowest, Math.min(1, fitting))];
 }
 
-/** Applies an overall timeout to a drill, in case one of its waits lacks its own. */
+/**
+ * Resolves with `result`, or with a failure after `drillMsMax`. This catches any wait in the test that has no timeout.
+ */
 function unlessStuck(seed: number, steps: readonly string[], result: Promise<Result>): Promise<Result> {
   return new Promise((resolve, reject) => {
     const timer = later(() => {

@@ -71,7 +71,10 @@ async function typed(
 
 type Kind = 'none' | 'url' | 'name' | 'interrupted' | 'disk' | 'told of the old one only';
 
-/** Returns the applicable scenarios. 'told of the old one only' needs a healthy cluster, and 'disk' a degraded one. */
+/**
+ * Returns the replacement scenarios to choose from. 'told of the old one only' gives the command only the old member's
+ * endpoint, and needs a healthy cluster. 'disk' replaces a failed disk, and needs a degraded cluster.
+ */
 function kindsFor({ cluster }: DrillContext): readonly Kind[] {
   const { fit, voters } = cluster.health;
   const fitting = fit.length === voters ? 'told of the old one only' : 'disk';
@@ -95,7 +98,8 @@ export const replaceMember: OperatorAction = async (context) => {
   if (kind === 'interrupted') return interrupted(context);
   if (kind === 'disk') return newDisk(context);
   const next = await cluster.addMachine();
-  // Exclude members that were replaced earlier, since reusing their URL or name is not a mistake.
+  // Some scenarios deliberately reuse another member's URL or name. Choose among current members, since reusing that of
+  // a former member is valid.
   const others = members.filter((s) => s !== old && cluster.isMember(s));
   if (others.length === 0) return {};
   const other = pick(randomInt, others);
@@ -121,7 +125,10 @@ export const replaceMember: OperatorAction = async (context) => {
   return { mayStop: code === 0 ? [old] : [], mayReduceTolerance: false };
 };
 
-/** A member whose disk has failed comes back on the same machine, under its old name and URLs. */
+/**
+ * Simulates a disk replacement: wipes a stopped member's data, and replaces it on the same machine, with the same name
+ * and URLs.
+ */
 async function newDisk(context: DrillContext): Promise<Outcome> {
   const { cluster } = context;
   const down = cluster.machines.filter((s) => s.id !== 0n && s.server === undefined);

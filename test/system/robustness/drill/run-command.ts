@@ -12,21 +12,21 @@ export type RandomInt = (n: number) => number;
 export interface DrillContext {
   readonly cluster: DrillCluster;
   readonly randomInt: RandomInt;
-  /** Keys that were acknowledged so far. */
+  /** The keys whose puts have been acknowledged so far. */
   readonly acknowledged: ReadonlySet<string>;
   /** Waits for `n` more acknowledged writes, unless the cluster has no quorum. */
   readonly waitForWrites: (n: number) => Promise<void>;
-  /** Notes a step, for the report of a failure. */
+  /** Records a step, to be printed if the test fails. */
   readonly note: (text: string) => void;
 }
 
-/** The result of an operator action, as input to the drill's common checks. */
+/** The result of an operator action. drill.ts uses it in the safety checks that follow every action. */
 export interface Outcome {
   /** The members that the command was meant to stop. */
   readonly mayStop?: readonly Machine[];
   /** Set if the operator accepted a warning that fault tolerance would drop. */
   readonly mayReduceTolerance?: boolean;
-  /** A violation found in the command's own result. */
+  /** A description of what the command did wrong, if anything. */
   readonly fault?: string | undefined;
 }
 
@@ -52,7 +52,7 @@ export interface CommandOptions {
   readonly isProtected?: boolean;
   /** Omits the credentials and the client certificate. */
   readonly anonymous?: boolean;
-  /** The password is not on the command line, but in a file. */
+  /** If true, the password is passed in a file instead of on the command line. */
   readonly passwordFile?: boolean;
 }
 
