@@ -80,7 +80,7 @@ export class TestCA {
     return { cert: join(this.dir, `${name}.pem`), key: join(this.dir, `${name}.key`) };
   }
 
-  /** Revokes certificates. Returns the list of all revoked ones, as PEM and DER. */
+  /** Revokes certificates. Returns the CA's complete revocation list (CRL), as PEM and DER. */
   revoke(...pairs: readonly CertKeyPair[]): { readonly pem: string; readonly der: string } {
     const by = ['-config', 'ca.cnf', '-keyfile', 'ca.key', '-cert', 'ca.pem'];
     for (const p of pairs) this.#openssl('ca', ...by, '-revoke', p.cert);

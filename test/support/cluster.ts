@@ -1,6 +1,4 @@
-/**
- * Clusters of real processes: tsetcd members, and on request some members of the reference etcd.
- */
+/** Starts clusters of real processes. Each member can be tsetcd or the real etcd. */
 import { join } from 'node:path';
 import { connect, rpc, type Client } from '../../src/client/index.ts';
 import { atFileEnd } from './teardown.ts';
@@ -16,9 +14,9 @@ export interface ClusterOptions {
   readonly commands?: Readonly<Record<number, readonly string[]>>;
   readonly args?: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
-  /** Additional variables for a member, by its index. */
+  /** Returns additional environment variables for the member with index `i`. */
   readonly envOf?: (i: number) => Readonly<Record<string, string>>;
-  /** Whether the members reach each other through `net`, which can cut their links. */
+  /** Whether peer traffic goes through a `PeerNet` proxy, so that the test can partition the members. */
   readonly network?: boolean;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Runs command lines in this process, with captured output and prepared input. Only one at a time,
- * since the process has only one standard output.
+ * Runs tsetcd commands inside the test process, with prepared input and captured output. Only one command can run at a
+ * time, since the process has only one standard output.
  */
 import assert from 'node:assert/strict';
 import child from 'node:child_process';
@@ -36,7 +36,7 @@ export interface RunningCli {
   waitForOutput(text: string | RegExp): Promise<void>;
   /** Sends Ctrl-C to a command that handles it. */
   interrupt(): void;
-  /** Closes the command's connections for good. */
+  /** Closes the command's connections permanently. */
   disconnect(): void;
 }
 
@@ -188,7 +188,7 @@ export function startCli(words: readonly string[], options: CliOptions = {}): Ru
       await until(`${words.join(' ')} to say ${String(wanted)}`, () => found() || ended);
     },
   };
-  // A command that outlived its test would write into the next test's store and output.
+  // Stop a command that is still running when its test ends, or it would write into the next test's store and output.
   atTestEnd(async () => {
     if (ended) return;
     line.interrupt();
@@ -203,7 +203,7 @@ export function runCli(words: readonly string[], options: CliOptions = {}): Prom
   return startCli(words, options).done;
 }
 
-/** A member in memory, and command lines that connect to it. */
+/** Starts an in-memory member, and runs commands against it. */
 export class CliFixture {
   readonly member: EmbeddedMember;
   readonly #env: NodeJS.ProcessEnv;
@@ -215,7 +215,7 @@ export class CliFixture {
 
   static async open(flags: StartMemberOptions['flags'] = {}): Promise<CliFixture> {
     const [port] = await freePorts(1);
-    // The member must advertise an address at which it can be reached.
+    // Choose the port in advance, so that the member advertises an address at which it can be reached.
     return new CliFixture(await startMember({ listen: `http://127.0.0.1:${port}`, flags }));
   }
 

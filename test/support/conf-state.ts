@@ -1,7 +1,7 @@
 // Copies, compares and queries raft's ConfState.
 import type { ConfState, MemberId } from '../../src/raft/types.ts';
 
-/** A copy that shares no list with the original. */
+/** Returns a deep copy of `state`. */
 export function copyConfState(state: ConfState): ConfState {
   return {
     voters: [...state.voters],
@@ -12,7 +12,7 @@ export function copyConfState(state: ConfState): ConfState {
   };
 }
 
-/** Whether both have the same members in the same roles. The order of the lists does not matter. */
+/** Whether `a` and `b` have the same members in the same roles, in any order. */
 export function equalConfState(a: ConfState, b: ConfState): boolean {
   return (
     a.autoLeave === b.autoLeave &&
@@ -23,7 +23,7 @@ export function equalConfState(a: ConfState, b: ConfState): boolean {
   );
 }
 
-/** Whether `id` is a voter in either half of the configuration. */
+/** Whether `id` is a voter in the incoming or outgoing half of a joint configuration. */
 export function isVoterIn(state: ConfState, id: MemberId): boolean {
   return state.voters.includes(id) || state.votersOutgoing.includes(id);
 }

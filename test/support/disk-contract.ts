@@ -185,7 +185,7 @@ export function diskContract(kinds: Readonly<Record<string, () => Disk>>): void 
       thread.close();
     });
 
-    // Urgent disk threads do not support reads.
+    // Skip the disk threads of the `urgent` kind, since they do not support reads.
     test.skipIf(kind.includes('urgent'))(
       'a thread reads into a buffer, and fails with EIO past the end of the file',
       async () => {

@@ -13,7 +13,7 @@ export interface Failure {
   readonly hint: string | undefined;
 }
 
-/** The error of a command that ran with `jsonErrors`. Compare it with `toEqual(exitsWith(…))`. */
+/** Parses the error of a command that ran with `jsonErrors`. Check the result with `toEqual(exitsWith(…))`. */
 export function parseFailure({ code, stderr }: RunResult): Failure {
   const line = stderr.split('\n').findLast((text) => text.startsWith('{"error":'));
   assert.ok(line !== undefined, `expected an error, but the command exited with status ${code}: ${stderr}`);

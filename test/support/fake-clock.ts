@@ -1,4 +1,4 @@
-/** The clock of unit tests: time stands still, and nothing runs, until the test says so. */
+/** A fake clock for unit tests. Time advances and callbacks run only when the test asks for it. */
 import type { Clock, Timer } from '../../src/base/clock.ts';
 
 interface PendingTimer {
@@ -7,10 +7,13 @@ interface PendingTimer {
 }
 
 export interface FakeClockOptions {
-  /** What `mono` returns at first. */
+  /** The initial monotonic time. */
   readonly startMs?: number;
   readonly wallOffsetMs?: number;
-  /** Runs deferred work, for code that also uses real sockets or streams. By default it waits for `turn`. */
+  /**
+   * Schedules deferred callbacks, for code that also uses real sockets or streams. By default, they are queued until
+   * the test calls `turn()`.
+   */
   readonly defer?: (fn: () => void) => void;
 }
 
@@ -18,7 +21,7 @@ export class FakeClock implements Clock {
   now: number;
   /** `wall()` is this much ahead of `mono()`. Changing it sets the wall clock. */
   wallOffsetMs: number;
-  /** Time that passes with each call of `mono`, so that sliced work is interrupted often. */
+  /** How far each call of `mono()` advances the time. It makes work with a time budget yield often. */
   msPerRead = 0;
   /** The pending timers, in the order of their creation. */
   readonly timers = new Set<PendingTimer>();
@@ -66,7 +69,7 @@ export class FakeClock implements Clock {
     return this.#deferred.length;
   }
 
-  /** Runs what has been deferred so far. Returns whether there was anything. */
+  /** Runs the callbacks that have been deferred so far. Returns whether there were any. */
   turn(): boolean {
     const deferred = this.#deferred;
     this.#deferred = [];

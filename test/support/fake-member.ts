@@ -20,9 +20,9 @@ export interface FakeMember {
   readonly metrics?: readonly string[] | (() => readonly string[]);
   /** The delay of a linearizable read, which simulates waiting for a quorum. */
   readonly majorityMs?: number;
-  /** How far the `Date` of its HTTP responses is ahead, ms. */
+  /** How far the `Date` header of the member's HTTP responses is ahead of the real time. */
   readonly clockAheadMs?: number;
-  /** Whether it refuses plain HTTP requests. */
+  /** Whether the member refuses plain HTTP requests. */
   readonly grpcOnly?: boolean;
   readonly tls?: ClientListenerOptions['tls'];
 }

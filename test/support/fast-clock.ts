@@ -6,8 +6,8 @@ import { stubModule } from './stub-module.ts';
 const speedFactor = 10;
 
 /**
- * Until the end of the test, timers of `processClock` fire ten times sooner, and `mono` then jumps by the time that was
- * skipped. Time spent on I/O counts at its real rate, so a busy machine does not miss deadlines more often.
+ * Makes the timers of `processClock` fire ten times sooner until the test ends. When a timer fires, the monotonic time
+ * jumps by the skipped time. I/O time is not scaled, so a busy machine does not miss more deadlines.
  */
 export function speedUpProcessClock(): void {
   const real = { ...processClock };

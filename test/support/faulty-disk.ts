@@ -1,6 +1,4 @@
-/**
- * A disk in memory whose operations fail when a test wants it. A failed operation changes nothing.
- */
+/** An in-memory disk with injectable errors. A failed operation changes nothing. */
 import { DiskError, type DiskFile, type DiskStat, type FileOpenOptions } from '../../src/base/disk.ts';
 import { MemoryDisk } from '../../src/base/memory-disk.ts';
 

@@ -6,8 +6,8 @@ import { join } from 'node:path';
 
 const lowest = 10_000;
 /**
- * The system uses higher ports for outgoing connections. While a member is down, a client that
- * dials it could get the member's own port.
+ * The highest port to hand out, which is below the system's ephemeral range. Otherwise, an outgoing connection could
+ * take a member's port while the member is down.
  */
 const highest = (() => {
   try {
@@ -20,11 +20,11 @@ const highest = (() => {
   }
 })();
 /**
- * A directory with a file for each port that a test uses, in any process. So no other test takes a
- * port whose server is down for a moment.
+ * A directory, shared by all test processes, with one file per reserved port. It keeps other tests from taking a port
+ * whose server is briefly down.
  */
 const claims = join(tmpdir(), `tsetcd-test-ports-${process.getuid?.() ?? 0}`);
-/** Longer than any test takes, ms. */
+/** The age at which a port reservation expires. It is longer than any test takes. */
 const claimMs = 30 * 60 * 1000;
 const own = new Set();
 process.on('exit', () => {
@@ -39,7 +39,7 @@ function isClaimed(port) {
     return false;
   } catch (error) {
     if (error.code !== 'EEXIST') throw error;
-    // The process that claimed this port was killed, so release it.
+    // An expired reservation was left by a killed process, so delete it.
     const age = Date.now() - (statSync(claim, { throwIfNoEntry: false })?.mtimeMs ?? 0);
     if (age > claimMs) rmSync(claim, { force: true });
     return true;

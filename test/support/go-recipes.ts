@@ -6,7 +6,7 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { referenceProgram } from './member.ts';
 
-/** Undefined if `scripts/reference.mjs` has not built it. */
+/** The path of the Go program, or undefined if `scripts/reference.mjs` has not built it. */
 export const goRecipes = referenceProgram('recipes');
 
 /** A running instance of the Go program, which replies to each command once it has completed. */

@@ -5,7 +5,7 @@ export function hasNoListenerLimit(signal: AbortSignal): boolean {
   try {
     return getMaxListeners(signal) === 0;
   } catch {
-    // In Node 20, this function throws an error for a signal without a limit.
+    // In Node 20, `getMaxListeners` throws for a signal without a limit.
     return true;
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Blocks connections to example addresses such as 10.0.0.1, whatever machine the tests run on.
- * Every test file loads this.
+ * Blocks connections to non-loopback IP addresses, so that an example address such as 10.0.0.1 is never dialled. This
+ * module is loaded for every test file.
  */
 import net, { isIP } from 'node:net';
 
@@ -12,7 +12,7 @@ if (prototype[mark] !== true) {
   prototype[mark] = true;
   const connect = prototype.connect as (this: net.Socket, ...args: unknown[]) => net.Socket;
   prototype.connect = function (this: net.Socket, ...args: unknown[]): net.Socket {
-    // Node's own calls pass all arguments as one array.
+    // When Node calls `connect` internally, it passes all arguments as one array.
     const [first, second] = (Array.isArray(args[0]) ? args[0] : args) as unknown[];
     const host = typeof first === 'object' && first !== null ? (first as { host?: unknown }).host : second;
     if (typeof host !== 'string' || isOwn(host)) return connect.apply(this, args);

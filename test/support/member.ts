@@ -15,20 +15,20 @@ export const repoRoot = join(import.meta.dirname, '../..');
  * The program under test. TSETCD_PROGRAM selects another one, such as that of an installed package.
  */
 export const program = resolve(repoRoot, process.env['TSETCD_PROGRAM'] ?? 'bin/tsetcd');
-/** Whether the program contains its runtime, and so takes no options for Node. */
+/** Whether the program is a standalone executable with an embedded runtime, which accepts no Node options. */
 export const isExecutable = statSync(program).size > 2 ** 20;
 /** Whether the program is the result of `npm run compile`. */
 export const isCompiled = (): boolean =>
   isExecutable && execFileSync(program, ['--version']).includes('compiled with Bun');
 /** The command that starts the program. */
 export const command: readonly string[] = isExecutable ? [program] : [process.execPath, program];
-/** Runs its first argument, which is the program or a link to it, in the same process. */
+/** The executable with which to start `program`, or a link to it, without an intermediate process. */
 export const launcher = isExecutable ? '/usr/bin/env' : process.execPath;
 export const referenceBin = join(repoRoot, '.cache/reference/bin');
 
 /**
- * The path of a reference program; undefined if it is not installed (`node scripts/reference.mjs`
- * installs it).
+ * Returns the path of a third-party program such as etcd, or undefined if `node scripts/reference.mjs` has not
+ * installed it.
  */
 export function referenceProgram(name: string): string | undefined {
   const path = join(referenceBin, name);
@@ -44,20 +44,20 @@ export interface Exit {
 
 export interface MemberOptions {
   readonly name?: string;
-  /** `etcd` starts the reference server with the same flags. */
+  /** With `etcd`, the real etcd server is started instead of tsetcd, with the same flags. */
   readonly kind?: 'tsetcd' | 'etcd';
-  /** A link named `etcd` to the program. Called by that name, it needs no `server` argument. */
+  /** The path of a link named `etcd` that points to tsetcd. Under that name, tsetcd needs no `server` argument. */
   readonly link?: string;
   /** Overrides the server program and its leading arguments. */
   readonly command?: readonly string[];
   readonly dataDir: string;
   readonly clientPort: number;
   readonly peerPort: number;
-  /** The port at which the other members reach it, if it is not `peerPort`. */
+  /** The peer port that the member advertises, if it differs from `peerPort`. */
   readonly advertisedPeerPort?: number;
   readonly args?: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
-  /** An empty string omits the flag, for members that find each other by discovery. */
+  /** The value of `--initial-cluster`. An empty string omits the flag, for members that use discovery. */
   readonly initialCluster?: string;
   readonly logFile?: string;
 }

@@ -1,9 +1,10 @@
 /**
- * A network between the members of a cluster. Each member advertises a port of this process, which
- * forwards bytes to the member's real port. Links can be cut in either direction. Their bytes are
- * held, not lost, since TCP would send them again; if a link stays cut, the members' own timeouts
- * apply. The first request on each connection tells which member has dialled (`X-Server-From`),
- * unless `registerDial` was called.
+ * TCP proxies between the members of a cluster, with which tests simulate partitions. Each member advertises a proxy
+ * port, which forwards to its real peer port.
+ *
+ * A link can be cut in either direction. Its data is held back instead of dropped, since TCP would retransmit it, until
+ * the members' own timeouts apply. The dialling member is identified by the `X-Server-From` header of a connection's
+ * first request, or by `registerDial`.
  */
 import { connect, createServer, type Server, type Socket } from 'node:net';
 
@@ -17,7 +18,7 @@ interface Link {
   readonly server: Socket;
   /** Name of the member that dialled, if it is known. */
   from: string | undefined;
-  /** Id of that member, after its first request; undefined if the request has none. */
+  /** The id of the member that dialled, taken from its first request; undefined if that request has none. */
   fromId: string | undefined;
   readonly to: string;
 }
@@ -28,14 +29,14 @@ export class PeerNet {
   readonly #names = new Map<string, string>();
   /** Names of the members that will dial, by the local port of their connection. */
   readonly #expected = new Map<number, string>();
-  /** Cut links as `from>to`. */
+  /** The links that are cut, each as the string `from>to` with the members' names. */
   readonly #cut = new Set<string>();
-  /** How much later bytes arrive on a link `from>to`, ms. */
+  /** The added latency of each link in ms, keyed by `from>to`. */
   readonly #delays = new Map<string, number>();
   /** The links, as `from>to`, on which every connection is closed. */
   readonly #severed = new Set<string>();
 
-  /** Opens the port that `name` advertises. The system chooses it if `port` is 0. */
+  /** Opens the proxy port that the member `name` advertises. If `port` is 0, the system chooses one. */
   async add(name: string, peerPort: number, port = 0): Promise<number> {
     const server = createServer((client) => this.#accept(client, name, peerPort));
     await listen(server, port);
@@ -70,7 +71,7 @@ export class PeerNet {
     for (const link of this.#links) this.#apply(link);
   }
 
-  /** Tells which member dials from a local port. Needed with TLS, where requests cannot be read. */
+  /** Records that the member `name` dials from `port`. With TLS, the proxy cannot read that from the request. */
   registerDial(port: number, name: string): void {
     const link = [...this.#links].find((l) => l.port === port);
     if (link === undefined) {
@@ -81,7 +82,7 @@ export class PeerNet {
     this.#apply(link);
   }
 
-  /** Holds everything that `from` sends to `to` from now on. */
+  /** From now on, holds back all data that the member `from` sends to the member `to`. */
   cut(from: string, to: string): void {
     this.#cut.add(`${from}>${to}`);
     for (const link of this.#links) this.#apply(link);
@@ -152,7 +153,7 @@ export class PeerNet {
     this.#apply(link);
   }
 
-  /** Writes bytes to a socket after the delay of its link, in order. */
+  /** Returns a function that writes to `socket` in order, after the delay of the link that `way` names. */
   #sender(socket: Socket, way: () => string): (bytes: Buffer) => void {
     const waiting: Buffer[] = [];
     let dueMs = 0;
@@ -180,7 +181,7 @@ export class PeerNet {
     hold(link.server, this.#isCut(link.to, from));
   }
 
-  /** An unknown sender is cut off only when all members are. */
+  /** Whether a link is cut. If one end is unknown, the link counts as cut only if it is cut for every member. */
   #isCut(from: string | undefined, to: string | undefined): boolean {
     if (from !== undefined && to !== undefined) return this.#cut.has(`${from}>${to}`);
     const known = [...this.#names.values()];

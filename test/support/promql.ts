@@ -27,9 +27,9 @@ export interface Element {
 type Vector = readonly Element[];
 type Matrix = readonly Series[];
 
-/** Age after which an instant selector ignores a sample, s. */
+/** The age in seconds after which an instant selector ignores a sample. */
 const lookback = 300;
-/** Default step of a subquery, s. */
+/** The default step of a subquery, in seconds. */
 const subqueryStep = 60;
 
 /** Time series by their labels, as Prometheus collects them. */
@@ -37,7 +37,7 @@ export class SeriesTable {
   readonly #series = new Map<string, Series>();
   readonly #byName = new Map<string, Series[]>();
 
-  /** Adds one scrape: its samples with the scraper's labels, and `up`. */
+  /** Adds the samples of one scrape with the target labels `own`, plus the `up` metric, as Prometheus does. */
   scrape(
     at: number,
     own: Readonly<Record<string, string>>,
@@ -81,10 +81,7 @@ export class SeriesTable {
   }
 }
 
-/**
- * The value of an expression at a time in seconds: a vector, or a number as a vector with one
- * element without labels.
- */
+/** Evaluates a PromQL expression at the time `at`, in seconds. A scalar is returned as one element without labels. */
 export function evaluate(expression: string, table: SeriesTable, at: number): Vector {
   const value = run(parse(expression), table, at);
   if (typeof value === 'number') return [{ labels: {}, value }];
@@ -92,7 +89,7 @@ export function evaluate(expression: string, table: SeriesTable, at: number): Ve
   return value;
 }
 
-// ---- parser
+// The PromQL parser.
 
 interface Matcher {
   readonly label: string;
@@ -255,7 +252,7 @@ function seconds(text: string): number {
   return Number(m[1]) * (unitSeconds[m[2] ?? ''] ?? NaN);
 }
 
-// ---- evaluation
+// The evaluation of parsed expressions.
 
 type Value = number | Vector | Matrix;
 
@@ -325,7 +322,7 @@ function matches({ op, value: wanted }: Matcher, value: string): boolean {
   }
 }
 
-/** Evaluates at multiples of the step, counted from 0. */
+/** Evaluates the expression `of` at each multiple of `step` within the `range` seconds up to `at`. */
 function subquery(of: Node, range: number, step: number, table: SeriesTable, at: number): Matrix {
   const gathered = new SeriesTable();
   for (let t = (Math.floor((at - range) / step) + 1) * step; t <= at; t += step)

@@ -1,6 +1,4 @@
-/**
- * Random numbers in [0, 1) from a seed: mulberry32, which gives the same numbers on every machine.
- */
+/** Returns a seeded generator (mulberry32) of numbers in [0, 1), which are the same on every machine. */
 export function random(seed: number): () => number {
   let a = seed;
   return () => {

@@ -6,14 +6,11 @@ import { FaultyDisk } from './faulty-disk.ts';
 
 export class TrackingClock implements Clock {
   readonly #real = new RealClock();
-  /** How far this clock is ahead of the real one, ms. Timers ignore it. */
+  /** How many milliseconds this clock is ahead of the real one. Timers are not affected. */
   ahead = 0;
   /** While this is set, the clock stands still at this time. */
   stopped: number | undefined;
-  /**
-   * Timers that may still fire, described as `every 5000 ms` with the place in the code that
-   * created them.
-   */
+  /** The active timers. Each value describes a timer, such as `every 5000 ms`, and the code that created it. */
   readonly timers = new Map<object, string>();
 
   mono(): number {
@@ -48,7 +45,7 @@ export class TrackingClock implements Clock {
 export class TrackingDisk extends FaultyDisk {
   /** Set this to an array to stall the WAL's disk. Its jobs then queue here. */
   stalled: (() => void)[] | undefined;
-  /** Open files and held locks by their path, and threads by their name. */
+  /** The resources in use. Each value is the path of an open file or lock, or the name of a thread. */
   readonly held = new Map<object, string>();
 
   override open(path: string, options: FileOpenOptions): DiskFile {

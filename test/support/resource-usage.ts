@@ -2,14 +2,13 @@
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** The private and the whole resident memory of a process, in bytes. */
+/** Returns the anonymous (`rssAnon`) and total (`vmRss`) resident memory of a process, in bytes. */
 export function readMemoryUsage(pid: number): { readonly rssAnon: number; readonly vmRss: number } {
   const status = readFileSync(`/proc/${pid}/status`, 'utf8');
   const kb = (name: string): number => Number(new RegExp(`^${name}:\\s+(\\d+) kB`, 'm').exec(status)?.[1] ?? 0);
   return { rssAnon: kb('RssAnon') * 1024, vmRss: kb('VmRSS') * 1024 };
 }
 
-/** Number of open file descriptors. */
 export function countOpenFiles(pid: number): number {
   return readdirSync(`/proc/${pid}/fd`).length;
 }

@@ -1,8 +1,6 @@
 import type { Random } from '../../src/base/random.ts';
 
-/**
- * xoshiro128** seeded with splitmix32: gives the same numbers on every platform.
- */
+/** A random number generator (xoshiro128**, seeded with splitmix32) that gives the same numbers on every platform. */
 export class SeededRandom implements Random {
   #a: number;
   #b: number;

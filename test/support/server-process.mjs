@@ -8,7 +8,7 @@ import { until } from './wait.mjs';
 /** @typedef {{ readonly code: number | null, readonly signal: NodeJS.Signals | null }} Exit */
 
 /**
- * Does not verify the certificate of an https URL.
+ * Sends a GET request, without verifying the certificate of an https URL.
  * @param {import('node:tls').SecureContextOptions} [tls]  a client certificate
  * @returns {Promise<{ status: number, body: string }>}
  */
@@ -27,7 +27,7 @@ export function httpGet(url, timeoutMs = 2000, tls = {}) {
 }
 
 /**
- * Starts a server with exactly these words, and appends its output to a file.
+ * Starts a server with the command line `words`, and appends its output to `logFile`.
  * @param {readonly string[]} words
  * @param {{ logFile: string, env?: NodeJS.ProcessEnv, cwd?: string }} options
  * @returns {{ child: import('node:child_process').ChildProcess, exit: Promise<Exit> }}
@@ -103,7 +103,7 @@ export class ServerProcess {
   }
 }
 
-/** The system's information about a process that does not behave as expected. */
+/** Describes the state of a process from /proc, for use in an error message. */
 function describeProcess(pid) {
   try {
     const lines = readFileSync(`/proc/${pid}/status`, 'utf8').split('\n');

@@ -23,12 +23,12 @@ export function installSocketGuard(
   const refused: string[] = [];
   const connect = net.Socket.prototype.connect as (this: net.Socket, ...args: unknown[]) => net.Socket;
   const guarded = function (this: net.Socket, ...args: unknown[]): net.Socket {
-    // Node's own calls pass all arguments as one array.
+    // When Node calls `connect` internally, it passes all arguments as one array.
     const [first, second] = (Array.isArray(args[0]) ? args[0] : args) as unknown[];
     const { port, host, path } = (typeof first === 'object' ? first : { port: first, host: second }) as Partial<
       net.TcpSocketConnectOpts & net.IpcSocketConnectOpts
     >;
-    // HTTP requests have the path null.
+    // Node's HTTP client passes `path: null` for a TCP connection, so treat null like undefined.
     if (
       (path ?? undefined) === undefined &&
       ['127.0.0.1', 'localhost', undefined].includes(host) &&

@@ -1,7 +1,4 @@
-/**
- * The stored samples in `test/data/stores`: their files, and the expected content of each
- * directory.
- */
+/** Reads the sample data directories in `test/data/stores`, and the content that each is expected to have. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
@@ -16,20 +13,17 @@ export interface SampleContent {
   readonly end: 'stopped' | 'killed';
   readonly revision: number;
   readonly compacted: number;
-  /**
-   * By revision, the rows in the order of their keys: `key create_revision mod_revision version
-   * lease value`.
-   */
+  /** For each revision, the sorted keys, each as `key create_revision mod_revision version lease value`. */
   readonly keys: Readonly<Record<string, readonly string[]>>;
   readonly leases: Readonly<Record<string, { readonly grantedTTL: number; readonly keys: readonly string[] }>>;
   readonly users: Readonly<Record<string, readonly string[]>>;
-  /** The content of the store alone. After a kill, the WAL contains more. */
+  /** The content of the store without replaying the WAL, which holds later writes if the member was killed. */
   readonly store: {
     readonly consistentIndex: number;
     readonly lastMain: number;
-    /** `main.sub`, with a `t` for a tombstone, and the stored `KeyValue` message. */
+    /** Each stored key version: its revision as `main.sub` (with `t` for a tombstone), then its `KeyValue` message. */
     readonly rows: readonly string[];
-    /** `key value` for each entry, by bucket. */
+    /** The entries of each metadata bucket, as `key value` strings. */
     readonly buckets: Readonly<Record<string, readonly string[]>>;
   };
 }

@@ -1,4 +1,4 @@
-// Runs before each test file, so that these hooks enclose those of the file.
+// Installs the hooks of `teardown.ts`. This module loads before each test file, so they enclose the file's own hooks.
 import { afterAll, afterEach, beforeEach } from 'vitest';
 import { beginTest, endFile, endTest } from './teardown.ts';
 

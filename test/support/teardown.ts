@@ -1,9 +1,9 @@
 /** Registers teardown callbacks. `teardown-setup.ts` runs them after each test or test file, newest first. */
 const leftByFile = new Set<() => unknown>();
-/** Undefined between tests, and in the hooks that run once for a file. */
+/** The running test's teardown callbacks. It is undefined between tests, and in `beforeAll` and `afterAll`. */
 let leftByTest: (() => unknown)[] | undefined;
 
-/** Returns `end`, which is called at the end of the test file if nobody has called it before. */
+/** Schedules `end` for the end of the test file. Returns a function that runs it early instead. */
 export function atFileEnd<T>(end: () => T): () => T {
   const once = (): T => {
     leftByFile.delete(once);
@@ -13,7 +13,7 @@ export function atFileEnd<T>(end: () => T): () => T {
   return once;
 }
 
-/** Calls `end` at the end of the running test. Outside of a test, at the end of the file. */
+/** Calls `end` at the end of the running test, or at the end of the file if no test is running. */
 export function atTestEnd(end: () => unknown): void {
   if (leftByTest === undefined) atFileEnd(end);
   else leftByTest.push(end);

@@ -46,7 +46,7 @@ export class Terminal {
     return this.#text;
   }
 
-  /** Waits for a text after the one that the last call waited for. */
+  /** Waits until `what` appears in the output, after the match of the previous call. */
   async waitForOutput(what: string): Promise<void> {
     try {
       await until(JSON.stringify(what), () => this.#text.indexOf(what, this.#seen) >= 0);

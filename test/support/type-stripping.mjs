@@ -6,11 +6,11 @@ import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
 
 const cache = fileURLToPath(new URL('../../node_modules/.cache/tsetcd-stripped/', import.meta.url));
-/** The build makes the console's page (`scripts/build/page.mjs`). Tests of what serves it use this one. */
+/** A placeholder for the web console's HTML page, which only the build generates (`scripts/build/page.mjs`). */
 export const pageModule = `export default '<title>console</title>'`;
 
 export function resolve(specifier, context, next) {
-  // Node's resolver would check the file system again for each of the thousands of imports.
+  // Resolve relative imports directly, since Node's resolver would access the disk for each of thousands of imports.
   if (/^\.\.?\/.*\.ts$/.test(specifier)) return { url: new URL(specifier, context.parentURL).href, shortCircuit: true };
   if (!specifier.endsWith('/page.html')) return next(specifier, context);
   return { url: `data:text/javascript,${encodeURIComponent(pageModule)}`, shortCircuit: true };
@@ -21,7 +21,7 @@ export function load(url, context, next) {
   return { format: 'module', source: stripTypes(fileURLToPath(url)), shortCircuit: true };
 }
 
-/** Cached by content: loading the TypeScript parser takes longer than most test files. */
+/** Returns a file's source without types. Results are cached by content, since the TypeScript parser loads slowly. */
 function stripTypes(file) {
   const source = readFileSync(file, 'utf8');
   const cached = cache + createHash('sha1').update(source).digest('hex');
@@ -35,7 +35,7 @@ function stripTypes(file) {
   try {
     renameSync(`${cached}.${process.pid}`, cached);
   } catch (error) {
-    // Another process was faster, and Windows does not replace a file while that process reads it.
+    // Ignore the error if another process has cached the file first: Windows cannot replace a file that is being read.
     if (!existsSync(cached)) throw error;
   }
   return stripped;

@@ -1,7 +1,4 @@
-/**
- * An address without a server: a port that was just free, and that no server in this process will
- * get.
- */
+/** Provides an address that refuses connections. Its port is reserved, so no test server will listen on it. */
 import { freePorts } from './free-ports.mjs';
 
 const [port = 0] = await freePorts(1);

@@ -1,6 +1,6 @@
 /**
- * A property test: under random writes, compactions and faults, a view equals the store's content at the view's
- * revision.
+ * A property test for views, the client's live local copies of a prefix. Under random writes, compactions and faults, a
+ * view must equal the store's content at the view's revision.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { expect } from 'vitest';
@@ -30,7 +30,7 @@ export async function checkViews(
     until('an answer', () => call().catch(() => undefined), 60_000);
   const options = { timeoutMs: 1000 };
 
-  /** The prefix at each revision, read from the store before that is compacted. */
+  /** The keys under the prefix at each revision. They are read from the store before each compaction. */
   const history = new Map<number, Content>();
   let recorded = 0;
   const record = async (): Promise<number> => {

@@ -1,6 +1,6 @@
-// Waiting in real time. Plain JavaScript, so that scripts and benchmarks can use it too.
+// Helpers that wait in real time. They are plain JavaScript, so that scripts and benchmarks can use them too.
 
-/** Taken at load time, so that `until` also works under fake timers. */
+/** The real timer functions are saved at load time, so that `until` also works under fake timers. */
 const realSetTimeout = setTimeout;
 const realNowNs = process.hrtime.bigint;
 

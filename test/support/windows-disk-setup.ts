@@ -1,4 +1,4 @@
-// Runs before a test file: puts all in-memory disks of this process into Windows mode.
+// Runs before a test file, and makes all in-memory disks enforce the file system restrictions of Windows.
 import { MemoryDisk } from '../../src/base/memory-disk.ts';
 import { SimDisk } from '../simulation/sim-disk.ts';
 import { applyWindowsRules } from './windows-disk.ts';

@@ -1,6 +1,7 @@
 /**
- * Windows mode of the in-memory disks: they refuse what Windows refuses and Wine lets pass. `vitest.config.ts` runs the
- * crash tests in it, and `TSETCD_DISK=windows` any test. Where versions or file systems differ, the strictest applies.
+ * Makes the in-memory disks enforce the Windows restrictions that Wine does not. `vitest.config.ts` enables this for the
+ * crash tests, and `TSETCD_DISK=windows` for any test. Where Windows versions or file systems differ, the strictest
+ * rule applies.
  *
  * - Nothing can be renamed over an open file.
  * - A directory cannot be renamed or removed while a file in it is open.
@@ -18,7 +19,7 @@ import { createWindowsFileLock, type RangeLocks } from '../../src/host/disk/file
 
 interface Handle {
   path: string;
-  /** A crash of a simulated disk closes all handles. */
+  /** The disk's crash count when the file was opened. The handle counts as closed after a later crash. */
   readonly epoch: number | undefined;
   isClosed: boolean;
   isDeleted: boolean;
@@ -31,7 +32,10 @@ type RuledDisk = Disk & { readonly epoch?: number };
 
 const handlesByDisk = new WeakMap<Disk, Set<Handle>>();
 const handleByFile = new WeakMap<DiskFile, Handle>();
-/** `MemoryDisk` runs a job inside `submit`. This thread's earlier jobs are finished by then, though not yet reported. */
+/**
+ * The name of the thread whose `submit` is running. `MemoryDisk` runs jobs synchronously, so that thread's earlier jobs
+ * count as finished, even if their callbacks have not run yet.
+ */
 let submittingThread: string | undefined;
 
 const absolute = (path: string): string => posix.resolve('/', path);
@@ -63,7 +67,7 @@ function isLockedByOther(disk: Disk, own: Handle, start: number, end: number): b
   return false;
 }
 
-/** `LockFileEx` and `UnlockFileEx` on one open file. */
+/** Simulates the Windows calls `LockFileEx` and `UnlockFileEx` on one open file. */
 export function rangeLocks(disk: Disk, file: DiskFile): RangeLocks {
   const handle = handleByFile.get(file) as Handle;
   return {

@@ -1,6 +1,6 @@
 /**
- * The credentials of a backup job, and the two services that check them. The job's side is real: the client's login,
- * the password cache, and the S3 client with its credential cache. Nothing uses a socket.
+ * Simulates the rotating credentials of a backup job, and the etcd member and S3 bucket that check them. The job uses
+ * the real login, password cache, S3 client and credential cache. Nothing uses a socket.
  */
 import type { AuthenticateRequest } from '../../../src/api/gen/etcdserverpb.ts';
 import { Auth } from '../../../src/api/gen/methods.ts';
@@ -27,7 +27,7 @@ export class RotatingSecret {
   readonly #isReadOnce: boolean;
   #loaded: number | undefined;
 
-  /** @param isReadOnce  reproduces a job that never reloads */
+  /** @param isReadOnce  injects a bug: the backup job reads the secret once and never reloads it */
   constructor(clock: Clock, isReadOnce: boolean) {
     this.#clock = clock;
     this.#isReadOnce = isReadOnce;
@@ -53,7 +53,10 @@ export interface ModelMember {
   openWatch(isTokenValid: boolean): object;
 }
 
-/** Returns a function that opens clients which share one password, as a command's do. A new password revokes all tokens. */
+/**
+ * Returns a factory for clients that share one cached password, as the clients of a real command do. Rotating the
+ * password invalidates all auth tokens.
+ */
 export function modelClientFactory(secret: RotatingSecret, member: ModelMember): () => Client {
   const isTokenValid = ({ metadata }: CallOptions): boolean => metadata?.['token'] === `token ${secret.version}`;
   const channel = {
@@ -73,9 +76,9 @@ export function modelClientFactory(secret: RotatingSecret, member: ModelMember):
   return () => new Client({ endpoints: ['model'], connect: () => channel, username: 'backup', password });
 }
 
-/** Checks the keys with which requests are signed. The files themselves are in a `MemoryStorage`. */
+/** A fake S3 bucket that only checks the access key of each request. A `MemoryStorage` holds the files. */
 export class ModelBucket {
-  /** Requests in progress. Signing takes real time, during which the fake clock must stand still. */
+  /** The number of requests in progress. Signing takes real time, so the fake clock must wait until this is 0. */
   pending = 0;
   /** Requests are sent one at a time, so that a seed gives the same order again. */
   queue: Promise<unknown> = Promise.resolve();
@@ -83,7 +86,7 @@ export class ModelBucket {
   readonly #clock: Clock;
   readonly #areKeysTemporary: boolean;
 
-  /** @param areKeysTemporary  whether keys also expire, as those of a role do */
+  /** @param areKeysTemporary  whether the access keys expire, like the temporary credentials of an IAM role */
   constructor(secret: RotatingSecret, clock: Clock, areKeysTemporary: boolean) {
     this.#secret = secret;
     this.#clock = clock;
@@ -114,7 +117,7 @@ export class ModelBucket {
       },
     );
     return async () => {
-      // Signing is slow, so it is skipped for as long as the client's last key stays valid.
+      // Signing a request is slow, so skip the request while the access key that was last accepted is still valid.
       if (this.#isValid(accepted)) return;
       this.pending++;
       const sent = this.queue.then(() => client.request('HEAD', '', [200])).finally(() => this.pending--);

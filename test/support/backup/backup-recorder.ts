@@ -1,4 +1,7 @@
-/** The real recorder of continuous backups, on a fake clock, between a `ModelStore` and a `MemoryStorage`. */
+/**
+ * Runs the real continuous backup code (the recorder) on a fake clock. It watches the changes of a `ModelStore` and
+ * writes them to a `MemoryStorage`.
+ */
 import { setImmediate as turn } from 'node:timers/promises';
 import type { WatchRequest } from '../../../src/api/gen/etcdserverpb.ts';
 import { Auth, KV, Lease, Maintenance } from '../../../src/api/gen/methods.ts';
@@ -19,22 +22,25 @@ import { keyLease, type ModelStore } from '../store/model-store.ts';
 import { OperationError } from '../../../src/base/operation-error.ts';
 import { describeStorageError } from '../../../src/backup/backup-error.ts';
 
-/** Failed base backups are retried after up to ten minutes, and some fail at random. */
+/**
+ * How long the recorder may take to recover. This allows for several failed base backups, each of which is retried
+ * after up to ten minutes.
+ */
 const recoverySecondsMax = 7200;
-/** A working recorder has stored every change and compaction after this long. */
+/** A healthy recorder writes every change and compaction to the backup storage within this time. */
 const storedWithinSeconds = 12;
 
 export interface ModelRecorderOptions {
   readonly storage: MemoryStorage;
   readonly cluster: { readonly id: string; readonly store: ModelStore };
   readonly wallMs: number;
-  /** Whether the keys for the storage also expire. */
+  /** Whether the S3 access keys expire, in addition to being rotated. */
   readonly areKeysTemporary: boolean;
-  /** Reproduces a job that never reloads this secret. */
+  /** Injects a bug: the backup job never reloads the named secret (the etcd password or the S3 access key). */
   readonly readsOnce: 'password' | 'key' | undefined;
-  /** @returns undefined if the backup failed */
+  /** Takes the base backup of a backup chain. Returns undefined if the backup failed. */
   makeBase(chain: ChainBaseOptions): Promise<Manifest | undefined>;
-  /** Called when the recorder begins to look for a chain, at its start and after a failure. */
+  /** Called when the recorder looks for a backup chain to resume, which it does at start-up and after a failure. */
   resuming(): void;
   /** Called before the watch delivers a revision. */
   delivered(revision: number): void;
@@ -126,7 +132,7 @@ export class ModelRecorder {
     for (await turn(); this.#bucket.pending > 0; await turn()) await this.#bucket.queue;
   }
 
-  /** Sends the watch what was written since the last call. */
+  /** Sends the recorder's watch all changes that were written since the last call. */
   deliver(): void {
     const watch = this.#watch;
     if (watch === undefined) return;
@@ -140,7 +146,10 @@ export class ModelRecorder {
     this.#watch?.stream.onEnd?.({ code: Code.Unavailable, message: 'the connection was lost' });
   }
 
-  /** Skips `ms`, then rotates the password and the key. The job can load each after its given delay. */
+  /**
+   * Advances the clock by `ms`, then rotates the etcd password and the S3 access key. The backup job can load the new
+   * ones only after `passwordSeconds` and `keySeconds`.
+   */
   rotateCredentials(ms: number, passwordSeconds: number, keySeconds: number): void {
     this.#clock.now += ms;
     this.password.rotate(passwordSeconds);
@@ -167,7 +176,7 @@ export class ModelRecorder {
     return true;
   }
 
-  /** @returns whether it stopped with all changes stored */
+  /** Stops the recorder gracefully. Returns whether it had stored all changes. */
   async stop(): Promise<boolean> {
     this.#stop.abort();
     for (let seconds = 0; this.#result === undefined && seconds < 70; seconds++) await this.advance(1);
@@ -182,7 +191,7 @@ export class ModelRecorder {
     return made;
   }
 
-  /** As in the command, each session has a new storage client and a new connection for the watch. */
+  /** As in `backup run`, each recorder session gets a new storage client and a new connection for its watch. */
   #session(client: Client, watching: Client): RecorderSession {
     return {
       client,

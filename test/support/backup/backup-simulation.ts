@@ -1,8 +1,9 @@
 /**
- * Simulates clusters, machines and backup locations with seeded random events, and checks them against a model of what
- * must be restorable: once a state is backed up, the location always keeps that backup or one of a later state of the
- * same history. The real recorder writes the changes and reloads its credentials, and each restore is started as a real
- * member and written to.
+ * Simulates clusters, machines and backup locations with seeded random events. It checks one rule: once a cluster state
+ * is backed up, the location always keeps that backup or a backup of a later state of the same history.
+ *
+ * The real continuous backup code (the recorder) writes the changes and reloads its credentials. Each restore is
+ * verified by starting a real member on it and writing a key.
  */
 import {
   manifestFileName,
@@ -37,7 +38,7 @@ import { describeStorageError, BackupError } from '../../../src/backup/backup-er
 
 const hourMs = 3_600_000;
 const silenceMs = 600_000;
-/** Without injected faults, a recorder needs only a few retries. */
+/** The recovery time limit when no faults are injected. It is short, since the recorder needs only a few retries. */
 const unattendedRecoverySecondsMax = 300;
 const heartbeatSeconds = 30;
 const stateShape = /state (\d+) after (\d+)\n$/;
@@ -50,7 +51,7 @@ const noKeys = await backups.DecryptionKeyRing.of({
 });
 const ruleSets = [['1h'], ['1d'], ['7d'], ['24h', '7d', '4w'], ['2h', '1w'], ['1y']];
 
-/** A raft log, and the state from which it began. */
+/** One line of a cluster's history. `from` is the state at which it forked, or undefined for a new cluster. */
 interface Branch {
   readonly from: State | undefined;
 }
@@ -61,8 +62,8 @@ interface State {
 }
 
 /**
- * Whether `later` contains all rows of `of`. A restored store without new writes counts as the store it was restored
- * from.
+ * Whether the state `later` includes all writes of the state `of`. A restored store without new writes counts as the
+ * store that it was restored from.
  */
 function contains(later: State, of: State): boolean {
   let earlier = of;
@@ -78,19 +79,19 @@ const hasLasting = ({ store }: State): boolean => {
   return [...newest.values()].some((row) => !row.tombstone && !row.leased);
 };
 
-/** Reproduces former bugs, to check that the model finds them. */
+/** Options that reintroduce former bugs, to check that the simulation detects them. */
 export interface InjectedBugs {
   /** Buggy replacements for the real functions. */
   readonly functions?: Partial<
     Pick<typeof backups, 'planChainRetention' | 'expiredBackups' | 'readBackupCatalog' | 'filterRemovableBackups'>
   >;
-  /** Whether a run may remove the backup that it has just made. */
+  /** Whether a backup job may prune the backup that it has just taken. */
   readonly mayPruneNewBackup?: boolean;
-  /** Whether restores are left out, since the bug shows without them. */
+  /** Skips the restores, for a bug that is detected without them. */
   readonly skipsRestores?: boolean;
   /** The secret that the recorder never reloads. */
   readonly readsOnce?: 'password' | 'key';
-  /** Called before each run. */
+  /** A buggy clean-up of the storage, which is called before each backup. */
   readonly clear?: (storage: MemoryStorage, nowMs: number) => void;
 }
 
@@ -100,7 +101,10 @@ class Cluster {
   store = new ModelStore();
   /** The state of a member that lags behind. */
   behind: State = this.state();
-  /** Compactions that were lost with a member that was ahead. A chain that has recorded one keeps it. */
+  /**
+   * The compaction revisions that the cluster lost when a lagging member took over. A backup chain may already have
+   * recorded them, so they may appear in a restore.
+   */
   readonly lostCompactions = new Set<number>();
 
   constructor(id: string) {
@@ -127,7 +131,7 @@ export class BackupSimulation {
   readonly #places = ['a', 'b'].map((name) => new MemoryStorage(name, () => this.#nowMs));
   readonly #states: State[] = [];
   readonly #pace: number;
-  /** The chain of each base backup, and the state at the end of each change segment. */
+  /** `#lineOf` maps a base backup to its chain's id. `#endOf` maps a change segment to the state at its end. */
   readonly #lineOf = new Map<string, string>();
   readonly #endOf = new Map<string, State>();
   /** For each chain, the backup locations to which a recorder has written its changes. */
@@ -191,10 +195,7 @@ export class BackupSimulation {
     this.#check();
   }
 
-  /**
-   * Makes writes like those of real programs: some keys stay, some change all the time, some are
-   * locks.
-   */
+  /** Simulates an application's writes: long-lived keys, frequently updated keys, and lock keys. */
   #use(cluster: Cluster, written = (): void => undefined): void {
     const { store } = cluster;
     if (this.#below(4) === 0) cluster.behind = cluster.state();
@@ -253,7 +254,8 @@ export class BackupSimulation {
   }
 
   /**
-   * Reads a simulated backup file. It holds only the number of its state, and the revision after which its rows begin.
+   * Reads a simulated backup file. Instead of data, the file holds an index into `#states`, and the revision after
+   * which its changes begin (`after`).
    */
   #read(file: DiskFile): { readonly state: State; readonly after: number } {
     const text = Buffer.alloc(file.size());
@@ -300,7 +302,8 @@ export class BackupSimulation {
       readsOnce: this.#faults.readsOnce,
       makeBase: (chain) => this.#run(storage, cluster, chain),
       delivered: (revision) => {
-        // After a reconnection, the recorder only compares the revisions that its chain already has.
+        // After reconnecting, the recorder receives recorded revisions again, only to compare them. Keep the first
+        // state.
         if (delivered.has(revision)) return;
         delivered.set(revision, { branch: cluster.branch, store: Object.assign(cluster.store.copy(), { revision }) });
       },
@@ -319,7 +322,7 @@ export class BackupSimulation {
     });
   }
 
-  /** Runs the recorder for a while, through writes, accidents, outages and new credentials. Then stops or kills it. */
+  /** Runs a continuous backup during random writes, faults and credential rotations, then stops or kills it. */
   async #follow(storage: MemoryStorage, cluster: Cluster): Promise<void> {
     const recorder = this.#startRecorder(storage, cluster);
     await recorder.advance(1);
@@ -336,13 +339,13 @@ export class BackupSimulation {
     }
     if (storage.full || this.#below(3) === 0) return recorder.kill();
     const isRestored = this.#below(4) === 0;
-    // After a failed write, a compaction may be recorded only with the next heartbeat.
+    // Wait for a heartbeat: after a failed write, the recorder may not store a compaction any earlier.
     if (isRestored && (await recorder.recover())) await recorder.advance(heartbeatSeconds);
     await this.#finish(recorder, storage, cluster);
     if (isRestored) await this.#restoreNewest(recorder, storage, cluster);
   }
 
-  /** Runs one recorder, without a restart, through new credentials each week. Then restores what it has stored. */
+  /** Runs a continuous backup for `weeks` without a restart, rotating credentials weekly, then restores from it. */
   async recordUnattended(weeks: number): Promise<void> {
     const [storage, cluster] = [this.#one(this.#places), this.#one(this.#clusters)];
     const recorder = this.#startRecorder(storage, cluster);
@@ -495,7 +498,8 @@ export class BackupSimulation {
   }
 
   /**
-   * @param line  the chain for which this is a base backup
+   * Takes one backup, with random faults and retention rules.
+   * @param line  the backup chain, if the backup is the base of a continuous backup
    * @param everyMs  the maximum age of the full backup on which a differential backup may be based
    */
   async #run(
@@ -504,8 +508,8 @@ export class BackupSimulation {
     line?: ChainBaseOptions,
     everyMs = this.#one([0, 12 * hourMs, 7 * 24 * hourMs]),
   ): Promise<Manifest | undefined> {
-    // Only a backup outside a continuous chain (`line`) may come from a lagging member. A chain would get a revision
-    // gap.
+    // Sometimes back up a lagging member. Never do so for the base of a backup chain (`line`), since the chain would
+    // get a revision gap.
     const state = line === undefined && this.#below(10) === 0 ? cluster.behind : cluster.state();
     const number = this.#states.push(state) - 1;
     if (this.#below(6) === 0) storage.changesLeft = this.#below(8);
@@ -514,7 +518,7 @@ export class BackupSimulation {
     this.#faults.clear?.(storage, this.#nowMs);
     let made: Manifest | undefined;
     let how = 'made';
-    // Sometimes another process prunes the location at the same moment, and relies on this backup.
+    // Sometimes simulate a second process that prunes older backups as soon as the new backup's manifest is written.
     if (this.#below(12) === 0) storage.onListed = () => this.#clear(storage, this.#one(ruleSets), '');
     try {
       const { entry, markersServed: marksServed = [] } = await backups
@@ -567,12 +571,12 @@ export class BackupSimulation {
     this.log.push(
       `${storage.name}: ${cluster.id} revision ${state.store.revision}, ${new Date(timeMs).toISOString()}, keep ${rules.join()}: ${how} ${made?.name} ${made?.history}`,
     );
-    // If the run was killed while pruning, its own backup is already complete.
+    // A completed backup must stay restorable, even if the job was then killed while pruning.
     if (made !== undefined) this.#mustHave(storage, state);
     return made;
   }
 
-  /** Reads the chain from each new manifest, since a run may be killed after it has written one. */
+  /** Records the chain of each base backup. It reads the stored manifests, since a killed job returns no result. */
   #noteBases(storage: MemoryStorage): void {
     for (const [name, { bytes }] of storage.files) {
       const chain = name.endsWith('.json') ? chainInManifest(bytes) : undefined;
@@ -607,7 +611,7 @@ export class BackupSimulation {
     const [from, to] = this.#below(2) === 0 ? this.#places : [...this.#places].reverse();
     if (from === undefined || to === undefined || to.full) return;
     const large = this.#below(2) === 0;
-    // The manual forbids merging two copies of a chain that were both continued.
+    // Skip backup chains that were continued in both locations, since the manual forbids merging those.
     const isForked = (name: string): boolean =>
       (this.#recordedIn.get(parseSegmentName(name)?.line ?? '')?.size ?? 0) > 1;
     const names = [...from.files.keys()].sort().filter((name) => (large ? name.endsWith('.db') : !isForked(name)));
@@ -618,7 +622,7 @@ export class BackupSimulation {
     for (const name of copied) {
       const { bytes } = from.files.get(name) ?? { bytes: new Uint8Array() };
       to.put(name, bytes);
-      // A backup that a killed run left incomplete need not be restorable from either location.
+      // A `.run` file marks an unfinished backup of a killed job. Such a backup need not be restorable.
       const sign = name.replace(/db$/, 'run');
       if (name.endsWith('.db') && isRestorable(to, bytes) && !from.files.has(sign) && !to.files.has(sign))
         this.#mustHave(to, this.#states[numberIn(bytes)] as State);
@@ -627,7 +631,8 @@ export class BackupSimulation {
 
   /** Corrupts a manifest: removes it, truncates it, or replaces its content with an unknown format. */
   #spoil(storage: MemoryStorage): void {
-    // Skip backups with the `.run` file of a killed run: without a manifest, they would count as that run's leftovers.
+    // Skip backups that a killed job's `.run` file marks as unfinished. Without a manifest, they would count as
+    // leftovers.
     const isSigned = (name: string): boolean => {
       const sign = storage.files.get(name.replace(/json$/, 'run'));
       return sign !== undefined && Buffer.from(sign.bytes).toString() !== 'whole\n';
@@ -696,7 +701,7 @@ export class BackupSimulation {
   }
 }
 
-/** All files are checked after each step, so each is parsed only once. */
+/** Caches the results of `parse`, since the simulation checks all files again after every step. */
 function memoize<T>(parse: (bytes: Uint8Array) => T): (bytes: Uint8Array) => T {
   const parsed = new WeakMap<Uint8Array, T>();
   return (bytes) => (parsed.has(bytes) ? parsed : parsed.set(bytes, parse(bytes))).get(bytes) as T;
@@ -713,5 +718,5 @@ function isRestorable({ files }: MemoryStorage, bytes: Uint8Array | undefined): 
   return since === undefined || files.has(since.name);
 }
 
-/** Thrown when a backup that the model requires is missing. */
+/** Thrown when a cluster state that was backed up can no longer be restored. */
 export class BackupLostError extends Error {}

@@ -1,7 +1,6 @@
 /**
- * A server for one bucket, `bkt`, that answers as Amazon's S3 API reference describes, with object
- * lock: every file and part needs its MD5. It keeps everything in memory, and tests can replace its
- * answers.
+ * An in-memory S3 server with one bucket, `bkt`, that follows Amazon's API reference. Like a bucket with object lock,
+ * it requires an MD5 checksum with every upload. Tests can replace its responses.
  */
 import { createHash } from 'node:crypto';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
@@ -48,7 +47,7 @@ export class FakeS3Server {
   interceptRequest: (asked: FakeS3Request) => FakeS3Response | 'cut' | undefined = () => undefined;
   /** Replaces the response after the request was executed. */
   interceptResponse: (asked: FakeS3Request) => FakeS3Response | 'cut' | undefined = () => undefined;
-  /** Whether names in answers are URL-encoded on request. Some services never do that. */
+  /** Whether object names in responses are URL-encoded when the client asks for it. Some services ignore that. */
   encodes = true;
   clock: () => number = () => Date.now();
   readonly #server: Server;
@@ -168,7 +167,7 @@ export class FakeS3Server {
     return method === 'POST' ? { status: 200, body: result('CompleteMultipartUploadResult', '') } : { status: 204 };
   }
 
-  /** Returns two names per page. */
+  /** Lists the objects, with only two per page so that clients must paginate. */
   #list(query: URLSearchParams): FakeS3Response {
     const names = [...this.files.keys()].filter((name) => name.startsWith(query.get('prefix') ?? '')).sort();
     const from = Number(query.get('continuation-token')?.replace('+/=', '') ?? 0);

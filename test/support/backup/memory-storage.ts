@@ -30,7 +30,7 @@ export class MemoryStorage implements BackupStorage {
   /** Called once, after the next manifest is written. From then on, the storage stops responding. */
   onListed: (() => Promise<void>) | undefined;
   silent = false;
-  /** Number of changes after which the process that makes them is killed. */
+  /** The number of further modifications that succeed before the storage simulates a kill of the writing process. */
   changesLeft = Infinity;
 
   constructor(name: string, now: () => number) {

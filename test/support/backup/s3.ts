@@ -14,8 +14,8 @@ export interface S3Server {
 }
 
 /**
- * Starts versitygw with a bucket named `bucket`. Returns undefined if it is not installed (`node
- * scripts/reference.mjs`).
+ * Starts the S3 server versitygw with a bucket named `bucket`. Returns undefined if versitygw is not installed; `node
+ * scripts/reference.mjs` installs it.
  */
 export async function startS3Server(dir: string): Promise<S3Server | undefined> {
   const program = referenceProgram('versitygw');
@@ -53,8 +53,8 @@ export async function startS3Server(dir: string): Promise<S3Server | undefined> 
 }
 
 /**
- * Starts another S3 server (moto), which keeps everything in memory and does not check signatures.
- * Undefined if it is not installed.
+ * Starts the S3 server moto, which keeps everything in memory and does not check signatures. Returns undefined if moto
+ * is not installed.
  */
 export async function startMotoServer(): Promise<Pick<S3Server, 'env' | 'remove'> | undefined> {
   const program = referenceProgram('moto_server');
@@ -78,10 +78,7 @@ export async function startMotoServer(): Promise<Pick<S3Server, 'env' | 'remove'
   };
 }
 
-/**
- * The variables with which the program finds the service, and which hide the machine's own S3
- * settings.
- */
+/** Returns environment variables that point tsetcd at `endpoint`, and hide the machine's own S3 settings. */
 export function s3Environment(
   endpoint: string,
   keys: { readonly id: string; readonly secret: string },

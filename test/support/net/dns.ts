@@ -19,12 +19,9 @@ const typeSrv = 33;
 export class DnsServer {
   /** SRV records by name, in lower case without a final dot. */
   readonly records = new Map<string, readonly Srv[]>();
-  /** Addresses by name, in the same form. */
+  /** IP addresses by name, in lower case without a final dot. */
   readonly addresses = new Map<string, readonly string[]>();
-  /**
-   * While this is true, queries for IPv6 addresses get no answer; `late` contains functions that
-   * send it.
-   */
+  /** While true, answers to IPv6 (AAAA) queries are held back. Each function in `late` sends one of them. */
   silentOnIpv6 = false;
   readonly late: (() => void)[] = [];
   /** The number of upcoming queries to ignore. */
@@ -54,9 +51,7 @@ export class DnsServer {
     this.#socket.close();
   }
 
-  /**
-   * RFC 1035 §4: a header of 12 bytes, the unchanged question, and answers that refer to its name.
-   */
+  /** Builds a DNS response (RFC 1035 §4): a 12-byte header, the unchanged question, and the answer records. */
   #answer(question: Buffer): { readonly bytes: Buffer; readonly isLate: boolean } {
     const labels: string[] = [];
     let at = 12;
@@ -70,7 +65,7 @@ export class DnsServer {
     const records = type === typeSrv ? this.records.get(name)?.map(srvRecord) : this.#addressRecords(name, type);
     const header = Buffer.alloc(12);
     question.copy(header, 0, 0, 2);
-    // Flags of a response with recursion available. Code 3: no such name.
+    // 0x8180 marks a response with recursion available. Response code 3 is NXDOMAIN.
     header.writeUInt16BE(0x8180 | (records === undefined ? 3 : 0), 2);
     header.writeUInt16BE(1, 4);
     header.writeUInt16BE(records?.length ?? 0, 6);
@@ -98,7 +93,7 @@ function srvRecord({ priority = 0, weight = 0, port, target }: Srv): Buffer {
   return record(typeSrv, Buffer.concat([head, name]));
 }
 
-/** A record for the name in the question, with a time to live of 0. */
+/** Encodes a DNS answer record for the queried name, with a TTL of 0. */
 function record(type: number, data: Buffer): Buffer {
   const head = Buffer.alloc(12);
   head.writeUInt16BE(0xc00c, 0);
@@ -108,7 +103,7 @@ function record(type: number, data: Buffer): Buffer {
   return Buffer.concat([head, data]);
 }
 
-/** Parses `head::tail`, or all eight groups. */
+/** Converts an IPv6 address, with or without `::`, to its 16 bytes. */
 function ipv6Bytes(address: string): Buffer {
   const [head = '', tail] = address.split('::');
   const groups = (part: string | undefined): number[] => (part ? part.split(':').map((g) => parseInt(g, 16)) : []);

@@ -17,7 +17,7 @@ import type { AddressInfo } from 'node:net';
 import type { Readable, Writable } from 'node:stream';
 import { SeededRandom } from '../seeded-random.ts';
 
-/** Longest time for which bytes are held, ms. */
+/** The longest time for which the proxy buffers data before forwarding it. */
 const heldMsMax = 4;
 
 export class Http2Proxy {

@@ -1,6 +1,6 @@
 /**
- * nginx and HAProxy as reverse proxies for a member, with HTTP/2 on both sides, on free ports of
- * 127.0.0.1, with their files in a scratch folder.
+ * Starts nginx or HAProxy as an HTTP/2 reverse proxy for a member, on a free port of 127.0.0.1 and with its files in a
+ * temporary directory.
  */
 import { spawn, spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';

@@ -1,18 +1,18 @@
-/** Models of the barriers. */
+/** Reference models for the randomized tests of Barrier and DoubleBarrier. */
 import type { Actor, Model, Run } from './run.ts';
 import { isExpiry } from './run.ts';
 
 export function barrierModel(run: Run): Model {
   const name = `${run.name}gate`;
   const barriers = run.actors.map(({ lib, client }) => new lib.Barrier(client, name));
-  /** The session with which each actor holds the barrier, until the actor releases it. */
+  /** For each client that holds the barrier, the session that it used. */
   const heldWith = new Map<Actor, Actor['session'] | undefined>();
   let [begun, ended, waiters] = [0, 0, 0];
-  /** An aborted write may be applied at any time. */
+  /** Whether the barrier's state is unknown, because an aborted write may still be applied at any time. */
   let isUncertain = false;
   const isHeld = async (): Promise<boolean> => (await run.store.getOne(name)) !== undefined;
 
-  /** Starts a change. `isAlone` tells whether no other change has overlapped with it so far. */
+  /** Starts a call that changes the barrier. `isAlone()` returns true if no other such call has overlapped it. */
   function change(
     actor: Actor,
     label: string,
@@ -81,15 +81,15 @@ export function barrierModel(run: Run): Model {
   };
 }
 
-/** Models a double barrier that all actors enter and leave repeatedly. */
+/** Models a double barrier that all clients enter and leave repeatedly. */
 export function doubleBarrierModel(run: Run): Model {
   const { actors } = run;
   const parts = actors.map(({ lib, session }) => ({
     barrier: new lib.DoubleBarrier(session, `${run.name}step`, actors.length),
     state: 'outside' as 'outside' | 'entering' | 'inside' | 'leaving',
-    /** Exists from the end of `enter` to the first call of `leave`. */
+    /** A token for the client's current stay in the barrier. It is set after `enter`, and cleared by `leave`. */
     work: undefined as object | undefined,
-    /** The actors that have been at the barrier since this one began to enter. */
+    /** The ids of all clients that have been at the barrier since this client called `enter`. */
     met: new Set<number>(),
   }));
   let leaves = 0;
@@ -105,7 +105,8 @@ export function doubleBarrierModel(run: Run): Model {
         await part.barrier.enter({ signal });
       } catch (error) {
         part.state = 'outside';
-        // A failed or aborted call may write its key late, which then takes a place in the barrier until it is deleted.
+        // Accept a full barrier after a failed or aborted call. That call may write its key late, and the key counts as
+        // a participant until it is deleted.
         if (error.code === 'barrier-full' && hasFailed) return error.message;
         hasFailed = true;
         throw error;

@@ -1,14 +1,14 @@
-/** Models of transactions and of service discovery. */
+/** Reference models for the randomized tests of transactions and service discovery. */
 import type { Actor, Model, Run } from './run.ts';
 
 /** Models three counters. `left` and `right` are always incremented together, and `single` on its own. */
 export function counterModel(run: Run): Model {
   const keys = { left: `${run.name}left`, right: `${run.name}right`, single: `${run.name}single` };
-  /** The increments that have succeeded, and those that have begun. */
+  /** The bounds of each counter: `least` counts the completed increments, and `most` the started ones. */
   const [least, most] = [0, 1].map(() => ({ left: 0, right: 0, single: 0 }));
   const choose = (choice: number): string => Object.keys(keys)[choice % 3];
 
-  /** Returns a check for values that are read from now on. */
+  /** Returns a function that checks that a value read includes all increments completed before this call. */
   function beginReads(): (counter: string, text: string | undefined) => number {
     const floor = { ...least };
     return (counter, text = '0') => {
@@ -34,7 +34,7 @@ export function counterModel(run: Run): Model {
     });
   }
 
-  /** Reads all counters in a transaction, beginning with the chosen one, and increments those in `raised`. */
+  /** Reads all counters in one transaction, in an order set by `choice`, and increments those in `raised`. */
   async function transact(actor: Actor, choice: number, raised: string[], signal: AbortSignal): Promise<number> {
     const seen = beginReads();
     const order = [0, 1, 2].map((i) => choose(choice + i));
@@ -47,8 +47,8 @@ export function counterModel(run: Run): Model {
       for (const counter of raised) view.put(keys[counter], String(Number(values[counter] ?? 0) + 1));
       return values;
     };
-    // Only the committed attempt must see current values. An attempt with a stale cached key reads at the cache's
-    // revision.
+    // Check only the values of the committed attempt. Earlier attempts may have read at the revision of a stale cached
+    // key.
     const committed = await actor.lib.stm(actor.client, attempt, { signal });
     return order.map((counter) => seen(counter, committed[counter]))[0];
   }

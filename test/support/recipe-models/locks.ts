@@ -1,24 +1,24 @@
-/** Models of the recipes with a limited number of holders, such as locks, semaphores and elections. */
+/** Reference models for the randomized tests of locks, semaphores, elections and similar recipes. */
 import { type Actor, isExpiry, type Model, type Run } from './run.ts';
 
 interface LockKind {
   readonly limit: number;
   readonly create: (actor: Actor, name: string) => object;
-  /** The methods that acquire the lock; a step chooses one. */
+  /** The names of the methods that acquire the lock. Each acquisition picks one at random. */
   readonly methods: readonly string[];
 }
 
-/** The state of one lock object. Each actor has two, which share its session. */
+/** The expected state of one lock object. Each client has two lock objects, which share its session. */
 interface Slot {
   readonly object: object;
   readonly session: Actor['session'];
-  /** The method by which it holds the lock. */
+  /** The name of the method that acquired the lock, or undefined if the lock is not held. */
   holds?: string;
   readonly waiting: string[];
   acquired: number;
   releasesBegun: number;
   releasesEnded: number;
-  /** The number of the latest release that has resolved and cancels earlier calls. */
+  /** The sequence number of the latest completed release that cancels the lock calls made before it. */
   cancelledUpTo: number;
 }
 
@@ -81,7 +81,8 @@ export const lockModel =
 
     function release(actor: Actor, slot: Slot, label: string): void {
       const { object } = slot;
-      // Each `unlock` of an RWMutex ends one of its holds.
+      // `revision` identifies the key that must be gone after the release. It is 0 for an RWMutex that was acquired
+      // several times, since `unlock` releases only one acquisition.
       const revision = methods.includes('readLock') && slot.acquired > 1 ? 0 : object.revision;
       const cancels = !methods.includes('readLock') || object.revision === 0;
       const number = ++slot.releasesBegun;
@@ -167,7 +168,7 @@ type StartJob = (
   job: (token: number) => Promise<void>,
 ) => Promise<unknown>;
 
-/** A function that runs a job in at most `limit` processes at a time. */
+/** Models a recipe that runs a job in at most `limit` processes at a time. */
 export const jobModel =
   (limit: number, startJob: StartJob) =>
   (run: Run): Model => {

@@ -1,11 +1,14 @@
-/** Models of queues and topics. */
+/** Reference models for the randomized tests of queues and topics. */
 import { type Actor, isExpiry, isRefusal, type Model, type Run } from './run.ts';
 
 interface Item {
   readonly priority: number;
-  /** `uncertain`: its write is in progress, or was aborted. `orphaned`: the session that took it has ended. */
+  /** An item is `uncertain` if its write is pending or was aborted, and `orphaned` if its consumer's session ended. */
   state: 'uncertain' | 'queued' | 'taken' | 'orphaned' | 'done';
-  /** When `enqueue` began and ended. Once an item has been delivered, its position in the queue is uncertain. */
+  /**
+   * `began` and `ended` are the logical times of the `enqueue` call. `isMoved` is set once the item has been delivered,
+   * after which its position in the queue is unknown.
+   */
   readonly began: number;
   ended: number;
   isMoved?: boolean;
@@ -23,7 +26,7 @@ export const queueModel =
     let time = 0;
     const has = (state: Item['state']): boolean => items.some((item) => item.state === state);
 
-    /** Writes an item as earlier releases and etcd's Go recipe do: the numbers restart when no item waits. */
+    /** Enqueues as earlier releases and etcd's Go recipe do, restarting at sequence number 0 if no item is queued. */
     async function enqueueFromZero({ client, lib }: Actor, value: string, priority: number): Promise<void> {
       const prefix = `${name}/0000${priority}`;
       for (let isWritten = false; !isWritten;) {
@@ -59,7 +62,7 @@ export const queueModel =
           .finally(() => waiting[method]--);
         if (message === undefined) return 'session ended';
         const item = items[message.text];
-        // By now, the item of a session that has ended may have been delivered again.
+        // If the session has ended, its item may already have been redelivered, so the item's state is unknown.
         if (method === 'take' && session.closed) {
           if (item.state === 'queued' || item.state === 'uncertain')
             Object.assign(item, { state: 'uncertain', isMoved: true });
@@ -111,7 +114,7 @@ export const queueModel =
       });
     }
 
-    /** Whether a `take` may have moved an item without delivering it. */
+    /** Whether a session ended during a `take` call, which may then have claimed an item without returning it. */
     let hasLostClaim = false;
     const endSession = (actor: Actor): void =>
       run.endSession(actor, (session) => {
@@ -146,7 +149,7 @@ export const queueModel =
     };
   };
 
-/** Each actor is one subscriber, which stops and resumes. */
+/** Models a topic on which each client is a subscriber that stops and resumes. */
 export function topicModel(run: Run): Model {
   const name = `${run.name}news`;
   const topics = run.actors.map(({ lib, client }) => new lib.Topic(client, name));

@@ -1,7 +1,7 @@
 /**
- * Plays one random sequence of steps against a recipe and its model. A step starts a call and does not wait for it, so
- * calls overlap. The model checks each result (safety), and at each pause it names a call that should have ended
- * (progress).
+ * Runs a random sequence of overlapping calls of a recipe (a lock, queue, barrier, …) from several clients, called
+ * actors. A reference model of the recipe checks each result (safety). Whenever the sequence pauses, the model also
+ * reports any call that is blocked although it should have completed (liveness).
  */
 import type * as Library from '../../../src/client/index.ts';
 import { isWriteRequest } from '../../../src/client/retry.ts';
@@ -23,9 +23,12 @@ export interface Actor extends Host {
 }
 
 export interface Model {
-  /** `choice` is a random number that selects an object, a key or a variant. */
+  /** The operations that the test picks from. `choice` is a random number that selects an object, key or variant. */
   readonly steps: Readonly<Record<string, (actor: Actor, choice: number) => void>>;
-  /** Called when all pending calls are blocked. Describes any difference from the model, such as a needless wait. */
+  /**
+   * Describes how the recipe's state differs from the expected one, such as a call that waits for a free lock. It is
+   * called when all pending calls are blocked.
+   */
   readonly findProblem: () => string | false | undefined | Promise<string | false | undefined>;
   /** Completes the recipe's outstanding work, and checks the final state. */
   readonly finish?: () => Promise<void>;
@@ -65,7 +68,7 @@ export const isExpiry = (error): boolean => error?.name === 'LeaseExpiredError';
 export class Run {
   readonly name = `model-${runCount++}-`;
   readonly actors: Actor[] = [];
-  /** Reads the store as it is, without delays or a cache. */
+  /** A client that reads the store directly, without injected delays or a cache. */
   readonly store: Library.Client;
   readonly #calls = new Set<Call>();
   readonly #trace: string[] = [];
@@ -90,8 +93,8 @@ export class Run {
   }
 
   /**
-   * Starts a call, which may fail only by an abort or a refused write. With `waits`, it may stay pending during
-   * `pause`.
+   * Starts `work` without awaiting it. Any error other than an abort or an injected no-space error fails the test.
+   * @param waits  whether the call may block, as on a held lock, so that `pause()` does not wait for it
    */
   start(actor: Actor, label: string, waits: boolean, work: (signal: AbortSignal) => Promise<unknown>): void {
     const call = { actor, label, waits, abort: new AbortController() };
@@ -112,12 +115,12 @@ export class Run {
     );
   }
 
-  /** Records a violation, even in a callback whose errors the recipe would handle. */
+  /** Fails the test unless `holds` is true. It does not throw, since a recipe could catch a callback's error. */
   check(holds: boolean, violation: string): void {
     if (!holds) this.#failure ??= new Error(violation);
   }
 
-  /** Ends the actor's session, and gives it a new one. */
+  /** Closes the session of `actor`, and creates a new session for it. */
   endSession(actor: Actor, onEnding: (session: Library.Session) => void = () => undefined): void {
     const { session } = actor;
     if (session.closed) return;
@@ -143,7 +146,7 @@ export class Run {
     if (this.#failure !== undefined) throw this.#failure;
   }
 
-  /** Aborts all calls, and waits for their end. */
+  /** Aborts all pending calls, and waits until they have settled. */
   async abortAll(): Promise<void> {
     for (const { abort } of this.#calls) abort.abort();
     await this.pause({ findProblem: () => undefined });
@@ -201,7 +204,9 @@ export class Run {
   }
 }
 
-/** Whether the request puts a key of the recipe, which a full database refuses. */
+/**
+ * Whether a request puts a key, so that a full database would refuse it. The leasing layer's `owners/` keys are exempt.
+ */
 function storesData({ key, value, success = [] }): boolean {
   if (value !== undefined) return !Buffer.from(key).includes('owners/');
   return success.some((op) => storesData(op.requestPut ?? op.requestTxn ?? {}));

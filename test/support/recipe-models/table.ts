@@ -1,4 +1,4 @@
-/** The model of each recipe. A row's label names the exports that it covers. */
+/** Lists the reference model of each recipe. Each key of the table names the library exports that its model tests. */
 import { barrierModel, doubleBarrierModel } from './barriers.ts';
 import { counterModel, serviceModel } from './data.ts';
 import { electionModel, jobModel, lockModel } from './locks.ts';

@@ -1,4 +1,4 @@
-/** Members in memory for the recovery table. */
+/** Provides a cluster of in-memory members for the client recovery tests in `table.ts`. */
 import { Code, errors, RpcError } from '../../../src/api/status.ts';
 import { silentLog } from '../../../src/base/log.ts';
 import { Client } from '../../../src/client/client.ts';

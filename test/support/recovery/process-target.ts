@@ -1,4 +1,4 @@
-/** Real processes for the recovery table: tsetcd or etcd, optionally behind either gRPC proxy. */
+/** Provides tsetcd or etcd processes for the client recovery tests, optionally behind tsetcd's or etcd's gRPC proxy. */
 import { execFile } from 'node:child_process';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -36,7 +36,7 @@ export async function startProcessTarget(
     async freeze() {
       first.child?.kill('SIGSTOP');
       if (proxyKind !== 'etcd') return;
-      // etcd's proxy keeps using a frozen member, and its clients cannot choose another.
+      // Resume the member after a while, since etcd's proxy never fails over from a suspended member.
       await sleep(6000);
       first.child?.kill('SIGCONT');
     },

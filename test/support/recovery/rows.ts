@@ -1,6 +1,7 @@
 /**
- * The rows of the recovery table: one for each long-lived client object or command. A row's label begins with the name
- * of its export. `mayFail` mirrors the table in docs/guides/client.md.
+ * The client recovery tests form a table, with a row for each long-lived client object or command, and a column for
+ * each fault. This file defines the rows. Each label begins with the name of the export under test, and `mayFail`
+ * mirrors the table in docs/guides/client.md.
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,35 +10,44 @@ import { scratch } from '../scratch.ts';
 import { until } from '../wait.mjs';
 
 /**
- * What a fault has destroyed: the sessions, a write's response, old revisions by a compaction, or one password lookup.
- * Every restore loses `history`; it may also lower the `revision`, and lack the row's own `keys`.
+ * What a fault can destroy:
+ * - `session`: the clients' sessions.
+ * - `response`: the response to a write.
+ * - `compaction`: old revisions.
+ * - `password`: one call of the client's password function.
+ * - `history`: the writes since a backup, which every restore loses.
+ * - `revision`: the current revision, if a restore lowers it.
+ * - `keys`: the test case's own keys, if the restored backup lacks them.
  */
 export type Loss = 'session' | 'response' | 'compaction' | 'password' | 'history' | 'revision' | 'keys';
 
 export interface Cell {
-  /** The client under test, and a session of it. */
+  /** The client under test. `session` belongs to this client. */
   readonly client: lib.Client;
   readonly session: lib.Session;
   /** A client that the fault does not affect. */
   readonly admin: lib.Client;
-  /** A key that only this cell uses. With a trailing slash, it is the cell's prefix. */
+  /** A key that only this test case uses. With a trailing slash, it is also the test case's prefix. */
   readonly name: string;
   readonly ttlSeconds: number;
   /** Fires at the end of the test. */
   readonly signal: AbortSignal;
   readonly endpoints: readonly string[];
-  /** Starts a command. `exit` rejects with the reason `exit N`. */
+  /** Starts a tsetcd command. If the command fails with status N, `exit` rejects with the reason `exit N`. */
   readonly run: (...words: string[]) => { readonly output: () => string; readonly exit: Promise<void> };
 }
 
 type Verify = () => Promise<unknown>;
 
 export interface Row {
-  /** The `reason` or `code` of the documented errors for each loss, separated by `|`. Otherwise the row must recover. */
+  /**
+   * For each kind of loss, the errors that the object under test is documented to report, as `reason` or `code` values
+   * separated by `|`. The object must recover from any loss that is not listed.
+   */
   readonly mayFail?: Partial<Record<Loss, string>>;
   /**
-   * Starts the object. The returned function runs after the fault: it changes the store and waits for the object to
-   * react.
+   * Starts the object under test. The returned function is called after the fault: it changes the store, and waits for
+   * the object to react.
    */
   readonly start: (cell: Cell) => Promise<Verify>;
 }
@@ -59,13 +69,13 @@ async function find<T>(items: AsyncIterable<T>, matches: (item: T) => boolean): 
 const untilKeys = ({ admin, name }: Cell, count: number): Promise<unknown> =>
   until(`${count} keys`, async () => (await admin.list(`${name}/`)).length >= count);
 
-/** Writes the key of another participant, and returns a function that deletes it. */
+/** Writes a key as a competing client would, and returns a function that deletes the key. */
 async function addRival({ admin, name }: Cell, suffix = 'abc'): Promise<Verify> {
   await admin.put(`${name}/${suffix}`, 'rival', { ttl: 600 });
   return () => admin.delete(`${name}/${suffix}`);
 }
 
-/** Builds a row for a call that waits for a lock behind `rivals` other holders. */
+/** Builds a test case in which `wait` queues for a lock that `rivals` other clients hold. */
 const waiter = (wait: (cell: Cell) => Promise<unknown>, mayFail: Row['mayFail'] = {}, rivals = 1): Row => ({
   mayFail,
   async start(cell) {
@@ -77,7 +87,7 @@ const waiter = (wait: (cell: Cell) => Promise<unknown>, mayFail: Row['mayFail'] 
   },
 });
 
-/** Rows for a lock that is waited for, and for one that is held. `acquire` returns its `lost` signal. */
+/** Builds the test cases for waiting for a lock and for holding it. `acquire` returns the lock's `lost` signal. */
 function lockRows(label: string, acquire: (cell: Cell) => Promise<AbortSignal>, rivals = 1): Record<string, Row> {
   const start = async (cell: Cell): Promise<Verify> => {
     const lost = await acquire(cell);
@@ -95,7 +105,7 @@ function lockRows(label: string, acquire: (cell: Cell) => Promise<AbortSignal>, 
 }
 const lock = (mutex: lib.Mutex | lib.RWMutex): Promise<AbortSignal> => mutex.lock().then(() => mutex.lost);
 
-/** A row for a watcher on the cell's prefix. */
+/** Builds a test case for the watcher that `open` creates. */
 const watcher = (open: (cell: Cell) => lib.Watcher | Promise<lib.Watcher>): Row => ({
   mayFail: everyEvent,
   async start(cell) {
@@ -108,7 +118,7 @@ const watcher = (open: (cell: Cell) => lib.Watcher | Promise<lib.Watcher>): Row 
   },
 });
 
-/** Builds a row for service discovery, which must eventually list an instance registered after the fault. */
+/** Builds a test case in which service discovery must list an instance that registers after the fault. */
 const discovery = (open: (cell: Cell) => Promise<() => unknown>): Row => ({
   async start(cell) {
     const read = await open(cell);
@@ -119,7 +129,7 @@ const discovery = (open: (cell: Cell) => Promise<() => unknown>): Row => ({
   },
 });
 
-/** A row for a client that must read what is written after the fault. */
+/** Builds a test case in which a wrapped client must read a value that is written after the fault. */
 const reader = (wrap: (client: lib.Client, name: string) => lib.Client, mayFail: Row['mayFail'] = {}): Row => ({
   mayFail: { password: 'passwordFailed', ...mayFail },
   async start({ client, admin, name }) {
@@ -292,7 +302,9 @@ export const rows: Readonly<Record<string, Row>> = {
   },
 };
 
-/** Builds a row for a command that must output each value of the key `NAME/a`. `read` returns that output. */
+/**
+ * Builds a test case for a command that must output each value of the key `<cell.name>/a`. `read` fetches that output.
+ */
 const relay = (
   words: (cell: Cell) => string[],
   read: (cell: Cell, output: string) => unknown,
@@ -311,7 +323,7 @@ const relay = (
   },
 });
 
-/** These rows run only against processes. */
+/** The test cases for commands. They run only against server processes, since in-memory clusters have no endpoints. */
 export const commandRows: Readonly<Record<string, Row>> = {
   'tsetcd wait': {
     start: async ({ run, admin, name }) => resolvesAfter(run('wait', name, '--for=1h').exit, () => admin.put(name, '')),

@@ -1,6 +1,6 @@
 /**
- * The columns of the recovery table, and the code that runs one: it starts every row (`rows.ts`) on one cluster, injects
- * the fault, and has each row prove that it still works.
+ * Defines and runs the faults (columns) of the client recovery tests. For each fault, it starts all client objects of
+ * `rows.ts` on one cluster, injects the fault, and checks that each object still works.
  */
 import { spawn } from 'node:child_process';
 import { type Client, rpc, Session } from '../../../src/client/index.ts';
@@ -11,15 +11,15 @@ import { sleep, until } from '../wait.mjs';
 import { commandRows, type Cell, type Loss, type Row, rows } from './rows.ts';
 import type { Target, TargetOptions } from './target.ts';
 
-/** How long a cell may take to recover or fail. The limit can be generous, since a hung object never does either. */
+/** How long a client object may take to recover or fail. The limit is generous, since it only detects hangs. */
 const limitMs = 40_000;
 const root = { username: 'root', password: 'secret' };
 
 interface Stage {
   readonly target: Target;
-  /** The backup of a `restore` column. */
+  /** The snapshot to restore, for the faults that restore a backup. */
   readonly snapshot: Buffer;
-  /** Makes each client log in again, and its password function throw once. */
+  /** Makes each client log in again, and makes its password function throw once. */
   readonly failPasswords: () => void;
 }
 
@@ -27,7 +27,7 @@ interface Column extends Partial<TargetOptions> {
   /** Forces authentication on. Otherwise it is enabled only if the target can renew leases with authentication. */
   readonly needsAuth?: boolean;
   readonly ttlSeconds?: number;
-  /** What the fault destroys, which decides the errors that a row may report. */
+  /** What the fault destroys. This determines which errors the client objects may report (see `Row.mayFail`). */
   readonly losses?: readonly Loss[];
   readonly inject: (stage: Stage) => Promise<unknown>;
 }
@@ -73,7 +73,7 @@ export const columns: Readonly<Record<string, Column>> = {
   },
 };
 
-/** @returns the cells that hung, or failed with an error that their row does not allow */
+/** Runs all test cases under the fault named `title`. Returns those that hung or failed with an undocumented error. */
 export async function runColumn(
   title: string,
   startTarget: (options: TargetOptions) => Promise<Target>,
@@ -91,7 +91,8 @@ export async function runColumn(
   const failing = new Set<Client>();
 
   /**
-   * Creates a cell's client and session. Returns a function that starts the row and in turn returns the row's check.
+   * Creates the client and session for one test case. Returns a function that starts the test case, and resolves to the
+   * check to run after the fault.
    */
   const prepare = async (
     label: string,
@@ -139,12 +140,12 @@ export async function runColumn(
     const cells = await Promise.all(early.map((start) => start()));
     let snapshot: Buffer = Buffer.alloc(0);
     if (losses.includes('history')) {
-      // Each row runs a second time, with a session that is in the backup and keys that are not.
+      // Start a second copy of each test case, whose session is created before the backup and whose keys after it.
       const late = await Promise.all(
         table.map(([label, row]) => prepare(`${label}, started after the backup`, row, [...losses, 'keys'])),
       );
       snapshot = await downloadSnapshot(admin);
-      // Advance by more revisions than all cells will write after the restore.
+      // Advance the revision so far that the test cases' writes after the restore cannot reach it again.
       for (let i = 0; i < 10; i++) await advanceRevision(admin, 50);
       cells.push(...(await Promise.all(late.map((start) => start()))));
     }

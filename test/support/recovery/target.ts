@@ -11,11 +11,11 @@ export interface TargetOptions {
 export interface Target {
   /** The endpoints for commands; empty for a cluster in memory. */
   readonly endpoints: readonly string[];
-  /** etcd's proxy renews leases without the caller's token, which etcd 3.7 refuses. */
+  /** True for etcd's proxy. It renews leases without the caller's token, which etcd 3.7 refuses if auth is enabled. */
   readonly losesLeasesWithAuth?: boolean;
-  /** A client under test, which knows all members or only the proxy. */
+  /** Creates a client to test. It connects to the proxy if there is one, and otherwise to all members. */
   connect(options: LoginOptions): Client;
-  /** A client of the last member, which is never frozen. */
+  /** Creates a client that connects directly to the last member, which is never suspended. */
   connectDirectly(options: LoginOptions): Client;
   /** Kills the first member. */
   stop(): Promise<void>;
@@ -23,7 +23,9 @@ export interface Target {
   start(how?: 'hidden'): Promise<void>;
   /** Suspends the first member, without closing its connections. */
   freeze(): Promise<void>;
-  /** Replaces the data of the stopped member. The cluster id stays the same, which is the harder case. */
+  /**
+   * Restores the stopped member from `snapshot`. The cluster id is kept, so clients cannot detect the restore by it.
+   */
   restore(snapshot: Buffer, bumpRevision: number): Promise<void>;
   close(): Promise<void>;
 }

@@ -1,14 +1,14 @@
-/** The recovery table's rows for late and lost responses. They cover every recipe step that writes. */
+/** The client recovery test cases for late and lost responses. They cover every recipe operation that writes. */
 import assert from 'node:assert/strict';
 import * as lib from '../../../src/client/index.ts';
 import type { Cell } from './rows.ts';
 
 export interface WriteCell extends Pick<Cell, 'client' | 'session' | 'name'> {
-  /** Runs a step whose outcome after a lost response is documented as unknown. Returns undefined in that case. */
+  /** Runs an operation that is documented to reject if its response is lost. Returns undefined in that case. */
   readonly mayReject: <T>(step: () => Promise<T>) => Promise<T | undefined>;
 }
 
-/** Uses a recipe from start to end, and asserts that each step took effect once. */
+/** A test case that uses a recipe from start to end, and asserts that each operation took effect exactly once. */
 export type WriteRow = (cell: WriteCell) => Promise<unknown>;
 
 async function assertKeys({ client, name }: WriteCell, count: number): Promise<void> {

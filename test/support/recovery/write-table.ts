@@ -1,4 +1,4 @@
-/** The recovery table's columns in which one response is late or lost. Each row runs once for each of its writes. */
+/** Runs each test case of `write-rows.ts` once per write that it makes, delaying or dropping that write's response. */
 import { Code, RpcError } from '../../../src/api/status.ts';
 import { Client, Session } from '../../../src/client/index.ts';
 import { type ChannelFactory, parseEndpoint } from '../../../src/client/options.ts';
@@ -16,7 +16,7 @@ type Fault = 'late' | 'lost';
 
 let cellCount = 0;
 
-/** @returns the cells that failed */
+/** Runs all test cases with `fault` injected into each write in turn. Returns the failures. */
 export async function runWriteColumn(fault: Fault, endpoint: string): Promise<string[]> {
   const cells: Promise<string[]>[] = [];
   for (const [label, row] of Object.entries(writeRows)) {
@@ -28,14 +28,17 @@ export async function runWriteColumn(fault: Fault, endpoint: string): Promise<st
           (error) => [`${label}, write ${nth}: ${error}`],
         ),
       );
-      // Only cells with a late response run concurrently, since they mostly wait.
+      // Run the cases with a lost response one by one. Those with a late response mostly wait, so they can overlap.
       if (fault === 'lost') await cells.at(-1);
     }
   }
   return (await Promise.all(cells)).flat();
 }
 
-/** Runs a row over two connections to one member, with the fault at its `nth` write. @returns the number of writes */
+/**
+ * Runs one test case over two connections to one member, and injects `fault` into its `nth` write. Returns the number
+ * of writes.
+ */
 async function runCell(row: WriteRow, endpoint: string, fault: Fault, nth: number): Promise<number> {
   // Start at -1, so that granting the session's lease is not counted as a write.
   let writes = -1;
@@ -49,7 +52,7 @@ async function runCell(row: WriteRow, endpoint: string, fault: Fault, nth: numbe
         if (fault === 'lost') throw new RpcError({ code: Code.Unavailable, message: 'connection lost' });
         heldUntil = performance.now() + lateMs;
       }
-      // Later responses on this connection, such as those to probes, wait behind it.
+      // A delayed response also delays all later responses on its connection, including those to health checks.
       const [waitMs, timeoutMs] = [heldUntil - performance.now(), options?.timeoutMs ?? Infinity];
       if (waitMs > 0) await sleepOrCancel(Math.min(waitMs, timeoutMs), options?.signal);
       if (waitMs > timeoutMs) throw new RpcError({ code: Code.DeadlineExceeded, message: 'context deadline exceeded' });

@@ -8,7 +8,7 @@ import { until } from '../wait.mjs';
 
 export interface Job {
   readonly child: ChildProcessWithoutNullStreams;
-  /** Resolves once all processes that share the output have ended, so also proves that no orphan is left. */
+  /** Resolves once the command and all children that share its output have exited, so no orphan is left. */
   readonly exit: Promise<number | null>;
   output(): string;
   waitForOutput(text: string): Promise<unknown>;
@@ -27,7 +27,7 @@ export class Workspace {
     return join(this.dir, name);
   }
 
-  /** A missing file reads as empty. */
+  /** Returns the content of a file in the workspace, or '' if the file is missing. */
   read(name: string): string {
     return existsSync(this.path(name)) ? readFileSync(this.path(name), 'utf8') : '';
   }
@@ -36,7 +36,7 @@ export class Workspace {
     writeFileSync(this.path(name), text);
   }
 
-  /** `line` is split at spaces; `words` are not. */
+  /** Starts tsetcd. Its arguments are `line`, split at spaces, followed by `words` unchanged. */
   tsetcd(line: string, ...words: string[]): Job {
     return this.start(...command, ...line.split(' '), ...words);
   }

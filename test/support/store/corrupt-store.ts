@@ -1,7 +1,6 @@
 /**
- * Changes what a stopped member has stored, and keeps checksums, index and consistent index valid.
- * A disk, a bug or a person could do this to one member, and only a comparison with the others can
- * detect it.
+ * Silently corrupts a stopped member's data: checksums, the key index and the consistent index stay valid. Only a
+ * comparison with other members can detect such corruption, which a disk, a bug or an operator could cause.
  */
 import { silentLog } from '../../../src/base/log.ts';
 import { KeyValue } from '../../../src/api/gen/mvccpb.ts';

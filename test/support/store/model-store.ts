@@ -1,6 +1,6 @@
 /**
- * A minimal store that a `Fingerprinter` can read like a snapshot: rows by revision, compactions, and the
- * position in the raft log.
+ * A minimal in-memory MVCC store for backup tests. It has key versions, compactions and a raft position, and can be fed
+ * to a `Fingerprinter` like a real snapshot.
  */
 import { encodeRevisionKey } from '../../../src/store/bbolt/revision-key.ts';
 import { AlarmMember } from '../../../src/api/gen/etcdserverpb.ts';
@@ -21,13 +21,13 @@ interface StoredRow {
   readonly leased: boolean;
 }
 
-/** All writes, also compacted ones, from the newest to the oldest. */
+/** A linked list of all writes, including compacted ones, from the newest to the oldest. */
 interface Writes {
   readonly row: StoredRow;
   readonly before: Writes | undefined;
 }
 
-/** The lease of all keys that have one. */
+/** The lease id that all leased keys share. */
 export const keyLease = 7n;
 
 const u64 = (n: number | bigint): Buffer => {
@@ -70,7 +70,7 @@ export class ModelStore {
     this.#add({ ...last, main: this.revision, tombstone: true, created: 0, version: 0, value: '' });
   }
 
-  /** Applies an entry that writes no row, such as a lease or a change of members. */
+  /** Simulates a raft entry that writes no key, such as a lease grant or a membership change. */
   idle(): void {
     this.index++;
   }
@@ -90,7 +90,7 @@ export class ModelStore {
     this.index++;
   }
 
-  /** Makes the first member a new cluster of its own, and then adds new members. */
+  /** Simulates `--force-new-cluster` on the first member, followed by the addition of two new members. */
   force(): void {
     this.elect();
     this.index += 4;
@@ -108,12 +108,12 @@ export class ModelStore {
     return Object.assign(new ModelStore(), this);
   }
 
-  /** The result of `snapshot restore`: the same rows, and a new raft log. */
+  /** Returns the store as `snapshot restore` would leave it, with the same data and a new raft log. */
   restored(): ModelStore {
     return Object.assign(this.copy(), { term: 2, index: 4 });
   }
 
-  /** @param after  leaves out all rows up to this revision */
+  /** Feeds `tracer` the store's metadata, and the key versions written after the revision `after`. */
   show(tracer: Fingerprinter, after = 0): void {
     for (const memberID of this.alarms)
       tracer.addEntry('alarm', AlarmMember.encode({ memberID, alarm: 2 }), Buffer.alloc(0));
@@ -150,7 +150,7 @@ export class ModelStore {
     return [...newest.values()].flatMap((row) => (row.tombstone ? [] : `${row.key}=${row.value}@${row.main}`)).sort();
   }
 
-  /** What a snapshot of this store contains. */
+  /** Returns the content that a snapshot of this store would have. */
   content(): StoreContent {
     const leases = [keyLease, ...this.leases].sort((a, b) => Number(a - b));
     const compactions = this.compacted === 0 ? [] : ['finishedCompactRev', 'scheduledCompactRev'];

@@ -1,6 +1,6 @@
 import type { Disk } from '../../../src/base/disk.ts';
 
-/** The names of the segments that an open WAL still uses, oldest first. It holds a lock on exactly these. */
+/** Lists the WAL segments that are locked, oldest first. An open WAL locks exactly the segments that it still uses. */
 export function listLockedSegments(disk: Disk, dir: string): string[] {
   const isLocked = (name: string): boolean => {
     const file = disk.open(`${dir}/${name}`, { write: true });
