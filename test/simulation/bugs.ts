@@ -32,7 +32,7 @@ import { type Fault, type FaultKind, type Knobs, extendPlan } from './knobs.ts';
 import { type Machine, Process } from './machine.ts';
 import type { WatchStream } from '../../src/server/mvcc/watcher.ts';
 
-/** A disk whose named threads report jobs as complete before they are synced. */
+/** A buggy disk: the I/O threads listed in `names` report their writes as complete before syncing them. */
 class EarlyDisk extends DiskWrapper {
   readonly #names: readonly string[];
   /** Whether the skipped syncs run afterwards. Otherwise they are dropped. */
@@ -79,7 +79,7 @@ class ForgetfulDisk extends DiskWrapper {
   }
 }
 
-/** A disk that reads the header of a newer-format segment as zeros, so that the format is not recognized. */
+/** A buggy disk that returns zeros for the header of a store segment in a newer format, which hides that format. */
 class ShortSightedDisk extends DiskWrapper {
   override open(path: string, options: FileOpenOptions): DiskFile {
     const file = super.open(path, options);
@@ -191,9 +191,11 @@ const every =
       ms: 50,
       dice: typeof dice === 'number' ? dice : dice(i),
     }));
-/** The `dice` value that makes the operator add an existing member again. */
+/** The value of `Fault.dice` that makes a membership fault try to add an existing member again. */
 const addAgain = 1 << 20;
-/** Makes many versions obsolete while some stay live, so that segments are rewritten. */
+/**
+ * Adjusts the workload to leave many obsolete key versions and some live ones, so that the store rewrites its segments.
+ */
 const withRewrites = (knobs: Knobs): Knobs => ({
   ...knobs,
   clients: 6,
@@ -281,7 +283,7 @@ export const bugs: readonly Bug[] = [
   {
     name: 'read-without-a-quorum',
     rule: 'G-KV-9: a leader asks a quorum before it answers a read',
-    // Two members believe that they lead only briefly, so the request rate must be high.
+    // Use a high request rate, since the period in which two members both believe that they lead is short.
     knobs: (knobs) => ({ ...knobs, clients: 6, thinkMs: 10, reads: 0.6, members: Math.max(3, knobs.members) }),
     // Periodically isolate the leader for long enough that the others elect a new one.
     faults: ({ durationMs, tickMs, electionTicks }) => {
@@ -461,7 +463,8 @@ export const bugs: readonly Bug[] = [
     knobs: withRewrites,
     faults: every('lostIndex', 700, 7),
     install: () => {
-      // The bug: recovery requires the row of each kill record, even if a segment rewrite has removed it.
+      // The bug: an index rebuild expects to find every key version that the log lists as compacted, even if a segment
+      // rewrite has already removed it.
       let missing = 0;
       const undo = [
         replace(RevisionSet.prototype, 'add', (before) => {
@@ -604,8 +607,8 @@ export const bugs: readonly Bug[] = [
     name: 'change-answered-before-commit',
     rule: 'D-5: a configuration change is in the store before anybody is told',
     knobs: (knobs) => ({ ...withThree(knobs), flags: flag(knobs, 'backend-batch-interval', '1s') }),
-    // The leader is removed last. Once it responds, the remaining member loses power
-    // (`ExclusiveFaults.removeAllButOne`).
+    // The value 65,796 makes `ExclusiveFaults.removeAllButOne` remove the leader last, and cut the remaining member's
+    // power once the leader has responded.
     faults: every('downToOne', 1500, 65_796),
     onServerBuilt(_process, { member }) {
       const { backend, changes } = member;
@@ -644,7 +647,7 @@ export const bugs: readonly Bug[] = [
         '100ms',
       );
       const { sizes, ...more } = withRewrites(knobs);
-      // Make readers expire while the compaction sleeps between batches.
+      // Use a short idle limit (`heldMsMax`), so that the compaction's scan expires during the pause between batches.
       return { ...more, flags, sizes: { ...sizes, store: { ...sizes.store, heldMsMax: 40 } } };
     },
     install: () =>

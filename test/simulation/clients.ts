@@ -1,5 +1,6 @@
 /**
- * Simulated clients. Each sends one request at a time over its own links, and checks the response against the model.
+ * Simulated clients. Each sends one request at a time, and checks the response against the reference store in
+ * `model.ts`.
  */
 import type { PutRequest, RangeRequest, RequestOp, TxnRequest } from '../../src/api/gen/etcdserverpb.ts';
 import { Compare_CompareResult, Compare_CompareTarget } from '../../src/api/gen/etcdserverpb.ts';
@@ -17,7 +18,7 @@ import type { ClusterMember } from '../../src/server/membership/member-json.ts';
 const requestTimeoutMs = 8000;
 /** The delay before the next request after a refused connection. */
 const refusedRestMs = 200;
-/** The first network node number for clients. */
+/** Clients get network node numbers from this value upwards. Lower numbers belong to machines. */
 const clientBase = 32;
 
 export type Answer<T> = { readonly ok: T } | { readonly error: RpcError | undefined };

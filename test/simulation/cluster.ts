@@ -1,4 +1,6 @@
-/** The simulated cluster: its machines, network and oracle, and the handling of crashes and removals. */
+/**
+ * The simulated cluster: its machines, network and invariant checker (`Oracle`). It also handles crashes and removals.
+ */
 import { DiskError } from '../../src/base/disk.ts';
 import type { Disk } from '../../src/base/disk.ts';
 import { type FailpointController, setFailpoints } from '../../src/base/failpoint.ts';
@@ -16,9 +18,9 @@ import type { RunningServer } from '../../src/server/server-types.ts';
 /** A known bug, injected through hooks that exist only in the simulation. */
 export interface Bug {
   readonly name: string;
-  /** The rule it breaks. */
+  /** The ID and a summary of the rule in docs/internals/rules.md that the bug violates. */
   readonly rule: string;
-  /** Patches class methods for one run. Returns a function that restores them. */
+  /** Patches class methods for one simulation. Returns a function that restores them. */
   install?(cluster: Cluster): () => void;
   /** Wraps a machine's disk. */
   disk?(disk: Disk, machine: Machine): Disk;
@@ -26,7 +28,7 @@ export interface Bug {
   onServerBuilt?(process: Process, server: RunningServer, cluster: Cluster): void;
   /** Adjusts the settings so that the bug can occur. */
   knobs?(knobs: Knobs): Knobs;
-  /** Adds faults to the plan that make the bug more likely to occur. */
+  /** Returns additional faults that make the bug more likely to occur. */
   faults?(knobs: Knobs): readonly Fault[];
 }
 
@@ -136,7 +138,7 @@ export class Cluster {
     this.world.trace?.(
       `${process.machine.name} is ${formatIdAsHex(memberId)}, term ${server.raft.term}, applied ${server.member.appliedIndex}, log to ${server.raft.lastIndex}`,
     );
-    // Release memory under load too, when there is most to release.
+    // Call `releaseMemory` periodically, so that it is also tested under load, when it has the most to release.
     process.clock.every(releaseMs, () => void server.releaseMemory());
     if (this.knobs.fencing !== true) this.oracle.onServerBuilt(process, server);
     this.bug?.onServerBuilt?.(process, server, this);
@@ -231,7 +233,7 @@ export class Cluster {
 
   #thrown(by: Owner | undefined, error: unknown): void {
     const owner = by?.process;
-    // The code that throws SimCrash has already taken the machine down.
+    // Ignore a SimCrash, since the code that threw it has already taken the machine down.
     if (error instanceof SimCrash) return;
     if (owner instanceof Process) {
       if (!owner.alive) return;

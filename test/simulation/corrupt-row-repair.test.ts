@@ -1,4 +1,4 @@
-/** Tests that a member repairs a corrupt row from its peers, and that all members end with the same data. */
+/** Tests that a member repairs a corrupt stored value from its peers, and that all members end with the same data. */
 import { expect, it } from 'vitest';
 import { KV, type MethodDef, Watch } from '../../src/api/gen/methods.ts';
 import type { WatchResponse } from '../../src/api/gen/etcdserverpb.ts';
@@ -33,7 +33,7 @@ async function damage(world: World, machine: Machine, wait: Wait): Promise<void>
   machine.start();
 }
 
-/** Grows a cluster from one member to two, then corrupts a row on the first member's disk. */
+/** Grows a cluster from one member to two, then corrupts a value on the first member's disk. */
 async function setUp(world: World, cluster: Cluster, wait: Wait) {
   cluster.bootstrap(1);
   const [first] = cluster.machines as [Machine];

@@ -1,4 +1,4 @@
-/** Injects the faults of a plan, and heals them all at the end. */
+/** Injects a simulation's scheduled faults, and heals them all at the end. */
 import type { Cluster } from './cluster.ts';
 import { ExclusiveFaults, nonEssentialFiles, injectNewerFormat, loseIndex, touchDatabase } from './restart-faults.ts';
 import type { Fault } from './knobs.ts';
@@ -9,7 +9,7 @@ import { TransientReadErrors } from './transient-read-errors.ts';
 /** The delay before a crashed machine is restarted. */
 const restartMs = 500;
 
-/** The mean latency of the slowest disk, and a bound that almost no operation exceeds. */
+/** `slowestMeanMs` is the mean latency of the slowest disk. Almost no operation takes longer than `slowestMs`. */
 const slowestMeanMs = 1000;
 const slowestMs = 10 * slowestMeanMs;
 
@@ -211,7 +211,7 @@ export class FaultDriver {
     world.after(ms, () => {
       undo();
       if (knobs.staysUp === true) {
-        // A process that hit a disk error may still be shutting down.
+        // Clear `diskFaulty` only after a delay, since a process that hit a disk error may still be shutting down.
         world.after(restartMs, () => (machine.diskFaulty = false));
         machine.lateErrorsUntil = world.now + slowestMs;
         return;
@@ -256,7 +256,10 @@ export class FaultDriver {
     });
   }
 
-  /** Restarts all machines, and repairs links and disks. Pauses run to their end, to keep delayed events in order. */
+  /**
+   * Restarts all machines, and repairs links and disks. Paused processes are not resumed early, since that would
+   * reorder their delayed events.
+   */
   heal(): void {
     const cluster = this.#cluster;
     const { network, world } = cluster;

@@ -1,5 +1,6 @@
 /**
- * Generates a plan from a seed: sizes, speeds and the fault schedule. A plan is plain data, so that it can be shrunk.
+ * Generates a simulation's plan from a seed: its settings (`Knobs`) and its fault schedule. A plan is plain data, so
+ * that a failing one can be minimized.
  */
 import type { SeededRandom } from '../support/seeded-random.ts';
 import { SeededRandom as Seeded } from '../support/seeded-random.ts';
@@ -34,9 +35,9 @@ export interface Knobs {
    * Whether a machine stays up after a failed sync, keeping unsynced data in its page cache. Otherwise it loses power.
    */
   staysUp?: boolean;
-  /** Whether snapshots are sent as the store's files. */
+  /** Whether a leader sends a snapshot by copying its store files, instead of sending each key version. */
   storeFiles?: boolean;
-  /** Enables fencing. Members may then have different histories, so the oracle is disabled. */
+  /** Enables the fencing checks. It also disables the invariant checker, since members' histories may then differ. */
   fencing?: boolean;
 }
 
@@ -79,7 +80,8 @@ const weights: Partial<Record<FaultKind, number>> = {
 export type FaultKind = (typeof faultKinds)[number];
 
 /**
- * The fraction of seeds that get each fault kind. Each has its own random stream, so a new kind changes no other plan.
+ * For each fault kind, the fraction of seeds that include it. Each kind has its own random generator, so adding a kind
+ * does not change the other faults of a seed.
  */
 export type FaultProbabilities = Partial<Record<FaultKind, number>>;
 const rareKinds: FaultProbabilities = {
@@ -96,15 +98,15 @@ const rareKinds: FaultProbabilities = {
 /** The fraction of seeds that run long enough to purge old files, with minimal retention. */
 const longShare = 0.03;
 const longMs = 100_000;
-/** Share of seeds whose machines stay up after a failed sync. */
+/** The fraction of seeds in which machines do not lose power after a failed sync. */
 const staysUpShare = 0.75;
-/** Share of seeds in which snapshots are sent as store files. */
+/** The fraction of seeds in which a leader sends snapshots by copying its store files. */
 const storeFilesShare = 0.8;
-/** Share of seeds in which lagging members catch up from the leader's WAL, if it still has the entries. */
+/** The fraction of seeds in which lagging members catch up from the leader's WAL, if it still has the entries. */
 const prefersLogShare = 0.5;
-/** Share of seeds whose index has several key trees, as that of a very large store. */
+/** The fraction of seeds in which the key index is split into several trees, as in a very large store. */
 const indexRunsShare = 0.25;
-/** Share of seeds whose compactions read only what was written since the last one, as those of a large store. */
+/** The fraction of seeds in which a compaction reads only the writes since the previous one, as in a large store. */
 const unhashedShare = 0.4;
 
 export interface Fault {
@@ -129,7 +131,7 @@ const commonKinds = faultKinds.slice(0, faultKinds.indexOf('members') + 1);
 
 const pick = <T>(random: SeededRandom, list: readonly T[]): T => list[random.u32() % list.length] as T;
 
-/** @param also  overrides the probabilities of fault kinds, for a run that targets them */
+/** @param also  overrides the probabilities of some fault kinds, to test those kinds more often */
 export function generatePlan(seed: number, also: FaultProbabilities = {}): Plan {
   const random = new Seeded(Math.imul(seed + 1, 0x2545f491) ^ 0x1b873593);
   const chance = (p: number): boolean => random.float() < p;
@@ -227,7 +229,10 @@ function withRareFaults(
   return [...faults, ...more].sort((a, b) => a.at - b.at);
 }
 
-/** Stretches a plan over several file purges, with a lower request rate and small WAL segments that can be purged. */
+/**
+ * Lengthens a simulation so that old files are purged several times. It also lowers the request rate, and uses small
+ * WAL segments, so that there are files to purge.
+ */
 export function extendPlan(plan: Plan): Plan {
   const { knobs, seed } = plan;
   const stretch = longMs / knobs.durationMs;

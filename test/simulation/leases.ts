@@ -1,4 +1,4 @@
-/** Clients that hold leases, and the check that no lease expires early (G-L-1 … G-L-6). */
+/** Simulated lease clients, and a check that no lease expires early (G-L-1 to G-L-6 in docs/internals/rules.md). */
 import type { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '../../src/api/gen/etcdserverpb.ts';
 import { Lease } from '../../src/api/gen/methods.ts';
 import type { Caller } from './clients.ts';

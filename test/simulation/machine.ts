@@ -35,7 +35,7 @@ export class Process implements Owner {
   channel: InProcessChannel | undefined;
   readonly clock: SimClock;
   readonly peers: SimPeers;
-  /** Whether the process started from a database file that another program had modified. */
+  /** Whether the process started by converting an etcd database file that another program had modified. */
   tookOver = false;
   /** Callbacks that break the process's connections when it dies. */
   readonly onDeath = new Set<() => void>();
@@ -101,7 +101,7 @@ export class Machine {
   diskFaulty = false;
   /** Until this time, a slow disk may still report an error that was injected earlier. */
   lateErrorsUntil = 0;
-  /** If set, the process is expected to exit by itself, and this is called when it does. */
+  /** If set, the process is expected to exit by itself. The function is called when it exits. */
   stopsFor: ((process: Process, error: unknown) => void) | undefined;
   /** Whether the member rejects every snapshot, as if it had no disk space. */
   refusesSnapshots = false;
@@ -256,7 +256,8 @@ export class Machine {
     } else if (error instanceof DiskError && (this.diskFaulty || world.now < this.lateErrorsUntil)) {
       cluster.counts.diskStops++;
     } else if (error instanceof StoreCorruptError && this.disk.failsRead?.(error.path) === true) {
-      // Without a segment's directory, the member cannot tell which rows to fetch. Its next start reads it again.
+      // This exit is expected: if a segment's list of records is unreadable, the member cannot tell which records to
+      // fetch from its peers. It retries the read at its next start.
       cluster.counts.diskStops++;
     } else if (error instanceof BootstrapError && this.joining && process.server === undefined) {
       cluster.counts.failedJoins++;
@@ -266,7 +267,7 @@ export class Machine {
     } else {
       cluster.refused(this, error, text);
     }
-    // After a failed sync, the page cache holds data that the disk lacks, until the machine loses power.
+    // Cut the power after an I/O error, to drop data that a failed sync has left only in the page cache.
     if (error instanceof DiskError && error.code === 'EIO' && cluster.knobs.staysUp !== true) this.powerOff();
     else this.die('process');
     cluster.died(this);
@@ -295,7 +296,7 @@ export class Machine {
     process.onDeath.clear();
   }
 
-  /** Loses power now: see the header of `sim-disk.ts`. */
+  /** Simulates a power loss. `sim-disk.ts` describes what happens to unsynced data. */
   powerOff(): void {
     this.disk.crash();
     this.die('power');
@@ -308,7 +309,9 @@ export class Machine {
   }
 }
 
-/** Creates a log that writes to the trace, if tracing is on. Log text does not affect the run's hash. */
+/**
+ * Creates a logger that writes to the simulation's trace, if enabled. Its text does not affect the determinism hash.
+ */
 function simLog(machine: Machine): Log {
   const { world } = machine.cluster;
   const line = (level: string, message: string, fields?: Readonly<Record<string, unknown>>): void => {

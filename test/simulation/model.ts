@@ -35,11 +35,11 @@ export interface ModelEvent {
   readonly previous: Row | undefined;
 }
 
-/** What one log entry did. Texts are canonical forms, for comparison. */
+/** The expected result of applying one raft entry. Responses are kept as canonical text, for comparison. */
 export interface Effect {
   readonly index: number;
   readonly request: InternalRaftRequest;
-  /** The store's revision afterwards. */
+  /** The store's revision after the entry is applied. */
   readonly rev: number;
   readonly compactRev: number;
   readonly leases: number;
@@ -56,7 +56,7 @@ interface ModelLease {
 export const toLatin1 = (bytes: Uint8Array): string =>
   Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1');
 
-/** State at one revision, or the state in the middle of a txn. */
+/** Read access to the keys at one revision, or in the middle of a transaction. */
 interface View {
   row(key: string): Row | undefined;
   keys(): Iterable<string>;
@@ -120,7 +120,7 @@ export class Model {
     return effect;
   }
 
-  /** The row as of `rev`; undefined when there is none. */
+  /** Returns the version of `key` at revision `rev`, or undefined if the key did not exist then. */
   rowAt(key: string, rev: number): Row | undefined {
     const rows = this.#rows.get(key);
     if (rows === undefined) return undefined;
@@ -192,7 +192,7 @@ export class Model {
   }
 }
 
-/** One entry's writes, all of revision `model.rev + 1`. */
+/** Applies the writes of one raft entry, which all get the revision `model.rev + 1`. */
 class Writer {
   readonly #model: Model;
   readonly #view: View;

@@ -8,7 +8,7 @@ export interface LinkFaults {
   readonly delayMeanMs: number;
   readonly loss: number;
   readonly duplicate: number;
-  /** Messages of one link arrive in the order in which they were sent, as in a stream. */
+  /** Whether the messages on a link arrive in the order in which they were sent. */
   readonly inOrder: boolean;
 }
 
@@ -21,7 +21,7 @@ interface Link {
   clogUntil: number;
   /** Incremented to drop all messages in flight. */
   epoch: number;
-  /** Latency in addition to that of all links. */
+  /** This link's extra latency, which is added to the network's usual delay. */
   extraDelayMs: number;
   bytesPerMs: number;
   /** When the link will have transmitted everything that is queued. */
@@ -141,7 +141,7 @@ export class Network {
     return this.#link(from, to).cut;
   }
 
-  /** Since when both directions have been up; undefined when one is not. */
+  /** Returns the time since which the link has been up in both directions, or undefined if either is cut. */
   upSince(a: number, b: number): number | undefined {
     const [x, y] = [this.#link(a, b), this.#link(b, a)];
     return x.cut || y.cut ? undefined : Math.max(x.upSince, y.upSince);

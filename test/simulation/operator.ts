@@ -6,14 +6,14 @@ import type { Cluster } from './cluster.ts';
 import type { Machine } from './machine.ts';
 import type { ClusterMember } from '../../src/server/membership/member-json.ts';
 
-/** The maximum number of machines in a run, including removed ones. Link ids require small machine numbers. */
+/** The maximum number of machines, including removed ones. It is small because link ids encode machine numbers. */
 const machinesMax = 10;
 const membersMax = 5;
 const retryMs = 400;
 /** The operator gives up adding a machine after this many attempts. */
 const attemptsMax = 40;
 
-/** The member fields that both the client port and the peer port list. */
+/** The fields that the member lists of the client API and the peer API have in common. */
 interface Listed {
   readonly name: string;
   readonly peerURLs: readonly string[];
@@ -43,7 +43,9 @@ export class Operator {
     return this.#joining === 0;
   }
 
-  /** Whether a request is in progress. If it is a removal, wiping another member meanwhile would lose the quorum. */
+  /**
+   * Whether a request is in progress. No member may be wiped meanwhile: during a removal, that would lose the quorum.
+   */
   get isBusy(): boolean {
     return this.#busy;
   }
@@ -127,8 +129,8 @@ export class Operator {
   }
 
   /**
-   * Switches off a removed member that has not stopped by itself. Waits while another member still lists it, since that
-   * member may need its vote after a power loss.
+   * Powers off a removed member that has not stopped by itself. It first waits until no peer lists the member, since
+   * such a peer may need the removed member's vote after a power loss.
    */
   #switchOff(id: bigint): void {
     this.#cluster.world.after(3000, () => {
@@ -143,7 +145,7 @@ export class Operator {
   /** Adds an existing peer URL again. The change must be rejected when it is applied. */
   #addAgain(dice: number, done: () => void): void {
     const machine = this.#caller.machine();
-    // A removal with an unknown outcome may still be applied, which would free the URL.
+    // Skip this check after a removal with an unknown outcome, which could still be applied and free the URL.
     if (machine === undefined || this.#unsureRemoval) return done();
     this.#caller.call(machine, ClusterRpc.memberList, { linearizable: true }, (list) => {
       if (!('ok' in list)) return done();
@@ -182,8 +184,8 @@ export class Operator {
   }
 
   /**
-   * Removes a member, unless it is one of only two voters: that is unsafe during other faults (see
-   * `ExclusiveFaults.removeAllButOne`). With three voters, the remaining two are a majority of the old configuration.
+   * Removes a member, unless it is one of only two voters. That removal is unsafe during other faults, so
+   * `ExclusiveFaults.removeAllButOne` tests it separately. With three voters, the remaining two are still a quorum.
    */
   #remove(id: bigint, done: () => void): void {
     const machine = this.#caller.machine();

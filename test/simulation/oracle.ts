@@ -24,7 +24,7 @@ interface Promised {
   /** The vote that the member cast in `voteTerm`. */
   vote: MemberId;
   voteTerm: number;
-  /** Everything up to here was acknowledged to the leader of `ackTerm`. */
+  /** The highest log index that the member has acknowledged to the leader of `ackTerm`. */
   ackIndex: number;
   ackTerm: number;
 }
@@ -40,8 +40,8 @@ interface Watched {
 }
 
 /**
- * How late a revision's recorded time may be. This allows for waiting for a leader, and for a member that is silent for
- * less than an election timeout.
+ * How much later than the actual write a member may timestamp a revision. The margin covers waiting for a leader, and a
+ * member that is silent for less than an election timeout.
  */
 const timeErrorMsMax = 20_000;
 
@@ -53,13 +53,13 @@ export class Oracle {
   /** The term in which each entry was committed, taken from the leader, which learns of the commit first. */
   readonly #committedIn: number[] = [];
   readonly #ids = new Set<bigint>();
-  /** For each revision, when it was first applied, and the time and user in its entry. */
+  /** Indexed by revision. `atMs` is when it was first applied; `time` and `user` come from its raft entry. */
   readonly #written: { readonly atMs: number; readonly time: number; readonly user: string }[] = [];
   readonly #leaderOf = new Map<number, Process>();
   readonly #promised = new Map<Machine, Promised>();
   readonly #watched = new Map<Process, Watched>();
   readonly #world: World;
-  /** Runs when an entry takes effect for the first time anywhere. */
+  /** Called when the first member applies an entry. */
   onEffect: ((effect: Effect) => void) | undefined;
   elections = 0;
   checks = 0;
@@ -112,7 +112,7 @@ export class Oracle {
       let effect = known;
       if (known === undefined && entry.Data.length > 0) {
         const request = InternalRaftRequest.decode(entry.Data);
-        // G-KV-16: no request is proposed twice.
+        // No request may take effect twice (rule G-KV-16).
         const id = request.header?.ID ?? request.ID;
         if (this.#ids.has(id)) this.#fail(`request ${id} took effect twice`);
         this.#ids.add(id);
@@ -126,7 +126,7 @@ export class Oracle {
           user: request.header?.username ?? '',
         };
       }
-      // Called again with the same entry when it takes several turns.
+      // `applyNormal` returns false if the entry needs more event loop turns. It is then called again.
       if (!applyNormal(entry, untilMs)) return false;
       watched.applied = entry.Index;
       const rev = member.kv.currentRev;
@@ -152,8 +152,8 @@ export class Oracle {
   }
 
   /**
-   * G-R-6: raft's voters must equal the voting members. Call this between entries, or once all committed ones are
-   * applied.
+   * Checks that raft's voters match the cluster's voting members (rule G-R-6). Call it only between applying two
+   * entries, or once all committed entries are applied.
    */
   checkVoters({ machine, server }: Process): void {
     if (server === undefined) return;
@@ -166,7 +166,7 @@ export class Oracle {
       this.#fail(`${machine.name} counts the votes of ${counts.join(' ')}, and has members ${are.join(' ')}`);
   }
 
-  /** Checks that each revision time that a member reports is correct or unknown. @returns the number of known times */
+  /** Checks that each revision timestamp that a member reports is correct or unknown. Returns how many are known. */
   checkTimes({ machine, server }: Process): number {
     let known = 0;
     for (const [revision, written] of this.#written.entries()) {
@@ -205,7 +205,7 @@ export class Oracle {
     this.#world.mix(hash);
   }
 
-  // Checks on sent messages.
+  // The following checks run on each raft message that a member sends.
 
   sent(process: Process, m: Message): void {
     const { machine } = process;

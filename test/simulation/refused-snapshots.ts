@@ -1,4 +1,7 @@
-/** Checks that a leader whose snapshots a follower refuses retains its WAL only from the last attempt on. */
+/**
+ * Checks that a follower that keeps refusing snapshots does not make the leader retain its WAL without limit. The
+ * leader may keep only the entries since its last attempt to send one.
+ */
 import { listWalSegments } from '../../src/server/wal/replay.ts';
 import type { Process } from './machine.ts';
 
@@ -10,8 +13,8 @@ interface Refusal {
 }
 
 /**
- * Checks one process, as long as all its snapshots went to one member and were refused. Other receivers may need the
- * log.
+ * Checks the WAL retention of one leader process. The check applies only while all its snapshots went to the same
+ * follower and were refused, since other followers may still need the log.
  */
 export class RefusedSnapshots {
   readonly #process: Process;
@@ -33,7 +36,7 @@ export class RefusedSnapshots {
     const { applied, snapshotIndex } = server.member.loop;
     const [beforeLast, last] = [this.#refusals.at(-2), this.#refusals.at(-1)];
     this.#refusals.push({ applied, snapshotIndex });
-    // The WAL is released only when the member takes a local raft snapshot.
+    // Skip the check until the leader has taken a new local raft snapshot, since only that releases WAL segments.
     if (beforeLast === undefined || last === undefined || snapshotIndex === last.snapshotIndex) return;
     const neededAfter = Math.min(beforeLast.applied, snapshotIndex);
     const [, second] = listWalSegments(machine.disk, walDir).filter(({ name }) =>

@@ -1,4 +1,4 @@
-// Replays shrunk simulation plans that once violated an invariant. Each is listed with the behaviour that it checks.
+// Replays minimized simulations that once violated an invariant. Each is listed with the behaviour that it checks.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';

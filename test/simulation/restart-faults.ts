@@ -1,7 +1,9 @@
 /**
- * Faults that change a machine's data before it restarts. After a lost index, a store in a newer format (once the newer
- * program is back) or an externally modified database file, the member must serve normally. With no data or an older
- * copy, it has lost acknowledged writes and must stop before that does harm.
+ * Faults that change a machine's data before it restarts.
+ *
+ * The member must recover from a lost index and from an externally modified database file. It must also serve a store
+ * in a newer format once the newer release is back. With an empty disk or an old copy of its data, the member has lost
+ * acknowledged writes, and must stop before that does harm.
  */
 import { resolveDataDirPaths } from '../../src/server/bootstrap/data-dir.ts';
 import { replaceByPlaceholder } from '../../src/server/bootstrap/database-file.ts';
@@ -18,7 +20,7 @@ import type { DiskImage, FailingFiles, SimDisk } from './sim-disk.ts';
 
 const paths = resolveDataDirPaths({ dataDir: 'data', walDir: '' });
 const { snapDir } = paths;
-/** The polling interval and the maximum number of polls while waiting for a stable cluster. */
+/** While waiting for a stable cluster, poll every `lookMs`, at most `looksMax` times. */
 const lookMs = 100;
 const looksMax = 100;
 /** The minimum downtime after a power loss. */
@@ -40,7 +42,7 @@ export function nonEssentialFiles(disk: SimDisk): FailingFiles['matches'] {
   return (path, op) => {
     if (dir === undefined || !path.startsWith(`${dir}/`)) return false;
     const name = path.slice(dir.length + 1);
-    // A recreated file occupies other sectors, so it no longer fails.
+    // A recreated file no longer lies on the bad sectors, so stop injecting errors into it.
     if (op === 'create') index.delete(name);
     return name.endsWith('.tmp') || index.has(name);
   };
@@ -120,7 +122,7 @@ export async function adoptDatabaseBeforeStart(process: Process, disk: Disk, log
 export class ExclusiveFaults {
   readonly #cluster: Cluster;
   readonly #operator: Operator;
-  /** The first disk image taken of each machine, kept as an operator's old copy. */
+  /** An old disk image of each machine, with which to simulate an operator restoring an outdated copy. */
   readonly #images = new Map<Machine, DiskImage>();
   /** Whether an exclusive fault is running or waiting to run. */
   busy = false;
@@ -275,7 +277,7 @@ export class ExclusiveFaults {
       // Give the member `noticeMs` of uptime to detect the loss.
       if (process?.server === undefined || world.now - process.builtAt < noticeMs)
         return void world.after(noticeMs, notice);
-      // The member must stop only under the same leader. A new leader probes its log, and sends the missing entries.
+      // Require the member to stop only if the leader is unchanged. A new leader would just resend the lost entries.
       const same = leader.process?.server === server && server.member.isLeader && server.raft.term === term;
       if (same && (isLost() || !older)) world.fail(`${machine.name} lacks entries that it acknowledged, and goes on`);
       over();

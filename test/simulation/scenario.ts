@@ -8,7 +8,7 @@ import { World } from './world.ts';
 
 export const limitMs = 60_000;
 
-/** Lets the world run until `done` holds. */
+/** Runs the simulation until `done` returns true. */
 export type Wait = (what: string, done: () => boolean) => Promise<void>;
 
 export function withCluster(check: (world: World, cluster: Cluster, wait: Wait) => Promise<void>) {
@@ -38,7 +38,7 @@ export function withCluster(check: (world: World, cluster: Cluster, wait: Wait) 
 export const serves = (m: Machine): boolean => m.process?.channel !== undefined;
 export const applied = (m: Machine | undefined): number => m?.process?.server?.member.appliedIndex ?? 0;
 
-/** Adds a machine by its URL, and starts it up to the point where it knows the cluster. */
+/** Adds a new machine with MemberAdd, starts it, and waits until it has learned the cluster's membership. */
 export async function join(world: World, cluster: Cluster, wait: Wait): Promise<Machine> {
   const machine = cluster.addMachine();
   machine.joining = true;

@@ -10,7 +10,7 @@ const total = process.env['TSETCD_FULL'] === '1' ? 200 : 100;
 const first = Number(process.env['TSETCD_SEED'] ?? 1);
 /** The number of seeds per test, kept small so that the runner shows progress. */
 const each = 25;
-/** One seed in this many runs twice, to check determinism. */
+/** Every n-th seed runs twice, to check that the simulation is deterministic. */
 const replayedEvery = process.env['TSETCD_FULL'] === '1' ? 1 : 5;
 
 export function testSeeds(part: 0 | 1): void {

@@ -1,4 +1,6 @@
-/** Makes a failing plan smaller while it still fails: fewer kinds of faults, a shorter run, fewer faults, fewer clients. */
+/**
+ * Minimizes a failing simulation. It removes faults and clients and shortens the duration, as long as it still fails.
+ */
 import type { Bug } from './cluster.ts';
 import { type Fault, faultKinds, type Knobs, type Plan } from './knobs.ts';
 import { runSimulation } from './simulation.ts';
@@ -66,7 +68,7 @@ export async function shrink(plan: Plan, failure: string, bug?: Bug): Promise<Sh
   return { plan: best, failure: text, runs };
 }
 
-/** Formats a plan for reading. `--plan` takes `JSON.stringify(plan)` instead. */
+/** Formats a simulation plan for people to read. The `--plan` flag needs JSON instead of this format. */
 export function formatPlan(plan: Plan): string {
   const { knobs } = plan;
   const { flags, ...rest } = knobs;

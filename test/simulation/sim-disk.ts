@@ -29,7 +29,9 @@ const blockBytes = 4096;
 
 /** Fault settings, all off by default. Probabilities are per operation. */
 export interface DiskFaults {
-  /** Added to each sync of a thread: at least `latencyMinMs`, plus an exponential with mean `latencyMeanMs`. */
+  /**
+   * A sync on a disk thread takes `latencyMinMs`, plus an exponentially distributed delay with mean `latencyMeanMs`.
+   */
   latencyMinMs: number;
   latencyMeanMs: number;
   /** The probability that a disk thread's sync stalls for `stallMinMs` to `stallMaxMs`. */
@@ -51,7 +53,7 @@ export interface DiskFaults {
   lyingSync: boolean;
   /** The bytes that can still be allocated before ENOSPC. */
   freeBytes: number;
-  /** What becomes of pending changes at a crash. */
+  /** Which unsynced changes survive a crash. */
   crashKeeps: 'random' | 'all' | 'nothing';
 }
 
@@ -148,7 +150,7 @@ export class SimDisk implements Disk {
   readonly random: Random;
   readonly faults: DiskFaults;
   failingFiles: FailingFiles | undefined;
-  /** Asked before each read of a file: whether it fails with EIO. The content is not affected. */
+  /** Called before each read. If it returns true, the read fails with EIO, but the file stays intact. */
   failsRead: ((path: string) => boolean) | undefined;
   #root = new SimDir(0o755);
   #changes: NameChange[] = [];
@@ -181,7 +183,7 @@ export class SimDisk implements Disk {
     this.faults = { ...noFaults, ...options.faults };
   }
 
-  // Crashes and disk images.
+  // The following methods simulate crashes and manage disk images.
 
   /**
    * Simulates a power loss: pending changes are kept, lost or torn, and handles and locks are dropped. The disk stays
@@ -275,7 +277,7 @@ export class SimDisk implements Disk {
     return node instanceof SimInode && node.lockedBy !== undefined;
   }
 
-  // The `Disk` interface.
+  // The following methods implement the `Disk` interface.
 
   mkdir(path: string, mode: number): void {
     let dir = this.#root;
@@ -379,7 +381,7 @@ export class SimDisk implements Disk {
 
   // Methods used by the simulated files and threads.
 
-  /** Counts a mutating operation after its effect became pending. Crashes and throws if it is operation `crashAt`. */
+  /** Counts a mutating operation that has just run. If the count reaches `crashAt`, the disk crashes and throws. */
   count(): void {
     this.operations++;
     if (this.operations !== this.crashAt) return;
@@ -458,7 +460,7 @@ export class SimDisk implements Disk {
     throw new DiskError({ code: failingFiles.code, op, path });
   }
 
-  /** How long the sync of a thread takes. */
+  /** Returns a random duration for the next sync on a disk thread. */
   syncLatencyMs(): number {
     const f = this.faults;
     if (f.stall !== 0 && this.random.float() < f.stall) {
@@ -493,8 +495,8 @@ export class SimDisk implements Disk {
 
   #settleFile(node: SimInode): void {
     node.lockedBy = undefined;
-    // Either keep or lose all of a file's changes, which is common, or decide for each change, which is the harder
-    // case.
+    // `fate` 0 keeps all of the file's unsynced changes, and 1 loses them all. Other values decide for each change
+    // separately, which is harder to recover from.
     const fate = this.faults.crashKeeps === 'random' ? this.random.u32() % 4 : this.faults.crashKeeps === 'all' ? 0 : 1;
     for (const p of node.pending) {
       const outcome = fate < 2 ? fate : this.random.u32() % 3;
@@ -640,7 +642,7 @@ class SimThread implements DiskThread {
     this.#closed = true;
   }
 
-  /** Runs the first job's operations from `at` on. */
+  /** Runs the operations of the oldest queued job, starting at index `at`. */
   #step(at: number, syncMs: number): void {
     if (this.#epoch !== this.#disk.epoch) return;
     const job = this.#jobs[0] as SimJob;

@@ -45,13 +45,13 @@ const resendMs = 1000;
 const questionTimeoutMs = 7000;
 /** The interval for redialling a stream that a peer has closed. The real one is shorter, which does not matter here. */
 const redialMs = 500;
-/** Pause after a member has refused a snapshot for lack of space. The real one is 5 s, as long as a whole run. */
+/** The retry delay after a snapshot is refused for lack of space. The real 5 s would last a whole simulation. */
 const refusedRetryMs = 300;
 
 export class SimPeers implements PeerTransport, RemoteClusterSource {
   readonly #process: Process;
   readonly #known = new Map<MemberId, readonly string[]>();
-  /** The peers with open streams. `#known` also includes remotes, which have none. */
+  /** The peers with open streams. `#known` also includes members that are reachable, but have no streams. */
   readonly #streams = new Set<MemberId>();
   #redial: Timer | undefined;
   #server: RunningServer | undefined;
@@ -95,7 +95,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
     return this.#known.get(id) ?? [];
   }
 
-  // Raft messages.
+  // The following methods send and receive raft messages.
 
   send(messages: readonly Message[]): void {
     if (this.#stopped || !this.#process.alive) return;
@@ -117,11 +117,11 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
       return;
     }
     const bytes = MessageCodec.encode(m);
-    // The real transport never duplicates a proposal.
+    // The simulated network may duplicate any message except a proposal, which the real transport never repeats.
     const repeatable = m.type !== MessageType.MsgProp;
     const arrive = (): void => void to.process?.peers.receive(MessageCodec.decode(bytes), this.#process);
     const send = (): void => cluster.network.send(from.number, to.number, false, repeatable, arrive, true);
-    // Entries have a connection of their own, so heartbeats do not queue behind them.
+    // Only MsgApp waits for bandwidth. It has its own connection in the real transport, so it delays no heartbeats.
     if (m.type === MessageType.MsgApp) cluster.network.transmit(from.number, to.number, bytes.length, send);
     else send();
   }
@@ -152,7 +152,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
     this.#process.clock.after(1, fn);
   }
 
-  // Snapshot transfers.
+  // The following methods transfer snapshots.
 
   sendSnapshot(message: Message, view: BackendView): void {
     if (!this.#reaches(message.to)) {
@@ -174,7 +174,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
     this.#deliver(message, { kind: 'rows', write, close: () => snapshot.close() });
   }
 
-  /** Sends the store as files. Some machines simulate an older release, and get it as rows instead. */
+  /** Sends a snapshot by copying the store's files. A receiver that imitates an older release gets records instead. */
   sendStore(to: MemberId, source: SnapshotTransferSource): void {
     const target = this.machineOf(to);
     const isRefused = target?.refusesSnapshots === true && this.#reaches(to);
@@ -255,7 +255,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
         return over;
       },
       write(piece, written) {
-        // The sender may use its buffer again.
+        // Copy each chunk of a file, since the sender may reuse its buffer.
         pieces.push(what.kind === 'files' ? Uint8Array.from(piece) : piece);
         written?.();
         return Promise.resolve();
@@ -282,7 +282,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
     );
   }
 
-  /** The receiver of store transfers. There is one per process. */
+  /** Returns this process's receiver for snapshots that are sent as store files. */
   get inbox(): StoreTransferInbox {
     const { machine, clock } = this.#process;
     const disk = this.#cluster.bug?.disk?.(machine.disk, machine) ?? machine.disk;
@@ -334,7 +334,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
     return request;
   }
 
-  // Peer membership.
+  // The following methods maintain the set of peers.
 
   addPeer(id: MemberId, peerUrls: readonly string[]): void {
     this.#known.set(id, peerUrls);
@@ -382,7 +382,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
     return 1000 + Math.max(since, to.process.startedAt, this.#process.startedAt) * machine.traits.rate;
   }
 
-  // Requests to peers.
+  // The following methods send requests to peers.
 
   /** Runs `handle` on the machine `to`. `done` gets the response, or undefined after a timeout. */
   protected request<T>(
@@ -528,7 +528,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
     );
   }
 
-  // Requests to a cluster that this member is joining.
+  // The following methods query a cluster that this member is joining.
 
   async #first<T>(
     urls: readonly string[],

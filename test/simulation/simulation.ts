@@ -1,4 +1,6 @@
-/** Runs one plan with its cluster, clients and faults, then heals all faults and checks that the members converge. */
+/**
+ * Runs one simulation with its cluster, clients and faults, then heals all faults and checks that the members converge.
+ */
 import type { Bug } from './cluster.ts';
 import { Cluster } from './cluster.ts';
 import { Caller, History, KvClient } from './clients.ts';
@@ -32,7 +34,9 @@ const agreeMs = 90_000;
  */
 const bootMs = 10;
 
-/** Covers the longest TTL, its extension by a new leader, and the revocations. */
+/**
+ * The time within which all leases must expire. It covers the longest TTL, a new leader's extension, and revocation.
+ */
 const leasesEndMs = 20_000;
 
 export interface RunOptions {
@@ -220,7 +224,7 @@ async function compareHashes(cluster: Cluster): Promise<void> {
   for (const h of hashes.values()) world.mix(h);
 }
 
-/** Checks that a view's reported row count matches its rows. A mismatch would make snapshots fail. */
+/** Checks that a backend view has as many records as it reports. A mismatch would make snapshots fail. */
 function checkRowCount({ world }: Cluster, name: string, backend: Backend): void {
   const view = backend.view();
   const rows = view.rows();

@@ -1,16 +1,16 @@
 /**
- * Injects transient read errors, as on a network disk: a store segment is unreadable during one event, and intact
- * afterwards. Each file fails only once, since data that is still unreadable when a peer's copy arrives is overwritten
- * like a bad sector.
+ * Injects transient read errors, as on a network disk: a store segment is unreadable during one simulation event, and
+ * intact afterwards. Each file fails only once. If it still failed when a peer's copy arrives, the member would treat
+ * the error as a bad sector, and overwrite the data.
  */
 import type { Backend } from '../../src/store/backend.ts';
 import type { Machine } from './machine.ts';
 
-/** The probability that a read triggers its file's error. */
+/** The probability that a read fails, if its file has not failed before. */
 const chance = 0.3;
 
 export class TransientReadErrors {
-  /** By machine and path: the event during which the file fails. */
+  /** The number of the simulation event during which each file is unreadable, keyed by machine and path. */
   readonly #failsIn = new Map<string, number>();
   readonly #watched = new WeakSet<Backend>();
   #isDeleting = false;
@@ -51,8 +51,8 @@ export class TransientReadErrors {
 }
 
 /**
- * Excludes a member without peers, which would raise an alarm, and one that is opening a store, which would exit. Both
- * reactions are correct, but would fail the run.
+ * Whether the member can recover from a read error. A member without peers would raise an alarm, and one that is
+ * opening a store would exit. Both reactions are correct, but would fail the simulation.
  */
 function canRecover({ process }: Machine): boolean {
   const member = process?.channel === undefined ? undefined : process.server?.member;

@@ -46,7 +46,7 @@ export class WatchClient {
     world.after(random.float() * 1000, () => this.#fresh());
   }
 
-  /** Stops switching ranges. The current watch continues until the run ends. */
+  /** Stops switching ranges. The current watch continues until the simulation ends. */
   stop(): void {
     this.#stopped = true;
   }

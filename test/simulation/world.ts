@@ -7,7 +7,9 @@
 import type { Clock, Timer } from '../../src/base/clock.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 
-/** Who an event belongs to. A dead owner's events never run; a paused one's wait. */
+/**
+ * The process or disk that an event belongs to. Its events are dropped if it is dead, and delayed while it is paused.
+ */
 export interface Owner {
   readonly alive: boolean;
   /** The owner's events are delayed until this time. */
@@ -29,11 +31,11 @@ interface Entry {
   run: (() => void) | undefined;
 }
 
-// Captured before `guardGlobals` replaces it.
+// Save the real `setImmediate` before `guardGlobals` replaces it.
 const immediate = setImmediate;
 const turnEnd = (): Promise<void> => new Promise((resolve) => immediate(resolve));
 
-/** Longest delay of a deferred call: a turn of a real event loop. */
+/** The maximum delay of a deferred callback, which models one turn of a real event loop. */
 const turnMsMax = 0.02;
 
 export class World {
@@ -42,11 +44,11 @@ export class World {
   events = 0;
   /** The first invariant violation. */
   failure: string | undefined;
-  /** Runs after each event of an owner. */
+  /** Called after each event, with the process or disk that the event belongs to. */
   afterEvent: ((owner: Owner | undefined) => void) | undefined;
-  /** Runs when the code of an owner throws. */
+  /** Called when an event's callback throws. */
   onThrow: ((owner: Owner | undefined, error: unknown) => void) | undefined;
-  /** The owner of the running event. */
+  /** The process or disk whose event is running. */
   current: Owner | undefined;
   trace: ((line: string) => void) | undefined;
   readonly #heap: Entry[] = [];
@@ -102,8 +104,8 @@ export class World {
   }
 
   /**
-   * Runs `run` on behalf of `owner`: at once if the current event has no owner and `owner` is free, or else as a new
-   * event. Does nothing if `owner` is dead.
+   * Calls `run` as code of `owner`. The call is scheduled as a new event if `owner` is busy or another owner's event is
+   * running, and is otherwise immediate. Nothing happens if `owner` is dead.
    */
   as(owner: Owner, run: () => void): void {
     if (!owner.alive) return;
@@ -197,13 +199,13 @@ function isBefore(a: Entry, b: Entry): boolean {
 export interface ClockTraits {
   /** The speed of the monotonic clock relative to simulated time; 1 means no drift. */
   readonly rate: number;
-  /** Added to the wall clock; may change. */
+  /** The offset of the wall clock from simulated time. Changing it simulates a clock jump. */
   wallOffsetMs: number;
   /** The simulated time that each clock read consumes, to model a slow machine. */
   readonly lookMs: number;
 }
 
-/** The clock of one owner. */
+/** A simulated clock, whose timers run as events of one process or disk (its `Owner`). */
 export class SimClock implements Clock {
   readonly #world: World;
   readonly #owner: Owner;

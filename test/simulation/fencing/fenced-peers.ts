@@ -1,4 +1,7 @@
-/** The simulated transport, extended with fencing's peer requests. Members are found by address, since IDs repeat. */
+/**
+ * Extends the simulated peer transport with the requests that the fencing checks send. Peers are looked up by address,
+ * since several machines may have the same member id.
+ */
 import type { MemberId, Message } from '../../../src/raft/types.ts';
 import type { PeerKvHash } from '../../../src/server/consensus/peer-transport.ts';
 import { toPeerKvHash } from '../../../src/server/consensus/peer-transport.ts';
@@ -38,7 +41,7 @@ export class FencedPeers extends SimPeers implements FencingTransport {
     return this.#process.machine.cluster.network.isCut(this.#process.number, to.number);
   }
 
-  /** Returns the server on `to`, if it accepts a raft connection from this process. */
+  /** Returns the server on the machine `to`, if that server accepts a raft connection from this process. */
   #connect(to: Machine | undefined): RunningServer | undefined {
     const [own, there] = [this.#process.server?.member, to?.process?.server];
     if (own === undefined || to?.process?.peers.isStarted !== true || this.#isCut(to)) return undefined;

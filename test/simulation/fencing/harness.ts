@@ -21,7 +21,8 @@ const pollMs = 100;
 /** The timeout for each awaited condition, in simulated time. */
 const limitMs = 90_000;
 /**
- * Twice the events of the longest scenario. Members with different histories may reject each other's entries forever.
+ * The event limit, which is twice what the longest scenario needs. It stops a simulation in which members with
+ * different histories reject each other's entries forever.
  */
 const eventsMax = 100_000;
 
@@ -54,7 +55,10 @@ export class FencingHarness {
     if (new Set(ids).size < ids.length) this.world.fail('two processes run as one member');
   }
 
-  /** Bootstraps three members, at once or by adding two to the first, and writes `old`. The founder comes first. */
+  /**
+   * Bootstraps three members, and writes the key `old`. With `grown`, the first of the returned machines starts alone,
+   * and the other two are added to it.
+   */
   async bootstrap({ grown = false } = {}): Promise<[Machine, Machine, Machine]> {
     const all = [0, 1, 2].map(() => this.cluster.addMachine());
     all.push(...all.splice(0, this.random.u32() % 3));
@@ -71,7 +75,8 @@ export class FencingHarness {
   }
 
   /**
-   * Runs for `ms`. Checks the event limit after every event, since duplicated rejections multiply in almost no time.
+   * Runs the simulation for `ms`. The event limit is checked after every event, since a storm of rejected raft messages
+   * can grow while almost no simulated time passes.
    */
   #runFor(ms: number, isDone?: () => boolean): Promise<void> {
     return this.world.runTo(this.world.now + ms, () => {
@@ -118,7 +123,8 @@ export class FencingHarness {
         const isRefusal = [BootstrapError, UnusableDataError, WalError, MemberRemovedError].some(
           (e) => error instanceof e,
         );
-        // etcd may panic when a peer has a different history.
+        // A member that imitates etcd may stop with any error, since etcd may panic when a peer has a different
+        // history.
         if ((isRefusal || m.isEtcd) && (this.fenced.has(m) || this.mayStop.has(m))) return;
         this.world.fail(`${m.name} must run, but stopped: ${String(error)}`);
       };
@@ -135,11 +141,11 @@ export class FencingHarness {
   async serve(...machines: Machine[]): Promise<void> {
     this.start(...machines);
     await this.until('the members to serve', () => machines.every((m) => m.process?.channel !== undefined));
-    // Wait until every member knows that the others have served.
+    // Wait until every member has learned that its peers have started serving clients.
     await this.advance(2000);
   }
 
-  /** Starts a machine that must not serve from now on. */
+  /** Starts a machine, and marks it as one that must never serve clients. */
   async startFenced(m: Machine): Promise<void> {
     this.fenced.add(m);
     await this.launch(m);
@@ -167,7 +173,7 @@ export class FencingHarness {
     this.cluster.network.healAll();
   }
 
-  /** Makes a machine behave like etcd: it skips fencing checks, and reports neither rows nor partitions. */
+  /** Makes a machine behave like etcd, which neither runs fencing checks nor supplies data for its peers' checks. */
   runAsEtcd(m: Machine): void {
     m.isEtcd = true;
   }
@@ -180,7 +186,7 @@ export class FencingHarness {
     }
   }
 
-  /** Raises the term, so that raft prefers this log to that of a new cluster. */
+  /** Raises the term by restarting the members, so that raft prefers their logs to those of a new cluster. */
   async raiseTerm(...machines: Machine[]): Promise<void> {
     for (let i = 0; i < 3; i++) {
       this.kill(...machines);
@@ -249,12 +255,12 @@ export class FencingHarness {
     await this.advance(2000);
   }
 
-  /** Writes a key until the store has this revision. */
+  /** Writes `key` repeatedly until the store reaches `revision`. */
   async writeUntilRevision(m: Machine, key: string, revision: number): Promise<void> {
     while ((m.process?.server?.member.kv.currentRev ?? revision) < revision) await this.put(m, key, 1);
   }
 
-  /** Compacts and defragments. Without defragmentation, compacted rows could still be read from the disk. */
+  /** Compacts and defragments. Without defragmentation, compacted key versions could still be read from the disk. */
   async compact(m: Machine): Promise<void> {
     const revision = m.process?.server?.member.kv.currentRev ?? 0;
     await this.#call(m, (channel) => channel.unary(KV.compact, { revision, physical: true }).catch(() => undefined));
@@ -274,7 +280,7 @@ export class FencingHarness {
     await this.#call(via, async (channel) => isRemoved() || channel.unary(ClusterRpc.memberRemove, { ID }));
   }
 
-  /** Each of these machines must serve exactly these keys, and take a write. */
+  /** Checks that each of `machines` accepts a write and has exactly the given `keys`. */
   async expectKeys(machines: readonly Machine[], ...keys: string[]): Promise<void> {
     for (const m of machines) {
       await this.#call(m, (channel) => channel.unary(KV.deleteRange, { key: utf8Bytes('absent') }));

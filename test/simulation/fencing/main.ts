@@ -11,7 +11,7 @@ const names = Object.keys(fencingScenarios) as (keyof typeof fencingScenarios)[]
 const accidentOf = (seed: number): keyof typeof fencingScenarios =>
   names[(seed - 1) % names.length] as keyof typeof fencingScenarios;
 
-/** For each row of the decision table, a seed that fails without it. */
+/** For each fencing rule in src/server/fencing/decide.ts, a seed that fails if the rule is disabled. */
 const failingSeeds: Record<RowName, number> = {
   emptied: 1,
   replaced: 26,
@@ -43,10 +43,10 @@ const failingSeeds: Record<RowName, number> = {
   'minority-restored': 17,
   'other-backup': 18,
 };
-/** How many seeds of the same scenario are tried, since a change to the server may change what a seed does. */
+/** How many seeds are tried per disabled rule. The recorded seed may stop failing when the server's code changes. */
 const seedsPerRowMax = 4;
 
-/** @returns the first violation, if any */
+/** Runs the scenario that `seed` selects. Returns the first invariant violation, if any. */
 async function runAccident(seed: number, trace?: Trace): Promise<string | undefined> {
   const harness = new FencingHarness(seed);
   const { world } = harness;
@@ -74,9 +74,9 @@ export async function runFencingScenarios(from: number, seeds: number, trace: Tr
 }
 
 /**
- * Runs each scenario. Then disables each row of the decision table in turn, and looks for a seed that fails only
- * without it.
- * @returns the number of failed seeds and of rows without such a seed
+ * Checks that every fencing rule is needed. After running all scenarios, it disables each rule in turn, and looks for a
+ * seed that fails only without that rule.
+ * @returns the number of failed scenarios plus the number of rules for which no such seed was found
  */
 export async function disableEachRow(): Promise<number> {
   let problems = await runFencingScenarios(1, names.length, undefined);
@@ -89,7 +89,7 @@ export async function disableEachRow(): Promise<number> {
       row.when = () => false;
       const failure = await runAccident(seed);
       row.when = when;
-      // The first seed of each scenario has already run above, with all rows enabled.
+      // The seed must also pass with the rule enabled. Seeds up to `names.length` were already run that way above.
       if (failure !== undefined && (seed <= names.length || (await runAccident(seed)) === undefined))
         found = `seed ${seed} (${accidentOf(seed)}): ${failure.slice(0, 100)}`;
     }

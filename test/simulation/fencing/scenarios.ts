@@ -1,13 +1,16 @@
-/** Scenarios with wiped, copied, restored and forced members. Each checks which members serve which keys afterwards. */
+/**
+ * Scenarios in which a member's data is wiped, copied, restored or forced into a new cluster. Each checks which members
+ * serve which keys afterwards.
+ */
 import type { Machine } from '../machine.ts';
 import type { FencingHarness } from './harness.ts';
 
 type Three = [Machine, Machine, Machine];
-/** Longer than any member waits for a leader before it acts on a peer's fencing notice. */
+/** An outage that outlasts the time for which a member waits for a leader before it acts on a peer's fencing notice. */
 const longOutageMs = 11 * 60_000;
 const backupRevision = 10;
 
-/** `new` is acknowledged by a and b while c is down. Then a goes down, too, and b loses its disk. */
+/** Members `a` and `b` commit the key `new` while `c` is down. Then `a` goes down too, and `b` loses its disk. */
 async function loseAcknowledgement(s: FencingHarness): Promise<Three> {
   const [a, b, c] = await s.bootstrap();
   s.kill(c);
@@ -18,7 +21,7 @@ async function loseAcknowledgement(s: FencingHarness): Promise<Three> {
   return [a, b, c];
 }
 
-/** Checks that no write is lost: b and c must not elect c while a is down. */
+/** Checks that no write is lost: member `c`, which lacks a write, must not be elected while `a` is down. */
 async function expectNoLoss(s: FencingHarness, [a, , c]: Three): Promise<void> {
   s.fenced.add(c);
   await s.advance(35_000);
@@ -27,7 +30,10 @@ async function expectNoLoss(s: FencingHarness, [a, , c]: Three): Promise<void> {
   await s.expectKeys([a, c], 'old', 'new');
 }
 
-/** a and b lose their disks, bootstrap the cluster again, and write `new`; c keeps the former data, and is down. */
+/**
+ * Members `a` and `b` lose their disks, bootstrap the cluster again, and write the key `new`. Member `c` stays down
+ * with the old data.
+ */
 async function bootstrapAgain(s: FencingHarness, prepare?: (c: Machine) => Promise<void>): Promise<Three> {
   const [a, b, c] = await s.bootstrap();
   await prepare?.(c);
@@ -39,7 +45,7 @@ async function bootstrapAgain(s: FencingHarness, prepare?: (c: Machine) => Promi
   return [a, b, c];
 }
 
-/** c returns while b is down, so that a has no leader and would vote for it. */
+/** Restarts member `c` while `b` is down, so that `a` has no leader and could vote for `c`. */
 async function returnWithoutLeader(s: FencingHarness, [a, b, c]: Three, downMs: number): Promise<void> {
   s.kill(b);
   await s.advance(3000);
@@ -49,7 +55,7 @@ async function returnWithoutLeader(s: FencingHarness, [a, b, c]: Three, downMs: 
   await s.expectKeys([a, b], 'new');
 }
 
-/** Partitions c and forces a new cluster on it, while a and b keep running. */
+/** Partitions member `c` and forces a new cluster on it, while `a` and `b` keep running. */
 async function forceApart(s: FencingHarness, { asEtcd = false } = {}): Promise<Three> {
   const [a, b, c] = await s.bootstrap();
   if (asEtcd) s.runAsEtcd(c);
@@ -60,7 +66,7 @@ async function forceApart(s: FencingHarness, { asEtcd = false } = {}): Promise<T
   return [a, b, c];
 }
 
-/** Forces a new cluster on c so soon after a and b have started that they have not yet logged it as absent. */
+/** Forces a new cluster on member `c` right after `a` and `b` have started, before they record that `c` is absent. */
 async function forceAfterStart(s: FencingHarness): Promise<Three> {
   const [a, b, c] = await s.bootstrap();
   s.kill(a, b, c);
@@ -71,13 +77,13 @@ async function forceAfterStart(s: FencingHarness): Promise<Three> {
   return [a, b, c];
 }
 
-/** Takes a backup, and then all three lose their disks. */
+/** Takes a backup, then wipes the disks of all three members. */
 async function loseAll(s: FencingHarness): Promise<[...Three, Uint8Array]> {
   const [a, b, c] = await s.bootstrap();
   await s.writeUntilRevision(a, 'old', backupRevision);
   const backup = await s.backUp(a);
   s.wipe(a, b, c);
-  // The simulated network would deliver the last messages to new processes, which TCP cannot.
+  // Let messages in flight expire. Unlike TCP, the simulated network would deliver them to the restarted processes.
   await s.advance(2000);
   return [a, b, c, backup];
 }
@@ -235,7 +241,7 @@ export const fencingScenarios = {
     const [a, , c, backup] = await loseAll(s);
     await s.restore(backup, c);
     s.runAsEtcd(a);
-    // Give a the longer election timeout, so that c becomes the leader.
+    // Give member `a` a longer election timeout, so that `c` becomes the leader.
     a.extraFlags = ['--election-timeout=10000'];
     await s.launch(a);
     await s.startFenced(c);
@@ -304,7 +310,7 @@ export const fencingScenarios = {
   async 'forced: while cut off, and the majority restarts'(s) {
     const [a, b] = await forceApart(s);
     s.kill(a, b);
-    // Sometimes delete the log of absent members, which older releases did not write.
+    // Sometimes delete the file that records absent members, to imitate older releases, which did not write it.
     if (s.random.float() < 0.5) for (const m of [a, b]) m.disk.unlink('data/member/gone-on-without');
     s.heal();
     await s.serve(a, b);
@@ -342,7 +348,7 @@ export const fencingScenarios = {
     await s.expectKeys([a, b], 'old', 'new');
   },
 
-  // Add new scenarios at the end, so that the first seed of each stays the same.
+  // Add new scenarios at the end: a seed selects its scenario by position, and `main.ts` records specific seeds.
   async 'emptied: the majority, which grows again without the third member'(s) {
     const [a, b, c] = await s.bootstrap({ grown: true });
     await s.put(c, 'old', 12);
@@ -385,7 +391,7 @@ export const fencingScenarios = {
     await s.until('a leader', () => (a.process?.server?.member.leader ?? 0n) !== 0n);
     s.kill(b);
     s.runAsEtcd(c);
-    // If a has received nothing but the leader's first message, it still counts as new, and stops.
+    // Member `a` may stop too: if it has received only the leader's first message, fencing still treats it as new.
     s.mayStop.add(a).add(c);
     await s.launch(c);
     await s.advance(15_000);

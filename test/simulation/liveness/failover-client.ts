@@ -1,6 +1,6 @@
 /**
- * A client that puts, reads, watches and keeps leases at the members that it knows, and records how long each kind of
- * service was interrupted. It requires a leader, and avoids a member at which a call has failed.
+ * A simulated client that puts, reads, watches and renews leases, and records the longest outage of each operation. Its
+ * calls require a leader, and it switches to another member after a failed call.
  */
 import { KV, Lease, Watch } from '../../../src/api/gen/methods.ts';
 import { type Answer, bytes, Caller } from '../clients.ts';
@@ -25,7 +25,7 @@ export class FailoverClient {
   readonly #caller: Caller;
   readonly #avoided = new Set<Machine>();
   readonly #served = new Map<Service, { atMs: number; gapMs: number }>();
-  /** The member of each open stream, by the function that moves the stream to another member. */
+  /** The open streams. Each key is a function that reopens a stream elsewhere, and its value is the current member. */
   readonly #streams = new Map<() => void, Machine>();
   readonly #leases: bigint[] = [];
   #turn: number;
@@ -38,7 +38,7 @@ export class FailoverClient {
     this.#turn = options.number;
   }
 
-  /** The longest time without a success for each service, including the time since the last one. */
+  /** Returns the longest time without a successful call for each kind of operation, including an ongoing outage. */
   gapsMs(): [Service, number][] {
     const { now } = this.#caller.world;
     return [...this.#served].map(([service, { atMs, gapMs }]) => [service, Math.max(gapMs, now - atMs)]);
@@ -123,7 +123,7 @@ export class FailoverClient {
     this.#probe(member);
   }
 
-  /** Uses a member again as soon as it answers a linearizable read. */
+  /** Polls a failed member with linearizable reads, and uses it again as soon as one succeeds. */
   #probe(member: Machine): void {
     const done = (answer: Answer<unknown>): void => {
       if (!('ok' in answer)) return void this.#caller.world.after(callEveryMs, () => this.#probe(member));

@@ -1,4 +1,4 @@
-/** The faults of the liveness modes. None of them is ever healed. */
+/** The permanent faults that the availability simulations inject. */
 import type { SeededRandom } from '../../support/seeded-random.ts';
 import type { Cluster } from '../cluster.ts';
 import type { Machine } from '../machine.ts';
@@ -8,7 +8,7 @@ const pick = <T>(random: SeededRandom, list: readonly T[]): T => list[random.u32
 const peersOf = (machine: Machine): Machine[] => machine.cluster.machines.filter((m) => m !== machine);
 
 function slowLinks(machine: Machine, random: SeededRandom): void {
-  // 2 to 10 Mbit/s.
+  // Limit the bandwidth to between 2 and 10 Mbit/s.
   const limits = { bytesPerMs: pick(random, [250, 500, 1250]), extraDelayMs: pick(random, [10, 40, 150]) };
   for (const peer of peersOf(machine)) {
     machine.cluster.network.throttle(machine.number, peer.number, limits);
@@ -40,7 +40,7 @@ const memberFaults = {
 
 export type MemberFault = keyof typeof memberFaults;
 
-/** Gives each member of a minority one fault. In half of the runs, the leader is among them. */
+/** Injects one fault into each member of a random minority. The leader is picked first for half of the seeds. */
 export function breakMinority(cluster: Cluster, random: SeededRandom): Map<Machine, MemberFault> {
   const faults = new Map<Machine, MemberFault>();
   let kinds = Object.keys(memberFaults) as MemberFault[];
@@ -49,7 +49,8 @@ export function breakMinority(cluster: Cluster, random: SeededRandom): Map<Machi
     const kind = pick(random, kinds);
     memberFaults[kind](machine, random);
     faults.set(machine, kind);
-    // The guarantee excludes a leader whose only quorum includes a faulty disk (docs/reference/guarantees.md).
+    // Never combine a partial partition with a disk fault. Availability is not guaranteed if the leader's only quorum
+    // includes a faulty disk (docs/reference/guarantees.md).
     if (kind === 'partial partition') kinds = kinds.filter((k) => !k.endsWith('disk'));
     if (kind.endsWith('disk')) kinds = kinds.filter((k) => k !== 'partial partition');
     machine = pick(random, peersOf(machine));
@@ -64,7 +65,7 @@ export function slowEverything(cluster: Cluster, random: SeededRandom): string {
   for (const machine of cluster.machines) {
     if (what !== 'disks') slowLinks(machine, random);
     if (what === 'links') continue;
-    // Shared storage is not throttled on all machines in the same instant, or by the same amount.
+    // Vary the latency and its onset, since real shared storage does not slow down equally on all machines.
     const latency = { latencyMinMs: syncMs * (0.8 + 0.4 * random.float()), latencyMeanMs: syncMs / 10 };
     cluster.world.after(random.float() * 300, () => Object.assign(machine.disk.faults, latency));
   }

@@ -19,7 +19,7 @@ type Trace = ((line: string) => void) | undefined;
 
 const servedWithinMs = 5000;
 const requestTimeoutMs = 7000;
-/** Long enough for a lease to expire that was renewed just before the fault. */
+/** How long the faults last. It is long enough for a lease to expire, even if it was renewed just before them. */
 const faultMs = 15_000;
 
 export function healthyKnobs(members: number): Knobs {
@@ -36,7 +36,7 @@ export function healthyKnobs(members: number): Knobs {
   };
 }
 
-/** Returns the violation, if there is one. */
+/** Runs one availability simulation. Returns a description of its failure, or undefined if it passed. */
 export async function runLiveness(mode: LivenessMode, seed: number, trace?: Trace): Promise<string | undefined> {
   const world = new World(seed);
   if (trace !== undefined) world.trace = (line) => trace(`${(world.now / 1000).toFixed(3)} ${line}`);
@@ -52,7 +52,7 @@ export async function runLiveness(mode: LivenessMode, seed: number, trace?: Trac
   }
 }
 
-/** Starts two clients that know all members, and one for each member that only keeps leases there. */
+/** Starts two clients that fail over between all members (`roaming`), and one lease client per member (`pinned`). */
 async function startClients({ machines, world }: Cluster, timeoutMs: number) {
   const roaming = [0, 1].map((number) => new FailoverClient({ number, members: machines, timeoutMs, leases: 1 }));
   const pinned = machines.map((m) => new FailoverClient({ number: 2 + m.number, members: [m], timeoutMs, leases: 40 }));
@@ -76,14 +76,14 @@ async function checkMinority(cluster: Cluster): Promise<string> {
   world.trace?.('the faults begin');
   for (const [machine, fault] of faults) if (fault === 'hung disk') expectRefusals(machine);
   await world.runTo(world.now + faultMs);
-  // In a partial partition, a healthy member may have no link to the leader.
+  // In a partial partition, skip the clients pinned to one member, since a healthy member may not reach the leader.
   const isPartial = [...faults.values()].includes('partial partition');
   const atHealthy = pinned.filter((_, i) => !isPartial && !faults.has(machines[i] as Machine));
   checkGaps(world, [...roaming, ...atHealthy], servedWithinMs);
   return [...faults].map(([m, fault]) => `${m.name}${m === leader ? ' (leader)' : ''}: ${fault}`).join(', ');
 }
 
-/** A member whose disk hangs must end the calls of a client that has no deadline. */
+/** Checks that a member with a hung disk does not let calls hang, even if the client has set no deadline. */
 function expectRefusals(machine: Machine): void {
   const { world } = machine.cluster;
   const caller = new Caller(machine.cluster, 10 + machine.number);
