@@ -49,7 +49,8 @@ linkChunks((name) => ((text += fs.readFileSync('dist/' + name)), bundle(name))).
     for (const name of ['main', 'late']) writeFileSync(join(dir, `cli/${name}.cjs`), 'module.exports = __filename');
     const bundle = createRequire(import.meta.url)(join(repoRoot, 'bin/load.cjs')).openDist(dir);
     const first = bundle('cli/main.cjs');
-    // Node's module cache keeps returning the first contents until the chunks have been read, in alphabetical order.
+    // Wait until the loader has read all chunks into memory, in alphabetical order. Only then does it return the
+    // changed main.cjs instead of the one in Node's module cache.
     writeFileSync(join(dir, 'cli/main.cjs'), 'module.exports = 2');
     await expect.poll(() => bundle('cli/main.cjs')).not.toBe(first);
     rmSync(join(dir, 'cli'), { recursive: true });
@@ -64,7 +65,7 @@ linkChunks((name) => ((text += fs.readFileSync('dist/' + name)), bundle(name))).
   });
 });
 
-// Users may require the package or bundle it themselves, in which case its other files are absent.
+// Users may `require` the library, or bundle it into their own program without the package's other files.
 describe('the built library', () => {
   it('has no destructuring assignments in shared chunks, which break under Next.js', () => {
     const chunks = join(repoRoot, 'dist/chunks');
@@ -146,7 +147,7 @@ describe('the files of one program', () => {
     { name: 'the imported library', files: library('.js') },
     { name: 'the required library', files: library('.cjs') },
   ])('define each error class once: $name', ({ files }) => {
-    // A worker is a program of its own, which the others embed as a string.
+    // Ignore the worker sources that are embedded as strings, since each worker is a separate program.
     const workers = /embeddedWorkerSources ?= ?\{.*workerFileUrl ?=/s;
     const defined = files.flatMap(
       (file) =>

@@ -1,4 +1,4 @@
-// The version, the dependencies and the SBOM of a build.
+// Tests the version, the dependencies and the software bill of materials (SBOM) of a build.
 import { execFileSync } from 'node:child_process';
 import { cpSync, mkdirSync, readdirSync, readFileSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -34,7 +34,7 @@ describe('the version', () => {
     };
     for (const file of ['.gitattributes', 'scripts/lib/archived-commit.txt'])
       cpSync(join(repoRoot, file), join(dir, file));
-    // This checkout may itself come from an archive.
+    // Reset the placeholder, which `git archive` has already expanded if this checkout comes from a source archive.
     writeFileSync(join(dir, 'scripts/lib/archived-commit.txt'), '$Format:%H %D$\n');
     expect(readBuildVersion(dir)).toBe(version);
     git('init', '--quiet');

@@ -1,4 +1,5 @@
-// etcd's robustness suite ignores how a member exits, so its wrapper and the verdict must notice a crash.
+// Tests that `member.sh` and `judgeScenario` detect a crashed member, since etcd's robustness suite ignores exit
+// statuses.
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -39,7 +39,7 @@ function randomValue(row: FieldRow, random: SeededRandom, depth: number): NonNul
     case 'message':
       return randomMessage(type, random, depth + 1);
     case 'enum':
-      // Named values only: proto2 enums are closed, and protobufjs drops others.
+      // Pick only declared enum values, since protobufjs drops unknown values of proto2 enums.
       return pick(Object.values(enumValues[type]!), random);
     case 'bool':
       return true;
@@ -101,7 +101,8 @@ function plain(name: string, message: AnyMessage, wireNames: boolean): AnyMessag
     if (repeated === 1) out[key] = ((value as unknown[] | undefined) ?? []).map(one);
     else {
       const v = one(value);
-      // A default is the same as an absent field, except inside a oneof, where random messages never hold both.
+      // Omit default values, which protobuf treats as absent. A oneof would distinguish the two, but the random
+      // messages do not depend on that.
       const isDefault = v === undefined || v === 0 || v === 0n || v === false || v === '';
       if (!isDefault) out[key] = v;
     }
@@ -160,7 +161,7 @@ describe('generated codecs', () => {
   });
 
   it('S-082: reject a txn nested 2,000 levels deep', () => {
-    // A txn inside a txn inside a txn …: field 2 (success) holding field 4 (request_txn).
+    // Build nested transactions by hand: field 2 (`success`) of each holds the next in field 4 (`request_txn`).
     let body: Buffer = Buffer.alloc(0);
     const wrap = (tag: number, b: Buffer): Buffer => {
       const w = Buffer.alloc(b.length + 6);

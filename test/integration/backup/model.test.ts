@@ -11,7 +11,7 @@ import { BackupSimulation, type InjectedBugs, BackupLostError } from '../../supp
 
 const steps = process.env['TSETCD_FULL'] === '1' ? 100_000 : 1000;
 const stepsEach = 250;
-/** At this pace, one simulation covers more than a year. */
+/** A multiplier for the duration of each simulated step, with which one simulation covers more than a year. */
 const yearPace = 16;
 const seed = Number(process.env['TSETCD_SEED'] ?? 1);
 
@@ -45,7 +45,7 @@ it(`backups lose no restorable state in ${steps} random steps`, { timeout: 30_00
   expect(counts.replays).toBeGreaterThan(0);
   expect(counts.removed).toBeGreaterThan(steps / 50);
   expect(counts.continued).toBeGreaterThan(steps / 50);
-  // Even with wrong clocks, `--at` must rarely be refused.
+  // Even with skewed clocks, at most about 1% of restores may be refused because their `--at` time is ambiguous.
   expect(counts.ambiguousTimes).toBeLessThanOrEqual(1 + counts.restores / 100);
 });
 
@@ -70,7 +70,7 @@ it.each(['password', 'key'] as const)(
   },
 );
 
-/** Bugs that are known to lose backups. The model must detect each. */
+/** Injected bugs that lose backups. The simulation must detect each of them. */
 const faults: Readonly<Record<string, InjectedBugs>> = {
   'retention orders backups by timestamp only': {
     mayPruneNewBackup: true,

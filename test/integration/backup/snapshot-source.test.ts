@@ -34,7 +34,7 @@ afterEach(async () => {
   await Promise.all(open.map((m) => m.close()));
 });
 
-/** Starts a fake member that streams its snapshot in these chunks. With `breaksOff`, the stream then fails. */
+/** Starts a fake member that streams `pieces` as its snapshot. With `breaksOff`, the stream then fails. */
 async function member(
   status: MessageInit<StatusResponse>,
   pieces: readonly Uint8Array[],

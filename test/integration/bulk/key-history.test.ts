@@ -10,8 +10,8 @@ let client: Client;
 const key = Buffer.from('k');
 
 /**
- * Revisions 2 to 11 alternate between another key and the values 0 to 4 of `key`. Revision 12 deletes it, and 13
- * recreates it.
+ * Revisions 2 to 11 alternate between writes to `other` and to `key`, each with the values 0 to 4. Revision 12 deletes
+ * `key`, and revision 13 recreates it.
  */
 memberForAll(async (member) => {
   client = member.client;

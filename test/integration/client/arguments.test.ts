@@ -16,7 +16,7 @@ const made = (...args: Parameters<typeof connect>): Client => {
   clients.push(client);
   return client;
 };
-/** An address where nobody listens. */
+/** Returns an address on which no server listens. */
 const nobody = async (): Promise<string> => `127.0.0.1:${(await freePorts(1))[0]}`;
 afterEach(() => clients.splice(0).forEach((c) => c.close()));
 

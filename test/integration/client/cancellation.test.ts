@@ -138,7 +138,7 @@ describe.each([
     client.close();
     expect(await call).toBe('clientClosed');
     for (let i = 0; i < 50; i++) await new Promise((resolve) => setImmediate(resolve));
-    // Connections are accepted in order, so any further dial by the client would arrive before this one.
+    // Open one more connection. The server accepts in order, so any further dial by the client would arrive first.
     const last = createConnection(port, '127.0.0.1');
     await until('the last connection', () => ports.includes(last.localPort));
     expect(ports.length).toBe(2);

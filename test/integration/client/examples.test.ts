@@ -1,4 +1,4 @@
-// The examples of examples/, run as they are against a member in this process.
+// Runs the programs of examples/ unmodified against an in-process member.
 import { describe, expect, it } from 'vitest';
 import { FencedRegister, withLock } from '../../../examples/fenced-lock.ts';
 import { leaders, takePart } from '../../../examples/leader-election.ts';

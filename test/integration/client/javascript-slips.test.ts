@@ -1,4 +1,4 @@
-// Calls every public function with the mistakes that types would catch. None may pass silently.
+// Calls every public function with invalid arguments that TypeScript would reject. Each mistake must be reported.
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import * as lib from '../../../src/client/index.ts';
 import { memberForAll } from '../../support/member-hooks.ts';
@@ -6,7 +6,7 @@ import { memberForAll } from '../../support/member-hooks.ts';
 const { compare, op, rpc } = lib;
 let client: lib.Client;
 let warnings: string[];
-/** By name, the objects whose functions the table calls. Their client is closed, so that no call waits. */
+/** The objects whose methods are tested, by their name in `table`. Their client is closed, so that no call blocks. */
 let owners: Record<string, object>;
 let closed: lib.Client;
 let session: lib.Session;
@@ -52,13 +52,15 @@ beforeEach(() => {
 });
 afterEach(() => vi.restoreAllMocks());
 
-/** Stands for the options in a row. */
+/** A placeholder that marks the position of the options argument in `table`. */
 const options = {};
 const work = async (): Promise<string> => '';
 const key = Buffer.from('key');
 const later = (value: unknown = { ttl: 60 }): Promise<unknown> => Promise.resolve(value);
 
-/** The owner, the names of its functions, and valid arguments for all their parameters. */
+/**
+ * Each entry has a key of `owners`, a space-separated list of that object's functions, and valid arguments for them.
+ */
 const table: [string, string, () => unknown[]][] = [
   ['lib', 'connect Client', () => [target]],
   ['lib', 'clusterHealth', () => [{ ...target, endpoints: [] }, options]],
@@ -120,7 +122,7 @@ const table: [string, string, () => unknown[]][] = [
 ];
 const rows = table.flatMap(([owner, names, args]) => names.split(' ').map((name) => [owner, name, args] as const));
 
-/** Returns what the call rejects with, if that is a TypeError. */
+/** Returns the TypeError with which `call` fails, or undefined for any other outcome. */
 async function findTypeError(call: () => unknown): Promise<TypeError | undefined> {
   try {
     const result = call();
@@ -138,7 +140,7 @@ it.each(rows)('%s.%s reports each argument that it cannot use', async (owner, na
   const required = valid.filter((argument) => argument !== options);
   const usualError = await call(...valid);
   if (required.length > 0) await call(...required, 0, required.slice(-1));
-  // The value of `kv.lease && { lease: kv.lease }` for a key without a lease.
+  // `0n` must be accepted as options, since `kv.lease && { lease: kv.lease }` yields it for a key without a lease.
   if (valid.includes(options)) await call(...required, 0n);
   expect(warnings, 'valid calls, also as the callback of map').toEqual([]);
 

@@ -164,7 +164,7 @@ describe('Client', () => {
     await client.put('c', Uint8Array.from([0xfe, 1]));
     await stm(client, async (view) => view.put('copy', (await view.get('b')) ?? ''));
     expect(await client.getBytes('copy')).toEqual(Buffer.from([0xff, 1]));
-    // These two values decode to the same text, so stm cannot know which bytes to write.
+    // The values of `b` and `c` decode to the same text, so `stm` cannot know which bytes to write.
     const both = stm(client, async (view) => {
       await view.get('c');
       view.put('copy', (await view.get('b')) ?? '');

@@ -1,4 +1,4 @@
-// The examples for queues, barriers, topics, tasks and services, run as they are against a member in this process.
+// Runs the examples for queues, barriers, topics, tasks and services unmodified against an in-process member.
 import * as grpc from '@grpc/grpc-js';
 import { expect, it } from 'vitest';
 import { announce, follow, tidy } from '../../../examples/durable-subscriber.ts';

@@ -56,7 +56,7 @@ const held = async (
   await lock.unlock();
 };
 
-/** A sample use of each export. Each key lists one or more names from `exported`. */
+/** A sample call of each library export. Each key lists the exports that its function exercises. */
 const uses: Readonly<Record<string, (use: Use) => unknown>> = {
   connect: async ({ client, signal }) => {
     const own = connect({ endpoints: client.endpoints });
@@ -353,7 +353,7 @@ it(
     await until('sockets and timers to be gone', () => left().length === 0, 5000).catch(() => undefined);
     expect(left()).toEqual([]);
     expect(sockets.size).toBe(0);
-    // Allow some heap growth per round, since the in-process member stores the keys.
+    // Allow some heap growth per iteration, since the in-process member stores the written keys.
     expect((await heapBytes()) - heapBefore).toBeLessThan(8_000_000 + rounds * 50_000);
   },
   60_000 + rounds * 5_000,

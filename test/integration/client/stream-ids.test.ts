@@ -18,7 +18,7 @@ memberForAll((started) => (member = started), { listen: true });
 
 const connectAged: ChannelFactory = (target, options) => connectHttp2(target, { ...options, firstStreamId });
 
-/** Returns the list of the connections that grpc-js opens from now on. */
+/** Makes new grpc-js connections start near their last stream id. Returns an array that collects those connections. */
 function ageNodeSessions(): http2.ClientHttp2Session[] {
   const { connect } = http2;
   const sessions: http2.ClientHttp2Session[] = [];

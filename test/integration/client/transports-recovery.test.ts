@@ -69,7 +69,7 @@ describe.each(['grpc-js', 'builtin'] as const)('the %s transport', (transport) =
     await client.put('k', 'v');
     expect(await Promise.allSettled([client.put('k', 'v'), client.put('k', 'v')])).toMatchObject([
       { reason: { code: 14, unsent: false } },
-      // grpc-js does not reveal that the second write was still queued.
+      // Only the builtin transport retries the second write. grpc-js does not reveal that it was never sent.
       { status: transport === 'builtin' ? 'fulfilled' : 'rejected' },
     ]);
     expect(received).toBe(transport === 'builtin' ? 3 : 2);

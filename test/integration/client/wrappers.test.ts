@@ -78,7 +78,7 @@ describe('withNamespace', () => {
 });
 
 describe('withOrdering', () => {
-  /** Creates a layer whose reads return these revisions in order, then repeat the last one. */
+  /** Creates an OrderingLayer over a fake connection, which responds with `revisions` in order and repeats the last. */
   function scripted(revisions: number[]): { layer: OrderingLayer; calls: () => number } {
     let calls = 0;
     const below = {

@@ -1,4 +1,4 @@
-// Checks the commands in running text and the help's examples against the declarations, without running them.
+// Checks that the commands quoted in the manual and in --help examples match the CLI's definitions. None is run.
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -27,7 +27,7 @@ function splitWords(line: string): string[] {
   return words.slice(0, end < 0 ? undefined : end).map((word) => word.replace(/'([^']*)'|"([^"]*)"/g, '$1$2'));
 }
 
-/** Throws for an unknown command or flag. In a complete command line, also for an invalid value or a missing flag. */
+/** Throws for an unknown command or flag. With `isComplete`, it also throws for an invalid value or a missing flag. */
 function checkCommand(words: readonly string[], { isComplete }: { readonly isComplete: boolean }): void {
   const used = words.flatMap((word) => /^--([\w-]+)/.exec(word)?.[1] ?? []);
   if (words[0] === 'server') {

@@ -1,4 +1,4 @@
-// Large or unusual input ends with a result or a message, and never with a stack trace.
+// Tests that commands respond to large or unusual input with a result or an error message, never a stack trace.
 import { beforeAll, expect, it, vi } from 'vitest';
 import * as rangeParts from '../../../src/commands/kv/range-parts.ts';
 import { CliFixture } from '../../support/command-line.ts';

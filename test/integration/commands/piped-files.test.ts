@@ -1,4 +1,4 @@
-// A command that writes a file to its standard output keeps its messages out of it.
+// Tests that a command that writes a file to stdout does not mix its status messages into that file.
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { statSync } from 'node:fs';
@@ -8,7 +8,7 @@ import { command, scratch, startSingleMember } from '../../support/member.ts';
 
 const { dir } = scratch();
 let env: NodeJS.ProcessEnv;
-/** Runs a shell script in which `"$@"` is the program. */
+/** Runs a shell script in which `"$@"` expands to the tsetcd command. */
 const shell = (script: string) => spawnSync('sh', ['-c', script, 'sh', ...command], { cwd: dir, env, timeout: 30_000 });
 
 const isSnapshot = (bytes: Buffer): boolean =>

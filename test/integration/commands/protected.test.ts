@@ -40,7 +40,8 @@ const apart = new Set([
   '__complete',
 ]);
 /**
- * These commands use guarded RPCs harmlessly: one only validates, and a backup only revokes an earlier marker lease.
+ * These commands need no confirmation: `downgrade validate` changes nothing, and `backup run` revokes only the lease
+ * that an earlier backup created.
  */
 const harmless = new Set(['downgrade validate', 'backup run']);
 
@@ -56,8 +57,8 @@ function commandsOf(spec: CommandSpec, path: readonly string[] = []): Found[] {
 const commands = commandsOf(clientRootCommand);
 
 /**
- * The words of an example up to a pipe or a redirection. Its URLs lead to an unused port, and its paths become relative,
- * or `backup prune` would delete the machine's own backups.
+ * Splits an example command into arguments, up to a pipe or a redirection. For safety, URLs are pointed at an unused
+ * port, and paths are made relative: otherwise `backup prune` could delete the machine's real backups.
  */
 const wordsOf = (command: string): string[] =>
   [
@@ -68,7 +69,7 @@ const wordsOf = (command: string): string[] =>
       .matchAll(/'([^']*)'|"([^"]*)"|(\S+)/g),
   ].map((m) => m[1] ?? m[2] ?? m[3] ?? '');
 
-/** Whether an example names its own bucket or cluster. */
+/** Whether an example command targets an S3 bucket or a cluster other than the test's. */
 const isElsewhere = (command: string): boolean => /s3:|--endpoints|--discovery|--dest|--context/.test(command);
 
 let nowhere: string;
@@ -89,7 +90,7 @@ afterAll(async () => {
   rmSync(home, { recursive: true });
 });
 
-/** Counts the guarded RPCs that the member has received, by method. */
+/** Counts, by method, the member's received RPCs that require confirmation. */
 const calls = (): Map<string, number> =>
   new Map(
     [...cli.member.metrics().matchAll(/^grpc_server_started_total\{.*grpc_method="(\w+)".*\} (\d+)$/gm)]
@@ -139,7 +140,7 @@ describe('commands that change the cluster', () => {
     ['user grant-role alice r', 'UserGrantRole'],
     ['user revoke-role alice r', 'UserRevokeRole'],
     ['role revoke-permission r a', 'RoleRevokePermission'],
-    // This row must be last, since adding a voter that never starts loses the quorum.
+    // This case must be last, since adding a voter that never starts loses the quorum.
     ['member add b --peer-urls=http://b:1', 'MemberAdd'],
   ])('`%s` requires --yes on a protected cluster, and supports --dry-run', async (line, call, dryRun = /^would /) => {
     const words = wordsOf(line);

@@ -1,4 +1,4 @@
-// The safeguards of unattended commands: limits, atomic changes, validation, and where settings come from.
+// Tests the safeguards for commands in scripts: limits, atomic changes, validation, and the sources of settings.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';

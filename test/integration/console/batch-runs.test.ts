@@ -35,7 +35,7 @@ const fill = async (): Promise<BatchPlan> => {
 const left = async (): Promise<number> =>
   (await consoleClient.member.client.get('d/', { prefix: true, countOnly: true })).count;
 
-/** A cluster that holds transactions back, starting with number `first`, until `goOn` is called. */
+/** Wraps the cluster so that the `first`-th transaction and all later ones block until `goOn` is called. */
 class SlowCluster {
   readonly isReached: Promise<void>;
   goOn: () => void = () => undefined;

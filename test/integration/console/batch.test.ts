@@ -1,4 +1,4 @@
-// Tests that the console's batch operations follow their plan, and never overwrite concurrent writes.
+// Tests that the web console's batch operations change only the previewed keys, and never overwrite concurrent writes.
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../../src/client/client.ts';
 import { op } from '../../../src/client/txn.ts';
@@ -152,7 +152,7 @@ describe('a batch copy or move', () => {
     const batch: KeyBatchOperation = { what, ...folders, overwrite: true };
     const { revision } = await plan(batch);
     const { client } = consoleClient.member;
-    // Recreate the partial result that a closed tab would leave.
+    // Simulate a batch that stopped after two keys because its browser tab was closed.
     const half = client.txn().then(op.put('b/1', 'one', { lease: ID }), op.put('b/2', 'two'));
     await half.commit();
     if (what === 'move') for (const key of ['a/1', 'a/2']) await client.delete(key);

@@ -45,8 +45,8 @@ describe('createStoreIdentityProof', () => {
     for (let i = from; i < to; i++) await one.member.client.put(`key/${i}`, value);
   };
   /**
-   * Returns the newest identity proof, and how many value bytes and keys the checks after the first one read and
-   * counted.
+   * Creates a fingerprint of the store (`proof`), then verifies and renews it. Returns the renewed proof, with the cost
+   * of those later steps: the value bytes read (`bytes`) and the keys counted (`counted`).
    */
   const look = async (
     before: string,

@@ -281,7 +281,7 @@ it('undoing an interrupted delete does not restore a key that another client del
   await fill();
   const served = new Served();
   const change = await served.deleteHalf();
-  // The next transaction would have deleted this key, but was never sent.
+  // Another client deletes a key that the interrupted batch would have deleted in its next transaction.
   await consoleClient.member.client.delete(nameOf(305));
   expect(await served.carryOut(undoOf(change))).toMatchObject({ done: 300, lost: 0, end: true });
   expect(await count()).toBe(keys - 1);

@@ -49,7 +49,7 @@ it.each(['users', 'leases', 'locks'] as const)('listing %s fails immediately whe
 
 describe('a partitioned member', () => {
   const current = { members: [] };
-  /** @param members  whether each knows a leader; undefined if it does not answer */
+  /** @param members  maps each endpoint to whether its member has a leader, or to undefined if it does not respond */
   const accessTo = (members: ReadonlyMap<string, boolean | undefined>): ClusterAccess => {
     const late = (): Promise<never> => Promise.reject(new RpcError({ code: Code.DeadlineExceeded, message: 'late' }));
     const clientOf = (endpoints: readonly string[]) => ({
@@ -187,7 +187,7 @@ it('Status of a member that refuses connections fails before the timeout', async
 
 describe('console failover to advertised client URLs', () => {
   const given = 'given:1';
-  /** @param clusters  the cluster that answers at each address */
+  /** @param clusters  maps each address to the id of the cluster that responds there */
   const accessTo = (clusters: ReadonlyMap<string, bigint>, clientURLs: readonly string[]): ClusterAccess => {
     const clientOf = (endpoints: readonly string[]) => ({
       endpoints,

@@ -461,6 +461,6 @@ it("the change feed reports a replaced store when the page's revision is in the 
   const seen = (header?.revision ?? 0) + 1_000;
   const lines = await consoleClient.lines('feed', { ranges: [{ start: '' }], seen });
   expect(lines.at(-1)?.replaced).toBe(true);
-  // The same applies to `since`: a watch from a future revision would stay silent until the store reached it.
+  // A future `since` revision must be reported too, or the watch would stay silent until the store reached it.
   expect((await consoleClient.lines('feed', { ranges: [{ start: '' }], since: seen })).at(-1)?.replaced).toBe(true);
 });

@@ -11,7 +11,7 @@ const rows = readFileSync(join(top, 'test/data/security/checklist.tsv'), 'utf8')
   .map((line) => line.split('\t')[0] ?? '');
 const text = readFileSync(join(top, 'SECURITY.md'), 'utf8');
 
-/** Ids in the titles of tests: `it('S-001, S-002: …'`, `])('S-003: …'`, `describe('S-004: …'`. */
+/** The rule IDs that appear in test titles, as in `it('S-001, S-002: …'`, `])('S-003: …'` or `describe('S-004: …'`. */
 const tested = new Set<string>();
 for (const file of readdirSync(join(top, 'test'), { recursive: true, encoding: 'utf8' })) {
   if (!file.endsWith('.test.ts')) continue;
@@ -19,7 +19,7 @@ for (const file of readdirSync(join(top, 'test'), { recursive: true, encoding: '
   for (const m of source.matchAll(/\(\s*(?:\n\s*)?['"`]((?:S-\d{3}(?:, )?)+):/g))
     for (const id of (m[1] ?? '').split(', ')) tested.add(id);
 }
-/** Rows without a test, each with its reason: lines `| S-018 | why |`. */
+/** Maps each exempted rule to the reason that it has no test, from SECURITY.md table rows like `| S-018 | why |`. */
 const reasons = new Map([...text.matchAll(/^\| (S-\d{3}) \| (.+) \|$/gm)].map((m) => [m[1] ?? '', m[2] ?? '']));
 
 describe('security checklist', () => {

@@ -144,7 +144,7 @@ describe('login security', () => {
       expect(door.took.get('right')?.length).toBe(50);
       expect(Math.max(...(door.took.get('right') ?? []))).toBeLessThan(loginDelayMsMax + 500);
       expect(Math.max(...(door.took.get('elsewhere') ?? []))).toBeLessThan(loginDelayMsMax);
-      // Without backoff, 1,000 guesses would fit into the minute.
+      // Without backoff, an attacker could make 1,000 guesses per minute, at 60 ms each.
       expect(door.took.get('guess')?.length).toBeLessThan(500);
     },
   );
@@ -322,8 +322,8 @@ describe('abuse protection', () => {
     expect(typeof ServiceContext).toBe('function');
     const { channel } = server({ watchersPerStreamMax: 1, watchersMax: 1, leasesMax: 1 });
     channel.close();
-    // A handler must either be registered through the context, which applies the rule table, or be listed in that
-    // table.
+    // Handlers registered through `context.ts` get the auth checks automatically. Find the files that register handlers
+    // directly, since those must be listed in the auth rule table.
     const direct = readdirSync(join(top, 'src'), { recursive: true, encoding: 'utf8' })
       .filter((f) => f.endsWith('.ts') && !f.startsWith('wire/') && !f.startsWith('server/proxy/'))
       .filter((f) => /table\.add(Unary|Stream)[<(]/.test(readFileSync(join(top, 'src', f), 'utf8')));
@@ -416,7 +416,8 @@ describe('untrusted input and dependencies', () => {
     const matching = (pattern: RegExp): string[] =>
       sources.filter((f) => pattern.test(readFileSync(join(top, 'src', f), 'utf8')));
     expect(matching(/\beval\(|new Function\(|Root\.fromJSON|runInThisContext/)).toEqual([]);
-    // protobufjs parses the schemas of `--proto-file`. Its codecs and message classes would generate code.
+    // protobufjs may only parse the schemas of `--proto-file`. Its codecs and message classes generate code, so they
+    // must not be used.
     const parser = join('decode', 'proto-schema.ts');
     expect(matching(/'protobufjs['/]/)).toEqual([parser]);
     expect(matching(/\.(decode|encode|verify|fromObject|toObject|create|setup|ctor)\b/)).not.toContain(parser);

@@ -73,7 +73,7 @@ describe('startMember', () => {
       const levels: string[][] = [];
       for (const level of [undefined, 'warn'] as const) {
         const output = join(dir, String(level));
-        // The invalid cost causes a warning.
+        // The invalid `bcrypt-cost` makes the member log a warning.
         await (await startMember({ log: { level, output }, flags: { 'bcrypt-cost': 1 } })).close();
         const lines = readFileSync(output, 'utf8').trim().split('\n');
         levels.push([...new Set(lines.map((line) => (JSON.parse(line) as { level: string }).level))].sort());
@@ -165,9 +165,7 @@ describe('startMember', () => {
 
   it('keeps the process alive until the member is closed or fails to start', async () => {
     const [begun, ended] = [vi.spyOn(globalThis, 'setInterval'), vi.spyOn(globalThis, 'clearInterval')];
-    /**
-     * For each interval that keeps the process alive: whether its period exceeds an hour, and whether it was cleared.
-     */
+    /** Returns `[period exceeds an hour, was cleared]` for each interval timer that keeps the process alive. */
     const timers = (): unknown[] =>
       begun.mock.results.flatMap(({ value }, i) => {
         const timer = value as NodeJS.Timeout;

@@ -1,5 +1,6 @@
-// Durability of one member as a process: every acknowledged put survives SIGKILL at random moments; revisions never go back.
-// Short here; the full 50 rounds: TSETCD_FULL=1 npm test server/kill.test.ts
+// Kills a member's process with SIGKILL at random moments. Every acknowledged put must survive, and the revision must
+// never decrease.
+// For a long run with 50 kills: TSETCD_FULL=1 npm test server/kill.test.ts
 // @module-tag long
 import { beforeAll, describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../support/seeded-random.ts';
@@ -22,7 +23,7 @@ describe(`SIGKILL in a loop (${kills} kills, seed ${seed})`, () => {
     async () => {
       const random = new SeededRandom(seed);
       const client = connect({ endpoints: [member.endpoint], requestTimeoutMs: 3000 });
-      /** key → the newest acknowledged value and its revision. A later unacknowledged value may stand in the store as well. */
+      /** The newest acknowledged value and revision of each key. The store may hold a later, unacknowledged value. */
       const acked = new Map<string, { n: number; revision: number }>();
       const tried = new Map<string, number>();
       let highest = 0;
@@ -59,7 +60,8 @@ describe(`SIGKILL in a loop (${kills} kills, seed ${seed})`, () => {
             acked.set(key, { n, revision });
             highest = Math.max(highest, revision);
           } catch (error) {
-            // Ambiguous: the value may or may not be there; the next one supersedes it either way.
+            // After a timeout or a lost connection, the put may or may not be applied. The next put overwrites it
+            // anyway.
             if (
               !(error instanceof EtcdError) ||
               (error.code !== Code.Unavailable && error.code !== Code.DeadlineExceeded)

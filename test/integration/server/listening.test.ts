@@ -164,7 +164,7 @@ describe('a client port', () => {
     expect(JSON.parse((await get(`${url}/debug/vars`, undefined, good)).text)).toMatchObject({ more: 5 });
     expect(await upgrade(`${url}/v3/watch`, good)).toBe(101);
     expect(await upgrade(`${url}/v3/watch`, { host: 'bad.test' })).toBe(403);
-    // The gateway knows the path, and refuses the method.
+    // Status 501 shows that the JSON gateway serves this path, but not with GET.
     expect((await get(`${url}/v3/kv/range`, undefined, good)).status).toBe(501);
     expect(JSON.parse((await get(`${url}/revision?ago=0`, undefined, good)).text)).toMatchObject({ revision: 1 });
   });
@@ -293,7 +293,7 @@ describe('graceful shutdown', () => {
     expect([...clock.timers.values()]).toEqual([]);
     const urls = [...clientUrls, ...peerUrls, ...metricsUrls, `http://127.0.0.1:${console}`];
     expect(await Promise.all(urls.map((url) => statusOf(url)))).toEqual(urls.map(() => 'refused'));
-    // An in-process channel that is still open rejects calls as unsent.
+    // After the shutdown, an open in-process channel rejects calls, and reports that they were never sent.
     await expect(channel.unary(KV.range, { key: Buffer.from('k') })).rejects.toMatchObject({ unsent: true });
   });
 

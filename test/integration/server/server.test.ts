@@ -259,7 +259,7 @@ describe('a member whose disk fails', () => {
     let failing = true;
     const written: string[] = [];
     disk.fault = (op, path) => {
-      // No trailing slash: the first WAL segment keeps the temporary path under which it was created.
+      // Match without a trailing slash, since the first WAL segment keeps the path of the temporary WAL directory.
       const isLog = path.includes('/member/wal');
       if (op === 'write' || op === 'rename') written.push(path);
       return failing && isLog && (op === 'write' || op === 'sync') ? 'EIO' : undefined;

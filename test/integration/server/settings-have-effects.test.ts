@@ -1,4 +1,4 @@
-// A flag or feature gate that nothing reads must be documented as having no effect.
+// Checks that every server flag and feature gate is either used by the source or documented as having no effect.
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -20,7 +20,7 @@ it('every server flag and feature gate is read, refused, or documented as having
   const sources = readSourcesExcept(/flag-table|config-file|start-log/);
   const documented = read('docs/reference/configuration.md').split('## What is refused')[1]!;
   const names = [...serverFlagTable.filter(({ kind }) => kind !== 'ignored'), ...featureGates].map(({ name }) => name);
-  // The TLS flags of clients and peers are read with a variable prefix.
+  // The source builds the names of client and peer TLS flags as `${prefix}name`, so search for that form too.
   const isRead = (name: string): boolean =>
     sources.includes(`'${name}'`) || sources.includes(`{prefix}${name.replace(/^peer-/, '')}`);
   expect(names.filter((name) => !isRead(name) && !documented.includes(name))).toEqual([]);

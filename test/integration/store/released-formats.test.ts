@@ -62,7 +62,7 @@ function contentNow(backend: Backend): SampleContent['store'] {
   };
 }
 
-/** Checks the index against the rows: every version of every key, the keys of leases, and the counts. */
+/** Checks the index against the stored records: every version of every key, the keys of leases, and the counts. */
 function compareIndex(backend: Backend): void {
   const keys = new Map<string, { main: number; tombstone: boolean; lease: bigint }[]>();
   const scan = backend.scan(0, Infinity);
@@ -205,7 +205,7 @@ describe.each(storeSamples)('the store fixture %s from a released version', (nam
 });
 
 describe('a data directory fixture with timestamped entries', () => {
-  // Revision 5 was stamped with 30, by a clock that was set back.
+  // Each list has the expected times of revisions 2 to 6, in seconds. The clock was set back before revision 5.
   it.each([
     ['as it was left', undefined, [10, 20, 40, 30, 50]],
     [

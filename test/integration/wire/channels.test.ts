@@ -45,9 +45,7 @@ describe.each([
   ['connectGrpcJs', connectGrpcJs],
 ])('%s', (_name, connect) => {
   const isOurs = connect !== connectGrpcJs;
-  /**
-   * Runs a test only for the builtin channel, where grpc-js handles the behaviour internally and does not expose it.
-   */
+  /** Declares a test that is skipped for grpc-js, which handles the tested behaviour internally without exposing it. */
   const ours = it.skipIf(!isOurs);
 
   const options: ChannelOptions = {
@@ -160,7 +158,7 @@ describe.each([
         'content-type': 'application/grpc',
         te: 'trailers',
         token: 'a.1',
-        // Base64, with or without padding.
+        // Binary metadata is sent as base64, with or without padding.
         'x-bin': expect.stringMatching(/^AP\+AYQ(==)?$/) as string,
       });
       expect(peer.requests[0]?.body).toEqual(message(KV.range.request.encode(request)));
@@ -450,7 +448,7 @@ describe.each([
         seen.push([status, message.replace('stream terminated by RST_STREAM with error code: ', ''), unsent]);
       }
       expect(seen).toEqual([
-        // grpc-js reports this case as a broken connection.
+        // grpc-js reports a stream that ends without trailers as a broken connection.
         isOurs
           ? [Code.Internal, 'server closed the stream without sending trailers', false]
           : [cut.code, cut.message, false],

@@ -84,7 +84,7 @@ describe('connectHttp2 with an unreachable server', () => {
     expect(listener.acceptedAtMs).toEqual([0, 50, 150, 350, 750, 1550, 2550, 3550, 4550]);
     expect(failed.error).toMatchObject({ code: Code.Unavailable, message: dialing(garbageError), unsent: true });
     expect(vi.getTimerCount()).toBe(0);
-    // Unlike those of an explicit connect(), the retries for a call stop when the call is cancelled.
+    // Connection retries that a call has started stop when the call is cancelled, unlike those of `connect()`.
     const call = channel.stream(Watch.watch);
     await until(() => listener.closed === 10);
     vi.advanceTimersByTime(50);
@@ -318,7 +318,7 @@ describe('connectHttp2 keepalive', () => {
     expect(await within(1, pings)).toBe(1);
     expect(await within(2_999, pings)).toBe(0);
     expect([channel.ready, status]).toEqual([true, undefined]);
-    // Counting pings made the server send a frame, which extended the timeout by three seconds.
+    // The `pings` helper makes the server send a frame, which has restarted the 3 s keepalive timeout.
     vi.advanceTimersByTime(3_001);
     await until(() => status !== undefined);
     expect([channel.ready, status]).toEqual([

@@ -139,7 +139,7 @@ describe('ClientListener', () => {
       await answered(client);
       expect(await isServed()).toBe(true);
     }
-    // Both completed handshakes freed exactly one slot each, so the limit is two again.
+    // Each completed handshake has freed exactly one slot, so two pending handshakes are allowed again.
     dial();
     await until(() => listener.connections === 3);
     expect(await isServed()).toBe(true);

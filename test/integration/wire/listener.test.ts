@@ -67,7 +67,10 @@ async function listen(options: Partial<ClientListenerOptions>): Promise<ClientLi
   return listener;
 }
 
-/** Sends two peer requests between members with these certificates, and returns the outcomes. */
+/**
+ * Sends two peer requests with the certificate `from` to a listener with the certificate `server`. Returns the
+ * outcomes.
+ */
 async function ask(
   server: CertKeyPair,
   from: CertKeyPair,

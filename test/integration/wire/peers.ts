@@ -1,4 +1,7 @@
-/** Listeners whose connections a test handles one by one, and scripted HTTP/2 servers (node:http2 or raw frames). */
+/**
+ * Test servers for the network layer: listeners with a handler per connection, and fake HTTP/2 servers based on
+ * node:http2 or on raw frames.
+ */
 import { createServer as createHttp2Server, type ServerHttp2Session, type ServerHttp2Stream } from 'node:http2';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { Http2Flag, Http2FrameType } from '../../../src/wire/h2/frames.ts';
@@ -34,7 +37,7 @@ export type ConnectionHandler = (socket: Socket) => void;
 
 /** A TCP or Unix socket listener for which the test supplies a handler per connection. */
 export class ScriptedListener {
-  /** When each connection came, in ms since the port was opened. */
+  /** When each connection was accepted, in ms since the port was opened. */
   readonly acceptedAtMs: number[] = [];
   readonly sockets: Socket[] = [];
   /** The number of closed connections. */

@@ -68,8 +68,8 @@ describe.each(['TCP', 'TLS'])('SocketReadBatcher over %s', (kind) => {
 
   it('does not pause between batches of a large transfer', async () => {
     const much = Buffer.alloc(16 * 1024 * 1024, 'much ');
-    // This is 64 batches, so a full pause after each would exceed the test's timeout. A single one is correct, if the
-    // sender falls behind.
+    // 16 MiB is 64 batches of 256 KiB, so a 2 s pause after each would exceed the test's timeout. An occasional pause
+    // is allowed, since the sender may fall behind.
     const pieces = await read(2000, (socket) => new Promise((resolve) => socket.write(much, () => resolve())));
     expect(Buffer.concat(pieces).equals(much)).toBe(true);
   });

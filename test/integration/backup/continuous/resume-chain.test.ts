@@ -222,7 +222,7 @@ it('resuming a backup chain detects a changed passphrase or encryption key', asy
     base: note as unknown as Manifest,
   };
   expect(await isSame(secret, ofSecret)).toBe(true);
-  // A run with a new key was killed before its first backup.
+  // Here the chain's state has the new key, but its base backup the old one, as after a kill just after a key change.
   expect(await isSame(secret, { ...ofSecret, base: joined.base })).toBe(false);
 });
 

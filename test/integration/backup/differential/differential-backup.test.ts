@@ -1,5 +1,5 @@
-// Tests differential backups. With its full backup, each must equal a snapshot, after any writes, deletes and
-// compactions.
+// Tests differential backups. After any writes, deletes and compactions, a differential backup combined with its full
+// backup must equal a snapshot.
 import { createHash } from 'node:crypto';
 import { copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -56,7 +56,9 @@ async function run(...words: string[]): Promise<Made> {
   return JSON.parse(stdout) as Made;
 }
 
-/** Returns all rows of a store, and the metadata entries that do not change with each request. */
+/**
+ * Returns all key versions of a store (`rows`), and the metadata that does not change with each request (`entries`).
+ */
 function contentOf(store: StoreContent): { rows: string[]; entries: string[] } {
   const rows: string[] = [];
   const scan = store.rows();
@@ -244,7 +246,7 @@ it('restore reports a corrupt full backup and suggests a backup that does not de
   expect(failure.message.split(' ').at(-1)).toBe(`--backup=${before.name}`);
   const verified = await runCli(['backup', 'verify', `--from=${folder}`]);
   expect(verified.stdout).toContain(`${later.name}: it needs ${whole.name}, which is corrupt: `);
-  // A truncated full backup and its dependants are ignored, so they cause no intact backup to be pruned.
+  // Pruning must ignore a truncated full backup and the backups based on it, and so keep the older, intact backup.
   writeFileSync(file, bytes.subarray(512));
   const pruned = await runCli(['backup', 'prune', `--from=${folder}`, '--keep=1h', '--yes']);
   expect(pruned).toMatchObject({ code: 0, stdout: 'removed 0 backups\n' });
@@ -326,7 +328,8 @@ it('an encrypted backup is differential only if it uses the same key as the full
   expect(readFileSync(join(folder, later.name)).includes('do not tell')).toBe(false);
   const shown = await runCli(['backup', 'show', 'secret', `--from=${folder}`, `--encryption-key-file=${one}`]);
   expect(shown.stdout).toBe('secret\ndo not tell either\n');
-  // A changed full backup must be detected, since the key alone would also decrypt another backup under that name.
+  // Modify the full backup. Decryption alone cannot be relied on to detect a change, since a different backup with the
+  // same key would decrypt too.
   const [file, before] = [join(folder, whole.name), readFileSync(join(folder, whole.name))];
   writeFileSync(file, Buffer.concat([before.subarray(0, -1), Buffer.from([1])]));
   const mixed = await runCli([
@@ -362,7 +365,8 @@ it("the next backup is full when the cluster no longer has the last backup's mar
   const whole = await run();
   const { leases } = await cli.member.client.call(Lease.leaseLeases, {});
   for (const { ID } of leases) await cli.member.client.call(Lease.leaseRevoke, { ID });
-  // Without the marker lease, nothing proves that the cluster still has the last backup's history.
+  // Each backup leaves a marker lease in the cluster. Without it, nothing proves that the cluster's history continues
+  // the last backup, so the next backup must be full.
   const next = await run();
   expect([next.since, next.name === whole.name]).toEqual([undefined, false]);
 });

@@ -1,4 +1,5 @@
-// Tests granting and revoking the marker lease that a backup leaves in the cluster. Other leases must stay untouched.
+// Tests granting and revoking marker leases. A backup leaves one in the cluster, so that the next backup can recognize
+// the same history. Other leases must stay untouched.
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { Lease } from '../../../../src/api/gen/methods.ts';
 import { errors, RpcError } from '../../../../src/api/status.ts';

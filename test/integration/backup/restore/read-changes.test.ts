@@ -60,7 +60,7 @@ beforeEach(() => {
 /** Writes a change segment with consecutive revisions starting at `from`, one for each timestamp in `minutes`. */
 const piece = (from: number, ...minutes: number[]): Promise<string> => pieceAfter(undefined, from, ...minutes);
 
-/** @param gap  an outage of the recorder that began at minute `since`, and covered the revisions up to `until` */
+/** Like `piece`. `gap` describes a backup outage that began at minute `since`, and lasted up to revision `until`. */
 async function pieceAfter(
   gap: { since: number; until: number } | undefined,
   from: number,
@@ -322,7 +322,7 @@ it('restore rejects a time that occurred twice, and names the candidate revision
   await expect(at(2)).rejects.toThrow(ambiguous(12, 14));
 });
 
-/** Returns a summary of each clock warning of a restore to the given minute. */
+/** Prepares a restore to the time `minutes`, and returns a summary of each warning about inconsistent clocks. */
 async function doubts(minutes: number): Promise<string[]> {
   const scratchFiles = new SegmentScratchFile(disk);
   const [files, atMs] = [await storage.list(), start + minutes * minute];
@@ -375,10 +375,10 @@ it('restore by time warns and names the alternative revision when recorded clock
   await piece(17, 11, 12);
   await piece(17, 6, 7, 8);
   expect([await at(8), await doubts(8)]).toEqual([19, ['revision 17 --revision=16']]);
-  // Now the segment that reaches the higher revision has the later timestamps.
+  // Add an overlapping segment with revisions 17 to 20, whose timestamps are later than those of the previous segment.
   await piece(17, 21, 22, 23, 24);
   expect([await at(9), await doubts(9)]).toEqual([16, ['revision 19 --revision=19']]);
-  // This change is dated before the base backup that it follows, so its real time is unknown.
+  // Revision 21 is dated 500 minutes before the base backup, so its real time is unknown and the restore is refused.
   await piece(21, -500);
   await expect(at(30)).rejects.toThrow(ambiguous(20, 21));
 });

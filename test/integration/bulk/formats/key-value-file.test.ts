@@ -27,7 +27,7 @@ async function rowsOf(file: KeyValueFile): Promise<Row[]> {
   return rows;
 }
 
-/** All pairs of a file with this content, as `key=value@line`. */
+/** Writes `content` to a file and parses it. Returns each key-value pair as `key=value@line`. */
 async function read(content: string | Uint8Array, as = name): Promise<string[]> {
   writeFileSync(as, content);
   const file = await openKeyValueFile(as);

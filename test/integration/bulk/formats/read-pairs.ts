@@ -4,7 +4,7 @@ import { openKeyValueFile } from '../../../../src/bulk/formats/key-value-file.ts
 
 export type Pairs = [key: string, value: string][];
 
-/** The key-value pairs of a file with this name and content. */
+/** Parses `text` as an import file called `name`, and returns its key-value pairs. */
 export async function readPairs(name: string, text: string, format?: KeyValueFileFormat): Promise<Pairs> {
   const file = await openKeyValueFile(name, Buffer.from(text), format);
   try {

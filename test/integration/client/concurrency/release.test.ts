@@ -1,4 +1,5 @@
-// What a release may free, and what it costs.
+// Tests releasing locks, elections and barriers: which keys and pending calls a release affects, and how many requests
+// it causes.
 import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { errors, RpcError } from '../../../../src/api/status.ts';
 import {
@@ -153,7 +154,7 @@ it.each([
 });
 
 describe('a release while the key is being written', () => {
-  /** Only promise callbacks run meanwhile, so no response can arrive. */
+  /** Lets a request start by running only microtasks, so that its response cannot arrive yet. */
   async function letRequestStart(): Promise<void> {
     for (let i = 0; i < 100; i++) await Promise.resolve();
   }
@@ -208,7 +209,8 @@ it.each([2, 8])('a release of a Semaphore with limit %i wakes only the waiters t
   }
   watch.mockClear();
   for (const [i, semaphore] of queue.entries()) await locked[i].then(() => semaphore.unlock());
-  // In this order, each waiter gets its turn when it first wakes, and then watches only its own key.
+  // The holders release in queue order, so each waiter acquires on its first wake-up. It then opens only one more
+  // watch, on its own key.
   expect(watch.mock.calls.length).toBeLessThanOrEqual(queue.length);
 });
 
@@ -395,7 +397,7 @@ it.each([
   onTestFinished(() => txn.mockRestore());
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
   const elected = new Election(session, 'job').campaign(new Uint8Array(bytes));
-  // Only promise callbacks run here, so no response can arrive.
+  // Let the request start by running only microtasks, so that its response cannot arrive yet.
   for (let i = 0; i < 100; i++) await Promise.resolve();
   vi.advanceTimersByTime(3000);
   vi.useRealTimers();
@@ -407,7 +409,7 @@ it('tryLock fails while its session is being closed, and does not keep the holde
   const closing = await Session.create(client);
   const holder = new Mutex(closing, 'job');
   await holder.lock();
-  // The revocation has not reached the cluster yet.
+  // Stub the lease revocation, as if it had not reached the cluster yet.
   vi.spyOn(client, 'revokeLease').mockResolvedValueOnce({});
   await closing.close();
   await expect(new Mutex(closing, 'job').tryLock()).rejects.toMatchObject({ name: 'LeaseExpiredError' });

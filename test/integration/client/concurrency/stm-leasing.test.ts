@@ -1,4 +1,4 @@
-// Transactional memory on a client that answers reads from its leasing cache.
+// Tests software transactional memory (`stm`) on a client that serves reads from its `withLeasing` cache.
 import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { type Client, stm, withLeasing, withNamespace } from '../../../../src/client/index.ts';
 import { memberForEach } from '../../../support/member-hooks.ts';
@@ -66,7 +66,7 @@ describe.each([
     await stm(reader, async (view) => {
       const price = await view.get('price');
       if (price === '1') for (const key of ['price', 'balance']) await writer.put(key, '2');
-      // The second read would be an unhandled rejection if both failed.
+      // Start two reads, and await them in turn. If both failed, `other` would cause an unhandled rejection.
       const [balance, other] = [view.get('balance'), view.get('other')];
       seen.push([price, await balance]);
       await other;

@@ -13,7 +13,7 @@ import { until } from '../../../support/wait.mjs';
 /** Records the calls sent to the cluster. A test can delay a request or its response. */
 class Spy extends PassThroughLayer {
   readonly calls: string[] = [];
-  /** The session's keepalive stream, and the stream that watches the cached keys. */
+  /** `renewals` is the session's keepalive stream. `watches` is the stream that watches the cached keys. */
   renewals: ClientStream<unknown, LeaseKeepAliveResponse> | undefined;
   watches: ClientStream<unknown, unknown> | undefined;
   override stream: CallLayer['stream'] = async (method, options) => {
@@ -318,7 +318,7 @@ describe('withLeasing with other clients', () => {
     await plain.put(`${prefix}${k}`, '', { lease });
     const put = client.put(k, '1');
     await until('the question', async () => (await plain.getText(`${prefix}${k}`)) === 'REVOKE');
-    // The ownership key keeps its lease, so it still expires with its owner's session.
+    // The key that records the owner must keep its lease, so that it still expires with the owner's session.
     expect((await plain.getOne(`${prefix}${k}`))?.lease).toBe(lease);
     expect(await plain.getText(k)).toBeUndefined();
     await plain.delete(`${prefix}${k}`);

@@ -1,5 +1,6 @@
-// Random, overlapping calls of every recipe, compared with its model. TSETCD_FULL=1 plays 2,000 sequences per recipe,
-// also against etcd; TSETCD_SEQUENCES sets another number. With TSETCD_PROGRAM, the library is that of the program's checkout.
+// Makes random, overlapping calls of every recipe, and checks them against a reference model.
+// TSETCD_FULL=1 runs 2,000 call sequences per recipe, also against etcd; TSETCD_SEQUENCES sets another number.
+// With TSETCD_PROGRAM, the library is taken from that program's checkout.
 // @module-tag builtin-transport
 // @module-tag long
 import { copyFileSync, readFileSync, realpathSync } from 'node:fs';
@@ -24,7 +25,7 @@ const entryPoint = join(realpathSync(program), '../../src/client/index.ts');
 const { dir } = scratch();
 const libs: Lib[] = [];
 
-// Give each actor its own copy of the library. With a shared one, in-process locks would hide races between processes.
+// Give each simulated process its own copy of the library. Otherwise, in-process locks would hide races between them.
 beforeAll(async () => {
   const outfile = join(dir, 'library.cjs');
   await build({ entryPoints: [entryPoint], bundle: true, platform: 'node', outfile, logLevel: 'error' });
@@ -34,7 +35,7 @@ beforeAll(async () => {
   }
 });
 
-/** Each starts a member, and returns a function that connects an actor to it. */
+/** Each method starts one kind of server, and returns a function that connects a client to it. */
 const servers = {
   async tsetcd() {
     const member = await startMember();
@@ -95,6 +96,6 @@ it('every exported recipe has a model', () => {
     .flatMap(([, names]) => names.split(',').map((name) => name.trim()))
     .filter((name) => name in libs[0] && !name.endsWith('Error'));
   const covered = Object.keys(recipeModels).flatMap((label) => label.split(', '));
-  // The resolver only passes the lists of `watchService` on to grpc-js.
+  // `registerGrpcResolver` needs no model, since it only forwards the results of `watchService` to grpc-js.
   expect(exported.toSorted()).toEqual([...covered, 'registerGrpcResolver'].toSorted());
 });

@@ -1,4 +1,5 @@
-// Tests scheduling a periodic task from its stored last run. It must neither run twice in a period nor stop running.
+// Tests how a periodic task is scheduled from the stored time of its last run. The task must neither run twice in one
+// period nor stop running.
 import { expect, it } from 'vitest';
 import { type Client, runPeriodically } from '../../../../src/client/index.ts';
 import { memberForEach } from '../../../support/member-hooks.ts';

@@ -13,7 +13,7 @@ import {
 } from '../../../../src/client/index.ts';
 import { startMember } from '../../../../src/server/embed.ts';
 
-/** Starts a member with one item in the queue `jobs`, and connects as a user with these prefixes. */
+/** Starts a member with one item in the queue `jobs`, and connects as a user who may access only `prefixes`. */
 async function connectWorker(prefixes: string[]): Promise<Client> {
   const member = await startMember({ listen: true, flags: { 'bcrypt-cost': 4 } });
   onTestFinished(() => member.close());

@@ -104,7 +104,7 @@ describe('runPeriodically', () => {
     const parts = stops.map((stop, i) =>
       runPeriodically(client, 'task', { everyMs: 20, signal: stop.signal }, async ({ due }) => {
         running++;
-        // Runs may overlap after the simulated death, since the other process gets the lock immediately.
+        // The task may run twice at once only after the simulated crash, when another process gets the lock early.
         if (!died) expect(running).toBe(1);
         runs.push([i, due.getTime()]);
         await sleep(5);

@@ -1,5 +1,5 @@
-// Tests that a view matches the store under random faults. For a long run: TSETCD_FULL=1 TSETCD_SEED=2 npm test
-// view-property
+// Tests that a view (a live local copy of a prefix) matches the store under random faults.
+// For a long run: TSETCD_FULL=1 TSETCD_SEED=2 npm test view-property
 // @module-tag long
 import { it, onTestFinished } from 'vitest';
 import { startCluster } from '../../../../src/testing/index.ts';

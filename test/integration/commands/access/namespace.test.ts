@@ -1,4 +1,4 @@
-// Every command applies --namespace, or warns that it does not.
+// Tests that every command either applies --namespace or warns that it ignores the flag.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, beforeEach, expect, it } from 'vitest';

@@ -44,8 +44,8 @@ interface Entry {
   readonly time: string;
 }
 /**
- * The warning of `backup run` about an empty location. It is expected, since each test backs up one cluster to a new
- * directory.
+ * Returns the warning that `backup run` prints if a cluster with earlier backups is backed up to an empty directory.
+ * The tests expect it, since they share one cluster and each use a new directory.
  */
 const newPlace = (folder: string): string =>
   `${at(folder)} contained no backup, although this cluster was backed up before: if you expected earlier backups there, check that its disk is mounted and its name is correct\n`;

@@ -100,7 +100,7 @@ describe('runContinuousBackup', () => {
   });
   afterAll(() => temp.remove());
 
-  /** Shortens every pause, but not the timeouts, which are 10 s and more. */
+  /** A clock that shortens delays to at most 20 ms. Timers of 10 s or more are timeouts, and stay unchanged. */
   const clock = new RealClock();
   clock.after = (ms, fn) => new RealClock().after(ms < 10_000 ? Math.min(ms, 20) : ms, fn);
 
@@ -117,7 +117,7 @@ describe('runContinuousBackup', () => {
       key: undefined,
       stop: stop.signal,
       everyMs: 60_000,
-      // Like a real base backup, this one fails as soon as it is stopped.
+      // Request a stop during the base backup, which then fails as a real one would.
       makeBase: () => {
         stop.abort();
         return Promise.reject(stop.signal.reason as Error);

@@ -1,5 +1,5 @@
-// Tests key and passphrase files in various encodings, and the rejection of recipients whose backups could not be
-// restored.
+// Tests key and passphrase files in various encodings, and that `backup run` rejects `age` encryption recipients with
+// which a backup could not be restored.
 import { generateHybridIdentity, generateX25519Identity, identityToRecipient } from 'age-encryption';
 import { mkdtempSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

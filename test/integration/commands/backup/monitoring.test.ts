@@ -2,7 +2,7 @@
 import { mkdtempSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeAll, beforeEach, expect, it, vi } from 'vitest';
-// Loaded here, so that the first test does not have to wait for it.
+// Preload the backup module, so that the first test does not have to wait for its import.
 import '../../../../src/backup/backups.ts';
 import '../../../../src/commands/util/offline.ts';
 import * as signals from '../../../../src/commands/process/signals.ts';

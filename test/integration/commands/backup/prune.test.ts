@@ -83,7 +83,7 @@ it(
         day: time.toISOString().slice(0, 10),
         weekday: time.getUTCDay(),
       });
-      // `run` has already advanced the clock by one hour.
+      // Backups are three hours apart, and `run()` has already advanced the clock by one hour.
       nowMs += 2 * hourMs;
     }
     const lastOfDay = made.filter(({ day }, i) => made[i + 1]?.day !== day);
@@ -93,7 +93,7 @@ it(
     expect(names()).toEqual([...stay].sort());
     expect(stay.size).toBe(24 + 4 + 2);
     expect(reported.filter((line) => !line.startsWith('removed'))).toEqual([]);
-    // Marker leases must not accumulate in the cluster.
+    // Each backup creates a marker lease in the cluster. Only one such lease may remain.
     expect(store.leases).toHaveLength(1);
   },
 );
@@ -111,7 +111,7 @@ it('pruning keeps a backup with writes that were lost when a lagging member took
   const next = await run(behind, '1h');
   expect(names()).toEqual([last, next]);
   expect(reported.at(-1)).toContain(`continues the history of ${last}, `);
-  // Later runs keep that backup too.
+  // Later pruning must also keep `last`, the backup with the lost writes.
   use(behind);
   expect([await run(behind, '1h')].concat(last).sort()).toEqual(names());
 });
@@ -169,7 +169,7 @@ it('pruning removes old backups of an out-of-space cluster with large values', a
   store.delete('large/1');
   const last = await run(store, '1h', false);
   expect(names()).toEqual([last]);
-  // This store's values differ only in a last byte, beyond the part that per-row fingerprints cover.
+  // In the second store, one value differs only in its last byte, which the fingerprint of a record does not cover.
   const other = new ModelStore();
   for (let i = 0; i < 5; i++) other.put(`large/${i}`, `${String(i).repeat(99_999)}${i === 3 ? 'x' : i}`);
   other.delete('large/1');
@@ -252,7 +252,7 @@ it('pruning applies --keep separately to backups written by early versions', asy
       contains: _contains,
       ...rest
     } = JSON.parse(Buffer.from((await storage.read(file)) ?? []).toString()) as Record<string, unknown>;
-    // Early versions assigned backups to one history without proof.
+    // Imitate early releases, which gave backups the same `history` id without proving that one continues another.
     await storage.write(file, Buffer.from(JSON.stringify({ ...rest, history: 'early' })));
   }
   const made: string[] = [];
@@ -260,7 +260,7 @@ it('pruning applies --keep separately to backups written by early versions', asy
     use(store);
     made.push(await run(store, '2h'));
   }
-  // Nothing proves that the new backups continue them, so the rule applies to each history by itself.
+  // Nothing proves that the new backups continue the early ones, so `--keep` retains two of each group.
   expect(names()).toEqual([...early.slice(-2), ...made.slice(-2)]);
 });
 
@@ -327,7 +327,7 @@ it('cleanup keeps a backup that lost its manifest in storage that had refused de
   use(store);
   const first = await run(store, '1y');
   use(store);
-  // The storage refuses this run's deletions too.
+  // Take a second backup while the storage still refuses deletions.
   await run(store, '1y');
   storage.files.delete(first.replace(/db$/, 'json'));
   const problem = `${first} has no ${first.replace(/db$/, 'json')}; \`backup relist\` rebuilds it`;
@@ -336,7 +336,7 @@ it('cleanup keeps a backup that lost its manifest in storage that had refused de
   await run(new ModelStore(), '1y');
   expect(names()).toContain(first);
   expect(await backups.findBackupsWithoutManifest(storage, await storage.list())).toEqual([first]);
-  // The leftover `.run` files have been cleaned up.
+  // The `.run` files, which mark backups in progress, have now been cleaned up.
   expect([...storage.files.keys()].filter((name) => name.endsWith('.run'))).toEqual([]);
 });
 

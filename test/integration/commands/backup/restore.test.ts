@@ -78,7 +78,8 @@ it("`backup restore` takes a replacement cluster's newest backup, and mentions t
   copyFileSync(join(backups, first.name), files[0]);
   writeFileSync(
     files[1],
-    // Without a valid `sum`, the manifest counts as edited, so its file checksum is not trusted.
+    // Clear `sum`, the manifest's own checksum. The manifest then counts as edited, so its fake `sha256` is not
+    // trusted.
     JSON.stringify({
       ...first,
       format: 1,
@@ -139,7 +140,7 @@ it('`backup restore` skips a future-dated backup when another reaches a later re
   const file = join(backups, first.name.replace(/db$/, 'json'));
   const text = readFileSync(file, 'utf8');
   const time = new Date(Date.now() + 86_400_000).toISOString();
-  // Also change the checksum, so that the other backup cannot be proven to contain this one.
+  // Also change the checksum, so that the second backup cannot be proven to contain the future-dated one.
   writeFileSync(file, text.replace(first.time, time).replace(/"sha256": "[^"]*"/, `"sha256": "${'0'.repeat(64)}"`));
   try {
     expect(await restore(`--data-dir=${at('come')}`, key)).toMatchObject({

@@ -1,5 +1,5 @@
-// Tests that a restored store is no larger than the original and identical on all members, and that uncertainties cause
-// warnings.
+// Tests that a restored store is no larger than the original and identical on all members. Also tests the warnings of a
+// restore, such as the one about a stalled continuous backup.
 import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';
@@ -19,12 +19,12 @@ const at = (name: string): string => join(temp.dir, name);
 const backups = at('backups');
 let cli: CliFixture;
 let base: Manifest;
-/** The revisions of the last write before the compaction, and of the final write. */
+/** `compacted` is the revision of the last write before the compaction. `last` is the revision of the final write. */
 let [compacted, last] = [0, 0];
 const restore = (dir: string, ...words: string[]): Promise<CliResult> =>
   cli.run(['backup', 'restore', `--from=${backups}`, `--data-dir=${at(dir)}`, ...words]);
 
-/** The revisions of the rows in a data directory or a snapshot file. */
+/** Returns the revision of each key version in a data directory or a snapshot file. */
 async function revisionsIn(path: string): Promise<number[]> {
   const store = await openReadOnlyStore(createOfflineToolContext(0), path);
   const found: number[] = [];
@@ -35,7 +35,7 @@ async function revisionsIn(path: string): Promise<number[]> {
   return found;
 }
 
-/** Changes a JSON file of the backups while `work` runs. */
+/** Merges `fields` into the backup's JSON file whose name ends with `ending`, for the duration of `work`. */
 async function withEdited(ending: string, fields: object, work: () => Promise<void>): Promise<void> {
   const file = join(backups, readdirSync(backups).find((name) => name.endsWith(ending)) ?? '');
   const text = readFileSync(file, 'utf8');
@@ -160,7 +160,7 @@ it('restore warns and verify fails when the continuous backup has stalled', asyn
       code: 1,
       stdout: expect.stringContaining(fault) as string,
     });
-    // A scheduled backup to the same location does not replace the missing changes.
+    // The stall must still be reported after an ordinary backup to the same location, since changes are still missing.
     const both = at('with-scheduled');
     cpSync(backups, both, { recursive: true });
     await cli.run(['backup', 'run', `--to=${both}`]);

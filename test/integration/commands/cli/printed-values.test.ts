@@ -14,7 +14,7 @@ const { dir } = scratch();
 const backups = join(dir, 'backups');
 const evil = '\x1b]0;TITLE\x07\x1b[8m\r\b\x7f\u009d0;TITLE\u009b2J';
 const key = `evil/${evil}`;
-/** CBOR for {kind: Widget}. */
+/** The CBOR encoding of `{ kind: 'Widget' }`. */
 const widget = Buffer.from('\xd9\xd9\xf7\xa1\x44kind\x46Widget', 'latin1');
 const peerUrls = `--peer-urls=http://127.0.0.1:${(await freePorts(1))[0]}`;
 let cli: CliFixture;

@@ -94,7 +94,7 @@ describe('authentication', () => {
     const line = (...words: string[]): Promise<CliResult> =>
       runCli(words, { env: { XDG_CONFIG_HOME: dir, XDG_CACHE_HOME: dir } });
     const context = ['context', 'add', 'c', `--endpoints=${a.endpoint}`, '--user=u', `--password-file=${password}`];
-    // The token cache's directory comes from this process's own environment.
+    // Set the variable in `process.env` too, since the token cache reads its directory from there.
     const before = process.env['XDG_CACHE_HOME'];
     process.env['XDG_CACHE_HOME'] = dir;
     try {

@@ -316,7 +316,7 @@ describe('adding or replacing a member', () => {
     saveMemberRemovalRecord(removal, noted, env);
     expect(readMemberRemovalRecord(removal, env)).toEqual({ urls: removal.urls, ...noted });
     expect(readRemovalRecordEndpoints(removal, ['e:1'], env)).toEqual(noted.endpoints);
-    // Another cluster may have a member of the same name.
+    // The record must not match other endpoints, since another cluster may have a member of the same name.
     expect(readRemovalRecordEndpoints(removal, ['g:1'], env)).toEqual([]);
     expect(readRemovalRecordEndpoints({ ...removal, urls: ['http://a:1'] }, ['e:1'], env)).toEqual([]);
     for (const other of [{ cluster: 'c2' }, { old: 'm2' }])
@@ -324,7 +324,7 @@ describe('adding or replacing a member', () => {
     completeMemberRemovalRecord(removal, env, { ...noted, endpoints: ['http://a:2'] });
     expect(readMemberRemovalRecord(removal, env)).toBeUndefined();
     expect(readRemovalRecordEndpoints(removal, ['e:1'], env)).toEqual(['http://a:2']);
-    // Records written by earlier versions lack the endpoints that the user gave.
+    // Earlier releases did not record the user's endpoints, so their records match any endpoints.
     writeFileSync(join(dir, 'tsetcd/replacing/done-c1-m%2F1'), 'http://a:1\nhttp://b:1\n\nab\nhttp://c:1');
     expect(readRemovalRecordEndpoints(removal, ['g:1'], env)).toEqual(['http://c:1']);
     saveMemberRemovalRecord(removal, noted, {});

@@ -1,4 +1,4 @@
-// Tests the exact output and exit status of per-endpoint and membership commands, against scripted members.
+// Tests the exact output and exit status of per-endpoint and membership commands, against fake members.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import {
   AlarmRequest_AlarmAction as AlarmAction,
@@ -169,7 +169,7 @@ describe('defrag', () => {
         `hint: the member may still be defragmenting, and etcd does not respond until that finishes; nothing was done at ${b.endpoint}\n`,
     ]);
     expect(b.requests).toEqual([]);
-    // The connection breaks, and the member does not answer yet.
+    // Next, the connection to member `a` breaks during the defragmentation, and `a` then stops answering Status.
     const lost = { code: Code.Unavailable, message: 'transport is closing' };
     a.on(Maintenance.defragment, () => {
       a.hold(Maintenance.status);
@@ -188,7 +188,7 @@ describe('defrag', () => {
       code: 1,
       stdout: expect.stringContaining(b.endpoint) as string,
     });
-    // An etcd that is still busy with an earlier defrag answers no gRPC call, but serves its metrics.
+    // Imitate an etcd that is busy with an earlier defragmentation: it answers no gRPC call, but serves its metrics.
     a.pages['/metrics'] = () => 'etcd_server_has_leader 1\n';
     expect(await line(['defrag', '--command-timeout=300ms'])).toMatchObject({
       code: 1,
@@ -266,7 +266,7 @@ it('`member remove` confirms success by the member list when the member stops be
     stdout: expect.stringContaining(' removed from cluster ') as string,
   });
   expect(await line(['member', 'remove', 'a'], { program: 'etcdctl' })).toMatchObject({ code: 1, stdout: '' });
-  // A gRPC proxy lists itself, which does not show that the member is gone.
+  // A gRPC proxy returns only itself as the member list. That does not prove the removal, so the command fails.
   members.splice(0, 1, { ID: 0n });
   expect(await line(['member', 'remove', 'a'])).toMatchObject({ code: 1, stdout: '' });
 });
@@ -364,7 +364,7 @@ describe('member', () => {
   });
 
   it('`update`, `promote` and `remove` address a member by its hex id', async ({ onTestFinished }) => {
-    // The commands look for the members at the addresses that these advertise.
+    // Block all other connections, since the commands dial the example addresses in the member list.
     const sockets = installSocketGuard([a, b].map(({ url }) => Number(new URL(url).port)));
     onTestFinished(() => sockets.restore());
     const asked: unknown[] = [];

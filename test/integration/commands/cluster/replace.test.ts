@@ -14,24 +14,24 @@ import { ScriptedMember } from '../scripted-member.ts';
 import { exitsWith, parseFailure, jsonErrors, withReason, type Failure } from '../../../support/error-reason.ts';
 
 const [first = 0, second = 0, third = 0, fourth = 0] = await freePorts(4);
-/** Peer URLs where nobody listens. */
+/** Peer URLs on which no server listens. */
 const peerUrls = [first, second, third, fourth].map((port) => `http://127.0.0.1:${port}`);
 const newUrl = peerUrls[3] ?? '';
 let dir: string;
-/** A healthy member, and the member to replace. The third member is listed, but has no server. */
+/** `one` is a healthy member, and `old` is the member to replace. A third member is listed, but has no server. */
 let one: ScriptedMember;
 let old: ScriptedMember;
 let members: Member[];
 /** The errors that successive MemberAdd calls return. */
 let refusals: Status[];
-/** The name under which an added member immediately appears as started. */
+/** The name that a newly added member gets in the member list. An empty name means that it has not started. */
 let startsAs: string;
 /** Whether the added member keeps running. */
 let runs: boolean;
 /** The peer listeners of added members. */
 let doors: Server[];
 const openDoor = (url: string): void => void doors.push(createServer().listen(Number(new URL(url).port), '127.0.0.1'));
-/** The leader that the scripted members report. */
+/** The id of the leader that the fake members report. */
 let leader: bigint;
 let movedTo: bigint | undefined;
 
@@ -245,7 +245,7 @@ it.each(['is running', 'is down'])(
     runs = false;
     await runCli(['cluster', 'replace', 'm2', '--name=m4', `--peer-urls=${wrong}`, '--for=0s'], { env });
     expect(ids()).toContain('4 , a learner');
-    // The new member still gets the client port of the old one, which clients know.
+    // On a rerun, the printed start command must still reuse the old member's client port, which clients know.
     const again = await runCli(['cluster', 'replace', 'm2', '--name=m4', `--peer-urls=${newUrl}`, '--for=0s'], {
       env,
     });
@@ -412,7 +412,7 @@ describe('`cluster replace` with a stale record of an earlier run', () => {
     const words = ['cluster', 'replace', 'm2', '--name=m2', `--peer-urls=${peerUrls[1]}`];
     [startsAs, runs] = ['', false];
     expect((await runCli([...words, '--for=0s'], { env: env() })).code).toBe(0);
-    // The successor was started with --join, promoted itself, and then failed.
+    // Simulate a replacement member that was started with --join, promoted itself to voter, and then failed.
     members = members.map((m) => (m.ID === 4n ? { ...m, name: 'm2', isLearner: false } : m));
     one.requests.length = 0;
     [startsAs, runs] = ['m2', true];
@@ -437,7 +437,7 @@ describe('`cluster replace` of the only member', () => {
     runCli(['cluster', 'replace', 'm2', '--name=m4', `--peer-urls=${newUrl}`, '--command-timeout=1s'], {
       env: { ETCDCTL_ENDPOINTS: endpoint, XDG_CACHE_HOME: dir },
     });
-  /** Where the new member serves clients. */
+  /** The client URLs of the new member. */
   let nextUrls: string[];
   beforeEach(() => {
     [members, leader, nextUrls] = [[named(2n, 'm2', [old.url])], 2n, []];

@@ -48,7 +48,7 @@ let made: unknown[];
 beforeEach(() => {
   made = [];
   speedUpProcessClock();
-  // Scripted members never dial a peer, so there is no reason to listen for long.
+  // Shorten the wait for incoming peer connections to 20 ms, since the fake members never dial a peer.
   vi.spyOn(peerListener, 'listenForPeerConnection').mockImplementation((urls) => listenForPeerConnection(urls, 20));
   vi.spyOn(offline, 'readSurvivingMember').mockImplementation((_tool, dir, walDir) => {
     const found = logs.find((l) => l.dataDir === dir);
@@ -261,7 +261,7 @@ describe('`cluster rescue` safety checks', () => {
       // If m3 was already rescued, rescuing m1 would create a second cluster.
       running.on(Cluster.memberList, () => ({ members: [{ ID: 3n, name: 'm3' }] }));
       expect(await refusal('/m1')).toEqual(withReason('clusterRunsWithoutSurvivor', 'm1'));
-      // A gRPC proxy lists itself: that does not mean that m1 was removed.
+      // A gRPC proxy returns only itself as the member list, which must not be taken as the removal of m1.
       running.on(Cluster.memberList, () => ({ members: [{ ID: 0n, name: 'proxy' }] }));
       expect(await refusal('/m1')).toEqual(withReason('clusterHasLeader'));
       running.on(Maintenance.status, () => ({ leader: 0n }));
@@ -317,7 +317,7 @@ describe('`cluster rescue` safety checks', () => {
         ],
       }));
       expect(await said()).toEqual(withReason('clusterBootstrappedAgain', '/m1', 'm1: tsetcd cluster replace'));
-      // Now m1 has been removed from the running cluster, as a member unaware of m1's data would advise.
+      // Next, the running cluster no longer lists m1, as if the operator had followed a member's advice to remove it.
       running.on(Cluster.memberList, () => ({ members: [{ ID: 3n, name: 'm3' }] }));
       expect(await said()).toEqual(withReason('clusterRunsWithoutSurvivor', 'm1'));
       leads(2);
@@ -337,7 +337,7 @@ describe('`cluster rescue` safety checks', () => {
       running.on(Cluster.memberList, () => ({ members: [{ ID: 9n, name: 'm1' }, third] }));
       logs = [log(1n, [1, 1, 1], { removed: new Set([9n]) })];
       expect(await said()).toEqual(withReason('clusterBootstrappedAgain', '/m1'));
-      // If the running cluster does not list m1, it is unknown whether it has m1's data.
+      // If the running cluster does not list m1, the command cannot tell whether that cluster has m1's data.
       running.on(Cluster.memberList, () => ({ members: [third] }));
       expect(await said()).toEqual(withReason('clusterRunsWithoutSurvivor', ' m1', '/m1'));
       logs = [log(1n, [1, 1, 1], { members: three.slice(0, 1), removed: new Set([2n, 3n]) })];
@@ -362,7 +362,7 @@ describe('`cluster rescue` safety checks', () => {
       const said = (): Promise<Failure> => refusal('/m1', `--endpoints=${running.endpoint}`);
       logs = [log(1n, [1, 1], { rescuedFrom: '/m1.before-rescue.2' })];
       expect(await said()).toEqual(withReason('survivorLeftCluster', ' m1', '/m1:', '/m1.before-rescue.2'));
-      // The survivor may have accepted writes of its own, so try both a shorter and a longer log.
+      // Member m1 may have accepted writes after leaving the cluster, so test both a shorter and a longer log.
       for (const terms of [[1], [1, 1, 2, 2]]) {
         logs = [log(1n, terms, { members: three.slice(0, 1), removed: new Set([2n, 3n]) })];
         expect(await said()).toEqual(withReason('survivorLeftCluster', ' m1', '/m1:', 'writes that the other lacks'));

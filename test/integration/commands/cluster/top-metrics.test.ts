@@ -21,7 +21,7 @@ describe('`top` metrics', () => {
   let two: ScriptedMember;
   let client: Client;
   let readings: ClusterLoadSampler;
-  /** Samples of the first member's metrics. */
+  /** The metric values that the first member serves, by metric name. */
   let samples: Record<string, number>;
   let members: Member[];
   let nowMs: number;
@@ -263,7 +263,7 @@ describe('`top` on a terminal', () => {
     Keyboard.last.type('p');
     expect(top.stdout).toMatch(/every 0\.5 s: p pauses, q quits\x1b\[K\x1b\[J$/);
     await top.waitForOutput(/\x1b\[K\r\n +0\.\d {2}a\x1b\[K/);
-    // No page has more lines than the terminal.
+    // Each redrawn screen must fit into the terminal's 12 lines.
     for (const page of top.stdout.split('\x1b[H').slice(1)) expect(page.split('\r\n').length).toBeLessThanOrEqual(12);
     Keyboard.last.type('qq');
     const { code, stdout } = await top.done;

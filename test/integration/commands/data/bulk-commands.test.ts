@@ -397,7 +397,7 @@ describe('apply', () => {
   });
 });
 
-/** Runs `work` with authentication enabled, and a user `u:u` with these prefixes. */
+/** Runs `work` with auth enabled and a user `u` (password `u`). `rights` maps each permission to its prefixes. */
 async function withUser(rights: Readonly<Record<string, readonly string[]>>, work: () => Promise<void>): Promise<void> {
   const grants = Object.entries(rights).flatMap(([right, prefixes]) => prefixes.map((prefix) => [right, prefix]));
   for (const line of [
@@ -670,7 +670,7 @@ describe('diff', () => {
 });
 
 describe('history, du and find', () => {
-  /** What `history --times` prints, with T for each time. */
+  /** Returns the output of `history --times`, with each timestamp replaced by T. */
   const history = async (...words: string[]): Promise<string> =>
     (await cli.ok(['history', '--times', ...words])).replaceAll(/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ/g, 'T');
 

@@ -28,7 +28,7 @@ type Pairs = Readonly<Record<string, string>>;
 interface Job {
   readonly words: readonly string[];
   readonly env?: NodeJS.ProcessEnv;
-  /** Computes the expected keys after an undisturbed run from the keys before it. */
+  /** Given the keys before the command, returns the keys expected afterwards if no other client writes. */
   readonly result: (before: Pairs) => Pairs;
 }
 
@@ -65,7 +65,7 @@ const jobs: Readonly<
   }),
   undelete: () => ({ words: ['undelete', 'a/10'], result: (b) => b }),
 };
-/** Commands that write a single key once. Any concurrent write to it comes after they have read it. */
+/** These commands read one key and write it once, so every concurrent write happens after their read. */
 const ofOneKey: readonly string[] = ['edit', 'undelete'];
 
 /** A concurrent client that makes random puts and deletes, and records their revisions. */
@@ -106,7 +106,7 @@ it.each(Object.keys(jobs).flatMap((name) => Array.from({ length: rounds }, (_, i
     if (job === undefined) throw new Error(name);
 
     const there = await cli.pairs('');
-    /** The keys that may have been absent when the command made its plan. */
+    /** The keys that may not have existed when the command read the store to plan its writes. */
     const absent = new Set(
       ['a/', 'b/'].flatMap((prefix) => names.map((n) => prefix + n)).filter((key) => !Object.hasOwn(there, key)),
     );
@@ -137,7 +137,8 @@ it.each(Object.keys(jobs).flatMap((name) => Array.from({ length: rounds }, (_, i
         began = Math.min(began, change.kv.modRevision);
         ours.add(key);
         const before = last.get(key);
-        // A key that was absent at planning time, then created and deleted, may be written without losing anything.
+        // The command must not overwrite a concurrent change. The exception is a key that another client created and
+        // deleted again, since nothing is lost then.
         const isLost = before !== undefined && before.kv.modRevision > began && !(before.deleted && absent.has(key));
         expect(isLost, `what somebody else did to ${key} after the plan was made is lost`).toBe(false);
       }

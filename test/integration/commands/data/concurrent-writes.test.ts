@@ -47,7 +47,7 @@ const lines = (pairs: Readonly<Record<string, string>>): string =>
     .map(([key, value]) => `${JSON.stringify({ key, value })}\n`)
     .join('');
 
-/** The lines of standard error above the error. */
+/** Returns the lines of stderr that precede the final error message. */
 const listed = ({ stderr }: RunResult): string[] => stderr.split('\n').slice(0, -2);
 
 describe('a key written concurrently by another client', () => {
@@ -110,7 +110,8 @@ describe('a key written concurrently by another client', () => {
 
 describe('an import', () => {
   /**
-   * Generates `n` keys. The tests use more than one lookup covers, so that they can write and compact between lookups.
+   * Generates `n` keys. `import` reads existing keys in batches, and the tests use enough keys to write and compact
+   * between two batches.
    */
   const many = (n: number): Record<string, string> =>
     Object.fromEntries(Array.from({ length: n }, (_, i) => [`k${100 + i}`, 'new']));

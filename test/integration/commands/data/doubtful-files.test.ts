@@ -1,4 +1,4 @@
-// Files that could be misread: shifted CSV columns, unusual column titles, and dumps that lost their structure.
+// Tests import files that could be misread: shifted CSV columns, unusual column headers, and malformed dumps.
 import { beforeAll, expect, it } from 'vitest';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-// An application's own configuration files: `--flatten` and `--to`.
+// Tests importing an application's configuration files with `--flatten` and `--to`.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
@@ -15,7 +15,7 @@ function run(line: string, text: string | Uint8Array) {
   return cli.run(line.split(' '), { cwd: dir });
 }
 
-/** YAML in which each of `count` anchors is built from the previous one. */
+/** Generates YAML with `count` anchors, each of which refers to the previous anchor. */
 const chainAliases = (count: number, build: (alias: string) => string): string =>
   Array.from({ length: count }, (_, i) => `a${i}: &a${i} ${i === 0 ? 'x' : build(`*a${i - 1}`)}\n`).join('');
 

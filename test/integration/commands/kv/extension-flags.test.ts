@@ -129,7 +129,7 @@ describe('get', () => {
     expect(await cli.fails(['get', 'a', '--at=2026-02-31'])).toMatchObject({ code: 128 });
     expect(await cli.failure(['get', 'a', '--at=2999-01-01'])).toEqual(exitsWith(128, 'timeInFuture', '"2999-01-01"'));
     expect(await cli.fails(['get', 'a', '--at=1m', '--rev=2'])).toMatchObject({ code: 128 });
-    // The resolution of recorded times depends on the member, so check only that these succeed.
+    // The resolution of revision timestamps depends on the member, so check only that the commands succeed.
     for (const time of ['0s', '1ns'])
       expect(JSON.parse(await cli.ok(['get', 'a', `--at=${time}`, '-w', 'json']))).toHaveProperty('header');
     for (const time of ['1000h', '2001-01-01', '1960-01-01T00:00:00Z']) {

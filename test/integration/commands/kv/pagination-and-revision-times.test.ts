@@ -242,7 +242,7 @@ it('watch --times does not wait at each event for members that do not answer', a
   ];
   const { stdout } = await runCli(words);
   expect(String(stdout).match(/^# .*$/gm)).toEqual([2, 3, 4].map((revision) => `# revision ${revision}, time unknown`));
-  // Expect one lookup per event on the connected member, plus a single lookup on every member.
+  // Expect five timestamp requests: one for each of the three events, plus a single attempt on both members.
   expect(members.flatMap(({ requests }) => requests.filter((name) => name === 'Written'))).toHaveLength(5);
   await Promise.all(members.map((member) => member.close()));
 });

@@ -163,7 +163,7 @@ describe('askPassword', () => {
   const standIn = (terminal: boolean, input = ''): void => {
     shown = '';
     let left = Buffer.from(input);
-    // A test may call this twice, so remove the earlier stubs first.
+    // A test may call this helper twice, so remove the earlier stubs first.
     restore();
     const { openSync, readSync, writeSync } = fs;
     const undo = [

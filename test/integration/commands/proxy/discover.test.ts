@@ -16,7 +16,7 @@ import { unreachableEndpoint } from '../../../support/unreachable-endpoint.ts';
 const temp = scratch();
 const servers: Server[] = [];
 let ca: string;
-/** Four endpoints: one certified for the domain, one certified for another, one without TLS, and one unreachable. */
+/** Four endpoints: with a certificate for the domain, with one for another domain, without TLS, and unreachable. */
 let urls: string[];
 let found: srv.DiscoveredEndpoint[];
 const at = (url: string): srv.DiscoveredEndpoint => {

@@ -299,7 +299,10 @@ describe('a member process', () => {
 });
 
 describe('cluster bootstrap', () => {
-  /** The mocked join steps that were called. Those that return a configuration also put their label in its `name`. */
+  /**
+   * The labels of the stubbed bootstrap functions that were called. A stub that returns a configuration also adds its
+   * label to the configuration's `name`.
+   */
   let asked: string[];
   beforeEach(() => {
     asked = [];

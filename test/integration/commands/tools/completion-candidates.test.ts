@@ -14,7 +14,7 @@ beforeAll(async () => {
   await cli.ok(['user', 'add', 'ann', '--no-password']);
 });
 
-/** The values offered for the last word. */
+/** Returns the shell completions for the last of `words`. */
 const offered = async (...words: string[]): Promise<string[]> =>
   (await cli.ok(['__complete', ...words]))
     .split('\n')

@@ -19,7 +19,7 @@ let from: CliFixture;
 let to: CliFixture;
 beforeAll(async () => {
   from = await CliFixture.open();
-  // In-memory members share a name and URL, so this one needs another token to get its own cluster id.
+  // In-memory members share a name and URL, so the destination needs its own token to get a different cluster id.
   to = await CliFixture.open({ 'initial-cluster-token': 'other' });
 });
 beforeEach(async () => {

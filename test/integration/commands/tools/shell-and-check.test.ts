@@ -1,7 +1,7 @@
 // Tests the interactive shell and the `check` load tests.
 import { PassThrough } from 'node:stream';
 import { afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
-// Imported in advance, so that loading does not delay the prompt during a test.
+// Preload the line editor, so that its import does not delay the prompt during a test.
 import '../../../../src/commands/cli/line-editor.ts';
 import * as load from '../../../../src/ops/write-load.ts';
 import { CliFixture, type RunningCli } from '../../../support/command-line.ts';

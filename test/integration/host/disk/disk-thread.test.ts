@@ -81,7 +81,7 @@ const make = (options: Partial<SharedDiskThreadOptions> = {}): void => {
     ...options,
   });
   handle = shared.handle();
-  // Submit an empty job to start the worker. Only jobs not marked as brief start it.
+  // Submit an empty job to start the worker. A job with the `brief` flag would not start it.
   handle.submit([], () => undefined);
   worker.emit('online');
   worker.runAll();
@@ -239,7 +239,7 @@ describe('SharedDiskThread with brief jobs', () => {
   const brief = (): DiskOp[] => [write('b'), { kind: 'sync', file }];
   /** The simulated duration of each sync. */
   let syncMs: number;
-  /** Submits a brief job, and returns whether it ran on the main thread. */
+  /** Submits a small write and a sync with the `brief` flag. Returns whether they ran on the main thread. */
   const inPlace = async (): Promise<boolean> => {
     reported = [];
     submit('brief', brief(), true);
@@ -262,7 +262,7 @@ describe('SharedDiskThread with brief jobs', () => {
     await nextTurn();
     syncMs = 0.25;
     let [now, calls] = [0, 0];
-    // Each sync reads the clock twice: before and after.
+    // Each sync reads the clock before and after, so advance the time by `syncMs` on every second read.
     vi.spyOn(performance, 'now').mockImplementation(() => (now += ++calls % 2 === 0 ? syncMs : 1));
   });
 
@@ -274,7 +274,7 @@ describe('SharedDiskThread with brief jobs', () => {
     syncMs = 1;
     const were: boolean[] = [];
     for (let i = 0; i < 40; i++) were.push(await inPlace());
-    // The moving average, with weight 1/32, passes half of the sync time after 22 syncs.
+    // With 1 ms syncs, the moving average (weight 1/32) exceeds the `quickSyncMs` limit of 0.5 ms after 22 syncs.
     expect(were).toEqual(were.map((_, i) => i < 22));
   });
 

@@ -37,7 +37,7 @@ interface Op {
   readonly last?: number;
   readonly fd?: number;
 }
-/** Puts operations into the next slots, as the event loop does. */
+/** Writes operations into the next slots of the ring buffer, as the main thread does. */
 function submit(...ops: Op[]): void {
   for (const op of ops) {
     const slot = submitted++ % ring.ringOpSlotCount;

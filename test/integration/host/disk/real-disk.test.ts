@@ -371,7 +371,7 @@ describe('RealDisk.thread', () => {
     const jobs = [write(32, true)];
     if (inPlace) expect(file.size()).toBe(33);
     expect([order.length, thread.pending]).toEqual([32, 1]);
-    // A brief job must still wait for an earlier job that is in progress.
+    // A job with the `brief` flag may run on the main thread, but must not overtake an earlier job.
     jobs.push(write(33, false), write(34, true));
     expect(await Promise.all(jobs)).toEqual([undefined, undefined, undefined]);
     expect(order).toEqual(Array.from({ length: 35 }, (_, n) => n));

@@ -1,4 +1,4 @@
-// Reads and writes with the hint `uncached`, through the real disk.
+// Tests RealDisk's reads and writes with the `uncached` hint.
 import { randomBytes } from 'node:crypto';
 import {
   mkdtempSync,
@@ -20,7 +20,7 @@ const dir = mkdtempSync(join(tmpdir(), 'uncached-'));
 const disk = new RealDisk();
 const mebibyte = 1024 * 1024;
 const isLinux = process.platform === 'linux';
-/** True on ext4 and XFS. Other file systems may have no block device, or ignore the hint. */
+/** True on ext4 and XFS. Other file systems may have no block device, or ignore the `uncached` hint. */
 const hasDevice = isLinux && [0xef53, 0x58465342].includes(statfsSync(dir).type);
 const uncached = true;
 

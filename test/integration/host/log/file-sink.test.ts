@@ -103,7 +103,7 @@ it('a log file counts dropped lines exactly if the disk fills again while report
   room = 0;
   await put(sink, 1);
   await put(sink, 2, 3);
-  // Leave space for only part of the line that reports the loss. It is completed later.
+  // Leave space for only part of the "lines dropped" message. The sink must write the rest later.
   room = 20;
   await put(sink, 4);
   room = 0;

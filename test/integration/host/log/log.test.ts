@@ -147,7 +147,7 @@ describe('log output', () => {
        setTimeout(() => {}, 60000);`,
     );
     const done = join(dir, 'done');
-    // Node gives children a socket; a shell gives them a pipe.
+    // Node's `stdio: 'pipe'` is really a socket, so use a shell pipeline to test a real pipe.
     const child =
       kind === 'socket'
         ? spawn(process.execPath, [script, done], { stdio: ['ignore', 'ignore', 'pipe'] })

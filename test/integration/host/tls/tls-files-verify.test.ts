@@ -184,7 +184,7 @@ describe('TlsFiles server verification', () => {
     expect(verify({}, socket(undefined, { error: 'x' }), 'host.test')).toBe(
       'tls: failed to verify certificate: tls: no certificate',
     );
-    // Both checks are skipped if the caller leaves them to Node by giving no host name, or with `selfSigned`.
+    // The host name and chain checks are skipped with `selfSigned`, and are left to Node if no host name is given.
     expect(verify({}, socket(named, { error: 'CERT_SIGNATURE_FAILURE' }))).toBeUndefined();
     expect(
       verify({ selfSigned: true }, socket(named, { error: 'CERT_SIGNATURE_FAILURE' }), 'other.test'),

@@ -23,7 +23,7 @@ const secure = '_etcd-server-ssl._tcp.cluster.test';
 const plain = '_etcd-server._tcp.cluster.test';
 const at = (port: number) => ({ target: '127.0.0.1', port });
 
-/** The cluster that a member at `own` finds, and the errors in its log. */
+/** Runs discovery for a member with the peer URL `own`. Returns the discovered cluster and the logged errors. */
 async function found(own: string): Promise<{ cluster: Record<string, readonly string[]>; errors: unknown[] }> {
   const errors: unknown[] = [];
   const tell = (_message: string, fields?: Record<string, unknown>): void => {

@@ -171,7 +171,8 @@ it('fetchCurrentMembership reads the member list without adding a member', async
     ['m1', [peerUrl]],
     ['ab', ['http://b:1', 'http://b:2']],
   ]);
-  // Start-up later uses `found` to reject data that belongs to another cluster, or to the responding member.
+  // `found` identifies who responded. Start-up uses it to reject a data directory that belongs to another cluster, or
+  // to the responding member.
   expect(asked?.found).toMatchObject({ clusterId: 7n });
   member.on(Cluster.memberList, () => {
     throw new RpcError(errors.userEmpty);

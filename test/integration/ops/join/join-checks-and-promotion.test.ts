@@ -183,7 +183,7 @@ describe('requestPromotionToVoter', () => {
   }
   const voter = (id: bigint) => ({ id, name: `m${id}`, peerUrls: [`http://h${id}:2380`], isLearner: false });
   const learner = (id: bigint) => ({ id, name: 'late', peerUrls: ['http://late:2380'], isLearner: true });
-  /** A member that does not run. */
+  /** The id of a member that is not running. */
   const absent = 9n;
   const both = { reaches: true, isReached: true };
   const links = new Map<bigint, PeerReachability>();
@@ -257,7 +257,7 @@ describe('requestPromotionToVoter', () => {
 
   it('waits until every running voter is connected in both directions', async () => {
     const [there, back] = ['http://h2:2380', 'http://late:2380'];
-    /** The event of the last line, and the peer URLs that it names as unreachable. */
+    /** Returns the event name of the last log line, followed by the peer URLs that the line reports as unreachable. */
     const named = (): unknown => reported.at(-1)?.match(/^\w+|http:\/\/\w+:\d+/g);
     links.set(2n, { reaches: false, isReached: false });
     present = [{ id: 2n, takesPart: true }];

@@ -1,4 +1,5 @@
-// Tests failing back between two model clusters with wider or narrower prefixes than the original mirrors used.
+// Tests mirroring back from a standby to its primary (both fake clusters), with wider or narrower prefixes than the
+// original mirrors used.
 import { setImmediate } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { previewSync, setPromoted } from '../../../../src/commands/tools/sync-mirror.ts';
@@ -14,7 +15,7 @@ const clock = { after: () => ({ cancel() {} }), mono: () => 0, wall: () => 0 };
 const side = ({ client }: ModelCluster, prefix: string) => ({ client, prefix: Buffer.from(prefix) });
 const update = (cluster: ModelCluster, value: string) => cluster.write(names.map((name) => [name, value]));
 
-/** Runs a mirror for each prefix until it is in sync, and returns the refusals. */
+/** Runs a mirror for each prefix until it is in sync. Returns the errors of the mirrors that refused to sync. */
 async function mirror(
   from: ModelCluster,
   to: ModelCluster,
@@ -207,7 +208,7 @@ it('repeats a wider fail-back although the primary has deleted a key outside the
   }
 });
 
-/** Rewrites the standby's record as 0.2.0 stored it, and returns its revision. */
+/** Rewrites the mirror's state key on the standby in the format of 0.2.0, and returns the revision stored in it. */
 async function removeMarker(standby: ModelCluster): Promise<number> {
   const { records } = await readMirrorKeys(side(standby, 'app/'), {});
   const { cluster, prefix, revision } = parseRecord(records[0]!);

@@ -1,7 +1,8 @@
-// Runs the real mirror between two model clusters, through seeded sequences of normal events and data loss. No value
-// that a primary acknowledged may be discarded without --force, and no normal event may cause a refusal. Ambiguous
-// cases, such as an empty source, are left to `refusal.test.ts`. The mirror always gets a second to replace its marker
-// lease before the source is lost.
+// Runs the real mirror between two fake clusters, through seeded sequences of normal events and data loss. The mirror
+// must not discard an acknowledged value without --force, and must not refuse to sync after a normal event.
+//
+// Ambiguous cases, such as an empty source, are in `refusal.test.ts`. Before the source loses data, the mirror always
+// gets one second to replace its marker lease, by which it recognizes the source's history.
 // @module-tag long
 import { setImmediate } from 'node:timers/promises';
 import { expect, it } from 'vitest';
@@ -115,7 +116,9 @@ class History {
     restore: () => this.#losePrimary(this.#pick([emptyState, ...this.#backups])),
     wipeAndRedeploy: () => this.#losePart(emptyState),
     restoreRecent: async () => (await this.#expectConvergence(), this.#losePart(this.#primary.backUp())),
-    /** The primary's last write was not mirrored, and the standby may have been promoted in a false alarm. */
+    /**
+     * Fails over before the primary's last write is mirrored. The new primary may get no writes, as in a false alarm.
+     */
     failOverLagging: async () => {
       await this.#expectConvergence();
       this.#stop();
@@ -126,7 +129,7 @@ class History {
       this.#start();
       await this.#forceAfterRefusal('mirrorUnmirroredWrites');
     },
-    /** The mirror may not notice the promotion, as if it could not reach the standby. */
+    /** Promotes the standby, writes to it and demotes it. Sometimes the mirror is stopped, and misses the promotion. */
     demoteAfterWrites: async () => {
       await this.#expectConvergence();
       if (this.#pick([true, false])) this.#stop();
@@ -147,19 +150,19 @@ class History {
   };
 
   async #losePrimary(backup: ModelState): Promise<void> {
-    // The backup lacks these writes, so it does not continue the copied history.
+    // Mirror some writes that `backup` lacks, so that the restored primary diverges from the standby.
     this.#pick([this.#ordinary.update, this.#ordinary.replace])();
     await this.#expectConvergence();
     const good = this.#standby.contents();
     if (this.#pick([true, false])) this.#stop();
     this.#primary.restore(backup, this.#pick([0, 1000]));
-    // Applications write again: nothing, one of the former keys, or all of them with default values.
+    // Simulate applications that rewrite none, one or all of the former keys after the restore.
     for (const [name, value] of [...good].slice(0, this.#pick([0, 1, Infinity])))
       this.#primary.write([[name, this.#primary.contents().size === 0 ? value : `default ${this.#serial++}`]]);
     await this.#expectKept(good);
   }
 
-  /** Simulates a data loss after which the source regains all keys but one. */
+  /** Restores the primary from `backup`, then rewrites all its former keys except one. */
   async #losePart(backup: ModelState): Promise<void> {
     const lost = `app/${this.#serial}`;
     this.#write([[lost, `${this.#serial++}`]]);
@@ -190,7 +193,7 @@ class History {
     this.#start({ force: true });
     await this.#expectConvergence();
     this.#isForced = false;
-    // Earlier backups hold values that were discarded on purpose.
+    // Forget the standby's earlier backups, since they hold values that --force has deliberately discarded.
     this.#standbyBackups = [];
   }
 

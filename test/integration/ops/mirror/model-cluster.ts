@@ -34,11 +34,11 @@ export class ModelCluster {
   readonly #clusterId: bigint;
   #state = copyState(emptyState);
   #waiting: (() => void)[] = [];
-  /** Called before each call of a mirror. */
+  /** Called before each request that a mirror sends to this cluster. */
   onCall = (): void => {};
   /** Called for each value that a mirror deletes or overwrites. */
   onDiscard = (_value: string): void => {};
-  /** Every lease id that was ever granted, which is what etcd keeps in memory. */
+  /** Every lease id that was ever granted. It is tracked because etcd keeps such ids in memory. */
   readonly leaseIds = new Set<bigint>();
 
   readonly client = {

@@ -31,7 +31,7 @@ interface Case {
 
 const stopped = async (member: SimMember): Promise<void> => void (await member.stop());
 
-/** Earlier versions kept the store at `db` while they ran. */
+/** Simulates the kill of an earlier release, which kept the running store at `db` instead of `db.store`. */
 async function killedAsEarlierVersion({ disk }: SimMember): Promise<void> {
   disk.kill();
   disk.unlink(`${snapDir}/db`);
@@ -45,7 +45,8 @@ const cases: Readonly<Record<string, Case>> = {
   'the import of an externally modified bbolt file': {
     async prepare(member) {
       await member.stop();
-      // Change the recorded file header, so that the database file looks externally modified.
+      // `db.exported` holds a copy of the database file's header. Change it, so that the file looks externally
+      // modified.
       const mark = member.disk.open(`${snapDir}/db.exported`, { write: true });
       mark.write(Buffer.from('changed'), 4000);
       mark.close();

@@ -25,7 +25,7 @@ const walDir = 'data/wal';
 const snapDir = 'data/snap';
 const storePath = 'data/store';
 const confState = voters(1, 2, 3);
-/** Longer than any run, so that the follower never starts an election. */
+/** An election timeout that is longer than any test, so that the follower never starts an election. */
 const electionTicks = 100_000;
 
 /** A simulated leader, whose state survives the follower's crashes. */
@@ -138,7 +138,7 @@ class Follower {
     }
     this.#snapshotter = snapshotter;
     const store = this.#readStore();
-    // The real store recovers from a failed sync by itself. This fake one is simply rewritten.
+    // Rewrite the fake store, in case its last sync failed. The real store recovers from that by itself.
     this.#runNow(storeOps(disk, store));
     const position = recovered?.snapshot?.metadata;
     const snapshotIndex = position?.index ?? 0;

@@ -1,5 +1,5 @@
-// Tries each connection limit of SECURITY.md on each protocol, with the limit lowered. The rates of HTTP/2 control
-// frames apply before a request has a protocol; `test/conformance/wire` has them.
+// Tests each connection limit of SECURITY.md on each protocol, with the limit lowered. The rate limits for HTTP/2
+// control frames are independent of the protocol, and are tested in `test/conformance/wire`.
 import { once } from 'node:events';
 import { request as requestHttp1 } from 'node:http';
 import { type ClientHttp2Session, connect as connectHttp2 } from 'node:http2';
@@ -87,7 +87,7 @@ describe.each([
     connectHttp2(`http://${listener.address}`, { maxSendHeaderBlockLength: 1e6 }).on('error', () => {});
   const openRequests = (): number => (http === 1 ? listener.connections : server.openStreams);
 
-  /** Sends the headers. The response is undefined if the request fails, and is not read. */
+  /** Sends a request's headers. `response` resolves to the unread response stream, or to undefined on failure. */
   function begin({ method, path, headers }: Request, session?: ClientHttp2Session) {
     const upload: Writable =
       http === 1
@@ -143,7 +143,7 @@ describe.each([
 
   it('disconnects a client whose headers exceed headersMs', async () => {
     await listen({ headersMs: 100, handshakeMs: Infinity });
-    // The preface, empty SETTINGS, and HEADERS without END_HEADERS.
+    // These bytes are the HTTP/2 preface, an empty SETTINGS frame, and a HEADERS frame without END_HEADERS.
     const frames = 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0\0\0\x01\x01\0\0\0\0\x01\x83';
     const socket = connectTcp(listener.port, '127.0.0.1')
       .on('error', () => {})
@@ -181,12 +181,12 @@ describe.each([
     let isSecondServed = false;
     void succeeds(list('large')).then((isServed) => (isSecondServed = isServed));
     for (let i = 0; i < 3; i++) expect(await succeeds(list('small'))).toBe(true);
-    // Only JSON responses share a memory budget.
+    // JSON responses share a memory budget, so the second large one must wait. gRPC responses do not.
     if (name !== 'gRPC') expect(isSecondServed).toBe(false);
     await advanceUntil(() => isSecondServed && openRequests() === 0);
   });
 
-  // An HTTP/1.1 connection has one request at a time.
+  // The remaining tests need concurrent requests on one connection, which HTTP/1.1 does not support.
   if (http === 1) return;
 
   it.each([{ concurrentStreamsMax: 1 }, { streamsMax: 1, concurrentStreamsWhenFull: 1 }])(

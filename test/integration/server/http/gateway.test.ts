@@ -204,7 +204,7 @@ class WebSocketClient {
     return client;
   }
 
-  /** Resolves when the member has ended the connection. */
+  /** Sends an upgrade request that must be refused. Returns the response head once the member has disconnected. */
   static async refused(port: number, path: string, version = 13): Promise<string> {
     const { socket, head } = await this.#hello(port, path, 'AAAAAAAAAAAAAAAAAAAAAA==', version);
     await new Promise((resolve) => socket.resume().on('end', resolve));

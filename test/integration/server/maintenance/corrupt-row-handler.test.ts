@@ -1,4 +1,4 @@
-// Tests that a corrupt row on a single member affects only that row, while everything else keeps working.
+// Tests that a corrupt record on a single member affects only that record, while everything else keeps working.
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -80,7 +80,7 @@ describe('a single member with a corrupt record', () => {
         100,
       );
       await corruptRaised(member);
-      // The member keeps serving despite the CORRUPT alarm, since it concerns only this row.
+      // The member keeps serving despite the CORRUPT alarm, since only one record is affected.
       await client.put('a/07', '7');
       const { header } = await client.call(rpc.KV.range, { key: Buffer.from('a/07') });
       await client.call(rpc.KV.compact, { revision: header?.revision ?? 0, physical: true });
@@ -167,7 +167,7 @@ describe('a single member with a corrupt record', () => {
     const { client } = member;
     await expect(client.getText('bad')).rejects.toThrow(damaged);
     await corruptRaised(member);
-    // A new member replaying the log would reject this write because of the alarm, and so diverge.
+    // MemberAdd must fail: a new member replaying the log would reject this put because of the alarm, and diverge.
     await client.put('bad', 'good');
     for (const isLearner of [true, false])
       await expect(client.call(rpc.Cluster.memberAdd, { peerURLs: ['http://127.0.0.1:1'], isLearner })).rejects.toThrow(
@@ -243,7 +243,7 @@ it('CorruptRowHandler.inspect stops scanning after 3 s', () => {
   const backend = new ModelBackend();
   let read = 0;
   const row = { value: Buffer.alloc(100_000) };
-  // Each row takes a millisecond.
+  // Reading each of the 10,000 records advances the fake clock by 1 ms.
   const rows = { next: () => (clock.now++, read++ < 10_000 ? row : undefined), close: () => undefined };
   backend.scan = () => rows as unknown as RowScan;
   const search = new CorruptRowHandler({

@@ -1,5 +1,5 @@
-// Compares the MVCC store with a model at every uncompacted revision, under random operations, compactions and sliced
-// reads.
+// Compares the MVCC store with a reference model at every uncompacted revision, under random operations, compactions
+// and reads that yield midway.
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import type { RangeQuery, RangeResult } from '../../../../src/server/mvcc/types.ts';

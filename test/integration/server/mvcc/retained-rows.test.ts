@@ -1,5 +1,5 @@
-// Tests listing the rows that survive a compaction: from the index file, or by walking the index where that is not
-// possible.
+// Tests listing the key versions (rows) that survive a compaction. The list is read from the index file if possible,
+// and otherwise built by walking the index.
 import { describe, expect, it } from 'vitest';
 import { ProtoReader } from '../../../../src/api/proto-io.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
@@ -20,11 +20,11 @@ class World {
   readonly disk = new FaultyDisk(this.clock);
   readonly backend: LogBackend;
   readonly #kv: WatchableStore;
-  /** For each key, its rows, the oldest first. */
+  /** The versions of each key, oldest first. */
   readonly #history = new Map<string, { main: number; sub: number; isPut: boolean }[]>();
   /** How often the index was walked key by key. */
   walks = 0;
-  /** The number of steps that those walks took. Other work may run between steps. */
+  /** The total number of steps in all walks of the index. Other work may run between two steps. */
   walkSteps = 0;
 
   constructor(indexRunBytes?: number) {
@@ -91,7 +91,9 @@ class World {
       .sort();
   }
 
-  /** @param meanwhile  called after the first part of the list */
+  /**
+   * Lists the revisions that the compaction kept, as `main.sub`. `meanwhile` is called after the first chunk is read.
+   */
   async kept(last: number, meanwhile?: () => unknown): Promise<string[]> {
     const lists = listRowsKeptByCompaction(this, last, this.clock);
     const rows: string[] = [];
@@ -103,7 +105,10 @@ class World {
     return rows.sort();
   }
 
-  /** Like `settle`, but advances in 10 ms steps, so that the clock does not jump to the listing's expiry. */
+  /**
+   * Runs the fake clock until `promise` settles. It uses 10 ms steps, so that it does not jump to the listing's
+   * timeout.
+   */
   async #soon<T>(promise: Promise<T>): Promise<T> {
     const tick = this.clock.every(10, () => undefined);
     return settle(this.clock, promise).finally(() => tick.cancel());

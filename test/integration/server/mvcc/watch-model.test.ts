@@ -100,7 +100,7 @@ function seenOf(v: ModelVersion): string {
   return `${v.tombstone ? 'delete' : 'put'} ${v.key}@${String(v.main)} ${v.value}`;
 }
 
-/** As `expect(a).toEqual(b)`, many times faster while they are equal. */
+/** Equivalent to `expect(a).toEqual(b)`, but much faster if the arrays are equal. */
 function expectSame(a: readonly string[], b: readonly string[]): void {
   if (a.length !== b.length || a.some((x, i) => x !== b[i])) expect(a).toEqual(b);
 }
@@ -253,7 +253,8 @@ describe.each([1, 2, 3, 4])('watches under a random schedule (seed %d)', (seed) 
           h.clock.settle(() => !h.store.watchers.owesEvents);
           h.backend = leader.backend.copy({ clock: h.clock, journal: true });
           h.store.restore(h.backend);
-          // Like the real apply loop, write nothing until all watchers are regrouped after the snapshot.
+          // Like the real apply loop, write nothing until the store has finished updating its watchers after the
+          // snapshot.
           h.clock.settle(() => !h.store.watchers.owesEvents);
           expect(h.store.currentRev).toBe(model.rev);
           expect(h.store.compactRev).toBe(model.compactRev);

@@ -208,7 +208,7 @@ beforeAll(async () => {
   await member.client.call(Auth.userGrantRole, { user: 'root', role: 'root' });
   for (const key of ['a', 'b', 'c']) await member.client.put(key, 'secret');
   await enableAuth();
-  // The log is written asynchronously. Wait for the set-up's lines, so that no test mistakes them for its own.
+  // The audit log is written asynchronously. Wait for the set-up's entries, so that they do not appear during a test.
   await until('the lines of the set-up', () => entries().some((e) => e['call'] === 'Auth/AuthEnable'));
 });
 afterAll(async () => {

@@ -40,7 +40,8 @@ let disk: MemoryDisk;
 let tool: OfflineToolContext;
 
 /**
- * Restores one of three members (index 3, term 1), appends entries with these terms, and returns its data directory.
+ * Creates the data directory of one member of a three-member cluster, and returns its path. The log starts with a
+ * snapshot at index 3 and term 1, followed by one entry for each of `terms`.
  */
 async function member(name: string, terms: readonly number[], commit = 3, walDir = ''): Promise<string> {
   const dataDir = `/${name}`;
@@ -235,10 +236,10 @@ describe('forceSingleMemberCluster', () => {
       new Set(members.map((m) => m.id).filter((id) => id !== memberId)),
     );
     expect(contentOf('/copy')).toEqual(before);
-    // The rescued log lists the others as removed, so it is no longer comparable with their logs.
+    // The rescued member's log lists the other members as removed, so it can no longer be compared with their logs.
     expect((await readSurvivingMember(tool, '/m1', '')).removed).toEqual(new Set(changes.map((c) => c.nodeId)));
     expect((await readSurvivingMember(tool, '/copy', '')).removed).toEqual(new Set());
-    // The directory's lock has been released.
+    // This read succeeds only if the directory's lock has been released.
     await readSurvivingMember(tool, '/m1', '');
   });
 
@@ -253,7 +254,7 @@ describe('forceSingleMemberCluster', () => {
     expect(() => throwIfWalLostEntries(disk, dir)).not.toThrow();
     expect(disk.stat('/m1/member/sole-by-choice')).toBeDefined();
     expect(disk.stat('/m1/member/others-ran')).toBeUndefined();
-    // The backup copy keeps the lost-entries marker.
+    // The backup copy's WAL must still be marked as having lost entries.
     expect(() => throwIfWalLostEntries(disk, '/copy/member/wal')).toThrow('its disk was set back');
   });
 
@@ -312,7 +313,7 @@ describe('forceSingleMemberCluster', () => {
     const since = contentOf('/m1');
     expect(await forceSingleMemberCluster(tool, options)).toBe('/copy.2');
     expect([contentOf('/copy'), contentOf('/copy.2')]).toEqual([before, since]);
-    // Numbers are not reused, since start-up advises using the copy with the highest number.
+    // A deleted copy's name is not reused, since start-up errors recommend the copy with the highest number.
     disk.removeTree('/copy');
     await serve('/m1');
     expect(await forceSingleMemberCluster(tool, options)).toBe('/copy.3');

@@ -148,7 +148,7 @@ it('PeerClient retries a request after a reset only on a reused connection', asy
   };
   expect(String((await ask()).answer?.body)).toBe('again');
   expect(asked).toHaveLength(3);
-  // The peer may have carried out a POST, for example a write that is forwarded to the leader.
+  // A POST is never retried, since the peer may already have executed it, as with a write forwarded to the leader.
   cut = false;
   expect((await ask({ method: 'POST', path: '/raft', body: 'put' })).error).toContain('ECONNRESET');
   expect(asked).toHaveLength(4);

@@ -11,7 +11,7 @@ import { until } from '../../../support/wait.mjs';
 
 const temp = scratch();
 let server: Server;
-/** The paths that the server received, and its counts of opened and closed connections. */
+/** `paths` lists the server's requests. `connections` and `ended` count its opened and closed connections. */
 let paths: string[];
 let connections: number;
 let ended: number;

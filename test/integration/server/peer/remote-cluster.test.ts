@@ -84,7 +84,7 @@ it('isStartingAt is true only for a member that is starting with data', async ()
     true,
     false,
   ]);
-  // A member without data does not count: nothing depends on it, and it may be in a restart loop.
+  // A member that is starting without data is ignored, since nothing depends on it and it may be in a restart loop.
   for (const answers of [{}, { '/members/own-id': peerStartingEmptyMessage }]) {
     second = answers;
     expect(await remote.isStartingAt(urls, timeoutMs)).toBe(false);

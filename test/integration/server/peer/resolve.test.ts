@@ -169,7 +169,7 @@ describe('createPeerDnsLookup', () => {
 
   it('merges concurrent lookups, caches the result and reloads a changed resolv.conf', async () => {
     let now = 0;
-    // Count only this test's queries, since an earlier test's may still be retried.
+    // Count only this test's queries, since those of an earlier test may still be retried.
     const asked = (): number => dns.queries.filter((name) => name.startsWith('m.')).length;
     const lookup = createPeerDnsLookup(() => now, files);
     dns.addresses.set('m.default.svc.cluster.local', ['127.0.0.7']);

@@ -28,7 +28,7 @@ class RunningTime extends RealClock {
   }
 }
 
-/** A reader that dials this server, not started yet. */
+/** Creates a PeerStreamReader that dials `server`, without starting it. */
 function readerOf(
   server: Server,
   options: Partial<PeerStreamReaderOptions>,

@@ -24,7 +24,7 @@ let streams: ServerResponse[];
 let asked: string[];
 let events: unknown[][];
 let transport: HttpTransport;
-/** Why peers became inactive. */
+/** The reason that the transport gave each time it marked a peer as inactive. */
 let reasons: unknown[];
 
 beforeEach(async () => {
@@ -131,7 +131,7 @@ describe('HttpTransport.sendSnapshot', () => {
     };
     for (let i = 0; i < 16; i++) transport.sendSnapshot(message, view());
     await until('all to wait for their answer', () => waiting === 16);
-    // Each view is released after its last row is sent, before the response arrives.
+    // Each store view is released as soon as its data is sent, before the response arrives.
     expect([released, events]).toEqual([16, []]);
     transport.sendSnapshot(message, view());
     expect(released).toBe(17);

@@ -1,4 +1,5 @@
-// Tests that a leader sends a snapshot as store files only to members that accept them, and otherwise as rows.
+// Tests that a leader sends a snapshot by copying its store files if the receiver supports that, and otherwise record
+// by record.
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterEach, beforeEach, expect, it } from 'vitest';
@@ -64,7 +65,7 @@ afterEach(() => {
   server.close();
 });
 
-/** Sends the store, and waits until the result is reported to raft or the transfer falls back to rows. */
+/** Sends the store's files. Waits until raft gets the result, or the transport falls back to sending records. */
 async function send(): Promise<string | undefined> {
   const known = events.length;
   transport.sendStore(other, {

@@ -42,7 +42,7 @@ let clock: FakeClock;
 /** A peer that never responds, so that connections stay open until the transport closes them. */
 let server: Server;
 let urls: string[];
-/** The requested paths, and the recipients of the messages sent by POST. */
+/** `paths` lists the requested paths. `posted` lists the recipient id of each raft message sent by POST. */
 let paths: string[];
 let posted: bigint[];
 /** Paths of requests whose connection has ended. */
@@ -51,7 +51,7 @@ let transport: HttpTransport;
 
 beforeEach(async () => {
   clock = new FakeClock();
-  // Capture this test's lists, so that late close events are not recorded in the next test's.
+  // Use new arrays for each test, so that a late close event is not recorded in the next test's arrays.
   const [asked, got, over]: [string[], bigint[], string[]] = [[], [], []];
   [paths, posted, ended] = [asked, got, over];
   server = createServer((request) => {

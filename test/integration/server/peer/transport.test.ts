@@ -123,13 +123,13 @@ describe('HttpTransport membership', () => {
   it('keeps at most 16 non-peer remotes and evicts the oldest', async () => {
     const { port } = server.address() as AddressInfo;
     const here = [`http://127.0.0.1:${port}`];
-    // Two remotes already exist, so 14 more reach the limit.
+    // The transport already has two remotes, so 14 more reach the limit of 16.
     for (let id = 10n; id < 24n; id++) transport.addRemote(id, here);
     const send = (to: bigint, index: number): void => transport.send([message(MsgHeartbeatResp, to, { index })]);
     send(other, 1);
     await until(() => got.length === 1);
     transport.addRemote(24n, here);
-    // Adding a known remote again evicts no other.
+    // Adding a remote that is already known must not evict another remote.
     transport.addRemote(24n, here);
     send(other, 2);
     send(10n, 3);

@@ -190,7 +190,7 @@ describe('gRPC proxy Watch', () => {
 
   it('bounds buffering for a stalled client and delivers all events when it resumes', async () => {
     await open();
-    // The library's watches require a leader, and share a stream only with those that do.
+    // Set `hasleader` as the client library does, since the proxy coalesces only watches that agree on it.
     const { stream } = await proxy.client().connection.stream(rpc.Watch.watch, { metadata: { hasleader: 'true' } });
     const got: number[] = [];
     stream.onMessage = (m) => {

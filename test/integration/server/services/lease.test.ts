@@ -96,7 +96,7 @@ describe('LeaseTimeToLive', () => {
 });
 
 describe('LeaseKeepAlive stream', () => {
-  /** A stream whose renewals are answered when the test says so. */
+  /** Opens a keepalive stream on which each renewal stays pending until the test completes it. */
   function keepAlive() {
     const services = new ServicesFixture();
     const renewals: { id: bigint; done: (error: Status | undefined, ttl: number) => void }[] = [];
@@ -150,7 +150,7 @@ describe('LeaseKeepAlive stream', () => {
     const { renewals, said, call } = keepAlive();
     call.room = false;
     for (let ID = 0n; ID < 128n + 1025n; ID++) call.onMessage?.({ ID });
-    // 128 renewals are in progress, and 1,025 are queued.
+    // The server pauses the stream once 128 renewals are in progress and more than 1,024 are queued.
     expect(said).toEqual(['pause']);
     renewals[0]?.done(undefined, 1);
     expect([said.length, renewals.length]).toEqual([2, 128]);

@@ -1,4 +1,4 @@
-// Prefix quotas, fair reads and the report of the busiest clients, on a real member.
+// Tests prefix quotas, fair scheduling of reads, and the report of the busiest clients, on a real member.
 import { execFile } from 'node:child_process';
 import { expect, it, onTestFinished } from 'vitest';
 import { Auth, KV } from '../../../../src/api/gen/methods.ts';

@@ -140,7 +140,7 @@ describe('reservePorts', () => {
 });
 
 describe('peer port connection limit', () => {
-  /** Opens `count` connections to each of two ports in turn. @returns how many of them each port answers */
+  /** Opens `count` connections to each of two ports in turn. Returns how many connections get a response on each. */
   async function answered(
     descriptors: number,
     count: number,

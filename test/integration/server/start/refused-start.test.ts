@@ -1,4 +1,5 @@
-// Builds data directories by random steps. A refused start must change no file, and must succeed once its cause is gone.
+// Tests failed starts on randomly built data directories. A failed start must change no file, and the member must start
+// once the cause is removed.
 // @module-tag long
 import { createHash } from 'node:crypto';
 import { expect, it } from 'vitest';
@@ -78,8 +79,8 @@ class Machine {
   }
 
   /**
-   * Starts with an injected fault. Returns the error after checking that no file changed, or undefined if no data was
-   * lost.
+   * Starts the member with an unreadable file or extra flags. If the start fails, checks that no file changed and
+   * returns the error. Otherwise, checks that the member has all its data.
    */
   async tryStart({ unreadable = '', code = 'EACCES', args = [] as string[] } = {}): Promise<unknown> {
     const before = this.checksums();

@@ -42,7 +42,7 @@ function open(m: Machine): OpenedWal | WalError {
   }
 }
 
-/** Offsets of the records of a whole segment, then the end of its data. */
+/** Returns the offset of each record in an intact segment, followed by the offset at which the last record ends. */
 function offsetsOf(bytes: Uint8Array): number[] {
   const m = withSegments({ [firstName]: bytes });
   const reader = new WalSegmentReader(m.disk.open(first, { write: false }), { crc: 0, isLast: true });
@@ -173,8 +173,8 @@ describe('opening a WAL with a torn tail', () => {
     const sector = Math.ceil((entryAt + 8) / 512) * 512;
     torn.fill(0, sector, sector + 512);
     const opened = open(withSegments({ [firstName]: torn }));
-    // The remaining commit index is 2, so only the store's consistent index can reveal the loss (the known limit of
-    // F-4).
+    // The WAL opens, since the last readable commit index is 2. Only the store's consistent index can reveal the loss
+    // (a known limit of rule F-4 in docs/internals/rules.md).
     expect((opened as OpenedWal).lastIndex).toBe(4);
     // If the commit index was written before the lost entries, the WAL itself detects the loss.
     const early = await build(async (m, wal) => {
@@ -188,7 +188,7 @@ describe('opening a WAL with a torn tail', () => {
   });
 
   test('recovers a record whose length field was lost with the preceding sector', async () => {
-    // Enough entries of many sizes that some frames begin in the last 8 bytes of a sector.
+    // Write entries of many sizes, so that some records have their length field in the last 8 bytes of a sector.
     const files = await build(async (m, wal) => {
       for (let i = 1; i <= 200; i++) await saveAndWait(m, wal, [entry(i, 1, Buffer.alloc((i * 7) % 60, 5))]);
       await saveAndWait(m, wal, [entry(201, 1, Buffer.alloc(2000, 3))]);
@@ -304,7 +304,7 @@ function lastNonZero(bytes: Uint8Array, before: number): number {
   return n;
 }
 
-/** Record offsets of a later segment, by reading the earlier ones first. */
+/** Returns the record offsets in the segment `wanted`. Earlier segments are read first, since checksums are chained. */
 function offsetsIn(files: Readonly<Record<string, Uint8Array>>, wanted: string): number[] {
   const m = withSegments(files);
   let crc = 0;

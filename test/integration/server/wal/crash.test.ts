@@ -20,7 +20,7 @@ import {
 /** Tracks what was submitted to the WAL, and what the WAL has acknowledged as durable. */
 interface Ledger {
   created: boolean;
-  /** The state as of the last completed, synced save. */
+  /** The `acked…` fields hold the WAL's content as of the last save that was synced and acknowledged. */
   ackedEntries: Map<number, Entry>;
   ackedState: HardState;
   ackedLast: number;
@@ -77,7 +77,7 @@ function check(
   snapshots: readonly number[],
   ledger: Ledger,
 ): void {
-  // Nothing acknowledged is missing.
+  // The WAL must contain everything that it acknowledged.
   expect(lastIndex).toBeGreaterThanOrEqual(ledger.ackedLast);
   for (const e of entries) {
     const acked = ledger.ackedEntries.get(e.Index);
@@ -115,19 +115,19 @@ function live(m: Machine, ledger: Ledger, random: SeededRandom, steps: number): 
       wal.save([], state(term, ledger.commitAsked, BigInt(term)), false, () => {});
     } else {
       if (kind === 2) term = ++ledger.termAsked;
-      // Now and then a new leader replaces what was not committed.
+      // Sometimes simulate a new leader that overwrites uncommitted entries.
       const from = kind === 2 ? Math.max(ledger.commitAsked + 1, ledger.lastAsked - 1) : ledger.lastAsked + 1;
       const list: Entry[] = [];
       for (let n = 0; n < 1 + (random.u32() % 4); n++)
         list.push(entry(from + n, term, random.bytes(random.u32() % 700)));
       for (const e of list) ledger.asked.add(`${e.Index}/${e.Term}/${Buffer.from(e.Data).toString('base64')}`);
       ledger.lastAsked = from + list.length - 1;
-      // Pending saves no longer guarantee the entries that this batch overwrites.
+      // This batch overwrites the entries from index `from` on, so earlier, pending saves need not preserve them.
       for (const p of promises) p.last = Math.min(p.last, from - 1);
       const promise = { last: ledger.lastAsked };
       promises.push(promise);
       const hardState = state(term, ledger.commitAsked, BigInt(term));
-      // Overwritten entries that were already acknowledged need not survive either.
+      // Acknowledged entries that this batch overwrites need not survive a crash.
       for (const index of [...ledger.ackedEntries.keys()]) if (index >= from) ledger.ackedEntries.delete(index);
       ledger.ackedLast = Math.min(ledger.ackedLast, from - 1);
       wal.save(list, hardState, true, () => {
@@ -144,7 +144,7 @@ function live(m: Machine, ledger: Ledger, random: SeededRandom, steps: number): 
 
 const epochOf = new WeakMap<Machine, number>();
 
-/** Runs `live` with a crash at disk operation `k`. Returns whether the crash occurred. */
+/** Runs the workload (`live`) with a crash at disk operation `k`. Returns whether the crash occurred. */
 function crashAt(m: Machine, ledger: Ledger, random: SeededRandom, k: number, steps: number): boolean {
   epochOf.set(m, m.disk.epoch);
   m.disk.crashAt = m.disk.operations + k;

@@ -62,7 +62,7 @@ function rawRecords(dir: string): { type: number; data: Uint8Array; segment: num
   return records;
 }
 
-/** Encodes the same records with our writer, a buffer per segment. */
+/** Re-encodes the WAL records in `dir` with tsetcd's writer. Returns one buffer per segment. */
 function reencoded(dir: string): Buffer[] {
   const segments: WalRecordWriter[] = [];
   let crc = 0;

@@ -121,7 +121,7 @@ describe('KeyIndex with keys of 1 to 12,000 bytes', () => {
   it.each(Array.from({ length: 8 }, (_, i) => i + 1))(
     'matches a model through random writes, removals, checkpoints and crashes (seed %d)',
     (seed) => {
-      // With every other seed, the index has several key trees.
+      // For even seeds, a small `runBytes` splits the index into several trees.
       const runBytes = seed % 2 === 0 ? 3000 : undefined;
       const random = new SeededRandom(seed);
       const disk = new MemoryDisk({ defer: (fn) => fn() });
@@ -189,7 +189,7 @@ describe('KeyIndex with keys of 1 to 12,000 bytes', () => {
       for (const [name, versions] of model)
         for (const v of versions)
           expect(index.forget(Buffer.from(name, 'latin1'), { main: v.main, sub: 0 })?.main).toBe(v.main);
-      // Only the root pages of the three trees remain.
+      // No page may leak: an empty index has only the root pages of its three trees.
       expect(store.livePages).toBe(3);
       index.verify();
     },

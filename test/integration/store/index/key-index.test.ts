@@ -38,7 +38,7 @@ describe('KeyIndex', () => {
       for (let i = 0; i < total; i++) {
         const key = keyAt(i);
         main++;
-        // Vary the preceding lookup, which leaves the index positioned at this key, at another, or inside a range.
+        // The index remembers the position of its last lookup, so vary that lookup before the write.
         const before = random.u32() % 5;
         if (before === 0) index.latest(key);
         else if (before === 1) index.latest(keyAt(i + 1));
@@ -94,7 +94,7 @@ describe('KeyIndex', () => {
       }
       index.verify();
       expect(index.countLatest(all)).toBe(0);
-      // Only the root pages of the three trees remain.
+      // No page may leak: an empty index has only the root pages of its three trees.
       expect(store.livePages).toBe(3);
     });
 
@@ -159,7 +159,7 @@ describe('KeyIndex', () => {
           seen.push(Buffer.from(cursor.key).toString());
         } else {
           cursor.fill(list, max);
-          // The list has no key names, so derive each from its row's position.
+          // `list` does not include the keys, so derive each key from the `position` that was stored with it.
           for (let i = 0; i < list.count; i++) seen.push(`k${String(list.position[i]).padStart(4, '0')}`);
           if (list.count < max) break;
           expect(Buffer.from(cursor.key).toString()).toBe(seen.at(-1));
@@ -222,7 +222,8 @@ describe('KeyIndex', () => {
         const key = Buffer.from(`k${String(i).padStart(3, '0')}`);
         const value = Buffer.from(`v${random.u32() % 3}`);
         if (random.u32() % 4 === 0) index.set(bucket, key, random.u32() % 2 === 0 ? undefined : value);
-        // Most entries of the image equal the current ones, and some are missing, changed or new.
+        // Build the replacement content (`image`). Most entries equal the current ones; some are missing, changed or
+        // new.
         const present = index.get(bucketNames[bucket] as BucketName, key);
         const choice = random.u32() % 10;
         if (choice === 0 || (present === undefined && choice < 5)) continue;

@@ -1,4 +1,5 @@
-// Tests that a corrupt row never resurrects a deleted key or hides an intact row, and is harmless once compacted.
+// Tests that a corrupt record (row) never resurrects a deleted key or hides an intact one, and is harmless once
+// compacted.
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { StoreCorruptError } from '../../../../src/store/backend.ts';
@@ -17,7 +18,7 @@ const options = {
 };
 const keyOf = (main: number): Buffer => Buffer.from(`key/${main}`);
 const tombstoneBytesCount = 38;
-/** Each put has this size, so that one flipped bit in a length field points to the start of another row. */
+/** The size of each put record. It is a power of two, so a bit flip in a length field can point to another record. */
 const putBytes = 64;
 
 /** A store in which revision N writes key N, for N from 10 to 59, except that revision 40 deletes key 20. */
@@ -47,7 +48,7 @@ class Store {
     return store;
   }
 
-  /** Changes the bytes of a row on the disk. `b` begins with the row. */
+  /** Corrupts the record of revision `main` on disk. `change` gets a buffer that starts at that record. */
   damage(main: number, change: (b: Buffer) => void): void {
     const name = this.disk.list(dir).find((n) => n.startsWith('000000001-')) as string;
     const file = this.disk.open(`${dir}/${name}`, { write: true });
@@ -61,20 +62,20 @@ class Store {
     file.close();
   }
 
-  /** Starts after a crash, or after the store was closed. */
+  /** Reopens the store. If it was not closed first, this simulates a crash. */
   start(): LogBackend {
     this.backend.abandon();
     this.clock.clear();
     return (this.backend = open(this.disk, this.clock, options));
   }
 
-  /** Removes key 20 with its tombstone. */
+  /** Compacts away the deleted key 20, including its tombstone at revision 40. */
   async compact(): Promise<void> {
     this.backend.kill(keyOf(20), { main: 40, sub: 0 });
     await settle(this.clock, new Promise<void>((resolve) => this.backend.commit(resolve)));
   }
 
-  /** Returns the revisions of all rows. @throws StoreCorruptError at a corrupt row, as taking a snapshot would */
+  /** Returns the revisions of all records. Like a snapshot, it throws StoreCorruptError at a corrupt record. */
   scan(): number[] {
     const scan = this.backend.scan(0, Infinity);
     const mains: number[] = [];

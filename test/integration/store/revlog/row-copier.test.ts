@@ -1,4 +1,5 @@
-// Tests that the WebAssembly row copier matches the TypeScript one, and rejects corrupt records.
+// Tests that the WebAssembly code that copies store records matches the TypeScript version, and rejects corrupt
+// records.
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';

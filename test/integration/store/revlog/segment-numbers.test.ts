@@ -1,4 +1,4 @@
-// Tests reading rows from segments with very large numbers, since segment numbers grow for the life of a store.
+// Tests reading from segment files with very large numbers, since segment numbers grow for the life of a store.
 import { expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { encodeSegmentHeader, formatSegmentName } from '../../../../src/store/revlog/format.ts';
@@ -69,7 +69,7 @@ it.each([2, 2 ** 21 - 3, 2 ** 21 + 5, 2 ** 31 - 2, 2 ** 32 - 40])(
   async (first) => {
     const clock = new FakeClock();
     const disk = storeThatBeginsAt(first, clock);
-    // Use 4 KiB segments, so that the rows span several of them.
+    // Use 4 KiB segments, so that the records span several segments.
     const sizes = { segmentBytes: 4096 };
     let backend = open(disk, clock, sizes);
     for (let i = 2; i < rows; i++) {

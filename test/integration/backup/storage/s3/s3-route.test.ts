@@ -85,7 +85,7 @@ it.each(['127.0.0.1', '127.0.0.1:9443'])(
     const service = createTlsServer({ cert: readFileSync(pair.cert), key: readFileSync(pair.key) }, (asked, answer) =>
       answer.end(asked.headers.host),
     );
-    // This proxy hands every tunnel to the service, whatever its port.
+    // This proxy passes every CONNECT tunnel to `service`, whichever port the client asks for.
     const tunnel = createServer().on('connect', (_, socket) =>
       socket.write('HTTP/1.1 200 OK\r\n\r\n', () => service.emit('connection', socket)),
     );

@@ -40,7 +40,7 @@ afterEach(() => {
 });
 
 function send(more: Partial<Message> = {}): void {
-  // Capture this test's list, so that a late abort is not recorded in the next test's.
+  // Capture the current `outcomes` array, so that a late abort is not recorded in the next test's array.
   const mine = outcomes;
   const snapshot = {
     totalBytes: () => new Promise<number>((resolve) => (counted = () => resolve(1))),

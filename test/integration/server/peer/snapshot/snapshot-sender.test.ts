@@ -25,7 +25,7 @@ let received: { readonly request: IncomingMessage; body: Buffer }[];
 let outcomes: Outcome[];
 let connections: Set<Socket>;
 let opened: number;
-/** The number of chunks that the sender has not yet returned, and how often it closed the snapshot. */
+/** `lent` counts the snapshot chunks that the sender has not released yet. `closed` counts its calls of `close`. */
 let lent: number;
 let closed: number;
 

@@ -1,4 +1,4 @@
-// Tests that bulk loading in key order builds the same index as appending each row in revision order.
+// Tests that bulk loading in key order builds the same index as appending each key version in revision order.
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../../support/seeded-random.ts';
@@ -43,7 +43,7 @@ const shapes = {
     Buffer.concat([Buffer.alloc([0, 1, 399, 400, 401, 3000][n % 6] as number, 'x'), Buffer.from([n >>> 28, n >>> 24])]),
 } satisfies Record<string, (n: number, i: number, random: SeededRandom) => Buffer>;
 
-/** 1,500 rows in the order of revisions. */
+/** Generates 1,500 random index entries in revision order. */
 function makeRows(shape: keyof typeof shapes, seed: number): KeyIndexEntry[] {
   const random = new SeededRandom(seed);
   const rows: KeyIndexEntry[] = [];

@@ -1,4 +1,5 @@
-// Tests that the index sorter closes its files. A large log produces hundreds, and file descriptors are limited.
+// Tests that the index sorter closes its temporary files. A large store needs hundreds, and file descriptors are
+// limited.
 import { expect, it, vi } from 'vitest';
 import { RealDisk } from '../../../../../src/host/disk/real-disk.ts';
 import { IndexEntrySorter } from '../../../../../src/store/revlog/recovery/row-sort.ts';
