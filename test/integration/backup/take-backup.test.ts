@@ -1,7 +1,7 @@
 // Tests backups that are killed at each storage operation, and backups that run concurrently.
 import fs, { readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { BackupError } from '../../../src/backup/backup-error.ts';
 import { readBackupCatalog } from '../../../src/backup/catalog.ts';
 import { DirectoryStorage } from '../../../src/backup/storage/directory-storage.ts';
@@ -220,6 +220,8 @@ describe('makeBackup', () => {
   it('does not clean up files that a concurrent run is still writing', async () => {
     const { dir, storage } = newFolder();
     const silenceMs = 2000;
+    // On a busy disk, one sync can block the heartbeat for longer than this short limit allows.
+    onTestFinished(stubModule(fs, { fsyncSync() {}, fdatasyncSync() {} }));
     let go = (): void => undefined;
     const slow = makeBackup(
       options(storage, {

@@ -58,10 +58,10 @@ it('--format dotenv keeps a backtick that no other one closes', async () => {
 });
 
 it('a .properties file needs permission only for its own keys', async () => {
-  const secured = await CliFixture.open();
+  const secured = await CliFixture.open({ 'bcrypt-cost': '4' });
   const setup = ['user add root:p', 'user grant-role root root', 'user add app:p', 'role add app'];
   setup.push('role grant-permission app readwrite s. --prefix', 'user grant-role app app', 'auth enable');
-  await secured.run(['shell'], { stdin: `${setup.join('\n')}\n` });
+  for (const line of setup) expect(await secured.run(line.split(' ')), line).toMatchObject({ code: 0 });
   expect((await secured.run(['get', 'password', '--user=app:p'])).stderr).toContain('permission denied');
   const file = save('jaas.properties', 's.jaas=Login required \\\n  password="x"\n');
   expect(await secured.run(['import', file, '--user=app:p'])).toMatchObject({ code: 0 });
