@@ -47,7 +47,10 @@ function project(mode: Mode): TestProjectInlineConfiguration {
     mode === 'mocking'
       ? []
       : [new RegExp(`^${path('.').replaceAll('\\', '/').replace(/\W/g, '\\$&')}(src|test)/.*(?<!\\.test)\\.(ts|mjs)$`)];
-  return { extends: true, test: { name: mode, include, isolate: mode !== 'shared', server: { deps: { external } } } };
+  const isolate = mode !== 'shared';
+  // Concurrent system tests each run several processes, while the others mostly wait for timers.
+  const maxConcurrency = isolate ? 2 : 4;
+  return { extends: true, test: { name: mode, include, isolate, maxConcurrency, server: { deps: { external } } } };
 }
 
 class TaggedFirst extends BaseSequencer {
@@ -93,6 +96,5 @@ export default defineConfig({
     testTimeout: 60_000,
     hookTimeout: 60_000,
     teardownTimeout: 10_000,
-    maxConcurrency: 2,
   },
 });

@@ -1,12 +1,12 @@
 // Tests locks that are abandoned during an outage. Their keys must be deleted afterwards, so that they block no other
 // waiter.
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { describe, expect, it, type TestContext } from 'vitest';
 import { Client } from '../../../src/client/client.ts';
 import { Election, Mutex, observe, Queue, runPeriodically, RWMutex, Session } from '../../../src/client/index.ts';
 import { PassThroughLayer } from '../../../src/client/layers/layer.ts';
 import { isWriteRequest } from '../../../src/client/retry.ts';
 import { errors, RpcError, type Status } from '../../../src/api/status.ts';
-import { type EmbeddedMember, startMember } from '../../../src/server/embed.ts';
+import { startMember } from '../../../src/server/embed.ts';
 import { until } from '../../support/wait.mjs';
 
 /** Fails unary calls while `away` is set. Keepalives and watches continue, as when only the leader is down. */
@@ -32,20 +32,17 @@ class Line extends PassThroughLayer {
   };
 }
 
-let member: EmbeddedMember;
-let line: Line;
-let session: Session;
-let other: Session;
-beforeEach(async () => {
-  member = await startMember();
-  line = new Line(member.client.connection);
-  session = await Session.create(new Client(line));
-  other = await Session.create(member.client);
-});
-afterEach(() => member.close());
-
-const keys = async (): Promise<number> => (await member.client.get('m/', { prefix: true, countOnly: true })).count;
-const keysAre = (count: number): Promise<boolean> => until(`${count} keys`, async () => (await keys()) === count);
+/** Starts a member with two sessions. The calls of `session` pass through `line`, and those of `other` never fail. */
+async function setUp({ onTestFinished }: TestContext) {
+  const member = await startMember();
+  onTestFinished(() => member.close());
+  const line = new Line(member.client.connection);
+  const session = await Session.create(new Client(line));
+  const other = await Session.create(member.client);
+  const keys = async (): Promise<number> => (await member.client.get('m/', { prefix: true, countOnly: true })).count;
+  const keysAre = (count: number): Promise<boolean> => until(`${count} keys`, async () => (await keys()) === count);
+  return { line, session, other, keys, keysAre };
+}
 
 interface Place {
   enter(options?: { signal?: AbortSignal }): Promise<void>;
@@ -75,8 +72,9 @@ const kinds: [string, (session: Session) => Place][] = [
   ],
 ];
 
-describe.each(kinds)('%s', (_kind, placeOf) => {
-  it('deletes its key after an outage during which the wait was aborted', async () => {
+describe.concurrent.each(kinds)('%s', (_kind, placeOf) => {
+  it('deletes its key after an outage during which the wait was aborted', async (context) => {
+    const { line, session, other, keys, keysAre } = await setUp(context);
     const holder = placeOf(other);
     await holder.enter();
     const abort = new AbortController();
@@ -97,7 +95,8 @@ describe.each(kinds)('%s', (_kind, placeOf) => {
     expect(await keys()).toBe(0);
   });
 
-  it('passes to the next waiter after an outage during which the release failed', async () => {
+  it('passes to the next waiter after an outage during which the release failed', async (context) => {
+    const { line, session, other, keys, keysAre } = await setUp(context);
     const place = placeOf(session);
     await place.enter();
     line.away = true;
@@ -109,7 +108,8 @@ describe.each(kinds)('%s', (_kind, placeOf) => {
     expect(await keys()).toBe(1);
   });
 
-  it('deletes its key when the acquiring write is applied after the caller timed out', async () => {
+  it('deletes its key when the acquiring write is applied after the caller timed out', async (context) => {
+    const { line, session, other, keysAre } = await setUp(context);
     const place = placeOf(session);
     line.hangs = true;
     await expect(place.enter({ signal: AbortSignal.timeout(20) })).rejects.toThrow('timeout');
@@ -120,7 +120,8 @@ describe.each(kinds)('%s', (_kind, placeOf) => {
     await next.leave();
   });
 
-  it('keeps a reacquired key when an earlier, timed-out release is applied late', async () => {
+  it('keeps a reacquired key when an earlier, timed-out release is applied late', async (context) => {
+    const { line, session, keys, keysAre } = await setUp(context);
     const place = placeOf(session);
     await place.enter();
     line.hangs = true;
@@ -135,7 +136,8 @@ describe.each(kinds)('%s', (_kind, placeOf) => {
     expect(await keys()).toBe(1);
   });
 
-  it('rejects a repeated release until its key is gone', async () => {
+  it('rejects a repeated release until its key is gone', async (context) => {
+    const { line, session, keys } = await setUp(context);
     const place = placeOf(session);
     await place.enter();
     line.away = true;
@@ -145,7 +147,8 @@ describe.each(kinds)('%s', (_kind, placeOf) => {
     expect(await keys()).toBe(0);
   });
 
-  it('repeats a release that a frozen member does not answer', async () => {
+  it('repeats a release that a frozen member does not answer', async (context) => {
+    const { line, session, keys } = await setUp(context);
     const place = placeOf(session);
     await place.enter();
     line.hangs = true;
@@ -153,7 +156,8 @@ describe.each(kinds)('%s', (_kind, placeOf) => {
     expect(await keys()).toBe(0);
   });
 
-  it('retries the release during a brief outage', async () => {
+  it('retries the release during a brief outage', async (context) => {
+    const { line, session, keys } = await setUp(context);
     const place = placeOf(session);
     await place.enter();
     line.away = true;
@@ -165,8 +169,9 @@ describe.each(kinds)('%s', (_kind, placeOf) => {
   });
 });
 
-describe('a write that a frozen member does not answer', () => {
-  it('is repeated by Session.create and close', async () => {
+describe.concurrent('a write that a frozen member does not answer', () => {
+  it('is repeated by Session.create and close', async (context) => {
+    const { line, session } = await setUp(context);
     const { client } = session;
     line.hangs = true;
     const created = await Session.create(client, { timeoutMs: 3000 });
@@ -175,17 +180,19 @@ describe('a write that a frozen member does not answer', () => {
     expect(await client.leases()).not.toContain(created.lease);
   });
 
-  it('is repeated by lock(), and its late copy leaves no key', async () => {
+  it('is repeated by lock(), and its late copy leaves no key', async (context) => {
+    const { line, session, keysAre } = await setUp(context);
     const { client } = session;
     const mutex = new Mutex(await Session.create(client), 'm');
     line.hangs = true;
     await mutex.lock();
     await mutex.unlock();
     await line.late();
-    await expect.poll(() => client.list('m/')).toEqual([]);
+    await keysAre(0);
   });
 
-  it.each(['take', 'done', 'putBack'])('is repeated by %s, and its late copy has no effect', async (step) => {
+  it.for(['take', 'done', 'putBack'])('is repeated by %s, and its late copy has no effect', async (step, context) => {
+    const { line, session } = await setUp(context);
     const { client } = session;
     const [queue, worker] = [new Queue(client, 'q'), await Session.create(client)];
     await queue.enqueue('job');
@@ -198,7 +205,8 @@ describe('a write that a frozen member does not answer', () => {
   });
 });
 
-it('runPeriodically continues after an outage in which its calls time out', async () => {
+it.concurrent('runPeriodically continues after an outage in which its calls time out', async (context) => {
+  const { line } = await setUp(context);
   line.status = errors.contextDeadlineExceeded;
   const stop = new AbortController();
   let runs = 0;
@@ -210,7 +218,8 @@ it('runPeriodically continues after an outage in which its calls time out', asyn
   expect(runs).toBe(2);
 });
 
-it("an election observer's iterator can be closed while no member responds", async () => {
+it.concurrent("an election observer's iterator can be closed while no member responds", async (context) => {
+  const { line } = await setUp(context);
   line.silent = true;
   const loop = observe(new Client(line), Buffer.from('m/'));
   const next = loop.next();

@@ -1,5 +1,5 @@
 // Runs the client recovery tests of `test/support/recovery` against in-memory members.
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import * as library from '../../../src/client/index.ts';
 import { startMember } from '../../../src/server/embed.ts';
 import { startMemoryTarget } from '../../support/recovery/memory-target.ts';
@@ -7,6 +7,9 @@ import { rows } from '../../support/recovery/rows.ts';
 import { columns, runColumn } from '../../support/recovery/table.ts';
 import { writeRows } from '../../support/recovery/write-rows.ts';
 import { runWriteColumn, writeColumns } from '../../support/recovery/write-table.ts';
+
+// Each test runs dozens of clients on this event loop.
+vi.setConfig({ maxConcurrency: 2 });
 
 /** Functions and classes that leave nothing running once they have returned. */
 const shortLived = 'Client Message Txn clusterHealth listService prefixEnd stm utf8Text';
@@ -32,7 +35,7 @@ it('every recipe that writes has a row for late and lost responses', () => {
   expect(Object.keys(writeRows).flatMap((label) => label.split(' '))).toEqual(expect.arrayContaining(recipes));
 });
 
-it.each(Object.entries(writeColumns))('every recipe writes once when %s', async (_, fault) => {
+it.concurrent.each(Object.entries(writeColumns))('every recipe writes once when %s', async (_, fault) => {
   const member = await startMember({ listen: true });
   expect(await runWriteColumn(fault, member.endpoints[0]).finally(() => member.close())).toEqual([]);
 });

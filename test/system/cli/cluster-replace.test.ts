@@ -13,7 +13,7 @@ const kinds = (['tsetcd', 'etcd'] as const).filter(
 const temp = scratch();
 const env = { HOME: temp.dir, XDG_CONFIG_HOME: join(temp.dir, 'config') };
 
-describe.each(kinds)('`cluster replace` on a cluster of %s', { timeout: 180_000 }, (kind) => {
+describe.concurrent.each(kinds)('`cluster replace` on a cluster of %s', { timeout: 180_000 }, (kind) => {
   it('replaces the leader with a new member started by the printed command', async () => {
     const c = await ProcessCluster.start({ kinds: [kind, kind, kind] satisfies ServerKind[] });
     let server: ChildProcess | undefined;

@@ -20,7 +20,7 @@ vi.setConfig({ testTimeout: 300_000 });
 let member: MemberProcess & { remove(): Promise<void> };
 let proxies: Record<'grpc-proxy' | 'gateway', ProxyProcess>;
 beforeAll(async () => {
-  member = await startSingleMember();
+  member = await startSingleMember({ args: ['--unsafe-no-fsync', '--bcrypt-cost=4'] });
   proxies = {
     // Raise the proxy's size limit above the member's, so that it is the member that rejects oversized requests.
     'grpc-proxy': await startProxy('grpc-proxy', [member.endpoint], ['--max-send-bytes=8388608']),

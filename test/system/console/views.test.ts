@@ -97,7 +97,7 @@ describe.skipIf(browserPath === undefined)('console key tree', () => {
 });
 
 describe.skipIf(browserPath === undefined)('console lease view', () => {
-  it.each(kinds)('shows the remaining TTL as unknown while %s is down', async (kind) => {
+  it.concurrent.each(kinds)('shows the remaining TTL as unknown while %s is down', async (kind) => {
     const member = await startSingleMember({ kind });
     const client = connect({ endpoints: [member.endpoint] });
     const ui = await startUi(member.endpoint);

@@ -18,7 +18,7 @@ const ended = 'data-dir used by this member must be removed';
  */
 const endedByForce = '"event":"removedByForcedCluster"';
 
-/** Starts three members, and cuts the last one off. */
+/** Starts three members whose links can be cut, writes a key, and makes the first member the leader. */
 async function apart(last: ServerKind = 'tsetcd'): Promise<readonly [MemberProcess, MemberProcess, MemberProcess]> {
   cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', last], network: true });
   const [a, b, c] = [cluster.member(0), cluster.member(1), cluster.member(2)];
@@ -135,13 +135,18 @@ it("a majority survives another member's --force-new-cluster if it has later wri
   await force(c);
   const forced = Date.now();
   // The write must follow the forced start by more than the tolerated clock skew.
-  await until('a write that is certainly later', async () => {
-    await cluster
-      .client(a)
-      .put('new', 'value')
-      .catch(() => undefined);
-    return Date.now() - forced > 12_000;
-  });
+  await until(
+    'a write that is certainly later',
+    async () => {
+      await cluster
+        .client(a)
+        .put('new', 'value')
+        .catch(() => undefined);
+      return Date.now() - forced > 12_000;
+    },
+    30_000,
+    200,
+  );
   await Promise.all([a, b].map((m) => m.stop()));
   for (const m of [a, b]) rmSync(join(m.options.dataDir, 'member/gone-on-without'), { recursive: true });
   cluster.net?.heal();

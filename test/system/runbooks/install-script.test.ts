@@ -1,6 +1,7 @@
 // Runs the install script of `cluster init` in a private mount namespace, which needs root. systemctl starts nothing:
 // cluster-life.sh has the real one.
 import { spawnSync } from 'node:child_process';
+import { cpSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { initCluster } from '../../../src/ops/init/init-cluster.ts';
@@ -23,12 +24,22 @@ const machine = `
   mkdir /var/bin
   ln -s "$PWD/node" /var/bin
   printf '#!/bin/sh\\necho "$@"\\n' >/var/bin/systemctl
+  # Shorten the script's pauses, in which it would wait for a real service.
+  printf '#!/bin/sh\\nexec /bin/sleep 0.2\\n' >/var/bin/sleep
   chmod 755 /usr/local/bin/* /var/bin/*
   PATH=/var/bin:/usr/sbin:/usr/bin:/sbin:/bin`;
 
+/** The directories that `cluster init` has written, by backup location. Each test works on a copy. */
+const originals = new Map<string | undefined, string>();
+
 async function install(commands: string, backupTo?: string): ReturnType<typeof run> {
   const dir = join(temp.dir, `cluster ${count++}`);
-  await initCluster({ dir, members: ['a=127.0.0.1'], backupTo, backupHost: undefined, nowMs: Date.now() });
+  if (!originals.has(backupTo)) {
+    const original = `${dir} original`;
+    await initCluster({ dir: original, members: ['a=127.0.0.1'], backupTo, backupHost: undefined, nowMs: Date.now() });
+    originals.set(backupTo, original);
+  }
+  cpSync(originals.get(backupTo)!, dir, { recursive: true });
   return run('unshare', ['--mount', '--net', 'sh', '-ec', `${machine}\n${commands}`], { cwd: dir });
 }
 
@@ -71,12 +82,12 @@ describe.skipIf(spawnSync('unshare', ['--mount', '--net', 'true']).status !== 0)
     // The fake `date` command advances by one minute on each call.
     const commands = `wal=/var/lib/tsetcd/a.etcd/member/wal
       echo 'printf %60s >>/var/clock; wc -c </var/clock' >/var/bin/date
-      echo "[ \\$1 != restart ] || { sleep 2; install -D /dev/null $wal/0.wal; }" >/var/bin/systemctl
+      echo "[ \\$1 != restart ] || { /bin/sleep 2; install -D /dev/null $wal/0.wal; }" >/var/bin/systemctl
       chmod 755 /var/bin/date; sh a/install.sh; grep existing /etc/tsetcd/etcd.conf.yml`;
     expect(await install(commands)).toMatchObject({ code: 0 });
   });
 
-  const queued = `echo 'case $1 in restart) exec sleep 20 ;; list-jobs) echo 7 $3 start waiting ;; esac' >/var/bin/systemctl`;
+  const queued = `echo 'case $1 in restart) exec /bin/sleep 20 ;; list-jobs) echo 7 $3 start waiting ;; esac' >/var/bin/systemctl`;
 
   it.each(['a', 'backup-job'])('does not let the first installation of %s wait for another unit', async (dir) => {
     expect(await install(`${queued}; sh ${dir}/install.sh`)).toMatchObject({
@@ -101,7 +112,7 @@ describe.skipIf(spawnSync('unshare', ['--mount', '--net', 'true']).status !== 0)
     const commands = `sh a/install.sh; install -D /dev/null /var/lib/tsetcd/a.etcd/member/wal/0.wal
       sed -i '1a case $* in *endpoint?health*) echo it is healthy; exit ;; esac' /usr/local/bin/interpreter
       echo 'printf %60s >>/var/clock; wc -c </var/clock' >/var/bin/date
-      echo 'case $1 in restart) sleep 1 ;; show) echo SubState=${state} ;; esac' >/var/bin/systemctl
+      echo 'case $1 in restart) /bin/sleep 1 ;; show) echo SubState=${state} ;; esac' >/var/bin/systemctl
       chmod 755 /var/bin/date; sh a/install.sh`;
     expect(await install(commands)).toMatchObject({ code });
   });
@@ -207,7 +218,7 @@ describe.skipIf(spawnSync('unshare', ['--mount', '--net', 'true']).status !== 0)
     const commands = `sh a/install.sh
       install -D /dev/null /var/lib/tsetcd/a.etcd/member/wal/0.wal
       sed -i '1a case $* in *endpoint?health*) exit ;; *endpoint?status*) echo ${status}; exit ;; esac' /usr/local/bin/interpreter
-      echo '[ $1 != restart ] || exec sleep 60 >/dev/null' >/var/bin/systemctl
+      echo '[ $1 != restart ] || exec /bin/sleep 60 >/dev/null' >/var/bin/systemctl
       echo 'printf %10s >>/var/clock; wc -c </var/clock' >/var/bin/date
       chmod 755 /var/bin/date; sh a/install.sh`;
     expect(await install(commands)).toMatchObject({ code, stderr: expect.stringContaining(message) });
