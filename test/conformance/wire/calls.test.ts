@@ -257,7 +257,8 @@ describe.each(channels)('%s channel', (kind) => {
     const call = server.seen.streams[0];
     await until(() => (call?.bufferedBytes ?? 0) > 0 || reader.messages.length > 0, 10_000);
     await sleep(100);
-    // 40 MB were asked for: most of them must not have been sent.
+    // The client requested 40 MB. While it is paused, the server must neither buffer nor deliver more than a small
+    // part.
     expect(call?.bufferedBytes).toBeLessThan(200_000);
     expect(reader.messages.length).toBeLessThan(10);
     stream.resume();

@@ -210,7 +210,7 @@ describe('makeBackup', () => {
       for (const e of before.entries)
         expect(await hashBackupFile(await storage.open(e.name))).toMatchObject({ sha256: e.sha256 });
       const { markersServed: marksServed } = await makeBackup(options(anHourLater(storage, dir)));
-      // If the killed run left no backup, the next run reports its marker lease for revocation.
+      // If the killed job left no backup, the next job must report the lease that it left behind, to be revoked.
       expect(marksServed).toEqual(before.entries.length === 0 ? left : []);
       expect((await readBackupCatalog(storage)).entries).toHaveLength(before.entries.length + 1);
       expect(readdirSync(dir).sort(), `killed before change ${changes}`).toHaveLength(2 * (before.entries.length + 1));
@@ -257,8 +257,8 @@ describe('makeBackup', () => {
 
 describe('makeBackup after writing the manifest', () => {
   /**
-   * Wraps a storage so that the selected calls fail once a manifest is written. By then, another process may have
-   * pruned older backups.
+   * Wraps a storage so that the calls selected by `fails` throw once a manifest has been written. From that moment,
+   * another process may rely on the new backup and prune older ones.
    */
   const withFaults = (
     storage: BackupStorage,

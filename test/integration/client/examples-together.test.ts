@@ -1,4 +1,4 @@
-// All examples run at the same time on one cluster, two copies of each with a client of its own.
+// Runs all programs of examples/ at the same time on one cluster. Each runs twice, with separate clients.
 // @module-tag builtin-transport
 import { once } from 'node:events';
 import { readdirSync } from 'node:fs';
@@ -15,11 +15,11 @@ import { sleep, until } from '../../support/wait.mjs';
 interface Copy {
   readonly client: Client;
   readonly id: number;
-  /** Fires when every copy has done its work. */
+  /** Aborted once all running examples have produced their expected results. */
   readonly signal: AbortSignal;
-  /** Starts work that lasts until the signal fires. */
+  /** Registers background work that runs until `signal` is aborted. */
   readonly keep: (work: Promise<unknown>) => void;
-  /** What both copies of the example have recorded. */
+  /** A log that the two running instances of one example share. */
   readonly log: unknown[];
 }
 
@@ -151,6 +151,6 @@ it('two copies of every example work together on one cluster', async () => {
   );
   expect(failures).toEqual([]);
   expect(warn.mock.calls.filter(([, options]) => options?.code?.startsWith('TSETCD'))).toEqual([]);
-  // Check for keys without a lease: they would block the election, but only at the next change of leader.
+  // No example may leave a key without a lease under the election's prefix, since it would block the next leader.
   expect((await clients[0].list('reports/')).filter(({ lease }) => lease === 0n)).toEqual([]);
 });

@@ -13,7 +13,7 @@ import { until } from '../../support/wait.mjs';
 class Line extends PassThroughLayer {
   away = false;
   status: Status = errors.noLeader;
-  /** With `hangs`, the next write is held back. Calling `late` applies it. */
+  /** If `hangs` is set, the next write is held back, and `late` becomes a function that sends it. */
   late: (() => Promise<unknown>) | undefined;
   hangs = false;
   /** Whether all calls hang. */
@@ -86,7 +86,7 @@ describe.concurrent.each(kinds)('%s', (_kind, placeOf) => {
     await waiting;
     line.away = false;
     await keysAre(1);
-    // The same object can queue again immediately.
+    // The lock object whose wait was aborted can queue again immediately.
     const again = place.enter();
     await keysAre(2);
     await holder.leave();

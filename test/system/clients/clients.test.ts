@@ -12,7 +12,7 @@ import {
   type RunResult,
 } from '../../support/member.ts';
 
-// These checks are long, and other tests may be loading the machine.
+// The timeout is generous, because the client programs run many checks and other tests may be loading the machine.
 vi.setConfig({ testTimeout: 300_000 });
 
 let member: MemberProcess & { remove(): Promise<void> };

@@ -14,7 +14,7 @@ import {
 import { startProxy, type ProxyProcess } from '../../support/proxy.ts';
 import { until } from '../../support/wait.mjs';
 
-// These checks are long, and other tests may be loading the machine.
+// The timeout is generous, because the client programs run many checks and other tests may be loading the machine.
 vi.setConfig({ testTimeout: 300_000 });
 
 let member: MemberProcess & { remove(): Promise<void> };

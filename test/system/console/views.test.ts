@@ -17,7 +17,7 @@ beforeAll(async () => {
 });
 afterAll(() => browser?.close());
 
-/** Counts the pixels of the plots that have one of the page's colours. */
+/** Counts the pixels in the plots whose colour equals the CSS variable named by `colour`. */
 const pixelsOf = (page: Page, colour: string): Promise<number> =>
   page.evaluate(`(() => {
     const style = getComputedStyle(document.documentElement).getPropertyValue(${JSON.stringify(colour)});

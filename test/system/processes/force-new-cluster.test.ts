@@ -13,12 +13,12 @@ afterEach(() => cluster.remove());
 
 const ended = 'data-dir used by this member must be removed';
 /**
- * Logged instead of `ended` if a forced cluster removed the member, since its data may hold the only copy of some
- * writes.
+ * A member logs this event instead of the `ended` message if another member's --force-new-cluster removed it. Its data
+ * directory must then be kept, since it may hold the only copy of some writes.
  */
 const endedByForce = '"event":"removedByForcedCluster"';
 
-/** Starts three members whose links can be cut, writes a key, and makes the first member the leader. */
+/** Starts three members on a network that can be partitioned, writes a key, and makes the first member the leader. */
 async function apart(last: ServerKind = 'tsetcd'): Promise<readonly [MemberProcess, MemberProcess, MemberProcess]> {
   cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', last], network: true });
   const [a, b, c] = [cluster.member(0), cluster.member(1), cluster.member(2)];
@@ -60,7 +60,9 @@ async function restart(members: readonly MemberProcess[], signal?: 'SIGKILL'): P
   for (const m of members) await m.ready();
 }
 
-/** Waits until each of these members has received a removal notice from the forced member. */
+/**
+ * Waits until each of these members has been told that it was removed, by the member started with --force-new-cluster.
+ */
 async function toldWrong(members: readonly MemberProcess[]): Promise<void> {
   const told = '"event":"removalNoticeIgnored"';
   await until(
@@ -235,7 +237,8 @@ it('an unused rescued member refuses to start once its peers are back, but rejoi
   c.spawn();
   expect(await c.exit).toMatchObject({ code: 1 });
   const again = await run(file, [...words, 'cluster', 'rescue', dataDir, '--yes', '--end-other-members', jsonErrors]);
-  // Both mean that the others have a leader. Which one applies depends on whose log is longer by now.
+  // Both errors mean that the other members have a leader. Which error is reported depends on whose raft log is longer
+  // by now.
   expect(parseFailure(again)).toBeOneOf([
     exitsWith(1, 'survivorLeftCluster'),
     exitsWith(1, 'clusterBootstrappedAgain'),
@@ -288,6 +291,7 @@ it('a member that was removed while down exits with status 0 when restarted', as
   b.spawn();
   expect(await b.exit).toEqual({ code: 0, signal: null });
   expect([b.log.includes(ended), await serves(c)]).toEqual([true, true]);
-  // The log adds a caveat, since the peers cannot rule out a forced start by a member that has since been replaced.
+  // The log adds a caveat, because the peers cannot rule out that the removal came from --force-new-cluster on a member
+  // that has since been replaced.
   expect(b.log).toMatch(/"unless":"the cluster was rescued/);
 }, 300_000);

@@ -80,7 +80,7 @@ describe(`a member that crashes at a failpoint (seed ${seed})`, { tags: ['short'
     return n % 5 === 0 && other !== put.key ? [{ key: other, value: undefined }, put] : [put];
   };
 
-  /** Writes until told to stop or until the member is gone. */
+  /** Starts concurrent writers, which run until `stop` is called or the member crashes. */
   const load = (client: Client): { stop(): Promise<void> } => {
     let over = false;
     const writer = async (): Promise<void> => {

@@ -1,4 +1,5 @@
-// Runs cluster-life.sh on machines with real systemd and sshd, which needs root. TSETCD_FULL=1 adds two long stories.
+// Runs cluster-life.sh in containers with real systemd and sshd, which needs root. TSETCD_FULL=1 adds two long
+// scenarios.
 // @module-tag first
 // @module-tag long
 import { spawnSync } from 'node:child_process';
@@ -14,10 +15,13 @@ const probe = `for tool in systemd-nspawn debootstrap ssh-keygen pgrep faketime 
   done; ip link add lan type bridge && nft add table inet probe`;
 /** The exit status with which the script reports that its first machine does not boot. */
 const cannotBoot = 77;
-/** Version 0.3.0, whose scripts let a cluster bootstrap twice. */
+/**
+ * The commit of version 0.3.0, from which the upgrade scenario starts. Its scripts allowed a cluster to bootstrap
+ * twice.
+ */
 const upgradedRelease = '881dc391';
 
-/** A new cgroup below this process's own, in each hierarchy that systemd uses. */
+/** Returns the paths for a new child of this process's cgroup, one in each cgroup hierarchy that systemd uses. */
 function nameCgroups(): string[] {
   const lines = readFileSync('/proc/self/cgroup', 'utf8');
   const mounts = existsSync('/sys/fs/cgroup/cgroup.procs') ? { '': '' } : { '': 'unified', 'name=systemd': 'systemd' };

@@ -1,5 +1,5 @@
-// Tests the commands for a standby cluster, including clusters with the same id, and bulk commands near the mirror's
-// own keys.
+// Tests the commands that mirror to a standby cluster, even one with the same cluster id. Also tests how bulk commands
+// treat the keys in which the mirror stores its state.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
@@ -96,7 +96,7 @@ describe('make-mirror', { timeout: 60_000 }, () => {
 
 describe('the advice of a refusal', { timeout: 60_000 }, () => {
   const back = (...flags: string[]): string[] => ['make-mirror', ...flags, ...from.member.endpoints];
-  /** Runs a mirror until it is in sync. Returns its error instead, if it refuses. */
+  /** Runs `make-mirror --sync` until the clusters are in sync. Returns the error text if it refuses to sync. */
   async function sync(source: CliFixture, ...flags: string[]): Promise<string | undefined> {
     const running = source.start((source === from ? mirror : back)('--sync', '--prefix=a/', ...flags));
     await expect.poll(() => running.stderr, soon).toMatch(/in sync|has stopped/);

@@ -1,4 +1,4 @@
-// `make-mirror --sync` between two clusters in memory.
+// Tests `make-mirror --sync` between two in-memory clusters.
 // @module-tag long
 import { readFileSync } from 'node:fs';
 import { describe, expect, it, type TestContext, vi } from 'vitest';
@@ -67,7 +67,7 @@ const fill = ({ client }: Side, prefix: string, count: number, value = 'v') =>
 type Side = Awaited<ReturnType<typeof startSide>>;
 const readRecord = (file: string) =>
   JSON.parse(readFileSync(new URL(`../../../data/${file}`, import.meta.url), 'utf8'));
-/** Writes at the source, and waits until the record names another marker lease. Returns its id. */
+/** Calls `write`, and waits until the mirror's state key has a new `markerLease`. Returns that lease's id. */
 async function renewMarker({ client }: Side, write: () => Promise<unknown>) {
   const read = async () => JSON.parse((await client.getText('tsetcd-mirror/copy/b/'))!).markerLease.id;
   const before = await read();
@@ -102,7 +102,7 @@ describe.concurrent('make-mirror --sync', { timeout: 120_000 }, () => {
           async () => restores.push(await side.backUp()),
           async () => {
             await pick(restores)(pick([0, 1000]));
-            // A restore that loses most keys needs --force.
+            // The mirror may refuse to continue without --force if the restore has lost most keys.
             let refusal: unknown;
             void running.ended.then((reason) => (refusal = reason));
             await source.client.put('a/kept', `restored ${step}`);

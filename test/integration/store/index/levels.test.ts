@@ -1,5 +1,5 @@
-// Compares an index of many small sorted runs with a model, under random inserts and removals, open cursors, partial
-// merges, checkpoints and crashes.
+// Compares a KeyIndex that is split into many small trees (sorted runs) with a reference model, under random inserts
+// and removals, open cursors, partial merges, checkpoints and crashes.
 // @module-tag long
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
@@ -27,7 +27,7 @@ interface ModelVersion {
   readonly tombstone: boolean;
   readonly lease: bigint;
 }
-/** Keys as latin1 strings, which sort like their bytes. */
+/** The expected versions of each key. Keys are Latin-1 strings, which sort like their bytes. */
 type Model = ReadonlyMap<string, readonly ModelVersion[]>;
 const bytesOf = (name: string): Buffer => Buffer.from(name, 'latin1');
 const nameOf = (key: Uint8Array): string => Buffer.from(key).toString('latin1');
@@ -190,7 +190,7 @@ class Trial {
       const victim = random.u32() % (versions.length - 1);
       expect(index.kill(key, versions[victim] as ModelVersion)).toHaveLength(1);
       model.set(name, versions.toSpliced(victim, 1));
-      // Drop the open cursors, since a real compaction waits for those that need this version.
+      // Drop the open cursors, since a real compaction would wait for any cursor that needs the removed version.
       this.#held = [];
     } else if (versions.at(-1)?.tombstone === true) {
       const killed = index.kill(key, versions.at(-1) as ModelVersion);
@@ -204,7 +204,7 @@ class Trial {
       this.#held = [];
     }
     const { runs = [] } = index.roots;
-    // Releases that know only one tree must refuse this index.
+    // An index with several trees must declare the newer page layout, so that older releases refuse to open it.
     if (runs.length > 0) expect(this.store.layout).toBe(indexPageLayout.runs);
     this.runsMax = Math.max(this.runsMax, runs.length);
     this.partsMax = Math.max(this.partsMax, ...runs.map(({ filter }) => 1 + (filter?.bounds.length ?? 0)));
@@ -265,7 +265,7 @@ class Trial {
     this.#held = [];
   }
 
-  /** Discards the index, and rebuilds it from the rows in order, in batches. */
+  /** Discards the index, and rebuilds it by adding all key versions in order, in batches. */
   rebuild(): void {
     const { random, model } = this;
     this.store.close();
@@ -295,7 +295,7 @@ class Trial {
     load.finish();
   }
 
-  /** Removes everything. Then there is one tree again, and no page is left over. */
+  /** Removes all keys, and checks that the index shrinks back to one key tree without leaking pages. */
   clear(): void {
     const { index, store, model } = this;
     for (const [name, versions] of model)
@@ -384,7 +384,7 @@ it('KeyIndex keeps the number of dirty pages bounded while merging large runs', 
     store.giveBack(buffers);
     store.endCheckpoint();
   }
-  // This bound is below the page count of the largest run's filter.
+  // The largest run's key filter alone has over 80 pages, so this proves that the filter is not written all at once.
   expect(dirtyMax).toBeLessThan(80);
 });
 

@@ -1,4 +1,4 @@
-// Tests that a corrupt row affects no other row. A scan with `onCorrupt` reports it and continues.
+// Tests that a corrupt record (row) affects no other record. A scan with `onCorrupt` reports it and continues.
 import { describe, expect, it } from 'vitest';
 import type { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
@@ -11,7 +11,7 @@ import { kvBytes, open, settle, runTurns } from '../../../unit/store/revlog/harn
 const dir = '/data/snap/db';
 const last = 600;
 
-/** Creates a store of several segments, with rows of many sizes, some larger than the read buffer. */
+/** Creates a store of several segments, with records of many sizes, some larger than the read buffer. */
 async function make(): Promise<{
   clock: FakeClock;
   disk: FaultyDisk;
@@ -73,7 +73,7 @@ function write(disk: MemoryDisk, path: string, b: Buffer): void {
   file.close();
 }
 
-/** Returns the key of the row whose record begins at `offset`. */
+/** Returns the key of the record that begins at `offset`. */
 function keyAt(segment: Buffer, offset: number): Buffer {
   return Buffer.from(readKeyValueFields(rowValue(segment, offset)).key);
 }
@@ -214,7 +214,7 @@ it.each(['in its original segment', 'in a rewritten segment'])(
     flip(disk, path, offset + size - 1, 0);
     replace(20, last + 2);
     await settle(clock, new Promise<void>((resolve) => backend.commit(resolve)));
-    // Simulate a kill, so that the next start must replay the removal of an unreadable row.
+    // Simulate a kill, so that the next start must replay the removal of an unreadable record.
     backend.abandon();
     clock.clear();
     backend = open(disk, clock, options);
@@ -231,7 +231,7 @@ describe('LogBackend index rebuild with toleratesCorruption', () => {
 
   it('indexes every version and fails only reads of the corrupt rows', async () => {
     const { clock, disk, places } = await make();
-    // Corrupt one row in a closed segment, and the second-to-last row of the active one.
+    // Corrupt one record in a closed segment, and the second-to-last record of the active segment.
     const damaged = [97, last - 1];
     for (const main of damaged) {
       const { path, offset, size } = places.get(main) as { path: string; offset: number; size: number };
@@ -259,7 +259,7 @@ describe('LogBackend index rebuild with toleratesCorruption', () => {
       const random = new SeededRandom(seed);
       const { clock, disk, places } = await make();
       if (seed % 2 === 0) {
-        // Even seeds also include a rewritten segment.
+        // For even seeds, first make the store rewrite a segment, so that rewritten segments are tested too.
         const backend = open(disk, clock, options);
         const key = Buffer.from('key/10');
         backend.append({
@@ -287,8 +287,8 @@ describe('LogBackend index rebuild with toleratesCorruption', () => {
         for (const name of disk.list(dir)) disk.unlink(`${dir}/${name}`);
         for (const [path, b] of files) write(disk, path, b);
         const [path, b] = [...files][random.u32() % files.size] as [string, Buffer];
-        // Spare the last two commits. They are not known to be durable, so corruption there is a torn tail, which the
-        // WAL covers.
+        // Leave the last two commits (600 bytes) intact. The store would treat corruption there as a torn write, and
+        // rely on the WAL to replay them.
         const end = path === [...files.keys()].at(-1) ? b.length - 600 : b.length;
         const bytes = [1, 16, 700, 4096][round % 4] as number;
         const from = round < 2 ? 0 : random.u32() % Math.max(1, end - bytes);
@@ -330,7 +330,9 @@ describe('LogBackend index rebuild with toleratesCorruption', () => {
 describe('LogBackend with a corrupt metadata record', () => {
   const options = { verify: false, segmentBytes: 1 << 20 };
 
-  /** @returns the log's only segment, and a function that finds the offset of a text in it */
+  /**
+   * Creates a store with 100 leases. Returns its only segment's path, and a function that finds a text's offset in it.
+   */
   async function with100Leases(): Promise<{
     clock: FakeClock;
     disk: MemoryDisk;
@@ -456,10 +458,10 @@ describe('LogBackend.view', () => {
 
 it('an index rebuild does not invent a key from a row with a corrupt key length', async () => {
   const { clock, disk, places } = await make();
-  // The value of this row has one byte.
+  // Flip a bit in the key length of revision 73, whose value is only one byte long.
   const { path, offset } = places.get(73) as { path: string; offset: number };
   flip(disk, path, offset + recordHeaderBytes + 17 + 1, 6);
-  // Also corrupt the checksum, which could otherwise identify the single wrong byte.
+  // Also corrupt the checksum, or the store could use it to locate the single wrong byte.
   flip(disk, path, offset, 0);
   disk.unlink(`${dir}/index.ckpt`);
   const backend = open(disk, clock, { segmentBytes: 400_000, toleratesCorruption: true, verify: false });

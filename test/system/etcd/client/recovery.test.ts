@@ -1,5 +1,5 @@
-// The recovery table (`test/support/recovery`) against processes. TSETCD_SEED selects one column for each target;
-// TSETCD_FULL=1 runs them all.
+// Tests that clients recover from the faults in `test/support/recovery`, against server and proxy processes.
+// TSETCD_SEED selects one fault for each target, and TSETCD_FULL=1 runs all faults.
 // @module-tag slow
 // @module-tag builtin-transport
 // @module-tag long
