@@ -36,6 +36,16 @@
   release: '87ffd5db'
   name: 'tests: test/integration/commands/kv/pagination-and-revision-times.test.ts > interactive watch reports invalid commands and continues reading'
   error: 'to deeply equal'
+- reason: An addition. The release's test reads today's help, but lacks the file that this new example needs.
+  part: tests
+  release: '87ffd5db'
+  name: 'tests: test/system/docs/command-examples.test.ts > the example `tsetcd apply -f application.yml --flatten --to=shop/ --prune=shop/` works'
+  error: 'application.yml: no such file'
+- reason: An addition. The release's test reads today's help, but lacks the file that this new example needs.
+  part: tests
+  release: '87ffd5db'
+  name: 'tests: test/system/docs/command-examples.test.ts > the example `tsetcd import application.yml --flatten --to=shop/` works'
+  error: 'application.yml: no such file'
 - reason: The Lock calls wait out the stall of 8 s and are granted. In 0.2.0, all of them failed.
   part: loads
   release: '15ac1c8d'

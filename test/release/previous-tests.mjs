@@ -25,7 +25,18 @@ const clientTests =
   /^test\/system\/(cli\/(key-commands|extensions|import|output)|etcd\/client\/(view|history)|robustness\/(failover|recipes|stalled-disk))\.test/;
 const setupTests = /^test\/system\/package\/setups\.test/;
 /** The paths copied from the candidate. `src` is needed by tests that run commands or the library in process. */
-const product = ['src', 'bin', 'dist', 'proto', 'man', 'docs/commands', 'deploy', 'scripts', 'package.json'];
+const product = [
+  'src',
+  'bin',
+  'dist',
+  'proto',
+  'man',
+  'docs/commands',
+  'deploy',
+  'scripts',
+  'package.json',
+  'package-lock.json',
+];
 
 export function runPreviousTests({ previous, candidate, only }) {
   return compareRuns('tests', findTests(previous, publicTests, only), {
