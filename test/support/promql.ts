@@ -1,5 +1,5 @@
 /**
- * Evaluates a subset of PromQL over the scrapes of a test, with Prometheus' results. It contains
+ * Evaluates a subset of PromQL as Prometheus would, over the metrics that a test has scraped. It contains
  * what etcd's alert rules and dashboards use: instant and range selectors, subqueries, `rate`,
  * `increase`, `changes`, `last_over_time`, `predict_linear`, `histogram_quantile`, `absent`, `time`,
  * aggregations with `by` and `without`, arithmetic, comparisons with and without `bool`, `and`,
