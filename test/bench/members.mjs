@@ -13,6 +13,12 @@ export const bin = join(top, '.cache/reference/bin');
 const { TSETCD_PROGRAM: single } = process.env;
 /** The Node executable used to run tsetcd from this checkout. */
 export const node = process.env.TSETCD_NODE ?? process.execPath;
+
+/** Returns the words that start a build of tsetcd. A file of more than 1 MiB is an executable with its own runtime. */
+export function commandFor(program = single ?? join(top, 'bin/tsetcd'), nodeFlags = []) {
+  return statSync(program).size > 2 ** 20 ? [resolve(program)] : [node, ...nodeFlags, program];
+}
+
 // With this variable, Node 20 reads all CA certificates at each start. That takes 80 ms, twice as long as the start
 // itself.
 delete process.env.NODE_EXTRA_CA_CERTS;
@@ -65,10 +71,7 @@ export class Member extends ServerProcess {
       ...(this.flags ?? []),
       ...['--log-level', 'warn', '--quota-backend-bytes', '68719476736', ...extra],
     ];
-    const ours =
-      single === undefined || this.program !== undefined
-        ? [node, ...this.nodeFlags, this.program ?? join(top, 'bin/tsetcd')]
-        : [resolve(single)];
+    const ours = commandFor(this.program, this.nodeFlags);
     const words = this.kind === 'etcd' ? [join(bin, 'etcd')] : [...ours, 'server'];
     return [...words, ...flags];
   }

@@ -1,7 +1,7 @@
 // `npm run bench [-- NAME …] [--quick] [--rounds N] [--json FILE] [--keys N] [--seconds N] [--kind etcd,tsetcd] [--dir DIR]`
 // Runs the workloads of workloads.mjs against the reference etcd and tsetcd (and ZooKeeper, for `peers`), in alternating
 // rounds, with the same load generators and disk. Prints the median and range of each metric and of its ratio to etcd.
-// Each `--baseline [NAME=]PROGRAM` adds the members of another build's `bin/tsetcd`, and the ratio to them.
+// Each `--baseline [NAME=]PROGRAM` adds the members of another build's `bin/tsetcd` or executable, and the ratio to them.
 // `--loads NAME,…` selects among the loads of `secure`.
 import { execFileSync } from 'node:child_process';
 import { existsSync, writeFileSync } from 'node:fs';

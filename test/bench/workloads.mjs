@@ -1,13 +1,13 @@
 // Defines the workloads of `npm run bench`. A workload sends requests to one cluster, and returns the measured metrics.
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { dirname, join, resolve } from 'node:path';
+import { dirname, join } from 'node:path';
 import { sleep } from '../support/wait.mjs';
 import { catchUp } from './catch-up.mjs';
 import { controlPlane } from './control-plane.mjs';
 import { libraryGets } from './library-gets.mjs';
 import { bench, etcdctl, last, median, ours, put, tool } from './loads.mjs';
-import { bin, node, top } from './members.mjs';
+import { bin, commandFor, node, top } from './members.mjs';
 import { muchAtOnce } from './much-at-once.mjs';
 import { mirror } from './mirror.mjs';
 import { noisy } from './noisy.mjs';
@@ -217,13 +217,7 @@ export function workloadsFor(count) {
     // TSETCD_PROGRAM to it, and TSETCD_NODE to the Node to compare with.
     'cli-start': {
       async run(m) {
-        const { TSETCD_PROGRAM: single } = process.env;
-        const ctl =
-          m.kind === 'etcd'
-            ? [join(bin, 'etcdctl')]
-            : single === undefined || m.members[0].program !== undefined
-              ? [node, m.members[0].program ?? join(top, 'bin/tsetcd')]
-              : [resolve(single)];
+        const ctl = m.kind === 'etcd' ? [join(bin, 'etcdctl')] : commandFor(m.members[0].program);
         const socketOnly = join(top, 'test/bench/socket-only.cjs');
         const times = startTimes(
           {
