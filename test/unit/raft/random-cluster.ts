@@ -3,6 +3,7 @@
  * logs are compacted, and the configuration changes. Every step checks raft's safety properties. `heal` stops the
  * faults and waits for the members to agree.
  */
+import assert from 'node:assert/strict';
 import { expect } from 'vitest';
 import { MessageCodec } from '../../../src/api/gen/raftpb.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
@@ -257,8 +258,8 @@ export class RandomCluster {
   #writeEntries(disk: Disk, entries: readonly Entry[]): void {
     const first = entries[0];
     if (first === undefined) return;
-    expect(first.Index).toBeLessThanOrEqual(disk.snapshotIndex + disk.entries.length + 1);
-    expect(first.Index).toBeGreaterThan(disk.snapshotIndex);
+    assert.ok(first.Index <= disk.snapshotIndex + disk.entries.length + 1, 'the entries leave a gap in the log');
+    assert.ok(first.Index > disk.snapshotIndex, 'the entries overlap the snapshot');
     disk.entries = [...disk.entries.slice(0, first.Index - disk.snapshotIndex - 1), ...entries];
   }
 

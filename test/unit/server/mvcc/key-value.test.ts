@@ -1,4 +1,5 @@
 // Tests that the hand-written row codec agrees with the generated one.
+import assert from 'node:assert/strict';
 import { describe, expect, test } from 'vitest';
 import { KeyValue } from '../../../../src/api/gen/mvccpb.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
@@ -45,16 +46,17 @@ describe('the KeyValue row codec', () => {
         lease: pick(leases),
       };
       const row = encodeKeyValue(kv.key, kv.createRevision, kv.modRevision, kv.version, kv.value, kv.lease);
-      expect(Buffer.compare(row, KeyValue.encode(kv))).toBe(0);
-      expect(Buffer.compare(readRowKey(row), kv.key)).toBe(0);
-      expect(readRowKeyAsLatin1(row)).toBe(Buffer.from(kv.key).toString('latin1'));
-      expect(Buffer.compare(encodeTombstone(kv.key), KeyValue.encode({ key: kv.key }))).toBe(0);
-      expect(
+      assert.equal(Buffer.compare(row, KeyValue.encode(kv)), 0);
+      assert.equal(Buffer.compare(readRowKey(row), kv.key), 0);
+      assert.equal(readRowKeyAsLatin1(row), Buffer.from(kv.key).toString('latin1'));
+      assert.equal(Buffer.compare(encodeTombstone(kv.key), KeyValue.encode({ key: kv.key })), 0);
+      assert.equal(
         Buffer.compare(
           encodeDeleteEvent(kv.key, kv.modRevision),
           KeyValue.encode({ key: kv.key, modRevision: kv.modRevision }),
         ),
-      ).toBe(0);
+        0,
+      );
     }
   });
 

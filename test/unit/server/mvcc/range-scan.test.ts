@@ -1,4 +1,5 @@
 // Tests that range counts derived from the count cache equal those of a full scan.
+import assert from 'node:assert/strict';
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { RangeCountCache, countCacheGroupsMax } from '../../../../src/server/mvcc/count-cache.ts';
@@ -59,13 +60,16 @@ test.each([1, 2, 3])('RangeScan with cached counts matches a reference model (se
     h.clock.msPerRead = pick(2);
     while (!scan.advance(new TimeSliceBudget(h.clock, h.clock.mono()))) h.clock.msPerRead = pick(2);
     const expected = model.at(rev, key, end);
-    expect(scan.count).toBe(expected.length);
+    assert.equal(scan.count, expected.length);
     const kvs =
       scan.encoded === undefined
         ? scan.kvs
         : gatheredRows(h, scan.encoded, scan.unread, { end: bytes(end), rev: Math.min(rev, model.rev) });
     if (kvs.length > 0)
-      expect(kvs.map((b) => decodeKv(b).key)).toEqual(expected.slice(0, limit || undefined).map((kv) => kv.key));
+      assert.deepEqual(
+        kvs.map((b) => decodeKv(b).key),
+        expected.slice(0, limit || undefined).map((kv) => kv.key),
+      );
   }
 });
 

@@ -1,4 +1,5 @@
 // Tests ShardedKeyMap, a map that is split into shards so that no single resize takes long.
+import assert from 'node:assert/strict';
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { ShardedKeyMap } from '../../../../src/server/mvcc/sharded-key-map.ts';
@@ -17,7 +18,7 @@ it('ShardedKeyMap matches a Map under random sets and deletes', () => {
       model.set(key, i);
     }
   }
-  for (let i = 0; i < 20_000; i++) expect(map.get(`key/${i}`)).toBe(model.get(`key/${i}`));
+  for (let i = 0; i < 20_000; i++) assert.equal(map.get(`key/${i}`), model.get(`key/${i}`));
 });
 
 it.each([

@@ -1,5 +1,6 @@
 // Tests UnsyncedWatcherQueue against a simple model under random operations.
-import { expect, test } from 'vitest';
+import assert from 'node:assert/strict';
+import { test } from 'vitest';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { watcherBucketRevisions, UnsyncedWatcherQueue } from '../../../../src/server/mvcc/unsynced-watcher-queue.ts';
 import type { Watcher } from '../../../../src/server/mvcc/watcher.ts';
@@ -24,13 +25,13 @@ test.each([1, 2, 3])('UnsyncedWatcherQueue matches a reference model under rando
       waiting.delete(w);
       // Deleting a watcher twice has no effect.
       waiting.delete(w);
-      expect(model.delete(w)).toBe(true);
+      assert.equal(model.delete(w), true);
     }
-    expect(waiting.size).toBe(model.size);
+    assert.equal(waiting.size, model.size);
     const buckets = [...model].map(bucketOf);
     const oldest = waiting.peek('oldest');
     const newest = waiting.peek('newest');
-    expect(oldest && bucketOf(oldest)).toBe(model.size === 0 ? undefined : Math.min(...buckets));
-    expect(newest && bucketOf(newest)).toBe(model.size === 0 ? undefined : Math.max(...buckets));
+    assert.equal(oldest && bucketOf(oldest), model.size === 0 ? undefined : Math.min(...buckets));
+    assert.equal(newest && bucketOf(newest), model.size === 0 ? undefined : Math.max(...buckets));
   }
 });

@@ -1,4 +1,5 @@
 // Tests that WatchMatcher agrees with a linear search as watchers are added and removed, and stays fast with many.
+import assert from 'node:assert/strict';
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { WatchMatcher, type WatchedKeyRange } from '../../../../src/server/mvcc/watch-matcher.ts';
@@ -36,12 +37,13 @@ test.each([1, 2, 3])('WatchMatcher matches a linear search under random adds and
       const [item] = all.splice(random.u32() % all.length, 1);
       if (item !== undefined) matcher.delete(item);
     }
-    expect(matcher.size).toBe(all.length);
+    assert.equal(matcher.size, all.length);
     if (n % 3 > 0) continue;
     const key = text(1);
     matcher.find(key, found);
-    expect(matcher.has(key)).toBe(found.length > 0);
-    expect(found.map((i) => i.n).sort((a, b) => a - b)).toEqual(
+    assert.equal(matcher.has(key), found.length > 0);
+    assert.deepEqual(
+      found.map((i) => i.n).sort((a, b) => a - b),
       all
         .filter((i) => watches(i, key))
         .map((i) => i.n)
@@ -62,7 +64,7 @@ test('WatchMatcher stays fast with 20,000 ranges added in sorted order', () => {
   const start = performance.now();
   for (let n = 0; n < 20_000; n++) {
     matcher.find(`p${String(n).padStart(6, '0')}/x`, found);
-    expect(found.length).toBe(1);
+    assert.equal(found.length, 1);
   }
   // A linear search would take minutes.
   expect(performance.now() - start).toBeLessThan(5000);

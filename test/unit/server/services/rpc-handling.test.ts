@@ -1,5 +1,6 @@
 // Tests what all RPCs share (metadata, learner and leader checks, and headers), and responses that etcd's recordings do
 // not cover.
+import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { Cluster, Election, KV, Lease, Lock, Maintenance } from '../../../../src/api/gen/methods.ts';
@@ -117,7 +118,10 @@ describe('Range and RangeStream', () => {
     expect(stream.end?.code).toBe(0);
     const chunks = stream.received.map((m) => m.rangeResponse!);
     expect(chunks.slice(0, 4).map((c) => c.kvs.length)).toEqual([10, 20, 40, 80]);
-    expect(chunks.flatMap((c) => c.kvs)).toEqual(all.kvs);
+    assert.deepEqual(
+      chunks.flatMap((c) => c.kvs),
+      all.kvs,
+    );
     expect(chunks.slice(0, -1).every((c) => c.header === undefined && c.count === 0 && !c.more)).toBe(true);
     expect(chunks.at(-1)).toMatchObject({ count: n, more: false });
   });

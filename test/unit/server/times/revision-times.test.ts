@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict';
 import { describe, expect, it } from 'vitest';
 import { InternalRaftRequest } from '../../../../src/api/gen/etcdserverpb.ts';
 import { silentLog } from '../../../../src/base/log.ts';
@@ -96,7 +97,7 @@ describe('revision timestamps', () => {
       if (pick(50) === 0) life.kill(pick(10_000_000));
     }
     for (const { revision, user, proposedMs } of life.log)
-      expect(life.times.of(revision), String(revision)).toEqual({ time: Math.floor(proposedMs / 1000), user });
+      assert.deepEqual(life.times.of(revision), { time: Math.floor(proposedMs / 1000), user }, String(revision));
     const known = (revision: number): number => life.log[revision - 2]?.proposedMs ?? 0;
     for (let i = 0; i < 200; i++) {
       const at = 1_700_000_000_000 + pick(life.clock.passed);
@@ -117,7 +118,10 @@ describe('revision timestamps', () => {
       restarted.apply(entry, true);
     }
     for (const { times } of [proposer, slow, restarted])
-      expect([2, 3, 4, 5, 6].map((revision) => times.of(revision).time - 1_700_000_000)).toEqual([0, 4, 1, 2, 9]);
+      assert.deepEqual(
+        [2, 3, 4, 5, 6].map((revision) => times.of(revision).time - 1_700_000_000),
+        [0, 4, 1, 2, 9],
+      );
   });
 
   it('are stored as stamped when the clock is set back over a restart', () => {

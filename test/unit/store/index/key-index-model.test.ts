@@ -1,4 +1,5 @@
 // Tests KeyIndex by repeatedly comparing all of its queries with a simple list-based model.
+import assert from 'node:assert/strict';
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
@@ -77,22 +78,22 @@ function compare(index: KeyIndex, model: Model, random: SeededRandom, lastMain: 
     // If the index has several B-trees, the older trees are not updated when a key is overwritten. They may therefore
     // still return the version number that was originally written.
     if (index.hasRuns && latest?.version !== wanted?.version)
-      expect(latest).toEqual({ ...newest?.place, ...newest?.written });
-    else expect(latest).toEqual(wanted);
-    expect(index.leaseOf(name)).toBe(newest?.lease ?? 0n);
-    expect(index.countLatest({ key: name, end: undefined })).toBe(newest?.place.tombstone === false ? 1 : 0);
+      assert.deepEqual(latest, { ...newest?.place, ...newest?.written });
+    else assert.deepEqual(latest, wanted);
+    assert.equal(index.leaseOf(name), newest?.lease ?? 0n);
+    assert.equal(index.countLatest({ key: name, end: undefined }), newest?.place.tombstone === false ? 1 : 0);
     for (const rev of [lastMain - (random.u32() % 600), Infinity])
-      expect(index.visible(name, rev)).toEqual(model.visible(key, rev));
+      assert.deepEqual(index.visible(name, rev), model.visible(key, rev));
     for (const v of model.keys.get(key) ?? []) {
-      expect(index.find(name, v.place)).toEqual(v.place);
-      expect(index.find(name, { main: v.place.main, sub: 999 })).toBeUndefined();
+      assert.deepEqual(index.find(name, v.place), v.place);
+      assert.equal(index.find(name, { main: v.place.main, sub: 999 }), undefined);
     }
   }
   for (let i = 0; i < 8; i++) {
     const [from, to] = [i === 0 ? '' : some(), i % 3 === 0 ? undefined : some()];
     const range = { key: Buffer.from(from), end: end(to) };
     const within = keys.filter((k) => k >= from && (to === undefined || k < to));
-    expect(index.countLatest(range)).toBe(within.filter((k) => model.newest(k)?.place.tombstone === false).length);
+    assert.equal(index.countLatest(range), within.filter((k) => model.newest(k)?.place.tombstone === false).length);
     const rev = i % 2 === 0 ? Infinity : lastMain - (random.u32() % 600);
     const seen = within.flatMap((k) => {
       const v = model.visible(k, rev);
@@ -100,23 +101,26 @@ function compare(index: KeyIndex, model: Model, random: SeededRandom, lastMain: 
     });
     const cursor = index.cursor(range, rev);
     for (const [key, version] of seen)
-      expect([cursor.next(), Buffer.from(cursor.key).toString(), cursor.version]).toEqual([true, key, version]);
-    expect([cursor.next(), cursor.next()]).toEqual([false, false]);
+      assert.deepEqual([cursor.next(), Buffer.from(cursor.key).toString(), cursor.version], [true, key, version]);
+    assert.deepEqual([cursor.next(), cursor.next()], [false, false]);
     const list = new VersionList();
     const many = index.cursor(range, rev);
     const max = 1 + (random.u32() % 30);
     for (let at = 0; ; at += list.count) {
       many.fill(list, max);
-      expect(list.count).toBe(Math.min(max, seen.length - at));
+      assert.equal(list.count, Math.min(max, seen.length - at));
       for (let n = 0; n < list.count; n++)
-        expect({
-          main: list.main[n],
-          sub: list.sub[n],
-          segment: list.segment[n],
-          position: list.position[n],
-          size: list.size[n],
-          tombstone: false,
-        }).toEqual(seen[at + n]?.[1]);
+        assert.deepEqual(
+          {
+            main: list.main[n],
+            sub: list.sub[n],
+            segment: list.segment[n],
+            position: list.position[n],
+            size: list.size[n],
+            tombstone: false,
+          },
+          seen[at + n]?.[1],
+        );
       if (list.count < max) break;
     }
   }
@@ -132,9 +136,9 @@ function compare(index: KeyIndex, model: Model, random: SeededRandom, lastMain: 
   for (const lease of [-2n, 1n, 2n, 3n]) {
     const held = keys.filter((k) => model.newest(k)?.lease === lease);
     const names = (list: Uint8Array[]): string[] => list.map((k) => Buffer.from(k).toString());
-    expect(names(index.leaseKeys(lease))).toEqual(held);
+    assert.deepEqual(names(index.leaseKeys(lease)), held);
     const from = some();
-    expect(names(index.leaseKeys(lease, 2, Buffer.from(from)))).toEqual(held.filter((k) => k >= from).slice(0, 2));
+    assert.deepEqual(names(index.leaseKeys(lease, 2, Buffer.from(from))), held.filter((k) => k >= from).slice(0, 2));
   }
   index.verify();
 }
@@ -187,15 +191,18 @@ describe('KeyIndex versions', () => {
         const victim = versions[at] as Known;
         if (victim === newest && !victim.place.tombstone) continue;
         const killed = victim === newest ? [victim, ...versions.slice(0, -1).reverse()] : [victim];
-        expect(index.kill(name, victim.place)).toEqual(killed.map((v) => v.place));
-        expect(index.kill(name, victim.place)).toEqual([]);
+        assert.deepEqual(
+          index.kill(name, victim.place),
+          killed.map((v) => v.place),
+        );
+        assert.deepEqual(index.kill(name, victim.place), []);
         model.remove(
           key,
           versions.filter((v) => !killed.includes(v)),
         );
       } else {
         const [victim] = versions.splice(random.u32() % versions.length, 1) as [Known];
-        expect(index.forget(name, victim.place)).toEqual(victim.place);
+        assert.deepEqual(index.forget(name, victim.place), victim.place);
         expect(index.forget(name, victim.place)).toBeUndefined();
         model.remove(key, versions);
       }
@@ -241,22 +248,25 @@ describe('KeyIndex metadata buckets', () => {
       const key = `k${random.u32() % 40}`;
       const value = random.u32() % 4 === 0 ? undefined : Buffer.alloc([0, 5, 600, 5000][random.u32() % 4] as number, i);
       const former = index.set(number, Buffer.from(key), value);
-      expect(former && text(former)).toBe(bucket.get(key));
+      assert.equal(former && text(former), bucket.get(key));
       if (value === undefined) bucket.delete(key);
       else bucket.set(key, text(value));
     }
     for (const name of bucketNames) {
       const list = listOf(name);
-      expect(plain(index.entries(name))).toEqual(list);
-      for (const [key, value] of list) expect(text(index.get(name, Buffer.from(key)) ?? none)).toBe(value);
+      assert.deepEqual(plain(index.entries(name)), list);
+      for (const [key, value] of list) assert.equal(text(index.get(name, Buffer.from(key)) ?? none), value);
       expect(index.get(name, Buffer.from('k'))).toBeUndefined();
       for (const max of [1, 3, list.length, 100]) {
         const shown: string[] = [];
         let calls = 0;
         for (let from: Uint8Array | undefined = none; from !== undefined; calls++)
           from = index.eachValue(name, from, max, (b, at, to) => void shown.push(text(b.subarray(at, to))));
-        expect(shown).toEqual(list.map(([, v]) => v));
-        expect(calls).toBe(Math.max(1, Math.ceil(list.length / max)));
+        assert.deepEqual(
+          shown,
+          list.map(([, v]) => v),
+        );
+        assert.equal(calls, Math.max(1, Math.ceil(list.length / max)));
       }
       for (const bytesMax of [1, 6000, 1 << 20]) {
         const parts: [string, string][][] = [];
@@ -265,12 +275,12 @@ describe('KeyIndex metadata buckets', () => {
           parts.push(plain(part.entries));
           from = part.next;
         }
-        expect(parts.flat()).toEqual(list);
+        assert.deepEqual(parts.flat(), list);
         // Each batch fills the byte limit, and exceeds it by at most one entry.
         const bytes = (p: [string, string][]): number =>
           p.reduce((sum, [k, v]) => sum + k.length + 1 + v.length + 16, 0);
         for (const p of parts.slice(0, -1))
-          expect([bytes(p) >= bytesMax, bytes(p.slice(0, -1)) < bytesMax]).toEqual([true, true]);
+          assert.deepEqual([bytes(p) >= bytesMax, bytes(p.slice(0, -1)) < bytesMax], [true, true]);
       }
     }
     const all = bucketNames.flatMap((name, i) =>
@@ -279,7 +289,7 @@ describe('KeyIndex metadata buckets', () => {
     const seen: [string, string][] = [];
     for (let from: Uint8Array | undefined = none; from !== undefined;) {
       const part = index.bucketSlice(from, 9000);
-      expect(part.entries.length === 0).toBe(part.next === undefined && seen.length === all.length);
+      assert.equal(part.entries.length === 0, part.next === undefined && seen.length === all.length);
       seen.push(...plain(part.entries));
       from = part.next;
     }

@@ -1,5 +1,6 @@
 // Tests removing random versions from the index during log replay. The newest remaining version of each key must become
 // current, with its lease.
+import assert from 'node:assert/strict';
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
@@ -30,16 +31,16 @@ function compare(index: KeyIndex, model: ReadonlyMap<string, readonly ModelVersi
   for (const [name, versions] of [...model].sort(([a], [b]) => (a < b ? -1 : 1))) {
     const key = Buffer.from(name);
     const newest = versions.at(-1);
-    expect(index.latest(key)?.main).toBe(newest?.main);
+    assert.equal(index.latest(key)?.main, newest?.main);
     if (newest === undefined) continue;
-    expect(index.leaseOf(key)).toBe(newest.lease);
+    assert.equal(index.leaseOf(key), newest.lease);
     if (!newest.tombstone) live++;
     if (newest.lease !== 0n) leases.set(newest.lease, [...(leases.get(newest.lease) ?? []), name]);
-    for (const v of versions) expect(index.visible(key, v.main)?.main).toBe(v.tombstone ? undefined : v.main);
+    for (const v of versions) assert.equal(index.visible(key, v.main)?.main, v.tombstone ? undefined : v.main);
   }
   expect(index.countLatest(all)).toBe(live);
   for (let lease = 1n; lease <= 3n; lease++)
-    expect(index.leaseKeys(lease).map(String)).toEqual(leases.get(lease) ?? []);
+    assert.deepEqual(index.leaseKeys(lease).map(String), leases.get(lease) ?? []);
 }
 
 describe('KeyIndex.forget', () => {
@@ -68,7 +69,7 @@ describe('KeyIndex.forget', () => {
         for (let n = random.u32() % (versions.length + 1); n > 0; n--) {
           const at = random.u32() % 3 === 0 ? random.u32() % versions.length : versions.length - 1;
           const [gone] = versions.splice(at, 1);
-          expect(index.forget(Buffer.from(name), { main: gone!.main, sub: 0 })?.main).toBe(gone!.main);
+          assert.equal(index.forget(Buffer.from(name), { main: gone!.main, sub: 0 })?.main, gone!.main);
           expect(index.forget(Buffer.from(name), { main: gone!.main, sub: 0 })).toBeUndefined();
         }
       }
@@ -87,10 +88,10 @@ it('KeyIndex orders a version appended after removed ones correctly at any page 
   for (const m of mains.toReversed()) index.load(key, m, 0, false, m === main, 1, m, 40, 0n);
   while (mains.length > 20) {
     for (let i = 0; i < 2; i++) index.forget(key, { main: mains.pop()!, sub: 0 });
-    expect(index.latest(key)?.main).toBe(mains.at(-1));
+    assert.equal(index.latest(key)?.main, mains.at(-1));
     mains.push(++main);
     index.append(key, main, 0, false, 1, main, 40, 0n);
-    expect(index.visible(key, main - 1)?.main).toBe(mains.at(-2));
+    assert.equal(index.visible(key, main - 1)?.main, mains.at(-2));
   }
   index.verify();
 });

@@ -1,4 +1,5 @@
 // Tests that the index stores each key's version number and create revision, so that a put need not read the log.
+import assert from 'node:assert/strict';
 import { describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { silentLog } from '../../../../src/base/log.ts';
@@ -70,7 +71,7 @@ class Writer {
     for (let n = 0; n < 60; n++) {
       const latest = this.backend.latest(keyOf(n));
       const expected = this.counts.get(n);
-      expect(latest === undefined || latest.tombstone).toBe(expected === undefined);
+      assert.equal(latest === undefined || latest.tombstone, expected === undefined);
       if (expected === undefined) continue;
       expect(latest).toMatchObject(expected);
       expect(readKeyValueFields(this.backend.read(latest as StoredVersion))).toMatchObject(expected);
@@ -130,7 +131,7 @@ describe("a key's version number in the index", () => {
             while (!done) await runTurns(clock, 10);
           }
         }
-        expect(reads, 'reads of the log while keys were written').toBe(0);
+        assert.equal(reads, 0, 'reads of the log while keys were written');
         writer.check();
         writer.store.close();
         if (random.u32() % 3 === 0) {

@@ -1,5 +1,6 @@
 // Tests a segment file's footer and RowDirectory (its index from revisions to offsets), and reading the file despite
 // disk errors or corruption.
+import assert from 'node:assert/strict';
 import { describe, expect, it } from 'vitest';
 import { DiskError } from '../../../../src/base/disk.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
@@ -61,7 +62,7 @@ describe('RowDirectory', () => {
         entries.push([main, sub, offset]);
         directory.add(main, sub, offset);
       }
-      expect(directory.count).toBe(count);
+      assert.equal(directory.count, count);
       const decoded = RowDirectory.decode(Buffer.concat([Buffer.alloc(3), directory.encode(count)]), 3);
       for (const d of [directory, decoded]) {
         for (const [m, s, o] of [...entries, [1, 0, 0] as const, [2 ** 40, 0, 2 ** 31] as const]) {
@@ -77,11 +78,11 @@ describe('RowDirectory', () => {
               throw new Error(`${m + dm}.${s + ds} of ${JSON.stringify(entries)}`);
           }
           for (const at of [o - 1, o, o + 1])
-            expect(d.offsetAfter(at, 2 ** 30)).toBe(entries.find((e) => e[2] > at)?.[2] ?? 2 ** 30);
+            assert.equal(d.offsetAfter(at, 2 ** 30), entries.find((e) => e[2] > at)?.[2] ?? 2 ** 30);
         }
         for (const [i, [m, s, o]] of entries.entries())
-          expect([d.main(i), d.sub(i), d.offset(i, 7)]).toEqual([m, s, o]);
-        expect(d.offset(count, 7)).toBe(7);
+          assert.deepEqual([d.main(i), d.sub(i), d.offset(i, 7)], [m, s, o]);
+        assert.equal(d.offset(count, 7), 7);
       }
     }
   });
@@ -192,14 +193,17 @@ describe('LogSegmentFile.read', () => {
       file.badSector = undefined;
       const into = Buffer.alloc(length, 7);
       const n = file.read(into, from);
-      expect(n).toBe(Math.min(length, bytes - from));
+      assert.equal(n, Math.min(length, bytes - from));
       const isHit = from < 9000 && from + length > 8999;
-      expect(file.badSector !== undefined).toBe(isHit);
+      assert.equal(file.badSector !== undefined, isHit);
       for (let i = 0; i < n; i++) {
         const inSector = from + i >= 8192 && from + i < 12_288;
         if (into[i] !== (isHit && inSector ? 0 : 1)) throw new Error(`byte ${from + i} of a read from ${from}`);
       }
-      expect(into.subarray(n).every((b) => b === 7)).toBe(true);
+      assert.equal(
+        into.subarray(n).every((b) => b === 7),
+        true,
+      );
     }
   });
 
@@ -234,7 +238,7 @@ describe('walkSegmentRecords', () => {
   it('visits every record from any starting record', () => {
     const { file, rows } = make();
     const offsets = rows.map((r) => r.offset);
-    for (const [i, from] of offsets.entries()) expect(offsetsOf(file, from, file.end)).toEqual(offsets.slice(i));
+    for (const [i, from] of offsets.entries()) assert.deepEqual(offsetsOf(file, from, file.end), offsets.slice(i));
     expect(offsetsOf(file, 0, offsets[3]!)).toEqual(offsets.slice(0, 3));
     expect(offsetsOf(file, file.end, file.end)).toEqual([]);
   });

@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict';
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { RevisionSet } from '../../../../src/store/revlog/revision-set.ts';
@@ -18,14 +19,14 @@ it('RevisionSet contains exactly the revisions added, in any order and of any ma
   }
   for (const name of added) {
     const [main, sub] = name.split('.').map(Number) as [number, number];
-    expect(set.has(main, sub)).toBe(true);
+    assert.equal(set.has(main, sub), true);
   }
   let missing = 0;
   for (let i = 0; i < 20_000; i++) {
     const [main, sub] = any();
     if (added.has(`${main}.${sub}`)) continue;
     missing++;
-    expect(set.has(main, sub)).toBe(false);
+    assert.equal(set.has(main, sub), false);
   }
   expect(missing).toBeGreaterThan(1000);
 });

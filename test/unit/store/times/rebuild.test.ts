@@ -1,5 +1,6 @@
 // Tests rebuilding the revision times table during writes: known times are kept, gaps are filled from a peer, and
 // compacted revisions are dropped.
+import assert from 'node:assert/strict';
 import { expect, it } from 'vitest';
 import { fillUnknownTimes, trimCompactedTimes } from '../../../../src/store/times/rebuild.ts';
 import { decodeRevisionTimes, encodeRevisionTimes } from '../../../../src/store/times/times-file.ts';
@@ -53,8 +54,8 @@ it.each([1, 2, 3, 4])("fillUnknownTimes fills gaps from another member's table (
   expect(result.last).toBe(table.last);
   for (let revision = 1; revision <= result.last; revision++) {
     const known = isKnown[revision] === true || revision <= otherKnows;
-    expect(result.find(revision)?.time, String(revision)).toBe(known ? truth(revision).time : 0);
-    if (known) expect(result.find(revision)?.user).toBe(truth(revision).user);
+    assert.equal(result.find(revision)?.time, known ? truth(revision).time : 0, String(revision));
+    if (known) assert.equal(result.find(revision)?.user, truth(revision).user);
   }
 });
 

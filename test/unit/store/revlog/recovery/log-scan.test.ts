@@ -1,4 +1,5 @@
 // Tests LogScan, which returns a snapshot's rows in revision order, and how it handles corrupt rows.
+import assert from 'node:assert/strict';
 import { describe, expect, it } from 'vitest';
 import { MemoryDisk } from '../../../../../src/base/memory-disk.ts';
 import { SeededRandom } from '../../../../support/seeded-random.ts';
@@ -58,7 +59,7 @@ describe('LogScan', () => {
         const measured = scanOf(made, from, to);
         const size = { tombstone: true, bytes: 0 };
         for (const e of expected)
-          expect([measured.measure(size), size]).toEqual([true, { tombstone: false, bytes: e.kv.length }]);
+          assert.deepEqual([measured.measure(size), size], [true, { tombstone: false, bytes: e.kv.length }]);
         expect(measured.measure(size)).toBe(false);
         measured.close();
       }
