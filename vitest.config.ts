@@ -40,6 +40,12 @@ function secondRun(tag: string, setupFile: string, mode: Mode): TestProjectInlin
   return { extends: true, test };
 }
 
+/** These options save CPU time in garbage collection. Only `npm test` uses them, since other tiers measure memory. */
+const execArgv =
+  process.env['TSETCD_TEST_HEAP'] === 'large'
+    ? ['--single-threaded-gc', '--min-semi-space-size=32', '--max-semi-space-size=32', '--initial-old-space-size=512']
+    : [];
+
 function project(mode: Mode): TestProjectInlineConfiguration {
   const include = files.filter((f) => f.mode === mode).map((f) => f.path);
   // Node itself loads the sources and the tests' helpers: see `test/support/type-stripping.mjs`.
@@ -50,7 +56,10 @@ function project(mode: Mode): TestProjectInlineConfiguration {
   const isolate = mode !== 'shared';
   // Concurrent system tests each run several processes, while the others mostly wait for timers.
   const maxConcurrency = isolate ? 2 : 4;
-  return { extends: true, test: { name: mode, include, isolate, maxConcurrency, server: { deps: { external } } } };
+  return {
+    extends: true,
+    test: { name: mode, include, isolate, maxConcurrency, execArgv, server: { deps: { external } } },
+  };
 }
 
 class TaggedFirst extends BaseSequencer {

@@ -20,7 +20,7 @@ const cores = Math.max(2, availableParallelism());
  */
 const tiers = {
   '--all': { paths: [...unit, ...integration, 'test/system/'] },
-  '--unit': { paths: unit, project: ['!windows-disk'] },
+  '--unit': { paths: unit, project: ['!windows-disk'], hasLargeHeap: true },
   '--windows-disk': { paths: unit, project: ['windows-disk'] },
   '--integration': { paths: integration, maxWorkers: cores + 1 },
   '--system': { paths: ['test/system/'], maxWorkers: cores + 2 },
@@ -38,7 +38,9 @@ const recentChunksMax = 1000;
 
 /** @param args  the flags of `tiers`, parts of paths, or `--changed[=COMMIT]` alone. Default: `--unit`. */
 export async function runTests(args) {
-  const { paths, ...options } = selectTests(args.length === 0 ? ['--unit'] : args);
+  const { paths, hasLargeHeap, ...options } = selectTests(args.length === 0 ? ['--unit'] : args);
+  // Vitest does not pass Node options on to its projects, so vitest.config.ts reads this variable.
+  if (hasLargeHeap) process.env.TSETCD_TEST_HEAP = 'large';
   const files = await run(paths, { maxWorkers: cores, ...options });
   const reruns = await rerunFailedSystemTests(files, options.tagsFilter);
 

@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict';
 import { expect, it } from 'vitest';
 import type { RevisionTimeRun } from '../../../../src/store/times/run-block.ts';
 import { RevisionTimesTable } from '../../../../src/store/times/times-table.ts';
@@ -34,7 +35,8 @@ it.each([1, 2, 3])('RevisionTimesTable returns the time and user added for each 
   expect(table.blocks.length).toBeGreaterThan(2);
   for (let revision = 1; revision < model.length; revision++) {
     const { time, user } = model[revision] as Known;
-    expect(table.find(revision), String(revision)).toMatchObject({ time, user: cut(user) });
+    const found = table.find(revision);
+    assert.deepEqual({ revision, time: found?.time, user: found?.user }, { revision, time, user: cut(user) });
   }
   expect([table.find(0), table.find(model.length)]).toEqual([undefined, undefined]);
   const half = Math.floor(model.length / 2);
@@ -43,7 +45,7 @@ it.each([1, 2, 3])('RevisionTimesTable returns the time and user added for each 
   expect(start.bytes).toBe(start.blocks.reduce((sum, block) => sum + block.bytes.length, 0));
   start.add(half + 1, 5, 'next');
   for (let revision = 1; revision <= half; revision++)
-    expect(start.find(revision)).toMatchObject({ time: (model[revision] as Known).time });
+    assert.equal(start.find(revision)?.time, (model[revision] as Known).time);
   expect(start.find(half + 1)).toMatchObject({ time: 5, user: 'next' });
 });
 
