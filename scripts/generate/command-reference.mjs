@@ -1,5 +1,5 @@
 // Renders docs/commands from the declarations that also produce `--help`. man-pages.mjs bundles and runs it.
-import { allGlobalFlags } from '../../src/commands/cli/globals.ts';
+import { allGlobalFlags } from '../../src/commands/cli/flags/globals.ts';
 import { clientRootCommand } from '../../src/commands/client-commands.ts';
 import { memberExamples, sentence, serverAbout } from '../../src/commands/man.ts';
 import { etcdutlGlobalFlags, etcdutlRootCommand } from '../../src/commands/util-commands.ts';

@@ -3,7 +3,7 @@
  * runs one command line.
  */
 import { flagsForCommand, positionalWords } from './cli/find-command.ts';
-import { allGlobalFlags, globalFlags } from './cli/globals.ts';
+import { allGlobalFlags, globalFlags } from './cli/flags/globals.ts';
 import { runCommandTree } from './cli/run.ts';
 import { type CommandSpec, withoutTsetcdOnly } from './cli/spec.ts';
 import { bareRootCommand, loadRootCommand } from './command-table.ts';

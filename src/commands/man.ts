@@ -4,8 +4,8 @@
  */
 import { featureGates, serverFlagTable } from '../server/config/flag-table.ts';
 import { serverHelpExamples } from '../server/config/usage.ts';
-import { envVariableForFlag } from './cli/environment.ts';
-import { allGlobalFlags } from './cli/globals.ts';
+import { envVariableForFlag } from './cli/flags/environment.ts';
+import { allGlobalFlags } from './cli/flags/globals.ts';
 import { exitCodeMeanings } from './cli/help.ts';
 import type { CommandSpec, FlagSpec } from './cli/spec.ts';
 import { etcdutlGlobalFlags, etcdutlRootCommand } from './util-commands.ts';

@@ -1,6 +1,6 @@
 import { Auth } from '../../api/gen/methods.ts';
 import { findEtcdErrorName } from '../../bulk/txn-splitter.ts';
-import { confirmationFlags, confirmWithPreview } from '../cli/confirm.ts';
+import { confirmationFlags, confirmWithPreview } from '../cli/terminal/confirm.ts';
 import { badArgsError } from '../process/exit.ts';
 import { writeStdout } from '../process/output.ts';
 import { type CommandSpec, defineCommand } from '../cli/spec.ts';

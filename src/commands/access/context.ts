@@ -1,5 +1,11 @@
 import { resolve } from 'node:path';
-import { type CliContext, contextFlags, updateContextsFile, readContexts, requireContext } from '../cli/contexts.ts';
+import {
+  type CliContext,
+  contextFlags,
+  updateContextsFile,
+  readContexts,
+  requireContext,
+} from '../cli/connection/contexts.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { type CommandSpec, defineCommand } from '../cli/spec.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
@@ -11,9 +17,9 @@ import {
   resolveSettings,
   selectedContextName,
   type ResolvedSettings,
-} from '../cli/apply-context.ts';
-import type { Setting, Settings } from '../cli/connection-settings.ts';
-import { envVariableForFlag } from '../cli/environment.ts';
+} from '../cli/connection/apply-context.ts';
+import type { Setting, Settings } from '../cli/connection/connection-settings.ts';
+import { envVariableForFlag } from '../cli/flags/environment.ts';
 
 /** Context names appear in prompts and are used as file names. */
 const contextNamePattern = /^[\p{L}\p{N}][\p{L}\p{N}_.@-]{0,63}$/u;
@@ -80,7 +86,7 @@ function warnOfVariables(inv: CommandInvocation): void {
 }
 
 async function forget(inv: CommandInvocation, name: string): Promise<void> {
-  const { deleteContextToken } = await import('../cli/login.ts');
+  const { deleteContextToken } = await import('../cli/connection/login.ts');
   deleteContextToken(name, inv.program.env);
 }
 

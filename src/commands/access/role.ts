@@ -1,9 +1,9 @@
 import { Permission_Type as PermissionType, type Permission } from '../../api/gen/authpb.ts';
 import { Auth } from '../../api/gen/methods.ts';
 import { isUnboundedRangeEnd, prefixEnd, equalBytes } from '../../base/bytes.ts';
-import { confirmationFlags, confirmAction, confirmWithPreview } from '../cli/confirm.ts';
+import { confirmationFlags, confirmAction, confirmWithPreview } from '../cli/terminal/confirm.ts';
 import { badArgsError } from '../process/exit.ts';
-import type { ParsedFlags } from '../cli/flags.ts';
+import type { ParsedFlags } from '../cli/flags/flags.ts';
 import { responseWithMessage } from '../printers/response-kinds.ts';
 import { type CommandSpec, type FlagSpec, defineCommand, type FlagsOf } from '../cli/spec.ts';
 import { argumentToBytes } from '../../base/text/quote.ts';

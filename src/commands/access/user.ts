@@ -1,5 +1,5 @@
 import { Auth } from '../../api/gen/methods.ts';
-import { confirmationFlags, confirmAction, confirmWithPreview } from '../cli/confirm.ts';
+import { confirmationFlags, confirmAction, confirmWithPreview } from '../cli/terminal/confirm.ts';
 import { badArgsError } from '../process/exit.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { stdin, writeStdout } from '../process/output.ts';

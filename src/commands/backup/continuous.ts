@@ -7,7 +7,7 @@ import { Client } from '../../client/client.ts';
 import { hedgeAttempts } from '../../client/hedge.ts';
 import { PassThroughLayer } from '../../client/layers/layer.ts';
 import type { CallOptions } from '../../wire/channel.ts';
-import { clientOptionsFromFlags } from '../cli/client-options.ts';
+import { clientOptionsFromFlags } from '../cli/connection/client-options.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStderr } from '../process/output.ts';
 import { toBackupCommandError, withStorage, type StorageFlags } from './open-storage.ts';

@@ -4,7 +4,7 @@ import { humanBytes } from '../../base/text/human-bytes.ts';
 import { defaultQuotaBytes } from '../../server/apply/quota.ts';
 import type { RestoredMemberOptions } from '../../server/offline/restore.ts';
 import type { ClusterMember } from '../../server/membership/member-json.ts';
-import type { ParsedFlags } from '../cli/flags.ts';
+import type { ParsedFlags } from '../cli/flags/flags.ts';
 import { parseRestoreMemberFlags, restoreMemberFlags, type RestoreMemberFlags } from '../util/snapshot.ts';
 import type { AnyFlags } from '../cli/command-tree.ts';
 import { quoteShellWord } from '../../base/text/shell-word.ts';

@@ -1,7 +1,7 @@
 /** Shared by all backup commands: opens the backup location and turns errors into messages. */
 import type { CommandInvocation } from '../cli/invocation.ts';
-import { startProgressIndicator } from '../cli/progress.ts';
-import { rpcErrorToCommandError } from '../cli/rpc-failure.ts';
+import { startProgressIndicator } from '../cli/terminal/progress.ts';
+import { rpcErrorToCommandError } from '../cli/errors/rpc-failure.ts';
 import type { FlagSpec, FlagsOf } from '../cli/spec.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
@@ -167,6 +167,6 @@ export async function withStorage<T>(
 /** Value of `--at` in ms; undefined if not given. */
 export async function parseAtFlagMs(inv: CommandInvocation<{ at: 'string' }>): Promise<number | undefined> {
   if (!inv.flags.given('at')) return undefined;
-  const { parsePastTime } = await import('../cli/time-flag.ts');
+  const { parsePastTime } = await import('../cli/flags/time-flag.ts');
   return parsePastTime(inv.flags.string('at')).epochMs;
 }

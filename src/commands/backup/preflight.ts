@@ -5,7 +5,7 @@
  */
 import { statSync } from 'node:fs';
 import { parseEndpoint } from '../../client/options.ts';
-import { clientOptionsFromFlags } from '../cli/client-options.ts';
+import { clientOptionsFromFlags } from '../cli/connection/client-options.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { badArgsError, ExitCode, exitCodeFor } from '../process/exit.ts';
 import { toBackupCommandError, withStorage, type StorageFlags } from './open-storage.ts';

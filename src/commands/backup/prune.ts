@@ -1,5 +1,5 @@
 import { defineCommand } from '../cli/spec.ts';
-import { confirmationFlags, confirmWithPreview } from '../cli/confirm.ts';
+import { confirmationFlags, confirmWithPreview } from '../cli/terminal/confirm.ts';
 import { pluralizeCount } from '../../base/text/plural.ts';
 import { badArgsError, ExitCode } from '../process/exit.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';

@@ -198,7 +198,7 @@ async function backUpPeriodically(
       const isMade = error instanceof PruneFailedError;
       status.failed({ isBackupMade: isMade });
       if (!isMade) writeStderr(`${new Date().toISOString()} no backup was made\n`);
-      const { reportCommandError } = await import('../cli/report-error.ts');
+      const { reportCommandError } = await import('../cli/errors/report-error.ts');
       reportCommandError(error, inv);
       failures = isMade ? 0 : failures + 1;
       make &&= !isMade;
@@ -218,7 +218,7 @@ async function backUpContinuously(
 ): Promise<boolean> {
   const [{ runContinuousBackup }, { reportCommandError }, { RealClock }] = await Promise.all([
     import('./continuous.ts'),
-    import('../cli/report-error.ts'),
+    import('../cli/errors/report-error.ts'),
     import('../../host/real-clock.ts'),
   ]);
   const report = (error: unknown): void => {

@@ -3,7 +3,7 @@ import { Lease } from '../../api/gen/leasepb.ts';
 import { compareBytes, hasPrefix } from '../../base/bytes.ts';
 import { exportEndRecord, exportHeaderRecord, exportKeyValueRecord } from '../../bulk/export-records.ts';
 import type { StoreContent } from '../../store/bbolt/bolt-store.ts';
-import { outputFlags } from '../cli/output-flags.ts';
+import { outputFlags } from '../cli/flags/output-flags.ts';
 import { defineCommand } from '../cli/spec.ts';
 import { badArgsError } from '../process/exit.ts';
 import { writeStdout } from '../process/output.ts';
@@ -11,7 +11,7 @@ import { argumentToBytes } from '../../base/text/quote.ts';
 import { sortFlagsByName } from '../util/snapshot.ts';
 import { decryptFlags } from './key-flags.ts';
 import { backupSourceFlags, backupSelectionFlags, withStorage } from './open-storage.ts';
-import { createNeighbourCheck } from '../cli/prefix-warnings.ts';
+import { createNeighbourCheck } from '../cli/warnings/prefix-warnings.ts';
 
 const noHeader = { clusterId: 0n, memberId: 0n, raftTerm: 0 };
 

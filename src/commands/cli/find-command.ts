@@ -3,7 +3,7 @@
  * before the name.
  */
 import { editDistance } from '../../base/text/edit-distance.ts';
-import { ParsedFlags } from './flags.ts';
+import { ParsedFlags } from './flags/flags.ts';
 import type { CommandPath, CommandSpec, FlagSpec } from './spec.ts';
 
 export class UnknownCommand extends Error {

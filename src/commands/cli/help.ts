@@ -1,6 +1,6 @@
 /** Creates help texts with commander, from the tree of commands. */
 import { Command, Help, Option } from 'commander';
-import { envVariableForFlag } from './environment.ts';
+import { envVariableForFlag } from './flags/environment.ts';
 import type { CliProgram } from './invocation.ts';
 import { formatCommandPath, type CommandPath, type CommandSpec, type FlagSpec } from './spec.ts';
 

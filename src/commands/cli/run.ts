@@ -4,8 +4,8 @@
  */
 import { ExitCode, exitCodeFor, CommandError } from '../process/exit.ts';
 import { findCommand, flagsForCommand, UnknownCommand } from './find-command.ts';
-import { FlagError, HelpRequested } from './flag-errors.ts';
-import { ParsedFlags } from './flags.ts';
+import { FlagError, HelpRequested } from './flags/flag-errors.ts';
+import { ParsedFlags } from './flags/flags.ts';
 import { CommandInvocation, type CliProgram, isEtcdToolName } from './invocation.ts';
 import {
   drainStdout,
@@ -17,15 +17,15 @@ import {
   writeDroppableWarning,
   writeStdout,
 } from '../process/output.ts';
-import { isOutage, rpcErrorToCommandError } from './rpc-failure.ts';
+import { isOutage, rpcErrorToCommandError } from './errors/rpc-failure.ts';
 import { formatCommandPath, type CommandPath, type CommandSpec, type FlagSpec } from './spec.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import type { AnyFlags } from './command-tree.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
 import { CommandScope } from './scope.ts';
 import { maskMistypedLogin } from '../../base/text/secrets.ts';
-import { takeDenial } from './denial-recorder.ts';
-import { describeIgnoredNamespace } from './namespace-warning.ts';
+import { takeDenial } from './errors/denial-recorder.ts';
+import { describeIgnoredNamespace } from './warnings/namespace-warning.ts';
 import { bytesToArgument } from '../../base/text/quote.ts';
 
 /** Runs one command line with a given tree of commands. */
@@ -38,7 +38,7 @@ export async function runCommandTree(program: CliProgram, argv: readonly string[
   } catch (error) {
     if (!(error instanceof UnknownCommand)) throw error;
     if (!isEtcdToolName(name)) error.message = maskMistypedLogin(error.message, argv);
-    (await import('./report-misuse.ts')).reportUnknownCommand(program, argv, error);
+    (await import('./errors/report-misuse.ts')).reportUnknownCommand(program, argv, error);
     return ExitCode.Error;
   }
   const { path } = found;
@@ -53,12 +53,12 @@ export async function runCommandTree(program: CliProgram, argv: readonly string[
     !(mistake instanceof HelpRequested) &&
     word !== 'help'
   ) {
-    (await import('./report-misuse.ts')).reportUnknownSubcommand({ program, ...found, flags }, word);
+    (await import('./errors/report-misuse.ts')).reportUnknownSubcommand({ program, ...found, flags }, word);
     return ExitCode.Error;
   }
   if (mistake instanceof FlagError) {
     if (!isEtcdToolName(name)) mistake.message = maskMistypedLogin(mistake.message, argv);
-    (await import('./report-misuse.ts')).reportFlagError({ program, ...found, flags }, mistake);
+    (await import('./errors/report-misuse.ts')).reportFlagError({ program, ...found, flags }, mistake);
     return ExitCode.Error;
   }
   if (mistake !== undefined || path.spec.run === undefined) {
@@ -110,7 +110,7 @@ async function invoke(inv: CommandInvocation, run: NonNullable<CommandSpec['run'
   let flush = flushLog;
   try {
     if (inv.flags.suspectValues.size > 0) {
-      const { checkSuspectValues } = await import('./suspect-values.ts');
+      const { checkSuspectValues } = await import('./warnings/suspect-values.ts');
       const command = formatCommandPath('', inv.path).trim();
       await checkSuspectValues(command, inv.flags as ParsedFlags<AnyFlags>, inv.program.env);
     }
@@ -132,7 +132,7 @@ async function invoke(inv: CommandInvocation, run: NonNullable<CommandSpec['run'
     // to be printed, or a less important one.
     await drainStdout().catch(() => undefined);
     if (error.message !== '' || error.cause !== undefined) {
-      const { findDenialHint, reportCommandError } = await import('./report-error.ts');
+      const { findDenialHint, reportCommandError } = await import('./errors/report-error.ts');
       reportCommandError(error, inv, await findDenialHint(error, inv));
       // A restart may cure an outage or a lost lock, so a stalled log must not delay that exit.
       if (!isOutage(error) && error.reason !== 'lockLost') flush = flushFinalError;

@@ -1,11 +1,11 @@
 import { Maintenance } from '../../api/gen/methods.ts';
 import { Code, RpcError } from '../../api/status.ts';
 import { ExitCode } from '../process/exit.ts';
-import { clientOptionsFromFlags } from '../cli/client-options.ts';
-import { reportUnreachableEndpoint } from '../cli/explain-error.ts';
+import { clientOptionsFromFlags } from '../cli/connection/client-options.ts';
+import { reportUnreachableEndpoint } from '../cli/errors/explain-error.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
-import { startProgressIndicator } from '../cli/progress.ts';
+import { startProgressIndicator } from '../cli/terminal/progress.ts';
 import { defineCommand } from '../cli/spec.ts';
 import { humanBytes } from '../../base/text/human-bytes.ts';
 import { parseEndpoint } from '../../client/options.ts';

@@ -1,7 +1,7 @@
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
-import { clientOptionsFromFlags, resolveEndpoints, unresolvableEndpoint } from '../cli/client-options.ts';
+import { clientOptionsFromFlags, resolveEndpoints, unresolvableEndpoint } from '../cli/connection/client-options.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import { startProgressIndicator } from '../cli/progress.ts';
+import { startProgressIndicator } from '../cli/terminal/progress.ts';
 import { defineCommand } from '../cli/spec.ts';
 import { pluralizeCount } from '../../base/text/plural.ts';
 import { maskUrlPasswords } from '../../base/text/secrets.ts';

@@ -1,6 +1,6 @@
 import { DowngradeRequest_DowngradeAction as Action } from '../../api/gen/etcdserverpb.ts';
 import { Maintenance } from '../../api/gen/methods.ts';
-import { confirmationFlags, confirmAction } from '../cli/confirm.ts';
+import { confirmationFlags, confirmAction } from '../cli/terminal/confirm.ts';
 import { badArgsError } from '../process/exit.ts';
 import { responseWithMessage } from '../printers/response-kinds.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';

@@ -5,7 +5,7 @@ import { Client } from '../../client/client.ts';
 import { isGrpcProxyMemberList } from '../../client/health/member-list.ts';
 import type { ClientOptions } from '../../client/options.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
-import { clientOptionsFromFlags, resolveEndpoints, unresolvableEndpoint } from '../cli/client-options.ts';
+import { clientOptionsFromFlags, resolveEndpoints, unresolvableEndpoint } from '../cli/connection/client-options.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStderr } from '../process/output.ts';
 import { OperationError } from '../../base/operation-error.ts';
@@ -67,7 +67,7 @@ export async function queryEachEndpoint(
       if (!(error instanceof RpcError)) throw error;
       failure = error;
       writeStderr(`Failed to get the ${what} of endpoint ${endpoint} (${formatRpcError(error)})\n`);
-      (await import('../cli/explain-error.ts')).reportUnreachableEndpoint(error, inv, endpoint);
+      (await import('../cli/errors/explain-error.ts')).reportUnreachableEndpoint(error, inv, endpoint);
     }
     client.close();
   }

@@ -4,7 +4,7 @@ import { RpcError } from '../../api/status.ts';
 import { etcdErrorName } from '../../client/errors.ts';
 import { parseEndpoint } from '../../client/options.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
-import { clientOptionsFromFlags } from '../cli/client-options.ts';
+import { clientOptionsFromFlags } from '../cli/connection/client-options.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStderr } from '../process/output.ts';
 import { type CommandSpec, defineCommand } from '../cli/spec.ts';
@@ -37,7 +37,7 @@ async function probe(inv: CommandInvocation, endpoint: string): Promise<Endpoint
   } catch (e) {
     if (!(e instanceof RpcError)) throw e;
     error = formatRpcError(e);
-    (await import('../cli/explain-error.ts')).reportUnreachableEndpoint(e, inv, endpoint);
+    (await import('../cli/errors/explain-error.ts')).reportUnreachableEndpoint(e, inv, endpoint);
   }
   const tookMs = performance.now() - began;
   client.close();

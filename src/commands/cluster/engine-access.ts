@@ -1,9 +1,9 @@
 /** Connects the operations in `src/ops` and `src/backup` to a command's flags and standard error. */
 import type { ClusterAccess } from '../../ops/cluster-access.ts';
 import type { Reporter } from '../../ops/reporter.ts';
-import { clientOptionsFromFlags, resolveEndpoints } from '../cli/client-options.ts';
+import { clientOptionsFromFlags, resolveEndpoints } from '../cli/connection/client-options.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import { startProgressIndicator } from '../cli/progress.ts';
+import { startProgressIndicator } from '../cli/terminal/progress.ts';
 import { writeStderr } from '../process/output.ts';
 import { createEndpointClient, resolveTargetEndpoints } from './each-endpoint.ts';
 

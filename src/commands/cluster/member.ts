@@ -1,4 +1,4 @@
-import { consistencyFlag } from '../cli/globals.ts';
+import { consistencyFlag } from '../cli/flags/globals.ts';
 import type { Member } from '../../api/gen/etcdserverpb.ts';
 import { Cluster, Maintenance } from '../../api/gen/methods.ts';
 import { errors, RpcError } from '../../api/status.ts';
@@ -7,9 +7,9 @@ import { isGrpcProxyMemberList } from '../../client/health/member-list.ts';
 import { isTimeoutOrUnavailable, findRpcErrorCause } from '../../bulk/txn-splitter.ts';
 import { faultTolerance, type QuorumParticipant } from '../../client/health/fault-tolerance.ts';
 import { type MemberHealth, canCountOnForQuorum } from '../../client/health/presence.ts';
-import { confirmationFlags, confirmWithPreview, type ConfirmationFlags } from '../cli/confirm.ts';
+import { confirmationFlags, confirmWithPreview, type ConfirmationFlags } from '../cli/terminal/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import { rpcErrorToCommandError } from '../cli/rpc-failure.ts';
+import { rpcErrorToCommandError } from '../cli/errors/rpc-failure.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
 import { type CommandSpec, type FlagSpec, defineCommand } from '../cli/spec.ts';

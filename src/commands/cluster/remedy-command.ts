@@ -1,6 +1,6 @@
 /** Captures a command's connection flags, so that the remedies it prints can repeat them. */
-import { connectionFlags } from '../cli/contexts.ts';
-import type { ParsedFlags } from '../cli/flags.ts';
+import { connectionFlags } from '../cli/connection/contexts.ts';
+import type { ParsedFlags } from '../cli/flags/flags.ts';
 import type { DoctorConnectionArgs } from '../../ops/doctor/remedy-command.ts';
 import { quoteShellWord } from '../../base/text/shell-word.ts';
 

@@ -9,8 +9,12 @@ import { Client } from '../../client/client.ts';
 import { isGrpcProxyMemberList, fetchMemberList } from '../../client/health/member-list.ts';
 import type { MemberHealth } from '../../client/health/presence.ts';
 import { checkCluster } from '../../client/health/cluster-check.ts';
-import { clientOptionsFromFlags, secondConnectionOptions, unresolvableEndpoint } from '../cli/client-options.ts';
-import { promptYesNo } from '../cli/confirm.ts';
+import {
+  clientOptionsFromFlags,
+  secondConnectionOptions,
+  unresolvableEndpoint,
+} from '../cli/connection/client-options.ts';
+import { promptYesNo } from '../cli/terminal/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { defineCommand, type FlagsOf, type FlagSpec } from '../cli/spec.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';

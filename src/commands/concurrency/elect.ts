@@ -3,9 +3,9 @@ import { Election, observeLeaderWithHeaders } from '../../client/concurrency/ele
 import { Session } from '../../client/concurrency/session.ts';
 import { badArgsError } from '../process/exit.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import { waitErrorToCommandError } from '../cli/rpc-failure.ts';
+import { waitErrorToCommandError } from '../cli/errors/rpc-failure.ts';
 import { exitOnHangup, createStopSignal } from '../process/signals.ts';
-import { outputFlags } from '../cli/output-flags.ts';
+import { outputFlags } from '../cli/flags/output-flags.ts';
 import { defineCommand } from '../cli/spec.ts';
 import { argumentToBytes } from '../../base/text/quote.ts';
 import { holdLockUntilStopped, revokeAtEnd } from './hold.ts';

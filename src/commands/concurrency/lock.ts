@@ -6,7 +6,7 @@ import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { runChildCommand } from '../process/child.ts';
 import { keepFinalError, setLogDropping, writeStderr } from '../process/output.ts';
-import { waitErrorToCommandError } from '../cli/rpc-failure.ts';
+import { waitErrorToCommandError } from '../cli/errors/rpc-failure.ts';
 import { exitOnHangup, createStopSignal } from '../process/signals.ts';
 import { runSupervised } from '../process/supervisor.ts';
 import { runUntilLoss } from './locked-command.ts';
@@ -20,10 +20,10 @@ import {
   noAnswerError,
   startWaitLimit,
   type WaitLimit,
-} from '../cli/wait-limit.ts';
+} from '../cli/flags/wait-limit.ts';
 import { retryDuringOutage } from '../../client/outage.ts';
 import { waiterKeyDeleteTimeoutMs } from '../../client/concurrency/wait-queue.ts';
-import { killModeFlag, parseKillMode } from '../cli/kill-mode.ts';
+import { killModeFlag, parseKillMode } from '../cli/flags/kill-mode.ts';
 import { LeaseExpiredError } from '../../client/errors.ts';
 
 const lockFlags = [

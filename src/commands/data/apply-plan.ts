@@ -4,7 +4,7 @@
  */
 import type { KeyConflict, PlannedChange } from '../../bulk/planned-change.ts';
 import { isSkippedMirrorKey } from '../../bulk/mirror-keys.ts';
-import { confirmWithPreview, type ConfirmationLevel, type ConfirmationFlags } from '../cli/confirm.ts';
+import { confirmWithPreview, type ConfirmationLevel, type ConfirmationFlags } from '../cli/terminal/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { pluralizeCount } from '../../base/text/plural.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';

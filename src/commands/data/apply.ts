@@ -4,7 +4,7 @@ import { asBuffer, compareBytes, equalBytes, hasPrefix } from '../../base/bytes.
 import { type PlannedChange, planWrite } from '../../bulk/planned-change.ts';
 import { isSkippedMirrorKey } from '../../bulk/mirror-keys.ts';
 import { BatchedKeyReader } from '../../bulk/txn-splitter.ts';
-import { confirmationFlags } from '../cli/confirm.ts';
+import { confirmationFlags } from '../cli/terminal/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { defineCommand, type FlagsOf, type FlagSpec } from '../cli/spec.ts';
 import { prefixRange } from '../kv/key-range.ts';
@@ -25,7 +25,7 @@ import type { FileKeyValue } from '../../bulk/formats/records.ts';
 import { isCsvHeaderLine } from '../../bulk/formats/csv-file.ts';
 import { splitByteLines } from '../../base/text/lines.ts';
 import type { StoredValues } from '../../bulk/formats/properties-as-env.ts';
-import { createNeighbourCheck } from '../cli/prefix-warnings.ts';
+import { createNeighbourCheck } from '../cli/warnings/prefix-warnings.ts';
 import { parseKeyTarget, targetPrefixFlag } from './target-prefix.ts';
 import { quoteShellWord } from '../../base/text/shell-word.ts';
 

@@ -1,5 +1,5 @@
 import { planCopyOrMove } from '../../bulk/transfer.ts';
-import { confirmationFlags } from '../cli/confirm.ts';
+import { confirmationFlags } from '../cli/terminal/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { defineCommand, type FlagsOf } from '../cli/spec.ts';
 import { badArgsError } from '../process/exit.ts';
@@ -7,7 +7,7 @@ import { argumentToBytes } from '../../base/text/quote.ts';
 import { readDiffSideKeyValues, type DiffSide } from './diff.ts';
 import { confirmAndApplyPlan } from './apply-plan.ts';
 import { maxDeletesFlag } from '../kv/change-bounds.ts';
-import { createNeighbourCheck, createSlashCheck } from '../cli/prefix-warnings.ts';
+import { createNeighbourCheck, createSlashCheck } from '../cli/warnings/prefix-warnings.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import type { SortedKeyValues } from '../../bulk/key-value-diff.ts';
 

@@ -2,21 +2,21 @@ import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { Client } from '../../client/client.ts';
 import { type KeyValueDiff, diffKeyValues, type SortedKeyValues } from '../../bulk/key-value-diff.ts';
 import type { DecodedValue } from '../../decode/values.ts';
-import { clientOptionsFromFlags, secondConnectionOptions } from '../cli/client-options.ts';
-import { outputFlags } from '../cli/output-flags.ts';
+import { clientOptionsFromFlags, secondConnectionOptions } from '../cli/connection/client-options.ts';
+import { outputFlags } from '../cli/flags/output-flags.ts';
 import { type PrintableChange, createChangeSink, usesDefaultFormat, changeJsonStyle } from '../printers/changes.ts';
 import { badArgsError, ExitCode } from '../process/exit.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { BufferedStdout, writeStderr } from '../process/output.ts';
-import { startProgressIndicator } from '../cli/progress.ts';
-import { rpcErrorToCommandError } from '../cli/rpc-failure.ts';
+import { startProgressIndicator } from '../cli/terminal/progress.ts';
+import { rpcErrorToCommandError } from '../cli/errors/rpc-failure.ts';
 import { defineCommand, type FlagsOf, type FlagSpec } from '../cli/spec.ts';
 import { prefixRange } from '../kv/key-range.ts';
 import { readRangeInParts } from '../kv/range-parts.ts';
 import { type JsonStyle, formatMessageJson } from '../printers/json.ts';
 import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
 import { pluralizeCount } from '../../base/text/plural.ts';
-import { createNeighbourCheck } from '../cli/prefix-warnings.ts';
+import { createNeighbourCheck } from '../cli/warnings/prefix-warnings.ts';
 
 /** One side of the comparison: the keys with a prefix, at a revision, in a cluster. */
 export interface DiffSide {

@@ -10,7 +10,7 @@ import { readRangeInParts } from '../kv/range-parts.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { writeStderr } from '../process/output.ts';
 import { bytesToArgument, quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
-import { createNeighbourCheck } from '../cli/prefix-warnings.ts';
+import { createNeighbourCheck } from '../cli/warnings/prefix-warnings.ts';
 
 interface PrefixUsage {
   readonly name: string;

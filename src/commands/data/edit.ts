@@ -7,7 +7,7 @@ import { equalBytes, utf8Text } from '../../base/bytes.ts';
 import { ProtoDecodeError } from '../../api/proto-io.ts';
 import type { EditableValue } from '../../decode/editable.ts';
 import { stripAddedFinalNewline } from '../../decode/line-end.ts';
-import { decodeFlags, displayDecoderFromFlags } from '../cli/decode-flags.ts';
+import { decodeFlags, displayDecoderFromFlags } from '../cli/flags/decode-flags.ts';
 import { defineCommand } from '../cli/spec.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { formatIoError } from '../../base/text/io-error.ts';

@@ -7,14 +7,14 @@ import type { CommandInvocation } from '../cli/invocation.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
 import { promptOnStderr, writeStderr, writeStdout } from '../process/output.ts';
 import { AtomicFileWriter, ConcurrentFileWriteError } from '../process/part-file.ts';
-import { startProgressIndicator } from '../cli/progress.ts';
+import { startProgressIndicator } from '../cli/terminal/progress.ts';
 import { defineCommand } from '../cli/spec.ts';
 import { prefixRange } from '../kv/key-range.ts';
 import { readRangeInParts } from '../kv/range-parts.ts';
 import { pluralizeCount } from '../../base/text/plural.ts';
 import { argumentToBytes } from '../../base/text/quote.ts';
 import { OperationError } from '../../base/operation-error.ts';
-import { createNeighbourCheck } from '../cli/prefix-warnings.ts';
+import { createNeighbourCheck } from '../cli/warnings/prefix-warnings.ts';
 
 /** Reads the granted TTL of each lease once. */
 class LeaseTtlCache {

@@ -7,7 +7,7 @@ import { badArgsError } from '../process/exit.ts';
 import { BufferedStdout } from '../process/output.ts';
 import { bytesToArgument, argumentToBytes } from '../../base/text/quote.ts';
 import { encodeBytesField } from '../../bulk/export-records.ts';
-import { createNeighbourCheck } from '../cli/prefix-warnings.ts';
+import { createNeighbourCheck } from '../cli/warnings/prefix-warnings.ts';
 
 const units: Readonly<Record<string, number>> = { '': 1, k: 1e3, m: 1e6, ki: 1024, mi: 1024 ** 2 };
 

@@ -1,6 +1,6 @@
 /** `--format` and `--flatten`, for the commands that read key-value files. */
 import { keyValueFileFormats, type KeyValueFileFormat } from '../../bulk/formats/file-format.ts';
-import type { ParsedFlags } from '../cli/flags.ts';
+import type { ParsedFlags } from '../cli/flags/flags.ts';
 import type { FlagsOf, FlagSpec } from '../cli/spec.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { KV } from '../../api/gen/methods.ts';

@@ -5,7 +5,7 @@ import { GuardedChangeWriter as Writes } from '../../bulk/guarded-writer.ts';
 import { type PlannedChange, modRevisionGuard } from '../../bulk/planned-change.ts';
 import { BatchedKeyReader } from '../../bulk/txn-splitter.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import { rpcErrorToCommandError } from '../cli/rpc-failure.ts';
+import { rpcErrorToCommandError } from '../cli/errors/rpc-failure.ts';
 import { pluralizeCount } from '../../base/text/plural.ts';
 import { revisionMismatchError } from '../kv/put.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';

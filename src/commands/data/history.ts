@@ -5,7 +5,7 @@ import { writeStderr, writeStdout } from '../process/output.ts';
 import { withBackupFlags } from '../backup/backup-flags.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { defineCommand, type FlagsOf } from '../cli/spec.ts';
-import { outputFlags } from '../cli/output-flags.ts';
+import { outputFlags } from '../cli/flags/output-flags.ts';
 import { type PrintableChange, createChangeSink, usesDefaultFormat, changeJsonStyle } from '../printers/changes.ts';
 import { formatDecodedLine } from '../printers/decoded.ts';
 import { type JsonStyle, formatMessageJson } from '../printers/json.ts';

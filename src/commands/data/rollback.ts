@@ -2,7 +2,7 @@ import { readKeyHistory } from '../../bulk/key-history.ts';
 import { isLockKey } from '../../bulk/lock-key.ts';
 import type { PlannedChange } from '../../bulk/planned-change.ts';
 import { LeaseReuseChecker, planRollback, type RestoreNote } from '../../bulk/undo.ts';
-import { confirmationFlags } from '../cli/confirm.ts';
+import { confirmationFlags } from '../cli/terminal/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { type CommandSpec, defineCommand } from '../cli/spec.ts';
 import { pluralizeCount } from '../../base/text/plural.ts';
@@ -14,7 +14,7 @@ import { readDiffSideKeyValues } from './diff.ts';
 import { putIfUnmodified } from './guarded-writes.ts';
 import { confirmAndApplyPlan } from './apply-plan.ts';
 import { maxDeletesFlag } from '../kv/change-bounds.ts';
-import { createNeighbourCheck } from '../cli/prefix-warnings.ts';
+import { createNeighbourCheck } from '../cli/warnings/prefix-warnings.ts';
 
 /** Messages about keys that a rollback treats specially. Each is printed after the number of keys it applies to. */
 const notes: Readonly<Record<RestoreNote, string>> = {

@@ -3,9 +3,9 @@ import { emptyBytes } from '../../base/bytes.ts';
 import { argumentToBytes } from '../../base/text/quote.ts';
 import type { KeyValueFile } from '../../bulk/formats/key-value-file.ts';
 import { replaceKeyPrefix } from '../../bulk/import-plan.ts';
-import type { ParsedFlags } from '../cli/flags.ts';
+import type { ParsedFlags } from '../cli/flags/flags.ts';
 import type { FlagsOf, FlagSpec } from '../cli/spec.ts';
-import { createSlashCheck } from '../cli/prefix-warnings.ts';
+import { createSlashCheck } from '../cli/warnings/prefix-warnings.ts';
 import { badArgsError } from '../process/exit.ts';
 
 export const targetPrefixFlag = {

@@ -1,6 +1,6 @@
 /** Safeguards of commands that change many keys: `--max-deletes`, and the warning about the whole key space. */
 import { pluralizeCount } from '../../base/text/plural.ts';
-import { contextFlags } from '../cli/contexts.ts';
+import { contextFlags } from '../cli/connection/contexts.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import type { FlagsOf, FlagSpec } from '../cli/spec.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';

@@ -1,5 +1,5 @@
 import { KV } from '../../api/gen/methods.ts';
-import { confirmationFlags, confirmWithPreview } from '../cli/confirm.ts';
+import { confirmationFlags, confirmWithPreview } from '../cli/terminal/confirm.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { writeStdout } from '../process/output.ts';
 import { defineCommand } from '../cli/spec.ts';

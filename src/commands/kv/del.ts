@@ -2,12 +2,12 @@ import type { DeleteRangeRequest, DeleteRangeResponse } from '../../api/gen/etcd
 import { KV } from '../../api/gen/methods.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
 import { compare } from '../../client/txn.ts';
-import { confirmationFlags, confirmWithPreview } from '../cli/confirm.ts';
+import { confirmationFlags, confirmWithPreview } from '../cli/terminal/confirm.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
-import type { ParsedFlags } from '../cli/flags.ts';
+import type { ParsedFlags } from '../cli/flags/flags.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStderr } from '../process/output.ts';
-import { outputFlags } from '../cli/output-flags.ts';
+import { outputFlags } from '../cli/flags/output-flags.ts';
 import { defineCommand, type FlagsOf, type FlagSpec } from '../cli/spec.ts';
 import { pluralizeCount } from '../../base/text/plural.ts';
 import { argumentToBytes, quoteIfUnprintable, quote } from '../../base/text/quote.ts';
@@ -43,7 +43,7 @@ interface DeletePreview extends ActionPreview {
 async function warnOfNeighbour(inv: CommandInvocation<DelFlags>, revision: number): Promise<void> {
   const [prefix = ''] = inv.args;
   if (!inv.isTsetcd || !inv.flags.bool('prefix') || prefix.endsWith('/')) return;
-  await (await import('../cli/prefix-warnings.ts')).probeForNeighbour(inv, argumentToBytes(prefix), revision);
+  await (await import('../cli/warnings/prefix-warnings.ts')).probeForNeighbour(inv, argumentToBytes(prefix), revision);
 }
 
 async function previewDelete(

@@ -1,4 +1,4 @@
-import { consistencyFlag } from '../cli/globals.ts';
+import { consistencyFlag } from '../cli/flags/globals.ts';
 import {
   RangeRequest_SortOrder as SortOrder,
   RangeRequest_SortTarget as SortTarget,
@@ -8,13 +8,13 @@ import {
 import { KV } from '../../api/gen/methods.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
-import type { ParsedFlags } from '../cli/flags.ts';
+import type { ParsedFlags } from '../cli/flags/flags.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { defineCommand, type FlagsOf, type FlagSpec, type FlagName } from '../cli/spec.ts';
 import { writeStdout } from '../process/output.ts';
 import { quote } from '../../base/text/quote.ts';
 import type { RangeMetadata, RangeSink } from '../printers/response-kinds.ts';
-import { hasOutputFlag, outputFlags } from '../cli/output-flags.ts';
+import { hasOutputFlag, outputFlags } from '../cli/flags/output-flags.ts';
 import { checkRangeFlags, explainNoMatch, parseKeyRange, reportExtraArgs } from './key-range.ts';
 import {
   canPaginateRange,

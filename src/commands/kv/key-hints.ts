@@ -1,6 +1,6 @@
 /** Hints for a user whose `get`, `del` or `watch` probably does not match the intended keys. */
 import type { CommandInvocation } from '../cli/invocation.ts';
-import { fetchKeyCompletions } from '../cli/key-completion.ts';
+import { fetchKeyCompletions } from '../cli/terminal/key-completion.ts';
 import { writeStderr } from '../process/output.ts';
 import { quoteShellWord } from '../../base/text/shell-word.ts';
 

@@ -2,7 +2,7 @@
 import { isatty } from 'node:tty';
 import { prefixEnd } from '../../base/bytes.ts';
 import { badArgsError } from '../process/exit.ts';
-import type { ParsedFlags } from '../cli/flags.ts';
+import type { ParsedFlags } from '../cli/flags/flags.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStderr } from '../process/output.ts';
 import { quote, argumentToBytes } from '../../base/text/quote.ts';

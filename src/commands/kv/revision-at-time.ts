@@ -2,11 +2,11 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ChannelTls } from '../../wire/channel-options.ts';
 import { parseEndpoint } from '../../client/options.ts';
-import { clientOptionsFromFlags } from '../cli/client-options.ts';
+import { clientOptionsFromFlags } from '../cli/connection/client-options.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { writeStderr } from '../process/output.ts';
-import { parsePastTime, clockSkewToleranceMs } from '../cli/time-flag.ts';
+import { parsePastTime, clockSkewToleranceMs } from '../cli/flags/time-flag.ts';
 
 /** Once one member has returned a revision, the others have this long to respond, ms. */
 const otherMembersWaitMs = 1000;

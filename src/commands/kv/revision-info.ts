@@ -4,7 +4,7 @@ import { RpcError } from '../../api/status.ts';
 import { Client } from '../../client/client.ts';
 import type { KeyChange } from '../../bulk/key-history.ts';
 import { type RevisionTimeAndUser, fetchRevisionTimesAndUsers } from '../../client/revision-metadata.ts';
-import { clientOptionsFromFlags } from '../cli/client-options.ts';
+import { clientOptionsFromFlags } from '../cli/connection/client-options.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
 

@@ -5,9 +5,9 @@
 import type { Compare, RequestOp } from '../../api/gen/etcdserverpb.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
 import { findCommand } from '../cli/find-command.ts';
-import { FlagError, HelpRequested } from '../cli/flag-errors.ts';
-import { ParsedFlags } from '../cli/flags.ts';
-import { InvalidEscapeError, splitLineIntoWords, unclosedQuoteAt, wordStartOffsets } from '../cli/words.ts';
+import { FlagError, HelpRequested } from '../cli/flags/flag-errors.ts';
+import { ParsedFlags } from '../cli/flags/flags.ts';
+import { InvalidEscapeError, splitLineIntoWords, unclosedQuoteAt, wordStartOffsets } from '../cli/terminal/words.ts';
 import { quote } from '../../base/text/quote.ts';
 import { compareTargets, parseCompare, parseTxnRequestOp, txnCommands, type TxnLineFlags } from './txn-syntax.ts';
 import { OperationError } from '../../base/operation-error.ts';

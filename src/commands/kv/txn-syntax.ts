@@ -9,13 +9,13 @@ import {
 import type { MessageInit } from '../../api/proto-io.ts';
 import { badArgsError, CommandError, ExitCode, ErrorHint } from '../process/exit.ts';
 import { findCommand, UnknownCommand } from '../cli/find-command.ts';
-import { FlagError, HelpRequested } from '../cli/flag-errors.ts';
-import { ParsedFlags } from '../cli/flags.ts';
+import { FlagError, HelpRequested } from '../cli/flags/flag-errors.ts';
+import { ParsedFlags } from '../cli/flags/flags.ts';
 import { stdin } from '../process/output.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { counter, NumberParseError, mapNumberParseError, parseInt64 } from '../../base/text/go-numbers.ts';
 import { quote, argumentToBytes } from '../../base/text/quote.ts';
-import { goWhitespaceChars, splitLineIntoWords, trimGoWhitespace, unquoteWord } from '../cli/words.ts';
+import { goWhitespaceChars, splitLineIntoWords, trimGoWhitespace, unquoteWord } from '../cli/terminal/words.ts';
 import { delCommand, parseDelRequest, type DelFlags } from './del.ts';
 import { getCommand, parseGetRequest, type GetFlags } from './get.ts';
 import { putCommand, parsePutRequest, type PutFlags } from './put.ts';

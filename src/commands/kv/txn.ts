@@ -2,9 +2,9 @@ import { isatty } from 'node:tty';
 import type { TxnRequest } from '../../api/gen/etcdserverpb.ts';
 import { KV } from '../../api/gen/methods.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
-import { confirmationFlags, confirmWithPreview } from '../cli/confirm.ts';
+import { confirmationFlags, confirmWithPreview } from '../cli/terminal/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import { outputFlags } from '../cli/output-flags.ts';
+import { outputFlags } from '../cli/flags/output-flags.ts';
 import { defineCommand } from '../cli/spec.ts';
 import { badArgsError } from '../process/exit.ts';
 import { stdin, writeStdout } from '../process/output.ts';
@@ -12,7 +12,7 @@ import { quoteIfUnprintable } from '../../base/text/quote.ts';
 import { reportExtraArgs } from './key-range.ts';
 import { readTxn, type TxnInput } from './txn-syntax.ts';
 import type { ActionPreview } from '../../ops/action-preview.ts';
-import { needsPasswordPrompt } from '../cli/client-options.ts';
+import { needsPasswordPrompt } from '../cli/connection/client-options.ts';
 
 /** An empty line or the left side of a comparison, its right side, or a request that comes too early. */
 const transactionStarts = [

@@ -1,11 +1,11 @@
 import { KV } from '../../api/gen/methods.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { equalBytes } from '../../base/bytes.ts';
-import { waitErrorToCommandError } from '../cli/rpc-failure.ts';
+import { waitErrorToCommandError } from '../cli/errors/rpc-failure.ts';
 import { defineCommand } from '../cli/spec.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { quote, argumentToBytes } from '../../base/text/quote.ts';
-import { connectDespiteOutage, noAnswerError, startWaitLimit } from '../cli/wait-limit.ts';
+import { connectDespiteOutage, noAnswerError, startWaitLimit } from '../cli/flags/wait-limit.ts';
 import { followKey } from '../../client/range-follower.ts';
 import { clientClock } from '../../client/timers.ts';
 import { writeStderr } from '../process/output.ts';

@@ -1,6 +1,6 @@
 /** Parses a `watch` line: the key, the range end, and the command to run for each event. */
 import { badArgsError } from '../process/exit.ts';
-import type { ParsedFlags } from '../cli/flags.ts';
+import type { ParsedFlags } from '../cli/flags/flags.ts';
 import { quote, argumentToBytes } from '../../base/text/quote.ts';
 import { type KeyRange, prefixRange } from './key-range.ts';
 

@@ -7,8 +7,8 @@ import { WatchClient } from '../../client/watch.ts';
 import type { WatchBatch, Watcher } from '../../client/watcher.ts';
 import { runChildCommand } from '../process/child.ts';
 import { badArgsError, CommandError, ExitCode, exitCodeFor } from '../process/exit.ts';
-import { FlagError, HelpRequested } from '../cli/flag-errors.ts';
-import { ParsedFlags } from '../cli/flags.ts';
+import { FlagError, HelpRequested } from '../cli/flags/flag-errors.ts';
+import { ParsedFlags } from '../cli/flags/flags.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import {
   drainStdout,
@@ -20,16 +20,16 @@ import {
 } from '../process/output.ts';
 import { defineCommand, type FlagsOf, type FlagSpec } from '../cli/spec.ts';
 import { bytesToArgument, quoteIfUnprintable, quote, argumentToBytes } from '../../base/text/quote.ts';
-import { splitLineIntoWords, trimGoWhitespace } from '../cli/words.ts';
+import { splitLineIntoWords, trimGoWhitespace } from '../cli/terminal/words.ts';
 import type { Printer } from '../printers/printer.ts';
-import { outputFlags } from '../cli/output-flags.ts';
+import { outputFlags } from '../cli/flags/output-flags.ts';
 import { formatIsoTime, RevisionInfoFetcher } from './revision-info.ts';
 import { parseInteractiveWatchArgs, parseWatchArgs, parseWatchRange, type WatchArgs } from './watch-request.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import { formatRpcError } from '../../client/rpc-error-text.ts';
 import { waitAtMost } from '../../client/timers.ts';
 import { RealClock } from '../../host/real-clock.ts';
-import { firstCheckMsMin } from '../cli/wait-limit.ts';
+import { firstCheckMsMin } from '../cli/flags/wait-limit.ts';
 import { createStopSignal } from '../process/signals.ts';
 
 /** Output that waits for a busy reader. Beyond this, the watch falls behind, and a compaction can cancel it. */

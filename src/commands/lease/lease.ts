@@ -1,12 +1,12 @@
 import { Lease } from '../../api/gen/methods.ts';
 import { errors, RpcError } from '../../api/status.ts';
 import { EtcdError, LeaseExpiredError } from '../../client/errors.ts';
-import { confirmationFlags, confirmWithPreview } from '../cli/confirm.ts';
+import { confirmationFlags, confirmWithPreview } from '../cli/terminal/confirm.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
 import { exitOnHangup } from '../process/signals.ts';
-import { rpcErrorToCommandError } from '../cli/rpc-failure.ts';
+import { rpcErrorToCommandError } from '../cli/errors/rpc-failure.ts';
 import { type CommandSpec, defineCommand } from '../cli/spec.ts';
 import { quoteIfUnprintable } from '../../base/text/quote.ts';
 import { counter, mapNumberParseError, parseInt64, parseSeconds } from '../../base/text/go-numbers.ts';
@@ -14,7 +14,7 @@ import { OperationError } from '../../base/operation-error.ts';
 import { formatRpcError } from '../../client/rpc-error-text.ts';
 import type { ActionPreview } from '../../ops/action-preview.ts';
 import { formatPaddedHexId } from '../../base/text/hex-id.ts';
-import { takeDenial } from '../cli/denial-recorder.ts';
+import { takeDenial } from '../cli/errors/denial-recorder.ts';
 
 /** Maximum number of keys that are listed before they are deleted. */
 const shownMax = 20;
@@ -181,7 +181,7 @@ const keepAlive = defineCommand({
     if ((await inv.printer()).format === 'simple') writeStdout(`lease ${formatPaddedHexId(id)} expired or revoked.\n`);
     const denial = takeDenial();
     if (denial === undefined || !inv.isTsetcd) return;
-    const { explainDenial } = await import('../cli/denial-hint.ts');
+    const { explainDenial } = await import('../cli/errors/denial-hint.ts');
     writeStderr(`hint: ${await explainDenial(denial, 'keep-alive')}\n`);
   },
 });

@@ -23,7 +23,7 @@ import { connectHttp2 } from '../../wire/http2-channel.ts';
 import { wireLimitsFromFlags, type WireLimits } from '../../wire/limits.ts';
 import { ClientListener } from '../../wire/listener.ts';
 import { GrpcServer } from '../../wire/server-call.ts';
-import type { ParsedFlags } from '../cli/flags.ts';
+import type { ParsedFlags } from '../cli/flags/flags.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStderr } from '../process/output.ts';
 import { discoverProxyEndpoints } from './discover.ts';

@@ -22,8 +22,8 @@ import { createPeerReadiness } from '../../ops/pod/readiness.ts';
 import { scaleDown } from '../../ops/pod/scale-down.ts';
 import { RemoteClusterClient } from '../../server/peer/remote-cluster.ts';
 import { connectHttp2 } from '../../wire/http2-channel.ts';
-import { loadClientTls } from '../cli/client-options.ts';
-import { readPasswordFile } from '../cli/login.ts';
+import { loadClientTls } from '../cli/connection/client-options.ts';
+import { readPasswordFile } from '../cli/connection/login.ts';
 
 const dialMs = 3000;
 const maintenancePollMs = 1000;

@@ -1,7 +1,7 @@
 /** What `tsetcd server` prints after an invalid flag, instead of etcd's usage text. */
 import { editDistance } from '../../base/text/edit-distance.ts';
 import { serverFlagTable } from '../../server/config/flag-table.ts';
-import { explainFormerName } from '../cli/usage-hints.ts';
+import { explainFormerName } from '../cli/errors/usage-hints.ts';
 
 /** @param message  the error, in the words of Go's flag package */
 export function adviseOnFlagError(program: string, message: string): string {

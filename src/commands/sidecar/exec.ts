@@ -19,7 +19,7 @@ import {
   sidecarGroup,
   splitAtDash,
 } from './unattended.ts';
-import { killModeFlag, parseKillMode } from '../cli/kill-mode.ts';
+import { killModeFlag, parseKillMode } from '../cli/flags/kill-mode.ts';
 
 interface Job {
   readonly words: readonly string[];

@@ -20,7 +20,7 @@ import {
   sidecarGroup,
   splitAtDash,
 } from './unattended.ts';
-import { killModeFlag, parseKillMode } from '../cli/kill-mode.ts';
+import { killModeFlag, parseKillMode } from '../cli/flags/kill-mode.ts';
 
 const checkFlags = [
   {

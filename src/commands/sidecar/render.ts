@@ -4,7 +4,7 @@ import type { RangeResponse } from '../../api/gen/etcdserverpb.ts';
 import { decodeTextWithBom, detectUtf16Bom } from '../../base/text/file-text.ts';
 import { runHook } from '../../sidecar/hook.ts';
 import { ManagedFile } from '../../sidecar/managed-file.ts';
-import { decodeFlags, valueDecoderFromFlags } from '../cli/decode-flags.ts';
+import { decodeFlags, valueDecoderFromFlags } from '../cli/flags/decode-flags.ts';
 import { defineCommand } from '../cli/spec.ts';
 import { resolveAtomicWriteTarget } from '../process/atomic-write-target.ts';
 import { badArgsError } from '../process/exit.ts';
@@ -14,7 +14,7 @@ import { prefixFlags, PrefixSource } from './prefix-source.ts';
 import { createReporter, keepErrorOnOwnStream, requirePositive, runUnattended, sidecarGroup } from './unattended.ts';
 import { argumentToBytes, bytesToArgument, isValidUtf8 } from '../../base/text/quote.ts';
 import { keepFinalError, promptOnStderr, writeStdout } from '../process/output.ts';
-import { describeNeighbour } from '../cli/prefix-warnings.ts';
+import { describeNeighbour } from '../cli/warnings/prefix-warnings.ts';
 
 /** Follows symbolic links. @throws CommandError for anything but a regular or missing file */
 function resolveTarget(name: string): string {

@@ -8,7 +8,7 @@ import { clientClock } from '../../client/timers.ts';
 import { Reporter } from '../../sidecar/reporter.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import type { FlagSpec } from '../cli/spec.ts';
-import { connectDespiteOutage } from '../cli/wait-limit.ts';
+import { connectDespiteOutage } from '../cli/flags/wait-limit.ts';
 import { badArgsError } from '../process/exit.ts';
 import { keepFinalError, setLogDropping, writeStderr } from '../process/output.ts';
 

@@ -1,10 +1,10 @@
 import { KV, Maintenance } from '../../api/gen/methods.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
-import { clientOptionsFromFlags } from '../cli/client-options.ts';
-import { confirmationFlags, confirmAction } from '../cli/confirm.ts';
+import { clientOptionsFromFlags } from '../cli/connection/client-options.ts';
+import { confirmationFlags, confirmAction } from '../cli/terminal/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStdout } from '../process/output.ts';
-import { startProgressIndicator } from '../cli/progress.ts';
+import { startProgressIndicator } from '../cli/terminal/progress.ts';
 import { type CommandSpec, type FlagSpec, defineCommand, type FlagsOf } from '../cli/spec.ts';
 import { createEndpointClient } from '../cluster/each-endpoint.ts';
 import { prefixRange } from '../kv/key-range.ts';

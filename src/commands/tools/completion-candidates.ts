@@ -1,11 +1,11 @@
 /** Finds completions for the last word of a command line. */
 import { Auth, Cluster, Lease } from '../../api/gen/methods.ts';
-import { readContexts } from '../cli/contexts.ts';
+import { readContexts } from '../cli/connection/contexts.ts';
 import { findCommand, flagsForCommand, UnknownCommand } from '../cli/find-command.ts';
-import { FlagError, HelpRequested } from '../cli/flag-errors.ts';
-import { ParsedFlags } from '../cli/flags.ts';
+import { FlagError, HelpRequested } from '../cli/flags/flag-errors.ts';
+import { ParsedFlags } from '../cli/flags/flags.ts';
 import { CommandInvocation, type CliProgram } from '../cli/invocation.ts';
-import { fetchKeyCompletions } from '../cli/key-completion.ts';
+import { fetchKeyCompletions } from '../cli/terminal/key-completion.ts';
 import type { CommandPath, CommandSpec, FlagSpec, ServerCompletionKind } from '../cli/spec.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import { formatUnpaddedHexId, formatPaddedHexId } from '../../base/text/hex-id.ts';

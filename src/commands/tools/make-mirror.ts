@@ -12,12 +12,12 @@ import {
   secondConnectionOptions,
   loadClientTls,
   resolveUserAndPassword,
-} from '../cli/client-options.ts';
-import { confirmationFlags, confirmWithPreview } from '../cli/confirm.ts';
+} from '../cli/connection/client-options.ts';
+import { confirmationFlags, confirmWithPreview } from '../cli/terminal/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
-import { startProgressIndicator } from '../cli/progress.ts';
-import { rpcErrorToCommandError } from '../cli/rpc-failure.ts';
+import { startProgressIndicator } from '../cli/terminal/progress.ts';
+import { rpcErrorToCommandError } from '../cli/errors/rpc-failure.ts';
 import { defineCommand, type FlagsOf, type FlagSpec } from '../cli/spec.ts';
 import { type KeyRange, prefixRange } from '../kv/key-range.ts';
 import { quote, argumentToBytes } from '../../base/text/quote.ts';
@@ -43,8 +43,8 @@ async function resolveDestinationLogin({
   if (file === '') return user === '' ? {} : resolveUserAndPassword(user, flags.string('dest-password'));
   if (user === '' || user.includes(':') || flags.given('dest-password'))
     throw badArgsError('--dest-password-file needs --dest-user NAME, and no other password');
-  const { readPasswordFile } = await import('../cli/login.ts');
-  const { cachePassword } = await import('../cli/password-cache.ts');
+  const { readPasswordFile } = await import('../cli/connection/login.ts');
+  const { cachePassword } = await import('../cli/connection/password-cache.ts');
   const password = cachePassword(async () => readPasswordFile(file), { canReload: true });
   // Report an unreadable file now.
   await password();

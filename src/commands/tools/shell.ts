@@ -1,18 +1,18 @@
 import { CommandError, ExitCode, exitCodeFor } from '../process/exit.ts';
 import { CommandInvocation, type CliProgram, type EnclosingShell } from '../cli/invocation.ts';
-import type { LineCompleter } from '../cli/line-editor.ts';
+import type { LineCompleter } from '../cli/terminal/line-editor.ts';
 import { writeStderr, stdin, writeStdout } from '../process/output.ts';
 import { runCommandTree } from '../cli/run.ts';
 import { removeSignalHandlers, wasTerminated } from '../process/signals.ts';
 import type { CommandSpec } from '../cli/spec.ts';
-import { splitLineIntoWords, trimGoWhitespace, unclosedQuoteAt } from '../cli/words.ts';
+import { splitLineIntoWords, trimGoWhitespace, unclosedQuoteAt } from '../cli/terminal/words.ts';
 import { findCompletions } from './completion-candidates.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import { raiseSignal } from '../../host/platform/signals.ts';
 import type { Client } from '../../client/client.ts';
-import { selectedContextName } from '../cli/apply-context.ts';
-import type { Settings } from '../cli/connection-settings.ts';
-import { ParsedFlags } from '../cli/flags.ts';
+import { selectedContextName } from '../cli/connection/apply-context.ts';
+import type { Settings } from '../cli/connection/connection-settings.ts';
+import { ParsedFlags } from '../cli/flags/flags.ts';
 
 /** The settings and the connection that the lines of a shell share. */
 class ShellSession implements EnclosingShell {
@@ -98,7 +98,7 @@ async function runPipedShell(program: CliProgram): Promise<number> {
 }
 
 async function runInteractiveShell(shell: ShellSession, program: CliProgram): Promise<number> {
-  const { lineEditor } = await import('../cli/line-editor.ts');
+  const { lineEditor } = await import('../cli/terminal/line-editor.ts');
   const complete: LineCompleter = async (line) => {
     const words = line.trimStart().split(/\s+/);
     const list = await findCompletions(program, words.length > 1 ? withoutProgram(words) : words);

@@ -18,7 +18,7 @@ import { explainRefusal } from '../../ops/mirror/refusal.ts';
 import { SideError } from '../../ops/mirror/side.ts';
 import { MirrorStatus } from '../../ops/mirror/status.ts';
 import { describeSideError, SyncMirror, type SyncMirrorOptions } from '../../ops/mirror/sync-mirror.ts';
-import { describeUnreachable, hintsByReason } from '../cli/explain-error.ts';
+import { describeUnreachable, hintsByReason } from '../cli/errors/explain-error.ts';
 import { writeStderr } from '../process/output.ts';
 import { createStopSignal } from '../process/signals.ts';
 

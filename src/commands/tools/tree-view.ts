@@ -4,7 +4,7 @@ import { prefixRange } from '../kv/key-range.ts';
 import { readRangeInParts } from '../kv/range-parts.ts';
 import { bytesToArgument, quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
 import { encodeBytesField } from '../../bulk/export-records.ts';
-import { createNeighbourCheck } from '../cli/prefix-warnings.ts';
+import { createNeighbourCheck } from '../cli/warnings/prefix-warnings.ts';
 
 interface Node {
   readonly children: Map<string, Node>;

@@ -1,5 +1,5 @@
-import { clientOptionsFromFlags } from '../cli/client-options.ts';
-import { protectedContextForFlags } from '../cli/contexts.ts';
+import { clientOptionsFromFlags } from '../cli/connection/client-options.ts';
+import { protectedContextForFlags } from '../cli/connection/contexts.ts';
 import { badArgsError, CommandError } from '../process/exit.ts';
 import { parseTcpAddress } from '../process/daemon.ts';
 import { writeStderr } from '../process/output.ts';

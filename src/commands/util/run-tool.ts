@@ -2,7 +2,7 @@
 import { CommandError, ExitCode } from '../process/exit.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
-import { startProgressIndicator } from '../cli/progress.ts';
+import { startProgressIndicator } from '../cli/terminal/progress.ts';
 import type { FlagSpec } from '../cli/spec.ts';
 import type * as offlineTools from './offline.ts';
 import type { OfflineToolContext } from '../../server/offline/tool-context.ts';

@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { CommandError, ExitCode } from '../process/exit.ts';
-import type { ParsedFlags } from '../cli/flags.ts';
+import type { ParsedFlags } from '../cli/flags/flags.ts';
 import { type CommandSpec, type FlagSpec, defineCommand, type FlagsOf } from '../cli/spec.ts';
 import type { RestoredMemberOptions } from '../../server/offline/restore.ts';
 import { humanBytes } from '../../base/text/human-bytes.ts';

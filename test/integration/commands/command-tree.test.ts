@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { type CommandSpec, type FlagSpec, withoutTsetcdOnly } from '../../../src/commands/cli/spec.ts';
-import { globalFlags } from '../../../src/commands/cli/globals.ts';
+import { globalFlags } from '../../../src/commands/cli/flags/globals.ts';
 import { clientRootCommand } from '../../../src/commands/client-commands.ts';
 import { loadRootCommand } from '../../../src/commands/command-table.ts';
 import { renderManPages } from '../../../src/commands/man.ts';

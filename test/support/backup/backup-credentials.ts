@@ -9,7 +9,7 @@ import { S3Client } from '../../../src/backup/storage/s3/s3-client.ts';
 import type { S3Credentials } from '../../../src/backup/storage/s3/s3-credentials.ts';
 import type { Clock } from '../../../src/base/clock.ts';
 import { Client } from '../../../src/client/client.ts';
-import { cachePassword, type PasswordSource } from '../../../src/commands/cli/password-cache.ts';
+import { cachePassword, type PasswordSource } from '../../../src/commands/cli/connection/password-cache.ts';
 import type { CallOptions, Channel } from '../../../src/wire/channel.ts';
 
 const temporaryKeyLifetimeMs = 3_600_000;

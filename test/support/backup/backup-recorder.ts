@@ -13,7 +13,7 @@ import type { RecorderState } from '../../../src/backup/continuous/recorder-stat
 import type { ChainBaseOptions } from '../../../src/backup/take-backup.ts';
 import { markerLeaseTtlSeconds } from '../../../src/backup/lineage/containment-proof.ts';
 import type { Client } from '../../../src/client/client.ts';
-import { rpcErrorToCommandError } from '../../../src/commands/cli/rpc-failure.ts';
+import { rpcErrorToCommandError } from '../../../src/commands/cli/errors/rpc-failure.ts';
 import { CommandError, ExitCode } from '../../../src/commands/process/exit.ts';
 import { ModelBucket, modelClientFactory, RotatingSecret } from './backup-credentials.ts';
 import type { MemoryStorage } from './memory-storage.ts';

@@ -12,7 +12,7 @@ import { parse } from 'yaml';
 import { RangeResponse } from '../../../src/api/gen/etcdserverpb.ts';
 import { connect, op, stm, type Client } from '../../../src/client/index.ts';
 import { quote, argumentToBytes } from '../../../src/base/text/quote.ts';
-import { unquoteWord } from '../../../src/commands/cli/words.ts';
+import { unquoteWord } from '../../../src/commands/cli/terminal/words.ts';
 import { startSingleMember, launcher, program, scratch } from '../../support/member.ts';
 import { random } from '../../support/random.ts';
 

@@ -5,7 +5,7 @@ import { isUtf8 } from 'node:buffer';
 import { utf8Text } from '../../../base/bytes.ts';
 import type { Timer } from '../../../base/clock.ts';
 import type { Client } from '../../../client/client.ts';
-import { clientOptionsFromFlags } from '../../cli/client-options.ts';
+import { clientOptionsFromFlags } from '../../cli/connection/client-options.ts';
 import type { CommandInvocation } from '../../cli/invocation.ts';
 import { writeStdout } from '../../process/output.ts';
 import { createStopSignal } from '../../process/signals.ts';

@@ -9,8 +9,8 @@ import {
   revokeMarkerLeases,
 } from '../../../../src/backup/lineage/marker-leases.ts';
 import { markerLeaseTtlSeconds } from '../../../../src/backup/lineage/containment-proof.ts';
-import { ParsedFlags } from '../../../../src/commands/cli/flags.ts';
-import { allGlobalFlags } from '../../../../src/commands/cli/globals.ts';
+import { ParsedFlags } from '../../../../src/commands/cli/flags/flags.ts';
+import { allGlobalFlags } from '../../../../src/commands/cli/flags/globals.ts';
 import { CommandInvocation } from '../../../../src/commands/cli/invocation.ts';
 import { clientRootCommand } from '../../../../src/commands/client-commands.ts';
 import { createEndpointClient } from '../../../../src/commands/cluster/each-endpoint.ts';

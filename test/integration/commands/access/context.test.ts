@@ -14,7 +14,11 @@ import { join } from 'node:path';
 import { beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { Cluster, KV } from '../../../../src/api/gen/methods.ts';
 import { runCli, CliFixture, type CliOptions, type CliResult } from '../../../support/command-line.ts';
-import { updateContextsFile, type CliContextsConfig, readContexts } from '../../../../src/commands/cli/contexts.ts';
+import {
+  updateContextsFile,
+  type CliContextsConfig,
+  readContexts,
+} from '../../../../src/commands/cli/connection/contexts.ts';
 import { scratch } from '../../../support/scratch.ts';
 import { ScriptedMember } from '../scripted-member.ts';
 import { exitsWith, parseFailure, jsonErrors } from '../../../support/error-reason.ts';

@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, beforeEach, expect, it } from 'vitest';
 import type { CommandSpec } from '../../../../src/commands/cli/spec.ts';
-import { describeIgnoredNamespace } from '../../../../src/commands/cli/namespace-warning.ts';
+import { describeIgnoredNamespace } from '../../../../src/commands/cli/warnings/namespace-warning.ts';
 import { clientRootCommand } from '../../../../src/commands/client-commands.ts';
 import { CliFixture } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/member.ts';

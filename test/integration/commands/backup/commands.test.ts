@@ -16,7 +16,7 @@ import {
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it, vi } from 'vitest';
 import { DirectoryStorage } from '../../../../src/backup/storage/directory-storage.ts';
-import * as confirm from '../../../../src/commands/cli/confirm.ts';
+import * as confirm from '../../../../src/commands/cli/terminal/confirm.ts';
 import { runCli, CliFixture, type CliOptions, type CliResult } from '../../../support/command-line.ts';
 import { referenceProgram, run, scratch } from '../../../support/member.ts';
 import { unreachableEndpoint } from '../../../support/unreachable-endpoint.ts';

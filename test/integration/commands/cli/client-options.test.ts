@@ -3,15 +3,18 @@ import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { ClientOptions } from '../../../../src/client/options.ts';
-import { clientOptionsFromFlags, resolveUserAndPassword } from '../../../../src/commands/cli/client-options.ts';
-import { ParsedFlags } from '../../../../src/commands/cli/flags.ts';
-import { allGlobalFlags } from '../../../../src/commands/cli/globals.ts';
+import {
+  clientOptionsFromFlags,
+  resolveUserAndPassword,
+} from '../../../../src/commands/cli/connection/client-options.ts';
+import { ParsedFlags } from '../../../../src/commands/cli/flags/flags.ts';
+import { allGlobalFlags } from '../../../../src/commands/cli/flags/globals.ts';
 import {
   deleteContextToken,
   openContextTokenStore,
   runPasswordCommand,
   readPasswordFile,
-} from '../../../../src/commands/cli/login.ts';
+} from '../../../../src/commands/cli/connection/login.ts';
 import { TestCA, type CertKeyPair } from '../../../support/certificates.ts';
 import { scratch } from '../../../support/scratch.ts';
 import { withReason } from '../../../support/error-reason.ts';

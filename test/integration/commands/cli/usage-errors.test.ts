@@ -2,7 +2,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { diagnoseEndpointTypo } from '../../../../src/commands/cli/explain-error.ts';
+import { diagnoseEndpointTypo } from '../../../../src/commands/cli/errors/explain-error.ts';
 import { CliFixture } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/scratch.ts';
 import { repoRoot } from '../../../support/member.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { createServer, type Server } from 'node:tls';
 import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
-import { discoverSrvEndpoints } from '../../../../src/commands/cli/srv-endpoints.ts';
+import { discoverSrvEndpoints } from '../../../../src/commands/cli/connection/srv-endpoints.ts';
 import { CommandError, ExitCode } from '../../../../src/commands/process/exit.ts';
 import { discoverProxyEndpoints } from '../../../../src/commands/proxy/discover.ts';
 import * as srv from '../../../../src/host/srv.ts';

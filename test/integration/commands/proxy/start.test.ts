@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
 import { Client } from '../../../../src/client/client.ts';
-import { ParsedFlags } from '../../../../src/commands/cli/flags.ts';
+import { ParsedFlags } from '../../../../src/commands/cli/flags/flags.ts';
 import type { CommandInvocation } from '../../../../src/commands/cli/invocation.ts';
 import { gatewayCommand, grpcProxyCommand } from '../../../../src/commands/proxy/commands.ts';
 import { startGateway } from '../../../../src/commands/proxy/gateway-start.ts';

@@ -2,7 +2,7 @@
 import { PassThrough } from 'node:stream';
 import { afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 // Preload the line editor, so that its import does not delay the prompt during a test.
-import '../../../../src/commands/cli/line-editor.ts';
+import '../../../../src/commands/cli/terminal/line-editor.ts';
 import * as load from '../../../../src/ops/write-load.ts';
 import { CliFixture, type RunningCli } from '../../../support/command-line.ts';
 

@@ -5,7 +5,7 @@ import { humanBytes } from '../../../../src/base/text/human-bytes.ts';
 import { formatDuration } from '../../../../src/base/duration.ts';
 import { parseDuration, parseInt64 } from '../../../../src/base/text/go-numbers.ts';
 import { bytesToArgument, formatHexEscapes, quote, argumentToBytes } from '../../../../src/base/text/quote.ts';
-import { splitLineIntoWords, unquoteWord } from '../../../../src/commands/cli/words.ts';
+import { splitLineIntoWords, unquoteWord } from '../../../../src/commands/cli/terminal/words.ts';
 
 describe('Go-style numbers', () => {
   it("durations round-trip, and invalid ones fail with Go's messages", () => {

@@ -1,8 +1,8 @@
 // Tests that the commands that `doctor` suggests reach the same cluster as the same user when pasted into the same
 // shell.
 import { expect, it } from 'vitest';
-import { ParsedFlags } from '../../../../src/commands/cli/flags.ts';
-import { allGlobalFlags } from '../../../../src/commands/cli/globals.ts';
+import { ParsedFlags } from '../../../../src/commands/cli/flags/flags.ts';
+import { allGlobalFlags } from '../../../../src/commands/cli/flags/globals.ts';
 import { captureConnectionArgs } from '../../../../src/commands/cluster/remedy-command.ts';
 import { type DoctorConnectionArgs, formatRemedyCommand } from '../../../../src/ops/doctor/remedy-command.ts';
 

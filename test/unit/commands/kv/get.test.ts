@@ -1,6 +1,6 @@
 // Tests the revision filters of `get`: equal bounds select one revision, and a minimum above the maximum is rejected.
 import { expect, it } from 'vitest';
-import { ParsedFlags } from '../../../../src/commands/cli/flags.ts';
+import { ParsedFlags } from '../../../../src/commands/cli/flags/flags.ts';
 import { getCommand, parseGetRequest } from '../../../../src/commands/kv/get.ts';
 
 const request = (...argv: string[]): ReturnType<typeof parseGetRequest> => {

@@ -1,6 +1,6 @@
 // Tests that `grpc-proxy start` rejects invalid flags.
 import { expect, it } from 'vitest';
-import { ParsedFlags } from '../../../../src/commands/cli/flags.ts';
+import { ParsedFlags } from '../../../../src/commands/cli/flags/flags.ts';
 import { grpcProxyCommand } from '../../../../src/commands/proxy/commands.ts';
 import { checkGrpcProxyFlags } from '../../../../src/commands/proxy/grpc-proxy-start.ts';
 

@@ -1,0 +1,232 @@
+/** Creates the options of the connection from the global flags. */
+import type { ClientOptions } from '../../../client/options.ts';
+import type { ChannelTls, TlsMaterial } from '../../../wire/channel-options.ts';
+import { loadTlsFromFiles } from '../../../wire/tls-from-files.ts';
+import { badArgsError, CommandError, ExitCode } from '../../process/exit.ts';
+import type { ParsedFlags } from '../flags/flags.ts';
+import type { PasswordSource } from './password-cache.ts';
+import { formatIoError } from '../../../base/text/io-error.ts';
+import { OperationError } from '../../../base/operation-error.ts';
+import { readPemBlocks } from '../../../base/pem.ts';
+import { connectRecording } from '../errors/denial-recorder.ts';
+
+/** Size limits of a request and a response, in bytes. */
+const requestBytesMax = 2 * 1024 * 1024;
+const responseBytesMax = 2 ** 31 - 1;
+/** With `--dial-timeout=0`, gRPC's own limit for connecting applies, ms. */
+const unlimitedDialMs = 20_000;
+
+/**
+ * Substitute for an empty endpoint in a list. The name never resolves (RFC 2606), so calls to it time out as in
+ * etcdctl.
+ */
+export const unresolvableEndpoint = 'endpoint.invalid:0';
+
+/**
+ * Builds the client options from the global flags.
+ * @param gatherMs  if set, incoming data is processed in batches at this interval, ms, to save CPU time
+ * @throws CommandError for unreadable files, contradicting flags, or missing endpoints
+ */
+export async function clientOptionsFromFlags(flags: ParsedFlags, gatherMs?: number): Promise<ClientOptions> {
+  const endpoints = await resolveEndpoints(flags);
+  const tls = loadTlsFromFlags(flags);
+  const login = await resolveLogin(flags);
+  if (endpoints.length === 0 || (endpoints.length === 1 && endpoints[0] === ''))
+    throw new CommandError(ExitCode.BadConnection, 'etcdclient: no available endpoints');
+  const given = (name: 'max-recv-bytes' | 'max-request-bytes'): number | undefined =>
+    flags.int(name) > 0 ? flags.int(name) : undefined;
+  return {
+    endpoints: endpoints.map((e) => (e === '' ? unresolvableEndpoint : e)),
+    ...login,
+    tls,
+    connect: (target, options) => connectRecording(target, { ...options, gatherMs }, login.username),
+    connectTimeoutMs: flags.duration('dial-timeout') > 0 ? flags.duration('dial-timeout') : unlimitedDialMs,
+    keepaliveMs: flags.duration('keepalive-time'),
+    keepaliveTimeoutMs: flags.duration('keepalive-timeout'),
+    sendBytesMax: given('max-request-bytes') ?? requestBytesMax,
+    receiveBytesMax: given('max-recv-bytes') ?? responseBytesMax,
+  };
+}
+
+/**
+ * Decides the credentials of a connection that may lead to another cluster, or have another user. The context's cached
+ * token is neither sent nor replaced, unless the user and the endpoints are the first connection's.
+ * @param own  the connection's own credentials, which may be empty; by default, it uses those that the user gave for the first
+ */
+export function secondConnectionOptions(
+  first: ClientOptions,
+  endpoints: readonly string[],
+  own?: Pick<ClientOptions, 'username' | 'password' | 'tls'>,
+): ClientOptions {
+  if (own === undefined) {
+    const isSameCluster = endpoints.every((endpoint) => first.endpoints.includes(endpoint));
+    return { ...first, endpoints, tokens: isSameCluster ? first.tokens : undefined };
+  }
+  const { username, password, tls } = own;
+  const connect: ClientOptions['connect'] = (target, options) => connectRecording(target, options, username);
+  return { ...first, endpoints, connect, username, password, tls, token: undefined, tokens: undefined };
+}
+
+/** The endpoints from the flags or from DNS; may be empty. */
+export async function resolveEndpoints(flags: ParsedFlags): Promise<string[]> {
+  const domain = flags.string('discovery-srv');
+  if (domain !== '') {
+    const { discoverSrvEndpoints } = await import('./srv-endpoints.ts');
+    return discoverSrvEndpoints(domain, flags.string('discovery-srv-name'), flags.bool('insecure-discovery'));
+  }
+  return flags.strings('endpoints').map((e) => e.trim());
+}
+
+function fileFlag(flags: ParsedFlags, name: 'cacert' | 'cert' | 'key'): string {
+  const value = flags.string(name);
+  if (value === '' && flags.given(name)) throw badArgsError(`empty string is passed to --${name} option`);
+  return value;
+}
+
+/** Loads the TLS settings that the flags specify; undefined if TLS is not used. */
+export function loadTlsFromFlags(flags: ParsedFlags): ChannelTls | undefined {
+  const cert = fileFlag(flags, 'cert');
+  const key = fileFlag(flags, 'key');
+  const ca = fileFlag(flags, 'cacert');
+  return loadClientTls({
+    cert,
+    key,
+    ca,
+    insecureSkipVerify: flags.bool('insecure-skip-tls-verify'),
+    insecureTransport: flags.bool('insecure-transport'),
+  });
+}
+
+export interface ClientTlsFiles {
+  readonly cert: string;
+  readonly key: string;
+  readonly ca: string;
+  readonly insecureSkipVerify: boolean;
+  readonly insecureTransport: boolean;
+}
+
+/** @throws CommandError */
+export function loadClientTls(files: ClientTlsFiles): ChannelTls | undefined {
+  const { cert, key, ca, insecureSkipVerify } = files;
+  if (cert === '' && key === '' && ca === '')
+    return insecureSkipVerify || !files.insecureTransport ? { insecureSkipVerify } : undefined;
+  if ((cert === '') !== (key === ''))
+    throw badArgsError(`KeyFile and CertFile must both be present[key: ${key}, cert: ${cert}]`);
+  try {
+    return { ...loadTlsFromFiles({ caFile: ca, certFile: cert, keyFile: key }, checkTlsMaterial), insecureSkipVerify };
+  } catch (error) {
+    throw error instanceof OperationError ? error : badArgsError(formatIoError(error));
+  }
+}
+
+/** @throws CommandError */
+function checkTlsMaterial({ ca, cert, key }: TlsMaterial): void {
+  if (cert !== undefined && key !== undefined) checkKeyPair(cert, key);
+  // Every block has to be a certificate.
+  if (ca !== undefined && blockTypes(ca).some((type) => type !== 'CERTIFICATE'))
+    throw badArgsError('x509: malformed tbs certificate');
+}
+
+/** The types of a file's PEM blocks, in order. */
+function blockTypes(pem: Uint8Array): string[] {
+  return readPemBlocks(Buffer.from(pem).toString('latin1')).flatMap(({ type, startsLine }) => (startsLine ? type : []));
+}
+
+/**
+ * Checks that certificate and key match, with the messages of Go's `tls.X509KeyPair`.
+ * @throws CommandError
+ */
+function checkKeyPair(cert: Uint8Array, key: Uint8Array): void {
+  const certTypes = blockTypes(cert);
+  const keyTypes = blockTypes(key);
+  const isKey = (type: string | undefined): boolean => type?.endsWith('PRIVATE KEY') === true;
+  if (!certTypes.includes('CERTIFICATE')) {
+    if (certTypes.length === 0) throw badArgsError('tls: failed to find any PEM data in certificate input');
+    throw badArgsError(
+      certTypes.length === 1 && isKey(certTypes[0])
+        ? 'tls: failed to find certificate PEM data in certificate input, but did find a private key; PEM inputs may have been switched'
+        : `tls: failed to find "CERTIFICATE" PEM block in certificate input after skipping PEM blocks of the following types: [${certTypes.join(' ')}]`,
+    );
+  }
+  if (!keyTypes.some(isKey)) {
+    if (keyTypes.length === 0) throw badArgsError('tls: failed to find any PEM data in key input');
+    throw badArgsError(
+      keyTypes.length === 1 && keyTypes[0] === 'CERTIFICATE'
+        ? 'tls: found a certificate rather than a key in the PEM for the private key'
+        : `tls: failed to find PEM block with type ending in "PRIVATE KEY" in key input after skipping PEM blocks of the following types: [${keyTypes.join(' ')}]`,
+    );
+  }
+  // Loaded only here, since most commands use no certificates.
+  const { X509Certificate, createPrivateKey } = process.getBuiltinModule('node:crypto');
+  let matches: boolean;
+  try {
+    matches = new X509Certificate(cert).checkPrivateKey(createPrivateKey(Buffer.from(key)));
+  } catch (error) {
+    throw badArgsError(`tls: failed to parse certificate or key: ${(error as Error).message}`, 'keyPairMalformed');
+  }
+  if (!matches) throw badArgsError('tls: private key does not match public key');
+}
+
+type Login = Pick<ClientOptions, 'username' | 'password' | 'token' | 'tokens'>;
+
+/** Passwords already loaded or typed, so that a command with several connections prompts only once. */
+const passwords = new WeakMap<ParsedFlags, PasswordSource>();
+
+/**
+ * Creates a login that loads its password (from a file, a command or a prompt) only when needed. The password may never
+ * be needed, since the context may have a stored token.
+ */
+async function lazyLogin(flags: ParsedFlags, username: string): Promise<Login | undefined> {
+  const file = flags.has('password-file') ? flags.string('password-file') : '';
+  const command = flags.has('password-command') ? flags.string('password-command') : '';
+  if (username.includes(':') || flags.string('password') !== '') return undefined;
+  if (file === '' && command === '' && flags.context?.keepsLogin !== true) return undefined;
+  if (file !== '' && command !== '')
+    throw badArgsError('--password-file and --password-command cannot be given together');
+  const { openContextTokenStore, runPasswordCommand, readPasswordFile } = await import('./login.ts');
+  const find = async (): Promise<string> => {
+    if (file !== '') return readPasswordFile(file);
+    return command === '' ? (await resolveUserAndPassword(username, '')).password : runPasswordCommand(command);
+  };
+  const { cachePassword } = await import('./password-cache.ts');
+  const password = passwords.get(flags) ?? cachePassword(find, { canReload: file !== '' || command !== '' });
+  passwords.set(flags, password);
+  return { username, password, tokens: openContextTokenStore(flags) };
+}
+
+/** Whether a login would have to ask for the password. */
+export function needsPasswordPrompt(flags: ParsedFlags): boolean {
+  const sources = ['password', 'password-file', 'password-command', 'auth-jwt-token'] as const;
+  return /^[^:]+$/.test(flags.string('user')) && sources.every((name) => !flags.has(name) || flags.string(name) === '');
+}
+
+async function resolveLogin(flags: ParsedFlags): Promise<Login> {
+  const user = flags.string('user');
+  const token = flags.string('auth-jwt-token');
+  if (token !== '') return { token };
+  if (user === '') return {};
+  const later = await lazyLogin(flags, user);
+  if (later !== undefined) return later;
+  const login = await resolveUserAndPassword(user, flags.string('password'));
+  // Remember a typed password for further connections of this command, and for the next lines of a
+  // shell.
+  const spec = flags.specs.get('password');
+  if (spec !== undefined && !user.includes(':') && login.password !== '') flags.set(spec, login.password);
+  // Ignore an incomplete login, as etcd's client does.
+  return login.username === '' || login.password === '' ? {} : login;
+}
+
+/**
+ * Returns the user name and password. The password is `password` if that is not empty, or else the part of `user` after
+ * a colon. If there is neither, prompts for it.
+ */
+export async function resolveUserAndPassword(
+  user: string,
+  password: string,
+): Promise<{ username: string; password: string }> {
+  if (password !== '') return { username: user, password };
+  const cut = user.indexOf(':');
+  if (cut >= 0) return { username: user.slice(0, cut), password: user.slice(cut + 1) };
+  const { askPassword } = await import('../../process/password.ts');
+  return { username: user, password: await askPassword('Password: ') };
+}

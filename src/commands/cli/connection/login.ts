@@ -1,0 +1,105 @@
+/** Passwords from files and commands, and login tokens that are stored for later commands. */
+import { execFileSync } from 'node:child_process';
+import { mkdirSync, readFileSync, rmSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { decodeTextWithBom } from '../../../base/text/file-text.ts';
+import type { TokenStore } from '../../../client/options.ts';
+import { writeFileAtomically } from '../../../host/disk/atomic-write.ts';
+import { badArgsError } from '../../process/exit.ts';
+import { formatIoError } from '../../../base/text/io-error.ts';
+import { shellCommand } from '../../../host/platform/commands.ts';
+import { userDirectory } from '../../../host/platform/paths.ts';
+import type { ParsedFlags } from '../flags/flags.ts';
+
+/**
+ * Timeout of a command that provides the password, ms. The user may have to unlock a password
+ * store.
+ */
+const commandMs = 120_000;
+/** Largest output of a password file or password command, in bytes. */
+const textBytesMax = 64 * 1024;
+/** A cached token without this mark is ignored: up to version 0.3.1, it could be that of a mirror's destination. */
+const tokenFormat = 'v2';
+
+function firstLine(text: string, from: string): string {
+  const line = text.replace(/^\ufeff/, '').split(/\r?\n/, 1)[0] ?? '';
+  if (line === '')
+    throw badArgsError(`${from}: its first line is empty, but must contain the password`, 'emptyPassword');
+  return line;
+}
+
+/** @throws CommandError */
+export function readPasswordFile(name: string): string {
+  try {
+    return firstLine(decodeTextWithBom(readFileSync(name).subarray(0, textBytesMax)), name);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === undefined) throw error;
+    throw badArgsError(formatIoError(error));
+  }
+}
+
+/** Runs a command line in the user's shell; it may use the terminal. @throws CommandError */
+export function runPasswordCommand(line: string): string {
+  let text: string;
+  try {
+    const { file, args, options } = shellCommand(line);
+    text = execFileSync(file, args, {
+      ...options,
+      stdio: ['inherit', 'pipe', 'inherit'],
+      timeout: commandMs,
+      maxBuffer: textBytesMax,
+      encoding: 'utf8',
+    });
+  } catch (error) {
+    const { status, signal, message } = error as Error & { status?: number | null; signal?: string | null };
+    const how = typeof status === 'number' ? `exit code ${status}` : (signal ?? message);
+    throw badArgsError(`the password command failed: ${how}`, 'passwordCommandFailed');
+  }
+  return firstLine(text, 'the password command');
+}
+
+/**
+ * Opens the store in which a context's auth token is kept between commands. Reusing the token avoids a login, which
+ * costs the cluster a tenth of a second and may need a typed password. Returns undefined if the command line overrides
+ * the context's endpoints, user or password.
+ */
+export function openContextTokenStore(flags: ParsedFlags): TokenStore | undefined {
+  const { context } = flags;
+  const folder = context?.keepsLogin === true ? userDirectory(context.env, 'cache') : undefined;
+  if (context === undefined || folder === undefined) return undefined;
+  const file = tokenFile(folder, context.name);
+  const whose = [
+    tokenFormat,
+    flags.string('user'),
+    ...flags.strings('endpoints'),
+    flags.string('discovery-srv'),
+    flags.string('discovery-srv-name'),
+  ].join('\n');
+  return {
+    load() {
+      try {
+        const kept = JSON.parse(readFileSync(file, 'utf8')) as { whose?: unknown; token?: unknown };
+        return kept.whose === whose && typeof kept.token === 'string' ? kept.token : undefined;
+      } catch {
+        return undefined;
+      }
+    },
+    save(token) {
+      try {
+        mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
+        writeFileAtomically(file, JSON.stringify({ whose, token }));
+      } catch {
+        // Ignore the error: without a stored token, the next command simply logs in again.
+      }
+    },
+  };
+}
+
+const tokenFile = (folder: string, context: string): string =>
+  join(folder, 'tokens', `${encodeURIComponent(context)}.json`);
+
+/** Deletes the token of a context that was changed or removed. */
+export function deleteContextToken(context: string, env: NodeJS.ProcessEnv): void {
+  const folder = userDirectory(env, 'cache');
+  if (folder !== undefined) rmSync(tokenFile(folder, context), { force: true });
+}

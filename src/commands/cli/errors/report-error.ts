@@ -1,0 +1,57 @@
+/**
+ * Prints the error of a failed command. The first line is always etcd's message. On a terminal or on request, a second
+ * line explains it. An unreachable endpoint or a missing permission is always named, since logs need that most.
+ */
+import { isatty } from 'node:tty';
+import { Chalk } from 'chalk';
+import { errors, grpcCodeName, RpcError } from '../../../api/status.ts';
+import { etcdErrorName } from '../../../client/errors.ts';
+import { shouldUseColor } from '../terminal/colors.ts';
+import { ErrorHint, exitCodeFor } from '../../process/exit.ts';
+import { explainError, reportUnreachableEndpoint } from './explain-error.ts';
+import type { CommandInvocation } from '../invocation.ts';
+import { escapesControlChars, writeStderr, writeControlSequences } from '../../process/output.ts';
+import { escapeTextForTerminal } from '../../../base/text/quote.ts';
+import type { OperationError } from '../../../base/operation-error.ts';
+import { takeDenial } from './denial-recorder.ts';
+
+/** Says which permission is missing, if the command has failed for that reason. Commands also tolerate some denials. */
+export async function findDenialHint(error: OperationError, inv: CommandInvocation): Promise<string | undefined> {
+  const denial = takeDenial();
+  // `endpoint` has already printed a hint for each member.
+  if (denial === undefined || !inv.isTsetcd || inv.path.parents[1]?.name === 'endpoint') return undefined;
+  // Many commands quote the server's text in an error of their own, and `watch` prints it before its error.
+  if (!error.message.includes(errors.permissionDenied.message) && inv.path.spec.name !== 'watch') return undefined;
+  const { explainDenial } = await import('./denial-hint.ts');
+  const hint = await explainDenial(denial, inv.path.spec.name);
+  const hasTwoSides = inv.path.spec.name === 'make-mirror' || inv.path.spec.name === 'diff';
+  return hasTwoSides ? `at ${denial.target.text}, ${hint}` : hint;
+}
+
+export function reportCommandError(error: OperationError, inv: CommandInvocation, denialHint?: string): void {
+  const { isTsetcd: own } = inv;
+  const json = own && inv.flags.has('error-format') && inv.flags.string('error-format') === 'json';
+  const explains = own && (json || isatty(2) || error.cause instanceof ErrorHint);
+  const hint = denialHint ?? (explains ? explainError(error, inv) : undefined);
+  if (json) {
+    const cause = error.cause instanceof RpcError ? error.cause : undefined;
+    writeStderr(
+      `${JSON.stringify({
+        error: error.message,
+        exit: exitCodeFor(error),
+        ...(cause === undefined
+          ? { reason: error.reason }
+          : { code: grpcCodeName(cause.code), reason: etcdErrorName(cause.status), detail: cause.message }),
+        ...(hint === undefined ? {} : { hint }),
+      })}\n`,
+    );
+    return;
+  }
+  const paint = new Chalk({ level: shouldUseColor(inv) ? 1 : 0 });
+  const labeled = (label: string, text: string): void =>
+    writeControlSequences(2, `${label} ${escapesControlChars(2) ? escapeTextForTerminal(text) : text}\n`);
+  if (error.message !== '') labeled(paint.red('Error:'), error.message);
+  if (hint !== undefined) labeled(paint.cyan('hint:'), hint);
+  else if ((!own || !isatty(2)) && error.message !== errors.permissionDenied.message)
+    reportUnreachableEndpoint(error.cause, inv);
+}

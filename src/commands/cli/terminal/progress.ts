@@ -1,0 +1,81 @@
+/**
+ * Shows progress (amount, percentage and rate) on standard error. Shows nothing without a terminal, or when invoked as
+ * etcdctl or etcdutl.
+ */
+import { isatty } from 'node:tty';
+import { humanBytes } from '../../../base/text/human-bytes.ts';
+import { formatDuration } from '../../../base/duration.ts';
+import { escapeTextForTerminal } from '../../../base/text/quote.ts';
+import { shouldUseColor } from './colors.ts';
+import type { CommandInvocation } from '../invocation.ts';
+import type { ProgressIndicator } from '../../../ops/reporter.ts';
+
+/** Interval of updates, ms. */
+const drawMs = 100;
+/** Progress appears only after this delay, ms, so that short operations show none. */
+const showAfterMs = 300;
+
+const silent: ProgressIndicator = { shown: false, update: () => undefined, say: () => undefined, end: () => undefined };
+
+/** Starts a progress line on standard error. @param unit  formats an amount for display; by default as bytes */
+export async function startProgressIndicator(
+  inv: CommandInvocation,
+  label: string,
+  unit: (n: number) => string = humanBytes,
+): Promise<ProgressIndicator> {
+  const { env } = inv.program;
+  // Some programs create a terminal without a size. The progress line cannot be redrawn there, and
+  // would be printed again and again.
+  if (!inv.isTsetcd || !isatty(2) || env['TERM'] === 'dumb' || env['CI'] !== undefined || !(process.stderr.columns > 0))
+    return silent;
+  const { default: ora } = await import('ora');
+  // Do not read the terminal's input: it may be meant for the next command.
+  const spinner = ora({
+    text: escapeTextForTerminal(label),
+    stream: process.stderr,
+    discardStdin: false,
+    color: shouldUseColor(inv) ? 'cyan' : false,
+  });
+  const began = performance.now();
+  let drawn = -Infinity;
+  let saying = '';
+  const draw = (text: string): void => {
+    spinner.text = escapeTextForTerminal(text);
+    if (performance.now() - began < showAfterMs) return;
+    // Draw here, since no timer runs during synchronous work.
+    if (spinner.isSpinning) spinner.render();
+    else spinner.start();
+  };
+  const due = (): boolean => {
+    const now = performance.now();
+    if (now - drawn < drawMs) return false;
+    drawn = now;
+    return true;
+  };
+  const graceTimer = setTimeout(() => {
+    if (!spinner.isSpinning) spinner.start();
+  }, showAfterMs);
+  const clock = setInterval(() => {
+    if (saying !== '') draw(`${saying}, ${formatDuration(Math.round((performance.now() - began) / 100) * 100)}`);
+  }, drawMs);
+  clock.unref();
+  return {
+    shown: true,
+    update(done, total) {
+      if (!due()) return;
+      const rate = done / Math.max(0.001, (performance.now() - began) / 1000);
+      draw(
+        `${label}: ${unit(done)}${total > 0 ? ` of ${unit(total)} (${Math.floor((done / total) * 100)} %)` : ''}, ${unit(rate)}/s`,
+      );
+    },
+    say(text) {
+      saying = text;
+      draw(text);
+    },
+    end() {
+      clearTimeout(graceTimer);
+      clearInterval(clock);
+      spinner.stop();
+    },
+  };
+}
