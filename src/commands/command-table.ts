@@ -1,5 +1,5 @@
 /** The client commands. Start-up dominates a command's running time, so each is loaded only when it is needed. */
-import type { CommandSpec } from './cli/spec.ts';
+import { type CommandSpec, defineCommand } from './cli/spec.ts';
 
 /** In the order of the root's help. */
 const loaders: Readonly<Record<string, () => Promise<CommandSpec>>> = {
@@ -67,11 +67,11 @@ const loaders: Readonly<Record<string, () => Promise<CommandSpec>>> = {
 const usesAllCommands: readonly string[] = ['help', 'man', 'shell', '__complete'];
 
 /** The root, without its commands. */
-export const bareRootCommand: CommandSpec = {
+export const bareRootCommand = defineCommand({
   name: '',
   summary: 'A command line for etcd and tsetcd clusters.',
   flags: [{ name: 'version', short: 'v', type: 'bool', usage: 'print the program and API versions', tsetcdOnly: true }],
-};
+});
 
 /** The root with the command of this name. For any other word, such as an abbreviation, it has all commands. */
 export async function loadRootCommand(word = ''): Promise<CommandSpec> {

@@ -3,9 +3,9 @@
  * before it loads any of this.
  */
 import { badArgsError } from './process/exit.ts';
-import type { CommandSpec } from './cli/spec.ts';
+import { defineCommand } from './cli/spec.ts';
 
-export const serverCommand: CommandSpec = {
+export const serverCommand = defineCommand({
   name: 'server',
   args: '[flags]',
   group: 'Server and tool commands',
@@ -36,9 +36,9 @@ export const serverCommand: CommandSpec = {
       'start a member with `tsetcd server [flags]`: `server` must be the first argument and spelled out, and global flags apply only to client commands',
     );
   },
-};
+});
 
-export const utilCommand: CommandSpec = {
+export const utilCommand = defineCommand({
   name: 'util',
   args: '[command]',
   group: 'Server and tool commands',
@@ -51,4 +51,4 @@ export const utilCommand: CommandSpec = {
   ],
   rawArgs: true,
   run: (inv) => inv.program.runUtil?.(inv.args),
-};
+});

@@ -188,7 +188,7 @@ function migrationCommand(name: 'migrate-from-etcd' | 'migrate-to-etcd', summary
   });
 }
 
-export const etcdutlRootCommand: CommandSpec = {
+export const etcdutlRootCommand = defineCommand({
   name: '',
   summary: 'Work on data directories and snapshot files, without a server.',
   commands: [
@@ -211,4 +211,4 @@ export const etcdutlRootCommand: CommandSpec = {
     versionCommand,
     completeWordCommand,
   ],
-};
+});

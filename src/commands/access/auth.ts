@@ -3,16 +3,17 @@ import { findEtcdErrorName } from '../../bulk/txn-splitter.ts';
 import { confirmationFlags, confirmWithPreview } from '../cli/terminal/confirm.ts';
 import { badArgsError } from '../process/exit.ts';
 import { writeStdout } from '../process/output.ts';
-import { type CommandSpec, defineCommand } from '../cli/spec.ts';
+import { defineCommand } from '../cli/spec.ts';
 
 function requireNoArguments(name: string, args: readonly string[]): void {
   if (args.length > 0) throw badArgsError(`auth ${name} command does not accept any arguments`);
 }
 
-export const authCommand: CommandSpec = {
+export const authCommand = defineCommand({
   name: 'auth',
   group: 'Authentication commands',
   summary: 'Enable or disable authentication',
+  permission: 'root',
   about: ['With authentication enabled, every request needs a user who has permission for its keys.'],
   commands: [
     defineCommand({
@@ -63,7 +64,7 @@ export const authCommand: CommandSpec = {
         writeStdout('Authentication Enabled\n');
       },
     }),
-    {
+    defineCommand({
       name: 'status',
       args: '',
       summary: 'Show whether authentication is enabled',
@@ -76,9 +77,9 @@ export const authCommand: CommandSpec = {
         requireNoArguments('status', inv.args);
         inv.print('authStatus', await inv.call(Auth.authStatus, {}));
       },
-    },
+    }),
   ],
-};
+});
 
 function ignoreErrorReason(reason: string): (error: unknown) => undefined {
   return (error) => {

@@ -7,7 +7,7 @@ import {
   requireContext,
 } from '../cli/connection/contexts.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import { type CommandSpec, defineCommand } from '../cli/spec.ts';
+import { defineCommand } from '../cli/spec.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { writeStderr } from '../process/output.ts';
 import {
@@ -114,6 +114,7 @@ const add = defineCommand({
   name: 'add',
   args: '<name>',
   summary: 'Save connection settings as a context',
+  namespace: 'applied',
   about: [
     'Saves the global flags of this command line: endpoints, certificates, user, namespace and timeouts. An existing context of the same name is replaced. The first context becomes the current one.',
     'With --protected, bulk and administrative changes (range deletions, compactions, imports, member and user changes) name the cluster and ask for confirmation; scripts pass --yes.',
@@ -153,7 +154,7 @@ const add = defineCommand({
   },
 });
 
-const use: CommandSpec = {
+const use = defineCommand({
   name: 'use',
   args: '[name]',
   summary: 'Set the current context',
@@ -174,9 +175,9 @@ const use: CommandSpec = {
     if (inv.program.shell === undefined) warnOfVariables(inv);
     else await inv.program.shell.useContext(inv.args[0]);
   },
-};
+});
 
-const list: CommandSpec = {
+const list = defineCommand({
   name: 'list',
   args: '',
   summary: 'List the contexts',
@@ -204,12 +205,13 @@ const list: CommandSpec = {
     await inv.printResult(rows, lines.join(''));
     if (shell === undefined && rows.some((row) => row.current)) warnOfVariables(inv);
   },
-};
+});
 
-const show: CommandSpec = {
+const show = defineCommand({
   name: 'show',
   args: '[name]',
   summary: 'Show the settings of a context',
+  namespace: 'applied',
   about: [
     'Prints the saved flags of the named context, or of the one that commands use.',
     'The settings in effect, each with the flag, variable or context that it comes from, are part of the JSON output. Otherwise they go to standard error: on a terminal, or if any setting does not come from the context.',
@@ -245,9 +247,9 @@ const show: CommandSpec = {
       );
     if (context === undefined) throw new CommandError(ExitCode.Error, 'no context is in use');
   },
-};
+});
 
-const remove: CommandSpec = {
+const remove = defineCommand({
   name: 'remove',
   args: '<name>',
   summary: 'Remove a context',
@@ -267,9 +269,9 @@ const remove: CommandSpec = {
     });
     await forget(inv, name);
   },
-};
+});
 
-export const contextCommand: CommandSpec = {
+export const contextCommand = defineCommand({
   name: 'context',
   group: 'Utility commands',
   tsetcdOnly: true,
@@ -279,4 +281,4 @@ export const contextCommand: CommandSpec = {
     'A context caches its auth token until the cluster rejects it, so the password is rarely needed.',
   ],
   commands: [add, list, remove, show, use],
-};
+});

@@ -5,12 +5,14 @@ import { confirmationFlags, confirmAction, confirmWithPreview } from '../cli/ter
 import { badArgsError } from '../process/exit.ts';
 import type { ParsedFlags } from '../cli/flags/flags.ts';
 import { responseWithMessage } from '../printers/response-kinds.ts';
-import { type CommandSpec, type FlagSpec, defineCommand, type FlagsOf } from '../cli/spec.ts';
+import { type FlagSpec, defineCommand, type FlagsOf } from '../cli/spec.ts';
 import { argumentToBytes } from '../../base/text/quote.ts';
 import type { ActionPreview } from '../../ops/action-preview.ts';
 import { writeStderr } from '../process/output.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { quoteShellWord } from '../../base/text/shell-word.ts';
+import type { NamespaceUse } from '../cli/command-tree.ts';
+import { adviseFullKeys } from '../cli/warnings/namespace-warning.ts';
 
 const types: Readonly<Record<string, PermissionType>> = {
   READ: PermissionType.READ,
@@ -95,7 +97,17 @@ const remove = defineCommand({
   },
 });
 
-const get: CommandSpec = {
+/** The warning about `--namespace`, for a command whose keys begin at the argument `keyAt`. */
+function describeFullKeyNames(use: NamespaceUse, keyAt: number): string {
+  const words = use.args.slice(0, keyAt);
+  // From a key onwards would reach beyond the namespace.
+  const advice = use.hasFlag('from-key')
+    ? adviseFullKeys(use, words, [''], ['--prefix'])
+    : adviseFullKeys(use, words, use.args.slice(keyAt), use.hasFlag('prefix') ? ['--prefix'] : []);
+  return `--namespace does not apply to \`${use.command}\`, which takes full key names${advice}`;
+}
+
+const get = defineCommand({
   name: 'get',
   args: '<role>',
   summary: "Show a role's permissions",
@@ -109,9 +121,9 @@ const get: CommandSpec = {
     const role = inv.onlyArg('role get command requires role name as its argument');
     inv.print('roleGet', { role, response: await inv.call(Auth.roleGet, { role }) });
   },
-};
+});
 
-const list: CommandSpec = {
+const list = defineCommand({
   name: 'list',
   args: '',
   summary: 'List the roles',
@@ -124,7 +136,7 @@ const list: CommandSpec = {
     if (inv.args.length > 0) throw badArgsError('role list command requires no arguments');
     inv.print('roleList', await inv.call(Auth.roleList, {}));
   },
-};
+});
 
 /**
  * Whether the role still has access to a range that the granted permission does not give. If two ranges begin at the
@@ -143,6 +155,7 @@ const grant = defineCommand({
   name: 'grant-permission',
   args: '<role> <read|write|readwrite> <key> [endkey]',
   summary: 'Grant a permission to a role',
+  namespace: (use) => describeFullKeyNames(use, 2),
   about: ['Grants a permission for one key, the range [key, endkey), a prefix, or all keys starting from a key.'],
   examples: [
     { command: 'role grant-permission editor readwrite pages/ --prefix', about: 'all keys below pages/' },
@@ -184,6 +197,7 @@ const revoke = defineCommand({
   name: 'revoke-permission',
   args: '<role> <key> [endkey]',
   summary: 'Revoke a permission from a role',
+  namespace: (use) => describeFullKeyNames(use, 1),
   about: ['Revokes a permission. The key, end key and flags must match those with which it was granted.'],
   examples: [
     { command: 'role revoke-permission editor pages/ --prefix', about: 'as it was granted' },
@@ -210,10 +224,11 @@ const revoke = defineCommand({
   },
 });
 
-export const roleCommand: CommandSpec = {
+export const roleCommand = defineCommand({
   name: 'role',
   group: 'Authentication commands',
   summary: 'Manage roles',
+  permission: 'root',
   about: ['A role is a set of permissions to read and write keys. Roles are granted to users.'],
   commands: [add, remove, get, grant, list, revoke],
-};
+});

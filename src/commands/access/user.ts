@@ -4,7 +4,7 @@ import { badArgsError } from '../process/exit.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { stdin, writeStdout } from '../process/output.ts';
 import { responseWithMessage } from '../printers/response-kinds.ts';
-import { type CommandSpec, defineCommand } from '../cli/spec.ts';
+import { defineCommand } from '../cli/spec.ts';
 import type { ActionPreview } from '../../ops/action-preview.ts';
 
 /**
@@ -135,7 +135,7 @@ const get = defineCommand({
   },
 });
 
-const list: CommandSpec = {
+const list = defineCommand({
   name: 'list',
   args: '',
   summary: 'List the users',
@@ -148,7 +148,7 @@ const list: CommandSpec = {
     if (inv.args.length > 0) throw badArgsError('user list command requires no arguments');
     inv.print('userList', await inv.call(Auth.userList, {}));
   },
-};
+});
 
 const passwd = defineCommand({
   name: 'passwd',
@@ -218,10 +218,11 @@ const revokeRole = defineCommand({
   },
 });
 
-export const userCommand: CommandSpec = {
+export const userCommand = defineCommand({
   name: 'user',
   group: 'Authentication commands',
   summary: 'Manage users',
+  permission: 'root',
   about: ['Users authenticate with a password or a client certificate, and get their permissions from roles.'],
   commands: [add, remove, get, grantRole, list, passwd, revokeRole],
-};
+});

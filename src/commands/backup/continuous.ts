@@ -7,7 +7,6 @@ import { Client } from '../../client/client.ts';
 import { hedgeAttempts } from '../../client/hedge.ts';
 import { PassThroughLayer } from '../../client/layers/layer.ts';
 import type { CallOptions } from '../../wire/channel.ts';
-import { clientOptionsFromFlags } from '../cli/connection/client-options.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStderr } from '../process/output.ts';
 import { toBackupCommandError, withStorage, type StorageFlags } from './open-storage.ts';
@@ -46,7 +45,7 @@ export async function runContinuousBackup(
         make = false;
         const leaseClient = new Client(new RequireLeaderLayer((await inv.client()).connection));
         // The backup covers the whole cluster, even if the user's commands are limited to a namespace.
-        const watchOptions = await clientOptionsFromFlags(inv.flags, batchIntervalMs);
+        const watchOptions = await inv.clientOptions(batchIntervalMs);
         const watching = new Client(watchOptions);
         await work({
           storage,

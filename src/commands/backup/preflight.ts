@@ -5,7 +5,6 @@
  */
 import { statSync } from 'node:fs';
 import { parseEndpoint } from '../../client/options.ts';
-import { clientOptionsFromFlags } from '../cli/connection/client-options.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { badArgsError, ExitCode, exitCodeFor } from '../process/exit.ts';
 import { toBackupCommandError, withStorage, type StorageFlags } from './open-storage.ts';
@@ -21,7 +20,7 @@ export async function checkBackupServiceSettings(inv: CommandInvocation<StorageF
   const isDirectory = /^([a-z][a-z0-9+.-]+:|$)/i.test(location) ? false : isDirectoryOrMissing(location);
   if (!isDirectory) await withStorage(inv, 'to', async () => undefined);
   try {
-    const options = await clientOptionsFromFlags(inv.flags);
+    const options = await inv.clientOptions();
     options.endpoints.forEach(checkEndpoint);
     if (typeof options.password === 'function' && inv.flags.string('password-file') !== '') await options.password();
   } catch (error) {

@@ -52,6 +52,7 @@ async function compact(
 export const backupRestoreCommand = defineCommand({
   name: 'restore',
   summary: 'Restore a backup to a new data directory',
+  namespace: 'cluster-wide',
   about: [
     'Creates the data directory for one member of a new cluster from the newest backup, or from the point that --at or --revision selects. Changes recorded by `run --continuous` are replayed up to that point. It prints the backup used, the size of the new store, and the command for each other member of --initial-cluster.',
     'Without --initial-cluster, the result is a single-member cluster. The first start is refused if its --initial-cluster names members that the restore did not.',
@@ -73,7 +74,8 @@ export const backupRestoreCommand = defineCommand({
     },
   ],
   flags: sortFlagsByName([
-    ...backupSelectionFlags,
+    // An empty time would restore the latest state, including the mistake that the restore is meant to undo.
+    ...backupSelectionFlags.map((flag) => (flag.name === 'at' ? ({ ...flag, empty: 'refused' } as const) : flag)),
     ...decryptFlags,
     ...backupSourceFlags,
     ...restoredMemberFlags,
@@ -140,6 +142,7 @@ export const backupFetchCommand = defineCommand({
   name: 'fetch',
   args: '<filename>',
   summary: 'Write a backup as a snapshot file',
+  namespace: 'cluster-wide',
   about: [
     'Writes the newest or the selected backup as a decrypted snapshot file, like that of `snapshot save`, for etcdutl or for another machine.',
   ],

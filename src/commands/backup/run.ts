@@ -313,6 +313,7 @@ type RunFlags = FlagsOf<typeof runFlags>;
 export const backupRunCommand = defineCommand({
   name: 'run',
   summary: 'Take a backup: once, on a schedule or continuously',
+  namespace: 'cluster-wide',
   about: [
     'Takes a snapshot from an up-to-date member, verifies it, stores it in the backup location, and then adds it to the catalog. For a bucket, the local copy is verified before the upload; `backup verify` checks the stored one. An interrupted backup is never listed, and a later run deletes its partial files.',
     'With --every it runs until it is stopped. With --keep it deletes old backups of the same cluster after each new one. 24h keeps the newest backup of each of the last 24 hours that have one; 7d, 4w and 2y do the same for days, weeks and years.',

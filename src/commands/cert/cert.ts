@@ -1,7 +1,7 @@
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStdout } from '../process/output.ts';
-import { type CommandSpec, type FlagSpec, defineCommand, type FlagsOf } from '../cli/spec.ts';
+import { type FlagSpec, defineCommand, type FlagsOf } from '../cli/spec.ts';
 import type * as certificates from '../../ops/certificates.ts';
 
 type Certificates = typeof certificates;
@@ -115,7 +115,13 @@ const issue = defineCommand({
     dirFlag,
     forFlag,
     hostFlag('host names and IP addresses (subject alternative names), comma-separated'),
-    { name: 'cn', type: 'string', value: 'NAME', usage: 'common name; NAME by default' },
+    {
+      name: 'cn',
+      type: 'string',
+      empty: { advice: 'For a certificate without a common name, use --no-cn' },
+      value: 'NAME',
+      usage: 'common name; NAME by default',
+    },
     { name: 'no-cn', type: 'bool', usage: "leave out the common name, as the gRPC proxy's client certificate must" },
     daysFlag,
     forceFlag,
@@ -191,6 +197,7 @@ const check = defineCommand({
     {
       name: 'ca',
       type: 'string',
+      empty: 'refused',
       value: 'FILE',
       usage: 'CA certificates (PEM) to verify it against',
       complete: 'files',
@@ -237,11 +244,12 @@ const check = defineCommand({
   },
 });
 
-export const certCommand: CommandSpec = {
+export const certCommand = defineCommand({
   name: 'cert',
   group: 'Authentication commands',
   tsetcdOnly: true,
   summary: 'Create and check TLS certificates',
+  permission: 'root',
   about: ['Creates a CA, issues certificates for members and users, and checks existing certificates.'],
   commands: [init, issue, renew, check],
-};
+});

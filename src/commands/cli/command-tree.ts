@@ -19,8 +19,15 @@ export interface FlagSpec {
   readonly verbatim?: boolean;
   /** Omitted from help and completion. */
   readonly hidden?: boolean;
-  /** A flag that etcdctl does not have. It is absent when the program is invoked as etcdctl or etcdutl. */
+  /** A flag that etcdctl does not have. Under etcd's names it cannot be given, and reads as its default. */
   readonly tsetcdOnly?: boolean;
+  /**
+   * How an empty value of one of tsetcd's own flags is treated. By default it gets a warning, since it usually comes from
+   * an unset variable; `advice` is appended to that. Refuse it only where data would be lost or a check would falsely pass.
+   */
+  readonly empty?: 'allowed' | 'refused' | { readonly advice: string };
+  /** A negative value has a meaning, such as a time limit that has passed, and gets no warning. */
+  readonly allowsNegative?: boolean;
   /** Values for completion, or the kind of values to ask a server for. */
   readonly complete?: readonly string[] | ServerCompletionKind;
 }
@@ -46,7 +53,40 @@ export interface CommandExample {
   readonly about: string;
 }
 
-export interface CommandNode<Invocation> {
+/** A command line that has a namespace. */
+export interface NamespaceUse {
+  /** The command's words, without the program's name. */
+  readonly command: string;
+  readonly args: readonly string[];
+  readonly namespace: string;
+  /** Whether the flag is on this command line, and not inherited from a variable, context or shell. */
+  readonly isExplicit: boolean;
+  readonly hasFlag: (name: string) => boolean;
+}
+
+/** What the shared code must know about a command. A subcommand inherits its group's traits: see `findTrait`. */
+export interface CommandTraits {
+  /**
+   * `applied`: the command applies `--namespace`, or passes it on. `cluster-wide`: it reads or changes keys outside the
+   * namespace, and always warns. A function returns the warning. By default, only an explicit flag gets a warning.
+   */
+  readonly namespace?: 'applied' | 'cluster-wide' | ((use: NamespaceUse) => string | undefined);
+  /**
+   * For the hint after a denial, what the command needs beyond the denied request: the root role, write access after
+   * its reads, or access to the whole queue of a lock or election.
+   */
+  readonly permission?: 'root' | 'read-then-write' | 'queue';
+  /** Set if the command prints a denial itself, and then fails with another error. */
+  readonly printsDenials?: 'with-hint' | 'without-hint';
+  /** Where the command line names the endpoints of a second cluster. */
+  readonly secondCluster?: 'in-arguments' | 'in-flag';
+  /** A command that etcdctl does not have. */
+  readonly tsetcdOnly?: boolean;
+  /** A command of the program `etcd`, whose flags follow etcd's rules although etcdctl lacks them. */
+  readonly isEtcdServerCommand?: boolean;
+}
+
+export interface CommandNode<Invocation> extends CommandTraits {
   readonly name: string;
   /** The arguments as help shows them: `<key> [range_end]`. */
   readonly args?: string;
@@ -57,12 +97,12 @@ export interface CommandNode<Invocation> {
   readonly flags?: readonly FlagSpec[];
   /** Flags that subcommands accept, too. */
   readonly persistentFlags?: readonly FlagSpec[];
+  /** Set by `withoutTsetcdOnly`: the flags that it has removed, whose defaults stay readable. */
+  readonly removedFlags?: readonly FlagSpec[];
   readonly commands?: readonly CommandNode<Invocation>[];
   /** The command's heading in the list of all commands. */
   readonly group?: string;
   readonly hidden?: boolean;
-  /** A command that etcdctl does not have. */
-  readonly tsetcdOnly?: boolean;
   /** What to complete for each positional argument; the last one applies to all further ones. */
   readonly complete?: readonly (readonly string[] | ServerCompletionKind | undefined)[];
   /** Required flags, checked like in cobra. */

@@ -26,6 +26,8 @@ import type { PrintOptions } from '../printers/print-options.ts';
 import { loginSettings, mergeConnectionSettings } from './connection/connection-settings.ts';
 import { CommandScope } from './scope.ts';
 import { maskSetting } from '../../base/text/secrets.ts';
+import { DenialSlot } from './errors/denial.ts';
+import type { ClientOptions } from '../../client/options.ts';
 
 export interface CliProgram {
   /** The name by which the program was called: `tsetcd` or `etcdctl`. */
@@ -41,6 +43,7 @@ export interface CliProgram {
 
 export interface EnclosingShell {
   readonly flags: ParsedFlags;
+  readonly denials: DenialSlot;
   /** Whether a person types the commands at a prompt. */
   readonly isInteractive: boolean;
   client(): Promise<Client>;
@@ -64,6 +67,8 @@ export class CommandInvocation<Flags = object> {
   /** Positional arguments. */
   readonly args: readonly string[];
   readonly scope: CommandScope;
+  /** Shared inside a `shell`, as the connection is. */
+  readonly denials: DenialSlot;
   /** Called once the flags are complete. */
   onEnvironmentRead: (() => void) | undefined;
   #settled = false;
@@ -84,6 +89,7 @@ export class CommandInvocation<Flags = object> {
     this.#flags = flags as ParsedFlags;
     this.args = flags.args;
     this.scope = scope;
+    this.denials = program.shell?.denials ?? new DenialSlot();
     this.#own = [...flags.specs.keys()].filter((name) => this.#flags.given(name));
   }
 
@@ -136,7 +142,8 @@ export class CommandInvocation<Flags = object> {
     const endpoints = ['endpoints', 'other-endpoints'].flatMap((name) =>
       this.#flags.has(name) ? this.#flags.strings(name) : [],
     );
-    if (this.path.spec.name === 'make-mirror') endpoints.push(...this.args.flatMap((list) => list.split(',')));
+    if (this.path.spec.secondCluster === 'in-arguments')
+      endpoints.push(...this.args.flatMap((list) => list.split(',')));
     const files = ['cacert', 'cert', 'key'].flatMap((name) => (this.#flags.has(name) ? this.#flags.string(name) : []));
     hidePasswordsIn(this.isTsetcd ? [...endpoints, ...files] : []);
     if (this.#flags.bool('debug'))
@@ -201,7 +208,7 @@ export class CommandInvocation<Flags = object> {
       }
       // In a `shell`, Ctrl-C at a password prompt then cancels only this command.
       this.scope.signal.throwIfAborted();
-      const options = await clientOptionsFromFlags(this.#flags);
+      const options = await this.clientOptions();
       // Check the output format before anything is sent.
       await this.printer();
       this.#client = this.scope.own(await this.within(new Client(options)));
@@ -210,9 +217,14 @@ export class CommandInvocation<Flags = object> {
     return this.#client;
   }
 
+  /** The options for a further client: see `clientOptionsFromFlags`. Call `readEnvironment` first. @throws CommandError */
+  clientOptions(gatherMs?: number): Promise<ClientOptions> {
+    return clientOptionsFromFlags(this.#flags, this.denials, gatherMs);
+  }
+
   /** The prefix of `--namespace`; empty without one. Call `readEnvironment` first. */
   get namespace(): Uint8Array {
-    return argumentToBytes(this.#flags.has('namespace') ? this.#flags.string('namespace') : '');
+    return argumentToBytes(this.#flags.string('namespace'));
   }
 
   /** Applies `--namespace` to a client. */

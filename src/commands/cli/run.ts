@@ -18,13 +18,12 @@ import {
   writeStdout,
 } from '../process/output.ts';
 import { isOutage, rpcErrorToCommandError } from './errors/rpc-failure.ts';
-import { formatCommandPath, type CommandPath, type CommandSpec, type FlagSpec } from './spec.ts';
+import { formatCommandPath, type CommandPath, type CommandSpec, type FlagSpec, findTrait } from './spec.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import type { AnyFlags } from './command-tree.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
 import { CommandScope } from './scope.ts';
 import { maskMistypedLogin } from '../../base/text/secrets.ts';
-import { takeDenial } from './errors/denial-recorder.ts';
 import { describeIgnoredNamespace } from './warnings/namespace-warning.ts';
 import { bytesToArgument } from '../../base/text/quote.ts';
 
@@ -42,7 +41,10 @@ export async function runCommandTree(program: CliProgram, argv: readonly string[
     return ExitCode.Error;
   }
   const { path } = found;
-  const flags = new ParsedFlags(flagsForCommand(path, program.globals, name), (spec) => isOwnFlag(path, spec));
+  const flags = new ParsedFlags(flagsForCommand(path, program.globals, name), {
+    isOwn: (spec) => isOwnFlag(path, spec),
+    removed: [path.spec, ...path.parents].flatMap((spec) => spec.removedFlags ?? []),
+  });
   const mistake = parseCommandLine(path, flags, found.argv, name);
   const [word] = flags.args;
   // etcd's tools answer an unknown subcommand with help and status 0.
@@ -70,11 +72,9 @@ export async function runCommandTree(program: CliProgram, argv: readonly string[
 }
 
 /** Whether etcd's tools lack a flag. */
-function isOwnFlag({ spec, parents }: CommandPath, flag: FlagSpec): boolean {
-  // The proxies are not etcdctl's commands, but they are etcd's.
-  const isProxy = parents.some(({ name }) => name === 'gateway' || name === 'grpc-proxy');
-  const isOwnCommand = !isProxy && [...parents, spec].some((command) => command.tsetcdOnly === true);
-  return flag.tsetcdOnly === true || (isOwnCommand && spec.flags?.includes(flag) === true);
+function isOwnFlag(path: CommandPath, flag: FlagSpec): boolean {
+  const isOwnCommand = findTrait(path, 'tsetcdOnly') === true && findTrait(path, 'isEtcdServerCommand') !== true;
+  return flag.tsetcdOnly === true || (isOwnCommand && path.spec.flags?.includes(flag) === true);
 }
 
 /** Parses the words into `flags`. Returns what keeps the command from running, if anything. */
@@ -111,8 +111,7 @@ async function invoke(inv: CommandInvocation, run: NonNullable<CommandSpec['run'
   try {
     if (inv.flags.suspectValues.size > 0) {
       const { checkSuspectValues } = await import('./warnings/suspect-values.ts');
-      const command = formatCommandPath('', inv.path).trim();
-      await checkSuspectValues(command, inv.flags as ParsedFlags<AnyFlags>, inv.program.env);
+      await checkSuspectValues(inv.flags as ParsedFlags<AnyFlags>, inv.program.env);
     }
     // Dry runs and offline commands may never read their environment.
     const variable =
@@ -142,7 +141,7 @@ async function invoke(inv: CommandInvocation, run: NonNullable<CommandSpec['run'
     reserveStreamsForData([]);
     await inv.scope.finish();
     // The next command of a shell must not find it.
-    takeDenial();
+    inv.denials.take();
     await flush();
     setLogDropping(false);
   }
@@ -151,8 +150,7 @@ async function invoke(inv: CommandInvocation, run: NonNullable<CommandSpec['run'
 function warnOfIgnoredNamespace(inv: CommandInvocation, namespace: string, isExplicit: boolean): void {
   if (namespace === '') return;
   const flags = inv.flags as ParsedFlags<AnyFlags>;
-  const warning = describeIgnoredNamespace({
-    command: formatCommandPath('', inv.path).trim(),
+  const warning = describeIgnoredNamespace(inv.path, {
     args: inv.args,
     namespace,
     isExplicit,

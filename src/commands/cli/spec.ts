@@ -3,22 +3,32 @@
  * function that runs it.
  */
 import type { CommandInvocation } from './invocation.ts';
-import type { CommandNode, CommandNodePath, FlagsOf, FlagSpec } from './command-tree.ts';
+import type { CommandNode, CommandNodePath, CommandTraits, FlagsOf, FlagSpec } from './command-tree.ts';
 
 /** In a `FlagSpec`, the type `seconds` accepts a number or a duration such as `5m`. */
 export type { CommandExample, FlagName, FlagsOf, FlagSpec, ServerCompletionKind } from './command-tree.ts';
 export type CommandSpec = CommandNode<CommandInvocation>;
 export type CommandPath = CommandNodePath<CommandInvocation>;
 
-interface CommandDefinition<Specs extends readonly FlagSpec[]> extends Omit<CommandSpec, 'run'> {
-  readonly flags: Specs;
+interface CommandDefinition<Specs extends readonly FlagSpec[]> extends Omit<CommandSpec, 'run' | 'removedFlags'> {
+  readonly flags?: Specs;
   readonly required?: readonly NoInfer<Specs>[number]['name'][];
-  readonly run: (inv: CommandInvocation<FlagsOf<NoInfer<Specs>>>) => Promise<number | void> | number | void;
+  readonly run?: (inv: CommandInvocation<FlagsOf<NoInfer<Specs>>>) => Promise<number | void> | number | void;
 }
 
-/** Declares a command with flags. Reading an undeclared flag in `run`, or one of another type, does not compile. */
-export function defineCommand<const Specs extends readonly FlagSpec[]>(command: CommandDefinition<Specs>): CommandSpec {
+/** Declares a command or group. Reading an undeclared flag in `run`, or one of another type, does not compile. */
+export function defineCommand<const Specs extends readonly FlagSpec[] = []>(
+  command: CommandDefinition<Specs>,
+): CommandSpec {
   return command as CommandSpec;
+}
+
+/** A trait of a command, or else of the nearest group that declares it. */
+export function findTrait<Name extends keyof CommandTraits>(
+  path: CommandPath,
+  name: Name,
+): CommandTraits[Name] | undefined {
+  return [...path.parents, path.spec].findLast((spec) => spec[name] !== undefined)?.[name];
 }
 
 /** The full name of a command, such as `etcdctl lease grant`, beginning with the program's name. */
@@ -32,15 +42,14 @@ export function formatCommandPath(program: string, path: CommandPath): string {
  * flags of type `seconds` accept only an integer.
  */
 export function withoutTsetcdOnly(spec: CommandSpec): CommandSpec {
+  const { flags = [], persistentFlags = [] } = spec;
+  const restrict = (list: readonly FlagSpec[]): FlagSpec[] =>
+    list.filter((f) => f.tsetcdOnly !== true).map((f) => (f.type === 'seconds' ? { ...f, type: 'int' } : f));
   return {
     ...spec,
-    ...(spec.flags === undefined
-      ? {}
-      : {
-          flags: spec.flags
-            .filter((f) => f.tsetcdOnly !== true)
-            .map((f) => (f.type === 'seconds' ? { ...f, type: 'int' } : f)),
-        }),
+    flags: restrict(flags),
+    persistentFlags: restrict(persistentFlags),
+    removedFlags: [...flags, ...persistentFlags].filter((f) => f.tsetcdOnly === true),
     ...(spec.commands === undefined
       ? {}
       : { commands: spec.commands.filter((c) => c.tsetcdOnly !== true).map(withoutTsetcdOnly) }),

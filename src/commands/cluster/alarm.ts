@@ -1,9 +1,9 @@
 import { AlarmRequest_AlarmAction as AlarmAction, AlarmType, type AlarmMember } from '../../api/gen/etcdserverpb.ts';
 import { Maintenance } from '../../api/gen/methods.ts';
 import { badArgsError } from '../process/exit.ts';
-import type { CommandSpec } from '../cli/spec.ts';
+import { defineCommand } from '../cli/spec.ts';
 
-const disarm: CommandSpec = {
+const disarm = defineCommand({
   name: 'disarm',
   args: '',
   summary: 'Clear all alarms',
@@ -28,9 +28,9 @@ const disarm: CommandSpec = {
     }
     inv.print('alarm', { header: undefined, alarms });
   },
-};
+});
 
-const list: CommandSpec = {
+const list = defineCommand({
   name: 'list',
   args: '',
   summary: 'Show active alarms',
@@ -45,14 +45,15 @@ const list: CommandSpec = {
     if (inv.args.length > 0) throw badArgsError('alarm list command accepts no arguments');
     inv.print('alarm', await inv.call(Maintenance.alarm, { action: AlarmAction.GET }));
   },
-};
+});
 
-export const alarmCommand: CommandSpec = {
+export const alarmCommand = defineCommand({
   name: 'alarm',
   group: 'Cluster maintenance commands',
   summary: 'Show and clear alarms',
+  permission: 'root',
   about: [
     'A member raises an alarm when its database is full or corrupt. While an alarm is active, the cluster rejects writes.',
   ],
   commands: [disarm, list],
-};
+});

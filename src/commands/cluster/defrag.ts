@@ -1,7 +1,6 @@
 import { Maintenance } from '../../api/gen/methods.ts';
 import { Code, RpcError } from '../../api/status.ts';
 import { ExitCode } from '../process/exit.ts';
-import { clientOptionsFromFlags } from '../cli/connection/client-options.ts';
 import { reportUnreachableEndpoint } from '../cli/errors/explain-error.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
@@ -18,6 +17,7 @@ export const defragCommand = defineCommand({
   args: '',
   group: 'Cluster maintenance commands',
   summary: 'Defragment the database to release unused space',
+  permission: 'root',
   about: [
     'Rewrites the database of each endpoint in turn, and returns the space freed by compaction to the file system.',
     'etcd members do not respond while they defragment, so the command waits for each one without a timeout. If you set --command-timeout and it expires, the remaining members are skipped.',
@@ -94,7 +94,7 @@ export const defragCommand = defineCommand({
 async function isMemberRunning(inv: CommandInvocation, endpoint: string): Promise<boolean> {
   if (endpoint === '') return false;
   const { probeHttp } = await import('../../client/health/endpoint-probe.ts');
-  const client = await clientOptionsFromFlags(inv.flags);
+  const client = await inv.clientOptions();
   const { code } = await probeHttp(parseEndpoint(endpoint, client.tls !== undefined), '/metrics', {
     client,
     probeTimeoutMs: inv.commandTimeoutMs,

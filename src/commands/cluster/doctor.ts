@@ -1,5 +1,5 @@
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
-import { clientOptionsFromFlags, resolveEndpoints, unresolvableEndpoint } from '../cli/connection/client-options.ts';
+import { resolveEndpoints, unresolvableEndpoint } from '../cli/connection/client-options.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { startProgressIndicator } from '../cli/terminal/progress.ts';
 import { defineCommand } from '../cli/spec.ts';
@@ -30,6 +30,7 @@ export const doctorCommand = defineCommand({
   group: 'Cluster maintenance commands',
   tsetcdOnly: true,
   summary: 'Diagnose problems in a cluster',
+  permission: 'root',
   about: [
     'Checks the given endpoints and all members of their cluster: addresses, certificates, clocks, quorum, versions, space, disks, network, history and users. Each finding describes a problem and its remedy. The command is read-only, and finishes within seconds even if members are down.',
     'The exit status follows the Nagios convention: 0 for OK, 1 for warnings, 2 for critical, and 3 if the members could not be checked. The first line is a summary. Checks that lacked a permission or metrics are skipped, and marked `unseen` in the output.',
@@ -77,7 +78,7 @@ async function examine(
   ]);
   let client;
   try {
-    const options = await clientOptionsFromFlags(inv.flags);
+    const options = await inv.clientOptions();
     client = { ...options, endpoints: options.endpoints.filter((e) => e !== unresolvableEndpoint) };
   } catch (error) {
     // If the certificates cannot be loaded, no other check can run, so report that as the only finding.

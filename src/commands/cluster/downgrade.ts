@@ -4,7 +4,7 @@ import { confirmationFlags, confirmAction } from '../cli/terminal/confirm.ts';
 import { badArgsError } from '../process/exit.ts';
 import { responseWithMessage } from '../printers/response-kinds.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import { type CommandSpec, defineCommand } from '../cli/spec.ts';
+import { defineCommand } from '../cli/spec.ts';
 
 async function requestDowngrade(inv: CommandInvocation, name: string, action: Action, version: string): Promise<void> {
   const response = await inv.call(Maintenance.downgrade, { action, version });
@@ -27,10 +27,11 @@ function parseTargetVersion(args: readonly string[]): string {
   return version;
 }
 
-export const downgradeCommand: CommandSpec = {
+export const downgradeCommand = defineCommand({
   name: 'downgrade',
   group: 'Cluster maintenance commands',
   summary: 'Downgrade the cluster by one minor version',
+  permission: 'root',
   about: [
     'Prepares a cluster for the previous minor version: run validate, then enable, then restart the members with the older version one at a time.',
   ],
@@ -66,7 +67,7 @@ export const downgradeCommand: CommandSpec = {
           await requestDowngrade(inv, 'enable', Action.ENABLE, version);
       },
     }),
-    {
+    defineCommand({
       name: 'validate',
       args: '<TARGET_VERSION>',
       summary: 'Check whether a downgrade is possible',
@@ -76,6 +77,6 @@ export const downgradeCommand: CommandSpec = {
         { command: 'downgrade validate 3.6 -w json', about: 'prints the response as JSON' },
       ],
       run: (inv) => requestDowngrade(inv, 'validate', Action.VALIDATE, parseTargetVersion(inv.args)),
-    },
+    }),
   ],
-};
+});

@@ -5,7 +5,7 @@ import { Client } from '../../client/client.ts';
 import { isGrpcProxyMemberList } from '../../client/health/member-list.ts';
 import type { ClientOptions } from '../../client/options.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
-import { clientOptionsFromFlags, resolveEndpoints, unresolvableEndpoint } from '../cli/connection/client-options.ts';
+import { resolveEndpoints, unresolvableEndpoint } from '../cli/connection/client-options.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStderr } from '../process/output.ts';
 import { OperationError } from '../../base/operation-error.ts';
@@ -82,6 +82,6 @@ export function rejectEmptyEndpoint(inv: CommandInvocation, endpoint: string): v
 
 /** A client for one endpoint, with the command's other settings. It is closed when the command ends. */
 export async function createEndpointClient(inv: CommandInvocation, endpoint: string): Promise<Client> {
-  const options: ClientOptions = await clientOptionsFromFlags(inv.flags);
+  const options: ClientOptions = await inv.clientOptions();
   return inv.scope.own(new Client({ ...options, endpoints: [endpoint === '' ? unresolvableEndpoint : endpoint] }));
 }

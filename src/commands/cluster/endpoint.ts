@@ -4,10 +4,9 @@ import { RpcError } from '../../api/status.ts';
 import { etcdErrorName } from '../../client/errors.ts';
 import { parseEndpoint } from '../../client/options.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
-import { clientOptionsFromFlags } from '../cli/connection/client-options.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStderr } from '../process/output.ts';
-import { type CommandSpec, defineCommand } from '../cli/spec.ts';
+import { defineCommand } from '../cli/spec.ts';
 import type { EndpointHealth, ResponsesByKind } from '../printers/response-kinds.ts';
 import {
   queryEachEndpoint,
@@ -62,7 +61,7 @@ async function describeActiveAlarms(
   }
 }
 
-const health: CommandSpec = {
+const health = defineCommand({
   name: 'health',
   args: '',
   summary: 'Check the health of endpoints',
@@ -84,7 +83,7 @@ const health: CommandSpec = {
         if (h.error !== '') writeStderr(`${h.endpoint} is unhealthy: failed to commit proposal: ${h.error}\n`);
     if (list.some((h) => !h.health)) throw new CommandError(ExitCode.Error, 'unhealthy cluster');
   },
-};
+});
 
 /** The output formats that etcdctl also has. They show only the fields that etcdctl shows. */
 const sharedFormats = ['simple', 'fields', 'json', 'table', 'protobuf'];
@@ -95,13 +94,13 @@ async function fetchTsetcdVersion(inv: CommandInvocation, endpoint: string): Pro
     import('../../client/health/endpoint-probe.ts'),
     import('../../client/health/metrics-text.ts'),
   ]);
-  const client = await clientOptionsFromFlags(inv.flags);
+  const client = await inv.clientOptions();
   const target = parseEndpoint(endpoint, client.tls !== undefined);
   const { code, body = '' } = await probeHttp(target, '/metrics', { client, probeTimeoutMs: inv.commandTimeoutMs });
   return code === 200 ? tsetcdVersionFromMetrics(new ScrapedMetrics(body)) : undefined;
 }
 
-const status: CommandSpec = {
+const status = defineCommand({
   name: 'status',
   args: '',
   summary: 'Show the status of endpoints',
@@ -123,12 +122,13 @@ const status: CommandSpec = {
     inv.print('endpointStatus', list);
     return failure === undefined ? 0 : ExitCode.Error;
   },
-};
+});
 
 const hashkv = defineCommand({
   name: 'hashkv',
   args: '',
   summary: 'Show the key-value hash of endpoints',
+  namespace: 'cluster-wide',
   about: [
     "Shows each endpoint's hash of its key history up to a revision. Members with the same history have the same hash.",
   ],
@@ -152,13 +152,15 @@ const hashkv = defineCommand({
   },
 });
 
-export const endpointCommand: CommandSpec = {
+export const endpointCommand = defineCommand({
   name: 'endpoint',
   group: 'Cluster maintenance commands',
   summary: 'Inspect endpoints',
+  printsDenials: 'with-hint',
+  permission: 'root',
   about: ['Shows the health, status or key-value hash of the given endpoints, or of all members.'],
   persistentFlags: [
     { name: 'cluster', type: 'bool', usage: 'use the client URLs of all members instead of --endpoints' },
   ],
   commands: [hashkv, health, status],
-};
+});

@@ -1,7 +1,7 @@
 /** Connects the operations in `src/ops` and `src/backup` to a command's flags and standard error. */
 import type { ClusterAccess } from '../../ops/cluster-access.ts';
 import type { Reporter } from '../../ops/reporter.ts';
-import { clientOptionsFromFlags, resolveEndpoints } from '../cli/connection/client-options.ts';
+import { resolveEndpoints } from '../cli/connection/client-options.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { startProgressIndicator } from '../cli/terminal/progress.ts';
 import { writeStderr } from '../process/output.ts';
@@ -18,7 +18,7 @@ export function clusterAccess(inv: CommandInvocation): ClusterAccess {
     },
     isEtcdctl: !inv.isTsetcd,
     client: () => inv.client(),
-    clientOptions: () => clientOptionsFromFlags(inv.flags),
+    clientOptions: () => inv.clientOptions(),
     connect: (endpoint) => createEndpointClient(inv, endpoint),
     configuredEndpoints: () => resolveEndpoints(inv.flags),
     targetEndpoints: () => resolveTargetEndpoints(inv),

@@ -12,7 +12,7 @@ import type { CommandInvocation } from '../cli/invocation.ts';
 import { rpcErrorToCommandError } from '../cli/errors/rpc-failure.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
-import { type CommandSpec, type FlagSpec, defineCommand } from '../cli/spec.ts';
+import { type FlagSpec, defineCommand } from '../cli/spec.ts';
 import { type ResponseWithMessage, responseWithMessage } from '../printers/response-kinds.ts';
 import { mapNumberParseError, parseUint64 } from '../../base/text/go-numbers.ts';
 import { quote } from '../../base/text/quote.ts';
@@ -465,10 +465,11 @@ const update = defineCommand({
   },
 });
 
-export const memberCommand: CommandSpec = {
+export const memberCommand = defineCommand({
   name: 'member',
   group: 'Cluster maintenance commands',
   summary: 'Manage cluster membership',
+  permission: 'root',
   about: ['Lists, adds, updates and removes members, and promotes learners.'],
   commands: [add, list, promote, remove, update],
-};
+});

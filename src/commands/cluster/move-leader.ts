@@ -2,19 +2,19 @@ import { Maintenance } from '../../api/gen/methods.ts';
 import type { StatusResponse } from '../../api/gen/etcdserverpb.ts';
 import { RpcError } from '../../api/status.ts';
 import { badArgsError } from '../process/exit.ts';
-import { clientOptionsFromFlags } from '../cli/connection/client-options.ts';
 import { rpcErrorToCommandError } from '../cli/errors/rpc-failure.ts';
-import type { CommandSpec } from '../cli/spec.ts';
+import { defineCommand } from '../cli/spec.ts';
 import { responseWithMessage } from '../printers/response-kinds.ts';
 import { mapNumberParseError, parseUint64 } from '../../base/text/go-numbers.ts';
 import { createEndpointClient } from './each-endpoint.ts';
 import { formatUnpaddedHexId } from '../../base/text/hex-id.ts';
 
-export const moveLeaderCommand: CommandSpec = {
+export const moveLeaderCommand = defineCommand({
   name: 'move-leader',
   args: '<memberID>',
   group: 'Cluster maintenance commands',
   summary: 'Transfer leadership to another member',
+  permission: 'root',
   about: ['Transfers leadership to another voting member. The current leader must be one of the given endpoints.'],
   examples: [
     { command: 'move-leader 91bc3c398fb3c146', about: 'to the member with this ID' },
@@ -28,7 +28,7 @@ export const moveLeaderCommand: CommandSpec = {
     const text = inv.onlyArg('move-leader command needs 1 argument');
     const target = mapNumberParseError(() => parseUint64(text, 16), badArgsError);
     inv.readEnvironment();
-    const { endpoints } = await clientOptionsFromFlags(inv.flags);
+    const { endpoints } = await inv.clientOptions();
     await inv.client();
     const options = { timeoutMs: inv.commandTimeoutMs };
     let firstFailure: Error | undefined;
@@ -53,4 +53,4 @@ export const moveLeaderCommand: CommandSpec = {
     if (firstFailure !== undefined) throw firstFailure;
     throw badArgsError(`no leader endpoint given at [${endpoints.join(' ')}]`);
   },
-};
+});

@@ -9,7 +9,7 @@ const repeatedFlags = ['context', ...connectionFlags] as const;
 
 /** Must be called before the environment is read into the flags. */
 export function captureConnectionArgs(flags: ParsedFlags): Pick<DoctorConnectionArgs, 'flags' | 'typed'> {
-  const own = repeatedFlags.filter((name) => flags.has(name) && flags.given(name));
+  const own = repeatedFlags.filter((name) => flags.given(name));
   return {
     flags: own.map((name) => {
       const value = flags.typed(name);

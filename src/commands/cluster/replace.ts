@@ -34,6 +34,7 @@ export const clusterReplaceCommand = defineCommand({
     {
       name: 'for',
       type: 'duration',
+      allowsNegative: true,
       default: '15m',
       value: 'TIME',
       usage: 'how long to wait for the new member; 0s does not wait',

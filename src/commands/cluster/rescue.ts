@@ -9,11 +9,7 @@ import { Client } from '../../client/client.ts';
 import { isGrpcProxyMemberList, fetchMemberList } from '../../client/health/member-list.ts';
 import type { MemberHealth } from '../../client/health/presence.ts';
 import { checkCluster } from '../../client/health/cluster-check.ts';
-import {
-  clientOptionsFromFlags,
-  secondConnectionOptions,
-  unresolvableEndpoint,
-} from '../cli/connection/client-options.ts';
+import { secondConnectionOptions, unresolvableEndpoint } from '../cli/connection/client-options.ts';
 import { promptYesNo } from '../cli/terminal/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { defineCommand, type FlagsOf, type FlagSpec } from '../cli/spec.ts';
@@ -280,7 +276,7 @@ async function refuseLiveCluster(
   newest: SurvivingMember,
   found: readonly SurvivingMember[],
 ): Promise<readonly PossiblyLiveMember[]> {
-  const options = await clientOptionsFromFlags(inv.flags);
+  const options = await inv.clientOptions();
   // Probe only endpoints that the user gave. The default endpoint is this machine's own member, which is stopped.
   const isNamed = inv.flags.given('endpoints') || inv.flags.given('discovery-srv');
   const { members, unknownEndpoints } = await checkCluster(
@@ -407,7 +403,7 @@ async function fetchCurrentMembers(
   const endpoints = [...new Set(serving.flatMap(({ endpoint }) => endpoint ?? []))];
   if (endpoints.length === 0) return undefined;
   try {
-    const options = secondConnectionOptions(await clientOptionsFromFlags(inv.flags), endpoints);
+    const options = secondConnectionOptions(await inv.clientOptions(), endpoints);
     const { members } = await fetchMemberList(options, probeMs);
     return isGrpcProxyMemberList(members) ? undefined : members;
   } catch (error) {
@@ -452,7 +448,7 @@ async function queryEndpoint<T>(
   endpoint: string,
   call: (client: Client) => Promise<T>,
 ): Promise<T | undefined> {
-  const client = new Client(secondConnectionOptions(await clientOptionsFromFlags(inv.flags), [endpoint]));
+  const client = new Client(secondConnectionOptions(await inv.clientOptions(), [endpoint]));
   try {
     return await call(client);
   } catch (error) {

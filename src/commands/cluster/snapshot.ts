@@ -5,7 +5,7 @@ import type { CommandInvocation } from '../cli/invocation.ts';
 import { reserveStreamsForData, writeStdout } from '../process/output.ts';
 import { AtomicFileWriter, ConcurrentFileWriteError } from '../process/part-file.ts';
 import { findStandardStreams, resolveAtomicWriteTarget } from '../process/atomic-write-target.ts';
-import type { CommandSpec } from '../cli/spec.ts';
+import { type CommandSpec, defineCommand } from '../cli/spec.ts';
 import { downloadVerifiedSnapshot } from '../../ops/snapshot-stream.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import { formatRawRpcError } from '../../client/rpc-error-text.ts';
@@ -65,10 +65,11 @@ async function saveSnapshot(inv: CommandInvocation, file: string): Promise<strin
   return version;
 }
 
-const save: CommandSpec = {
+const save = defineCommand({
   name: 'save',
   args: '<filename>',
   summary: "Save a snapshot of a member's database to a file",
+  namespace: 'cluster-wide',
   about: [
     "Downloads one member's database to a file and appends a checksum. An interrupted download never leaves a partial file under that name.",
   ],
@@ -82,11 +83,11 @@ const save: CommandSpec = {
     const version = await saveSnapshot(inv, file);
     writeStdout(`Snapshot saved at ${file}\n${version === '' ? '' : `Server version ${version}\n`}`);
   },
-};
+});
 
 /** Creates an alias for a `util snapshot` subcommand, which older releases offered directly under `snapshot`. */
 function movedToUtilCommand(name: 'status' | 'restore', summary: string): CommandSpec {
-  return {
+  return defineCommand({
     name,
     args: '<filename> [flags]',
     summary,
@@ -98,19 +99,20 @@ function movedToUtilCommand(name: 'status' | 'restore', summary: string): Comman
     ],
     rawArgs: true,
     run: (inv) => inv.program.runUtil?.(['snapshot', name, ...inv.args]),
-  };
+  });
 }
 
-export const snapshotCommand: CommandSpec = {
+export const snapshotCommand = defineCommand({
   name: 'snapshot',
   group: 'Cluster maintenance commands',
   summary: 'Save, inspect and restore snapshots',
+  permission: 'root',
   about: [
     "A snapshot is a copy of one member's database in a file. It serves as a backup from which a new cluster can be restored.",
   ],
   commands: [
-    movedToUtilCommand('restore', 'Restore a snapshot file to a new data directory'),
+    { ...movedToUtilCommand('restore', 'Restore a snapshot file to a new data directory'), namespace: 'cluster-wide' },
     save,
     movedToUtilCommand('status', 'Show the status of a snapshot file'),
   ],
-};
+});

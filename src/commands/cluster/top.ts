@@ -10,6 +10,8 @@ export const topCommand = defineCommand({
   group: 'Cluster maintenance commands',
   tsetcdOnly: true,
   summary: 'Show live member load and the most active keys',
+  namespace: () => '--namespace applies only to the keys that `top` lists; the load is that of the whole cluster',
+  permission: 'root',
   about: [
     "Shows each member's request rates, p99 latency of reads, writes and WAL syncs, watchers, database size and lag, and the keys and prefixes that change most often. On a terminal it refreshes until you press `q`; `p` pauses and resumes. In a pipe, or with --once, it prints one interval.",
     'Changes are counted with a watch, which also transfers the values; use --prefix to reduce that load. Reads are not counted per key. Read and write latencies require members of version 3.7 or later.',
@@ -25,6 +27,7 @@ export const topCommand = defineCommand({
     {
       name: 'prefix',
       type: 'string',
+      empty: 'allowed',
       value: 'PREFIX',
       usage: 'count only changes to keys with this prefix',
       complete: 'keys',

@@ -43,6 +43,8 @@ export const electCommand = defineCommand({
   args: '<election-name> [proposal]',
   group: 'Concurrency commands',
   summary: 'Campaign in or observe a leader election',
+  namespace: 'applied',
+  permission: 'queue',
   about: [
     'Campaigns with a proposal, prints the key and the proposal once elected, and leads until interrupted. With --listen, prints each leader instead.',
   ],

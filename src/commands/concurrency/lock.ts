@@ -56,6 +56,7 @@ const lockFlags = [
   {
     name: 'timeout',
     type: 'duration',
+    allowsNegative: true,
     value: 'TIME',
     usage: 'wait for the lock at most this long, including the time to connect, such as 30s',
     tsetcdOnly: true,
@@ -129,7 +130,7 @@ async function waitForLock(
 ): Promise<{ readonly session: Session; readonly mutex: Mutex }> {
   revokeAtEnd(inv, session);
   const name = argumentToBytes(inv.args[0] ?? '');
-  const holders = inv.isTsetcd ? inv.flags.int('limit') : 1;
+  const holders = inv.flags.int('limit');
   const mutex = holders > 1 ? new Semaphore(session, name, holders) : new Mutex(session, name);
   try {
     await acquireLock(mutex, limit, stop);
@@ -198,6 +199,8 @@ export const lockCommand = defineCommand({
   args: '<name> [-- command [args...]]',
   group: 'Concurrency commands',
   summary: 'Acquire a distributed lock',
+  namespace: 'applied',
+  permission: 'queue',
   about: [
     'Acquires a lock, prints its key, and holds it until interrupted. If a command is given, runs it while holding the lock and exits with its status.',
     "The command receives the lock's key in ETCD_LOCK_KEY and a fencing token, which increases with each holder, in ETCD_LOCK_REV.",
@@ -219,12 +222,12 @@ export const lockCommand = defineCommand({
     if (name === undefined) throw badArgsError('lock takes a lock name argument and an optional command to execute');
     setLogDropping(true);
     checkFlagsAfterCommand(inv);
-    if (inv.isTsetcd) validateFlags(inv);
+    validateFlags(inv);
     exitOnHangup();
     inv.readEnvironment();
     const { flags } = inv;
-    const timeoutMs = inv.isTsetcd && flags.given('timeout') ? flags.duration('timeout') : Infinity;
-    const limit = startWaitLimit(inv, inv.isTsetcd && flags.bool('try') ? 0 : timeoutMs);
+    const timeoutMs = flags.given('timeout') ? flags.duration('timeout') : Infinity;
+    const limit = startWaitLimit(inv, flags.bool('try') ? 0 : timeoutMs);
     let running = false;
     let stop: AbortSignal | undefined;
     try {

@@ -300,6 +300,7 @@ const applyFlags = [
   {
     name: 'prune',
     type: 'string',
+    empty: 'allowed',
     value: 'PREFIX',
     usage: 'delete the keys with this prefix that appear in no file',
     complete: 'keys',
@@ -314,6 +315,8 @@ export const applyCommand = defineCommand({
   group: 'Key-value commands',
   tsetcdOnly: true,
   summary: 'Make keys match the contents of files',
+  namespace: 'applied',
+  permission: 'read-then-write',
   about: [
     'Reads key-value pairs from files, or from all .yaml, .json, .jsonl and .env files in a directory, and writes those that differ. Unchanged keys get no new revision, so the command is safe to repeat, also after an interruption.',
     'It accepts the same formats as `import`; CSV and .properties files are read only if named explicitly. With --prune, keys under a prefix that appear in no file are deleted; on a terminal it shows the plan and asks first. Nothing is written if a file has an error.',

@@ -54,6 +54,8 @@ export const copyCommand = defineCommand({
   group: 'Key-value commands',
   tsetcdOnly: true,
   summary: 'Copy keys to another prefix',
+  namespace: 'applied',
+  permission: 'read-then-write',
   about: [
     'Copies every key with the first prefix to the same name under the second. A copy is attached to the same lease as its original.',
     'If the command is interrupted, run it again to finish.',
@@ -73,6 +75,8 @@ export const renameCommand = defineCommand({
   group: 'Key-value commands',
   tsetcdOnly: true,
   summary: 'Move keys to another prefix',
+  namespace: 'applied',
+  permission: 'read-then-write',
   about: [
     'Moves every key with the first prefix to the same name under the second. Each key is moved atomically: it is never missing and never exists under both names.',
     'If the command is interrupted, run it again to finish.',

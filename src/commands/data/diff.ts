@@ -2,7 +2,7 @@ import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { Client } from '../../client/client.ts';
 import { type KeyValueDiff, diffKeyValues, type SortedKeyValues } from '../../bulk/key-value-diff.ts';
 import type { DecodedValue } from '../../decode/values.ts';
-import { clientOptionsFromFlags, secondConnectionOptions } from '../cli/connection/client-options.ts';
+import { secondConnectionOptions } from '../cli/connection/client-options.ts';
 import { outputFlags } from '../cli/flags/output-flags.ts';
 import { type PrintableChange, createChangeSink, usesDefaultFormat, changeJsonStyle } from '../printers/changes.ts';
 import { badArgsError, ExitCode } from '../process/exit.ts';
@@ -17,6 +17,7 @@ import { type JsonStyle, formatMessageJson } from '../printers/json.ts';
 import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
 import { pluralizeCount } from '../../base/text/plural.ts';
 import { createNeighbourCheck } from '../cli/warnings/prefix-warnings.ts';
+import { adviseFullKeys } from '../cli/warnings/namespace-warning.ts';
 
 /** One side of the comparison: the keys with a prefix, at a revision, in a cluster. */
 export interface DiffSide {
@@ -122,7 +123,7 @@ async function parseDiffSides(inv: CommandInvocation<DiffFlags>): Promise<readon
   const other =
     endpoints.length === 0
       ? client
-      : inv.scope.own(new Client(secondConnectionOptions(await clientOptionsFromFlags(flags), endpoints)));
+      : inv.scope.own(new Client(secondConnectionOptions(await inv.clientOptions(), endpoints)));
   const revision = (name: 'rev' | 'other-rev'): number => {
     const value = flags.int(name);
     if (value < 0) throw badArgsError(`--${name} must be a revision, or 0 for the newest`, 'invalidRevision');
@@ -154,6 +155,12 @@ export const diffCommand = defineCommand({
   group: 'Key-value commands',
   tsetcdOnly: true,
   summary: 'Compare prefixes, revisions or clusters',
+  secondCluster: 'in-flag',
+  namespace(use) {
+    if (!use.hasFlag('other-endpoints')) return undefined;
+    const [prefix = '', other = prefix] = use.args;
+    return `--namespace does not apply to the cluster of --other-endpoints${adviseFullKeys(use, [prefix], [other])}`;
+  },
   about: [
     'Compares the keys under a prefix, or all keys, with another prefix, revision or cluster. It prints `-` for keys only on the first side, `+` for keys only on the second, and `~` for keys whose values differ, followed by the values.',
     'Each side is streamed at a single revision, so its size is not limited. The exit status is 0 if the sides are equal, 1 if they differ, and higher if the comparison fails. As in every command, an unknown flag or a flag value of the wrong type also gives 1.',

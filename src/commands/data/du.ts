@@ -98,6 +98,7 @@ export const duCommand = defineCommand({
   group: 'Key-value commands',
   tsetcdOnly: true,
   summary: 'Show storage use by prefix',
+  namespace: 'applied',
   about: [
     'Shows the size of the keys and values under each sub-prefix, largest first: the current size, the size including all uncompacted versions, and the number of keys.',
     `This reads the whole history, unless you pass --now. Reading a long history blocks writes on etcd, so an etcd history of more than ${etcdHistoryRevisionsMax} revisions is read only with --history.`,

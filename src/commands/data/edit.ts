@@ -83,6 +83,8 @@ export const editCommand = defineCommand({
   group: 'Key-value commands',
   tsetcdOnly: true,
   summary: 'Change a value in your editor',
+  namespace: 'applied',
+  permission: 'read-then-write',
   about: [
     "Opens the value in VISUAL, EDITOR or the system's default editor, and writes it back if you changed it. A graphical editor must wait for the file to be closed, as with `EDITOR='code --wait'`. A missing key is created. If the value had no trailing newline, the one that the editor adds is removed.",
     'If another client changes the key in the meantime, or the editor fails, nothing is written; your text is kept in a file whose path is printed.',

@@ -150,6 +150,7 @@ export const exportCommand = defineCommand({
   group: 'Key-value commands',
   tsetcdOnly: true,
   summary: 'Export keys as JSON Lines or YAML',
+  namespace: 'applied',
   about: [
     'Exports the keys under a prefix, or all keys, at one revision, for `import`, version control or other programs. Keys and values are written as text if they are valid UTF-8, and otherwise as base64. Keys with a lease include its ID and granted TTL.',
     'The first line records the prefix and revision, and an end marker reveals a truncated file. With --output, the file appears only once it is complete.',

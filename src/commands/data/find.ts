@@ -29,6 +29,7 @@ export const findKeysCommand = defineCommand({
   group: 'Key-value commands',
   tsetcdOnly: true,
   summary: 'Find keys by name, value or size',
+  namespace: 'applied',
   about: [
     'Prints the keys that match all given conditions. In a pattern, `?` matches one character, `*` any characters except a slash, `**` any characters, and `[a-z]` one of a set. A pattern with a slash must match the whole key; one without may also match its last segment.',
     'Keys are read in pages at a single revision, so large stores can be searched.',

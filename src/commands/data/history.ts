@@ -154,6 +154,7 @@ export const historyCommand = defineCommand({
   group: 'Key-value commands',
   tsetcdOnly: true,
   summary: 'Show the history of a key',
+  namespace: 'applied',
   about: [
     'Shows each change to a key since the last compaction, oldest first: revision, put or delete, version and value. The version that was current at the compaction is included.',
     "On a terminal, or with --times, it also shows the time (UTC) and user of each change. Only tsetcd members record these. A deletion has no user if the key's lease expired or was revoked by root.",

@@ -221,6 +221,8 @@ export const importCommand = defineCommand({
   group: 'Key-value commands',
   tsetcdOnly: true,
   summary: 'Import keys from JSON, YAML, CSV, .env or .properties files',
+  namespace: 'applied',
+  permission: 'read-then-write',
   about: [
     'Imports key-value pairs in the format of `export` (JSON Lines or YAML), from a file or from standard input.',
     'It also reads plain JSON or YAML maps, `NAME=value` lines, Java .properties files, CSV with the columns key and value, the output of `etcdctl get -w json` and `consul kv export`, and Kubernetes ConfigMaps and Secrets.',

@@ -4,7 +4,7 @@ import type { PlannedChange } from '../../bulk/planned-change.ts';
 import { LeaseReuseChecker, planRollback, type RestoreNote } from '../../bulk/undo.ts';
 import { confirmationFlags } from '../cli/terminal/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import { type CommandSpec, defineCommand } from '../cli/spec.ts';
+import { defineCommand } from '../cli/spec.ts';
 import { pluralizeCount } from '../../base/text/plural.ts';
 import { resolveRevisionOrTime } from '../kv/revision-at-time.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
@@ -50,6 +50,8 @@ export const rollbackCommand = defineCommand({
   group: 'Key-value commands',
   tsetcdOnly: true,
   summary: 'Roll keys back to an earlier revision or time',
+  namespace: 'applied',
+  permission: 'read-then-write',
   about: [
     'Restores the keys under a prefix to their state at an earlier revision or time, and deletes keys that were created since. The changes are new revisions, so no history is lost. It can go back as far as the last compaction. Each key gets the lease that it had; a deleted key whose lease has expired is skipped. Lock and election keys are never changed. Only tsetcd members record times.',
     'On a terminal it shows the plan and asks for confirmation, unless you pass --yes. If it is interrupted, run it again to finish.',
@@ -81,12 +83,14 @@ export const rollbackCommand = defineCommand({
   },
 });
 
-export const undeleteCommand: CommandSpec = {
+export const undeleteCommand = defineCommand({
   name: 'undelete',
   args: '<key>',
   group: 'Key-value commands',
   tsetcdOnly: true,
   summary: 'Restore a deleted key',
+  namespace: 'applied',
+  permission: 'read-then-write',
   about: ['Restores the last value of a deleted key, unless that revision has been compacted.'],
   examples: [
     { command: 'undelete config/app', about: 'as it was before it was deleted' },
@@ -119,4 +123,4 @@ export const undeleteCommand: CommandSpec = {
     if (hindrance !== undefined)
       writeStderr(`the key was restored without a lease and no longer expires, because its former lease ${why}\n`);
   },
-};
+});

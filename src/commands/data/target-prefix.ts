@@ -11,6 +11,7 @@ import { badArgsError } from '../process/exit.ts';
 export const targetPrefixFlag = {
   name: 'to',
   type: 'string',
+  empty: 'allowed',
   value: 'PREFIX',
   usage: 'put the keys under this prefix; in an export, it replaces the exported prefix',
   complete: 'keys',

@@ -11,6 +11,7 @@ export const compactionCommand = defineCommand({
   args: '<revision>',
   group: 'Key-value commands',
   summary: 'Compact the history before a revision',
+  namespace: 'cluster-wide',
   about: [
     'Discards key versions older than a revision, so that their space can be reused. Reads and watches at older revisions then fail.',
     'With --physical the command waits until the old revisions are removed from the database.',

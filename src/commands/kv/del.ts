@@ -111,6 +111,7 @@ export const delCommand = defineCommand({
   args: '<key> [range_end]',
   group: 'Key-value commands',
   summary: 'Delete a key, or a range of keys',
+  namespace: 'applied',
   about: [
     'Atomically deletes one key, the range [key, range_end), all keys with a prefix, or all keys starting from a key, and prints the number of deleted keys.',
     'A range given as two keys is deleted after a two-second delay, so that you can interrupt a mistake; --range skips the delay.',

@@ -146,7 +146,7 @@ async function printRawValue(inv: CommandInvocation, request: MessageInit<RangeR
 
 /** The revision for `--at`. */
 async function resolveAtFlag(inv: CommandInvocation<GetFlags>): Promise<{ readonly revision?: number }> {
-  if (!inv.flags.has('at') || !inv.flags.given('at')) return {};
+  if (!inv.flags.given('at')) return {};
   if (inv.flags.given('rev')) throw badArgsError('`--at` and `--rev` cannot be set at the same time, choose one');
   const { findRevisionAtTime } = await import('./revision-at-time.ts');
   return { revision: await findRevisionAtTime(inv, inv.flags.string('at'), process.stderr.isTTY === true) };
@@ -202,6 +202,7 @@ export const getCommand = defineCommand({
   args: '<key> [range_end]',
   group: 'Key-value commands',
   summary: 'Read a key, or a range of keys',
+  namespace: 'applied',
   about: [
     'Prints one key, the range [key, range_end), all keys with a prefix, or all keys starting from a key. Each key is followed by its value on the next line. With --prefix and no key, tsetcd prints all keys.',
     'A read is linearizable unless --consistency=s: it sees every write that was acknowledged before it began.',
@@ -224,7 +225,7 @@ export const getCommand = defineCommand({
     const isAll = inv.isTsetcd && inv.args.length === 0 && inv.flags.bool('prefix');
     const request = { ...parseGetRequest(inv.flags, isAll ? [''] : inv.args), ...(await resolveAtFlag(inv)) };
     reportExtraArgs(inv, inv.args.slice(2));
-    if (inv.flags.has('raw') && inv.flags.bool('raw')) {
+    if (inv.flags.bool('raw')) {
       if (hasOutputFlag(inv.flags))
         throw badArgsError('--raw prints the bytes unchanged, and cannot be combined with field selection');
       return printRawValue(inv, request);

@@ -21,7 +21,7 @@ import { reportExtraArgs } from './key-range.ts';
 
 /** The content of `--file`; undefined if the flag is not given. @throws CommandError */
 function readFileFlag(flags: ParsedFlags<PutFlags>, args: readonly string[]): Uint8Array | undefined {
-  if (!flags.has('file') || !flags.given('file')) return undefined;
+  if (!flags.given('file')) return undefined;
   if (args.length > 1 || flags.bool('ignore-value'))
     throw badArgsError('--file and a value argument cannot be given together');
   try {
@@ -219,6 +219,7 @@ export const putCommand = defineCommand({
   args: '<key> [value]',
   group: 'Key-value commands',
   summary: 'Write one key',
+  namespace: 'applied',
   about: [
     'Writes a value under a key, as one new revision of the store. Without a value argument the value is read from standard input.',
     'Put a value with spaces in quotes. Further arguments are ignored, with a warning on a terminal; in `shell` they are an error.',
@@ -242,8 +243,7 @@ export const putCommand = defineCommand({
     const input = await readMissingValue(inv);
     const request = parsePutRequest(inv.flags, inv.args, () => input);
     if (inv.flags.given('validate')) await validateValue(request.value, inv.flags.string('validate'));
-    const special =
-      inv.flags.has('ttl') && (['if-absent', 'if-rev', 'ttl'] as const).some((name) => inv.flags.given(name));
+    const special = (['if-absent', 'if-rev', 'ttl'] as const).some((name) => inv.flags.given(name));
     const answer = special ? await putWithConditionOrTtl(inv, request) : await inv.call(KV.put, request);
     if (answer !== undefined) inv.print('put', answer);
   },

@@ -2,7 +2,6 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ChannelTls } from '../../wire/channel-options.ts';
 import { parseEndpoint } from '../../client/options.ts';
-import { clientOptionsFromFlags } from '../cli/connection/client-options.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { writeStderr } from '../process/output.ts';
@@ -129,7 +128,7 @@ const isClockReliable = ({ aheadMs }: RevisionAtResult, query: string): boolean 
 export async function findRevisionAtTime(inv: CommandInvocation, time: string, isTold: boolean): Promise<number> {
   const { query, when } = parseTimeQuery(time);
   inv.readEnvironment();
-  const { endpoints, tls } = await clientOptionsFromFlags(inv.flags);
+  const { endpoints, tls } = await inv.clientOptions();
   const all = await queryAllMembers(endpoints, tls, query);
   const answers = all.filter((a): a is RevisionAtResult => a !== undefined && !(a instanceof Error));
   const sound = answers.filter((a) => isClockReliable(a, query));

@@ -4,7 +4,6 @@ import { RpcError } from '../../api/status.ts';
 import { Client } from '../../client/client.ts';
 import type { KeyChange } from '../../bulk/key-history.ts';
 import { type RevisionTimeAndUser, fetchRevisionTimesAndUsers } from '../../client/revision-metadata.ts';
-import { clientOptionsFromFlags } from '../cli/connection/client-options.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
 
@@ -88,7 +87,7 @@ export class RevisionInfoFetcher {
   }
 
   async #connect(endpoints: readonly string[]): Promise<ReadonlyMap<string, Client>> {
-    const options = await clientOptionsFromFlags(this.#inv.flags);
+    const options = await this.#inv.clientOptions();
     return new Map(
       [...new Set(endpoints)].map((endpoint) => [
         endpoint,

@@ -116,7 +116,7 @@ export function parseInteractiveRequestOp(line: string): MessageInit<RequestOp> 
   const [name = ''] = words;
   if (!/^(put|get|del)$/.test(name)) throw new TxnLineError(starts[0] ?? 0, 'expected put, get or del');
   const { path } = findCommand(txnCommands, [name], { program: '', globals: [] });
-  const flags = new ParsedFlags<TxnLineFlags>(path.spec.flags ?? []);
+  const flags = new ParsedFlags<TxnLineFlags>(path.spec.flags ?? [], { removed: path.spec.removedFlags });
   try {
     flags.parse(words.slice(1));
   } catch (error) {

@@ -12,7 +12,7 @@ import { findCommand, UnknownCommand } from '../cli/find-command.ts';
 import { FlagError, HelpRequested } from '../cli/flags/flag-errors.ts';
 import { ParsedFlags } from '../cli/flags/flags.ts';
 import { stdin } from '../process/output.ts';
-import type { CommandSpec } from '../cli/spec.ts';
+import { withoutTsetcdOnly, defineCommand } from '../cli/spec.ts';
 import { counter, NumberParseError, mapNumberParseError, parseInt64 } from '../../base/text/go-numbers.ts';
 import { quote, argumentToBytes } from '../../base/text/quote.ts';
 import { goWhitespaceChars, splitLineIntoWords, trimGoWhitespace, unquoteWord } from '../cli/terminal/words.ts';
@@ -109,14 +109,11 @@ export interface TxnInput {
 }
 
 /** The commands that a line may contain, without the flags that only tsetcd has. */
-export const txnCommands: CommandSpec = {
+export const txnCommands = defineCommand({
   name: '',
   summary: '',
-  commands: [putCommand, getCommand, delCommand].map((spec) => ({
-    ...spec,
-    flags: (spec.flags ?? []).filter((f) => f.tsetcdOnly !== true),
-  })),
-};
+  commands: [putCommand, getCommand, delCommand].map(withoutTsetcdOnly),
+});
 
 /** The flags of all those commands; a line has the flags of its own command. */
 export type TxnLineFlags = PutFlags & GetFlags & DelFlags;
@@ -138,7 +135,7 @@ export function parseTxnRequestOp(
     // As on a command line, flags may come before the name, and the name may be abbreviated.
     const { path, argv } = findCommand(txnCommands, words, { program: '', globals: [] });
     name = path.spec.name;
-    flags = new ParsedFlags(path.spec.flags ?? []);
+    flags = new ParsedFlags(path.spec.flags ?? [], { removed: path.spec.removedFlags });
     flags.parse(argv);
   } catch (error) {
     if (error instanceof UnknownCommand || error instanceof FlagError || error instanceof HelpRequested)

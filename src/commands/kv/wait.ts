@@ -16,6 +16,7 @@ export const waitCommand = defineCommand({
   group: 'Key-value commands',
   tsetcdOnly: true,
   summary: 'Wait until a key exists, has a value or is deleted',
+  namespace: 'applied',
   about: [
     'Exits as soon as the key exists, has the given value, or is deleted; immediately if that is already true. Exits with status 1 on timeout.',
     'It keeps waiting while the cluster is unreachable or being restored. With --for, it also waits for a cluster that is down at the start.',
@@ -29,10 +30,11 @@ export const waitCommand = defineCommand({
     {
       name: 'for',
       type: 'duration',
+      allowsNegative: true,
       value: 'TIME',
       usage: 'maximum time to wait, such as 60s; 0s checks once; by default there is no limit',
     },
-    { name: 'value', type: 'string', value: 'VALUE', usage: 'wait until the key has this value' },
+    { name: 'value', type: 'string', empty: 'allowed', value: 'VALUE', usage: 'wait until the key has this value' },
   ],
   complete: ['keys'],
   async run(inv) {

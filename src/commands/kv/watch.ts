@@ -18,7 +18,7 @@ import {
   writeStderr,
   writeStdout,
 } from '../process/output.ts';
-import { defineCommand, type FlagsOf, type FlagSpec } from '../cli/spec.ts';
+import { defineCommand, type FlagsOf, type FlagSpec, withoutTsetcdOnly } from '../cli/spec.ts';
 import { bytesToArgument, quoteIfUnprintable, quote, argumentToBytes } from '../../base/text/quote.ts';
 import { splitLineIntoWords, trimGoWhitespace } from '../cli/terminal/words.ts';
 import type { Printer } from '../printers/printer.ts';
@@ -154,7 +154,7 @@ interface WatchLimit {
 }
 
 function parseWatchLimit(flags: ParsedFlags<WatchFlags>): WatchLimit {
-  return { count: flags.has('count') ? flags.int('count') : 0, forMs: flags.has('for') ? flags.duration('for') : 0 };
+  return { count: flags.int('count'), forMs: flags.duration('for') };
 }
 
 /** Truncates a batch to its first `count` events, plus any further events of the same revision as the last one. */
@@ -234,7 +234,7 @@ async function runInteractiveWatch(inv: CommandInvocation<WatchFlags>, env: Node
   const failure = new Promise<never>((_, reject) => (failed = reject));
   failure.catch(() => undefined);
   const names = namesOf(env);
-  const flagSpecs = (watchCommand.flags ?? []).filter((f) => f.tsetcdOnly !== true);
+  const { flags: flagSpecs = [], removedFlags } = withoutTsetcdOnly(watchCommand);
   const one = async (text: string): Promise<void> => {
     const words = splitLineIntoWords(trimGoWhitespace(text));
     const [name] = words;
@@ -250,7 +250,7 @@ async function runInteractiveWatch(inv: CommandInvocation<WatchFlags>, env: Node
       watches.requestProgress();
       return;
     }
-    const flags = new ParsedFlags<WatchFlags>(flagSpecs);
+    const flags = new ParsedFlags<WatchFlags>(flagSpecs, { removed: removedFlags });
     try {
       flags.parse(words.slice(1));
     } catch (error) {
@@ -293,7 +293,14 @@ const watchFlags = [
     usage: 'exit after this many events; with --for, exit with status 1 if they do not arrive in time',
     tsetcdOnly: true,
   },
-  { name: 'for', type: 'duration', value: 'TIME', usage: 'exit after this time, such as 30s', tsetcdOnly: true },
+  {
+    name: 'for',
+    type: 'duration',
+    allowsNegative: true,
+    value: 'TIME',
+    usage: 'exit after this time, such as 30s',
+    tsetcdOnly: true,
+  },
   { name: 'interactive', short: 'i', type: 'bool', usage: 'read `watch` and `progress` lines from standard input' },
   { name: 'prefix', type: 'bool', usage: 'select all keys with the given prefix' },
   { name: 'prev-kv', type: 'bool', usage: 'also print the previous key-value pair' },
@@ -314,6 +321,8 @@ export const watchCommand = defineCommand({
   args: '[key] [range_end] [-- command [args...]]',
   group: 'Key-value commands',
   summary: 'Watch keys for changes',
+  namespace: 'applied',
+  printsDenials: 'without-hint',
   about: [
     'Prints each change of a key, of the keys in [key, range_end), or of all keys with a prefix, as it happens, or from an earlier revision on.',
     'A command after `--` runs once for each event, with ETCD_WATCH_REVISION, ETCD_WATCH_EVENT_TYPE, ETCD_WATCH_KEY and ETCD_WATCH_VALUE in its environment.',
@@ -346,7 +355,7 @@ export const watchCommand = defineCommand({
       );
     const watches = await openWatchClient(inv);
     const printer = await inv.printer();
-    const times = inv.flags.has('times') && inv.flags.bool('times');
+    const times = inv.flags.bool('times');
     if (times && printer.format !== 'simple') throw badArgsError('--times is only for `--write-out=simple`');
     const asker = times ? new RevisionInfoFetcher(inv) : undefined;
     const taker = { printer, exec: line.exec, env, asker, hasBacklog: hasBacklog(inv) };

@@ -7,14 +7,13 @@ import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
 import { exitOnHangup } from '../process/signals.ts';
 import { rpcErrorToCommandError } from '../cli/errors/rpc-failure.ts';
-import { type CommandSpec, defineCommand } from '../cli/spec.ts';
+import { defineCommand } from '../cli/spec.ts';
 import { quoteIfUnprintable } from '../../base/text/quote.ts';
 import { counter, mapNumberParseError, parseInt64, parseSeconds } from '../../base/text/go-numbers.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import { formatRpcError } from '../../client/rpc-error-text.ts';
 import type { ActionPreview } from '../../ops/action-preview.ts';
 import { formatPaddedHexId } from '../../base/text/hex-id.ts';
-import { takeDenial } from '../cli/errors/denial-recorder.ts';
 
 /** Maximum number of keys that are listed before they are deleted. */
 const shownMax = 20;
@@ -42,7 +41,7 @@ async function callWithErrorContext<T>(inv: CommandInvocation, what: string, cal
   }
 }
 
-const grant: CommandSpec = {
+const grant = defineCommand({
   name: 'grant',
   args: '<ttl>',
   summary: 'Grant a lease',
@@ -64,7 +63,7 @@ const grant: CommandSpec = {
       await callWithErrorContext(inv, 'grant', () => inv.call(Lease.leaseGrant, { TTL: counter(ttl) })),
     );
   },
-};
+});
 
 const revoke = defineCommand({
   name: 'revoke',
@@ -101,6 +100,7 @@ const timeToLive = defineCommand({
   name: 'timetolive',
   args: '<leaseID>',
   summary: 'Show the remaining TTL of a lease',
+  namespace: 'applied',
   about: ['Shows the TTL that was granted and what remains of it; with --keys, the keys attached to the lease too.'],
   examples: [
     { command: 'lease timetolive 694d81417acd4754', about: 'granted and remaining seconds' },
@@ -120,10 +120,11 @@ const timeToLive = defineCommand({
   },
 });
 
-const list: CommandSpec = {
+const list = defineCommand({
   name: 'list',
   args: '',
   summary: 'List active leases',
+  namespace: 'cluster-wide',
   about: ['Lists the IDs of all active leases.'],
   examples: [
     { command: 'lease list', about: 'one ID per line' },
@@ -132,7 +133,7 @@ const list: CommandSpec = {
   async run(inv) {
     inv.print('leases', await inv.call(Lease.leaseLeases, {}, { exit: ExitCode.BadConnection }));
   },
-};
+});
 
 async function renewOnce(inv: CommandInvocation, id: bigint): Promise<void> {
   const client = await inv.client();
@@ -168,7 +169,7 @@ const keepAlive = defineCommand({
     const kept = client.keepLease(id, Math.max(1, inv.commandTimeoutMs / 1000));
     kept.onRenewed = (r) => {
       // An earlier denial is over.
-      takeDenial();
+      inv.denials.take();
       inv.print('keepAlive', r);
     };
     await new Promise<void>((resolve, reject) => {
@@ -179,14 +180,14 @@ const keepAlive = defineCommand({
     });
     inv.scope.throwIfInterrupted();
     if ((await inv.printer()).format === 'simple') writeStdout(`lease ${formatPaddedHexId(id)} expired or revoked.\n`);
-    const denial = takeDenial();
+    const denial = inv.denials.take();
     if (denial === undefined || !inv.isTsetcd) return;
     const { explainDenial } = await import('../cli/errors/denial-hint.ts');
-    writeStderr(`hint: ${await explainDenial(denial, 'keep-alive')}\n`);
+    writeStderr(`hint: ${await explainDenial(denial, inv.path)}\n`);
   },
 });
 
-export const leaseCommand: CommandSpec = {
+export const leaseCommand = defineCommand({
   name: 'lease',
   group: 'Key-value commands',
   summary: 'Manage leases',
@@ -194,4 +195,4 @@ export const leaseCommand: CommandSpec = {
     'A lease has a time to live (TTL) and must be renewed. When it expires, the keys attached to it are deleted.',
   ],
   commands: [grant, keepAlive, list, revoke, timeToLive],
-};
+});

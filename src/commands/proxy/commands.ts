@@ -2,7 +2,7 @@
  * The commands of the gateway and the gRPC proxy. Their code is loaded only when one starts
  * (`run.ts`).
  */
-import type { CommandSpec, FlagSpec, FlagsOf } from '../cli/spec.ts';
+import { type FlagSpec, type FlagsOf, defineCommand } from '../cli/spec.ts';
 import { balancerPolicies } from '../../client/options.ts';
 
 const listenAddress = '127.0.0.1:23790';
@@ -45,14 +45,15 @@ const gatewayFlags = [
 ] as const satisfies readonly FlagSpec[];
 export type GatewayFlags = FlagsOf<typeof gatewayFlags>;
 
-export const gatewayCommand: CommandSpec = {
+export const gatewayCommand = defineCommand({
   name: 'gateway',
   summary: 'Forward TCP connections to the members',
+  isEtcdServerCommand: true,
   about: ['A TCP proxy that gives clients a single address for all members. See `gateway start`.'],
   tsetcdOnly: true,
   group: 'Proxy commands',
   commands: [
-    {
+    defineCommand({
       name: 'start',
       summary: 'Start the gateway',
       about: [
@@ -63,9 +64,9 @@ export const gatewayCommand: CommandSpec = {
         { command: 'gateway start --discovery-srv=example.com', about: 'for the members listed in DNS SRV records' },
       ],
       flags: gatewayFlags,
-    },
+    }),
   ],
-};
+});
 
 const grpcProxyFlags = [
   {
@@ -235,14 +236,16 @@ const grpcProxyFlags = [
 ] as const satisfies readonly FlagSpec[];
 export type GrpcProxyFlags = FlagsOf<typeof grpcProxyFlags>;
 
-export const grpcProxyCommand: CommandSpec = {
+export const grpcProxyCommand = defineCommand({
   name: 'grpc-proxy',
   summary: 'Run a gRPC proxy that coalesces watches and lease renewals',
+  namespace: 'applied',
+  isEtcdServerCommand: true,
   about: ['A gRPC proxy that reduces the load of many clients on the members. See `grpc-proxy start`.'],
   tsetcdOnly: true,
   group: 'Proxy commands',
   commands: [
-    {
+    defineCommand({
       name: 'start',
       summary: 'Start the gRPC proxy',
       about: [
@@ -266,12 +269,12 @@ export const grpcProxyCommand: CommandSpec = {
         },
       ],
       flags: grpcProxyFlags,
-    },
+    }),
   ],
-};
+});
 
-export const proxyRootCommand: CommandSpec = {
+export const proxyRootCommand = defineCommand({
   name: '',
   summary: 'The proxies of a cluster.',
   commands: [gatewayCommand, grpcProxyCommand],
-};
+});

@@ -83,7 +83,7 @@ export function checkGrpcProxyFlags(flags: ParsedFlags<GrpcProxyFlags>): void {
     );
   if (min === 'TLSv1.3' && flags.strings('listen-cipher-suites').length > 0)
     throw new ProxyStartError('cipher suites cannot be configured when only TLS1.3 is enabled');
-  if (flags.has('balance') && !(balancerPolicies as readonly string[]).includes(flags.string('balance')))
+  if (!(balancerPolicies as readonly string[]).includes(flags.string('balance')))
     throw new ProxyStartError(
       `invalid balance ${JSON.stringify(flags.string('balance'))} (must be one of: ${balancerPolicies.join(', ')})`,
     );
@@ -119,7 +119,7 @@ function upstreamOptions(
     keepaliveWithoutCalls: !pingsByDefault && flags.bool('permit-without-stream'),
     sendBytesMax: flags.int('max-send-bytes') || defaultSendBytes,
     receiveBytesMax: flags.int('max-recv-bytes') || defaultReceiveBytes,
-    balance: flags.has('balance') ? (flags.string('balance') as BalancerPolicy) : 'round-robin',
+    balance: flags.string('balance') as BalancerPolicy,
   };
 }
 

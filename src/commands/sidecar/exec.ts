@@ -80,6 +80,7 @@ export const execCommand = defineCommand({
   group: sidecarGroup,
   tsetcdOnly: true,
   summary: 'Run a program with a prefix as its environment',
+  namespace: 'applied',
   about: [
     'Runs a command with one variable for each key, and exits with its status. After the prefix, the key db/host becomes DB_HOST. Values never pass through a shell.',
     'A key is ignored with a warning if its variable is already set, or controls which code a program loads, like PATH, LD_PRELOAD and NODE_OPTIONS. Two keys for one variable, and binary or oversized values, are errors.',

@@ -51,6 +51,7 @@ export const registerCommand = defineCommand({
   group: sidecarGroup,
   tsetcdOnly: true,
   summary: 'Register an instance of a service while it is healthy',
+  namespace: 'applied',
   about: [
     'Keeps the keys of an instance in the store while its health check passes. They are written again after a deletion or an outage, and expire if this process dies.',
     'If a command is given, runs it and exits with its status. On SIGTERM, removes the keys, waits for --drain, and then stops the command. Neither a failed check nor a cluster outage stops the command.',
@@ -69,6 +70,7 @@ export const registerCommand = defineCommand({
     {
       name: 'as',
       type: 'strings',
+      empty: 'allowed',
       value: 'FORMATS',
       default: 'grpc',
       usage: 'the readers to write keys for: grpc, traefik, dns=DOMAIN',

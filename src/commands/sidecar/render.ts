@@ -36,6 +36,7 @@ export const renderCommand = defineCommand({
   group: sidecarGroup,
   tsetcdOnly: true,
   summary: 'Write a configuration file from a prefix and a template',
+  namespace: 'applied',
   about: [
     'Renders the keys of one revision with a Go template. If the result differs from the file, runs --check on a staged copy, replaces the file atomically, and runs --reload. Owner, mode and symbolic links are kept.',
     'The template sees the same data as that of get --prefix, but a missing field is an error. It can also call getv KEY [DEFAULT] and getenv NAME [DEFAULT].',

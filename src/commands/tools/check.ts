@@ -1,11 +1,10 @@
 import { KV, Maintenance } from '../../api/gen/methods.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
-import { clientOptionsFromFlags } from '../cli/connection/client-options.ts';
 import { confirmationFlags, confirmAction } from '../cli/terminal/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStdout } from '../process/output.ts';
 import { startProgressIndicator } from '../cli/terminal/progress.ts';
-import { type CommandSpec, type FlagSpec, defineCommand, type FlagsOf } from '../cli/spec.ts';
+import { type FlagSpec, defineCommand, type FlagsOf } from '../cli/spec.ts';
 import { createEndpointClient } from '../cluster/each-endpoint.ts';
 import { prefixRange } from '../kv/key-range.ts';
 import { quote, argumentToBytes } from '../../base/text/quote.ts';
@@ -157,10 +156,10 @@ const perf = defineCommand({
     const meter = await startProgressIndicator(inv, 'check perf', (n) => `${Math.round(n)} writes`);
     const total = size.rate * perfSeconds;
     const result = await runWriteLoad(
-      await clientOptionsFromFlags(inv.flags),
+      await inv.clientOptions(),
       {
         ...size,
-        prefix: inv.flags.has('namespace') ? inv.flags.string('namespace') + prefix : prefix,
+        prefix: inv.flags.string('namespace') + prefix,
         total,
         durationMs: perfSeconds * 1000,
         valueBytes,
@@ -181,7 +180,7 @@ const perf = defineCommand({
 
 /** Resident memory of all endpoints' members together, in bytes, from their metrics. */
 async function residentBytes(inv: CommandInvocation): Promise<number> {
-  const { tls, endpoints } = await clientOptionsFromFlags(inv.flags);
+  const { tls, endpoints } = await inv.clientOptions();
   let sum = 0;
   for (const endpoint of endpoints) {
     const bare = endpoint.replace(/^[a-z]+:\/\//, '');
@@ -226,10 +225,10 @@ const datascale = defineCommand({
     );
     const meter = await startProgressIndicator(inv, 'check datascale', (n) => `${Math.round(n)} keys`);
     const result = await runWriteLoad(
-      await clientOptionsFromFlags(inv.flags),
+      await inv.clientOptions(),
       {
         ...size,
-        prefix: inv.flags.has('namespace') ? inv.flags.string('namespace') + prefix : prefix,
+        prefix: inv.flags.string('namespace') + prefix,
         rate: Infinity,
         durationMs: Infinity,
         valueBytes,
@@ -247,10 +246,11 @@ const datascale = defineCommand({
   },
 });
 
-export const checkCommand: CommandSpec = {
+export const checkCommand = defineCommand({
   name: 'check',
   group: 'Utility commands',
   summary: 'Check cluster performance',
+  namespace: 'applied',
   about: ['Runs a load test against a cluster and reports the results.'],
   commands: [datascale, perf],
-};
+});

@@ -1,5 +1,5 @@
 import { writeStdout } from '../process/output.ts';
-import type { CommandSpec } from '../cli/spec.ts';
+import { defineCommand } from '../cli/spec.ts';
 
 /**
  * The completion scripts call `PROGRAM __complete WORD...`, where the last word is to be completed.
@@ -87,7 +87,7 @@ Register-ArgumentCompleter -Native -CommandName '${program}' -ScriptBlock {
 `,
 };
 
-export const completionCommand: CommandSpec = {
+export const completionCommand = defineCommand({
   name: 'completion',
   args: 'bash|zsh|fish|powershell',
   group: 'Utility commands',
@@ -108,9 +108,9 @@ export const completionCommand: CommandSpec = {
     const script = scripts[inv.args[0] ?? ''];
     if (script !== undefined) writeStdout(script(program, program.replace(/[^A-Za-z0-9_]/g, '_')));
   },
-};
+});
 
-export const completeWordCommand: CommandSpec = {
+export const completeWordCommand = defineCommand({
   name: '__complete',
   summary: 'Print completions (used by the completion scripts)',
   hidden: true,
@@ -120,4 +120,4 @@ export const completeWordCommand: CommandSpec = {
     const list = await findCompletions(inv.program, inv.args);
     writeStdout(list.map((c) => `${c.value}\t${c.about}\n`).join(''));
   },
-};
+});

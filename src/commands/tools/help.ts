@@ -1,9 +1,9 @@
 import { findSubcommand } from '../cli/find-command.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
-import type { CommandPath, CommandSpec } from '../cli/spec.ts';
+import { type CommandPath, defineCommand } from '../cli/spec.ts';
 import { ExitCode } from '../process/exit.ts';
 
-export const helpCommandSpec: CommandSpec = {
+export const helpCommandSpec = defineCommand({
   name: 'help',
   args: '[command...]',
   group: 'Utility commands',
@@ -34,9 +34,9 @@ export const helpCommandSpec: CommandSpec = {
     }
     writeStdout(formatCommandHelp(inv.program, path, 'help'));
   },
-};
+});
 
-export const optionsCommand: CommandSpec = {
+export const optionsCommand = defineCommand({
   name: 'options',
   args: '',
   group: 'Utility commands',
@@ -52,4 +52,4 @@ export const optionsCommand: CommandSpec = {
     const { formatFlagsHelp } = await import('../cli/help.ts');
     writeStdout(`The following options can be passed to any command:\n\n${formatFlagsHelp(inv.program.globals)}`);
   },
-};
+});

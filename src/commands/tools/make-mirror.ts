@@ -7,12 +7,7 @@ import { Client } from '../../client/client.ts';
 import { compare } from '../../client/txn.ts';
 import { WatchCanceledError } from '../../client/errors.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
-import {
-  clientOptionsFromFlags,
-  secondConnectionOptions,
-  loadClientTls,
-  resolveUserAndPassword,
-} from '../cli/connection/client-options.ts';
+import { secondConnectionOptions, loadClientTls, resolveUserAndPassword } from '../cli/connection/client-options.ts';
 import { confirmationFlags, confirmWithPreview } from '../cli/terminal/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
@@ -39,7 +34,7 @@ async function resolveDestinationLogin({
   flags,
 }: CommandInvocation<MirrorFlags>): Promise<Pick<ClientOptions, 'username' | 'password'>> {
   const user = flags.string('dest-user');
-  const file = flags.has('dest-password-file') ? flags.string('dest-password-file') : '';
+  const file = flags.string('dest-password-file');
   if (file === '') return user === '' ? {} : resolveUserAndPassword(user, flags.string('dest-password'));
   if (user === '' || user.includes(':') || flags.given('dest-password'))
     throw badArgsError('--dest-password-file needs --dest-user NAME, and no other password');
@@ -62,9 +57,11 @@ async function connectDestination(inv: CommandInvocation<MirrorFlags>, endpoint:
   });
   const user = flags.string('dest-user');
   const login = await resolveDestinationLogin(inv);
-  const source = await clientOptionsFromFlags(flags);
+  const source = await inv.clientOptions();
   const endpoints = inv.isTsetcd ? endpoint.split(',') : [endpoint];
-  const client = inv.scope.own(new Client(secondConnectionOptions(source, endpoints, { ...login, tls })));
+  const client = inv.scope.own(
+    new Client(secondConnectionOptions(source, endpoints, { ...login, tls, denials: inv.denials })),
+  );
   try {
     // A synchronizing mirror logs in with its first call, so that it also waits for a destination that is down.
     if (user !== '' && !flags.bool('sync')) await client.connection.login(flags.duration('dial-timeout'));
@@ -319,6 +316,8 @@ export const makeMirrorCommand = defineCommand({
   args: '<destination>',
   group: 'Utility commands',
   summary: 'Mirror keys to another cluster continuously',
+  secondCluster: 'in-arguments',
+  namespace: () => '--namespace does not apply to the destination, where only --dest-prefix adds a prefix to the keys',
   about: [
     'Copies the keys of this cluster, or those with a prefix, to another one, then follows their changes until interrupted.',
     'With --rev there is no initial copy: only changes from that revision on are mirrored. The number of copied keys is printed every 30 seconds.',

@@ -4,7 +4,7 @@ import type { LineCompleter } from '../cli/terminal/line-editor.ts';
 import { writeStderr, stdin, writeStdout } from '../process/output.ts';
 import { runCommandTree } from '../cli/run.ts';
 import { removeSignalHandlers, wasTerminated } from '../process/signals.ts';
-import type { CommandSpec } from '../cli/spec.ts';
+import { defineCommand } from '../cli/spec.ts';
 import { splitLineIntoWords, trimGoWhitespace, unclosedQuoteAt } from '../cli/terminal/words.ts';
 import { findCompletions } from './completion-candidates.ts';
 import { OperationError } from '../../base/operation-error.ts';
@@ -13,6 +13,7 @@ import type { Client } from '../../client/client.ts';
 import { selectedContextName } from '../cli/connection/apply-context.ts';
 import type { Settings } from '../cli/connection/connection-settings.ts';
 import { ParsedFlags } from '../cli/flags/flags.ts';
+import type { DenialSlot } from '../cli/errors/denial.ts';
 
 /** The settings and the connection that the lines of a shell share. */
 class ShellSession implements EnclosingShell {
@@ -29,6 +30,10 @@ class ShellSession implements EnclosingShell {
 
   get flags(): ParsedFlags {
     return this.#inv.flags;
+  }
+
+  get denials(): DenialSlot {
+    return this.#inv.denials;
   }
 
   client(): Promise<Client> {
@@ -123,12 +128,13 @@ async function runInteractiveShell(shell: ShellSession, program: CliProgram): Pr
   }
 }
 
-export const shellCommand: CommandSpec = {
+export const shellCommand = defineCommand({
   name: 'shell',
   args: '',
   group: 'Utility commands',
   tsetcdOnly: true,
   summary: 'Run commands at a prompt, over one connection',
+  namespace: 'applied',
   about: [
     "Reads one command per line and runs them over one connection. At a terminal it offers history and completion. In a pipe, the shell exits at the first failure, with that command's exit status.",
     'Global flags given to the shell, such as --endpoints, --user or --write-out, apply to every line; a line can override them. `context use` switches the shell to another cluster, and the prompt names the context.',
@@ -147,4 +153,4 @@ export const shellCommand: CommandSpec = {
       shell.close(),
     );
   },
-};
+});

@@ -24,6 +24,7 @@ export const treeCommand = defineCommand({
   group: 'Key-value commands',
   tsetcdOnly: true,
   summary: 'Show keys as a tree',
+  namespace: 'applied',
   about: [
     'Shows the keys under a prefix, or all keys, as a tree split at slashes, with the number of keys in each branch.',
   ],

@@ -1,7 +1,7 @@
 import { isatty } from 'node:tty';
 import { majorMinorVersion, etcdServerVersion, versionBanner } from '../../base/version.ts';
 import { writeStdout } from '../process/output.ts';
-import type { CommandSpec } from '../cli/spec.ts';
+import { defineCommand } from '../cli/spec.ts';
 import { runtimeVersionSuffix } from '../../host/platform/runtime.ts';
 
 /** The two lines of `etcdctl version`, with the name of the called program. */
@@ -9,7 +9,7 @@ export function formatVersionOutput(program: string): string {
   return `${program} version: ${etcdServerVersion}\nAPI version: ${majorMinorVersion(etcdServerVersion)}\n`;
 }
 
-export const versionCommand: CommandSpec = {
+export const versionCommand = defineCommand({
   name: 'version',
   args: '',
   group: 'Utility commands',
@@ -27,4 +27,4 @@ export const versionCommand: CommandSpec = {
     writeStdout(formatVersionOutput(inv.programName.replace(/ util$/, '')));
     if (inv.isTsetcd && isatty(1)) writeStdout(`Release: ${versionBanner}${runtimeVersionSuffix}\n`);
   },
-};
+});

@@ -1,4 +1,3 @@
-import { clientOptionsFromFlags } from '../cli/connection/client-options.ts';
 import { protectedContextForFlags } from '../cli/connection/contexts.ts';
 import { badArgsError, CommandError } from '../process/exit.ts';
 import { parseTcpAddress } from '../process/daemon.ts';
@@ -8,6 +7,7 @@ import type { ConsoleContext } from '../../console/protocol.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { defineCommand } from '../cli/spec.ts';
 import { isHttpOrigin } from '../../base/origin.ts';
+import { quoteShellWord } from '../../base/text/shell-word.ts';
 
 export const uiCommand = defineCommand({
   name: 'ui',
@@ -15,6 +15,8 @@ export const uiCommand = defineCommand({
   group: 'Utility commands',
   tsetcdOnly: true,
   summary: 'Serve the web console',
+  namespace: ({ namespace }) =>
+    `--namespace does not apply to \`ui\`, which serves all keys that its user may read; to limit it, give a --user with permissions only for ${quoteShellWord(namespace)}`,
   about: [
     "Serves the web console and prints its URL. The console shows keys, their history and live changes, leases, locks, members and users. It uses this command's endpoints, certificates and user. If authentication is enabled and no user is given, it shows a login page.",
     'The URL contains a secret token: anyone who has it gets your permissions. On addresses other than loopback, the console requires TLS and a login as a user of the cluster.',
@@ -70,7 +72,7 @@ export const uiCommand = defineCommand({
         `bad --public-url: ${JSON.stringify(publicUrl)}; write https://NAME, without a path`,
         'invalidPublicUrl',
       );
-    const client = await clientOptionsFromFlags(flags);
+    const client = await inv.clientOptions();
     const { serveConsole } = await import('./serve.ts');
     const served = await serveConsole({
       client,

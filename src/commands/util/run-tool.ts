@@ -36,10 +36,9 @@ export async function runOfflineTool<T>(
 ): Promise<T> {
   const offline = await import('./offline.ts');
   const meter = await startProgressIndicator(inv, inv.path.spec.name);
-  const salvage =
-    inv.flags.has(skipCorruptFlag.name) && inv.flags.bool(skipCorruptFlag.name)
-      ? new offline.SkippedCorruptionReporter(reportSkipped)
-      : undefined;
+  const salvage = inv.flags.bool(skipCorruptFlag.name)
+    ? new offline.SkippedCorruptionReporter(reportSkipped)
+    : undefined;
   // While the tool waits for another process's lock, nothing else keeps this process alive.
   const alive = setInterval(() => undefined, 1000);
   try {

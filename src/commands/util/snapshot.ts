@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import type { ParsedFlags } from '../cli/flags/flags.ts';
-import { type CommandSpec, type FlagSpec, defineCommand, type FlagsOf } from '../cli/spec.ts';
+import { type FlagSpec, defineCommand, type FlagsOf } from '../cli/spec.ts';
 import type { RestoredMemberOptions } from '../../server/offline/restore.ts';
 import { humanBytes } from '../../base/text/human-bytes.ts';
 import { checkToolOutputFormat, printOfflineToolResult, runOfflineTool, skipCorruptFlag } from './run-tool.ts';
@@ -158,9 +158,9 @@ const restore = defineCommand({
   },
 });
 
-export const etcdutlSnapshotCommand: CommandSpec = {
+export const etcdutlSnapshotCommand = defineCommand({
   name: 'snapshot',
   summary: 'Inspect and restore snapshot files',
   about: ['Works on the files of `snapshot save`, and on database files.'],
   commands: [restore, status],
-};
+});

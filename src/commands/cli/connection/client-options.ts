@@ -8,7 +8,7 @@ import type { PasswordSource } from './password-cache.ts';
 import { formatIoError } from '../../../base/text/io-error.ts';
 import { OperationError } from '../../../base/operation-error.ts';
 import { readPemBlocks } from '../../../base/pem.ts';
-import { connectRecording } from '../errors/denial-recorder.ts';
+import { DenialReportingChannel, type DenialSlot } from '../errors/denial.ts';
 
 /** Size limits of a request and a response, in bytes. */
 const requestBytesMax = 2 * 1024 * 1024;
@@ -23,11 +23,15 @@ const unlimitedDialMs = 20_000;
 export const unresolvableEndpoint = 'endpoint.invalid:0';
 
 /**
- * Builds the client options from the global flags.
+ * Builds the client options from the global flags. Commands call `CommandInvocation.clientOptions`.
  * @param gatherMs  if set, incoming data is processed in batches at this interval, ms, to save CPU time
  * @throws CommandError for unreadable files, contradicting flags, or missing endpoints
  */
-export async function clientOptionsFromFlags(flags: ParsedFlags, gatherMs?: number): Promise<ClientOptions> {
+export async function clientOptionsFromFlags(
+  flags: ParsedFlags,
+  denials?: DenialSlot,
+  gatherMs?: number,
+): Promise<ClientOptions> {
   const endpoints = await resolveEndpoints(flags);
   const tls = loadTlsFromFlags(flags);
   const login = await resolveLogin(flags);
@@ -39,7 +43,8 @@ export async function clientOptionsFromFlags(flags: ParsedFlags, gatherMs?: numb
     endpoints: endpoints.map((e) => (e === '' ? unresolvableEndpoint : e)),
     ...login,
     tls,
-    connect: (target, options) => connectRecording(target, { ...options, gatherMs }, login.username),
+    connect: (target, options) =>
+      new DenialReportingChannel({ target, options: { ...options, gatherMs }, username: login.username }, denials),
     connectTimeoutMs: flags.duration('dial-timeout') > 0 ? flags.duration('dial-timeout') : unlimitedDialMs,
     keepaliveMs: flags.duration('keepalive-time'),
     keepaliveTimeoutMs: flags.duration('keepalive-timeout'),
@@ -56,14 +61,15 @@ export async function clientOptionsFromFlags(flags: ParsedFlags, gatherMs?: numb
 export function secondConnectionOptions(
   first: ClientOptions,
   endpoints: readonly string[],
-  own?: Pick<ClientOptions, 'username' | 'password' | 'tls'>,
+  own?: Pick<ClientOptions, 'username' | 'password' | 'tls'> & { readonly denials: DenialSlot },
 ): ClientOptions {
   if (own === undefined) {
     const isSameCluster = endpoints.every((endpoint) => first.endpoints.includes(endpoint));
     return { ...first, endpoints, tokens: isSameCluster ? first.tokens : undefined };
   }
-  const { username, password, tls } = own;
-  const connect: ClientOptions['connect'] = (target, options) => connectRecording(target, options, username);
+  const { username, password, tls, denials } = own;
+  const connect: ClientOptions['connect'] = (target, options) =>
+    new DenialReportingChannel({ target, options, username }, denials);
   return { ...first, endpoints, connect, username, password, tls, token: undefined, tokens: undefined };
 }
 
@@ -177,8 +183,8 @@ const passwords = new WeakMap<ParsedFlags, PasswordSource>();
  * be needed, since the context may have a stored token.
  */
 async function lazyLogin(flags: ParsedFlags, username: string): Promise<Login | undefined> {
-  const file = flags.has('password-file') ? flags.string('password-file') : '';
-  const command = flags.has('password-command') ? flags.string('password-command') : '';
+  const file = flags.string('password-file');
+  const command = flags.string('password-command');
   if (username.includes(':') || flags.string('password') !== '') return undefined;
   if (file === '' && command === '' && flags.context?.keepsLogin !== true) return undefined;
   if (file !== '' && command !== '')
@@ -197,7 +203,7 @@ async function lazyLogin(flags: ParsedFlags, username: string): Promise<Login | 
 /** Whether a login would have to ask for the password. */
 export function needsPasswordPrompt(flags: ParsedFlags): boolean {
   const sources = ['password', 'password-file', 'password-command', 'auth-jwt-token'] as const;
-  return /^[^:]+$/.test(flags.string('user')) && sources.every((name) => !flags.has(name) || flags.string(name) === '');
+  return /^[^:]+$/.test(flags.string('user')) && sources.every((name) => flags.string(name) === '');
 }
 
 async function resolveLogin(flags: ParsedFlags): Promise<Login> {

@@ -10,14 +10,13 @@ import { UserPermissions } from '../../../server/auth/permissions.ts';
 import { checkRequestPermissions } from '../../../server/auth/request-check.ts';
 import { findAuthRule } from '../../../server/auth/rpc-auth-rules.ts';
 import { connectHttp2 } from '../../../wire/http2-channel.ts';
-import type { Denial } from './denial-recorder.ts';
+import type { Denial } from './denial.ts';
+import { type CommandPath, findTrait } from '../spec.ts';
 
 /** How long the error may wait for the user's permissions, ms. */
 const lookupMs = 2000;
 /** The number of keys or ranges that one list in a hint names. */
 const listedMax = 5;
-/** These commands read first, so a user who obtained only that access would be denied again. */
-const readsThenWrites = ['apply', 'copy', 'edit', 'import', 'rename', 'rollback', 'undelete'];
 
 interface KeyRange {
   readonly key: Uint8Array;
@@ -30,7 +29,7 @@ interface Needs {
   readonly leases: string[];
 }
 
-export async function explainDenial(denial: Denial, command: string): Promise<string> {
+export async function explainDenial(denial: Denial, command: CommandPath): Promise<string> {
   const user = denial.username ?? userFromTokenOrCert({ token: denial.token, tls: denial.options.tls });
   const who = user === '' ? 'this user' : `user ${quote(user)}`;
   const requirement = findAuthRule(denial.method)?.need;
@@ -39,7 +38,7 @@ export async function explainDenial(denial: Denial, command: string): Promise<st
   const grants = user === '' ? undefined : await fetchGrants(denial, user);
   const needs = listNeeds(denial.method, denial.request);
   const missing = describeMissing(
-    command === 'lock' || command === 'elect' ? widenToQueue(needs) : needs,
+    findTrait(command, 'permission') === 'queue' ? widenToQueue(needs) : needs,
     grants ?? [],
     command,
   );
@@ -100,7 +99,7 @@ function widenToQueue({ ranges, leases }: Needs): Needs {
   return { ranges: widened, leases };
 }
 
-function describeMissing({ ranges, leases }: Needs, grants: readonly Permission[], command: string): string {
+function describeMissing({ ranges, leases }: Needs, grants: readonly Permission[], command: CommandPath): string {
   const granted = new UserPermissions(grants);
   const lacking = ranges.filter(({ key, rangeEnd, write }) => !granted.allows(key, rangeEnd, write));
   if (lacking.length === 0 && leases.length > 0) return formatList(leases);
@@ -113,7 +112,9 @@ function describeMissing({ ranges, leases }: Needs, grants: readonly Permission[
       writes,
     ) || 'access to the keys of this command';
   if (writes.length > 0) return text;
-  if (readsThenWrites.includes(command)) return `${text}, and write access to the keys that \`${command}\` changes`;
+  // A user who obtained only the read access would be denied again.
+  if (findTrait(command, 'permission') === 'read-then-write')
+    return `${text}, and write access to the keys that \`${command.spec.name}\` changes`;
   return missing.some(isAllKeys) ? `${text}, unless the command is limited to a prefix` : text;
 }
 

@@ -11,6 +11,7 @@ import { usageHint } from './usage-hints.ts';
 import type { OperationError } from '../../../base/operation-error.ts';
 import { splitPemCertificates } from '../../../base/pem.ts';
 import { quoteShellWord } from '../../../base/text/shell-word.ts';
+import { findTrait } from '../spec.ts';
 
 export const hintsByReason: Readonly<Record<string, string>> = {
   noSpace: 'the database is at its quota: compact, defrag, then `alarm disarm`, or raise --quota-backend-bytes',
@@ -30,14 +31,10 @@ export const hintsByReason: Readonly<Record<string, string>> = {
   emptyKey: 'a key needs at least one byte; for all keys use --prefix or --from-key with ""',
 };
 
-/** The groups of commands that need the root role rather than a permission for keys. */
-const administrativeGroups = ['Cluster maintenance commands', 'Authentication commands'];
-
 const rootRoleHint = 'this command needs a user with the root role: see `user get NAME`';
 
 const lacksRootRole = ({ status }: RpcError, { path }: CommandInvocation): boolean =>
-  etcdErrorName(status) === 'permissionDenied' &&
-  administrativeGroups.includes((path.parents[1] ?? path.spec).group ?? '');
+  etcdErrorName(status) === 'permissionDenied' && findTrait(path, 'permission') === 'root';
 
 /** The messages of an error and its causes, outermost first. */
 function formatCauseChain(error: unknown): string {

@@ -13,24 +13,23 @@ import type { CommandInvocation } from '../invocation.ts';
 import { escapesControlChars, writeStderr, writeControlSequences } from '../../process/output.ts';
 import { escapeTextForTerminal } from '../../../base/text/quote.ts';
 import type { OperationError } from '../../../base/operation-error.ts';
-import { takeDenial } from './denial-recorder.ts';
+import { findTrait } from '../spec.ts';
 
 /** Says which permission is missing, if the command has failed for that reason. Commands also tolerate some denials. */
 export async function findDenialHint(error: OperationError, inv: CommandInvocation): Promise<string | undefined> {
-  const denial = takeDenial();
-  // `endpoint` has already printed a hint for each member.
-  if (denial === undefined || !inv.isTsetcd || inv.path.parents[1]?.name === 'endpoint') return undefined;
-  // Many commands quote the server's text in an error of their own, and `watch` prints it before its error.
-  if (!error.message.includes(errors.permissionDenied.message) && inv.path.spec.name !== 'watch') return undefined;
+  const denial = inv.denials.take();
+  const printed = findTrait(inv.path, 'printsDenials');
+  if (denial === undefined || !inv.isTsetcd || printed === 'with-hint') return undefined;
+  // Many commands quote the server's text in an error of their own.
+  if (!error.message.includes(errors.permissionDenied.message) && printed === undefined) return undefined;
   const { explainDenial } = await import('./denial-hint.ts');
-  const hint = await explainDenial(denial, inv.path.spec.name);
-  const hasTwoSides = inv.path.spec.name === 'make-mirror' || inv.path.spec.name === 'diff';
-  return hasTwoSides ? `at ${denial.target.text}, ${hint}` : hint;
+  const hint = await explainDenial(denial, inv.path);
+  return findTrait(inv.path, 'secondCluster') === undefined ? hint : `at ${denial.target.text}, ${hint}`;
 }
 
 export function reportCommandError(error: OperationError, inv: CommandInvocation, denialHint?: string): void {
   const { isTsetcd: own } = inv;
-  const json = own && inv.flags.has('error-format') && inv.flags.string('error-format') === 'json';
+  const json = inv.flags.string('error-format') === 'json';
   const explains = own && (json || isatty(2) || error.cause instanceof ErrorHint);
   const hint = denialHint ?? (explains ? explainError(error, inv) : undefined);
   if (json) {

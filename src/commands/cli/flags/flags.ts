@@ -12,7 +12,7 @@ import { quote } from '../../../base/text/quote.ts';
 import type { FlagSpec, FlagType, FlagName } from '../command-tree.ts';
 import { FlagError, HelpRequested } from './flag-errors.ts';
 import { FlagParser } from './flag-parser.ts';
-import type { GlobalFlags } from './globals.ts';
+import { type GlobalFlags, tsetcdOnlyGlobalFlags } from './globals.ts';
 import type { Setting, Settings, SettingSource } from '../connection/connection-settings.ts';
 
 type Value = boolean | string | readonly string[] | bigint | number;
@@ -90,6 +90,13 @@ export interface AppliedContext {
   readonly env: NodeJS.ProcessEnv;
 }
 
+interface FlagOptions {
+  /** Whether a flag is tsetcd's, and so need not behave like etcdctl's. */
+  readonly isOwn?: (spec: FlagSpec) => boolean;
+  /** Flags that cannot be given here, and read as their defaults. */
+  readonly removed?: readonly FlagSpec[] | undefined;
+}
+
 /** The values of a command's flags: the given ones, otherwise defaults. */
 export class ParsedFlags<out Flags = GlobalFlags> {
   /** Exists only at compile time, so that a function cannot be given fewer flags than it reads. */
@@ -111,9 +118,10 @@ export class ParsedFlags<out Flags = GlobalFlags> {
   /** The empty and negative values of tsetcd's own flags on the command line, by flag. */
   readonly suspectValues = new Map<string, string>();
   readonly #isOwn: (spec: FlagSpec) => boolean;
+  readonly #removed: readonly FlagSpec[];
 
-  /** @param isOwn  whether a flag is tsetcd's, and so need not behave like etcdctl's */
-  constructor(specs: Iterable<FlagSpec>, isOwn: (spec: FlagSpec) => boolean = () => false) {
+  constructor(specs: Iterable<FlagSpec>, { isOwn = () => false, removed = [] }: FlagOptions = {}) {
+    this.#removed = [...removed, ...tsetcdOnlyGlobalFlags];
     this.#isOwn = isOwn;
     this.specs = new Map([...specs].map((spec) => [spec.name, spec]));
   }
@@ -185,6 +193,7 @@ export class ParsedFlags<out Flags = GlobalFlags> {
     return this.#given.get(name)?.source;
   }
 
+  /** Whether the command accepts the flag. Only for code that serves several commands. */
   has(name: string): boolean {
     return this.specs.has(name);
   }
@@ -199,10 +208,14 @@ export class ParsedFlags<out Flags = GlobalFlags> {
     return this.#given.get(name)?.value ?? '';
   }
 
+  #findSpec(name: string): FlagSpec | undefined {
+    return this.specs.get(name) ?? this.#removed.find((spec) => spec.name === name);
+  }
+
   #get(name: string): Value {
     const known = this.#values.get(name);
     if (known !== undefined) return known;
-    const spec = this.specs.get(name);
+    const spec = this.#findSpec(name);
     if (spec === undefined) throw new TypeError(`no flag ${name}`);
     const value = parseValue(spec.type, spec.default ?? zeroValues[spec.type]);
     this.#values.set(name, value);
@@ -210,7 +223,7 @@ export class ParsedFlags<out Flags = GlobalFlags> {
   }
 
   bool<F>(this: ParsedFlags<F>, name: FlagName<F, 'bool'>): boolean {
-    return this.specs.has(name) && this.#get(name) === true;
+    return this.#findSpec(name) !== undefined && this.#get(name) === true;
   }
 
   string<F>(this: ParsedFlags<F>, name: FlagName<F, 'string'>): string {

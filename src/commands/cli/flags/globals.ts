@@ -76,7 +76,7 @@ export const globalFlags = [
 const allOutputFormats = ['simple', 'json', 'fields', 'table', 'protobuf', 'csv', 'grid', 'jsonl', 'yaml'];
 
 /** Flags that only tsetcd has; rejected when invoked as etcdctl or etcdutl. */
-const tsetcdOnlyGlobalFlags = [
+export const tsetcdOnlyGlobalFlags = [
   {
     name: 'context',
     type: 'string',
@@ -97,6 +97,7 @@ const tsetcdOnlyGlobalFlags = [
   {
     name: 'namespace',
     type: 'string',
+    empty: 'allowed',
     value: 'PREFIX',
     usage: 'prefix that is added to all keys in requests and removed in responses',
     tsetcdOnly: true,

@@ -9,37 +9,18 @@ import type { AnyFlags } from '../command-tree.ts';
 import { readContexts } from '../connection/contexts.ts';
 import type { ParsedFlags } from '../flags/flags.ts';
 
-/** The flags for which an empty value has a meaning, as `COMMAND --FLAG`, or `--FLAG` for all commands. */
-const emptyIsValue = [
-  '--namespace',
-  'apply --prune',
-  'apply --to',
-  'import --to',
-  'register --as',
-  'top --prefix',
-  'wait --value',
-];
-/** `apply` and `backup prune` refuse an empty value themselves, once they know that they would delete something. */
-const emptyIsRefused = ['backup restore --at', 'cert check --ca'];
-/** A negative time limit has passed. */
-const negativeIsValue = ['--for', 'lock --timeout'];
-
-/** @param command  its words, without the program's name. @throws CommandError */
-export async function checkSuspectValues(
-  command: string,
-  flags: ParsedFlags<AnyFlags>,
-  env: NodeJS.ProcessEnv,
-): Promise<void> {
+/** @throws CommandError */
+export async function checkSuspectValues(flags: ParsedFlags<AnyFlags>, env: NodeJS.ProcessEnv): Promise<void> {
   for (const [name, value] of flags.suspectValues) {
-    const isIn = (list: readonly string[]): boolean =>
-      list.includes(`--${name}`) || list.includes(`${command} --${name}`);
-    if (isIn(value === '' ? emptyIsValue : negativeIsValue)) continue;
-    if (value !== '') await warn(`--${name} is negative (${value}); check how it was calculated`);
-    else if (isIn(emptyIsRefused))
+    const { empty, allowsNegative = false } = flags.specs.get(name) ?? {};
+    if (value !== '') {
+      if (!allowsNegative) await warn(`--${name} is negative (${value}); check how it was calculated`);
+    } else if (empty === 'refused')
       throw badArgsError(`--${name} is empty: give it a value, or leave the flag out`, 'emptyFlagValue');
-    else if (command === 'cert issue' && name === 'cn')
-      await warn('--cn is empty; is a variable unset? For a certificate without a common name, use --no-cn');
-    else await warn(`--${name} is empty${name === 'context' ? describeContext(flags, env) : ''}; is a variable unset?`);
+    else if (empty !== 'allowed') {
+      const effect = name === 'context' ? describeContext(flags, env) : '';
+      await warn(`--${name} is empty${effect}; is a variable unset?${empty === undefined ? '' : ` ${empty.advice}`}`);
+    }
   }
 }
 

@@ -5,7 +5,6 @@ import { isUtf8 } from 'node:buffer';
 import { utf8Text } from '../../../base/bytes.ts';
 import type { Timer } from '../../../base/clock.ts';
 import type { Client } from '../../../client/client.ts';
-import { clientOptionsFromFlags } from '../../cli/connection/client-options.ts';
 import type { CommandInvocation } from '../../cli/invocation.ts';
 import { writeStdout } from '../../process/output.ts';
 import { createStopSignal } from '../../process/signals.ts';
@@ -63,7 +62,7 @@ export async function runTop(
   const client = await inv.client();
   const probeTimeoutMs = Math.min(probeTimeoutMsMax, options.intervalMs, Math.max(1, inv.commandTimeoutMs));
   const readings = new ClusterLoadSampler(
-    { client: await clientOptionsFromFlags(inv.flags), probeTimeoutMs, lookup },
+    { client: await inv.clientOptions(), probeTimeoutMs, lookup },
     client,
     processClock,
   );

@@ -7,11 +7,15 @@ import { describeIgnoredNamespace } from '../../../../src/commands/cli/warnings/
 import { clientRootCommand } from '../../../../src/commands/client-commands.ts';
 import { CliFixture } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/member.ts';
+import { findCommand } from '../../../../src/commands/cli/find-command.ts';
 
 const listCommands = ({ commands = [] }: CommandSpec): string[] =>
   commands.flatMap((child) =>
     child.commands === undefined ? child.name : listCommands(child).map((name) => `${child.name} ${name}`),
   );
+
+const findPath = (command: string) =>
+  findCommand(clientRootCommand, command.split(' '), { program: '', globals: [] }).path;
 
 /** For each command that applies the namespace: its arguments, and a text that it then prints. */
 const applying: Record<string, [args: string, output?: string]> = {
@@ -90,7 +94,7 @@ beforeEach(async () => void (await asRoot('put shop/app/key inside').done));
 it('all commands outside the table warn', () => {
   const use = { args: [], namespace: 'shop/', isExplicit: true, hasFlag: () => false };
   const silent = listCommands(clientRootCommand).filter(
-    (command) => describeIgnoredNamespace({ ...use, command }) === undefined,
+    (command) => describeIgnoredNamespace(findPath(command), use) === undefined,
   );
   expect(silent.sort()).toEqual([...Object.keys(applying), ...notRun].sort());
 });
