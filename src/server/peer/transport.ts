@@ -35,7 +35,6 @@ import {
   fetchPeerRevision,
   fetchPeerRevisionTimes,
   fetchPeerRow,
-  forwardLeaseTimeToLive,
   fetchPeerVersion,
 } from './peer-requests.ts';
 import { RenewalBatcher } from './renewal-batches.ts';
@@ -45,6 +44,7 @@ import { sendSnapshot } from './snapshot/snapshot-sender.ts';
 import type { PeerStoreInventory } from './snapshot/store-transfer-format.ts';
 import { sendStoreFiles } from './snapshot/store-sender.ts';
 import type { PeerStreamKind } from './stream-writer.ts';
+import { TimeToLiveQueue } from './time-to-live-queue.ts';
 import type { PeerUpload, UploadResponse, UploadCallback } from './snapshot/upload.ts';
 import type { ClusterMember } from '../membership/member-json.ts';
 
@@ -103,6 +103,7 @@ export class HttpTransport implements PeerTransport, FencingTransport {
   readonly #lookup: LookupFunction;
   readonly #peers = new Map<MemberId, Peer>();
   readonly #renewals = new WeakMap<PeerClient, RenewalBatcher>();
+  readonly #timeToLiveQueues = new WeakMap<PeerClient, TimeToLiveQueue>();
   readonly #remotes = new Map<MemberId, SendOnlyPeer>();
   /** Removed members whose messages were refused, so that each is logged once. */
   readonly #refusedSenders = new Set<MemberId>();
@@ -500,8 +501,13 @@ export class HttpTransport implements PeerTransport, FencingTransport {
     done: (error: Status | undefined, info: LeaseInfo | undefined) => void,
   ): void {
     const client = this.#peers.get(leader)?.client;
-    if (client === undefined) this.#clock.defer(() => done(errors.noLeader, undefined));
-    else forwardLeaseTimeToLive(client, { id, withKeys, timeoutMs: this.#options.requestTimeoutMs }, done);
+    if (client === undefined) return this.#clock.defer(() => done(errors.noLeader, undefined));
+    let queue = this.#timeToLiveQueues.get(client);
+    if (queue === undefined) {
+      queue = new TimeToLiveQueue(client, this.#clock, this.#options.requestTimeoutMs);
+      this.#timeToLiveQueues.set(client, queue);
+    }
+    queue.forward(id, withKeys, done);
   }
 
   promoteMember(leader: MemberId, id: MemberId, done: MemberChangeCallback): void {
