@@ -14,6 +14,7 @@ import { noisy } from './noisy.mjs';
 import { outages } from './outages/faults.mjs';
 import { latency } from './outages/topologies.mjs';
 import { putCost } from './put-cost.mjs';
+import { leaderChange } from './leader-change.mjs';
 import { scale } from './scale.mjs';
 import { scheduler } from './scheduler.mjs';
 import { secure } from './secure.mjs';
@@ -186,6 +187,7 @@ export function workloadsFor(count) {
     'tls-range-linear-1000': { tls: true, setup: oneKey, run: (m) => range(m, many) },
     'tls-range-serial-1000': { tls: true, setup: oneKey, run: (m) => range(m, many, '--consistency=s') },
     ...threeMembers(count),
+    'leader-change': leaderChange(count),
     secure: secure(count),
     'put-cost': putCost(count),
     ...controlPlane(count),

@@ -268,6 +268,8 @@ export class ProposalTracker {
     // Hold proposals back while this leader may have been replaced: the new leader would discard the entries, and their
     // callers would wait until the timeout.
     if (leads && this.#options.mayBeDeposed?.() === true) return;
+    // Raft would drop them during a leadership transfer, which ends within an election timeout.
+    if (raft.isTransferring) return;
     // Allocate the batch once: an array that grows leaves several times its size as garbage.
     const held = new Array<PendingProposal>(this.#notYetProposed.length);
     let count = 0;
@@ -311,7 +313,7 @@ export class ProposalTracker {
 
   /** Fails the proposals that have timed out. Called on every tick. */
   expire(): void {
-    if (this.#options.raft.lead === 0n) this.#dropAbandoned();
+    if (this.#options.raft.lead === 0n || this.#options.raft.isTransferring) this.#dropAbandoned();
     const before = this.#options.mono() - this.#options.timeoutMs;
     for (;;) {
       const { head } = this.#byStartTime;

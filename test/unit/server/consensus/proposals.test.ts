@@ -161,6 +161,20 @@ describe('ProposalTracker batching', () => {
     expect(keysOf(log)).toEqual(['a', 'b', 'c']);
   });
 
+  it.each([
+    ['succeeds', { state: StateType.Follower, lead: 2n, term: 3 }],
+    ['is aborted', {}],
+  ])('holds proposals during a leadership transfer, and submits them once when it %s', (_, after) => {
+    Object.assign(raft, { isTransferring: true });
+    verdict = () => 'dropped';
+    for (const key of ['a', 'b']) propose(key);
+    Object.assign(raft, { isTransferring: false }, after);
+    verdict = () => 'ok';
+    propose('c');
+    proposals.feed();
+    expect({ log: keysOf(log), answers }).toEqual({ log: ['a', 'b', 'c'], answers: [] });
+  });
+
   it('retries proposals individually when raft rejects the batch', () => {
     verdict = (data) =>
       ({ b: 'dropped', c: 'log-lost' } as Readonly<Record<string, StepResult>>)[keysOf([data])[0] as string] ?? 'ok';
