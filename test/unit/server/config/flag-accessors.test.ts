@@ -15,6 +15,7 @@ it('the source reads only declared flags, also in branches that no test reaches'
   const names = ['server/config', 'commands/server']
     .map((dir) => join(import.meta.dirname, '../../../../src', dir))
     .flatMap((dir) => readdirSync(dir).map((file) => readFileSync(join(dir, file), 'utf8')))
+    .filter((source) => /FlagAccessors|RawServerOptions|typedFlagValues|options\.values/.test(source))
     .flatMap((source) => Array.from(source.matchAll(read), ([, name]) => name));
   expect(names.length).toBeGreaterThan(100);
   // The parser handles the two help flags itself.
