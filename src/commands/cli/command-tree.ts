@@ -78,6 +78,11 @@ export interface CommandTraits {
   readonly permission?: 'root' | 'read-then-write' | 'queue';
   /** Set if the command prints a denial itself, and then fails with another error. */
   readonly printsDenials?: 'with-hint' | 'without-hint';
+  /**
+   * Set if standard input may carry something other than the password, which is then asked for at the terminal. `data` is
+   * read before the login. A pattern matches the first line of input that is read after it.
+   */
+  readonly stdin?: 'data' | RegExp;
   /** Where the command line names the endpoints of a second cluster. */
   readonly secondCluster?: 'in-arguments' | 'in-flag';
   /** A command that etcdctl does not have. */

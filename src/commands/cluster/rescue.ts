@@ -1,4 +1,3 @@
-import { isatty } from 'node:tty';
 import { resolve } from 'node:path';
 import type { Member } from '../../api/gen/etcdserverpb.ts';
 import { Maintenance } from '../../api/gen/methods.ts';
@@ -10,7 +9,7 @@ import { isGrpcProxyMemberList, fetchMemberList } from '../../client/health/memb
 import type { MemberHealth } from '../../client/health/presence.ts';
 import { checkCluster } from '../../client/health/cluster-check.ts';
 import { secondConnectionOptions, unresolvableEndpoint } from '../cli/connection/client-options.ts';
-import { promptYesNo } from '../cli/terminal/confirm.ts';
+import { promptYesNo, requireTerminal } from '../cli/terminal/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { defineCommand, type FlagsOf, type FlagSpec } from '../cli/spec.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
@@ -105,12 +104,7 @@ export const rescueCommand = defineCommand({
     confirmAbandonedMembers(inv, doubts);
     if (flags.bool('dry-run')) return inv.printResult({ dryRun: true, ...result }, '');
     if (!flags.bool('yes')) {
-      if (!isatty(0) || process.stderr.isTTY !== true)
-        throw new CommandError(
-          ExitCode.Error,
-          'nothing was done: there is no terminal to ask for confirmation; pass --yes to confirm',
-          { reason: 'confirmationRequired' },
-        );
+      requireTerminal(inv);
       if (!(await promptYesNo(`Force a new cluster with ${nameOf(newest, newest.memberId)} as its only member?`)))
         return 0;
       await checkAgain(inv, walDir, left.found, doubts);

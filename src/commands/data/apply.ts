@@ -315,6 +315,7 @@ export const applyCommand = defineCommand({
   group: 'Key-value commands',
   tsetcdOnly: true,
   summary: 'Make keys match the contents of files',
+  stdin: 'data',
   namespace: 'applied',
   permission: 'read-then-write',
   about: [

@@ -155,6 +155,7 @@ export const diffCommand = defineCommand({
   group: 'Key-value commands',
   tsetcdOnly: true,
   summary: 'Compare prefixes, revisions or clusters',
+  stdin: 'data',
   secondCluster: 'in-flag',
   namespace(use) {
     if (!use.hasFlag('other-endpoints')) return undefined;

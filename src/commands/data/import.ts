@@ -221,6 +221,7 @@ export const importCommand = defineCommand({
   group: 'Key-value commands',
   tsetcdOnly: true,
   summary: 'Import keys from JSON, YAML, CSV, .env or .properties files',
+  stdin: 'data',
   namespace: 'applied',
   permission: 'read-then-write',
   about: [

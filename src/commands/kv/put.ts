@@ -219,6 +219,7 @@ export const putCommand = defineCommand({
   args: '<key> [value]',
   group: 'Key-value commands',
   summary: 'Write one key',
+  stdin: 'data',
   namespace: 'applied',
   about: [
     'Writes a value under a key, as one new revision of the store. Without a value argument the value is read from standard input.',

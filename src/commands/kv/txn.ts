@@ -65,6 +65,7 @@ export const txnCommand = defineCommand({
   args: '',
   group: 'Key-value commands',
   summary: 'Run an atomic transaction: compare, then put, get or delete',
+  stdin: 'data',
   namespace: 'applied',
   about: [
     'Reads a transaction from standard input in three sections, each ended by an empty line: the comparisons, the requests to run if all are true, and the requests to run otherwise.',

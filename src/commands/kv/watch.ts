@@ -321,6 +321,7 @@ export const watchCommand = defineCommand({
   args: '[key] [range_end] [-- command [args...]]',
   group: 'Key-value commands',
   summary: 'Watch keys for changes',
+  stdin: /^\s*(watch|progress)\b/,
   namespace: 'applied',
   printsDenials: 'without-hint',
   about: [

@@ -9,7 +9,7 @@ import { read, readSync } from 'node:fs';
 import { isatty, type ReadStream } from 'node:tty';
 import { detectUtf16Bom } from '../../base/text/file-text.ts';
 import { splitByteLines } from '../../base/text/lines.ts';
-import { escapeBytesForTerminal, bytesToArgument } from '../../base/text/quote.ts';
+import { escapeBytesForTerminal, bytesToArgument, argumentToBytes } from '../../base/text/quote.ts';
 import { CommandError, ExitCode } from './exit.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
 import { abortBlockedCalls, canAbortBlockedCalls, replaceStandardStream } from '../../host/platform/shared-streams.ts';
@@ -327,6 +327,14 @@ class StandardInput {
       const chunk = Buffer.allocUnsafe(chunkBytes);
       this.#take(chunk, await readSomeAsync(chunk));
     }
+  }
+
+  /** The next line, even without a line end, which stays unread. Empty at the end of the input. */
+  peek(): string {
+    const line = this.next();
+    if (line === undefined) return bytesToArgument(this.#left);
+    this.#left = Buffer.concat([argumentToBytes(`${line}\n`), this.#left]);
+    return line;
   }
 
   /** The rest of the input after the last line end. */

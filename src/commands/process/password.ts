@@ -27,16 +27,21 @@ export async function askPassword(prompt: string): Promise<string> {
     writeStdout('\n');
     return line.replace(/\r$/, '');
   }
+  return askPasswordOnTerminal(prompt, writeStdout);
+}
+
+/** Asks without reading standard input. @throws CommandError */
+export async function askPasswordOnTerminal(prompt: string, write = writeStderr): Promise<string> {
   const tty = openTerminalInput();
   // Disable echo before printing the prompt, so that quickly typed input is not shown.
   tty.setRawMode(true);
-  writeStdout(prompt);
+  write(prompt);
   try {
     return await readHidden(tty);
   } finally {
     tty.setRawMode(false);
     tty.destroy();
-    writeStdout('\n');
+    write('\n');
   }
 }
 

@@ -134,6 +134,7 @@ export const shellCommand = defineCommand({
   group: 'Utility commands',
   tsetcdOnly: true,
   summary: 'Run commands at a prompt, over one connection',
+  stdin: /^\s*(#|$|\S+\s+\S)/,
   namespace: 'applied',
   about: [
     "Reads one command per line and runs them over one connection. At a terminal it offers history and completion. In a pipe, the shell exits at the first failure, with that command's exit status.",

@@ -11,12 +11,31 @@ export const endOfInputKeys = isWindows ? 'Ctrl-Z and Enter on a new line' : 'Ct
 export function openTerminalInput(): ReadStream {
   // Under Bun, a static import of the class would load all stream modules at every start.
   const tty = process.getBuiltinModule('node:tty');
-  if (isBun && !isWindows) {
-    const fd = openSync('/dev/tty', constants.O_RDONLY | constants.O_NONBLOCK);
-    return readByPolling(new tty.ReadStream(fd), fd);
-  }
   // On Windows, descriptor 0 is safe to use, since libuv duplicates the console's handle for it.
-  return new tty.ReadStream(!isWindows ? openSync('/dev/tty', 'r') : isatty(0) ? 0 : openSync('\\\\.\\CONIN$', 'r+'));
+  if (isWindows) return new tty.ReadStream(isatty(0) ? 0 : openSync('\\\\.\\CONIN$', 'r+'));
+  const fd = openTerminalDevice(constants.O_RDONLY | (isBun ? constants.O_NONBLOCK : 0));
+  return isBun ? readByPolling(new tty.ReadStream(fd), fd) : new tty.ReadStream(fd);
+}
+
+function openTerminalDevice(flags: number): number {
+  try {
+    return openSync('/dev/tty', flags);
+  } catch (error) {
+    // Under `setsid` or `su -c`, the terminal that shows the prompt is not the controlling one.
+    if (!isatty(2)) throw error;
+    return openSync('/dev/stderr', flags | constants.O_NOCTTY);
+  }
+}
+
+/** Whether a prompt on standard error can be answered, even if standard input is a pipe. */
+export function canPromptOnTerminal(): boolean {
+  if (!isatty(2)) return false;
+  try {
+    if (!isatty(0)) openTerminalInput().destroy();
+    return true;
+  } catch {
+    return false;
+  }
 }
 
 const keyPollIntervalMs = 10;

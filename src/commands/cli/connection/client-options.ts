@@ -9,6 +9,7 @@ import { formatIoError } from '../../../base/text/io-error.ts';
 import { OperationError } from '../../../base/operation-error.ts';
 import { readPemBlocks } from '../../../base/pem.ts';
 import { DenialReportingChannel, type DenialSlot } from '../errors/denial.ts';
+import { connectHttp2 } from '../../../wire/http2-channel.ts';
 
 /** Size limits of a request and a response, in bytes. */
 const requestBytesMax = 2 * 1024 * 1024;
@@ -22,29 +23,46 @@ const unlimitedDialMs = 20_000;
  */
 export const unresolvableEndpoint = 'endpoint.invalid:0';
 
+interface ConnectionExtras {
+  readonly denials?: DenialSlot;
+  /** If set, incoming data is processed in batches at this interval, ms, to save CPU time. */
+  readonly gatherMs?: number | undefined;
+  /** Set if standard input carries the command's data: whether a line looks like a part of it. */
+  readonly isData?: ((line: string) => boolean) | undefined;
+}
+
 /**
  * Builds the client options from the global flags. Commands call `CommandInvocation.clientOptions`.
- * @param gatherMs  if set, incoming data is processed in batches at this interval, ms, to save CPU time
  * @throws CommandError for unreadable files, contradicting flags, or missing endpoints
  */
 export async function clientOptionsFromFlags(
   flags: ParsedFlags,
-  denials?: DenialSlot,
-  gatherMs?: number,
+  { denials, gatherMs, isData }: ConnectionExtras = {},
 ): Promise<ClientOptions> {
   const endpoints = await resolveEndpoints(flags);
-  const tls = loadTlsFromFlags(flags);
-  const login = await resolveLogin(flags);
-  if (endpoints.length === 0 || (endpoints.length === 1 && endpoints[0] === ''))
-    throw new CommandError(ExitCode.BadConnection, 'etcdclient: no available endpoints');
+  const hasEndpoints = endpoints.join(',') !== '';
+  const anonymous = createAnonymousOptions(flags, endpoints);
+  const login = await resolveLogin(flags, async () => {
+    if (isData === undefined || !hasEndpoints) return promptForPassword();
+    const { askPasswordBesideData } = await import('./piped-login.ts');
+    return (await askPasswordBesideData(flags, anonymous, isData)) ?? promptForPassword();
+  });
+  if (!hasEndpoints) throw new CommandError(ExitCode.BadConnection, 'etcdclient: no available endpoints');
+  return {
+    ...anonymous,
+    ...login,
+    connect: (target, options) =>
+      new DenialReportingChannel({ target, options: { ...options, gatherMs }, username: login.username }, denials),
+  };
+}
+
+function createAnonymousOptions(flags: ParsedFlags, endpoints: readonly string[]): ClientOptions {
   const given = (name: 'max-recv-bytes' | 'max-request-bytes'): number | undefined =>
     flags.int(name) > 0 ? flags.int(name) : undefined;
   return {
     endpoints: endpoints.map((e) => (e === '' ? unresolvableEndpoint : e)),
-    ...login,
-    tls,
-    connect: (target, options) =>
-      new DenialReportingChannel({ target, options: { ...options, gatherMs }, username: login.username }, denials),
+    tls: loadTlsFromFlags(flags),
+    connect: connectHttp2,
     connectTimeoutMs: flags.duration('dial-timeout') > 0 ? flags.duration('dial-timeout') : unlimitedDialMs,
     keepaliveMs: flags.duration('keepalive-time'),
     keepaliveTimeoutMs: flags.duration('keepalive-timeout'),
@@ -182,7 +200,7 @@ const passwords = new WeakMap<ParsedFlags, PasswordSource>();
  * Creates a login that loads its password (from a file, a command or a prompt) only when needed. The password may never
  * be needed, since the context may have a stored token.
  */
-async function lazyLogin(flags: ParsedFlags, username: string): Promise<Login | undefined> {
+async function lazyLogin(flags: ParsedFlags, username: string, ask: () => Promise<string>): Promise<Login | undefined> {
   const file = flags.string('password-file');
   const command = flags.string('password-command');
   if (username.includes(':') || flags.string('password') !== '') return undefined;
@@ -192,7 +210,7 @@ async function lazyLogin(flags: ParsedFlags, username: string): Promise<Login | 
   const { openContextTokenStore, runPasswordCommand, readPasswordFile } = await import('./login.ts');
   const find = async (): Promise<string> => {
     if (file !== '') return readPasswordFile(file);
-    return command === '' ? (await resolveUserAndPassword(username, '')).password : runPasswordCommand(command);
+    return command === '' ? ask() : runPasswordCommand(command);
   };
   const { cachePassword } = await import('./password-cache.ts');
   const password = passwords.get(flags) ?? cachePassword(find, { canReload: file !== '' || command !== '' });
@@ -206,14 +224,14 @@ export function needsPasswordPrompt(flags: ParsedFlags): boolean {
   return /^[^:]+$/.test(flags.string('user')) && sources.every((name) => flags.string(name) === '');
 }
 
-async function resolveLogin(flags: ParsedFlags): Promise<Login> {
+async function resolveLogin(flags: ParsedFlags, ask: () => Promise<string>): Promise<Login> {
   const user = flags.string('user');
   const token = flags.string('auth-jwt-token');
   if (token !== '') return { token };
   if (user === '') return {};
-  const later = await lazyLogin(flags, user);
+  const later = await lazyLogin(flags, user, ask);
   if (later !== undefined) return later;
-  const login = await resolveUserAndPassword(user, flags.string('password'));
+  const login = await resolveUserAndPassword(user, flags.string('password'), ask);
   // Remember a typed password for further connections of this command, and for the next lines of a
   // shell.
   const spec = flags.specs.get('password');
@@ -229,10 +247,14 @@ async function resolveLogin(flags: ParsedFlags): Promise<Login> {
 export async function resolveUserAndPassword(
   user: string,
   password: string,
+  ask = promptForPassword,
 ): Promise<{ username: string; password: string }> {
   if (password !== '') return { username: user, password };
   const cut = user.indexOf(':');
   if (cut >= 0) return { username: user.slice(0, cut), password: user.slice(cut + 1) };
-  const { askPassword } = await import('../../process/password.ts');
-  return { username: user, password: await askPassword('Password: ') };
+  return { username: user, password: await ask() };
+}
+
+async function promptForPassword(): Promise<string> {
+  return (await import('../../process/password.ts')).askPassword('Password: ');
 }

@@ -13,6 +13,7 @@ import { readTerminalLines, writeStderr, stdin } from '../../process/output.ts';
 import type { FlagSpec, FlagsOf } from '../spec.ts';
 import type { ActionPreview } from '../../../ops/action-preview.ts';
 import { currentCancellation } from '../../process/signals.ts';
+import { canPromptOnTerminal } from '../../../host/platform/terminal.ts';
 
 /**
  * The flags of a command that changes members, users, roles, versions or large amounts of data. The command must call
@@ -89,17 +90,30 @@ export async function requiredConfirmationPrompt(
     return protectedContextForFlags(flags, program.env) ?? (offline ? undefined : await findProtectedByMemberUrls(inv));
   };
   const cluster = weight === 'small' ? undefined : await named();
-  const somebody = isatty(0) && process.stderr.isTTY === true;
-  if (cluster !== undefined && !somebody)
+  const isRequested = isConfirmationRequested(inv);
+  if (cluster === undefined && !isRequested && !(weight === 'large' && canAskForConfirmation(inv))) return undefined;
+  requireTerminal(inv, cluster === undefined ? '' : `cluster ${cluster} is protected, and `);
+  return cluster === undefined ? 'Continue?' : `Continue on ${cluster}?`;
+}
+
+type MayConfirm = CommandInvocation<{ confirm?: 'bool' }>;
+
+/** The request counts only where a person can see the question, so that it cannot stop a scheduled job. */
+const isConfirmationRequested = ({ flags, program }: MayConfirm): boolean =>
+  isatty(2) && (flags.bool('confirm') || program.env['TSETCD_CONFIRM'] === '1');
+
+/** A pipeline is interrupted by a question only on request. */
+const canAskForConfirmation = (inv: MayConfirm): boolean =>
+  (isatty(0) || isConfirmationRequested(inv)) && canPromptOnTerminal();
+
+/** @param why  begins the error's explanation. @throws CommandError if nobody can be asked */
+export function requireTerminal(inv: MayConfirm, why = ''): void {
+  if (!canAskForConfirmation(inv))
     throw new CommandError(
       ExitCode.Error,
-      `nothing was done: cluster ${cluster} is protected, and there is no terminal to ask for confirmation; pass --yes to confirm`,
+      `nothing was done: ${why}there is no terminal to ask for confirmation; pass --yes to confirm`,
       { reason: 'confirmationRequired' },
     );
-  if (cluster !== undefined) return `Continue on ${cluster}?`;
-  return somebody && (weight === 'large' || flags.bool('confirm') || program.env['TSETCD_CONFIRM'] === '1')
-    ? 'Continue?'
-    : undefined;
 }
 
 /**
@@ -134,7 +148,8 @@ export async function promptYesNo(question: string): Promise<boolean> {
   writeStderr(`${question} [y/N] `);
   const stop = currentCancellation();
   const isYes = (answer = ''): boolean => /^y(es)?$/i.test(answer.trim());
-  if (stop === undefined) return isYes(await stdin.nextLine());
-  for await (const line of readTerminalLines(stop)) return isYes(Buffer.from(line).toString());
+  if (stop === undefined && isatty(0)) return isYes(await stdin.nextLine());
+  for await (const line of readTerminalLines(stop ?? new AbortController().signal))
+    return isYes(Buffer.from(line).toString());
   return false;
 }
