@@ -49,6 +49,8 @@ export class GuardedChangeWriter {
   unanswered = 0;
   /** The header of the latest response. */
   header: ResponseHeader | undefined;
+  /** The revision of the first transaction that is known to be written. */
+  firstRevision: number | undefined;
 
   /** @param revisions  receives the revision of each transaction that is written */
   constructor(caller: RpcCaller, revisions?: Set<number>) {
@@ -125,6 +127,7 @@ export class GuardedChangeWriter {
       try {
         const { succeeded, header } = await this.#caller.call(KV.txn, txn);
         this.header = header;
+        if (succeeded) this.firstRevision ??= header?.revision;
         if (succeeded && header !== undefined) this.#revisions?.add(header.revision);
         return succeeded;
       } catch (error) {

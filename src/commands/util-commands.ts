@@ -1,6 +1,6 @@
 /** The commands and flags of `tsetcd util`, the equivalent of etcdutl. */
 import { resolve, sep } from 'node:path';
-import { type CommandSpec, type FlagSpec, defineCommand } from './cli/spec.ts';
+import { type CommandSpec, type FlagSpec, defineCommand, longRead } from './cli/spec.ts';
 import { completeWordCommand, completionCommand } from './tools/completion.ts';
 import { helpCommandSpec } from './tools/help.ts';
 import { versionCommand } from './tools/version.ts';
@@ -45,6 +45,7 @@ const defrag = defineCommand({
   name: 'defrag',
   args: '',
   summary: 'Defragment a data directory',
+  longWork: { afterInterrupt: 'No data was lost. Run the command again to finish.' },
   about: ['Rewrites the database of a stopped member, and returns unused space to the file system.'],
   examples: [
     { command: 'util defrag --data-dir=default.etcd', about: 'a stopped member' },
@@ -64,6 +65,7 @@ const hashkv = defineCommand({
   name: 'hashkv',
   args: '<filename>',
   summary: 'Show the key-value hash of a database file',
+  longWork: longRead,
   about: ['Shows the hash that `endpoint hashkv` gives on a running member. The file is not changed.'],
   examples: [
     { command: 'util hashkv backup.db', about: 'of a snapshot file' },
@@ -97,6 +99,7 @@ const migrate = defineCommand({
   name: 'migrate',
   args: '',
   summary: 'Migrate a data directory to another storage version',
+  longWork: { afterInterrupt: 'No data was lost. Run the command again to finish.' },
   about: ["Changes the storage version of a stopped member's data directory."],
   examples: [
     { command: 'util migrate --data-dir=default.etcd --target-version=3.6', about: 'back to 3.6' },
@@ -134,6 +137,7 @@ function migrationCommand(name: 'migrate-from-etcd' | 'migrate-to-etcd', summary
     args: '',
     tsetcdOnly: true,
     summary,
+    longWork: { afterInterrupt: 'No data was lost. Keep the member stopped, and run the command again to finish.' },
     about: [about],
     examples: [
       { command: `util ${name} --data-dir=old.etcd --to=new.etcd`, about: 'the member must be stopped' },

@@ -1,4 +1,4 @@
-import { defineCommand } from '../cli/spec.ts';
+import { defineCommand, longRead } from '../cli/spec.ts';
 import { badArgsError, ExitCode } from '../process/exit.ts';
 import { writeStderr } from '../process/output.ts';
 import { backupSourceFlags, withStorage } from './open-storage.ts';
@@ -12,6 +12,7 @@ import {
 export const backupListCommand = defineCommand({
   name: 'list',
   summary: 'List the backups in a backup location',
+  longWork: longRead,
   about: [
     'Lists the backups, newest first: name, time, revision, size, server version, cluster and encryption. For a differential backup it names the full backup on which it depends. For a continuous backup it shows the time range that can be restored.',
   ],

@@ -9,6 +9,7 @@ import { findExpiredFiles, removeExpiredFiles } from '../../backup/retention/pru
 export const pruneCommand = defineCommand({
   name: 'prune',
   summary: 'Remove old backups',
+  longWork: { afterInterrupt: 'Some old backups may have been removed. Run the command again to finish.' },
   about: [
     'Deletes the backups that --keep does not retain. 24h keeps the newest backup of each of the last 24 hours that have one; 7d, 4w and 2y do the same for days, weeks and years, in UTC. The newest backup of each cluster history is always kept, and so is any backup that no newer one is known to cover.',
   ],

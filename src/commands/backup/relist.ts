@@ -10,6 +10,7 @@ export const backupRelistCommand = defineCommand({
   name: 'relist',
   args: '[name ...]',
   summary: 'Rebuild missing backup manifests',
+  longWork: { afterInterrupt: 'Some backups may not be in the catalog yet. Run the command again to finish.' },
   about: [
     'Each backup has a manifest, the .json file beside it. If only the .db files were copied, this command verifies the named backups, or all that have no manifest, and writes new manifests for the intact ones. Encrypted backups need their key.',
     'Fields that the backup file does not contain are taken from other backups of the same cluster, or recorded as unknown.',

@@ -52,6 +52,10 @@ async function compact(
 export const backupRestoreCommand = defineCommand({
   name: 'restore',
   summary: 'Restore a backup to a new data directory',
+  longWork: {
+    afterInterrupt:
+      'The backups are unchanged, and the new data directory is incomplete. Run the command again with an empty one.',
+  },
   namespace: 'cluster-wide',
   about: [
     'Creates the data directory for one member of a new cluster from the newest backup, or from the point that --at or --revision selects. Changes recorded by `run --continuous` are replayed up to that point. It prints the backup used, the size of the new store, and the command for each other member of --initial-cluster.',
@@ -142,6 +146,7 @@ export const backupFetchCommand = defineCommand({
   name: 'fetch',
   args: '<filename>',
   summary: 'Write a backup as a snapshot file',
+  longWork: { afterInterrupt: 'The backups are unchanged, and no complete file was written. Run the command again.' },
   namespace: 'cluster-wide',
   about: [
     'Writes the newest or the selected backup as a decrypted snapshot file, like that of `snapshot save`, for etcdutl or for another machine.',

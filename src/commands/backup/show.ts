@@ -4,7 +4,7 @@ import { compareBytes, hasPrefix } from '../../base/bytes.ts';
 import { exportEndRecord, exportHeaderRecord, exportKeyValueRecord } from '../../bulk/export-records.ts';
 import type { StoreContent } from '../../store/bbolt/bolt-store.ts';
 import { outputFlags } from '../cli/flags/output-flags.ts';
-import { defineCommand } from '../cli/spec.ts';
+import { defineCommand, longRead } from '../cli/spec.ts';
 import { badArgsError } from '../process/exit.ts';
 import { writeStdout } from '../process/output.ts';
 import { argumentToBytes } from '../../base/text/quote.ts';
@@ -34,6 +34,7 @@ export const backupShowCommand = defineCommand({
   name: 'show',
   args: '[prefix]',
   summary: 'Show the keys in a backup',
+  longWork: longRead,
   namespace: 'applied',
   about: [
     'Shows all key-value pairs, or those with a prefix, from the newest backup or at a given time or revision, without restoring it.',

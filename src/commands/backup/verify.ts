@@ -1,5 +1,5 @@
 import type { CommandInvocation } from '../cli/invocation.ts';
-import { type FlagSpec, defineCommand, type FlagsOf } from '../cli/spec.ts';
+import { type FlagSpec, defineCommand, type FlagsOf, longRead } from '../cli/spec.ts';
 import { badArgsError, ExitCode } from '../process/exit.ts';
 import { writeStdout } from '../process/output.ts';
 import { sortFlagsByName } from '../util/snapshot.ts';
@@ -48,6 +48,7 @@ export const backupVerifyCommand = defineCommand({
   name: 'verify',
   args: '[name ...]',
   summary: 'Check that backups are intact, recent and restorable',
+  longWork: longRead,
   about: [
     'Reads the named backups, or all of them, and verifies their checksums and every record. Without the key, only the checksum of an encrypted backup is verified. Exits with status 1 if a backup cannot be restored, or if there is none.',
     'With --max-age it reads only the catalog, and exits with status 1 if the newest restorable state is older, or if its continuous backup has stalled.',

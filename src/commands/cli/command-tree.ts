@@ -64,6 +64,13 @@ export interface NamespaceUse {
   readonly hasFlag: (name: string) => boolean;
 }
 
+export interface LongWork {
+  /** Sentences that say what state Ctrl-C leaves, and how to continue. */
+  readonly afterInterrupt: string;
+  /** Set if only the command starts progress lines, because a signal handler would delay Ctrl-C while it parses files. */
+  readonly startsOwnProgress?: boolean;
+}
+
 /** What the shared code must know about a command. A subcommand inherits its group's traits: see `findTrait`. */
 export interface CommandTraits {
   /**
@@ -83,6 +90,8 @@ export interface CommandTraits {
    * read before the login. A pattern matches the first line of input that is read after it.
    */
   readonly stdin?: 'data' | RegExp;
+  /** Set if the command can take more than two seconds before it ends by itself: see `terminal/long-work.ts`. */
+  readonly longWork?: LongWork;
   /** Where the command line names the endpoints of a second cluster. */
   readonly secondCluster?: 'in-arguments' | 'in-flag';
   /** A command that etcdctl does not have. */

@@ -17,7 +17,7 @@ import { choosePrinter } from './flags/output-flags.ts';
 import { rpcErrorToCommandError } from './errors/rpc-failure.ts';
 import type { ParsedFlags } from './flags/flags.ts';
 import { badArgsError } from '../process/exit.ts';
-import { hidePasswordsIn, writeStderr, writeStdout } from '../process/output.ts';
+import { hidePasswordsIn, writeStderr, writeStdout, announceOutput } from '../process/output.ts';
 import { printWithPager, resolvePagerCommand } from '../process/pager.ts';
 import type { FlagSpec, CommandNode, CommandNodePath, AnyFlags } from './command-tree.ts';
 import { argumentToBytes } from '../../base/text/quote.ts';
@@ -28,6 +28,7 @@ import { CommandScope } from './scope.ts';
 import { maskSetting } from '../../base/text/secrets.ts';
 import { DenialSlot } from './errors/denial.ts';
 import type { ClientOptions } from '../../client/options.ts';
+import type { ProgressIndicator } from '../../ops/reporter.ts';
 
 export interface CliProgram {
   /** The name by which the program was called: `tsetcd` or `etcdctl`. */
@@ -51,6 +52,12 @@ export interface EnclosingShell {
   useContext(name: string | undefined): Promise<void>;
 }
 
+export interface ProgressMonitor {
+  /** Returns the indicator to use in place of `line`. */
+  track(line: ProgressIndicator, unit: (n: number) => string): ProgressIndicator;
+  close(): void;
+}
+
 /** Whether the program was called by the name of one of etcd's programs, which it must then imitate. */
 export const isEtcdToolName = (name: string): boolean => name === 'etcdctl' || name === 'etcdutl' || name === 'etcd';
 
@@ -71,6 +78,8 @@ export class CommandInvocation<Flags = object> {
   readonly denials: DenialSlot;
   /** Called once the flags are complete. */
   onEnvironmentRead: (() => void) | undefined;
+  /** Set on a terminal, for a command with the trait `longWork`. */
+  progressMonitor: ProgressMonitor | undefined;
   #settled = false;
   /** Flags given on the command line itself. */
   readonly #own: readonly string[];
@@ -259,6 +268,7 @@ export class CommandInvocation<Flags = object> {
   /** Prints a possibly long text; on a terminal, through the pager. */
   page(text: string): void {
     const { env } = this.program;
+    announceOutput(1, false);
     printWithPager(
       text,
       resolvePagerCommand({

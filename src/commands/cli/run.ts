@@ -2,6 +2,7 @@
  * Runs one command line: finds the command, parses its flags, and runs it. Reports errors like
  * etcd's tools.
  */
+import { isatty } from 'node:tty';
 import { ExitCode, exitCodeFor, CommandError } from '../process/exit.ts';
 import { findCommand, flagsForCommand, UnknownCommand } from './find-command.ts';
 import { FlagError, HelpRequested } from './flags/flag-errors.ts';
@@ -119,6 +120,9 @@ async function invoke(inv: CommandInvocation, run: NonNullable<CommandSpec['run'
     if (inv.flags.given('namespace')) warnOfIgnoredNamespace(inv, bytesToArgument(inv.namespace), true);
     else if (variable) warnOfIgnoredNamespace(inv, variable, false);
     else inv.onEnvironmentRead = () => warnOfIgnoredNamespace(inv, bytesToArgument(inv.namespace), false);
+    const longWork = findTrait(inv.path, 'longWork');
+    if (longWork !== undefined && inv.isTsetcd && isatty(2))
+      inv.progressMonitor = new (await import('./terminal/long-work.ts')).LongWorkMonitor(inv, longWork);
     // After Ctrl-C, a command fails in whatever way its closed clients make it fail.
     const code = (await (async () => run(inv))().finally(() => inv.scope.throwIfInterrupted())) ?? ExitCode.Success;
     await drainStdout();
@@ -139,6 +143,7 @@ async function invoke(inv: CommandInvocation, run: NonNullable<CommandSpec['run'
     return exitCodeFor(error);
   } finally {
     reserveStreamsForData([]);
+    inv.progressMonitor?.close();
     await inv.scope.finish();
     // The next command of a shell must not find it.
     inv.denials.take();

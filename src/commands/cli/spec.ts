@@ -3,7 +3,14 @@
  * function that runs it.
  */
 import type { CommandInvocation } from './invocation.ts';
-import type { CommandNode, CommandNodePath, CommandTraits, FlagsOf, FlagSpec } from './command-tree.ts';
+import {
+  type CommandNode,
+  type CommandNodePath,
+  type CommandTraits,
+  type FlagsOf,
+  type FlagSpec,
+  type LongWork,
+} from './command-tree.ts';
 
 /** In a `FlagSpec`, the type `seconds` accepts a number or a duration such as `5m`. */
 export type { CommandExample, FlagName, FlagsOf, FlagSpec, ServerCompletionKind } from './command-tree.ts';
@@ -22,6 +29,9 @@ export function defineCommand<const Specs extends readonly FlagSpec[] = []>(
 ): CommandSpec {
   return command as CommandSpec;
 }
+
+/** The trait `longWork` of a command that only reads. */
+export const longRead: LongWork = { afterInterrupt: 'Nothing was changed, and any output is incomplete.' };
 
 /** A trait of a command, or else of the nearest group that declares it. */
 export function findTrait<Name extends keyof CommandTraits>(

@@ -17,6 +17,10 @@ export const defragCommand = defineCommand({
   args: '',
   group: 'Cluster maintenance commands',
   summary: 'Defragment the database to release unused space',
+  longWork: {
+    afterInterrupt:
+      'The current member continues to defragment. When it responds again, run the command for the remaining members.',
+  },
   permission: 'root',
   about: [
     'Rewrites the database of each endpoint in turn, and returns the space freed by compaction to the file system.',

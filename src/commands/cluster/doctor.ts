@@ -2,7 +2,7 @@ import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { resolveEndpoints, unresolvableEndpoint } from '../cli/connection/client-options.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { startProgressIndicator } from '../cli/terminal/progress.ts';
-import { defineCommand } from '../cli/spec.ts';
+import { defineCommand, longRead } from '../cli/spec.ts';
 import { pluralizeCount } from '../../base/text/plural.ts';
 import { maskUrlPasswords } from '../../base/text/secrets.ts';
 import { writeStdout } from '../process/output.ts';
@@ -30,6 +30,7 @@ export const doctorCommand = defineCommand({
   group: 'Cluster maintenance commands',
   tsetcdOnly: true,
   summary: 'Diagnose problems in a cluster',
+  longWork: longRead,
   permission: 'root',
   about: [
     'Checks the given endpoints and all members of their cluster: addresses, certificates, clocks, quorum, versions, space, disks, network, history and users. Each finding describes a problem and its remedy. The command is read-only, and finishes within seconds even if members are down.',

@@ -6,7 +6,7 @@ import { parseEndpoint } from '../../client/options.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStderr } from '../process/output.ts';
-import { defineCommand } from '../cli/spec.ts';
+import { defineCommand, longRead } from '../cli/spec.ts';
 import type { EndpointHealth, ResponsesByKind } from '../printers/response-kinds.ts';
 import {
   queryEachEndpoint,
@@ -128,6 +128,7 @@ const hashkv = defineCommand({
   name: 'hashkv',
   args: '',
   summary: 'Show the key-value hash of endpoints',
+  longWork: longRead,
   namespace: 'cluster-wide',
   about: [
     "Shows each endpoint's hash of its key history up to a revision. Members with the same history have the same hash.",

@@ -336,6 +336,7 @@ const promote = defineCommand({
   name: 'promote',
   args: '<memberID>',
   summary: 'Promote a learner to a voting member',
+  longWork: { afterInterrupt: 'The learner may have been promoted: check with `member list`.' },
   about: ['Promotes a learner that has caught up with the leader to a voting member.'],
   examples: [
     { command: 'member promote 8e9e05c52164694d', about: 'by its ID' },

@@ -13,6 +13,7 @@ export const clusterReplaceCommand = defineCommand({
   args: '<old>',
   tsetcdOnly: true,
   summary: 'Replace a member with a new one',
+  longWork: { afterInterrupt: 'The steps above are done. Run the command again to finish.' },
   about: [
     'Adds the new member as a learner, prints how to start it, waits until it has caught up, promotes it, and removes the old member.',
     'If the old member is down or partitioned from the others, it is removed first, which keeps the quorum small. If only this machine cannot reach it, it stays until the new member is promoted. Identify the old member by name or ID. When only a disk is replaced, the new member may reuse the name and URLs.',

@@ -63,6 +63,7 @@ export const rescueCommand = defineCommand({
   args: '<data directory>…',
   tsetcdOnly: true,
   summary: 'Force a new cluster from one member after permanent quorum loss',
+  longWork: { afterInterrupt: 'Keep the members stopped. Run the command again to finish.' },
   about: [
     'Reads the data directories of the surviving members, which must be stopped, selects the one with the newest log, and reports what would be lost. After confirmation, that member becomes a single-member cluster at its next start and keeps its whole log. A copy of its directory is saved beside it; the other directories are never changed.',
     'If the directories are on different machines, inspect each with --dry-run and choose the highest term, then the highest index. The command first probes the other members, at their own URLs and at the given endpoints, so that it does not split a working cluster.',

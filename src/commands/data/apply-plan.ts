@@ -16,6 +16,8 @@ import { checkMaxDeletes, warnOfWholeKeySpace, type MaxDeletesFlags } from '../k
 import { writeAtomically } from '../../bulk/atomic-writer.ts';
 import { KV } from '../../api/gen/methods.ts';
 import { isTimeoutOrUnavailable } from '../../bulk/txn-splitter.ts';
+import { writeAtomicallyWithProgress, writeWithProgress } from './write-progress.ts';
+import { formatKeyCount, startProgressIndicator } from '../cli/terminal/progress.ts';
 
 /** Maximum number of keys that `--dry-run` lists. It is high because the list is the purpose of a dry run. */
 const dryRunKeysMax = 10_000;
@@ -91,6 +93,8 @@ interface PlanOptions {
   readonly atomic?: boolean;
   /** Whether the plan was made for the empty prefix. */
   readonly coversAllKeys?: boolean;
+  /** See `writeWithProgress`. */
+  readonly resumeFlag?: string;
 }
 
 /**
@@ -101,7 +105,7 @@ interface PlanOptions {
 export async function confirmAndApplyPlan(
   inv: CommandInvocation<ConfirmationFlags & MaxDeletesFlags>,
   changes: AsyncIterable<PlannedChange | KeyConflict>,
-  { weight = 'usual', atomic = false, coversAllKeys = false }: PlanOptions = {},
+  { weight = 'usual', atomic = false, coversAllKeys = false, resumeFlag }: PlanOptions = {},
 ): Promise<void> {
   const plan = new KeyChangePlan();
   const items: string[] = [];
@@ -111,6 +115,7 @@ export async function confirmAndApplyPlan(
   const make = async (): Promise<void> => {
     made = true;
     const conflicts = new ConflictingKeys();
+    const meter = await startProgressIndicator(inv, 'plan', formatKeyCount);
     for await (const change of changes) {
       if (change.sign === '!') {
         conflicts.add(change.key, change.leased);
@@ -118,7 +123,9 @@ export async function confirmAndApplyPlan(
       }
       if (++total <= itemsMax) items.push(`${change.sign} ${quoteIfUnprintable(change.key)}`);
       plan.add(change);
+      meter.update(total, 0);
     }
+    meter.end();
     conflicts.refuse();
     checkMaxDeletes(inv, (plan.counts['-'] ?? 0) + (plan.counts['>'] ?? 0));
   };
@@ -138,14 +145,15 @@ export async function confirmAndApplyPlan(
       const { header } = await inv.call(KV.range, { key: new Uint8Array(1), countOnly: true });
       warnOfWholeKeySpace(inv, header?.revision ?? 0);
     }
-    await (atomic && total > 0 ? writeAsOneRevision(inv, plan) : writeInBatches(inv, plan, total));
+    await (atomic && total > 0 ? writeAsOneRevision(inv, plan) : writeInBatches(inv, plan, total, resumeFlag));
   } finally {
     plan.close();
   }
 }
 
 async function writeAsOneRevision(inv: CommandInvocation, plan: KeyChangePlan): Promise<void> {
-  const revision = await writeAtomically(inv, [...plan.batches()].flat()).catch((error: unknown) => {
+  const write = (): Promise<number> => writeAtomically(inv, [...plan.batches()].flat());
+  const revision = await writeAtomicallyWithProgress(inv, write).catch((error: unknown) => {
     if (isTimeoutOrUnavailable(error))
       writeStderr('No response was received: either all keys were written, or none.\n');
     throw error;
@@ -153,7 +161,12 @@ async function writeAsOneRevision(inv: CommandInvocation, plan: KeyChangePlan): 
   await inv.printResult({ ...countsToJson(plan.counts), revision }, `${describeCounts(plan.counts, pastVerbs)}\n`);
 }
 
-async function writeInBatches(inv: CommandInvocation, plan: KeyChangePlan, total: number): Promise<void> {
+async function writeInBatches(
+  inv: CommandInvocation,
+  plan: KeyChangePlan,
+  total: number,
+  resumeFlag: string | undefined,
+): Promise<void> {
   const writes = new RevisionGuardedWriter(inv);
   const print = (suffix: string): Promise<void> =>
     inv.printResult(
@@ -161,7 +174,7 @@ async function writeInBatches(inv: CommandInvocation, plan: KeyChangePlan, total
       `${describeCounts(writes.done, pastVerbs) || 'nothing to do'}${suffix}\n`,
     );
   try {
-    for (const batch of plan.batches()) await writes.write(batch);
+    await writeWithProgress(inv, plan, writes, { resumeFlag });
   } catch (error) {
     if (Object.keys(writes.done).length > 0) await print(`, of ${pluralizeCount(total, 'key')}`);
     throw error;

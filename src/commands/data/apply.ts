@@ -28,6 +28,7 @@ import type { StoredValues } from '../../bulk/formats/properties-as-env.ts';
 import { createNeighbourCheck } from '../cli/warnings/prefix-warnings.ts';
 import { parseKeyTarget, targetPrefixFlag } from './target-prefix.ts';
 import { quoteShellWord } from '../../base/text/shell-word.ts';
+import { longPlanning } from './write-progress.ts';
 
 /** The number of keys read at a time while planning the changes. Their values are held in memory. */
 const lookupBatchKeys = 100;
@@ -315,6 +316,7 @@ export const applyCommand = defineCommand({
   group: 'Key-value commands',
   tsetcdOnly: true,
   summary: 'Make keys match the contents of files',
+  longWork: longPlanning,
   stdin: 'data',
   namespace: 'applied',
   permission: 'read-then-write',

@@ -10,6 +10,7 @@ import { maxDeletesFlag } from '../kv/change-bounds.ts';
 import { createNeighbourCheck, createSlashCheck } from '../cli/warnings/prefix-warnings.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import type { SortedKeyValues } from '../../bulk/key-value-diff.ts';
+import { longPlanning } from './write-progress.ts';
 
 async function* readWithWarnings(
   inv: CommandInvocation,
@@ -54,6 +55,7 @@ export const copyCommand = defineCommand({
   group: 'Key-value commands',
   tsetcdOnly: true,
   summary: 'Copy keys to another prefix',
+  longWork: longPlanning,
   namespace: 'applied',
   permission: 'read-then-write',
   about: [
@@ -75,6 +77,7 @@ export const renameCommand = defineCommand({
   group: 'Key-value commands',
   tsetcdOnly: true,
   summary: 'Move keys to another prefix',
+  longWork: longPlanning,
   namespace: 'applied',
   permission: 'read-then-write',
   about: [

@@ -8,14 +8,13 @@ import { type PrintableChange, createChangeSink, usesDefaultFormat, changeJsonSt
 import { badArgsError, ExitCode } from '../process/exit.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { BufferedStdout, writeStderr } from '../process/output.ts';
-import { startProgressIndicator } from '../cli/terminal/progress.ts';
+import { startProgressIndicator, formatKeyCount } from '../cli/terminal/progress.ts';
 import { rpcErrorToCommandError } from '../cli/errors/rpc-failure.ts';
-import { defineCommand, type FlagsOf, type FlagSpec } from '../cli/spec.ts';
+import { defineCommand, type FlagsOf, type FlagSpec, longRead } from '../cli/spec.ts';
 import { prefixRange } from '../kv/key-range.ts';
 import { readRangeInParts } from '../kv/range-parts.ts';
 import { type JsonStyle, formatMessageJson } from '../printers/json.ts';
 import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
-import { pluralizeCount } from '../../base/text/plural.ts';
 import { createNeighbourCheck } from '../cli/warnings/prefix-warnings.ts';
 import { adviseFullKeys } from '../cli/warnings/namespace-warning.ts';
 
@@ -155,6 +154,7 @@ export const diffCommand = defineCommand({
   group: 'Key-value commands',
   tsetcdOnly: true,
   summary: 'Compare prefixes, revisions or clusters',
+  longWork: { ...longRead, startsOwnProgress: true },
   stdin: 'data',
   secondCluster: 'in-flag',
   namespace(use) {
@@ -191,7 +191,7 @@ export const diffCommand = defineCommand({
     const keysOnly = inv.flags.bool('keys-only');
     const counts: Record<Exclude<KeyValueDiff['change'], 'same'>, number> = { added: 0, removed: 0, changed: 0 };
     const out = new BufferedStdout();
-    const meter = await startProgressIndicator(inv, 'diff', (n) => pluralizeCount(Math.round(n), 'key'));
+    const meter = await startProgressIndicator(inv, 'diff', formatKeyCount);
     let keys = 0;
     try {
       for await (const d of diffKeyRanges(inv, left, right)) {

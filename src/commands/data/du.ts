@@ -4,7 +4,7 @@ import { EtcdError } from '../../client/errors.ts';
 import { forEachHistoryEvent, etcdHistoryRevisionsMax, isHistoryCostly } from '../../bulk/key-history.ts';
 import { humanBytes } from '../../base/text/human-bytes.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import { defineCommand } from '../cli/spec.ts';
+import { defineCommand, longRead } from '../cli/spec.ts';
 import { type KeyRange, prefixRange } from '../kv/key-range.ts';
 import { readRangeInParts } from '../kv/range-parts.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
@@ -98,6 +98,7 @@ export const duCommand = defineCommand({
   group: 'Key-value commands',
   tsetcdOnly: true,
   summary: 'Show storage use by prefix',
+  longWork: longRead,
   namespace: 'applied',
   about: [
     'Shows the size of the keys and values under each sub-prefix, largest first: the current size, the size including all uncompacted versions, and the number of keys.',

@@ -7,8 +7,8 @@ import type { CommandInvocation } from '../cli/invocation.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
 import { promptOnStderr, writeStderr, writeStdout } from '../process/output.ts';
 import { AtomicFileWriter, ConcurrentFileWriteError } from '../process/part-file.ts';
-import { startProgressIndicator } from '../cli/terminal/progress.ts';
-import { defineCommand } from '../cli/spec.ts';
+import { startProgressIndicator, formatKeyCount } from '../cli/terminal/progress.ts';
+import { defineCommand, longRead } from '../cli/spec.ts';
 import { prefixRange } from '../kv/key-range.ts';
 import { readRangeInParts } from '../kv/range-parts.ts';
 import { pluralizeCount } from '../../base/text/plural.ts';
@@ -118,7 +118,7 @@ async function write(
 ): Promise<{ keys: number; revision: number }> {
   const client = await inv.client();
   const leases = new LeaseTtlCache(inv);
-  const meter = await startProgressIndicator(inv, 'export', (n) => pluralizeCount(Math.round(n), 'key'));
+  const meter = await startProgressIndicator(inv, 'export', formatKeyCount);
   const checkNeighbour = createNeighbourCheck(inv, prefix);
   let revision = 0;
   let keys = 0;
@@ -150,6 +150,7 @@ export const exportCommand = defineCommand({
   group: 'Key-value commands',
   tsetcdOnly: true,
   summary: 'Export keys as JSON Lines or YAML',
+  longWork: longRead,
   namespace: 'applied',
   about: [
     'Exports the keys under a prefix, or all keys, at one revision, for `import`, version control or other programs. Keys and values are written as text if they are valid UTF-8, and otherwise as base64. Keys with a lease include its ID and granted TTL.',

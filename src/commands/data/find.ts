@@ -1,6 +1,6 @@
 import { utf8Bytes } from '../../base/bytes.ts';
 import { globLiteralPrefix, matchesGlob, parseGlob } from '../../base/text/glob.ts';
-import { defineCommand } from '../cli/spec.ts';
+import { defineCommand, longRead } from '../cli/spec.ts';
 import { prefixRange } from '../kv/key-range.ts';
 import { readRangeInParts } from '../kv/range-parts.ts';
 import { badArgsError } from '../process/exit.ts';
@@ -29,6 +29,7 @@ export const findKeysCommand = defineCommand({
   group: 'Key-value commands',
   tsetcdOnly: true,
   summary: 'Find keys by name, value or size',
+  longWork: longRead,
   namespace: 'applied',
   about: [
     'Prints the keys that match all given conditions. In a pattern, `?` matches one character, `*` any characters except a slash, `**` any characters, and `[a-z]` one of a set. A pattern with a slash must match the whole key; one without may also match its last segment.',

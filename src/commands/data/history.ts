@@ -4,7 +4,7 @@ import { badArgsError } from '../process/exit.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
 import { withBackupFlags } from '../backup/backup-flags.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import { defineCommand, type FlagsOf } from '../cli/spec.ts';
+import { defineCommand, type FlagsOf, longRead } from '../cli/spec.ts';
 import { outputFlags } from '../cli/flags/output-flags.ts';
 import { type PrintableChange, createChangeSink, usesDefaultFormat, changeJsonStyle } from '../printers/changes.ts';
 import { formatDecodedLine } from '../printers/decoded.ts';
@@ -154,6 +154,7 @@ export const historyCommand = defineCommand({
   group: 'Key-value commands',
   tsetcdOnly: true,
   summary: 'Show the history of a key',
+  longWork: longRead,
   namespace: 'applied',
   about: [
     'Shows each change to a key since the last compaction, oldest first: revision, put or delete, version and value. The version that was current at the compaction is included.',

@@ -19,6 +19,7 @@ import { KeyChangePlan } from './key-change-plan.ts';
 import type { FileKeyValue } from '../../bulk/formats/records.ts';
 import { flattenFlag, inputFormatFlag, parseInputFormat, storedValues } from './format-flag.ts';
 import { type KeyTarget, parseKeyTarget, targetPrefixFlag } from './target-prefix.ts';
+import { longPlanning, writeWithProgress } from './write-progress.ts';
 
 interface ImportSettings extends KeyTarget {
   readonly overwrite: boolean;
@@ -170,19 +171,12 @@ async function makePlan(
 }
 
 async function write(inv: CommandInvocation, { plan, leases, json }: ImportPlan): Promise<void> {
-  const meter = await startProgressIndicator(inv, 'import');
   const writes = new RevisionGuardedWriter(inv);
   const newLeases = new LeaseRemapper(inv, leases);
-  let bytes = 0;
   try {
-    for (const batch of plan.batches()) {
-      await writes.write(await newLeases.remapLeases(batch));
-      for (const change of batch) bytes += change.bytes;
-      meter.update(bytes, plan.bytes);
-    }
+    await writeWithProgress(inv, plan, writes, { prepare: (batch) => newLeases.remapLeases(batch) });
   } finally {
     newLeases.end();
-    meter.end();
     const under = newLeases.size === 0 ? '' : `, under ${pluralizeCount(newLeases.size, 'new lease')}`;
     const { '+': created = 0, '~': changed = 0 } = writes.done;
     await inv.printResult(
@@ -221,6 +215,7 @@ export const importCommand = defineCommand({
   group: 'Key-value commands',
   tsetcdOnly: true,
   summary: 'Import keys from JSON, YAML, CSV, .env or .properties files',
+  longWork: longPlanning,
   stdin: 'data',
   namespace: 'applied',
   permission: 'read-then-write',

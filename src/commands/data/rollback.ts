@@ -15,6 +15,7 @@ import { putIfUnmodified } from './guarded-writes.ts';
 import { confirmAndApplyPlan } from './apply-plan.ts';
 import { maxDeletesFlag } from '../kv/change-bounds.ts';
 import { createNeighbourCheck } from '../cli/warnings/prefix-warnings.ts';
+import { longPlanning } from './write-progress.ts';
 
 /** Messages about keys that a rollback treats specially. Each is printed after the number of keys it applies to. */
 const notes: Readonly<Record<RestoreNote, string>> = {
@@ -50,6 +51,7 @@ export const rollbackCommand = defineCommand({
   group: 'Key-value commands',
   tsetcdOnly: true,
   summary: 'Roll keys back to an earlier revision or time',
+  longWork: longPlanning,
   namespace: 'applied',
   permission: 'read-then-write',
   about: [
@@ -78,6 +80,8 @@ export const rollbackCommand = defineCommand({
     await inv.client();
     await confirmAndApplyPlan(inv, planWithNotes(inv, argumentToBytes(prefix), revision), {
       weight: 'large',
+      // A relative time would select a later revision.
+      resumeFlag: `--to=${revision}`,
       coversAllKeys: prefix === '',
     });
   },
@@ -89,6 +93,7 @@ export const undeleteCommand = defineCommand({
   group: 'Key-value commands',
   tsetcdOnly: true,
   summary: 'Restore a deleted key',
+  longWork: { afterInterrupt: 'The key may have been restored: check with `get`, or run the command again.' },
   namespace: 'applied',
   permission: 'read-then-write',
   about: ['Restores the last value of a deleted key, unless that revision has been compacted.'],

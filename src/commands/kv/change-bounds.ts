@@ -31,9 +31,18 @@ export function checkMaxDeletes({ flags }: CommandInvocation<MaxDeletesFlags>, d
  * @param revision  the store's revision before the change
  */
 export function warnOfWholeKeySpace(inv: CommandInvocation, revision: number): void {
-  const undo = [inv.programName, 'rollback', "''", `--to=${revision}`, ...connectionArguments(inv)].join(' ');
+  const undo = formatRollbackCommand(inv, '', revision);
   writeStderr(
     `Warning: the prefix is empty, so this change applies to all keys. To undo it and all later changes, run this before the next compaction:\n  ${undo}\n`,
+  );
+}
+
+/** The command line that restores the keys with a prefix to a revision. */
+export function formatRollbackCommand(inv: CommandInvocation, prefix: string, revision: number): string {
+  const flags = [`--to=${revision}`, ...connectionArguments(inv)];
+  const word = quoteShellWord(prefix);
+  return [inv.programName, 'rollback', ...(prefix.startsWith('-') ? [...flags, '--', word] : [word, ...flags])].join(
+    ' ',
   );
 }
 

@@ -11,6 +11,7 @@ export const compactionCommand = defineCommand({
   args: '<revision>',
   group: 'Key-value commands',
   summary: 'Compact the history before a revision',
+  longWork: { afterInterrupt: 'A compaction that has begun continues on the members, and cannot be undone.' },
   namespace: 'cluster-wide',
   about: [
     'Discards key versions older than a revision, so that their space can be reused. Reads and watches at older revisions then fail.',

@@ -111,6 +111,7 @@ export const delCommand = defineCommand({
   args: '<key> [range_end]',
   group: 'Key-value commands',
   summary: 'Delete a key, or a range of keys',
+  longWork: { afterInterrupt: 'Either all keys are deleted, or none: check with `get`, and undo it with `rollback`.' },
   namespace: 'applied',
   about: [
     'Atomically deletes one key, the range [key, range_end), all keys with a prefix, or all keys starting from a key, and prints the number of deleted keys.',

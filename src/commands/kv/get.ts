@@ -10,7 +10,7 @@ import type { MessageInit } from '../../api/proto-io.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import type { ParsedFlags } from '../cli/flags/flags.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import { defineCommand, type FlagsOf, type FlagSpec, type FlagName } from '../cli/spec.ts';
+import { defineCommand, type FlagsOf, type FlagSpec, type FlagName, longRead } from '../cli/spec.ts';
 import { writeStdout } from '../process/output.ts';
 import { quote } from '../../base/text/quote.ts';
 import type { RangeMetadata, RangeSink } from '../printers/response-kinds.ts';
@@ -202,6 +202,7 @@ export const getCommand = defineCommand({
   args: '<key> [range_end]',
   group: 'Key-value commands',
   summary: 'Read a key, or a range of keys',
+  longWork: longRead,
   namespace: 'applied',
   about: [
     'Prints one key, the range [key, range_end), all keys with a prefix, or all keys starting from a key. Each key is followed by its value on the next line. With --prefix and no key, tsetcd prints all keys.',

@@ -86,8 +86,23 @@ export function promptOnStderr<T>(step: () => Promise<T>): Promise<T> {
 /** Waits before a write to a full non-blocking pipe is tried again. */
 export const pauseForFullPipe = (): void => void Atomics.wait(pause, 0, 0, fullPipeMs);
 
+type OutputObserver = (fd: number, endsLine: boolean) => void;
+const outputObservers = new Set<OutputObserver>();
+
+/** Calls `observer` before each write, so that a progress line can be erased first. Returns the function that ends this. */
+export function observeOutput(observer: OutputObserver): () => void {
+  outputObservers.add(observer);
+  return () => void outputObservers.delete(observer);
+}
+
+/** Notifies the observers. Call it before another program writes to the terminal. */
+export function announceOutput(fd: number, endsLine: boolean): void {
+  for (const observer of outputObservers) observer(fd, endsLine);
+}
+
 function writeAll(fd: number, bytes: Uint8Array): void {
-  if (dataStreams.includes(fd)) return;
+  if (dataStreams.includes(fd) || bytes.length === 0) return;
+  announceOutput(fd, bytes.at(-1) === 10);
   if (fd === 2 && dropsLog && ownsProcess) return (jobLog ??= new JobLog()).write(bytes);
   for (let at = 0; at < bytes.length;) {
     try {
@@ -145,8 +160,10 @@ export function writeControlSequences(fd: 1 | 2, text: string): void {
 export function writeStdout(data: string | Uint8Array): void {
   if (dataStreams.includes(1)) return writeStderr(data);
   const bytes = bytesFor(1, data);
-  if (backgroundOutput === undefined || needsConsoleApi(1)) writeAll(1, bytes);
-  else backgroundOutput.queue.push(bytes);
+  if (backgroundOutput === undefined || needsConsoleApi(1)) return writeAll(1, bytes);
+  // The queue may be in the middle of a line at any time.
+  announceOutput(1, false);
+  backgroundOutput.queue.push(bytes);
 }
 
 /**

@@ -4,6 +4,7 @@ import { basename } from 'node:path';
 import { isatty } from 'node:tty';
 import { parentIgnoresHangup, raiseSignal } from '../../host/platform/signals.ts';
 import { signalDebounceMs } from '../../host/process.ts';
+import { canceledError } from './exit.ts';
 
 let isTerminating = false;
 /** How many parts of the running command handle Ctrl-C themselves. */
@@ -33,8 +34,7 @@ export function createStopSignal(busy: () => boolean = () => false): AbortSignal
         firstAt = performance.now();
         abort.abort();
       } else if (!busy() && performance.now() - firstAt >= signalDebounceMs) {
-        removeSignalHandlers();
-        raiseSignal(name);
+        dieFrom(name);
       }
     });
   return abort.signal;
@@ -59,9 +59,63 @@ export function cancelOnInterrupt(canceled: AbortSignal, cancel: () => void): vo
   process.on('SIGINT', () => {
     if (interruptClaims > 0) return;
     if (!canceled.aborted) return cancel();
-    removeSignalHandlers();
-    raiseSignal('SIGINT');
+    dieFrom('SIGINT');
   });
+}
+
+/**
+ * Calls `report` at Ctrl-C, unless the command handles that itself. The signal then has its usual effect. Returns the
+ * function that ends this.
+ */
+export function reportInterrupt(report: () => void): () => void {
+  const handle = (): void => {
+    if (interruptClaims > 0) return;
+    report();
+    if (shellCancellation === undefined) dieFrom('SIGINT');
+  };
+  process.on('SIGINT', handle);
+  return () => void process.off('SIGINT', handle);
+}
+
+function dieFrom(signal: 'SIGINT' | 'SIGTERM'): void {
+  removeSignalHandlers();
+  raiseSignal(signal);
+}
+
+/** How long interrupted work may wait for the responses to its last requests, ms. */
+const interruptGraceMs = 2000;
+
+/**
+ * Runs work that must report or clean up after SIGINT or SIGTERM. The signal has its usual effect after `finish`, so the
+ * exit status is unchanged. A second signal ends the process at once.
+ * @throws CommandError if Ctrl-C has canceled the command of a `shell`
+ */
+export async function runInterruptibly<T>(
+  work: (stop: AbortSignal) => Promise<T>,
+  finish: () => Promise<void> | void,
+): Promise<T> {
+  const abort = new AbortController();
+  let firstAt = 0;
+  const handle = (signal: 'SIGINT' | 'SIGTERM'): void => {
+    if (abort.signal.aborted && performance.now() - firstAt >= signalDebounceMs) dieFrom(signal);
+    firstAt ||= performance.now();
+    abort.abort(signal);
+  };
+  interruptClaims++;
+  process.on('SIGINT', handle).on('SIGTERM', handle);
+  try {
+    const result = work(abort.signal);
+    const graceEnd = waitForAbort(abort.signal).then(() => new Promise((end) => setTimeout(end, interruptGraceMs)));
+    await Promise.race([Promise.allSettled([result]), graceEnd]);
+    if (!abort.signal.aborted) return await result;
+    await finish();
+  } finally {
+    interruptClaims--;
+    process.off('SIGINT', handle).off('SIGTERM', handle);
+  }
+  const signal = abort.signal.reason as 'SIGINT' | 'SIGTERM';
+  if (shellCancellation === undefined || signal === 'SIGTERM') dieFrom(signal);
+  throw canceledError();
 }
 
 /** Records that Ctrl-C has killed the supervised command. */
@@ -72,8 +126,7 @@ export function noteChildInterrupted(): void {
 /** Lets this process die from Ctrl-C as its command did, since a shell ends a loop or script only then. */
 export function raiseInterruptAgain(exitCode: number): void {
   if (!wasChildInterrupted || exitCode !== 130) return;
-  removeSignalHandlers();
-  raiseSignal('SIGINT');
+  dieFrom('SIGINT');
 }
 
 /** Leaves Ctrl-C to a child process on the same terminal, until the returned function is called. */

@@ -2,14 +2,17 @@ import { KV, Maintenance } from '../../api/gen/methods.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { confirmationFlags, confirmAction } from '../cli/terminal/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import { writeStdout } from '../process/output.ts';
+import { writeStdout, writeStderr } from '../process/output.ts';
 import { startProgressIndicator } from '../cli/terminal/progress.ts';
 import { type FlagSpec, defineCommand, type FlagsOf } from '../cli/spec.ts';
 import { createEndpointClient } from '../cluster/each-endpoint.ts';
 import { prefixRange } from '../kv/key-range.ts';
 import { quote, argumentToBytes } from '../../base/text/quote.ts';
 import { processClock } from '../../host/process-clock.ts';
-import { runWriteLoad, type WriteLoadResult } from '../../ops/write-load.ts';
+import { runWriteLoad, type WriteLoadResult, type WriteLoad } from '../../ops/write-load.ts';
+import { runInterruptibly } from '../process/signals.ts';
+import { pluralizeCount } from '../../base/text/plural.ts';
+import { quoteShellWord } from '../../base/text/shell-word.ts';
 
 type Size = 's' | 'm' | 'l' | 'xl';
 const sizes: Readonly<Record<string, Size>> = {
@@ -56,6 +59,31 @@ function parseLoadSize(inv: CommandInvocation<CheckFlags>): Size {
 async function refuseUsedPrefix(inv: CommandInvocation, prefix: string, text: string): Promise<void> {
   const found = await inv.call(KV.range, { ...prefixRange(argumentToBytes(prefix)), limit: 1, keysOnly: true });
   if (found.kvs.length > 0) throw new CommandError(ExitCode.InvalidInput, text);
+}
+
+/** Runs a load with a progress line. After SIGINT or SIGTERM, deletes its keys, which would block the next check. */
+async function runLoad(
+  inv: CommandInvocation<CheckFlags>,
+  size: Pick<WriteLoad, 'clients' | 'rate' | 'total' | 'durationMs'>,
+  unit: string,
+): Promise<WriteLoadResult> {
+  const prefix = inv.flags.string('prefix');
+  const options = await inv.clientOptions();
+  const meter = await startProgressIndicator(inv, `check ${inv.path.spec.name}`, (n) => `${Math.round(n)} ${unit}`);
+  const onProgress = (done: number): void => meter.update(done, size.total);
+  const load = { ...size, prefix: inv.flags.string('namespace') + prefix, valueBytes, onProgress };
+  const deleteKeys = async (): Promise<void> => {
+    meter.end();
+    const outcome = await inv.call(KV.deleteRange, prefixRange(argumentToBytes(prefix))).then(
+      ({ deleted }) => `Deleted the check's ${pluralizeCount(deleted, 'key')}.`,
+      (error: Error) =>
+        `The check's keys may remain (${error.message}): delete them with \`del --prefix ${quoteShellWord(prefix)}\`.`,
+    );
+    if (inv.isTsetcd) writeStderr(`\nInterrupted. ${outcome}\n`);
+  };
+  return runInterruptibly((stop) => runWriteLoad(options, load, processClock, stop), deleteKeys).finally(() =>
+    meter.end(),
+  );
 }
 
 /** Deletes the written keys, and compacts and defragments if the flags say so. */
@@ -153,22 +181,11 @@ const perf = defineCommand({
       prefix,
       `prefix ${quote(prefix)} has keys. Delete with '${inv.programName} del --prefix ${prefix}' first`,
     );
-    const meter = await startProgressIndicator(inv, 'check perf', (n) => `${Math.round(n)} writes`);
-    const total = size.rate * perfSeconds;
-    const result = await runWriteLoad(
-      await inv.clientOptions(),
-      {
-        ...size,
-        prefix: inv.flags.string('namespace') + prefix,
-        total,
-        durationMs: perfSeconds * 1000,
-        valueBytes,
-        onProgress: (done) => meter.update(done, total),
-      },
-      processClock,
-      inv.scope.signal,
+    const result = await runLoad(
+      inv,
+      { ...size, total: size.rate * perfSeconds, durationMs: perfSeconds * 1000 },
+      'writes',
     );
-    meter.end();
     await cleanUp(inv, prefix);
     if (reportErrors(result)) return ExitCode.Error;
     const verdicts = formatPerfVerdicts(result, size.rate);
@@ -223,21 +240,7 @@ const datascale = defineCommand({
     writeStdout(
       `Start data scale check for work load [${size.total} key-value pairs, ${valueBytes} bytes per key-value, ${size.clients} concurrent clients].\n`,
     );
-    const meter = await startProgressIndicator(inv, 'check datascale', (n) => `${Math.round(n)} keys`);
-    const result = await runWriteLoad(
-      await inv.clientOptions(),
-      {
-        ...size,
-        prefix: inv.flags.string('namespace') + prefix,
-        rate: Infinity,
-        durationMs: Infinity,
-        valueBytes,
-        onProgress: (done) => meter.update(done, size.total),
-      },
-      processClock,
-      inv.scope.signal,
-    );
-    meter.end();
+    const result = await runLoad(inv, { ...size, rate: Infinity, durationMs: Infinity }, 'keys');
     const after = await residentBytes(inv);
     await cleanUp(inv, prefix);
     if (reportErrors(result)) return ExitCode.Error;
@@ -250,6 +253,7 @@ export const checkCommand = defineCommand({
   name: 'check',
   group: 'Utility commands',
   summary: 'Check cluster performance',
+  longWork: { afterInterrupt: 'If keys of the check remain, delete them with `del --prefix`.' },
   namespace: 'applied',
   about: ['Runs a load test against a cluster and reports the results.'],
   commands: [datascale, perf],

@@ -11,12 +11,11 @@ import { secondConnectionOptions, loadClientTls, resolveUserAndPassword } from '
 import { confirmationFlags, confirmWithPreview } from '../cli/terminal/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
-import { startProgressIndicator } from '../cli/terminal/progress.ts';
+import { startProgressIndicator, formatKeyCount } from '../cli/terminal/progress.ts';
 import { rpcErrorToCommandError } from '../cli/errors/rpc-failure.ts';
 import { defineCommand, type FlagsOf, type FlagSpec } from '../cli/spec.ts';
 import { type KeyRange, prefixRange } from '../kv/key-range.ts';
 import { quote, argumentToBytes } from '../../base/text/quote.ts';
-import { pluralizeCount } from '../../base/text/plural.ts';
 import type { ActionPreview } from '../../ops/action-preview.ts';
 import { readPages } from '../../client/pages.ts';
 import { retryDuringOutage } from '../../client/outage.ts';
@@ -387,7 +386,7 @@ export const makeMirrorCommand = defineCommand({
     const mirror = new Mirror(source.client, destination.client, prefix, newPrefix);
     mirror.recovers = inv.isTsetcd;
     const report = setInterval(() => writeStdout(`${mirror.copied}\n`), reportMs);
-    const meter = await startProgressIndicator(inv, 'make-mirror', (n) => pluralizeCount(Math.round(n), 'key'));
+    const meter = await startProgressIndicator(inv, 'make-mirror', formatKeyCount);
     mirror.onCopied = (copied) => meter.update(copied, 0);
     try {
       const from = rev > 1 ? rev : await mirror.base();

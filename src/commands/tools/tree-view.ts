@@ -1,5 +1,5 @@
 import { badArgsError } from '../process/exit.ts';
-import { defineCommand } from '../cli/spec.ts';
+import { defineCommand, longRead } from '../cli/spec.ts';
 import { prefixRange } from '../kv/key-range.ts';
 import { readRangeInParts } from '../kv/range-parts.ts';
 import { bytesToArgument, quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
@@ -24,6 +24,7 @@ export const treeCommand = defineCommand({
   group: 'Key-value commands',
   tsetcdOnly: true,
   summary: 'Show keys as a tree',
+  longWork: longRead,
   namespace: 'applied',
   about: [
     'Shows the keys under a prefix, or all keys, as a tree split at slashes, with the number of keys in each branch.',

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import type { ParsedFlags } from '../cli/flags/flags.ts';
-import { type FlagSpec, defineCommand, type FlagsOf } from '../cli/spec.ts';
+import { type FlagSpec, defineCommand, type FlagsOf, longRead } from '../cli/spec.ts';
 import type { RestoredMemberOptions } from '../../server/offline/restore.ts';
 import { humanBytes } from '../../base/text/human-bytes.ts';
 import { checkToolOutputFormat, printOfflineToolResult, runOfflineTool, skipCorruptFlag } from './run-tool.ts';
@@ -10,6 +10,7 @@ const status = defineCommand({
   name: 'status',
   args: '<filename>',
   summary: 'Show the status of a snapshot file',
+  longWork: longRead,
   about: [
     'Shows hash, revision, number of keys, size and version of a snapshot file, a database file, or the database of a data directory.',
   ],
@@ -109,6 +110,10 @@ const restore = defineCommand({
   name: 'restore',
   args: '<filename>',
   summary: 'Restore a snapshot file to a new data directory',
+  longWork: {
+    afterInterrupt:
+      'The snapshot is unchanged, and the new data directory is incomplete. Run the command again with an empty one.',
+  },
   about: [
     'Creates the data directory for one member of a new cluster from a snapshot. Restore every member from the same file, each with its own name and peer URLs.',
     'If clients have seen revisions newer than the snapshot, use --bump-revision and --mark-compacted so that those revisions are not reused.',

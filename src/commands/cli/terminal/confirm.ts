@@ -9,7 +9,7 @@ import { isTimeoutOrUnavailable } from '../../../bulk/txn-splitter.ts';
 import { CommandError, ExitCode } from '../../process/exit.ts';
 import { protectedContextForEndpoints, protectedContextForFlags, readContexts } from '../connection/contexts.ts';
 import type { CommandInvocation } from '../invocation.ts';
-import { readTerminalLines, writeStderr, stdin } from '../../process/output.ts';
+import { readTerminalLines, writeStderr, stdin, announceOutput } from '../../process/output.ts';
 import type { FlagSpec, FlagsOf } from '../spec.ts';
 import type { ActionPreview } from '../../../ops/action-preview.ts';
 import { currentCancellation } from '../../process/signals.ts';
@@ -146,10 +146,15 @@ export const confirmAction = (inv: CommandInvocation<ConfirmationFlags>, action:
 /** Prompts on the terminal; resolves with true only for an explicit yes. Connections are kept alive while waiting. */
 export async function promptYesNo(question: string): Promise<boolean> {
   writeStderr(`${question} [y/N] `);
+  const answer = await readAnswer();
+  // The terminal has echoed the line end.
+  announceOutput(2, true);
+  return /^y(es)?$/i.test(answer.trim());
+}
+
+async function readAnswer(): Promise<string> {
   const stop = currentCancellation();
-  const isYes = (answer = ''): boolean => /^y(es)?$/i.test(answer.trim());
-  if (stop === undefined && isatty(0)) return isYes(await stdin.nextLine());
-  for await (const line of readTerminalLines(stop ?? new AbortController().signal))
-    return isYes(Buffer.from(line).toString());
-  return false;
+  if (stop === undefined && isatty(0)) return (await stdin.nextLine()) ?? '';
+  for await (const line of readTerminalLines(stop ?? new AbortController().signal)) return Buffer.from(line).toString();
+  return '';
 }

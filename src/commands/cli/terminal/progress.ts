@@ -9,6 +9,8 @@ import { escapeTextForTerminal } from '../../../base/text/quote.ts';
 import { shouldUseColor } from './colors.ts';
 import type { CommandInvocation } from '../invocation.ts';
 import type { ProgressIndicator } from '../../../ops/reporter.ts';
+import { observeOutput } from '../../process/output.ts';
+import { pluralizeCount } from '../../../base/text/plural.ts';
 
 /** Interval of updates, ms. */
 const drawMs = 100;
@@ -17,8 +19,20 @@ const showAfterMs = 300;
 
 const silent: ProgressIndicator = { shown: false, update: () => undefined, say: () => undefined, end: () => undefined };
 
+export const formatKeyCount = (n: number): string => pluralizeCount(Math.round(n), 'key');
+
 /** Starts a progress line on standard error. @param unit  formats an amount for display; by default as bytes */
 export async function startProgressIndicator(
+  inv: CommandInvocation,
+  label: string,
+  unit: (n: number) => string = humanBytes,
+): Promise<ProgressIndicator> {
+  const line = await createProgressLine(inv, label, unit);
+  return inv.progressMonitor?.track(line, unit) ?? line;
+}
+
+/** A progress line that the command's `progressMonitor` does not know of. */
+export async function createProgressLine(
   inv: CommandInvocation,
   label: string,
   unit: (n: number) => string = humanBytes,
@@ -34,14 +48,23 @@ export async function startProgressIndicator(
     text: escapeTextForTerminal(label),
     stream: process.stderr,
     discardStdin: false,
+    // A hidden cursor would stay hidden after Ctrl-Z.
+    hideCursor: false,
     color: shouldUseColor(inv) ? 'cyan' : false,
   });
   const began = performance.now();
   let drawn = -Infinity;
   let saying = '';
+  /** Whether the cursor is behind a prompt or other unfinished line, which a redraw would erase. */
+  let isLineInUse = false;
+  const stopObserving = observeOutput((fd, endsLine) => {
+    if (!isatty(fd)) return;
+    isLineInUse = !endsLine;
+    if (spinner.isSpinning) spinner.stop();
+  });
   const draw = (text: string): void => {
     spinner.text = escapeTextForTerminal(text);
-    if (performance.now() - began < showAfterMs) return;
+    if (isLineInUse || performance.now() - began < showAfterMs) return;
     // Draw here, since no timer runs during synchronous work.
     if (spinner.isSpinning) spinner.render();
     else spinner.start();
@@ -53,7 +76,7 @@ export async function startProgressIndicator(
     return true;
   };
   const graceTimer = setTimeout(() => {
-    if (!spinner.isSpinning) spinner.start();
+    if (!isLineInUse && !spinner.isSpinning) spinner.start();
   }, showAfterMs);
   const clock = setInterval(() => {
     if (saying !== '') draw(`${saying}, ${formatDuration(Math.round((performance.now() - began) / 100) * 100)}`);
@@ -75,7 +98,10 @@ export async function startProgressIndicator(
     end() {
       clearTimeout(graceTimer);
       clearInterval(clock);
-      spinner.stop();
+      stopObserving();
+      // A late update must not draw the line again.
+      isLineInUse = true;
+      if (spinner.isSpinning) spinner.stop();
     },
   };
 }
