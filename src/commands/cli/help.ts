@@ -1,11 +1,16 @@
 /** Creates help texts with commander, from the tree of commands. */
 import { Command, Help, Option } from 'commander';
 import { envVariableForFlag } from './flags/environment.ts';
-import type { CliProgram } from './invocation.ts';
+import { type CliProgram, isEtcdToolName } from './invocation.ts';
 import { formatCommandPath, type CommandPath, type CommandSpec, type FlagSpec } from './spec.ts';
+import { wrapCommand, wrapText } from '../../base/text/wrap.ts';
+import { stdoutColumns } from '../../host/platform/terminal.ts';
 
-/** Line width of help texts. */
-const width = 100;
+/** Line width of help texts, unless the terminal is narrower. */
+const widthMax = 100;
+
+const availableColumns = ({ name }: Pick<CliProgram, 'name'>): number =>
+  isEtcdToolName(name) ? Infinity : stdoutColumns();
 
 const typeWords: Readonly<Record<string, string>> = {
   string: 'string',
@@ -30,7 +35,21 @@ function toCommanderOption(flag: FlagSpec, withVariable: boolean): Option {
 
 /** Aligns flags without a short name with those that have one. */
 class TreeHelp extends Help {
-  override helpWidth = width;
+  readonly #columns: number;
+
+  constructor(columns: number) {
+    super();
+    this.#columns = columns;
+    this.helpWidth = Math.min(columns, widthMax);
+  }
+
+  /** Puts the description below the term if the column beside it is too narrow for commander to wrap. */
+  override formatItem(term: string, termWidth: number, description: string, helper: Help): string {
+    const item = super.formatItem(term, termWidth, description, helper);
+    if (item.split('\n').every((line) => line.length <= this.#columns)) return item;
+    return `  ${term}\n${wrapText(`        ${description}`, this.#columns)}`;
+  }
+
   override subcommandTerm(command: Command): string {
     return command.name();
   }
@@ -45,7 +64,7 @@ export function toCommanderCommand(program: Pick<CliProgram, 'name'>, spec: Comm
     .summary(spec.summary)
     .description([spec.summary, ...(spec.about ?? [])].join('\n\n'));
   command.helpOption(false).helpCommand(false);
-  command.createHelp = () => new TreeHelp();
+  command.createHelp = () => new TreeHelp(availableColumns(program));
   command.usage(formatUsage(spec)).optionsGroup('Flags:').commandsGroup('Available Commands:');
   for (const flag of spec.flags ?? []) command.addOption(toCommanderOption(flag, false));
   for (const flag of spec.persistentFlags ?? []) command.addOption(toCommanderOption(flag, true));
@@ -75,7 +94,7 @@ export function formatCommandHelp(program: CliProgram, path: CommandPath, what: 
     for (const flag of program.globals) command.addOption(toCommanderOption(flag, false).helpGroup('Global flags:'));
   if (what === 'usage') command.description('');
   else if (path.parents.length === 0 && program.name !== 'etcdctl' && !isUtil(program))
-    command.description(formatIntroduction(program.name));
+    command.description(formatIntroduction(program.name, availableColumns(program)));
   const body = command.helpInformation().trimEnd();
   const examples = what === 'help' ? examplesText(program, path.spec) : '';
   const more =
@@ -85,12 +104,12 @@ export function formatCommandHelp(program: CliProgram, path: CommandPath, what: 
   const pointer = isUtil(program)
     ? ''
     : `Use "${program.name} options" for a list of global command-line options (applies to all commands).\n`;
-  return `${body}\n${examples}\n${more}${pointer}`;
+  const columns = availableColumns(program);
+  return `${wrapText(body, columns)}\n${examples}\n${wrapText(more + pointer, columns)}`;
 }
 
-const formatIntroduction = (name: string): string =>
-  `tsetcd is a distributed key-value store that is compatible with etcd. This program is its server,
-and a client for tsetcd and etcd clusters.
+const formatIntroduction = (name: string, columns: number): string =>
+  `tsetcd is a distributed key-value store that is compatible with etcd. This program is its server,${columns < widthMax ? ' ' : '\n'}and a client for tsetcd and etcd clusters.
 
 Examples:
   ${name} server               # run a member on localhost:2379
@@ -107,14 +126,19 @@ function examplesText(program: Pick<CliProgram, 'name'>, spec: CommandSpec): str
   if (spec.examples === undefined) return '';
   // The name of the program already ends with `util`, or is `etcdutl`.
   const stripUtilPrefix = (command: string): string => command.replace(/^util /, '');
-  return `\nExamples:\n${spec.examples.map((e) => `  # ${e.about}\n  ${program.name} ${stripUtilPrefix(e.command)}\n`).join('')}`;
+  const columns = availableColumns(program);
+  const lines = spec.examples.flatMap(({ about, command }) => [
+    wrapText(`  # ${about}`, columns),
+    wrapCommand(`  ${program.name} ${stripUtilPrefix(command)}`, columns),
+  ]);
+  return `\nExamples:\n${lines.join('\n')}\n`;
 }
 
 /** Lists flags with their environment variables. */
-export function formatFlagsHelp(flags: readonly FlagSpec[]): string {
+export function formatFlagsHelp(program: CliProgram): string {
   const command = new Command().helpOption(false);
-  for (const flag of flags) command.addOption(toCommanderOption(flag, flag.tsetcdOnly !== true));
-  const help = new TreeHelp();
+  for (const flag of program.globals) command.addOption(toCommanderOption(flag, flag.tsetcdOnly !== true));
+  const help = new TreeHelp(availableColumns(program));
   const termWidth = help.padWidth(command, help);
   return command.options
     .map((o) => `${help.formatItem(help.optionTerm(o), termWidth, help.optionDescription(o), help)}\n`)
@@ -138,5 +162,9 @@ export const exitCodeMeanings: readonly (readonly [string, string])[] = [
 ];
 
 export function formatExitCodesHelp(): string {
-  return `Exit codes:\n${exitCodeMeanings.map(([code, text]) => `  ${code.padEnd(9)} ${text}\n`).join('')}`;
+  const indent = ' '.repeat(12);
+  const rows = exitCodeMeanings.map(
+    ([code, text]) => `  ${code}`.padEnd(indent.length) + wrapText(indent + text, stdoutColumns()).trimStart(),
+  );
+  return `Exit codes:\n${rows.join('\n')}\n`;
 }

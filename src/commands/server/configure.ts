@@ -15,6 +15,7 @@ import { createTextLogSink } from './terminal-log.ts';
 import type { ServerOptions } from '../../server/server-types.ts';
 import { formatFileOpenError, configFailure } from './failure.ts';
 import { isHumanReadableLog, summarizeStart, openConfiguredLog } from './server-log.ts';
+import { stdoutColumns } from '../../host/platform/terminal.ts';
 
 interface StartupConfig {
   readonly options: RawServerOptions;
@@ -72,7 +73,7 @@ export async function configure(
     configFailure(fallback, error, program, args);
   }
   if (options.values.get('help') === true || options.values.get('h') === true) {
-    process.stdout.write(serverHelpText(program));
+    process.stdout.write(serverHelpText(program, program === 'etcd' ? Infinity : stdoutColumns()));
     process.exit(0);
   }
   if (options.values.get('version') === true) {

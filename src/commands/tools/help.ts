@@ -50,6 +50,6 @@ export const optionsCommand = defineCommand({
   ],
   async run(inv) {
     const { formatFlagsHelp } = await import('../cli/help.ts');
-    writeStdout(`The following options can be passed to any command:\n\n${formatFlagsHelp(inv.program.globals)}`);
+    writeStdout(`The following options can be passed to any command:\n\n${formatFlagsHelp(inv.program)}`);
   },
 });

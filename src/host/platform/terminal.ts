@@ -75,3 +75,7 @@ export function isBrokenPipeError(error: unknown): boolean {
   const code = (error as NodeJS.ErrnoException | null)?.code;
   return code === 'EPIPE' || (isWindows && code === 'EOF');
 }
+
+/** The width of the terminal on standard output; Infinity for a pipe, a file, or a terminal without a size. */
+export const stdoutColumns = (): number =>
+  isatty(1) && process.stdout.columns > 0 ? process.stdout.columns : Infinity;

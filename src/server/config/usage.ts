@@ -2,6 +2,7 @@
 import { etcdServerVersion } from '../../base/version.ts';
 import { featureGates, serverFlagTable } from './flag-table.ts';
 import { buildVersion } from '../../base/release.ts';
+import { wrapCommand, wrapText } from '../../base/text/wrap.ts';
 
 export const minClusterVersion = '3.0.0';
 
@@ -58,8 +59,16 @@ export function serverUsageText(program: string): string {
 `;
 }
 
-export function serverHelpText(program: string): string {
-  const examples = serverHelpExamples.map(([about, flags]) => `  ${`${program} ${flags}`.trimEnd()}\n    ${about}\n`);
+/** @param columns  the width of the terminal */
+export function serverHelpText(program: string, columns = Infinity): string {
+  const examples = serverHelpExamples.map(
+    ([about, flags]) =>
+      `${wrapCommand(`  ${program} ${flags}`.trimEnd(), columns)}\n${wrapText(`    ${about}`, columns)}\n`,
+  );
+  // The usage text is already wrapped, for a wider terminal.
+  const usage = serverUsageText(program).replace(/^( {4}.*)\n {4}/gm, (both, first: string) =>
+    first.length > columns ? `${first} ` : both,
+  );
   const lines: string[] = [];
   let section = '';
   for (const flag of serverFlagTable) {
@@ -76,7 +85,7 @@ export function serverHelpText(program: string): string {
     if (flag.kind === 'gates')
       for (const g of featureGates) lines.push(`    ${g.name}=true|false (${g.stage} - default=${g.value})`);
   }
-  return `Examples:\n\n${examples.join('\n')}\n${serverUsageText(program)}${lines.join('\n')}\n`;
+  return `Examples:\n\n${examples.join('\n')}\n${wrapText(usage + lines.join('\n'), columns)}\n`;
 }
 
 export function serverVersionText(platform: {
