@@ -17,7 +17,6 @@ const changeBytes = 1024;
 
 export class KeyChangePlan {
   readonly counts: Partial<Record<PlannedChange['sign'], number>> = {};
-  bytes = 0;
   #heldBytes = 0;
   readonly #held: (readonly PlannedChange[])[] = [];
   readonly #batches = new TxnChangeBatcher();
@@ -37,7 +36,6 @@ export class KeyChangePlan {
     if (full !== undefined && this.#heldBytes <= inMemoryBytesMax) this.#held.push(full);
     else if (full !== undefined) this.#write(serialize(full));
     this.counts[change.sign] = (this.counts[change.sign] ?? 0) + 1;
-    this.bytes += change.bytes;
     this.#heldBytes += change.bytes + changeBytes;
   }
 

@@ -96,7 +96,7 @@ export async function requiredConfirmationPrompt(
   return cluster === undefined ? 'Continue?' : `Continue on ${cluster}?`;
 }
 
-type MayConfirm = CommandInvocation<{ confirm?: 'bool' }>;
+type MayConfirm = CommandInvocation<{ yes: 'bool'; confirm?: 'bool' }>;
 
 /** The request counts only where a person can see the question, so that it cannot stop a scheduled job. */
 const isConfirmationRequested = ({ flags, program }: MayConfirm): boolean =>
