@@ -57,9 +57,9 @@ import {
   rangeRequest,
 } from './arguments.ts';
 import { op, compare, Txn } from './txn.ts';
-import { formatJson, restoreDigits } from './checks/json-values.ts';
+import { formatJson, formatUpdatedJson } from './checks/json-values.ts';
 import { checkCallOptions, checkRequest, checkTxnArguments } from './checks/request-checks.ts';
-import { checkArgumentCount, mistakenProperties, usableOptions, warnIgnored } from './checks/ignored-arguments.ts';
+import { checkArgumentCount, usableOptions, warnIgnored } from './checks/ignored-arguments.ts';
 import { describeType } from './checks/warnings.ts';
 
 /** @throws SyntaxError */
@@ -76,9 +76,6 @@ const updateActions = Object.freeze({ skip: Symbol('skip'), remove: Symbol('remo
 const conflictPauseMsMax = 50;
 /** Timeout for revoking the lease of a failed put, ms. */
 const revokeMs = 1000;
-const grantForm = 'const { ID, TTL } = await client.grantLease(seconds)';
-const mistakenGrant = mistakenProperties(['id'], 'the response of grantLease', grantForm);
-const mistakenGrantPromise = mistakenProperties(['ID'], 'the promise of grantLease', grantForm);
 
 /** @throws TypeError if the argument is not a client, for example a session */
 export function checkClient(client: Client, what: string): void {
@@ -374,7 +371,7 @@ export class Client {
       // Parse again, since `change` may have modified its argument.
       if (result === updateActions.skip) return { result: old && parseJson<T>(old) };
       if (result === updateActions.remove) return { result: undefined, write: op.delete(key) };
-      const text = restoreDigits(key, old?.value.toString() ?? '', formatJson(key, result, 'updateJson'));
+      const text = formatUpdatedJson(key, old?.value.toString() ?? '', result);
       return { result: result as T, write: op.put(key, text, { ignoreLease: old !== undefined }) };
     });
   }
@@ -500,17 +497,12 @@ export class Client {
    * and `TTL`.
    * @param ttlSeconds  an integer, at least 1; the server may grant a longer TTL
    */
-  grantLease(ttlSeconds: number, id?: bigint, options: CallOptions = {}): Promise<LeaseGrantResponse> {
+  async grantLease(ttlSeconds: number, id?: bigint, options: CallOptions = {}): Promise<LeaseGrantResponse> {
     options = usableOptions(options, arguments, 2, 'client.grantLease(seconds, id, { timeoutMs })');
-    return Object.defineProperties(this.#grantLease(ttlSeconds, id, options), mistakenGrantPromise);
-  }
-
-  async #grantLease(ttlSeconds: number, id: bigint | undefined, options: CallOptions): Promise<LeaseGrantResponse> {
     if (typeof ttlSeconds !== 'number' || Number.isNaN(ttlSeconds))
       throw new TypeError(`a lease needs a number of seconds, not ${String(ttlSeconds)}`);
     validateOptions(options, callOptionSchema, 'grantLease');
-    const granted = await this.call(rpc.Lease.leaseGrant, { TTL: ttlSeconds, ID: optionalLeaseId(id) }, options);
-    return Object.defineProperties(granted, mistakenGrant);
+    return this.call(rpc.Lease.leaseGrant, { TTL: ttlSeconds, ID: optionalLeaseId(id) }, options);
   }
 
   /** Revokes a lease and deletes its keys. */

@@ -14,7 +14,7 @@ import { clientClock, sleepOrCancel } from './timers.ts';
 import { reportRetry } from './diagnostics.ts';
 import { callListener } from './call-listener.ts';
 import { SeparateRenewals } from './separate-renewals.ts';
-import { checkArgumentCount, warnOfMistakenReads } from './checks/ignored-arguments.ts';
+import { checkArgumentCount } from './checks/ignored-arguments.ts';
 
 /** Pause before the stream is opened again, ms. */
 const resumeMs = 500;
@@ -36,10 +36,6 @@ const renewalBatchWindowMs = 100;
 
 /** A lease that is being kept alive, returned by `Client.keepLease`. */
 export class KeptLease {
-  static {
-    warnOfMistakenReads(this.prototype, ['ID', 'lease'], 'a KeptLease', 'kept.id');
-  }
-
   /** The lease id. */
   readonly id: bigint;
   /** Called after each renewal; the response has the TTL in seconds. */

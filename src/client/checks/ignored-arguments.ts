@@ -65,27 +65,3 @@ function isRunningIndex(value: unknown, form: string): boolean {
   if (value === next) nextIndexes.set(form, next + 1);
   return typeof value === 'number' && value <= next;
 }
-
-/**
- * Hidden properties that read as undefined and warn. With such a slip, `{ lease: lease.id }` writes a key that never
- * expires, and `put` cannot tell that from a lease that was left out on purpose.
- */
-export function mistakenProperties(names: readonly string[], owner: string, form: string): PropertyDescriptorMap {
-  const describe = (name: string): PropertyDescriptor => ({
-    configurable: true,
-    get: () => warnOnce('TSETCD_UNKNOWN_PROPERTY', `${owner} has no property ${name}; write ${form}`),
-    set(value: unknown) {
-      Object.defineProperty(this, name, { value, configurable: true, enumerable: true, writable: true });
-    },
-  });
-  return Object.fromEntries(names.map((name) => [name, describe(name)]));
-}
-
-/** Like `mistakenProperties`, for a class without a parent. `in`, with which programs tell types apart, stays false. */
-export function warnOfMistakenReads(prototype: object, names: readonly string[], owner: string, form: string): void {
-  const mistaken = Object.defineProperties({}, mistakenProperties(names, owner, form));
-  Object.setPrototypeOf(
-    prototype,
-    new Proxy({}, { get: (_, name, self): unknown => Reflect.get(mistaken, name, self) }),
-  );
-}

@@ -1,5 +1,6 @@
 /** Writes values as JSON, and keeps or reports what `JSON.parse` and `JSON.stringify` would lose. */
 import { type Bytes, keyDisplayName } from '../arguments.ts';
+import { pairNumbers } from './json-number-pairs.ts';
 import { describeType, typeTag, warnOnce } from './warnings.ts';
 
 const warningCode = 'TSETCD_JSON_DATA_LOSS';
@@ -38,74 +39,104 @@ export function warnOfEmptiedObjects(key: Bytes, value: unknown, what: string): 
   });
 }
 
-interface NumberToken {
-  readonly digits: string;
-  /** What `JSON.stringify` writes for the parsed number: `null` if it is too large. */
-  readonly rounded: string;
-  readonly offset: number;
-}
+const { isRawJSON } = JSON as { isRawJSON?: (value: unknown) => value is { readonly rawJSON: string } };
 
 /**
- * Gives the numbers of `updated` the digits that they had in `original`, if they have the same path and value. Warns if
- * a number that JavaScript rounds may have moved, since nothing shows where it came from.
+ * Writes the result of an `updateJson` callback. A number with the same path and value as in `original` keeps its
+ * digits, unless the callback chose them with `JSON.rawJSON`.
+ * @throws TypeError
  */
-export function restoreDigits(key: Bytes, original: string, updated: string): string {
-  if (!changesDigits(original)) return updated;
-  const [before, after] = [findNumbers(original), findNumbers(updated)];
-  const spellings = new Map<string, Set<string>>();
-  for (const token of before.values()) if (isRounded(token)) spellings.set(token.rounded, new Set());
-  for (const { rounded, digits } of before.values()) spellings.get(rounded)?.add(digits);
-  const sameAt = (tokens: typeof before, path: string, { rounded }: NumberToken): boolean =>
-    tokens.get(path)?.rounded === rounded;
-  // If one of several numbers that round to the same value is gone, the others may have taken its place.
-  const displaced = new Set(
-    [...before].filter(([path, old]) => !sameAt(after, path, old)).map(([, old]) => old.rounded),
+export function formatUpdatedJson(key: Bytes, original: string, value: unknown): string {
+  const text = formatJson(key, value, 'updateJson');
+  if (!mayChangeDigits.test(original)) return text;
+  if (isRawJSON === undefined || !mayHaveRawJson(value)) return restoreDigits(key, original, text);
+  // Hide the raw values in strings meanwhile.
+  let marker = 'raw:';
+  for (let i = 0; text.includes(marker); i++) marker = `raw${i}:`;
+  const raw: string[] = [];
+  const hidden = JSON.stringify(value, (_, part: unknown) =>
+    isRawJSON(part) ? `${marker}${raw.push(part.rawJSON) - 1}` : part,
   );
-  let isUncertain = spellings.has('null');
-  let [text, end] = ['', 0];
-  for (const [path, token] of after) {
-    const candidates = spellings.get(token.rounded)?.size ?? 0;
-    const isKept = sameAt(before, path, token) && !(candidates > 1 && displaced.has(token.rounded));
-    isUncertain ||= candidates > (isKept ? 1 : 0);
-    if (!isKept) continue;
-    text += updated.slice(end, token.offset) + before.get(path)?.digits;
-    end = token.offset + token.digits.length;
-  }
-  if (isUncertain)
+  return restoreDigits(key, original, hidden).replace(
+    new RegExp(`"${marker}(\\d+)"`, 'g'),
+    (_, i: string) => raw[Number(i)] ?? '',
+  );
+}
+
+/** Much faster than a replacer. */
+function mayHaveRawJson(value: unknown): boolean {
+  if (typeof value !== 'object' || value === null) return typeof value === 'bigint';
+  if ('toJSON' in value || 'rawJSON' in value) return true;
+  return (Array.isArray(value) ? value : Object.values(value)).some(mayHaveRawJson);
+}
+
+/** JavaScript writes all other numbers, the short integers, as it read them. */
+const mayChangeDigits = /\d[.eE]|\d{16}|-0/;
+/** A double holds 15 digits exactly, unless the exponent is extreme. */
+const mayBeRounded = /[\d.]{16}|\d[eE][+-]?\d{3}/;
+
+function restoreDigits(key: Bytes, original: string, updated: string): string {
+  const ambiguous = mayBeRounded.test(original) ? findAmbiguousValues(key, original, updated) : [];
+  const skipped = new Set(ambiguous);
+  let text = '';
+  let end = 0;
+  pairNumbers(original, updated, (before, after, offset) => {
+    if (before === after || !hasSameValue(before, after) || (skipped.size > 0 && skipped.has(Number(after)))) return;
+    text += updated.slice(end, offset) + before;
+    end = offset + after.length;
+  });
+  return text + updated.slice(end);
+}
+
+/** The first test spares the parsing of whole numbers as Python writes them. */
+const hasSameValue = (before: string, after: string): boolean =>
+  before === `${after}.0` || Number(before) === Number(after);
+
+/**
+ * Finds the values whose digits cannot be restored: several numbers round to them and one is gone, so the others may
+ * have taken its place. Warns if a rounded number may have moved, since nothing shows where it came from.
+ */
+function findAmbiguousValues(key: Bytes, original: string, updated: string): number[] {
+  const numbers = listNumbers(original);
+  const rounded = new Map(
+    numbers
+      .filter(isRounded)
+      .map((digits) => [Number(digits), { spellings: new Set<string>(), before: 0, after: 0, kept: 0 }]),
+  );
+  if (rounded.size === 0) return [];
+  const count = (digits: string, where: 'before' | 'after' | 'kept'): void => {
+    const uses = rounded.get(Number(digits));
+    if (uses === undefined) return;
+    uses[where]++;
+    if (where === 'before') uses.spellings.add(digits);
+  };
+  for (const digits of numbers) count(digits, 'before');
+  for (const digits of listNumbers(updated)) count(digits, 'after');
+  pairNumbers(original, updated, (before, after) => {
+    if (hasSameValue(before, after)) count(after, 'kept');
+  });
+  const all = [...rounded];
+  if (
+    all.some(
+      ([value, { spellings, after, kept }]) => !Number.isFinite(value) || after > (spellings.size > 1 ? 0 : kept),
+    )
+  )
     warnOnce(
       warningCode,
       `updateJson may change a number in ${keyDisplayName(key)} that JavaScript cannot hold exactly; store it as a string, or edit the text with update`,
       'updateJson number',
     );
-  return text + updated.slice(end);
+  return all.flatMap(([value, { spellings, before, kept }]) => (spellings.size > 1 && kept < before ? value : []));
 }
 
-/** Whether JavaScript writes a number of this JSON text differently. This is much faster than `findNumbers`. */
-function changesDigits(text: string): boolean {
-  const tokens = text.match(/"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g) ?? [];
-  return tokens.some((token) => !token.startsWith('"') && token !== String(Number(token)));
-}
+const listNumbers = (text: string): string[] =>
+  text.match(/"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g)?.filter((token) => !token.startsWith('"')) ?? [];
 
 const significantDigits = (digits: string): string =>
   /[1-9](?:\d*[1-9])?/.exec(digits.replace('.', '').replace(/e.*/i, ''))?.[0] ?? '';
-const isRounded = ({ digits, rounded }: NumberToken): boolean =>
-  digits !== rounded && significantDigits(digits) !== significantDigits(rounded);
 
-/** The numbers of a valid JSON text by their paths, in order. */
-function findNumbers(text: string): Map<string, NumberToken> {
-  const numbers = new Map<string, NumberToken>();
-  const path: (string | number)[] = [];
-  let previous = '';
-  for (const { 0: token, index: offset } of text.matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"|[[\]{}:,]|-?\d[\d.eE+-]*/g)) {
-    const step = path.at(-1);
-    if (token === '[') path.push(0);
-    else if (token === '{') path.push('');
-    else if (token === ']' || token === '}') path.pop();
-    else if (token === ':') path[path.length - 1] = JSON.parse(previous) as string;
-    else if (token === ',') path[path.length - 1] = typeof step === 'number' ? step + 1 : '';
-    else if (!token.startsWith('"'))
-      numbers.set(JSON.stringify(path), { digits: token, rounded: JSON.stringify(Number(token)), offset });
-    previous = token;
-  }
-  return numbers;
+function isRounded(digits: string): boolean {
+  if (!mayBeRounded.test(digits)) return false;
+  const written = String(Number(digits));
+  return digits !== written && significantDigits(digits) !== significantDigits(written);
 }

@@ -6,12 +6,7 @@ import { EtcdError, LeaseExpiredError } from '../errors.ts';
 import { callOptionSchema, validateOptions, type OptionSchema } from '../known-options.ts';
 import { recoverLostResponse, sendRepeatable } from '../outage.ts';
 import type { KeptLease } from '../lease.ts';
-import {
-  checkArgumentCount,
-  mistakenProperties,
-  usableOptions,
-  warnOfMistakenReads,
-} from '../checks/ignored-arguments.ts';
+import { checkArgumentCount, usableOptions } from '../checks/ignored-arguments.ts';
 import { typeTag } from '../checks/warnings.ts';
 
 /** Default TTL of a session, as in etcd's clients. */
@@ -30,7 +25,6 @@ const sessionOptions = {
   ttlSeconds: true,
   lease: true,
 } as const satisfies OptionSchema<SessionOptions>;
-const mistakenPromise = mistakenProperties(['lease'], 'the promise of Session.create', 'await Session.create(client)');
 
 /**
  * A lease that is kept alive for as long as the process runs. Keys attached to it are deleted when the session ends.
@@ -41,10 +35,6 @@ const mistakenPromise = mistakenProperties(['lease'], 'the promise of Session.cr
  *   await session.close();
  */
 export class Session {
-  static {
-    warnOfMistakenReads(this.prototype, ['id', 'ID', 'leaseId'], 'a Session', 'session.lease');
-  }
-
   /** The client that created the session. */
   readonly client: Client;
   /** The id of the session's lease. Pass it to `put` to have a key deleted when the session ends. */
@@ -67,12 +57,8 @@ export class Session {
   }
 
   /** Creates a session with a new lease, or with the existing one in `options.lease`. */
-  static create(client: Client, options: SessionOptions = {}): Promise<Session> {
+  static async create(client: Client, options: SessionOptions = {}): Promise<Session> {
     options = usableOptions(options, arguments, 1, 'Session.create(client, { ttlSeconds })');
-    return Object.defineProperties(Session.#create(client, options), mistakenPromise);
-  }
-
-  static async #create(client: Client, options: SessionOptions): Promise<Session> {
     checkClient(client, 'a Session');
     validateOptions(options, sessionOptions, 'Session.create');
     const { timeoutMs, signal, metadata } = options;

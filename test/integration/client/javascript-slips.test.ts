@@ -1,4 +1,5 @@
 // Calls every public function with invalid arguments that TypeScript would reject. Each mistake must be reported.
+import { types } from 'node:util';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import * as lib from '../../../src/client/index.ts';
 import { memberForAll } from '../../support/member-hooks.ts';
@@ -228,10 +229,6 @@ describe.each(['', 'team/'])('a transaction in the namespace "%s"', (prefix) => 
 });
 
 it.each<[string, string, () => unknown]>([
-  ['lease.id', 'ID', async () => expect((await client.grantLease(60)).id).toBeUndefined()],
-  ['a lease that was not awaited', 'await', () => client.grantLease(60).ID],
-  ['a session that was not awaited', 'await', () => lib.Session.create(client).lease],
-  ['session.id', 'session.lease', () => session.id],
   [
     'the promise of a session for a barrier',
     'await',
@@ -272,6 +269,19 @@ it.each<[string, () => unknown]>([
 it('the in operator tells a session, a kept lease and a granted one apart', async () => {
   const holders = [session, owners.KeptLease, await client.grantLease(60)];
   expect(holders.map((holder) => ['lease', 'ID'].filter((name) => name in holder))).toEqual([['lease'], [], ['ID']]);
+});
+
+it('a granted lease and the promises of leases have no hidden properties', async () => {
+  const promises = [client.grantLease(60), lib.Session.create(client)];
+  expect(promises.flatMap(Object.getOwnPropertyNames)).toEqual([]);
+  const [granted] = await Promise.all(promises);
+  expect(Object.getOwnPropertyNames(granted)).toEqual(Object.keys(granted));
+});
+
+it('no object has a proxy in its prototype chain', () => {
+  const hasProxy = (value: object | null): boolean =>
+    value !== null && (types.isProxy(value) || hasProxy(Object.getPrototypeOf(value)));
+  expect(Object.keys(owners).filter((name) => hasProxy(owners[name]))).toEqual([]);
 });
 
 it('common idioms stay silent', async () => {
