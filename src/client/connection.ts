@@ -3,7 +3,7 @@ import { timerMsMax } from '../base/timer-delay.ts';
 import { Maintenance, type MethodDef } from '../api/gen/methods.ts';
 import type { MessageInit } from '../api/proto-io.ts';
 import { errors, RpcError } from '../api/status.ts';
-import type { CallOptions, ClientStream } from '../wire/channel.ts';
+import type { CallOptions } from '../wire/channel.ts';
 import {
   EndpointBalancer,
   onHang,
@@ -16,7 +16,7 @@ import { EtcdError, etcdErrorName } from './errors.ts';
 import { CallRetrier, type RetryState } from './call-retrier.ts';
 import { HangMonitor } from './hang-monitor.ts';
 import { validateOptions } from './known-options.ts';
-import type { CallLayer } from './layers/layer.ts';
+import type { CallLayer, OpenedStream } from './layers/layer.ts';
 import { clientOptionSchema, balancerPolicies, type ClientOptions, type LeaseClock } from './options.ts';
 import { Authenticator } from './login.ts';
 import { hasValidUnicode, invalidUtf8Error } from './checks/request-strings.ts';
@@ -129,7 +129,9 @@ export class FailoverConnection implements CallLayer {
       options.metadata?.['hasleader'] === undefined &&
       needsLeader(method as MethodDef, request);
     let retry: RetryState | undefined;
+    let wasDenied = false;
     for (;;) {
+      let metadata: Record<string, string> | undefined;
       let slot: BalancerEndpoint | undefined;
       try {
         this.#balancer.probeHungMembers(this.#auth.token);
@@ -140,7 +142,7 @@ export class FailoverConnection implements CallLayer {
             : this.#balancer.pick(retry?.tried, deadline);
         slot = picked instanceof Promise ? await awaitWithDeadline(picked, deadline, options.signal) : picked;
         if (trace !== undefined) trace.endpoint = slot.endpoint.text;
-        const metadata = await this.metadata(options, deadline);
+        metadata = await this.metadata(options, deadline);
         if (seeksLeader) metadata['hasleader'] = 'true';
         const left = deadline - performance.now();
         if (left <= 0) throw new RpcError(errors.contextDeadlineExceeded);
@@ -171,6 +173,10 @@ export class FailoverConnection implements CallLayer {
         return response;
       } catch (error) {
         if (!(error instanceof RpcError)) throw error;
+        if (!wasDenied && metadata !== undefined && this.#auth.recordDenial(etcdErrorName(error.status), metadata)) {
+          wasDenied = true;
+          continue;
+        }
         retry ??= {
           options,
           write,
@@ -200,17 +206,18 @@ export class FailoverConnection implements CallLayer {
   }
 
   /** Opens a stream on some endpoint. The caller must reopen it after a failure. */
-  async stream<Req, Res>(
-    method: MethodDef<Req, Res>,
-    options: CallOptions = {},
-  ): Promise<{ stream: ClientStream<Req, Res>; slot: BalancerEndpoint }> {
+  async stream<Req, Res>(method: MethodDef<Req, Res>, options: CallOptions = {}): Promise<OpenedStream<Req, Res>> {
     const deadline = performance.now() + (options.timeoutMs ?? Infinity);
     const metadata = await this.metadata(options, deadline);
     this.#balancer.probeHungMembers(this.#auth.token);
     const slot = await this.#balancer.pickOrFail(undefined, deadline);
     this.#balancer.reportWhenConnected(slot);
     const left = deadline === Infinity ? {} : { timeoutMs: deadline - performance.now() };
-    return { stream: slot.channel.stream(method, { ...options, ...left, metadata }), slot };
+    return {
+      stream: slot.channel.stream(method, { ...options, ...left, metadata }),
+      slot,
+      recordDenial: (reason) => this.#auth.recordDenial(reason, metadata),
+    };
   }
 
   /**

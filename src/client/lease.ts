@@ -7,7 +7,7 @@ import type { CallOptions, ClientStream } from '../wire/channel.ts';
 import { isRefusedStream } from '../wire/reset-status.ts';
 import type { BalancerEndpoint } from './balancer.ts';
 import { EtcdError, etcdErrorName, LeaseExpiredError, unreachableError } from './errors.ts';
-import type { CallLayer } from './layers/layer.ts';
+import type { CallLayer, OpenedStream } from './layers/layer.ts';
 import type { LeaseClock } from './options.ts';
 import { retryRoundsMax, decideRecovery } from './retry.ts';
 import { clientClock, sleepOrCancel } from './timers.ts';
@@ -135,18 +135,23 @@ export class LeaseKeeper {
   async once(id: bigint, options: CallOptions = {}): Promise<LeaseKeepAliveResponse> {
     const began = performance.now();
     const end = options.timeoutMs === undefined ? Infinity : began + options.timeoutMs;
+    let wasDenied = false;
     for (let attempt = 1; ; attempt++) {
       const left = end - performance.now();
-      let slot: BalancerEndpoint | undefined;
+      let opened: OpenedStream<LeaseKeepAliveRequest, LeaseKeepAliveResponse> | undefined;
       try {
-        const opened = await this.#connection.stream(
+        opened = await this.#connection.stream(
           LeaseRpc.leaseKeepAlive,
           left === Infinity ? options : { ...options, timeoutMs: left },
         );
-        slot = opened.slot;
         return await this.#renewOn(opened.stream, id);
       } catch (error) {
         if (!(error instanceof RpcError)) throw error;
+        if (!wasDenied && opened?.recordDenial?.(etcdErrorName(error.status)) === true) {
+          wasDenied = true;
+          continue;
+        }
+        const slot = opened?.slot;
         const failure = slot === undefined ? error : new EtcdError(error, slot.endpoint.text);
         const recovery = decideRecovery(error, 'read', this.#connection.endpoints.length);
         const stale = recovery === 'login' && this.#connection.forgetToken();
@@ -376,7 +381,7 @@ export class LeaseKeeper {
       this.close();
       return;
     }
-    // A refusal concerns one of the unanswered leases. Neither the member nor the token is at fault.
+    // A refusal concerns one of the unanswered leases. If only a login is missing, its separate renewal logs in.
     const isRefused = etcdErrorName(status) === 'permissionDenied';
     if (!isRefused) this.#connection.streamFailed(line.slot);
     else for (const id of line.sentAt.keys()) if (this.#leases.has(id)) this.#separate.request(id);

@@ -4,7 +4,7 @@ import { RpcError } from '../api/status.ts';
 import type { CallOptions } from '../wire/channel.ts';
 import { channelClosedStatus } from '../wire/channel-options.ts';
 import type { BalancerEndpoint, EndpointBalancer } from './balancer.ts';
-import { EtcdError } from './errors.ts';
+import { type ErrorReason, EtcdError } from './errors.ts';
 import { hedgeAttempts } from './hedge.ts';
 import type { ClientOptions } from './options.ts';
 import { hasValidUnicode, invalidUtf8Error } from './checks/request-strings.ts';
@@ -66,6 +66,21 @@ export class Authenticator {
   forgetToken(): boolean {
     if (this.canLogin) this.#token = undefined;
     return this.canLogin;
+  }
+
+  /**
+   * Handles the refusal of a call or stream. A client that found authentication disabled sends no token. Once it is
+   * enabled, a member takes the name in the client's certificate for the user, and denies access instead of asking for a
+   * login. A denial in spite of a token is final.
+   * @param sent  the metadata of the refused request
+   * @returns whether to repeat the request, which then has a login. Do so only once: authentication may still be disabled.
+   */
+  recordDenial(reason: ErrorReason, sent: Readonly<Record<string, string>>): boolean {
+    // Administrative calls report a certificate's name as an unknown user.
+    const isDenial = reason === 'permissionDenied' || reason === 'userNotFound';
+    if (!isDenial || !this.canLogin || sent['token'] !== undefined) return false;
+    if (this.#token === '') this.#token = undefined;
+    return true;
   }
 
   async metadata(options: CallOptions, deadline: number): Promise<Record<string, string>> {

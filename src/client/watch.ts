@@ -20,7 +20,7 @@ import {
   parseWatchCancelReason,
   storeReplacedMessage,
 } from './errors.ts';
-import type { CallLayer } from './layers/layer.ts';
+import type { CallLayer, OpenedStream } from './layers/layer.ts';
 import { sendsProgressAfterEvents, WatchProgressTracker, toleratesProgressRequests } from './progress-requests.ts';
 import { decideRecovery } from './retry.ts';
 import { responseRevision } from './revision.ts';
@@ -126,6 +126,9 @@ export class WatchClient {
   #uncreated = new Queue<Watcher>();
   readonly #byId = new Map<number, Watcher>();
   #stream: ClientStream<WatchRequest, WatchResponse> | undefined;
+  #recordDenial: OpenedStream<WatchRequest, WatchResponse>['recordDenial'];
+  /** The watches that were denied without a token, and have not been confirmed since. */
+  readonly #denied = new WeakSet<Watcher>();
   #progress: StreamProgress | undefined;
   #stopMonitor: (() => void) | undefined;
   /** The next continuity check; undefined while one runs. */
@@ -357,7 +360,7 @@ export class WatchClient {
     this.#opening = true;
     try {
       while (this.#watchers.size > 0 && !this.#abort.signal.aborted) {
-        let opened: { stream: ClientStream<WatchRequest, WatchResponse>; slot: BalancerEndpoint };
+        let opened: OpenedStream<WatchRequest, WatchResponse>;
         try {
           opened = await this.#connection.stream(WatchRpc.watch, this.#options);
         } catch (error) {
@@ -381,6 +384,7 @@ export class WatchClient {
           return;
         }
         this.#stream = stream;
+        this.#recordDenial = opened.recordDenial;
         const order = this.#connection.versionOf === undefined ? 'ordered' : 'unknown';
         this.#progress = {
           slot,
@@ -468,11 +472,12 @@ export class WatchClient {
 
   #onCreated(watcher: Watcher, m: WatchResponse): void {
     if (m.canceled) {
-      if (!this.#renew(m.cancelReason)) this.#fail(watcher, m);
+      if (!this.#renew(watcher, m.cancelReason)) this.#fail(watcher, m);
       return;
     }
     this.#pause = resumeMs;
     this.#refusals = 0;
+    this.#denied.delete(watcher);
     if (watcher.ended) {
       this.#stream?.send({ cancelRequest: { watchId: m.watchId } });
       this.#dropUnused();
@@ -507,8 +512,14 @@ export class WatchClient {
    * Moves all watches to a new stream with a fresh token, after the server has rejected a new watch. A stream keeps the
    * token that it was opened with, which may expire within minutes. Returns false if a new login would not help.
    */
-  #renew(cancelReason: string): boolean {
-    if (!isStaleTokenCancelReason(cancelReason) || this.#refusals >= authRetriesMax || !this.#connection.forgetToken())
+  #renew(watcher: Watcher, cancelReason: string): boolean {
+    if (!this.#denied.has(watcher) && this.#recordDenial?.(parseWatchCancelReason(cancelReason)) === true)
+      this.#denied.add(watcher);
+    else if (
+      !isStaleTokenCancelReason(cancelReason) ||
+      this.#refusals >= authRetriesMax ||
+      !this.#connection.forgetToken()
+    )
       return false;
     this.#refusals++;
     reportRetry('watch', new WatchCanceledError(cancelReason, 0));

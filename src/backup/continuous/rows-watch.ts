@@ -7,7 +7,13 @@ import { watchBatchDelayMetadataKey } from '../../api/metadata.ts';
 import { Code, RpcError, type Status } from '../../api/status.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { BalancerEndpoint } from '../../client/balancer.ts';
-import { EtcdError, isStaleToken, etcdErrorName, WatchCanceledError } from '../../client/errors.ts';
+import {
+  EtcdError,
+  isStaleToken,
+  etcdErrorName,
+  parseWatchCancelReason,
+  WatchCanceledError,
+} from '../../client/errors.ts';
 import { probeEndpointLiveness } from '../../client/hang-detection.ts';
 import type { CallLayer } from '../../client/layers/layer.ts';
 import { isStaleTokenCancelReason } from '../../client/watch.ts';
@@ -140,11 +146,14 @@ export class AllKeysRowWatch {
   async #open(): Promise<void> {
     const { connection, from, isDivided } = this.#options;
     try {
-      const { stream, slot } = await connection.stream(storedRowsWatchMethod, { metadata });
+      const { stream, slot, recordDenial } = await connection.stream(storedRowsWatchMethod, { metadata });
       if (this.#hasEnded) return stream.cancel();
       [this.#stream, this.#slot] = [stream, slot];
       this.#bytesBefore = slot.channel.bytesRead ?? 0;
-      stream.onMessage = (message) => this.#receive(message);
+      stream.onMessage = (message) => {
+        const lacksLogin = message.created && recordDenial?.(parseWatchCancelReason(message.cancelReason)) === true;
+        if (!lacksLogin || !this.#login()) this.#receive(message);
+      };
       stream.onEnd = (status) => this.#onConnectionLost(status);
       this.#failOverIfSilent(slot);
       stream.send({ createRequest: { key: allKeys, rangeEnd: allKeys, startRevision: from, fragment: isDivided } });

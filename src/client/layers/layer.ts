@@ -7,7 +7,16 @@ import type { MethodDef } from '../../api/gen/methods.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
 import type { CallOptions, ClientStream } from '../../wire/channel.ts';
 import type { BalancerEndpoint } from '../balancer.ts';
+import type { ErrorReason } from '../errors.ts';
 import type { LeaseClock } from '../options.ts';
+
+/** A stream, and the endpoint that serves it. */
+export interface OpenedStream<Req, Res> {
+  readonly stream: ClientStream<Req, Res>;
+  readonly slot: BalancerEndpoint;
+  /** `Authenticator.recordDenial` for this stream. Absent for an in-process member. */
+  readonly recordDenial?: ((reason: ErrorReason) => boolean) | undefined;
+}
 
 /** Sends a client's calls: either its connection, or a wrapper around the connection that changes them. */
 export interface CallLayer {
@@ -16,10 +25,7 @@ export interface CallLayer {
   /** A unary call with failover. @throws EtcdError */
   call<Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>, options?: CallOptions): Promise<Res>;
   /** Opens a stream on some endpoint. The caller must reopen it after a failure. @internal */
-  stream<Req, Res>(
-    method: MethodDef<Req, Res>,
-    options?: CallOptions,
-  ): Promise<{ stream: ClientStream<Req, Res>; slot: BalancerEndpoint }>;
+  stream<Req, Res>(method: MethodDef<Req, Res>, options?: CallOptions): Promise<OpenedStream<Req, Res>>;
   /**
    * Reports that a stream failed, so that the next one uses another endpoint.
    * @param hangs  the member is unresponsive although its connection is still open
@@ -84,10 +90,7 @@ export abstract class PassThroughLayer implements CallLayer {
     return this.below.call(method, request, options);
   }
 
-  stream<Req, Res>(
-    method: MethodDef<Req, Res>,
-    options?: CallOptions,
-  ): Promise<{ stream: ClientStream<Req, Res>; slot: BalancerEndpoint }> {
+  stream<Req, Res>(method: MethodDef<Req, Res>, options?: CallOptions): Promise<OpenedStream<Req, Res>> {
     return this.below.stream(method, options);
   }
 

@@ -12,15 +12,17 @@ import { TestMemberChannel } from '../../../src/testing/member-channel.ts';
 import { until } from '../wait.mjs';
 import type { LoginOptions, Target, TargetOptions } from './target.ts';
 
-export async function startMemoryTarget({ members: count, flags }: TargetOptions): Promise<Target> {
+export async function startMemoryTarget({ members: count, flags, commonName }: TargetOptions): Promise<Target> {
   const [clock, leaseClock] = [new RealClock(), new TestLeaseClock()];
   const names = Array.from({ length: count }, (_, i) => `m${i}`);
   const peerUrl = (name: string): string => `http://127.0.0.1:${2380 + names.indexOf(name)}`;
   const initialCluster = names.map((name) => `${name}=${peerUrl(name)}`).join();
   const configure = (name: string): ReturnType<typeof buildEmbeddedConfig> => {
     const peers = { 'initial-cluster': initialCluster, 'initial-advertise-peer-urls': peerUrl(name) };
+    const config = buildEmbeddedConfig({ name, url: 'http://127.0.0.1:0', flags: { ...flags, ...peers } });
     return {
-      ...buildEmbeddedConfig({ name, url: 'http://127.0.0.1:0', flags: { ...flags, ...peers } }),
+      ...config,
+      clientTls: { ...config.clientTls, clientCertAuth: commonName !== undefined },
       listenPeerUrls: [],
     };
   };
@@ -41,6 +43,7 @@ export async function startMemoryTarget({ members: count, flags }: TargetOptions
           member().state === 'serving' && (isDirect || !isHidden) ? member().server : undefined;
         const channel = new TestMemberChannel(text, clock, reach, () => undefined);
         channels.push(channel);
+        if (commonName !== undefined && !isDirect) presentCertificate(commonName, channel);
         return silenceWhile(() => member().isIsolated, channel);
       },
     });
@@ -80,6 +83,13 @@ export async function startMemoryTarget({ members: count, flags }: TargetOptions
     },
     close: async () => void (await Promise.all(members.map(async (member) => member.stop()))),
   };
+}
+
+function presentCertificate(commonName: string, channel: TestMemberChannel): void {
+  const [unary, stream] = [channel.unary.bind(channel), channel.stream.bind(channel)];
+  const caller = { peer: { address: 'in-process', commonName, viaGateway: false } };
+  channel.unary = (method, request, options) => unary(method, request, { ...options, ...caller });
+  channel.stream = (method, options) => stream(method, { ...options, ...caller });
 }
 
 /**

@@ -17,6 +17,7 @@ const root = { username: 'root', password: 'secret' };
 
 interface Stage {
   readonly target: Target;
+  readonly admin: Client;
   /** The snapshot to restore, for the faults that restore a backup. */
   readonly snapshot: Buffer;
   /** Makes each client log in again, and makes its password function throw once. */
@@ -26,6 +27,8 @@ interface Stage {
 interface Column extends Partial<TargetOptions> {
   /** Forces authentication on. Otherwise it is enabled only if the target can renew leases with authentication. */
   readonly needsAuth?: boolean;
+  /** Leaves it to the fault to enable authentication. */
+  readonly startsWithoutAuth?: boolean;
   readonly ttlSeconds?: number;
   /** What the fault destroys. This determines which errors the client objects may report (see `Row.mayFail`). */
   readonly losses?: readonly Loss[];
@@ -71,6 +74,13 @@ export const columns: Readonly<Record<string, Column>> = {
     losses: ['password'],
     inject: ({ target, failPasswords }) => restart(target, failPasswords),
   },
+  'auth enable, with the certificate of another user': {
+    needsAuth: true,
+    startsWithoutAuth: true,
+    commonName: 'stranger',
+    ttlSeconds: 8,
+    inject: ({ admin }) => admin.call(rpc.Auth.authEnable, {}).then(() => sleep(8500)),
+  },
 };
 
 /** Runs all test cases under the fault named `title`. Returns those that hung or failed with an undocumented error. */
@@ -79,7 +89,9 @@ export async function runColumn(
   startTarget: (options: TargetOptions) => Promise<Target>,
 ): Promise<string[]> {
   const { members = 1, flags, ttlSeconds = 120, needsAuth = false, losses: injected = [], inject } = columns[title]!;
+  const { commonName, startsWithoutAuth = false } = columns[title]!;
   const target = await startTarget({
+    commonName,
     members,
     flags: { 'bcrypt-cost': '4', 'watch-progress-notify-interval': '500ms', ...flags },
   });
@@ -134,7 +146,7 @@ export async function runColumn(
   try {
     await admin.call(rpc.Auth.userAdd, { name: root.username, password: root.password });
     await admin.call(rpc.Auth.userGrantRole, { user: root.username, role: 'root' });
-    if (needsAuth || !target.losesLeasesWithAuth) await admin.call(rpc.Auth.authEnable, {});
+    if (!startsWithoutAuth && (needsAuth || !target.losesLeasesWithAuth)) await admin.call(rpc.Auth.authEnable, {});
     const table = Object.entries({ ...rows, ...(target.endpoints.length > 0 ? commandRows : {}) });
     const early = await Promise.all(table.map(([label, row]) => prepare(label, row, losses)));
     const cells = await Promise.all(early.map((start) => start()));
@@ -154,7 +166,7 @@ export async function runColumn(
     const failPasswords = (): void => {
       for (const client of clients) if (client.connection.forgetToken()) failing.add(client);
     };
-    await inject({ target, snapshot, failPasswords });
+    await inject({ target, admin, snapshot, failPasswords });
     admin.connection.forgetToken();
     await until('the cluster to accept writes', () =>
       admin.put('other', '', { timeoutMs: 1000 }).catch(() => undefined),

@@ -5,6 +5,8 @@ export type LoginOptions = Pick<ClientOptions, 'username' | 'password' | 'reachT
 
 export interface TargetOptions {
   readonly members: number;
+  /** The common name in the certificate of the clients under test. Only in-memory members support it. */
+  readonly commonName?: string | undefined;
   readonly flags: Readonly<Record<string, string>>;
 }
 
