@@ -1,10 +1,26 @@
 /**
  * Finds the numbers that have the same path in two valid JSON texts. It reads both texts side by side, and builds
- * neither paths nor trees, which would cost several times as much as `JSON.parse`.
+ * no paths, trees or strings, which would cost several times as much as `JSON.parse`.
  */
 
-/** Receives the two spellings, and the offset of the second. Offsets ascend. */
-type OnPair = (before: string, after: string, offset: number) => void;
+/** The bytes `[from, at)` of a JSON text. */
+export interface JsonToken {
+  readonly bytes: Buffer;
+  readonly from: number;
+  readonly at: number;
+}
+
+/** Called in the order of the updated text. The tokens are valid only during the call. */
+type OnPair = (before: JsonToken, after: JsonToken) => void;
+
+export const tokenText = ({ bytes, from, at }: JsonToken): string => bytes.toString('utf8', from, at);
+
+/** The number of bytes that follow `start` in `token`; negative if `token` begins otherwise. */
+export function measureSuffix(token: JsonToken, start: JsonToken): number {
+  const length = start.at - start.from;
+  for (let i = 0; i < length; i++) if (token.bytes[token.from + i] !== start.bytes[start.from + i]) return -1;
+  return token.at - token.from - length;
+}
 
 /** Deeper values are skipped, so that the stack cannot overflow. */
 const depthMax = 2000;
@@ -17,19 +33,18 @@ const openArray = 0x5b;
 const backslash = 0x5c;
 const openObject = 0x7b;
 const isClosing = (code: number): boolean => code === 0x5d || code === 0x7d;
+const endsScalar = (code: number): boolean => code <= space || code === comma || isClosing(code);
 const startsNumber = (code: number): boolean => code === minus || (code >= 0x30 && code <= 0x39);
 
-export function pairNumbers(original: string, updated: string, onPair: OnPair): void {
-  // A byte order mark counts as white space here.
-  pairValues(new Cursor(original.trimStart()), new Cursor(updated), onPair, 0);
+export function pairNumbers(original: Buffer, updated: Buffer, onPair: OnPair): void {
+  pairValues(new Cursor(original), new Cursor(updated), onPair, 0);
 }
 
 function pairValues(before: Cursor, after: Cursor, onPair: OnPair, depth: number): void {
   const first = before.peek();
   const second = after.peek();
   if (startsNumber(first) && startsNumber(second)) {
-    const offset = after.at;
-    onPair(before.readScalar(), after.readScalar(), offset);
+    onPair(before.readScalar(), after.readScalar());
   } else if (first === second && (first === openArray || first === openObject) && depth < depthMax) {
     before.at++;
     after.at++;
@@ -45,11 +60,9 @@ function pairValues(before: Cursor, after: Cursor, onPair: OnPair, depth: number
 
 function pairMembers(before: Cursor, after: Cursor, onPair: OnPair, depth: number): void {
   while (before.hasMore() && after.hasMore()) {
-    const beforeAt = before.at;
-    const afterAt = after.at;
-    if (before.readScalar() !== after.readScalar()) {
-      before.at = beforeAt;
-      after.at = afterAt;
+    if (measureSuffix(before.readScalar(), after.readScalar()) !== 0) {
+      before.at = before.from;
+      after.at = after.from;
       return pairMembersByName(before, after, onPair, depth);
     }
     pairValues(before, after, onPair, depth);
@@ -72,18 +85,19 @@ function pairMembersByName(before: Cursor, after: Cursor, onPair: OnPair, depth:
   before.at = end;
 }
 
-class Cursor {
+class Cursor implements JsonToken {
+  readonly bytes: Buffer;
+  from = 0;
   at = 0;
-  readonly #text: string;
 
-  constructor(text: string) {
-    this.#text = text;
+  constructor(bytes: Buffer) {
+    this.bytes = bytes;
   }
 
-  /** Moves past white space and separators, and returns the code of the next character. */
+  /** Moves past white space and separators, and returns the next byte. */
   peek(): number {
-    let code = this.#text.charCodeAt(this.at);
-    while (code <= space || code === comma || code === colon) code = this.#text.charCodeAt(++this.at);
+    let code = this.bytes[this.at] as number;
+    while (code <= space || code === comma || code === colon) code = this.bytes[++this.at] as number;
     return code;
   }
 
@@ -92,22 +106,21 @@ class Cursor {
     return !isClosing(this.peek());
   }
 
-  /** Reads the text of a string, number or literal. */
-  readScalar(): string {
-    const text = this.#text;
-    const from = this.at;
-    let to = from + 1;
-    let code = text.charCodeAt(to);
-    if (text.charCodeAt(from) === quote) {
-      while (code !== quote && to < text.length) code = text.charCodeAt((to += code === backslash ? 2 : 1));
+  /** Makes the next string, number or literal the current token. */
+  readScalar(): JsonToken {
+    const { bytes, at } = this;
+    let to = at + 1;
+    if (bytes[at] === quote) {
+      while (to < bytes.length && bytes[to] !== quote) to += bytes[to] === backslash ? 2 : 1;
       to++;
-    } else while (code > space && code !== comma && !isClosing(code)) code = text.charCodeAt(++to);
+    } else while (to < bytes.length && !endsScalar(bytes[to] as number)) to++;
+    this.from = at;
     this.at = to;
-    return text.slice(from, to);
+    return this;
   }
 
   readName(): string {
-    const text = this.readScalar();
+    const text = tokenText(this.readScalar());
     return text.includes('\\') ? (JSON.parse(text) as string) : text.slice(1, -1);
   }
 
@@ -119,6 +132,6 @@ class Cursor {
       if (step === 0) this.readScalar();
       else this.at++;
       depth += step;
-    } while (depth > 0 && this.at < this.#text.length);
+    } while (depth > 0 && this.at < this.bytes.length);
   }
 }

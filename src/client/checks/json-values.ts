@@ -1,6 +1,6 @@
 /** Writes values as JSON, and keeps or reports what `JSON.parse` and `JSON.stringify` would lose. */
 import { type Bytes, keyDisplayName } from '../arguments.ts';
-import { pairNumbers } from './json-number-pairs.ts';
+import { type JsonToken, measureSuffix, pairNumbers, tokenText } from './json-number-pairs.ts';
 import { describeType, typeTag, warnOnce } from './warnings.ts';
 
 const warningCode = 'TSETCD_JSON_DATA_LOSS';
@@ -78,19 +78,32 @@ const mayBeRounded = /[\d.]{16}|\d[eE][+-]?\d{3}/;
 function restoreDigits(key: Bytes, original: string, updated: string): string {
   const ambiguous = mayBeRounded.test(original) ? findAmbiguousValues(key, original, updated) : [];
   const skipped = new Set(ambiguous);
-  let text = '';
-  let end = 0;
-  pairNumbers(original, updated, (before, after, offset) => {
-    if (before === after || !hasSameValue(before, after) || (skipped.size > 0 && skipped.has(Number(after)))) return;
-    text += updated.slice(end, offset) + before;
-    end = offset + after.length;
+  const [old, bytes] = [encode(original), encode(updated)];
+  const restored = Buffer.allocUnsafe(old.length + bytes.length);
+  let read = 0;
+  let written = 0;
+  pairNumbers(old, bytes, (before, after) => {
+    if (!hasSameValue(before, after) || (skipped.size > 0 && skipped.has(Number(tokenText(after))))) return;
+    // For such short pieces, a loop is faster than `copy`.
+    let to = written;
+    for (let i = read; i < after.from; i++) restored[to++] = bytes[i] as number;
+    for (let i = before.from; i < before.at; i++) restored[to++] = old[i] as number;
+    written = to;
+    read = after.at;
   });
-  return text + updated.slice(end);
+  return restored.toString('utf8', 0, written + bytes.copy(restored, written, read));
 }
 
-/** The first test spares the parsing of whole numbers as Python writes them. */
-const hasSameValue = (before: string, after: string): boolean =>
-  before === `${after}.0` || Number(before) === Number(after);
+/** Drops a byte order mark. */
+const encode = (text: string): Buffer => Buffer.from(text.trimStart());
+
+function hasSameValue(before: JsonToken, after: JsonToken): boolean {
+  // Most numbers need no parsing: they are equal, or have lost a fraction of zeros, as in Python's `1.0`.
+  const suffix = measureSuffix(before, after);
+  if (suffix === 0 || (suffix === 2 && before.bytes[before.at - 2] === 0x2e && before.bytes[before.at - 1] === 0x30))
+    return true;
+  return Number(tokenText(before)) === Number(tokenText(after));
+}
 
 /**
  * Finds the values whose digits cannot be restored: several numbers round to them and one is gone, so the others may
@@ -112,8 +125,8 @@ function findAmbiguousValues(key: Bytes, original: string, updated: string): num
   };
   for (const digits of numbers) count(digits, 'before');
   for (const digits of listNumbers(updated)) count(digits, 'after');
-  pairNumbers(original, updated, (before, after) => {
-    if (hasSameValue(before, after)) count(after, 'kept');
+  pairNumbers(encode(original), encode(updated), (before, after) => {
+    if (hasSameValue(before, after)) count(tokenText(after), 'kept');
   });
   const all = [...rounded];
   if (
