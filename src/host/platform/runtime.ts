@@ -21,6 +21,9 @@ export const runtimeVersionSuffix: string = isCompiled ? `, compiled with Bun ${
 /** Bun's inspector lacks the sampling heap profiler. */
 export const hasHeapProfiler: boolean = !isBun;
 
+/** Whether a `Resolver` of `node:dns` keeps answers and denials for their whole TTL. `dns.lookup` never does. */
+export const resolverCachesAnswers: boolean = isBun;
+
 /** Whether `node:http` parses the body of an upgrade request, instead of leaving it on the socket. Also true for Bun. */
 export const consumesUpgradeBody: boolean = Number.parseInt(process.versions.node, 10) >= 26;
 

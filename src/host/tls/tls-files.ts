@@ -39,6 +39,7 @@ import {
 } from '../../base/pem.ts';
 import type { LoadedCertificate, TlsInfo } from '../../base/tls-info.ts';
 import { hostsFilePath } from '../platform/paths.ts';
+import { resolverCachesAnswers } from '../platform/runtime.ts';
 import { TlsFilesError } from './tls-files-error.ts';
 import { crlBytesMax, isRevoked, normalizeCertSerial, parseRevokedSerials } from './crl.ts';
 import { parsePemCertificates } from '../../base/text/pem-certificates.ts';
@@ -477,7 +478,8 @@ async function sanMismatch(
   if (findNamesInHostsFile(readHostsFile(), address).some(allowed)) return undefined;
   let failure = '';
   try {
-    for (const found of await dns.reverse(address)) if (allowed(found.replace(/\.$/, ''))) return undefined;
+    const resolver = resolverCachesAnswers ? new dns.Resolver() : dns;
+    for (const found of await resolver.reverse(address)) if (allowed(found.replace(/\.$/, ''))) return undefined;
   } catch (error) {
     failure = (error as Error).message;
   }

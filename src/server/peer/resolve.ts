@@ -12,6 +12,7 @@ import { hostname } from 'node:os';
 import { dnsSearchNames, parseResolvConf, type ResolvConf } from '../../base/resolv-conf.ts';
 import { lookupInHostsFile } from '../../host/platform/hosts-file.ts';
 import { resolvConfPath } from '../../host/platform/paths.ts';
+import { resolverCachesAnswers } from '../../host/platform/runtime.ts';
 
 export { dnsSearchNames, parseResolvConf };
 
@@ -144,7 +145,8 @@ class SystemDns {
     } catch {
       // Without `resolv.conf`, the name server is the local machine, as in c-ares.
     }
-    if (text === this.#text) return;
+    // A resolver remembers which name servers are down, so keep it unless it would hide a peer's new address.
+    if (text === this.#text && !resolverCachesAnswers) return;
     this.#text = text;
     this.#conf = parseResolvConf(text, hostname());
     this.#resolver = new Resolver({ timeout: dnsTimeoutMs, tries: dnsTries });
