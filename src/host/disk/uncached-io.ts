@@ -101,7 +101,8 @@ export class UncachedReadAhead {
  */
 function alignedMemory(): Uint8Array | null {
   try {
-    return new Uint8Array(new (ArrayBuffer as ResizableBuffer)(bytesMax, { maxByteLength: bytesMax }), 0, bytesMax);
+    // Bun protects the pages beyond the length, and QEMU's user mode fails if there are none.
+    return new Uint8Array(new (ArrayBuffer as ResizableBuffer)(bytesMax, { maxByteLength: 2 * bytesMax }), 0, bytesMax);
   } catch {
     return null;
   }

@@ -1,7 +1,7 @@
 /** Typed access to the functions of Bun that replace missing ones of Node. Call these only under Bun. */
 
 interface Libc {
-  fcntl(fd: number, command: number, argument: Uint8Array): number;
+  fcntl(fd: number, command: number, argument: Uint8Array | number): number;
   /** The name and the value must end with a zero byte. */
   setenv(name: Uint8Array, value: Uint8Array, overwrite: number): number;
 }
@@ -21,9 +21,40 @@ export function loadBunLibc(): Libc {
   return libc;
 }
 
-declare const Bun: { gc(isSynchronous: boolean): void };
+interface BunSpawnOptions {
+  readonly onExit?: (child: unknown, code: number | null, signal: string | number | null, error: unknown) => void;
+}
+
+declare const Bun: { gc(isSynchronous: boolean): void; spawn: (options: BunSpawnOptions) => unknown };
 
 /** Runs a full garbage collection. Bun ignores V8's flag `--expose-gc`. */
 export function collectBunGarbage(): void {
   Bun.gc(true);
+}
+
+const [getStatusFlags, setStatusFlags] = [3, 4];
+
+/** Sets a descriptor's status flag until this process exits. */
+export function setStatusFlagUntilExit(fd: number, flag: number): void {
+  const flags = loadBunLibc().fcntl(fd, getStatusFlags, 0);
+  if (flags < 0 || (flags & flag) !== 0) return;
+  loadBunLibc().fcntl(fd, setStatusFlags, flags | flag);
+  process.on('exit', () => loadBunLibc().fcntl(fd, setStatusFlags, flags));
+}
+
+/** Makes up for what Node does at its start, and for a mistake of Node that Bun imitates. Only for our own executable. */
+export function prepareBunChildProcesses(): void {
+  // If the caller ignores SIGCHLD, the kernel discards exit statuses. Removing a listener restores the default.
+  const listener = (): void => {};
+  process.on('SIGCHLD', listener).off('SIGCHLD', listener);
+  // `node:child_process` reports status 0 after a signal without a name, such as a real-time one. Report it as a shell does.
+  const { spawn } = Bun;
+  Bun.spawn = (options) =>
+    spawn({
+      ...options,
+      onExit: (child, code, signal, error) =>
+        typeof signal === 'number'
+          ? options.onExit?.(child, 128 + signal, null, error)
+          : options.onExit?.(child, code, signal, error),
+    });
 }

@@ -4,7 +4,9 @@
  */
 import { closeSync, constants, fstatSync, openSync, readdirSync, readFileSync, writeSync } from 'node:fs';
 import { isatty } from 'node:tty';
+import { setStatusFlagUntilExit } from './bun.ts';
 import { isLinux, isWindows } from './os.ts';
+import { isCompiled } from './runtime.ts';
 
 /**
  * Replaces `process.stdout` or `process.stderr` by a stream that calls `write`, unless it is a terminal. Node makes a
@@ -41,11 +43,13 @@ export function reopenNonBlocking(fd: 1 | 2): number | undefined {
 
 /**
  * Keeps a server's pipes blocking for other processes. Its log has a descriptor of its own, and other text is dropped if
- * standard error is full. A pipe that cannot be opened again stays Node's, since a full log must never stop a member.
+ * standard error is full. A pipe that cannot be opened again becomes non-blocking, since a full log must never stop a member.
  */
 export function keepServerPipesBlocking(): void {
   for (const fd of [1, 2] as const) {
     const own = isatty(fd) ? undefined : reopenNonBlocking(fd);
+    // Node sets the flag itself, when it opens its stream.
+    if (own === undefined && isCompiled && fstatSync(fd).isFIFO()) setStatusFlagUntilExit(fd, constants.O_NONBLOCK);
     if (own === undefined) continue;
     if (fd === 1) closeSync(own);
     replaceStandardStream(fd, (bytes) => {

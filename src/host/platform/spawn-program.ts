@@ -1,6 +1,6 @@
 /** Starts a user's program, and makes up for the differences between Bun's `spawn` and Node's. */
 import type { ChildProcess, SpawnOptions, StdioOptions } from 'node:child_process';
-import { existsSync } from 'node:fs';
+import { accessSync, constants, existsSync, statSync } from 'node:fs';
 import { isBun } from './runtime.ts';
 
 /** Node passes on the inherited descriptors from this number on. Lower ones may be the runtime's own. */
@@ -14,13 +14,32 @@ export function spawnProgram(
 ): ChildProcess {
   const { spawn } = process.getBuiltinModule('node:child_process');
   if (!isBun) return spawn(file, args, options);
-  const bunOptions = { ...options, stdio: addNamedDescriptors(options.stdio, args) };
+  const env = { ...(options.env ?? process.env) };
+  // Bun reads an empty TZ, which means UTC, as undefined.
+  if ('TZ' in env) env['TZ'] ??= '';
+  const bunOptions = { ...options, env, stdio: addNamedDescriptors(options.stdio, args) };
   try {
-    return spawn(file, args, bunOptions);
+    return spawn(searchPath(file, env['PATH']), args, { argv0: file, ...bunOptions });
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'ENOEXEC') throw error;
     // Node, like execvp(3), runs a script without a `#!` line in the shell.
     return spawn('/bin/sh', ['-c', 'exec "$@"', 'sh', file, ...args], bunOptions);
+  }
+}
+
+/** Bun skips an empty entry of PATH, which means the working directory. */
+function searchPath(file: string, path: string | undefined): string {
+  const dirs = path?.split(':') ?? [];
+  if (file.includes('/') || !dirs.includes('')) return file;
+  return dirs.map((dir) => `${dir || '.'}/${file}`).find(isExecutableFile) ?? file;
+}
+
+function isExecutableFile(path: string): boolean {
+  try {
+    accessSync(path, constants.X_OK);
+    return statSync(path).isFile();
+  } catch {
+    return false;
   }
 }
 
