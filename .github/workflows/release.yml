@@ -34,6 +34,10 @@ jobs:
           sudo apt-get install -y qemu-user-static libc6-arm64-cross libstdc++6-arm64-cross libatomic1-arm64-cross wine wine64
       - run: npm ci --ignore-scripts
       - run: npm run release -- --tag "$GITHUB_REF_NAME"
+      # The compiled archive lacks the licence texts of the libraries in Bun, such as BoringSSL, c-ares and ICU.
+      - name: Leave out the compiled archive
+        working-directory: packages
+        run: rm ./*-compiled-*.tar.gz && sed -i '/-compiled-/d' SHA256SUMS
       - uses: actions/upload-artifact@v7
         with:
           name: packages
