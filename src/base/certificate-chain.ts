@@ -57,6 +57,7 @@ const extensionsTag = 0xa3;
 const versionTag = 0xa0;
 /** The keyCertSign bit in the first byte of the key usage extension, which allows signing certificates. */
 const certSignBit = 0x04;
+const digitalSignatureBit = 0x80;
 
 /** A certificate, with the fields that matter for a chain. */
 export interface ChainCertificate {
@@ -67,6 +68,8 @@ export interface ChainCertificate {
   readonly soundSignature: boolean;
   /** Whether it may sign other certificates, by its basic constraints and key usage. */
   readonly signs: boolean;
+  /** Whether it has a key usage extension without digitalSignature. Go ignores that. */
+  readonly lacksDigitalSignature: boolean;
   /** Maximum number of intermediate certificates below this one. */
   readonly pathMax: number;
   /** Extended key usages; empty: any. */
@@ -101,6 +104,7 @@ export function parseChainCertificate(certificate: X509Certificate): ChainCertif
   if (algorithm === undefined || issuer?.tag !== sequenceTag || subject?.tag !== sequenceTag) return undefined;
   const kind = content(inner(algorithm)[0]);
   let [signs, mayBeCa, pathMax, unknown] = [true, false, depthMax, false];
+  let lacksDigitalSignature = false;
   const usages: string[] = [];
   for (const extension of inner(inner(fields.find((f) => f.tag === extensionsTag))[0])) {
     const parts = inner(extension);
@@ -120,6 +124,7 @@ export function parseChainCertificate(certificate: X509Certificate): ChainCertif
       case oid.keyUsage:
         // The first byte is the number of unused bits at the end.
         signs = ((der[value.from + 1] ?? 0) & certSignBit) !== 0;
+        lacksDigitalSignature = ((der[value.from + 1] ?? 0) & digitalSignatureBit) === 0;
         break;
       case oid.extendedKeyUsage:
         usages.push(...inner(value).map(content));
@@ -140,12 +145,36 @@ export function parseChainCertificate(certificate: X509Certificate): ChainCertif
     issuer: hex(issuer),
     soundSignature: acceptedSignatureOids.has(kind) || (kind === oid.pss && acceptedPssHash.test(content(algorithm))),
     signs: signs && mayBeCa,
+    lacksDigitalSignature,
     pathMax,
     usages,
     unknown,
     notBeforeMs: Date.parse(certificate.validFrom),
     notAfterMs: Date.parse(certificate.validTo),
   };
+}
+
+export const weakSignatureText: string = chainError.signature;
+
+/** MD5 and SHA-1 with RSA, and SHA-1 with ECDSA, as DER. */
+const weakSignatureOids = /06092a864886f70d01010[45]|06072a8648ce3d0401|06052b0e03021d/;
+
+/** Whether another key has signed the certificate with SHA-1 or MD5. Nothing relies on a root's own signature. */
+export function hasWeakSignature(certificate: X509Certificate): boolean {
+  const der = certificate.raw;
+  const whole = parseDerValue(der, 0, der.length);
+  const algorithm = whole && parseDerChildren(der, whole)?.[1];
+  if (algorithm === undefined || !weakSignatureOids.test(der.toString('hex', algorithm.from, algorithm.to)))
+    return false;
+  return !isSignerOf(certificate, certificate);
+}
+
+export function isSignerOf(ca: X509Certificate, of: X509Certificate): boolean {
+  try {
+    return ca.subject === of.issuer && of.verify(ca.publicKey);
+  } catch {
+    return false;
+  }
 }
 
 /** Trusted certificates. A chain may end at any of them: a root CA, an intermediate CA, or the leaf itself. */
@@ -164,6 +193,10 @@ export class TrustedCertificates {
 
   get hasSharedNames(): boolean {
     return [...this.#bySubject.values()].some((same) => same.length > 1);
+  }
+
+  get all(): X509Certificate[] {
+    return [...this.#bySubject.values()].flat().map(({ certificate }) => certificate);
   }
 
   /**
@@ -286,6 +319,9 @@ export function opensslErrorToGoText(code: unknown, certificate: X509Certificate
       { notBeforeMs: Date.parse(certificate.validFrom), notAfterMs: Date.parse(certificate.validTo) },
       nowMs,
     );
+  // Node has no code for a weak signature.
+  if (name === 'UNSPECIFIED' && [certificate, ...peerCertificateChain(certificate)].some(hasWeakSignature))
+    return weakSignatureText;
   if (/INVALID_CA|PATH_LENGTH/.test(name)) return 'x509: invalid certificate authority in the chain';
   return chainError.unknown;
 }

@@ -12,6 +12,8 @@ export interface PemBlock {
   readonly to: number;
   /** Whether BEGIN is at the start of a line. Go and OpenSSL skip other blocks. */
   readonly startsLine: boolean;
+  /** Whether text such as `#` precedes BEGIN. Indentation, a quotation mark or the end of another block does not count. */
+  readonly isCommentedOut: boolean;
   /** Whether the block has its END line. */
   readonly isComplete: boolean;
   readonly isEncrypted: boolean;
@@ -21,7 +23,7 @@ export interface PemBlock {
   readonly text: string;
 }
 
-/** Returns every block in order, including corrupt ones. A block that is commented out counts as text. */
+/** Returns every block in order, including corrupt ones. A block whose content is commented out counts as text. */
 export function readPemBlocks(text: string): PemBlock[] {
   const blocks: PemBlock[] = [];
   for (const { 0: begin, 1: type = '', index: from } of text.matchAll(/-----BEGIN ([A-Z0-9 ]+)-----/g)) {
@@ -41,6 +43,7 @@ export function readPemBlocks(text: string): PemBlock[] {
       from,
       to,
       startsLine,
+      isCommentedOut: isCommentedOut(text, from),
       isComplete,
       isEncrypted,
       base64,
@@ -51,6 +54,17 @@ export function readPemBlocks(text: string): PemBlock[] {
     });
   }
   return blocks;
+}
+
+function isCommentedOut(text: string, from: number): boolean {
+  const before = text.slice(text.lastIndexOf('\n', from) + 1, from);
+  return !/^(?:\s*-----END [A-Z0-9 ]+-----)?(?:\xef\xbb\xbf)?[\s"']*$/.test(before);
+}
+
+/** The warning for a CA file with a certificate that is commented out, wholly or in its BEGIN line. */
+export function describeCommentedCa(text: string, path: string): string | undefined {
+  const found = [...text.matchAll(/-----BEGIN CERTIFICATE-----/g)].find(({ index }) => isCommentedOut(text, index));
+  return found && `${path} has a CA that is commented out, and is not trusted`;
 }
 
 function extractBase64(body: string): string | undefined {
@@ -70,14 +84,17 @@ export function normalizePem(file: Uint8Array): Buffer {
   return Buffer.from(normalized + text.slice(at), 'latin1');
 }
 
-/** Whether a block is a certificate, with the standard label or one of OpenSSL's. */
-export const isCertificateBlock = ({ type }: PemBlock): boolean => /^(TRUSTED |X509 )?CERTIFICATE$/.test(type);
+/** Whether a block is a certificate in use, with the standard label or one of OpenSSL's. */
+export const isCertificateBlock = (block: PemBlock): boolean =>
+  !block.isCommentedOut && /^(TRUSTED |X509 )?CERTIFICATE$/.test(block.type);
 
 export const isPrivateKeyBlock = ({ type }: PemBlock): boolean => type.endsWith('PRIVATE KEY');
 
 /** The text of each certificate with the standard label, which is the only one that Go trusts. */
 export function splitPemCertificates(text: string): string[] {
-  return readPemBlocks(text).flatMap((block) => (block.type === 'CERTIFICATE' && block.isComplete ? block.text : []));
+  return readPemBlocks(text).flatMap((block) =>
+    block.type === 'CERTIFICATE' && block.isComplete && !block.isCommentedOut ? block.text : [],
+  );
 }
 
 /** Replaces the first certificate of a file, and keeps the rest, such as a chain or a key. */

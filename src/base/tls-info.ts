@@ -29,3 +29,11 @@ export const certificateMetrics = {
   start: 'tsetcd_certificate_start_timestamp_seconds',
   expiry: 'tsetcd_certificate_expiry_timestamp_seconds',
 } as const;
+
+/** Why the compiled build refuses a certificate that etcd accepts, and what to do. */
+export const keyUsageLimit = {
+  cause: 'its key usage lacks digitalSignature, which the compiled build of tsetcd requires',
+  remedy: 'issue it again with that key usage, or use a Node build',
+} as const;
+
+export const keyUsageLimitText = `${keyUsageLimit.cause}; ${keyUsageLimit.remedy}`;

@@ -21,6 +21,7 @@ import {
   TrustedCertificates,
 } from '../base/certificate-chain.ts';
 import { loadSystemCAs } from '../host/platform/system-cas.ts';
+import { checkSignatures, findWeakSignature } from '../host/tls/runtime-rules.ts';
 import type { ChannelTls, TlsMaterial } from './channel-options.ts';
 import { normalizePem, splitPemCertificates } from '../base/pem.ts';
 import { parsePemCertificates } from '../base/text/pem-certificates.ts';
@@ -123,7 +124,7 @@ export class ClientTlsContext {
     const host = { name, isAddress: isIP(name) !== 0 };
     let wrong: string | undefined;
     if (!isCertValidForHost(certificate, host)) wrong = hostnameMismatchText(certificate, host);
-    else if (socket.authorized) return undefined;
+    else if (socket.authorized) wrong = findWeakSignature(certificate, () => this.#pool());
     else if (shouldReverifyByGoRules(socket.authorizationError, this.#pool()))
       wrong = this.#pool().verify(certificate, peerCertificateChain(certificate), {
         usage: 'server',
@@ -147,6 +148,6 @@ export function verifyServerIdentity(name: string, certificate: PeerCertificate)
   const x509 = new X509Certificate(certificate.raw);
   const host = { name, isAddress: isIP(name) !== 0 };
   return isCertValidForHost(x509, host)
-    ? undefined
+    ? checkSignatures(certificate)
     : new Error(`tls: failed to verify certificate: ${hostnameMismatchText(x509, host)}`);
 }

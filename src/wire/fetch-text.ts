@@ -2,6 +2,7 @@
 import { get as httpGet } from 'node:http';
 import { get as httpsGet } from 'node:https';
 import { normalizePem } from '../base/pem.ts';
+import { signatureCheckOptions } from '../host/tls/runtime-rules.ts';
 import { reloadChannelTls, type ChannelTls } from './channel-options.ts';
 
 /** Response timeout, ms. */
@@ -12,7 +13,13 @@ export function httpGetText(url: string, tls: ChannelTls | undefined): Promise<s
   return new Promise((resolve, reject) => {
     const { ca, cert, key, insecureSkipVerify } = reloadChannelTls(tls) ?? {};
     const options = url.startsWith('https:')
-      ? { ca: pem(ca), cert: pem(cert), key: pem(key), rejectUnauthorized: insecureSkipVerify !== true }
+      ? {
+          ...signatureCheckOptions,
+          ca: pem(ca),
+          cert: pem(cert),
+          key: pem(key),
+          rejectUnauthorized: insecureSkipVerify !== true,
+        }
       : {};
     const request = (url.startsWith('https:') ? httpsGet : httpGet)(
       url,

@@ -1,6 +1,7 @@
 /**
  * Replaces OpenSSL's messages for failed handshakes by those in etcd's log, which operators know.
  */
+import { keyUsageLimitText } from '../base/tls-info.ts';
 
 const handshakeMessages = new Map([
   ['ERR_SSL_UNSUPPORTED_PROTOCOL', 'tls: client offered only unsupported versions'],
@@ -21,6 +22,7 @@ const handshakeMessages = new Map([
   ['ERR_SSL_ALERT_CERTIFICATE_UNKNOWN', 'remote error: tls: unknown certificate'],
   ['ERR_SSL_ALERT_CERTIFICATE_EXPIRED', 'remote error: tls: expired certificate'],
   ['ERR_SSL_ALERT_PROTOCOL_VERSION', 'remote error: tls: protocol version not supported'],
+  ['ERR_SSL_KEY_USAGE_BIT_INCORRECT', `tls: failed to verify certificate: ${keyUsageLimitText}`],
   ['ERR_TLS_HANDSHAKE_TIMEOUT', 'tls: handshake timed out'],
   ['ECONNRESET', 'EOF'],
 ]);

@@ -31,19 +31,21 @@ import {
   type CertificateUsage,
 } from '../../base/certificate-chain.ts';
 import {
+  describeCommentedCa,
   isCertificateBlock,
   isPrivateKeyBlock,
   normalizePem,
   readPemBlocks,
   splitPemCertificates,
 } from '../../base/pem.ts';
-import type { LoadedCertificate, TlsInfo } from '../../base/tls-info.ts';
+import { keyUsageLimitText, type LoadedCertificate, type TlsInfo } from '../../base/tls-info.ts';
 import { hostsFilePath } from '../platform/paths.ts';
 import { resolverCachesAnswers } from '../platform/runtime.ts';
 import { TlsFilesError } from './tls-files-error.ts';
 import { crlBytesMax, isRevoked, normalizeCertSerial, parseRevokedSerials } from './crl.ts';
 import { parsePemCertificates } from '../../base/text/pem-certificates.ts';
 import { checkCipherSuites } from './cipher-suites.ts';
+import { findWeakSignature, hasUnsupportedKeyUsage } from './runtime-rules.ts';
 
 /**
  * A file modified less than this many ms ago is read again at the next check, since a second change might leave its
@@ -170,8 +172,8 @@ export class TlsFiles {
     // Read the name first: on the client side, Node returns the certificate only once.
     const common = readCommonName(socket);
     const certificate = socket.getPeerX509Certificate();
-    if (host !== undefined && !socket.authorized && !this.#options.selfSigned) {
-      const named = certificate === undefined || isCertValidForHost(certificate, parseHost(host));
+    if (host !== undefined && !this.#options.selfSigned) {
+      const named = socket.authorized || certificate === undefined || isCertValidForHost(certificate, parseHost(host));
       const wrong =
         certificate !== undefined && !named
           ? hostnameMismatchText(certificate, parseHost(host))
@@ -249,6 +251,13 @@ export class TlsFiles {
     const dial: SecureContextOptions = { ...common, cert: clientCert, key: clientKey };
     checkContext(server, { cert: certFile, key: keyFile });
     if (own) checkContext(dial, { cert: clientCertFile, key: clientKeyFile });
+    for (const problem of [
+      ca && describeCommentedCa(ca.toString('latin1'), trustedCaFile),
+      describeUnsupportedKeyUsage(String(cert), certFile),
+      own ? describeUnsupportedKeyUsage(String(clientCert), clientCertFile) : undefined,
+    ])
+      if (problem !== undefined)
+        this.#options.log.warn('a TLS file may cause refused connections', { event: 'tlsFileProblem', problem });
     const certificates = [
       ...describeCertificates('cert-file', parsePemCertificates(String(cert))),
       ...describeCertificates('client-cert-file', own ? parsePemCertificates(String(clientCert)) : []),
@@ -261,7 +270,7 @@ export class TlsFiles {
     if (!this.#requiresClientCert) return undefined;
     const certificate = socket.getPeerX509Certificate();
     if (certificate === undefined) return "tls: client didn't provide a certificate";
-    const wrong = socket.authorized ? undefined : this.#checkChain(socket, certificate, 'client');
+    const wrong = this.#checkChain(socket, certificate, 'client');
     if (wrong !== undefined) return `tls: failed to verify certificate: ${wrong}`;
     const common = this.#options.allowedCommonNames.length > 0 ? readCommonName(socket) : '';
     if (!this.#hasAllowedName(common, certificate)) return notAllowed;
@@ -271,7 +280,7 @@ export class TlsFiles {
   }
 
   /**
-   * Rechecks, by Go's rules, a certificate that OpenSSL has rejected.
+   * Corrects the runtime's verdict on a certificate by Go's rules.
    * @returns the reason for rejecting it; undefined if it is trusted
    */
   #checkChain(
@@ -279,6 +288,7 @@ export class TlsFiles {
     certificate: X509Certificate | undefined,
     usage: CertificateUsage,
   ): string | undefined {
+    if (socket.authorized) return certificate && findWeakSignature(certificate, () => this.#current().trusted);
     if (certificate === undefined) return 'tls: no certificate';
     if (!shouldReverifyByGoRules(socket.authorizationError, this.#current().trusted))
       return opensslErrorToGoText(socket.authorizationError, certificate, Date.now());
@@ -367,7 +377,11 @@ function readPem(path: string): Buffer {
 function readCaBundle(path: string): { readonly bytes: Buffer; readonly authorities: X509Certificate[] } {
   const bytes = readPem(path);
   const blocks = splitPemCertificates(bytes.toString('latin1'));
-  if (blocks.length === 0) throw invalidPem('noCaCertificate', `${path}: it contains no CA certificate`);
+  if (blocks.length === 0)
+    throw invalidPem(
+      'noCaCertificate',
+      describeCommentedCa(String(bytes), path) ?? `${path}: it contains no CA certificate`,
+    );
   const cas = blocks.map((block) => {
     try {
       const ca = new X509Certificate(block);
@@ -392,8 +406,14 @@ function checkContext(options: SecureContextOptions, paths: { readonly cert: str
       throw new TlsFilesError('tls: private key does not match public key');
     if (code === 'ERR_OSSL_X509_KEY_TYPE_MISMATCH')
       throw new TlsFilesError('tls: private key type does not match public key type');
-    throw new TlsFilesError(`tls: ${message} (${paths.cert}, ${paths.key})`);
+    const unsupported = describeUnsupportedKeyUsage(String(options.cert), paths.cert);
+    throw new TlsFilesError(`tls: ${unsupported ?? `${message} (${paths.cert}, ${paths.key})`}`);
   }
+}
+
+function describeUnsupportedKeyUsage(pem: string, path: string): string | undefined {
+  const [leaf] = parsePemCertificates(pem);
+  return leaf !== undefined && hasUnsupportedKeyUsage(leaf) ? `${path}: ${keyUsageLimitText}` : undefined;
 }
 
 const invalidPem = (reason: string, message: string): TlsFilesError =>

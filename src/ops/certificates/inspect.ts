@@ -2,11 +2,13 @@
 import { createPrivateKey, X509Certificate, type KeyObject } from 'node:crypto';
 import { statSync } from 'node:fs';
 import { isIP } from 'node:net';
-import { TrustedCertificates } from '../../base/certificate-chain.ts';
+import { hasWeakSignature, isSignerOf, TrustedCertificates } from '../../base/certificate-chain.ts';
 import { permissionBits } from '../../host/platform/file-system.ts';
 import { dayMs, type CertificatePurpose, readText } from './common.ts';
 import { findStrictProblem } from './strict-rules.ts';
-import { isPrivateKeyBlock, readPemBlocks, splitPemCertificates } from '../../base/pem.ts';
+import { keyUsageLimit } from '../../base/tls-info.ts';
+import { hasUnsupportedKeyUsage } from '../../host/tls/runtime-rules.ts';
+import { describeCommentedCa, isPrivateKeyBlock, readPemBlocks, splitPemCertificates } from '../../base/pem.ts';
 
 /** Remaining days below which a certificate causes a warning. */
 const expiryWarningDays = 30;
@@ -256,6 +258,8 @@ function examineChain(
 ): X509Certificate | undefined {
   const pem = read(file);
   if (pem === undefined) return undefined;
+  const commented = describeCommentedCa(pem, file);
+  if (commented !== undefined) add('warning', 'chain', commented, 'delete the block, or remove the comment marks');
   const cas: X509Certificate[] = [];
   for (const block of splitPemCertificates(pem)) {
     try {
@@ -323,6 +327,13 @@ function examineAsMember(
   // Validity and usage of the certificate itself are reported separately.
   if (problem === undefined || /expired|key usage/.test(problem))
     add('ok', 'chain', `signed by ${oneLine(top.subject)}`);
+  else if (chain.slice(1).some(hasWeakSignature))
+    add(
+      'error',
+      'chain',
+      'an intermediate CA is signed with SHA-1 or MD5, which etcd and tsetcd do not accept',
+      'issue that CA again',
+    );
   else if (problem.endsWith('unknown authority'))
     add(
       'warning',
@@ -331,14 +342,6 @@ function examineAsMember(
       'issue a new certificate',
     );
   else add('error', 'chain', problem, 'issue one with: cert issue');
-}
-
-function isSignerOf(ca: X509Certificate, of: X509Certificate): boolean {
-  try {
-    return ca.subject === of.issuer && of.verify(ca.publicKey);
-  } catch {
-    return false;
-  }
 }
 
 function examineUsage(
@@ -354,6 +357,7 @@ function examineUsage(
       'the certificate is itself a CA',
       'use a certificate issued by this CA instead: cert issue',
     );
+  if (hasUnsupportedKeyUsage(leaf)) add('error', 'usage', keyUsageLimit.cause, keyUsageLimit.remedy);
   // Without this extension, every use is allowed.
   if (usages.length === 0 || usages.includes('anyExtendedKeyUsage')) {
     add('ok', 'usage', 'any');

@@ -6,7 +6,8 @@ import * as http from 'node:http';
 import * as https from 'node:https';
 import { isIP } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { connect, createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls';
+import { connect, createSecureContext, type ConnectionOptions, type SecureContextOptions } from 'node:tls';
+import { signatureCheckOptions } from '../../../host/tls/runtime-rules.ts';
 import { BackupError } from '../../backup-error.ts';
 
 export interface S3HttpRequest {
@@ -41,7 +42,7 @@ const idleMsMax = 10_000;
 
 export class S3HttpClient {
   readonly #proxy: URL | undefined;
-  readonly #trust: { readonly secureContext?: SecureContext };
+  readonly #trust: Pick<ConnectionOptions, 'secureContext' | 'checkServerIdentity'>;
   readonly #plain: http.Agent;
   readonly #secure: https.Agent;
 
@@ -53,7 +54,10 @@ export class S3HttpClient {
       ca,
       allowPartialTrustChain: true,
     };
-    this.#trust = ca === undefined ? {} : { secureContext: createSecureContext(options) };
+    this.#trust = {
+      ...signatureCheckOptions,
+      ...(ca === undefined ? {} : { secureContext: createSecureContext(options) }),
+    };
     this.#plain = new http.Agent({ keepAlive: true, timeout: idleMs });
     this.#secure = new https.Agent({ keepAlive: true, timeout: idleMs, ...this.#trust });
   }

@@ -1,0 +1,57 @@
+/** Where Bun's TLS library, BoringSSL, judges certificates differently from both Go and Node's OpenSSL. */
+import { X509Certificate } from 'node:crypto';
+import {
+  checkServerIdentity,
+  type ConnectionOptions,
+  type DetailedPeerCertificate,
+  type PeerCertificate,
+} from 'node:tls';
+import {
+  hasWeakSignature,
+  isSignerOf,
+  parseChainCertificate,
+  peerCertificateChain,
+  type TrustedCertificates,
+  weakSignatureText,
+} from '../../base/certificate-chain.ts';
+import { isBun } from '../platform/runtime.ts';
+
+/** Whether handshakes fail with this certificate because of its key usage. BoringSSL has no switch for that check. */
+export const hasUnsupportedKeyUsage = (certificate: X509Certificate): boolean =>
+  isBun && parseChainCertificate(certificate)?.lacksDigitalSignature === true;
+
+/**
+ * Checks a certificate that the runtime has accepted, since BoringSSL accepts SHA-1. As in Go, the signatures of trusted
+ * certificates do not count, nor those of certificates that the chain does not need.
+ * @returns the reason for rejecting it
+ */
+export function findWeakSignature(leaf: X509Certificate, loadTrusted: () => TrustedCertificates): string | undefined {
+  if (!isBun) return undefined;
+  const presented = peerCertificateChain(leaf);
+  if (![leaf, ...presented].some(hasWeakSignature)) return undefined;
+  const trusted = loadTrusted().all;
+  const reached = new Set([leaf]);
+  for (const at of reached) {
+    if (trusted.some(({ raw }) => raw.equals(at.raw))) return undefined;
+    if (hasWeakSignature(at)) continue;
+    for (const ca of [...trusted, ...presented]) if (!reached.has(ca) && isSignerOf(ca, at)) reached.add(ca);
+  }
+  return weakSignatureText;
+}
+
+/** Options that refuse SHA-1 on connections that otherwise leave verification to the runtime. */
+export const signatureCheckOptions: Pick<ConnectionOptions, 'checkServerIdentity'> = isBun
+  ? { checkServerIdentity: (host, leaf) => checkSignatures(leaf) ?? checkServerIdentity(host, leaf) }
+  : {};
+
+/** Like `findWeakSignature`, for a `checkServerIdentity` callback. */
+export function checkSignatures(leaf: PeerCertificate): Error | undefined {
+  if (!isBun) return undefined;
+  const chain = new Set([leaf as DetailedPeerCertificate]);
+  for (const { issuerCertificate } of chain) if (issuerCertificate?.raw !== undefined) chain.add(issuerCertificate);
+  // The chain ends with the trusted certificate.
+  const signed = [...chain].slice(0, Math.max(1, chain.size - 1));
+  return signed.some(({ raw }) => hasWeakSignature(new X509Certificate(raw)))
+    ? new Error(weakSignatureText)
+    : undefined;
+}
