@@ -35,6 +35,10 @@ export function maskMistypedLogin(error: string, argv: readonly string[]): strin
   for (const [i, word] of argv.entries()) {
     const secret =
       /^[-–—]+(?:[\w-]*pass\w*[= :]|p=|(?:u|[\w-]*user)[^:]*:)(.+)/is.exec(word)?.[1] ??
+      // As for mysql. A long flag that lacks a dash, such as `-prefix`, stays readable.
+      /^-p(?!(?:refix|rev-kv|rint-value-only|rogress-notify|hysical|assword[\w-]*|eer-urls)(?:=|$))(.+)/s.exec(
+        word,
+      )?.[1] ??
       (/^[-–—]+(u|[\w-]*user\w*)=?$/.test(argv[i - 1] ?? '') ? /:(.+)/s.exec(word)?.[1] : undefined);
     if (secret !== undefined) masked = masked.replaceAll(word, () => `${word.slice(0, -secret.length)}***`);
     else if (/^[-–—]+[\w-]*pass\w*=?$/.test(argv[i - 1] ?? '')) masked = masked.replaceAll(`"${word}"`, '"***"');

@@ -1,6 +1,7 @@
 import { AlarmRequest_AlarmAction as AlarmAction, AlarmType } from '../../api/gen/etcdserverpb.ts';
 import { KV, Maintenance } from '../../api/gen/methods.ts';
 import { RpcError } from '../../api/status.ts';
+import { findLogins } from '../../base/text/secrets.ts';
 import { etcdErrorName } from '../../client/errors.ts';
 import { parseEndpoint } from '../../client/options.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
@@ -40,7 +41,10 @@ async function probe(inv: CommandInvocation, endpoint: string): Promise<Endpoint
   }
   const tookMs = performance.now() - began;
   client.close();
-  return { endpoint, health: error === '', tookMs, error };
+  const logins = inv.isTsetcd ? findLogins(endpoint) : [];
+  const mask = (text: string): string =>
+    logins.reduce((shown, [login, masked]) => shown.replaceAll(login, () => masked), text);
+  return { endpoint: mask(endpoint), health: error === '', tookMs, error: mask(error) };
 }
 
 async function describeActiveAlarms(

@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { connect } from 'node:tls';
 import type { Log } from '../../base/log.ts';
 import { discoverClients, formatSrvAddress, type DiscoveredEndpoint } from '../../host/srv.ts';
+import { signatureCheckOptions } from '../../host/tls/runtime-rules.ts';
 import { normalizePem } from '../../base/pem.ts';
 
 /** How long to wait for an endpoint's certificate, ms. */
@@ -51,7 +52,13 @@ function tlsFailure(
   ca: Buffer | undefined,
 ): Promise<string | undefined> {
   return new Promise((resolve) => {
-    const socket = connect({ host: record.target, port: record.port, servername: domain, ca });
+    const socket = connect({
+      ...signatureCheckOptions,
+      host: record.target,
+      port: record.port,
+      servername: domain,
+      ca,
+    });
     const done = (failure?: string): void => {
       socket.destroy();
       resolve(failure);

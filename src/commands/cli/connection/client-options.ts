@@ -7,7 +7,8 @@ import type { ParsedFlags } from '../flags/flags.ts';
 import type { PasswordSource } from './password-cache.ts';
 import { formatIoError } from '../../../base/text/io-error.ts';
 import { OperationError } from '../../../base/operation-error.ts';
-import { readPemBlocks } from '../../../base/pem.ts';
+import { describeCommentedCa, readPemBlocks } from '../../../base/pem.ts';
+import { writeStderr } from '../../process/output.ts';
 import { DenialReportingChannel, type DenialSlot } from '../errors/denial.ts';
 import { connectHttp2 } from '../../../wire/http2-channel.ts';
 
@@ -107,18 +108,31 @@ function fileFlag(flags: ParsedFlags, name: 'cacert' | 'cert' | 'key'): string {
   return value;
 }
 
+/** A command with several connections warns only once. */
+const warnedOfCa = new WeakSet<ParsedFlags>();
+
 /** Loads the TLS settings that the flags specify; undefined if TLS is not used. */
 export function loadTlsFromFlags(flags: ParsedFlags): ChannelTls | undefined {
   const cert = fileFlag(flags, 'cert');
   const key = fileFlag(flags, 'key');
   const ca = fileFlag(flags, 'cacert');
-  return loadClientTls({
+  const tls = loadClientTls({
     cert,
     key,
     ca,
     insecureSkipVerify: flags.bool('insecure-skip-tls-verify'),
     insecureTransport: flags.bool('insecure-transport'),
   });
+  const text = Buffer.from(tls?.ca ?? []).toString('latin1');
+  // A block with all its lines commented out needs no warning at every command.
+  if (
+    !warnedOfCa.has(flags) &&
+    readPemBlocks(text).some(({ type, isCommentedOut }) => type === 'CERTIFICATE' && isCommentedOut)
+  ) {
+    warnedOfCa.add(flags);
+    writeStderr(`Warning: ${describeCommentedCa(text, ca)}\n`);
+  }
+  return tls;
 }
 
 export interface ClientTlsFiles {

@@ -125,6 +125,8 @@ function suggestFlag({ program, path, argv, flags }: MisusedCommand, error: Flag
   if (path.spec.args?.includes('-- command') === true && rest.length > 0 && !argv.includes('--'))
     return didYouMean([`${formatCommandPath(program.name, path)} ${first} -- ${rest.join(' ')} …`]);
   const flag = error instanceof UnknownFlagError ? `--${error.flag}` : (/ in (-\w)$/.exec(error.message)?.[1] ?? '');
+  if (/^--(total-)?timeout$/.test(flag) && flags.specs.get('for')?.type === 'duration')
+    return `use --for to limit how long \`${path.spec.name}\` runs`;
   const hint =
     (path.parents.length === 0 ? explainServerFlag(program, flag) : undefined) ??
     usageHint(error.message, { command: path.spec.name, args: flags.args }) ??

@@ -134,6 +134,8 @@ describe('a password', () => {
     ['get a', { ETCDCTL_PASSWD: password }],
     [`get a -user=root:${password}`, {}],
     [`get a -password=${password}`, {}],
+    [`get a -p${password}`, {}],
+    [`-p${password} get a`, {}],
     [`get a -U=root:${password}`, {}],
     [`member --user= root:${password} list`, {}],
     [`get a --cacert --user=root:${password}`, {}],
@@ -158,6 +160,21 @@ describe('a password', () => {
       expect(stderr).not.toContain('hunter');
     },
   );
+
+  it.each(['json', 'table', 'fields'])('is masked in `endpoint health -w %s`', async (format) => {
+    const url = `http://root:${password}@${endpoint.replace('http://', '')}`;
+    const { stdout } = await runCli([
+      '--endpoints',
+      url,
+      '--command-timeout=200ms',
+      'endpoint',
+      'health',
+      '-w',
+      format,
+    ]);
+    expect(stdout).toContain('root:***@');
+    expect(stdout).not.toContain(password);
+  });
 
   it("is masked in doctor's report", async () => {
     const { stdout } = await runCli([

@@ -122,6 +122,8 @@ it.each([
   ['get a --cert-file=c', 'use --cert'],
   ['--peers p member list', '--endpoints'],
   ['-u root get a', '--user'],
+  ['watch a --timeout 2s', 'use --for'],
+  ['get a --timeout 2s', '--command-timeout'],
   ['--no-sync get a', 'leave it out'],
   ['--enable-v2', 'v2 API'],
   ['--listen-client-urls url', 'tsetcd server --listen-client-urls'],
@@ -136,4 +138,8 @@ it.each([
   ['experimental-compaction-batch-limit', '--compaction-batch-limit'],
 ])('the former server flag --%s gets the hint %s', (flag, hint) => {
   expect(adviseOnFlagError('tsetcd server', `flag provided but not defined: -${flag}`)).toContain(hint);
+});
+
+it.each(['wait a --timeout 2s', '--timeout=2s wait a'])('`%s` gets the hint --for', async (line) => {
+  expect((await cli.run(line.split(' '))).stderr).toContain('use --for');
 });
