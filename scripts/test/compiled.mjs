@@ -14,7 +14,17 @@ const flags = flagsOf(import.meta.filename, { long: { type: 'boolean' } });
 const dir = join(top, '.cache/compiled-archive');
 const shortTests = [
   'test/smoke/',
-  ...['bun-host', 'durability', 'environment', 'tls-settings', 'two-builds'].map((name) => `system/runtime/${name}`),
+  ...[
+    'bun-host',
+    'certificates',
+    'child-processes',
+    'moved-peer',
+    'unread-log',
+    'durability',
+    'environment',
+    'tls-settings',
+    'two-builds',
+  ].map((name) => `system/runtime/${name}`),
   ...['shared-streams', 'supervisor', 'terminal'].map((name) => `system/cli/${name}`),
   'system/security/member',
   'system/robustness/faults',

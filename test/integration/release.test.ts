@@ -54,6 +54,16 @@ describe('the version', () => {
   });
 });
 
+it.runIf(process.platform === 'linux')('the workflow uploads neither the compiled archive nor its checksum', () => {
+  const { dir } = scratch();
+  for (const name of ['tsetcd-1-compiled-linux-x64.tar.gz', 'tsetcd-1-linux-x64.tar.gz'])
+    writeFileSync(join(dir, name), '');
+  const [filter, upload] = parse(read('.github/workflows/release.yml')).jobs.build.steps.slice(-2);
+  expect(filter['working-directory']).toBe(upload.with.path);
+  execFileSync('sh', ['-ec', `sha256sum *.gz >SHA256SUMS; ${filter.run}; sha256sum --check SHA256SUMS`], { cwd: dir });
+  expect(readdirSync(dir).sort()).toEqual(['SHA256SUMS', 'tsetcd-1-linux-x64.tar.gz']);
+});
+
 describe('the time of files in packages', () => {
   const { dir } = scratch();
 

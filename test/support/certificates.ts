@@ -16,13 +16,19 @@ export class TestCA {
    * Creates the CA certificate in `dir`: a root certificate, or one signed by `by`.
    * @param extensions  additional configuration lines for openssl
    */
-  constructor(dir: string, name = 'test authority', by?: TestCA, extensions: readonly string[] = []) {
+  constructor(
+    dir: string,
+    name = 'test authority',
+    by?: TestCA,
+    extensions: readonly string[] = [],
+    digest = 'sha256',
+  ) {
     mkdirSync(dir, { recursive: true });
     this.dir = dir;
     this.ca = join(dir, 'ca.pem');
     const subject = ['-subj', `/CN=${name}`];
     if (by === undefined)
-      this.#openssl('req', '-x509', ...newKey('ca.key'), '-out', 'ca.pem', '-days', '30', ...subject);
+      this.#openssl('req', '-x509', ...newKey('ca.key'), '-out', 'ca.pem', '-days', '30', `-${digest}`, ...subject);
     else {
       this.#openssl('req', ...newKey('ca.key'), '-out', 'ca.csr', ...subject);
       const lines = extensions.some((e) => e.startsWith('basicConstraints'))
@@ -40,7 +46,7 @@ export class TestCA {
         '-extfile',
         'ext',
       ];
-      this.#openssl('x509', '-req', '-in', 'ca.csr', ...from, '-out', 'ca.pem');
+      this.#openssl('x509', '-req', '-in', 'ca.csr', ...from, `-${digest}`, '-out', 'ca.pem');
     }
     writeFileSync(join(dir, 'index.txt'), '');
     writeFileSync(join(dir, 'crlnumber'), '01');
@@ -60,12 +66,14 @@ export class TestCA {
       readonly days?: number;
       readonly keyIds?: boolean;
       readonly keyUsage?: string;
+      readonly isRsa?: boolean;
+      readonly digest?: string;
     } = {},
   ): CertKeyPair {
     const { cn = name, san, usage = 'serverAuth,clientAuth', days = 10, keyIds, keyUsage } = options;
     this.#openssl(
       'req',
-      ...newKey(`${name}.key`),
+      ...newKey(`${name}.key`, options.isRsa),
       '-out',
       `${name}.csr`,
       '-subj',
@@ -76,7 +84,16 @@ export class TestCA {
       `extendedKeyUsage=${usage}\n${keyUsage === undefined ? '' : `keyUsage=${keyUsage}\n`}${san === undefined ? '' : `subjectAltName=${san}\n`}${keyIds === false ? 'subjectKeyIdentifier=none\nauthorityKeyIdentifier=none\n' : ''}`,
     );
     const from = ['-CA', 'ca.pem', '-CAkey', 'ca.key', '-CAcreateserial', '-days', String(days), '-extfile', 'ext'];
-    this.#openssl('x509', '-req', '-in', `${name}.csr`, ...from, '-out', `${name}.pem`);
+    this.#openssl(
+      'x509',
+      '-req',
+      '-in',
+      `${name}.csr`,
+      ...from,
+      `-${options.digest ?? 'sha256'}`,
+      '-out',
+      `${name}.pem`,
+    );
     return { cert: join(this.dir, `${name}.pem`), key: join(this.dir, `${name}.key`) };
   }
 
@@ -94,6 +111,7 @@ export class TestCA {
   }
 }
 
-function newKey(file: string): readonly string[] {
+function newKey(file: string, isRsa = false): readonly string[] {
+  if (isRsa) return ['-newkey', 'rsa:2048', '-nodes', '-keyout', file];
   return ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes', '-keyout', file];
 }

@@ -28,6 +28,8 @@ export class DnsServer {
   silentFor = 0;
   /** Names that were queried. */
   readonly queries: string[] = [];
+  /** The TTL of address records. */
+  ttlSeconds = 0;
   readonly #socket: Socket = createSocket('udp4');
 
   static async start(): Promise<DnsServer> {
@@ -79,7 +81,7 @@ export class DnsServer {
     return this.addresses
       .get(name)
       ?.filter((a) => type === (isIPv4(a) ? typeA : typeAaaa))
-      .map((a) => record(type, isIPv4(a) ? Buffer.from(a.split('.').map(Number)) : ipv6Bytes(a)));
+      .map((a) => record(type, isIPv4(a) ? Buffer.from(a.split('.').map(Number)) : ipv6Bytes(a), this.ttlSeconds));
   }
 }
 
@@ -93,12 +95,13 @@ function srvRecord({ priority = 0, weight = 0, port, target }: Srv): Buffer {
   return record(typeSrv, Buffer.concat([head, name]));
 }
 
-/** Encodes a DNS answer record for the queried name, with a TTL of 0. */
-function record(type: number, data: Buffer): Buffer {
+/** Encodes a DNS answer record for the queried name. */
+function record(type: number, data: Buffer, ttlSeconds = 0): Buffer {
   const head = Buffer.alloc(12);
   head.writeUInt16BE(0xc00c, 0);
   head.writeUInt16BE(type, 2);
   head.writeUInt16BE(1, 4);
+  head.writeUInt32BE(ttlSeconds, 6);
   head.writeUInt16BE(data.length, 10);
   return Buffer.concat([head, data]);
 }
