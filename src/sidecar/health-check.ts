@@ -40,7 +40,8 @@ export function createUrlCheck(text: string, timeoutMs: number): HealthCheck {
     );
   return async (signal) => {
     const { get } = url.protocol === 'https:' ? await import('node:https') : await import('node:http');
-    const tls = url.protocol === 'https:' ? (await import('../host/tls/runtime-rules.ts')).signatureCheckOptions : {};
+    const tls =
+      url.protocol === 'https:' ? (await import('../host/platform/certificate-rules.ts')).signatureCheckOptions : {};
     const request = get(url, { ...tls, agent: false }).on('error', () => undefined);
     try {
       const [response] = (await inTime(once(request, 'response', { signal }))) as [IncomingMessage];

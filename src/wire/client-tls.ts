@@ -21,7 +21,7 @@ import {
   TrustedCertificates,
 } from '../base/certificate-chain.ts';
 import { loadSystemCAs } from '../host/platform/system-cas.ts';
-import { checkSignatures, findWeakSignature } from '../host/tls/runtime-rules.ts';
+import { checkSignatures, findWeakSignature } from '../host/platform/certificate-rules.ts';
 import type { ChannelTls, TlsMaterial } from './channel-options.ts';
 import { normalizePem, splitPemCertificates } from '../base/pem.ts';
 import { parsePemCertificates } from '../base/text/pem-certificates.ts';

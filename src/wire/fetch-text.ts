@@ -2,7 +2,7 @@
 import { get as httpGet } from 'node:http';
 import { get as httpsGet } from 'node:https';
 import { normalizePem } from '../base/pem.ts';
-import { signatureCheckOptions } from '../host/tls/runtime-rules.ts';
+import { signatureCheckOptions } from '../host/platform/certificate-rules.ts';
 import { reloadChannelTls, type ChannelTls } from './channel-options.ts';
 
 /** Response timeout, ms. */

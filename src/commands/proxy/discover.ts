@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { connect } from 'node:tls';
 import type { Log } from '../../base/log.ts';
 import { discoverClients, formatSrvAddress, type DiscoveredEndpoint } from '../../host/srv.ts';
-import { signatureCheckOptions } from '../../host/tls/runtime-rules.ts';
+import { signatureCheckOptions } from '../../host/platform/certificate-rules.ts';
 import { normalizePem } from '../../base/pem.ts';
 
 /** How long to wait for an endpoint's certificate, ms. */

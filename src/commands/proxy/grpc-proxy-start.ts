@@ -7,7 +7,7 @@ import type { Log } from '../../base/log.ts';
 import { Client } from '../../client/client.ts';
 import { type ClientOptions, type BalancerPolicy, balancerPolicies } from '../../client/options.ts';
 import { createLog, type HostLog, logLevels, openLogSink } from '../../host/log/log.ts';
-import { signatureCheckOptions } from '../../host/tls/runtime-rules.ts';
+import { signatureCheckOptions } from '../../host/platform/certificate-rules.ts';
 import { onStopSignal, exitOnUncaughtError } from '../../host/process.ts';
 import { processMetricReaders } from '../../host/process-metrics.ts';
 import { RealClock } from '../../host/real-clock.ts';

@@ -45,7 +45,7 @@ import { TlsFilesError } from './tls-files-error.ts';
 import { crlBytesMax, isRevoked, normalizeCertSerial, parseRevokedSerials } from './crl.ts';
 import { parsePemCertificates } from '../../base/text/pem-certificates.ts';
 import { checkCipherSuites } from './cipher-suites.ts';
-import { findWeakSignature, hasUnsupportedKeyUsage } from './runtime-rules.ts';
+import { findWeakSignature, hasUnsupportedKeyUsage } from '../platform/certificate-rules.ts';
 
 /**
  * A file modified less than this many ms ago is read again at the next check, since a second change might leave its

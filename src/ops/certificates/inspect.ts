@@ -7,7 +7,7 @@ import { permissionBits } from '../../host/platform/file-system.ts';
 import { dayMs, type CertificatePurpose, readText } from './common.ts';
 import { findStrictProblem } from './strict-rules.ts';
 import { keyUsageLimit } from '../../base/tls-info.ts';
-import { hasUnsupportedKeyUsage } from '../../host/tls/runtime-rules.ts';
+import { hasUnsupportedKeyUsage } from '../../host/platform/certificate-rules.ts';
 import { describeCommentedCa, isPrivateKeyBlock, readPemBlocks, splitPemCertificates } from '../../base/pem.ts';
 
 /** Remaining days below which a certificate causes a warning. */

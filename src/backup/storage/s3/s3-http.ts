@@ -7,7 +7,7 @@ import * as https from 'node:https';
 import { isIP } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { connect, createSecureContext, type ConnectionOptions, type SecureContextOptions } from 'node:tls';
-import { signatureCheckOptions } from '../../../host/tls/runtime-rules.ts';
+import { signatureCheckOptions } from '../../../host/platform/certificate-rules.ts';
 import { BackupError } from '../../backup-error.ts';
 
 export interface S3HttpRequest {

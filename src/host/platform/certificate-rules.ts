@@ -14,7 +14,7 @@ import {
   type TrustedCertificates,
   weakSignatureText,
 } from '../../base/certificate-chain.ts';
-import { isBun } from '../platform/runtime.ts';
+import { isBun } from './runtime.ts';
 
 /** Whether handshakes fail with this certificate because of its key usage. BoringSSL has no switch for that check. */
 export const hasUnsupportedKeyUsage = (certificate: X509Certificate): boolean =>
