@@ -17,6 +17,7 @@ import {
 import { ClientTlsContext } from '../../wire/client-tls.ts';
 import { Client } from '../client.ts';
 import { etcdErrorName } from '../errors.ts';
+import { keyUsageLimit } from '../../base/tls-info.ts';
 import { ScrapedMetrics } from './metrics-text.ts';
 import { parseEndpoint, type ClientOptions } from '../options.ts';
 import { waitAtMost } from '../timers.ts';
@@ -297,6 +298,8 @@ function classifyConnectionError(error: NodeJS.ErrnoException, secure: boolean, 
     return { kind: 'silent', text: `no answer within ${probeTimeoutMs / 1000} s` };
   if (code === 'ETIMEDOUT' || code === 'EHOSTUNREACH' || code === 'ENETUNREACH')
     return { kind: 'silent', text: `unreachable (${code})` };
+  if (/KEY_USAGE_BIT_INCORRECT/.test(`${code} ${error.message}`))
+    return { kind: 'certificate', text: `its certificate is refused: ${keyUsageLimit.cause}` };
   if (secure && /alert/i.test(`${code} ${error.message}`))
     return { kind: 'client-certificate', text: 'it rejects the client certificate, or requires one' };
   return { kind: 'failing', text: error.message };

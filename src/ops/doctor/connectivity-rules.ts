@@ -276,6 +276,7 @@ function remedyForProbeFailure(
       return `use --endpoints=http://${text(bare)}, or give the member --cert-file and --key-file`;
     case 'certificate':
       if (/unknown authority/.test(why)) return 'pass the CA that signed it: --cacert=FILE';
+      if (/insecure algorithm|key usage/.test(why)) return 'give the member a new certificate: `cert issue` makes one';
       if (/expired|not yet valid/.test(why))
         return 'give the member a new certificate: `cert issue` makes one; also check the clocks';
       return `use a name that is in the member's certificate, or give the member a certificate for ${text(host)}: \`cert issue\` makes one`;
