@@ -1,6 +1,8 @@
-/** Recognizes the keys of locks and elections, which tools must not restore. */
+/** Recognizes the keys of locks and elections, which tools must not copy, move or restore. */
 import type { KeyValue } from '../api/gen/mvccpb.ts';
-import { bytesToLatin1 } from '../base/bytes.ts';
+import { bytesToLatin1, hasPrefix, utf8Bytes } from '../base/bytes.ts';
+import { quote } from '../base/text/quote.ts';
+import type { BatchedKeyReader } from './txn-splitter.ts';
 
 /** Matches the keys of the `RWMutex` and `DoubleBarrier` recipes, which end in a timestamp in nanoseconds. */
 const recipeKey = /\/(?:read|write|waiters)\/\d{19}$/;
@@ -14,6 +16,55 @@ export function isLockKey({ key, lease }: Pick<KeyValue, 'key' | 'lease'>): bool
   if (lease === 0n) return false;
   const name = bytesToLatin1(key);
   return name.endsWith(`/${lease.toString(16)}`) || recipeKey.test(name);
+}
+
+/** Smaller lease IDs were chosen by a person, so a key such as `workers/1` may end in one by chance. */
+const distinctiveLeaseMin = 0x1000n;
+/** How the value of a gRPC service registration begins. */
+const registrationStart = utf8Bytes('{"Op":0,"Addr":');
+
+/** Bulk changes skip a `lock`. They treat a `maybeLock` as an ordinary key, with a warning. */
+export type LockNote = 'lock' | 'maybeLock';
+type LeasedPair = Pick<KeyValue, 'key' | 'lease' | 'value'>;
+
+/**
+ * Tells a lock's key, whose value is empty, from other keys that are named after their lease. A candidate in an
+ * election looks exactly like many service registrations.
+ */
+export function classifyLockKey({ key, lease, value }: LeasedPair): LockNote | undefined {
+  // Files have unsigned lease IDs.
+  if (lease === 0n || !isLockKey({ key, lease: BigInt.asIntN(64, lease) })) return undefined;
+  if (hasPrefix(value, registrationStart)) return undefined;
+  return value.length === 0 && BigInt.asUintN(64, lease) >= distinctiveLeaseMin ? 'lock' : 'maybeLock';
+}
+
+/**
+ * Whether a bulk change must skip a key. Reports the reason, or a doubt.
+ * @param touched  the pair that would be copied, and the one that would be overwritten or deleted
+ */
+export function skipsLockKey(touched: readonly (LeasedPair | undefined)[], report: (note: LockNote) => void): boolean {
+  const notes = touched.map((kv) => kv && classifyLockKey(kv));
+  const note = notes.includes('lock') ? 'lock' : notes.find((one) => one !== undefined);
+  if (note !== undefined) report(note);
+  return note === 'lock';
+}
+
+/** Whether a key ends like a lock's, in a lease ID that a member chose. Deletions and keys-only reads lack the lease. */
+export function hasLockLikeName(key: Uint8Array): boolean {
+  const name = bytesToLatin1(key);
+  return /\/[1-9a-f][0-9a-f]{11,15}$/.test(name) || recipeKey.test(name);
+}
+
+/** Completes a page of a keys-only read with the lease and value of each key that may be a lock's. */
+export async function completeLockKeys(reader: BatchedKeyReader, kvs: readonly KeyValue[]): Promise<KeyValue[]> {
+  const suspects = kvs.filter((kv) => isLockKey(kv) || hasLockLikeName(kv.key));
+  const found = await reader.find(suspects.map(({ key }) => key));
+  const complete = new Map(suspects.map((kv, i) => [kv, found[i]]));
+  return kvs.flatMap((kv) => {
+    const now = complete.has(kv) ? complete.get(kv) : kv;
+    // Keep the revision that was listed, so that a guarded write still notices a change since then.
+    return now === undefined ? [] : now === kv ? kv : { ...kv, lease: now.lease, value: now.value };
+  });
 }
 
 /** The end of a `Semaphore`'s key: 16 random digits, and since version 0.3.1 its limit. */
@@ -38,4 +89,13 @@ export function countLockHolders(queue: readonly Uint8Array[]): number | undefin
   if (firstNonReader !== 0) return firstNonReader < 0 ? names.length : firstNonReader;
   const limits = names.map((name) => permitKey.exec(name)?.[1] ?? '1').filter((digits) => digits !== '');
   return limits[0] === undefined ? undefined : Math.min(names.length, parseInt(limits[0], 16));
+}
+
+export const revokedHolderWarning =
+  'revoking a lease admits the next waiter, but does not stop the holder: stop that process first';
+
+/** Returns a warning if revoking a lease with these keys would release a lock. */
+export function checkLeaseRevocation(lease: bigint, keys: readonly Uint8Array[]): string | undefined {
+  const key = keys.find((key) => isLockKey({ key, lease }));
+  return key && `${quote(key)} may hold a lock or lead an election; ${revokedHolderWarning}`;
 }

@@ -1,6 +1,7 @@
 /** Copies or moves keys from one prefix to another. */
 import { type KeyConflict, modRevisionGuard, planWrite, type ReversibleChange } from './planned-change.ts';
 import { diffKeyValues, type SortedKeyValues } from './key-value-diff.ts';
+import { type LockNote, skipsLockKey } from './lock-key.ts';
 
 export interface CopyOrMoveOptions {
   /** Moves: writes the new key and deletes the old one in the same transaction. */
@@ -11,12 +12,13 @@ export interface CopyOrMoveOptions {
 
 /**
  * The changes that copy or move each key below `from` to `to`. A copy keeps the lease of its
- * original.
+ * original. Locks are skipped: a copy would block another lock, and a move would admit a second holder.
  */
 export async function* planCopyOrMove(
   from: SortedKeyValues,
   to: SortedKeyValues,
   { move, overwrite }: CopyOrMoveOptions,
+  report: (note: LockNote) => void,
 ): AsyncGenerator<ReversibleChange | KeyConflict, void> {
   for await (const d of diffKeyValues(to, from, { same: true })) {
     if (d?.new === undefined) continue;
@@ -27,6 +29,7 @@ export async function* planCopyOrMove(
     const goes = old !== undefined && old.lease !== 0n && old.lease !== source.lease;
     const isThere = d.change === 'same' && !goes;
     if (isThere && !move) continue;
+    if (skipsLockKey([source, old], report)) continue;
     if (!overwrite && (d.change === 'changed' || (goes && move))) {
       yield { sign: '!', key, leased: d.change === 'same' };
       continue;

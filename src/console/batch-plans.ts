@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto';
 import type { KeyValue } from '../api/gen/mvccpb.ts';
 import { bytesToLatin1, compareBytes, emptyBytes, hasPrefix, prefixEnd, utf8Bytes } from '../base/bytes.ts';
 import type { SortedKeyValues } from '../bulk/key-value-diff.ts';
-import { isLockKey } from '../bulk/lock-key.ts';
+import { isLockKey, classifyLockKey, completeLockKeys } from '../bulk/lock-key.ts';
 import { isSkippedMirrorKey } from '../bulk/mirror-keys.ts';
 import { type KeyConflict, modRevisionGuard, planWrite, type ReversibleChange } from '../bulk/planned-change.ts';
 import { planCopyOrMove } from '../bulk/transfer.ts';
@@ -28,6 +28,7 @@ import {
 } from './protocol.ts';
 import { readRangePages } from './reads.ts';
 import type { KeyValueFile } from '../bulk/formats/key-value-file.ts';
+import { checkKeys, createNeighbourDetector, createSlashDetector } from '../bulk/prefix-checks.ts';
 
 /** Maximum number of ranges in one request. */
 const rangesMax = 10_000;
@@ -37,6 +38,7 @@ export interface PlanContext extends Pick<ConsoleRequest, 'access' | 'clock' | '
   /** Set if the planned changes are only counted, so that deletions need not read values. */
   readonly keysOnly?: boolean | undefined;
   readonly onNote?: (note: PlanNote) => void;
+  readonly onWarning?: (warning: string) => void;
 }
 
 export interface BatchPlanner {
@@ -109,6 +111,7 @@ function parseDeletion(batch: DeleteBatch): BatchPlanner {
   async function* plan(context: PlanContext): AsyncGenerator<ReversibleChange, void> {
     for (const range of ranges)
       for await (const kv of readKeyValues(context, range, context.keysOnly)) {
+        if (isLockKey(kv)) context.onNote?.('deletesLock');
         const guard = modRevisionGuard(kv.key, seen.get(bytesToLatin1(kv.key)) ?? kv.modRevision);
         yield { ...planWrite(kv.key, kv), compare: [guard] };
       }
@@ -128,11 +131,20 @@ function parseCopyOrMove(batch: CopyMoveBatch): BatchPlanner {
     );
   const options = { move: batch.what === 'move', overwrite: batch.overwrite === true };
   const reads = mergeOverlappingRanges([keyRange(from, one), keyRange(to, one)]);
+  async function* plan(context: PlanContext): AsyncGenerator<ReversibleChange | KeyConflict, void> {
+    const warn = (warning: string): void => context.onWarning?.(warning);
+    const source = readSorted(context, from, one);
+    const checks = one ? [] : [createNeighbourDetector(from, warn), createSlashDetector({ from, to }, warn)];
+    const pairs = checkKeys(source.pairs, checks);
+    yield* planCopyOrMove({ ...source, pairs }, readSorted(context, to, one), options, (note) =>
+      context.onNote?.(note),
+    );
+  }
   return {
     identity: [batch.from, batch.to, one, options],
     reads,
     writes: options.move ? reads : [keyRange(to, one)],
-    plan: (context) => planCopyOrMove(readSorted(context, from, one), readSorted(context, to, one), options),
+    plan,
   };
 }
 
@@ -144,7 +156,8 @@ function parseRollback(batch: RollbackBatch): BatchPlanner {
     if (to > context.revision)
       throw new BadRequest(`revision ${to} does not exist yet: the newest is ${context.revision}`);
     const sides = { present: readSorted(context, prefix), past: readSorted({ ...context, revision: to }, prefix) };
-    return planRollback(createCaller(context), sides, (note) => context.onNote?.(note));
+    const changes = planRollback(createCaller(context), sides, (note) => context.onNote?.(note));
+    return checkKeys(changes, [createNeighbourDetector(prefix, (warning) => context.onWarning?.(warning))]);
   };
   return { identity: [batch.prefix, to], reads: [keyRange(prefix)], writes: [keyRange(prefix)], plan };
 }
@@ -169,6 +182,7 @@ function parseImport(batch: ImportBatch): BatchPlanner {
   const name = requireStringField(batch.name, 'the name of the file');
   const to = utf8Bytes(requireStringField(batch.prefix, 'the prefix'));
   const overwrite = batch.overwrite === true;
+  const flatten = batch.flatten === true;
   async function* plan(context: PlanContext): AsyncGenerator<ReversibleChange, void> {
     const content = parseJsonBytes(batch.content, 'the file');
     if (content.length > importFileBytesMax) throw new BadRequest('the file is too large: use tsetcd import');
@@ -176,14 +190,22 @@ function parseImport(batch: ImportBatch): BatchPlanner {
     const { chooseImportAction, readImportBatches, checkImportFile, replaceKeyPrefix } =
       await import('../bulk/import-plan.ts');
     const reader = new BatchedKeyReader(createCaller(context), context.revision);
-    const file = await openKeyValueFile(name, content, undefined, {
-      read: async (key) => (await reader.find([Buffer.concat([to, key])]))[0]?.value,
-      warn: () => context.onNote?.('storedAsEnv'),
-    });
+    const file = await openKeyValueFile(
+      name,
+      content,
+      undefined,
+      {
+        read: async (key) => (await reader.find([Buffer.concat([to, key])]))[0]?.value,
+        warn: () => context.onNote?.('storedAsEnv'),
+      },
+      { flatten },
+    );
     try {
       await checkImportFile(file);
       const prefixes = { from: await findReplacedPrefix(file, to), to };
+      const checkSlash = createSlashDetector(prefixes, (warning) => context.onWarning?.(warning));
       for await (const entries of readImportBatches(file)) {
+        for (const { key } of entries) checkSlash(key);
         const renamed = entries.map((entry) => ({ ...entry, key: replaceKeyPrefix(entry.key, prefixes) }));
         const found = await reader.find(renamed.map(({ key }) => key));
         for (const [i, entry] of renamed.entries()) {
@@ -193,7 +215,7 @@ function parseImport(batch: ImportBatch): BatchPlanner {
           if (action === 'conflict') context.onNote?.('exists');
           // Do not overwrite a lock's key: the write would detach its lease, and the lock would be held forever.
           else if (now !== undefined && isLockKey(now)) context.onNote?.('lock');
-          else if (entry.lease !== 0n) context.onNote?.('hasLease');
+          else if (entry.lease !== 0n) context.onNote?.(classifyLockKey(entry) === 'lock' ? 'lock' : 'hasLease');
           else yield planWrite(entry.key, now, { value: entry.value });
         }
       }
@@ -201,7 +223,7 @@ function parseImport(batch: ImportBatch): BatchPlanner {
       file.close();
     }
   }
-  const identity = [name, digestContent(batch), batch.prefix, overwrite];
+  const identity = [name, digestContent(batch), batch.prefix, overwrite, flatten];
   return { identity, reads: to.length === 0 ? [] : [keyRange(to)], writes: [keyRange(to)], plan };
 }
 
@@ -238,12 +260,13 @@ export const readSorted = (context: PlanContext, prefix: Uint8Array, one = false
 });
 
 async function* readKeyValues(
-  { access, clock, signal, revision }: PlanContext,
+  context: PlanContext,
   range: WireRange,
   keysOnly = false,
 ): AsyncGenerator<KeyValue, undefined> {
+  const { access, clock, signal, revision } = context;
   for await (const { kvs } of readRangePages(access, range, { keysOnly, signal, revision })) {
-    yield* kvs;
+    yield* keysOnly ? await completeLockKeys(new BatchedKeyReader(createCaller(context), revision), kvs) : kvs;
     // Yield between pages: the console may run inside a member that must keep serving other clients.
     await new Promise<void>((resolve) => clock.defer(resolve));
   }

@@ -216,6 +216,8 @@ export interface KeyHistoryVersion {
   readonly time?: number | undefined;
   /** The user who wrote it; empty without authentication. */
   readonly user?: string | undefined;
+  /** The version belongs to a lock or an election, which it would block for ever if it were re-created. */
+  readonly isLock?: boolean | undefined;
   /** The value; absent if it is long, and the page then asks for it by its revision. */
   readonly value?: JsonBytes | undefined;
 }
@@ -341,6 +343,8 @@ export interface ImportBatch {
    * prepended to each key. If empty, keys keep their names.
    */
   readonly prefix: string;
+  /** Reads nested YAML and JSON, with one key for each value. */
+  readonly flatten?: boolean | undefined;
   /** If false, existing keys are skipped. */
   readonly overwrite: boolean;
 }
@@ -359,7 +363,17 @@ export type KeyBatchOperation =
 /**
  * Remarks on individual keys in the preview of a batch: caveats of a rollback, or reasons why an import skips a key.
  */
-export type PlanNote = 'ended' | 'foreign' | 'lock' | 'keepsLease' | 'leased' | 'exists' | 'hasLease' | 'storedAsEnv';
+export type PlanNote =
+  | 'ended'
+  | 'foreign'
+  | 'lock'
+  | 'maybeLock'
+  | 'deletesLock'
+  | 'keepsLease'
+  | 'leased'
+  | 'exists'
+  | 'hasLease'
+  | 'storedAsEnv';
 
 export interface KeyDiff {
   readonly key: JsonBytes;
@@ -386,6 +400,8 @@ export interface BatchPlan {
   readonly inTheWay: readonly JsonBytes[];
   /** The number of keys for each note. */
   readonly notes: Readonly<Partial<Record<PlanNote, number>>>;
+  /** Likely mistakes, such as a prefix without its final slash. */
+  readonly warnings?: readonly string[] | undefined;
   /** The differences that the batch would make; set only if requested with `withDiff`. */
   readonly diff?: KeyDiffList | undefined;
 }

@@ -1,6 +1,6 @@
 import { readdirSync, statSync, createReadStream } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { asBuffer, compareBytes, equalBytes, hasPrefix } from '../../base/bytes.ts';
+import { asBuffer, compareBytes, equalBytes, hasPrefix, bytesToLatin1 } from '../../base/bytes.ts';
 import { type PlannedChange, planWrite } from '../../bulk/planned-change.ts';
 import { isSkippedMirrorKey } from '../../bulk/mirror-keys.ts';
 import { BatchedKeyReader } from '../../bulk/txn-splitter.ts';
@@ -29,6 +29,8 @@ import { createNeighbourCheck } from '../cli/warnings/prefix-warnings.ts';
 import { parseKeyTarget, targetPrefixFlag } from './target-prefix.ts';
 import { quoteShellWord } from '../../base/text/shell-word.ts';
 import { longPlanning } from './write-progress.ts';
+import { KeyNotes } from '../cli/warnings/key-notes.ts';
+import { completeLockKeys, skipsLockKey } from '../../bulk/lock-key.ts';
 
 /** The number of keys read at a time while planning the changes. Their values are held in memory. */
 const lookupBatchKeys = 100;
@@ -118,6 +120,7 @@ async function* readFile(
 async function readDesiredKeyValues(
   inv: CommandInvocation<ApplyFlags>,
   names: readonly string[],
+  notes: KeyNotes,
 ): Promise<DesiredKeyValue[]> {
   const all: DesiredKeyValue[] = [];
   const errors = new InputErrors();
@@ -125,6 +128,7 @@ async function readDesiredKeyValues(
   for (const name of names)
     try {
       for await (const { key, value, lease, location } of readFile(inv, name, storedValues(inv))) {
+        if (skipsLockKey([{ key, value, lease }], notes.add)) continue;
         if (lease !== 0n)
           errors.add(
             invalidInputError(`${location}: ${quoteIfUnprintable(key)} has a lease: use \`import\` for such keys`),
@@ -216,6 +220,7 @@ async function isUnrelatedTable(name: string, prefix: Uint8Array): Promise<boole
 async function* planWrites(
   inv: CommandInvocation,
   wanted: readonly DesiredKeyValue[],
+  notes: KeyNotes,
 ): AsyncGenerator<PlannedChange, void> {
   const lookUps = new BatchedKeyReader(inv);
   for (let at = 0; at < wanted.length; at += lookupBatchKeys) {
@@ -226,7 +231,7 @@ async function* planWrites(
       // A key with a lease is rewritten even if its value matches. Otherwise it would expire although the files contain
       // it.
       if (now !== undefined && now.lease === 0n && equalBytes(now.value, value)) continue;
-      yield planWrite(key, now, { value });
+      if (!skipsLockKey([now], notes.add)) yield planWrite(key, now, { value });
     }
   }
 }
@@ -251,16 +256,18 @@ async function* planDeletes(
   inv: CommandInvocation<ApplyFlags>,
   wanted: readonly DesiredKeyValue[],
   prefix: Uint8Array,
+  notes: KeyNotes,
 ): AsyncGenerator<PlannedChange, void> {
   const kept = new Set(wanted.map(({ key }) => asBuffer(key).toString('latin1')));
   const inValues = findKeysInValues(wanted, prefix);
   const client = await inv.client();
   const checkNeighbour = createNeighbourCheck(inv, prefix);
   const request = { ...prefixRange(prefix), keysOnly: true };
-  for await (const { kvs } of readRangeInParts({ client, timeoutMs: inv.commandTimeoutMs }, request))
-    for (const kv of kvs) {
-      const key = asBuffer(kv.key).toString('latin1');
-      if (kept.has(key) || isSkippedMirrorKey(kv.key, prefix)) continue;
+  for await (const { kvs } of readRangeInParts({ client, timeoutMs: inv.commandTimeoutMs }, request)) {
+    const unwanted = kvs.filter(({ key }) => !kept.has(bytesToLatin1(key)) && !isSkippedMirrorKey(key, prefix));
+    for (const kv of await completeLockKeys(new BatchedKeyReader(inv), unwanted)) {
+      if (skipsLockKey([kv], notes.add)) continue;
+      const key = bytesToLatin1(kv.key);
       if (inv.flags.suspectValues.has('filename') && !inv.flags.bool('dry-run'))
         throw badArgsError(
           `--filename is empty, and --prune would delete ${quoteIfUnprintable(kv.key)}: give it a value, or leave the flag out`,
@@ -273,15 +280,18 @@ async function* planDeletes(
         );
       yield planWrite(kv.key, kv);
     }
+  }
 }
 
 async function* planChanges(
   inv: CommandInvocation<ApplyFlags>,
   wanted: readonly DesiredKeyValue[],
   pruned: Uint8Array | undefined,
+  notes: KeyNotes,
 ): AsyncGenerator<PlannedChange, void> {
-  yield* planWrites(inv, wanted);
-  if (pruned !== undefined) yield* planDeletes(inv, wanted, pruned);
+  yield* planWrites(inv, wanted, notes);
+  if (pruned !== undefined) yield* planDeletes(inv, wanted, pruned, notes);
+  notes.print();
 }
 
 const applyFlags = [
@@ -322,7 +332,7 @@ export const applyCommand = defineCommand({
   permission: 'read-then-write',
   about: [
     'Reads key-value pairs from files, or from all .yaml, .json, .jsonl and .env files in a directory, and writes those that differ. Unchanged keys get no new revision, so the command is safe to repeat, also after an interruption.',
-    'It accepts the same formats as `import`; CSV and .properties files are read only if named explicitly. With --prune, keys under a prefix that appear in no file are deleted; on a terminal it shows the plan and asks first. Nothing is written if a file has an error.',
+    'It accepts the same formats as `import`; CSV and .properties files are read only if named explicitly. With --prune, keys under a prefix that appear in no file are deleted; on a terminal it shows the plan and asks first. The keys of locks are neither written nor deleted. Nothing is written if a file has an error.',
     'Changes are written in batches, so readers may see a part of them. With --atomic they are one revision: with default server limits, at most 4,096 keys and 1.5 MiB.',
   ],
   examples: [
@@ -342,7 +352,8 @@ export const applyCommand = defineCommand({
         reason: 'noInputFiles',
       });
     const prefix = flags.given('prune') ? argumentToBytes(flags.string('prune')) : undefined;
-    const wanted = omitMirrorKeys(await readDesiredKeyValues(inv, names), prefix);
+    const notes = new KeyNotes();
+    const wanted = omitMirrorKeys(await readDesiredKeyValues(inv, names, notes), prefix);
     // Given the wrong directory, --prune would delete everything under the prefix.
     if (prefix !== undefined && !wanted.some(({ key }) => hasPrefix(key, prefix)))
       throw badArgsError(
@@ -350,7 +361,7 @@ export const applyCommand = defineCommand({
         'pruneOfAllKeys',
       );
     if (prefix !== undefined) await refusePruningSkippedFiles(inv, listSkippedFiles(given, names), wanted, prefix);
-    await confirmAndApplyPlan(inv, planChanges(inv, wanted, prefix), {
+    await confirmAndApplyPlan(inv, planChanges(inv, wanted, prefix, notes), {
       weight: prefix === undefined ? 'usual' : 'large',
       atomic: flags.bool('atomic'),
       coversAllKeys: prefix?.length === 0,

@@ -8,21 +8,9 @@ import { readDiffSideKeyValues, type DiffSide } from './diff.ts';
 import { confirmAndApplyPlan } from './apply-plan.ts';
 import { maxDeletesFlag } from '../kv/change-bounds.ts';
 import { createNeighbourCheck, createSlashCheck } from '../cli/warnings/prefix-warnings.ts';
-import type { KeyValue } from '../../api/gen/mvccpb.ts';
-import type { SortedKeyValues } from '../../bulk/key-value-diff.ts';
 import { longPlanning } from './write-progress.ts';
-
-async function* readWithWarnings(
-  inv: CommandInvocation,
-  { prefix, pairs }: SortedKeyValues,
-  to: Uint8Array,
-): AsyncGenerator<KeyValue, undefined> {
-  const checks = [createNeighbourCheck(inv, prefix), createSlashCheck({ from: prefix, to })];
-  for await (const kv of pairs) {
-    for (const check of checks) check(kv.key);
-    yield kv;
-  }
-}
+import { KeyNotes } from '../cli/warnings/key-notes.ts';
+import { checkKeys } from '../../bulk/prefix-checks.ts';
 
 async function run(inv: CommandInvocation<FlagsOf<typeof flags>>, name: string, move: boolean): Promise<void> {
   const [from = '', to = ''] = inv.args;
@@ -39,8 +27,13 @@ async function run(inv: CommandInvocation<FlagsOf<typeof flags>>, name: string, 
   const side = (text: string): DiffSide => ({ client, prefix: argumentToBytes(text), revision: 0, one });
   const options = { move, overwrite: inv.flags.bool('overwrite') };
   const [source, target] = [readDiffSideKeyValues(inv, side(from)), readDiffSideKeyValues(inv, side(to))];
-  const pairs = one ? source.pairs : readWithWarnings(inv, source, target.prefix);
-  await confirmAndApplyPlan(inv, planCopyOrMove({ ...source, pairs }, target, options));
+  const checks = [
+    createNeighbourCheck(inv, source.prefix),
+    createSlashCheck({ from: source.prefix, to: target.prefix }),
+  ];
+  const pairs = one ? source.pairs : checkKeys(source.pairs, checks);
+  const notes = new KeyNotes();
+  await confirmAndApplyPlan(inv, notes.printAfter(planCopyOrMove({ ...source, pairs }, target, options, notes.add)));
 }
 
 const flags = [
@@ -59,7 +52,7 @@ export const copyCommand = defineCommand({
   namespace: 'applied',
   permission: 'read-then-write',
   about: [
-    'Copies every key with the first prefix to the same name under the second. A copy is attached to the same lease as its original.',
+    'Copies every key with the first prefix to the same name under the second. A copy is attached to the same lease as its original. The keys of locks are skipped.',
     'If the command is interrupted, run it again to finish.',
   ],
   examples: [
@@ -81,7 +74,7 @@ export const renameCommand = defineCommand({
   namespace: 'applied',
   permission: 'read-then-write',
   about: [
-    'Moves every key with the first prefix to the same name under the second. Each key is moved atomically: it is never missing and never exists under both names.',
+    'Moves every key with the first prefix to the same name under the second. Each key is moved atomically: it is never missing and never exists under both names. The keys of locks are skipped.',
     'If the command is interrupted, run it again to finish.',
   ],
   examples: [

@@ -20,6 +20,8 @@ import type { FileKeyValue } from '../../bulk/formats/records.ts';
 import { flattenFlag, inputFormatFlag, parseInputFormat, storedValues } from './format-flag.ts';
 import { type KeyTarget, parseKeyTarget, targetPrefixFlag } from './target-prefix.ts';
 import { longPlanning, writeWithProgress } from './write-progress.ts';
+import { KeyNotes } from '../cli/warnings/key-notes.ts';
+import { skipsLockKey } from '../../bulk/lock-key.ts';
 
 interface ImportSettings extends KeyTarget {
   readonly overwrite: boolean;
@@ -32,6 +34,7 @@ class ImportPlan {
   readonly #settings: ImportSettings;
   readonly #lookUps: BatchedKeyReader;
   readonly plan = new KeyChangePlan();
+  readonly notes = new KeyNotes();
   readonly conflicts = new ConflictingKeys();
   readonly #counts: Record<ImportAction, number> = { create: 0, change: 0, unchanged: 0, conflict: 0 };
   #skipped = 0;
@@ -54,6 +57,10 @@ class ImportPlan {
     const found = await this.#lookUps.find(wanted.map(({ key }) => key));
     for (const [i, { key, entry }] of wanted.entries()) {
       const action = chooseImportAction(entry, found[i], overwrite);
+      if (action !== 'unchanged' && skipsLockKey([entry, found[i]], this.notes.add)) {
+        this.#skipped++;
+        continue;
+      }
       this.#counts[action]++;
       see(action, key);
       if (action === 'conflict') this.conflicts.add(key);
@@ -167,6 +174,7 @@ async function makePlan(
     meter.end();
   }
   out?.flush();
+  job.notes.print();
   return job;
 }
 
@@ -224,7 +232,7 @@ export const importCommand = defineCommand({
     'It also reads plain JSON or YAML maps, `NAME=value` lines, Java .properties files, CSV with the columns key and value, the output of `etcdctl get -w json` and `consul kv export`, and Kubernetes ConfigMaps and Secrets.',
     'Values are taken literally: `1.10` and `0012` need no quotes. A misspelled field, a missing value, a YAML tag such as `!secret` or a key with two values is an error. All errors are reported with their line numbers.',
     'It first prints a plan: which keys would be created, changed or left unchanged. An existing key with a different value is a conflict, and nothing is written unless you pass --overwrite or --skip-existing. A key that another client changes after the plan is made is skipped and reported.',
-    'To resume an interrupted import, run it again. Each lease in the file is replaced by a new lease with the same TTL, which is not renewed automatically.',
+    'To resume an interrupted import, run it again. Each lease in the file is replaced by a new lease with the same TTL, which is not renewed automatically. The keys of locks are skipped.',
   ],
   examples: [
     {

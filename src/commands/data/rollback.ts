@@ -1,11 +1,10 @@
 import { readKeyHistory } from '../../bulk/key-history.ts';
 import { isLockKey } from '../../bulk/lock-key.ts';
 import type { PlannedChange } from '../../bulk/planned-change.ts';
-import { LeaseReuseChecker, planRollback, type RestoreNote } from '../../bulk/undo.ts';
+import { LeaseReuseChecker, planRollback } from '../../bulk/undo.ts';
 import { confirmationFlags } from '../cli/terminal/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { defineCommand } from '../cli/spec.ts';
-import { pluralizeCount } from '../../base/text/plural.ts';
 import { resolveRevisionOrTime } from '../kv/revision-at-time.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { writeStderr } from '../process/output.ts';
@@ -16,15 +15,8 @@ import { confirmAndApplyPlan } from './apply-plan.ts';
 import { maxDeletesFlag } from '../kv/change-bounds.ts';
 import { createNeighbourCheck } from '../cli/warnings/prefix-warnings.ts';
 import { longPlanning } from './write-progress.ts';
-
-/** Messages about keys that a rollback treats specially. Each is printed after the number of keys it applies to. */
-const notes: Readonly<Record<RestoreNote, string>> = {
-  ended: 'skipped, because their lease has expired',
-  foreign: 'skipped, because their lease is shared with keys that you may not read',
-  lock: 'skipped, because they belong to locks or elections',
-  keepsLease: 'left attached to their current lease, because their earlier lease cannot be used',
-  leased: 'to be deleted despite an active lease: a running program may depend on them',
-};
+import { KeyNotes } from '../cli/warnings/key-notes.ts';
+import { checkKeys } from '../../bulk/prefix-checks.ts';
 
 /** Yields the changes of a rollback, then prints how many keys were treated specially, and why. */
 async function* planWithNotes(
@@ -35,14 +27,11 @@ async function* planWithNotes(
   const client = await inv.client();
   const present = readDiffSideKeyValues(inv, { client, prefix, revision: 0 });
   const past = readDiffSideKeyValues(inv, { client, prefix, revision });
-  const counts = new Map<RestoreNote, number>();
-  const checkNeighbour = createNeighbourCheck(inv, prefix);
-  const changes = planRollback(inv, { present, past }, (note) => counts.set(note, (counts.get(note) ?? 0) + 1));
-  for await (const change of changes) {
-    checkNeighbour(change.key);
-    yield change;
-  }
-  for (const [note, count] of counts) writeStderr(`${pluralizeCount(count, 'key')} ${notes[note]}\n`);
+  const notes = new KeyNotes();
+
+  const changes = planRollback(inv, { present, past }, notes.add);
+  yield* checkKeys(changes, [createNeighbourCheck(inv, prefix)]);
+  notes.print();
 }
 
 export const rollbackCommand = defineCommand({

@@ -14,7 +14,7 @@ import { prefixFlags, PrefixSource } from './prefix-source.ts';
 import { createReporter, keepErrorOnOwnStream, requirePositive, runUnattended, sidecarGroup } from './unattended.ts';
 import { argumentToBytes, bytesToArgument, isValidUtf8 } from '../../base/text/quote.ts';
 import { keepFinalError, promptOnStderr, writeStdout } from '../process/output.ts';
-import { describeNeighbour } from '../cli/warnings/prefix-warnings.ts';
+import { describeNeighbour } from '../../bulk/prefix-checks.ts';
 
 /** Follows symbolic links. @throws CommandError for anything but a regular or missing file */
 function resolveTarget(name: string): string {

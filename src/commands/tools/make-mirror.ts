@@ -25,6 +25,9 @@ import { isOneCluster, type MirrorSide, SideError } from '../../ops/mirror/side.
 import type { PlanOptions } from '../../ops/mirror/plan.ts';
 import type { ClientOptions } from '../../client/options.ts';
 import type { MirrorReport } from './sync-mirror.ts';
+import { keyNoteTexts } from '../cli/warnings/key-notes.ts';
+import { type LockNote, skipsLockKey } from '../../bulk/lock-key.ts';
+import type { KeyValue } from '../../api/gen/mvccpb.ts';
 
 /** Interval at which the number of copied keys is printed, ms. */
 const reportMs = 30_000;
@@ -92,6 +95,9 @@ class Mirror {
   onCopied: (copied: number) => void = () => undefined;
   /** Whether to wait out a failure of either cluster, and to detect a restore of the source. etcdctl does neither. */
   recovers = true;
+  /** Whether to leave out the keys of locks, whose copies would never expire. etcdctl copies them. */
+  skipsLocks = true;
+  readonly #reported = new Set<LockNote>();
   readonly #source: Client;
   readonly #target: Client;
   readonly #prefix: Uint8Array;
@@ -108,6 +114,14 @@ class Mirror {
 
   #keyAt(key: Uint8Array): Uint8Array {
     return Buffer.concat([this.#newPrefix, key.subarray(this.#prefix.length)]);
+  }
+
+  #skips(kv: KeyValue): boolean {
+    const reportOnce = (note: LockNote): void => {
+      if (!this.#reported.has(note)) writeStderr(`Warning: keys such as ${quote(kv.key)} are ${keyNoteTexts[note]}\n`);
+      this.#reported.add(note);
+    };
+    return this.skipsLocks && skipsLockKey([kv], reportOnce);
   }
 
   get #range(): KeyRange {
@@ -144,6 +158,7 @@ class Mirror {
     for await (const { kvs, header } of readPages({ call }, this.#range)) {
       position = header;
       for (const kv of kvs) {
+        if (this.#skips(kv)) continue;
         const requestPut = { key: this.#keyAt(kv.key), value: kv.value };
         if (this.#hasSeveralTargets) await this.#write([{ requestPut }]);
         else await this.#send(() => this.#target.call(KV.put, requestPut));
@@ -171,7 +186,7 @@ class Mirror {
         ops.clear();
       };
       for (const { kv, type } of batch.events) {
-        if (kv === undefined) continue;
+        if (kv === undefined || this.#skips(kv)) continue;
         if (kv.modRevision !== revision || ops.size >= opsMax) await commit();
         revision = kv.modRevision;
         const key = this.#keyAt(kv.key);
@@ -321,7 +336,7 @@ export const makeMirrorCommand = defineCommand({
     'Copies the keys of this cluster, or those with a prefix, to another one, then follows their changes until interrupted.',
     'With --rev there is no initial copy: only changes from that revision on are mirrored. The number of copied keys is printed every 30 seconds.',
     'The destination may be a comma-separated list of endpoints; its user then also needs read permission. The mirror waits while either cluster is down.',
-    'Without --sync, the copy is not a standby: it keeps keys that were deleted while the mirror was stopped or a member hung, and its copies of leased keys never expire. The mirror exits with status 1 if the source is restored, or compacts changes that were not mirrored yet.',
+    'Without --sync, the copy is not a standby: it keeps keys that were deleted while the mirror was stopped or a member hung, and its copies of leased keys never expire. The keys of locks are skipped. The mirror exits with status 1 if the source is restored, or compacts changes that were not mirrored yet.',
     'With --sync, it also deletes keys that only the destination has, skips leased keys, and recovers from restores and compactions. It retries after errors, and exits only for a refusal: for example, if it would discard a value that a primary has acknowledged, and that the source is not known to have replaced. --dry-run shows what it would change.',
     'To fail over, run it with --promote, which needs only the destination and the --dest-* flags, and reports how complete and how old the copy is.',
   ],
@@ -384,7 +399,7 @@ export const makeMirrorCommand = defineCommand({
       return runSyncMirror({ ...options, ...limits }, flags.strings('listen-metrics-urls'));
     }
     const mirror = new Mirror(source.client, destination.client, prefix, newPrefix);
-    mirror.recovers = inv.isTsetcd;
+    mirror.recovers = mirror.skipsLocks = inv.isTsetcd;
     const report = setInterval(() => writeStdout(`${mirror.copied}\n`), reportMs);
     const meter = await startProgressIndicator(inv, 'make-mirror', formatKeyCount);
     mirror.onCopied = (copied) => meter.update(copied, 0);

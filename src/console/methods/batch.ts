@@ -51,7 +51,10 @@ export async function handlePlanBatch(request: ConsoleRequest<'plan'>): Promise<
   const notes: Partial<Record<PlanNote, number>> = {};
   const onNote = (note: PlanNote): void => void (notes[note] = (notes[note] ?? 0) + 1);
   const diffs = params.withDiff === true ? new KeyDiffCollector() : undefined;
-  for await (const change of planner.plan({ access, clock, signal, revision, keysOnly: diffs === undefined, onNote })) {
+  const warnings: string[] = [];
+  const onWarning = (warning: string): void => void warnings.push(warning);
+  const context = { access, clock, signal, revision, keysOnly: diffs === undefined, onNote, onWarning };
+  for await (const change of planner.plan(context)) {
     if (change.sign === '!') {
       if (++plan.conflicts <= namedMax) plan.inTheWay.push(toJsonBytes(change.key));
       continue;
@@ -59,7 +62,7 @@ export async function handlePlanBatch(request: ConsoleRequest<'plan'>): Promise<
     if (++plan.total <= namedMax) plan.keys.push(toJsonBytes(movedKeyName(params, change.key)));
     diffs?.addChange(change);
   }
-  return { ...plan, notes, diff: diffs?.list };
+  return { ...plan, notes, warnings: warnings.length > 0 ? warnings : undefined, diff: diffs?.list };
 }
 
 /**

@@ -4,6 +4,7 @@ import { clusterCallTimeoutMs } from '../access.ts';
 import { parseJsonBytes, idToHex, toJsonBytes } from '../bytes.ts';
 import type { ConsoleResponse, KeyHistoryVersion } from '../protocol.ts';
 import type { ConsoleRequest } from './request.ts';
+import { isLockKey } from '../../bulk/lock-key.ts';
 
 /** Maximum number of versions in a response. The newest ones are returned. */
 const versionsMax = 500;
@@ -45,6 +46,7 @@ export async function handleKeyHistory({
       version: kv.version,
       lease: kv.lease === 0n ? '' : idToHex(kv.lease),
       size: omitted ?? value.length,
+      ...(isLockKey(kv) ? { isLock: true } : {}),
       ...(known === undefined ? {} : { time: known.time?.getTime(), user: known.user }),
       ...(reported && !deleted ? { value: toJsonBytes(value) } : {}),
     };

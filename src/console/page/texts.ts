@@ -35,6 +35,7 @@ export const englishTexts = {
   copied: 'Copied',
   notCopied: 'The browser refused to copy',
   loading: 'Loading…',
+  warning: (text: string) => `Warning: ${text}.`,
 
   /** Shown as the reason when the console is unreachable and there is no error message. */
   cutOff: 'the connection timed out',
@@ -263,6 +264,7 @@ export const englishTexts = {
     restoreAbout: (rev: number) =>
       `Writes the value of revision ${rev} again, as a new version. What is there now stays in the history.`,
     unleased: 'This version was deleted with its lease. Once restored, the key stays until it is deleted.',
+    lock: 'This key cannot be restored: it belongs to a lock or an election, and would block other clients. Its owner must lock or campaign again.',
     current: 'now',
   },
 
@@ -486,6 +488,10 @@ export const englishTexts = {
       ended: (n: number) => `Skips ${plural(n, 'key')} whose lease has expired.`,
       foreign: (n: number) => `Skips ${plural(n, 'key')} whose lease also has keys that you may not read.`,
       lock: (n: number) => `Skips ${plural(n, 'key')} of locks or elections.`,
+      maybeLock: (n: number) =>
+        `Includes ${plural(n, 'key')} that may belong to an election or a lock, which could then be blocked or have two holders.`,
+      deletesLock: (n: number) =>
+        `Includes ${plural(n, 'key')} of locks or elections, which Undo does not restore. The next waiter takes over, even if the holder is still working.`,
       keepsLease: (n: number) => `Keeps the current lease of ${plural(n, 'key')}: the earlier lease cannot be used.`,
       leased: (n: number) => `Deletes ${plural(n, 'key')} with a live lease, which a running program may depend on.`,
       exists: (n: number) => `Skips ${plural(n, 'existing key')} with another value.`,
@@ -518,6 +524,7 @@ export const englishTexts = {
     file: 'File: an export, JSON, YAML, CSV or .env',
     prefix: 'Prefix (optional): replaces the prefix of an export, and is prepended to the keys of other files',
     overwrite: 'Overwrite existing keys',
+    flatten: 'Flatten nested YAML and JSON into keys such as server/port (--flatten)',
     noFile: 'Choose a file.',
     tooLarge: (max: string) => `The console imports files up to ${max}. Use the command tsetcd import.`,
   },
@@ -536,6 +543,7 @@ export const englishTexts = {
   remove: {
     title: 'Delete',
     about: (n: number) => `Deletes ${plural(n, 'key')}. This can be undone until the cluster compacts its history.`,
+    final: (n: number) => `Deletes ${plural(n, 'key')}.`,
     type: (word: string) => `Type ${word} to delete them all`,
     left: (n: number) => `Skipped ${plural(n, 'key')} that somebody else has changed.`,
     undo: 'Undo',

@@ -1,7 +1,7 @@
 /** Copies or renames a key, or all keys with a prefix. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { BatchPlan, JsonBytes, CopyMoveBatch } from '../../protocol.ts';
+import { type BatchPlan, type JsonBytes, type CopyMoveBatch, type KeyBatchJobSummary } from '../../protocol.ts';
 import { markBatchDialogClosed, formatBatchProgress, useBatchRunner } from './batch.ts';
 import { toDisplayString } from '../bytes.ts';
 import { KeyNameList, SkippedKeys } from './key-name-list.tsx';
@@ -12,6 +12,7 @@ import { callConsoleApi } from '../api-client.ts';
 import { Dialog, ErrorNotice, Notice, useAction } from '../components.tsx';
 import { Field, Form, FormFooter } from '../controls.tsx';
 import { t } from '../texts.ts';
+import { PlanNotices } from './plan-notices.tsx';
 
 /** Maximum number of conflicting keys shown. */
 const shownMax = 20;
@@ -21,8 +22,8 @@ export interface CopyMoveDialogProps {
   readonly from: JsonBytes;
   /** Whether `from` is a single key, not a prefix. */
   readonly one: boolean;
-  /** `to` is the new name or prefix; undefined if nothing was changed. */
-  readonly onClose: (to: JsonBytes | undefined) => void;
+  /** `to` is the new name or prefix; undefined if nothing was changed. `job` is set once the change is complete. */
+  readonly onClose: (to: JsonBytes | undefined, job?: KeyBatchJobSummary) => void;
 }
 
 export function CopyMoveDialog({ what, from, one, onClose }: CopyMoveDialogProps): JSX.Element {
@@ -43,14 +44,17 @@ export function CopyMoveDialog({ what, from, one, onClose }: CopyMoveDialogProps
   const carryOut = async ({ revision }: BatchPlan, overwrite: boolean, back = false): Promise<void> => {
     setReturning(back);
     const end = await run({ batch: batch(overwrite), revision, back });
-    if (end?.end === true && end.lost === 0) onClose(back ? undefined : to);
+    if (end?.end !== true || end.lost > 0) return;
+    if (back) onClose(undefined);
+    else onClose(to, { id, batch: batch(overwrite), revision, state: 'done', done: end.done });
   };
-  /** Plans the change. A single key is copied immediately if there is no conflict. */
+  /** Plans the change. A single key is copied immediately if there is no conflict and nothing to note. */
   const planBatch = async (overwrite: boolean): Promise<void> => {
     // Overwrite only the keys that conflicted when the user was asked.
     const question = { ...batch(overwrite), asOf: overwrite ? plan?.revision : undefined };
     const found = await callConsoleApi('plan', question);
     setPlan({ ...found, overwrite });
+    if (Object.keys(found.notes).length > 0) return;
     if (found.conflicts === 0 && found.total === 0) throw new Error(t.transfer.nothing);
     if (one && found.conflicts === 0) void carryOut(found, overwrite);
   };
@@ -82,7 +86,10 @@ export function CopyMoveDialog({ what, from, one, onClose }: CopyMoveDialogProps
             setPlan(undefined);
           }}
         />
-        {!one && !begun && lacksSeparator && <Notice>{t.tree.missingSeparator(separator, from, to)}</Notice>}
+        {!begun && <PlanNotices {...plan} />}
+        {!one && !begun && lacksSeparator && plan?.warnings === undefined && (
+          <Notice>{t.tree.missingSeparator(separator, from, to)}</Notice>
+        )}
         {ready && !one && !begun && (
           <>
             <p>{planned(plan.total)}</p>

@@ -9,6 +9,7 @@ import { callConsoleApi } from '../api-client.ts';
 import { Pending, usePolling } from '../components.tsx';
 import { Field } from '../controls.tsx';
 import { t } from '../texts.ts';
+import { PlanNotices } from './plan-notices.tsx';
 
 /** To delete a prefix with more keys than this, the user has to type its name. */
 const quickMax = 20;
@@ -42,7 +43,8 @@ export function DeleteKeysDialog({ ranges, seen, onClose }: DeleteKeysDialogProp
         ) : (
           phase !== 'over' && (
             <>
-              <p>{t.remove.about(total)}</p>
+              <p>{plan.notes.deletesLock === total ? t.remove.final(total) : t.remove.about(total)}</p>
+              <PlanNotices {...plan} />
               <KeyNameList keys={plan.keys} total={total} />
               {word !== '' && (
                 <Field label={t.remove.type(word)} class="mono" autoFocus value={typed} onInput={setTyped} />

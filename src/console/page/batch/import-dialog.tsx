@@ -11,11 +11,12 @@ export function ImportDialog(props: { prefix: string; onClose: PreviewDialogProp
   const [file, setFile] = useState<File>();
   const [prefix, setPrefix] = useState(props.prefix);
   const [overwrite, setOverwrite] = useState(false);
+  const [flatten, setFlatten] = useState(false);
   const readBatch = async (): Promise<ImportBatch> => {
     if (file === undefined) throw new Error(t.import.noFile);
     if (file.size > importFileBytesMax) throw new Error(t.import.tooLarge(formatByteSize(importFileBytesMax)));
     const content = { base64: toBase64(new Uint8Array(await file.arrayBuffer())) };
-    return { what: 'import', name: file.name, content, prefix, overwrite };
+    return { what: 'import', name: file.name, content, prefix, overwrite, flatten };
   };
   return (
     <PreviewDialog title={t.import.title} button={t.import.button} readBatch={readBatch} onClose={props.onClose}>
@@ -25,6 +26,7 @@ export function ImportDialog(props: { prefix: string; onClose: PreviewDialogProp
       </label>
       <Field label={t.import.prefix} class="mono" autoFocus value={prefix} onInput={setPrefix} />
       <Checkbox label={t.import.overwrite} checked={overwrite} onChange={setOverwrite} />
+      <Checkbox label={t.import.flatten} checked={flatten} onChange={setFlatten} />
     </PreviewDialog>
   );
 }

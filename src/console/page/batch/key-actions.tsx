@@ -37,13 +37,15 @@ export interface KeyActionsOptions {
   readonly chosen: JsonBytes | undefined;
   /** Called with the key to show; undefined if the selected key no longer exists. */
   readonly onChoose: (key: JsonBytes | undefined) => void;
+  /** Called with the prefix to show. */
+  readonly onPrefix: (prefix: JsonBytes) => void;
   /** Called after many keys were written or deleted. */
   readonly onDone: () => void;
-  /** Called with a deletion, restore or import, whose undo is offered at once. */
+  /** Called with a deletion, rename, restore or import, whose undo is offered at once. */
   readonly onDeleted: (job: KeyBatchJobSummary) => void;
 }
 
-export function useKeyActions({ chosen, onChoose, onDone, onDeleted }: KeyActionsOptions): KeyActions {
+export function useKeyActions({ chosen, onChoose, onPrefix, onDone, onDeleted }: KeyActionsOptions): KeyActions {
   const [action, start] = useState<KeyAction>();
   const close = (): void => start(undefined);
   const removed = (done: KeyBatchJobSummary | undefined): void => {
@@ -78,17 +80,17 @@ export function useKeyActions({ chosen, onChoose, onDone, onDeleted }: KeyAction
         {(action?.what === 'copy' || action?.what === 'move') && (
           <CopyMoveDialog
             {...action}
-            onClose={(to) => {
+            onClose={(to, job) => {
               close();
               if (to === undefined) return;
               onDone();
+              if (job !== undefined && action.what === 'move' && !action.one) onDeleted(job);
               if (action.one) onChoose(to);
               else if (
                 action.what === 'move' &&
-                chosen !== undefined &&
-                isKeyInJsonRange(chosen, jsonPrefixRange(action.from))
+                (chosen === undefined || isKeyInJsonRange(chosen, jsonPrefixRange(action.from)))
               )
-                onChoose(undefined);
+                onPrefix(to);
             }}
           />
         )}

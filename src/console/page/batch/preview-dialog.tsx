@@ -1,12 +1,13 @@
 /** A dialog that plans a change, shows its diff, and applies exactly that plan. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { KeyBatchOperation, PlanNote } from '../../protocol.ts';
+import type { KeyBatchOperation } from '../../protocol.ts';
 import { callConsoleApi } from '../api-client.ts';
-import { ErrorNotice, Notice, useAction, useUnmountSignal } from '../components.tsx';
+import { ErrorNotice, useAction, useUnmountSignal } from '../components.tsx';
 import { t } from '../texts.ts';
 import { BatchDialog, type BatchDialogProps, type PlannedBatch } from './batch-dialog.tsx';
 import { KeyDiffs } from './key-diff-list.tsx';
+import { PlanNotices } from './plan-notices.tsx';
 
 export interface PreviewDialogProps extends Pick<BatchDialogProps, 'title' | 'button' | 'onClose'> {
   /** The form fields. Editing any of them discards the preview. */
@@ -23,7 +24,7 @@ export function PreviewDialog({ title, button, children, readBatch, onClose }: P
     const batch = await readBatch();
     setPlanned({ batch, plan: await callConsoleApi('plan', { ...batch, withDiff: true }, unmounted) });
   };
-  const { notes = {}, diff } = planned?.plan ?? {};
+  const { diff } = planned?.plan ?? {};
   return (
     <BatchDialog
       wide
@@ -41,9 +42,7 @@ export function PreviewDialog({ title, button, children, readBatch, onClose }: P
             {children}
           </fieldset>
           {planned?.batch.what === 'rollback' && <p>{t.restore.chosen(planned.batch.to)}</p>}
-          {Object.entries(notes).map(([note, count]) => (
-            <Notice key={note}>{t.changes.notes[note as PlanNote](count)}</Notice>
-          ))}
+          <PlanNotices {...planned?.plan} />
           {diff !== undefined && phase !== 'over' && <KeyDiffs diffs={diff} labels={t.changes.planned} />}
           <ErrorNotice error={error} compacted={t.restore.compacted} />
         </>

@@ -41,12 +41,14 @@ export function HistoryView({ name, now, readOnly, onRestored }: HistoryViewProp
   if (error !== undefined || found === undefined) return <Pending error={error} />;
   const { versions, compacted, more } = found;
   const isKnown = versions.some(({ time }) => time !== undefined);
+  const isEndedLock = ({ isLock, lease }: KeyHistoryVersion): boolean => isLock === true && now?.lease !== lease;
   const hasUsers = versions.some(({ user = '' }) => user !== '');
   return (
     <div class="history">
       <p class="quiet">
         {t.history.about} {!isKnown && t.history.seenTimes}
       </p>
+      {!readOnly && versions.some(isEndedLock) && <Notice>{t.history.lock}</Notice>}
       <table>
         <thead>
           <tr>
@@ -87,7 +89,7 @@ export function HistoryView({ name, now, readOnly, onRestored }: HistoryViewProp
                     </td>
                   )}
                   <td>
-                    {!readOnly && type === 'put' && !isNow && (
+                    {!readOnly && type === 'put' && !isNow && !isEndedLock(version) && (
                       <button type="button" onClick={() => setRestoring(version)}>
                         {t.history.restore}
                       </button>
@@ -160,13 +162,17 @@ function RestoreDialog({ name, version, onClose }: RestoreDialogProps): JSX.Elem
     }),
     0,
   );
+  // If the lease expires while the dialog is open, the write fails instead of leaving a key that never expires.
+  const life = version.isLock === true ? { lease: version.lease } : undefined;
   return (
     <Dialog wide title={`${t.history.restore}: ${version.revision}`} onClose={() => onClose(false)}>
       <p>{t.history.restoreAbout(version.revision)}</p>
       <ErrorNotice error={error} />
-      {value !== undefined && value.now === undefined && version.lease !== '' && <Notice>{t.history.unleased}</Notice>}
+      {value !== undefined && version.isLock !== true && value.now === undefined && version.lease !== '' && (
+        <Notice>{t.history.unleased}</Notice>
+      )}
       {value !== undefined && (
-        <WriteReview name={name} seen={value.now} value={value.old} onDone={() => onClose(true)} />
+        <WriteReview name={name} seen={value.now} value={value.old} life={life} onDone={() => onClose(true)} />
       )}
     </Dialog>
   );

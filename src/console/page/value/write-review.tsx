@@ -3,7 +3,7 @@
  * that users never overwrite a value they have not seen.
  */
 import type { JSX } from 'preact';
-import { useLayoutEffect, useState } from 'preact/hooks';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { ConsoleParams, JsonBytes, JsonKeyValue } from '../../protocol.ts';
 import { jsonBytesEqual } from '../bytes.ts';
 import { DiffView } from './diff-view.tsx';
@@ -60,6 +60,12 @@ export function WriteReview({
       if (pair?.modRevision !== seen?.modRevision) setTheirs({ pair });
     });
   }, []);
+  const saveButton = useRef<HTMLButtonElement>(null);
+  const diff = useRef<HTMLDivElement>(null);
+  // `autoFocus` has no effect in a dialog that is already open. After a conflict, a second Enter must not overwrite.
+  useLayoutEffect(() => {
+    if (!isBusy) (theirs === undefined ? saveButton : diff).current?.focus({ preventScroll: true });
+  }, [isBusy, theirs]);
   const save = async (): Promise<void> => {
     onSent?.(true);
     const question = { key: name, value, expected: there?.modRevision ?? 0, ...life };
@@ -97,7 +103,9 @@ export function WriteReview({
       )}
       {isBrokenJson && <Notice kind="bad">{t.edit.brokenJson}</Notice>}
       {theirs !== undefined && <Notice kind="bad">{conflictText(seen, theirs)}</Notice>}
-      {!(stale && isBusy) && <DiffView name={name} before={there?.value ?? ''} after={value} />}
+      <div ref={diff} tabIndex={-1}>
+        {!(stale && isBusy) && <DiffView name={name} before={there?.value ?? ''} after={value} />}
+      </div>
       <ErrorNotice error={error} />
       <footer>
         {theirs !== undefined && (
@@ -117,7 +125,7 @@ export function WriteReview({
         )}
         <button
           type="button"
-          autoFocus
+          ref={saveButton}
           class={theirs === undefined ? 'primary' : 'danger'}
           disabled={isBusy}
           onClick={() => attempt(save)}

@@ -57,7 +57,7 @@ export function KeysView({ me, feed, chosen, prefix, onPrefix, onChoose, onDelet
     if (search !== undefined) startSearch(search.query);
   };
   const shown = useRef<DisplayedKeyRevision>(undefined);
-  const { start: begin, dialog } = useKeyActions({ chosen, onChoose, onDone, onDeleted });
+  const { start: begin, dialog } = useKeyActions({ chosen, onChoose, onPrefix, onDone, onDeleted });
   // Pass the displayed key's revision to every deletion, so that a newer value than the one the user sees is never
   // deleted.
   const start = (action: KeyAction): void =>

@@ -1,0 +1,19 @@
+/** Shows a plan's warnings, and which keys it treats specially. */
+import type { JSX } from 'preact';
+import type { BatchPlan, PlanNote } from '../../protocol.ts';
+import { Notice } from '../components.tsx';
+import { t } from '../texts.ts';
+
+export function PlanNotices({ notes = {}, warnings = [] }: Partial<BatchPlan>): JSX.Element {
+  const texts = [
+    ...warnings.map(t.warning),
+    ...Object.entries(notes).map(([note, count]) => t.changes.notes[note as PlanNote](count)),
+  ];
+  return (
+    <>
+      {texts.map((text) => (
+        <Notice key={text}>{text}</Notice>
+      ))}
+    </>
+  );
+}
