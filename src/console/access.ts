@@ -1,6 +1,7 @@
 /** Access to the cluster with the permissions of one console user. */
 import type { Client } from '../client/client.ts';
 import type { ClientOptions } from '../client/options.ts';
+import type { RpcCaller } from '../bulk/txn-splitter.ts';
 
 export interface LoginCredentials {
   readonly name: string;
@@ -52,3 +53,8 @@ export const clusterCallTimeoutMs = 5_000;
 
 /** Names the console in the members' lists of their busiest clients. */
 export const consoleMetadata = { 'user-agent': 'tsetcd console' };
+
+export const createCaller = ({ access, signal }: { access: ClusterAccess; signal?: AbortSignal }): RpcCaller => ({
+  commandTimeoutMs: clusterCallTimeoutMs,
+  call: (method, request) => access.client.call(method, request, { timeoutMs: clusterCallTimeoutMs, signal }),
+});

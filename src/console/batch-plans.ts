@@ -10,9 +10,9 @@ import { isLockKey, classifyLockKey, completeLockKeys } from '../bulk/lock-key.t
 import { isSkippedMirrorKey } from '../bulk/mirror-keys.ts';
 import { type KeyConflict, modRevisionGuard, planWrite, type ReversibleChange } from '../bulk/planned-change.ts';
 import { planCopyOrMove } from '../bulk/transfer.ts';
-import { BatchedKeyReader, type RpcCaller } from '../bulk/txn-splitter.ts';
+import { BatchedKeyReader } from '../bulk/txn-splitter.ts';
 import { planRollback } from '../bulk/undo.ts';
-import { clusterCallTimeoutMs } from './access.ts';
+import { createCaller } from './access.ts';
 import type { Job } from './jobs.ts';
 import { BadRequest, mergeOverlappingRanges, parseJsonBytes, parseWireRange, type WireRange } from './bytes.ts';
 import { type ConsoleRequest, requireArrayField, requireStringField, requireUintField } from './methods/request.ts';
@@ -239,11 +239,6 @@ function parsePut(key: Uint8Array): BatchPlanner {
   }
   return { identity: bytesToLatin1(key), reads: [keyRange(key, true)], writes: [keyRange(key, true)], plan };
 }
-
-const createCaller = ({ access, signal }: PlanContext): RpcCaller => ({
-  commandTimeoutMs: clusterCallTimeoutMs,
-  call: (method, request) => access.client.call(method, request, { timeoutMs: clusterCallTimeoutMs, signal }),
-});
 
 /**
  * Returns the range of all keys with the prefix `key`, or only that key if `one` is set. An empty key becomes a zero

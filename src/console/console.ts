@@ -65,6 +65,8 @@ import {
 } from './protocol.ts';
 import { isConnectedToOtherCluster, ClusterMismatchError, fetchConnectedClusterId } from './cluster-identity.ts';
 import { ConsoleSessionStore } from './sessions.ts';
+import { handleCheckOperation } from './methods/operation-checks.ts';
+import { handleLargestPrefixes } from './methods/space.ts';
 
 /** Maximum number of concurrent logins. Each one makes the cluster compute a slow password hash. */
 const loginsMax = 4;
@@ -131,6 +133,8 @@ const methods: { readonly [M in Exclude<ConsoleMethodName, 'me' | 'ticket'>]: Me
   locks: handleListLocks,
   users: handleListUsers,
   may: handleCheckPermission,
+  checkOperation: handleCheckOperation,
+  largestPrefixes: handleLargestPrefixes,
   operate: handleAdminOperation,
   administer: handleAuthChange,
 };

@@ -291,6 +291,8 @@ export type AdminOperation =
   | { readonly what: 'move-leader'; readonly member: string }
   | { readonly what: 'defragment'; readonly member: string }
   | { readonly what: 'compact'; readonly revision: number }
+  /** Compacts the whole history, defragments all voters, and clears the NOSPACE alarm. */
+  | { readonly what: 'free-space' }
   | { readonly what: 'disarm'; readonly alarm: 'no-space' | 'corrupt' }
   | { readonly what: 'add-member'; readonly peerUrls: readonly string[]; readonly learner: boolean }
   | { readonly what: 'promote-member'; readonly member: string }
@@ -302,6 +304,14 @@ export type AdminOperation =
       readonly keys: readonly JsonBytes[];
       readonly keyCount: number;
     };
+
+/** What the safety rules say about an operation. */
+export interface OperationCheck {
+  readonly warning?: string | undefined;
+  readonly refusal?: string | undefined;
+  /** Whether the user may override the refusal. */
+  readonly mayForce?: boolean | undefined;
+}
 
 /** Identifies the version of a key that the page showed to the user. */
 export interface DisplayedKeyRevision {
@@ -625,7 +635,10 @@ export interface ConsoleMethods {
     answer: { readonly may: boolean; readonly roles: readonly string[] };
   };
   administer: { params: AuthChangeRequest; answer: object };
-  operate: { params: AdminOperation; answer: { readonly text: string } };
+  largestPrefixes: { params: object; answer: { readonly text: string } };
+  checkOperation: { params: AdminOperation; answer: OperationCheck };
+  /** Repeats the check. `force` overrides a refusal with `mayForce`. */
+  operate: { params: AdminOperation & { readonly force?: boolean | undefined }; answer: { readonly text: string } };
   ticket: { params: DownloadRequest; answer: { readonly path: string } };
 }
 

@@ -1,9 +1,9 @@
 import { Auth } from '../../api/gen/methods.ts';
-import { findEtcdErrorName } from '../../bulk/txn-splitter.ts';
 import { confirmationFlags, confirmWithPreview } from '../cli/terminal/confirm.ts';
 import { badArgsError } from '../process/exit.ts';
 import { writeStdout } from '../process/output.ts';
 import { defineCommand } from '../cli/spec.ts';
+import { enableAuth } from '../../bulk/auth/enable-auth.ts';
 
 function requireNoArguments(name: string, args: readonly string[]): void {
   if (args.length > 0) throw badArgsError(`auth ${name} command does not accept any arguments`);
@@ -53,14 +53,7 @@ export const authCommand = defineCommand({
         requireNoArguments('enable', inv.args);
         if (!(await confirmWithPreview(inv, () => Promise.resolve({ action: 'reject every request without a user' }))))
           return;
-        try {
-          await inv.call(Auth.authEnable, {});
-        } catch (error) {
-          if (findEtcdErrorName(error) !== 'rootRoleNotExist') throw error;
-          await inv.call(Auth.roleAdd, { name: 'root' }).catch(ignoreErrorReason('roleAlreadyExist'));
-          await inv.call(Auth.userGrantRole, { user: 'root', role: 'root' });
-          await inv.call(Auth.authEnable, {});
-        }
+        await enableAuth(inv);
         writeStdout('Authentication Enabled\n');
       },
     }),
@@ -80,10 +73,3 @@ export const authCommand = defineCommand({
     }),
   ],
 });
-
-function ignoreErrorReason(reason: string): (error: unknown) => undefined {
-  return (error) => {
-    if (findEtcdErrorName(error) === reason) return undefined;
-    throw error;
-  };
-}

@@ -13,6 +13,7 @@ import type { CommandInvocation } from '../cli/invocation.ts';
 import { quoteShellWord } from '../../base/text/shell-word.ts';
 import type { NamespaceUse } from '../cli/command-tree.ts';
 import { adviseFullKeys } from '../cli/warnings/namespace-warning.ts';
+import { findPermissionMistake } from '../../bulk/auth/permission-checks.ts';
 
 const types: Readonly<Record<string, PermissionType>> = {
   READ: PermissionType.READ,
@@ -184,11 +185,11 @@ const grant = defineCommand({
       });
     }
     inv.print('authChange', responseWithMessage(`Role ${role} updated`, response, 'AuthRoleGrantPermissionResponse'));
-    if (inv.isTsetcd && key.includes('*')) {
-      const words = [role, type, key.slice(0, key.indexOf('*'))].map((word) => quoteShellWord(word)).join(' ');
-      writeStderr(
-        `hint: * is not a wildcard here: \`role grant-permission ${words} --prefix\` means all keys with that prefix\n`,
-      );
+    const mistake = findPermissionMistake(key, range.rangeEnd.length > 0);
+    if (inv.isTsetcd && mistake !== undefined) {
+      const problem = mistake === 'literalStar' ? '* is not a wildcard here' : 'this names a single key';
+      const words = [role, type, key.replace(/\*.*/s, '')].map((word) => quoteShellWord(word)).join(' ');
+      writeStderr(`hint: ${problem}: \`role grant-permission ${words} --prefix\` means all keys with that prefix\n`);
     }
   },
 });

@@ -5,8 +5,7 @@ import { errors, RpcError } from '../../api/status.ts';
 import { etcdErrorName } from '../../client/errors.ts';
 import { isGrpcProxyMemberList } from '../../client/health/member-list.ts';
 import { isTimeoutOrUnavailable, findRpcErrorCause } from '../../bulk/txn-splitter.ts';
-import { faultTolerance, type QuorumParticipant } from '../../client/health/fault-tolerance.ts';
-import { type MemberHealth, canCountOnForQuorum } from '../../client/health/presence.ts';
+import { type MemberHealth } from '../../client/health/presence.ts';
 import { confirmationFlags, confirmWithPreview, type ConfirmationFlags } from '../cli/terminal/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { rpcErrorToCommandError } from '../cli/errors/rpc-failure.ts';
@@ -18,19 +17,23 @@ import { mapNumberParseError, parseUint64 } from '../../base/text/go-numbers.ts'
 import { quote } from '../../base/text/quote.ts';
 import { createEndpointClient } from './each-endpoint.ts';
 import { isMemberUnreachableError, listMembers, listMembersRejectingProxy } from '../../ops/list-members.ts';
-import {
-  electionGraceMs,
-  probeMemberPresence,
-  type FaultToleranceChange,
-  computeFaultToleranceChange,
-} from '../../ops/fault-tolerance-change.ts';
+import { probeMemberPresence } from '../../ops/fault-tolerance-change.ts';
 import { checkPeerUrls } from './peer-urls.ts';
 import { formatRpcError } from '../../client/rpc-error-text.ts';
 import { formatUnpaddedHexId } from '../../base/text/hex-id.ts';
 import type { ActionPreview } from '../../ops/action-preview.ts';
 import { clusterAccess } from './engine-access.ts';
-import { sleep } from '../../base/sleep.ts';
 import { processClock } from '../../host/process-clock.ts';
+import {
+  assessMembershipChange,
+  checkPromotion,
+  checkRemoval,
+  type MembershipAssessment,
+  type MembershipChange,
+  type MembershipRefusal,
+  probeLearner,
+  refusePromotionThroughProxy,
+} from '../../client/health/membership-checks.ts';
 
 const pad16 = (id: bigint): string => formatUnpaddedHexId(id).padStart(16, ' ');
 
@@ -65,19 +68,15 @@ function memberLabel(members: readonly Member[], id: bigint): string {
 }
 
 /** A planned change of the membership. */
-interface MembershipChange {
+interface MemberCommandPlan {
   readonly action: (members: readonly Member[]) => string;
   readonly items?: (members: readonly Member[]) => readonly string[];
-  readonly toleranceChange: (present: readonly MemberHealth[]) => FaultToleranceChange;
-  /** Suggests an alternative when the change reduces fault tolerance. */
-  readonly advice?: (change: FaultToleranceChange) => string;
+  readonly change: MembershipChange;
   /**
    * The member id and peer URLs that the change refers to. A dry run checks that the member exists and that no other
    * member uses the URLs.
    */
   readonly claims?: ClaimedMemberIdentity;
-  /** Whether to prompt on a terminal if the change would stop all writes, since it then cannot be undone. */
-  readonly asksIfStops?: boolean;
   /** A safety check that throws to refuse the change. It also runs in non-interactive use. @throws CommandError */
   readonly check?: (present: readonly MemberHealth[]) => void;
 }
@@ -127,18 +126,19 @@ function notListed(error: unknown): CommandError {
  */
 async function confirmMembershipChange(
   inv: CommandInvocation<ConfirmationFlags>,
-  { action, items, toleranceChange, advice = () => '', claims, asksIfStops, check }: MembershipChange,
+  { action, items, change: planned, claims, check }: MemberCommandPlan,
 ): Promise<boolean> {
   const survey = async (): Promise<{
     members: readonly Member[];
     present: readonly MemberHealth[];
-    change: FaultToleranceChange;
+    change: MembershipAssessment;
   }> => {
     const { members, header } = await listMembersRejectingProxy(clusterAccess(inv));
     checkDryRun(inv, members, claims);
     const present = await probeMemberPresence(clusterAccess(inv), members, header?.clusterId ?? 0n);
-    const change = toleranceChange(present);
-    return { members, present, change: { ...change, text: `${change.text}${change.isWorse ? advice(change) : ''}` } };
+    const change = assessMembershipChange(present, planned);
+    const advice = planned.what === 'add' && change.isWorse ? '. --learner adds it without a vote' : '';
+    return { members, present, change: { ...change, text: `${change.text}${advice}` } };
   };
   const isWatched = process.stderr.isTTY === true;
   const looksFirst = inv.isTsetcd && (isWatched || check !== undefined);
@@ -164,7 +164,7 @@ async function confirmMembershipChange(
   };
   if (
     !(await confirmWithPreview(inv, preview, {
-      weight: asksIfStops === true && found?.change.stops === true ? 'large' : 'usual',
+      weight: found?.change.needsConfirmation === true ? 'large' : 'usual',
     }))
   )
     return false;
@@ -172,12 +172,11 @@ async function confirmMembershipChange(
   return true;
 }
 
-/**
- * Computes how adding a voter changes the fault tolerance. The new voter counts towards the quorum size immediately,
- * but votes only once it is running.
- */
-const withNewVoter = (present: readonly QuorumParticipant[]): FaultToleranceChange =>
-  computeFaultToleranceChange(present, [...present, { learner: false, takesPart: false }], 'until the new member runs');
+/** @param override  how to proceed anyway @throws CommandError if there is a refusal */
+function throwIfRefused(refusal: MembershipRefusal | undefined, override = ''): void {
+  if (refusal !== undefined)
+    throw new CommandError(ExitCode.Error, `nothing was done: ${refusal.text}${override}`, { reason: refusal.reason });
+}
 
 const peerUrls = {
   name: 'peer-urls',
@@ -221,15 +220,12 @@ const add = defineCommand({
     await inv.client();
     // Validate before the preview, so that a dry run rejects what a real run would.
     const peerURLs = checkPeerUrls(urls.split(','));
-    const change: MembershipChange = {
+    const plan: MemberCommandPlan = {
       action: () => `add ${name} at ${urls} as a ${learner ? 'learner' : 'voter'}`,
-      toleranceChange: (present) => (learner ? computeFaultToleranceChange(present, present) : withNewVoter(present)),
-      advice: ({ stops }) =>
-        `.${stops ? ' If it cannot start, it cannot be removed either.' : ''} --learner adds it without a vote`,
+      change: { what: 'add', learner },
       claims: { peerURLs },
-      asksIfStops: true,
     };
-    if (!(await confirmMembershipChange(inv, change))) return;
+    if (!(await confirmMembershipChange(inv, plan))) return;
     const response = await inv.call(Cluster.memberAdd, { peerURLs, isLearner: learner });
     const id = response.member?.ID ?? 0n;
     const { format } = await inv.printer();
@@ -291,20 +287,14 @@ async function describeLearnerLag(inv: CommandInvocation, id: bigint): Promise<s
   }
 }
 
-/**
- * Refuses to promote a learner that is stopped, hung or partitioned. It would count towards the quorum size
- * immediately, so a single-member cluster could neither write nor remove it again. Also refuses behind a gRPC proxy,
- * which hides the learner's state, unless `--yes` confirms that the learner is running.
- * @throws CommandError if the promotion is refused
- */
+/** @throws CommandError if the promotion is refused */
 async function checkLearnerRunning(inv: CommandInvocation<ConfirmationFlags>, id: bigint): Promise<void> {
   const { members, header } = await listMembers(clusterAccess(inv));
   if (isGrpcProxyMemberList(members)) {
     if (inv.flags.bool('yes')) return;
-    throw new CommandError(
-      ExitCode.Error,
-      `nothing was done: a gRPC proxy answers at ${(await inv.client()).endpoints.join(', ')} and hides whether learner ${formatUnpaddedHexId(id)} is running. Promoting a stopped learner would put the quorum at risk. Use the members' own endpoints, or pass --yes if you are sure that the learner is running`,
-      { reason: 'endpointIsProxy' },
+    throwIfRefused(
+      refusePromotionThroughProxy((await inv.client()).endpoints, id),
+      ', or pass --yes if you are sure that the learner is running',
     );
   }
   const learner = members.find((m) => m.ID === id);
@@ -312,24 +302,9 @@ async function checkLearnerRunning(inv: CommandInvocation<ConfirmationFlags>, id
     throw rpcErrorToCommandError(new RpcError(learner === undefined ? errors.memberNotFound : errors.memberNotLearner));
   if (learner?.name === '' && learner.clientURLs.length === 0 && inv.flags.bool('dry-run'))
     throw rpcErrorToCommandError(new RpcError(errors.learnerNotReady));
-  // The cluster itself refuses a learner that never started, since it has no log entries yet.
-  if (learner?.isLearner !== true || learner.name === '') return;
-  const preview = async (): Promise<MemberHealth | undefined> =>
-    (await probeMemberPresence(clusterAccess(inv), members, header?.clusterId ?? 0n)).find((m) => m.id === id);
-  let found = await preview();
-  if (found?.presence === 'cut-off') {
-    await sleep(processClock, electionGraceMs);
-    found = await preview();
-  }
-  if (found === undefined || canCountOnForQuorum(found)) return;
-  const name = found.name === '' ? formatUnpaddedHexId(id) : found.name;
-  throw new CommandError(
-    ExitCode.Error,
-    found.presence === 'gone'
-      ? `nothing was done: ${name} is not running (${found.why}), and promoting it would put the quorum at risk: start it first`
-      : `nothing was done: ${name} is not participating (${found.why}), and promoting it would put the quorum at risk. Its log shows the reason; also check that the members can reach each other at their peer URLs`,
-    { reason: found.presence === 'gone' ? 'learnerNotRunning' : 'learnerNotParticipating' },
-  );
+  const probe = (): Promise<readonly MemberHealth[]> =>
+    probeMemberPresence(clusterAccess(inv), members, header?.clusterId ?? 0n);
+  throwIfRefused(checkPromotion(await probeLearner(learner, probe, processClock)));
 }
 
 const promote = defineCommand({
@@ -346,17 +321,13 @@ const promote = defineCommand({
   complete: ['members'],
   async run(inv) {
     const id = memberId(inv);
-    const change: MembershipChange = {
+    const plan: MemberCommandPlan = {
       action: (members) => `promote member ${formatUnpaddedHexId(id)}${memberLabel(members, id)}, to a voter`,
-      toleranceChange: (present) =>
-        computeFaultToleranceChange(
-          present,
-          present.map((m) => (m.id === id ? { ...m, learner: false } : m)),
-        ),
+      change: { what: 'promote', id },
     };
     // Check the learner in a dry run too, so that it fails whenever the real promotion would be refused.
     if (inv.flags.bool('dry-run')) await checkLearnerRunning(inv, id);
-    if (!(await confirmMembershipChange(inv, change))) return;
+    if (!(await confirmMembershipChange(inv, plan))) return;
     if (inv.isTsetcd) await checkLearnerRunning(inv, id);
     const { promoteLearner } = await import('../../ops/promote.ts');
     const response = await promoteLearner(clusterAccess(inv), id).catch(async (error: unknown) => {
@@ -369,23 +340,7 @@ const promote = defineCommand({
   },
 });
 
-/**
- * Refuses a removal that would lose quorum, after which no member could be added either. The cluster's own check misses
- * voters that are hung, have just lost power, or cannot reach each other. A member in an unknown state counts as
- * running here, unless it is hung.
- * @throws CommandError
- */
-function checkQuorumRemains(present: readonly MemberHealth[], id: bigint): void {
-  const now = present.map((m) => ({ ...m, takesPart: canCountOnForQuorum(m) }));
-  const after = now.filter((m) => m.id !== id);
-  // The cluster itself refuses to remove its last voter.
-  if (faultTolerance(now) < 0 || faultTolerance(after) >= 0 || after.every((m) => m.learner)) return;
-  throw new CommandError(
-    ExitCode.Error,
-    `nothing was done: ${computeFaultToleranceChange(now, after).text}. \`doctor\` shows what to fix first. To proceed anyway, pass --writes-may-stop`,
-    { reason: 'quorumAtRisk' },
-  );
-}
+const removalOverride = '. `doctor` shows what to fix first. To proceed anyway, pass --writes-may-stop';
 
 const remove = defineCommand({
   name: 'remove',
@@ -411,19 +366,17 @@ const remove = defineCommand({
   complete: ['members'],
   async run(inv) {
     const id = memberId(inv);
-    const change: MembershipChange = {
+    const plan: MemberCommandPlan = {
       action: (members) =>
         `remove member ${formatUnpaddedHexId(id)}${memberLabel(members, id)}, from a cluster of ${members.length}`,
       items: (members) => members.find((m) => m.ID === id)?.peerURLs ?? [],
-      toleranceChange: (present) =>
-        computeFaultToleranceChange(
-          present,
-          present.filter((m) => m.id !== id),
-        ),
+      change: { what: 'remove', id },
       claims: { id },
-      ...(inv.flags.bool('writes-may-stop') ? {} : { check: (present) => checkQuorumRemains(present, id) }),
+      ...(inv.flags.bool('writes-may-stop')
+        ? {}
+        : { check: (present) => throwIfRefused(checkRemoval(present, id), removalOverride) }),
     };
-    if (!(await confirmMembershipChange(inv, change))) return;
+    if (!(await confirmMembershipChange(inv, plan))) return;
     const response = await inv.call(Cluster.memberRemove, { ID: id }).catch(async (error: unknown) => {
       // An etcd that is asked to remove itself often stops before it answers.
       if (!inv.isTsetcd || !isMemberUnreachableError(error)) throw error;

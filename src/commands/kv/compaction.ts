@@ -1,10 +1,11 @@
 import { KV } from '../../api/gen/methods.ts';
 import { confirmationFlags, confirmWithPreview } from '../cli/terminal/confirm.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
-import { writeStdout } from '../process/output.ts';
+import { writeStdout, writeStderr } from '../process/output.ts';
 import { defineCommand } from '../cli/spec.ts';
 import { counter, mapNumberParseError, parseInt64 } from '../../base/text/go-numbers.ts';
 import type { ActionPreview } from '../../ops/action-preview.ts';
+import { compactionWarning } from '../../client/health/space-advice.ts';
 
 export const compactionCommand = defineCommand({
   name: 'compaction',
@@ -33,6 +34,7 @@ export const compactionCommand = defineCommand({
     );
     const preview = async (): Promise<ActionPreview> => {
       const { header } = await inv.call(KV.range, { key: new Uint8Array(1), countOnly: true });
+      if (process.stderr.isTTY === true) writeStderr(`Warning: ${compactionWarning}\n`);
       return { action: `compact the history before revision ${revision}; the newest is ${header?.revision ?? 0}` };
     };
     if (!(await confirmWithPreview(inv, preview))) return;

@@ -14,6 +14,7 @@ import { OperationError } from '../../base/operation-error.ts';
 import { formatRpcError } from '../../client/rpc-error-text.ts';
 import type { ActionPreview } from '../../ops/action-preview.ts';
 import { formatPaddedHexId } from '../../base/text/hex-id.ts';
+import { checkLeaseRevocation } from '../../bulk/lock-key.ts';
 
 /** Maximum number of keys that are listed before they are deleted. */
 const shownMax = 20;
@@ -81,6 +82,8 @@ const revoke = defineCommand({
     const id = parseLeaseId(text);
     const preview = async (): Promise<ActionPreview> => {
       const { keys } = await inv.call(Lease.leaseTimeToLive, { ID: id, keys: true });
+      const warning = checkLeaseRevocation(id, keys);
+      if (warning !== undefined) writeStderr(`Warning: ${warning}\n`);
       const action = `revoke lease ${formatPaddedHexId(id)} and delete its ${keys.length} keys`;
       return {
         action,

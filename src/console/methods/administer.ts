@@ -2,11 +2,12 @@
 import { Auth } from '../../api/gen/methods.ts';
 import { equalBytes } from '../../base/bytes.ts';
 import { findEtcdErrorName } from '../../bulk/txn-splitter.ts';
-import { clusterCallTimeoutMs, type ClusterAccess } from '../access.ts';
+import { clusterCallTimeoutMs, type ClusterAccess, createCaller } from '../access.ts';
 import { BadRequest, parseWireRange } from '../bytes.ts';
 import type { ConsoleResponse, ConsolePermission } from '../protocol.ts';
 import { type ConsoleRequest, mapWithConcurrency, requireStringField } from './request.ts';
 import { permissionTypeNames } from './users.ts';
+import { enableAuth } from '../../bulk/auth/enable-auth.ts';
 
 const callOptions = { timeoutMs: clusterCallTimeoutMs };
 const callsAtOnce = 8;
@@ -55,7 +56,7 @@ export async function handleAuthChange({
       );
       return {};
     case 'switch':
-      if (params.on) await enableAuth(access);
+      if (params.on) await enableAuth(createCaller({ access }));
       else await client.call(Auth.authDisable, {}, callOptions);
       return {};
     default:
@@ -69,18 +70,6 @@ async function deleteUnusedRole({ client }: ClusterAccess, role: string): Promis
     client.call(Auth.userGet, { name }, callOptions),
   );
   if (!found.some(({ roles }) => roles.includes(role))) await client.call(Auth.roleDelete, { role }, callOptions);
-}
-
-/** Like the `auth enable` command, grants the root role to the root user if it is missing. */
-async function enableAuth({ client }: ClusterAccess): Promise<void> {
-  try {
-    await client.call(Auth.authEnable, {}, callOptions);
-  } catch (error) {
-    if (findEtcdErrorName(error) !== 'rootRoleNotExist') throw error;
-    await client.call(Auth.roleAdd, { name: 'root' }, callOptions).catch(() => undefined);
-    await client.call(Auth.userGrantRole, { user: 'root', role: 'root' }, callOptions);
-    await client.call(Auth.authEnable, {}, callOptions);
-  }
 }
 
 /**

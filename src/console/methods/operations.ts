@@ -10,9 +10,12 @@ import { formatNewMemberFlags } from '../start-flags.ts';
 import { fetchMemberList, connectToMember } from './cluster.ts';
 import { revokeLeaseIfUnchanged } from './leases.ts';
 import { requireArrayField, requireUintField, type ConsoleRequest, requireStringField } from './request.ts';
+import { handleCheckOperation } from './operation-checks.ts';
+import { freeSpace } from './space.ts';
 
 /** Timeout of slow operations (defragmentation, physical compaction), ms. */
 const slowMs = 10 * 60_000;
+const soon = { timeoutMs: clusterCallTimeoutMs };
 const urlsMax = 100;
 
 /** The member with this id, and a client of it. @throws BadRequest, RpcError */
@@ -30,18 +33,22 @@ export async function connectToMemberById(
       client: (await connectToMember(access, member, { timeoutMs: clusterCallTimeoutMs })).client,
     };
   } catch (error) {
-    // Mark the error as unsent, since only the status call failed and the operation itself was never attempted.
-    throw error instanceof RpcError ? new RpcError(error.status, { cause: error.cause, unsent: true }) : error;
+    throw markUnsent(error);
   }
 }
 
 export async function handleAdminOperation({
   access,
+  clock,
   params,
 }: ConsoleRequest<'operate'>): Promise<ConsoleResponse<'operate'>> {
   const { client } = access;
-  const soon = { timeoutMs: clusterCallTimeoutMs };
   const slow = { timeoutMs: slowMs };
+  const { refusal, mayForce } = await handleCheckOperation({ access, clock, params }).catch((error: unknown) => {
+    throw markUnsent(error);
+  });
+  if (refusal !== undefined && !(mayForce === true && params.force === true))
+    throw new BadRequest(`nothing was done: ${refusal}`);
   switch (params.what) {
     case 'move-leader': {
       const { leader } = await client.status(soon);
@@ -59,13 +66,14 @@ export async function handleAdminOperation({
         slow,
       );
       return { text: '' };
-    case 'disarm': {
-      const alarm = params.alarm === 'corrupt' ? AlarmType.CORRUPT : AlarmType.NOSPACE;
-      const { alarms } = await client.call(Maintenance.alarm, { action: AlarmAction.GET, alarm }, soon);
-      for (const { memberID } of alarms.filter((a) => a.alarm === alarm))
-        await client.call(Maintenance.alarm, { action: AlarmAction.DEACTIVATE, alarm, memberID }, soon);
-      return { text: '' };
+    case 'free-space': {
+      const problems = await freeSpace(access, slow);
+      await disarm(client, AlarmType.NOSPACE);
+      return { text: problems.join('\n') };
     }
+    case 'disarm':
+      await disarm(client, params.alarm === 'corrupt' ? AlarmType.CORRUPT : AlarmType.NOSPACE);
+      return { text: '' };
     case 'add-member': {
       const peerURLs = requireArrayField(params.peerUrls, 'peer URLs', urlsMax).map((url) =>
         requireStringField(url, 'a peer URL'),
@@ -86,4 +94,14 @@ export async function handleAdminOperation({
     default:
       throw new BadRequest('there is no such operation');
   }
+}
+
+/** For the failure of a preparatory call, after which the operation itself was never attempted. */
+const markUnsent = (error: unknown): unknown =>
+  error instanceof RpcError ? new RpcError(error.status, { cause: error.cause, unsent: true }) : error;
+
+async function disarm(client: Client, alarm: AlarmType): Promise<void> {
+  const { alarms } = await client.call(Maintenance.alarm, { action: AlarmAction.GET, alarm }, soon);
+  for (const { memberID } of alarms.filter((a) => a.alarm === alarm))
+    await client.call(Maintenance.alarm, { action: AlarmAction.DEACTIVATE, alarm, memberID }, soon);
 }

@@ -230,6 +230,7 @@ export function ConfirmDialog(props: {
   about: string;
   button: string;
   danger?: boolean;
+  disabled?: boolean;
   children?: ComponentChildren;
   /** Returns a text to show afterwards; without one, the dialog closes. */
   run: (unmounted: AbortSignal) => Promise<string | undefined>;
@@ -256,7 +257,7 @@ export function ConfirmDialog(props: {
           onClose={props.onClose}
           submit={done ? undefined : isBusy ? t.loading : props.button}
           danger={props.danger}
-          disabled={isBusy}
+          disabled={isBusy || props.disabled === true}
         />
       </Form>
     </Dialog>

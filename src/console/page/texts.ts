@@ -355,6 +355,8 @@ export const englishTexts = {
     add: 'Add a member',
     peerUrl: 'Peer URL',
     compact: 'Compact history…',
+    freeSpace: 'Free space…',
+    force: 'Proceed, although writes may stop',
   },
 
   plots: {
@@ -385,7 +387,12 @@ export const englishTexts = {
     compact: {
       label: 'Compact',
       about:
-        'Discards the history before the revision below. Current values are kept; older versions can no longer be read. By default, the newest 1,000 revisions are kept.',
+        'Discards the history before the revision below. Current values are kept; older versions can no longer be read. By default, the newest 1,000 revisions are kept, or none if the database is nearly full.',
+    },
+    'free-space': {
+      label: 'Free space',
+      about:
+        'Compacts the whole history, defragments one member at a time, and lets the cluster accept writes again. Current values are kept, so delete unneeded keys first.',
     },
     disarm: {
       label: 'Clear the alarm',
@@ -613,7 +620,8 @@ export const englishTexts = {
     },
     'no-space': {
       text: 'The database has reached its quota: the cluster rejects writes.',
-      remedy: 'Delete keys or compact, defragment each member, then clear the alarm.',
+      remedy:
+        'Delete unneeded keys, then use Free space: it compacts, defragments and ends the alarm. Compacting ends the undo of earlier changes.',
     },
     corrupt: {
       text: 'This member’s data differ from the others’.',
@@ -621,7 +629,7 @@ export const englishTexts = {
     },
     'quota-near': {
       text: 'The database is close to its quota.',
-      remedy: 'Compact and defragment, or raise --quota-backend-bytes.',
+      remedy: 'Delete unneeded keys and use Free space, or raise --quota-backend-bytes.',
     },
     fragmented: { text: 'Much of the database file is free space.', remedy: 'Defragment this member.' },
     learner: { text: 'This member is a learner: it has no vote yet.', remedy: 'Promote it when it has caught up.' },

@@ -22,6 +22,7 @@ import { pluralizeCount } from '../../base/text/plural.ts';
 import { faultTolerance } from '../../client/health/fault-tolerance.ts';
 import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
 import { hasMajority } from '../../base/majority.ts';
+import { compactionWarning } from '../../client/health/space-advice.ts';
 
 /** Older releases no longer get bug fixes. */
 const oldestSupportedVersion = '3.5.0';
@@ -38,9 +39,8 @@ const noLeaderRemedy =
 const leaderElsewhereRemedy =
   'check the other members too, by passing their own addresses to --endpoints, and start those that are down. Never remove one now, and do not force a new cluster: the others may be serving. If they are permanently lost, see docs/runbooks/quorum-loss.md';
 
-/** The remedy if the database is still full after old revisions were compacted. */
-const fullDatabaseRemedy =
-  'if it stays full, delete keys and repeat these commands, or raise --quota-backend-bytes of all members';
+/** Follows the commands that free space. They name a revision, so they do not free keys that are deleted later. */
+const fullDatabaseRemedy = `${compactionWarning}. If current keys fill the database, delete some with del PREFIX --prefix and run doctor again for new commands, or raise --quota-backend-bytes of all members`;
 
 export function* findMemberProblems(c: RuleContext): Generator<DoctorFinding, void> {
   yield* checkClusterHealth(c);

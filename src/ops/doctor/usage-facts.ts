@@ -4,9 +4,7 @@ import { RpcError } from '../../api/status.ts';
 import { Client } from '../../client/client.ts';
 import { quotaWarningRatio } from '../../client/health/cluster-health.ts';
 import type { EndpointProbe, ProbeOptions } from '../../client/health/endpoint-probe.ts';
-
-/** Time for a member to read its whole index, ms: enough for about ten million revisions. */
-const indexScanMs = 20_000;
+import { indexScanMs } from '../../client/health/space-advice.ts';
 
 /** Returns the reports by member id. If a store is nearly full, one of them has the largest prefixes. */
 export async function fetchUsageReports(

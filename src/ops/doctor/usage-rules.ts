@@ -4,6 +4,7 @@ import { humanBytes } from '../../base/text/human-bytes.ts';
 import { quoteIfUnprintable } from '../../base/text/quote.ts';
 import { quotaWarningRatio } from '../../client/health/cluster-health.ts';
 import type { DoctorFinding, RuleContext } from './rule-context.ts';
+import { describeLargestPrefixes } from '../../client/health/space-advice.ts';
 
 const formatQuotas = (quotas: readonly PrefixUsage[]): string =>
   quotas
@@ -30,10 +31,9 @@ export function* findQuotaProblems(c: RuleContext): Generator<DoctorFinding, voi
     };
 }
 
-/** Adds the largest prefixes, if they are known, to a finding about a full store. */
+/** Adds the largest prefixes to a finding about a full store. */
 export function nameLargestPrefixes({ facts }: RuleContext, finding: DoctorFinding): DoctorFinding {
   const largest = [...(facts.usage?.values() ?? [])].flatMap((usage) => usage.largestPrefixes);
-  if (largest.length === 0 || (finding.id !== 'quota-near' && finding.id !== 'no-space')) return finding;
-  const sizes = largest.map(({ prefix, usedBytes }) => `${quoteIfUnprintable(prefix)} (${humanBytes(usedBytes)})`);
-  return { ...finding, what: `${finding.what}. Largest prefixes, including history: ${sizes.join(', ')}` };
+  if (finding.id !== 'quota-near' && finding.id !== 'no-space') return finding;
+  return { ...finding, what: `${finding.what}. ${describeLargestPrefixes(largest)}` };
 }

@@ -13,18 +13,18 @@ import type { ClusterHealth } from '../../client/health/cluster-check.ts';
 import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
 import { listMembersRejectingProxy } from '../list-members.ts';
 import { readRemovalRecordEndpoints, type MemberRemovalKey, readMemberRemovalRecord } from './removal-record.ts';
-import {
-  electionGraceMs,
-  probeClusterHealth,
-  type FaultToleranceChange,
-  computeFaultToleranceChange,
-} from '../fault-tolerance-change.ts';
+import { probeClusterHealth } from '../fault-tolerance-change.ts';
 import { formatUnpaddedHexId } from '../../base/text/hex-id.ts';
 import type { ActionPreview } from '../action-preview.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import type { ClusterAccess } from '../cluster-access.ts';
 import { sleep } from '../../base/sleep.ts';
 import type { OperationClock } from '../../base/clock.ts';
+import {
+  electionGraceMs,
+  type FaultToleranceChange,
+  computeFaultToleranceChange,
+} from '../../client/health/membership-checks.ts';
 
 export const toPrintableText = (text: string): string => quoteIfUnprintable(argumentToBytes(text));
 

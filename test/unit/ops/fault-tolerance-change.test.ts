@@ -2,7 +2,8 @@
 import { expect, it } from 'vitest';
 import type { MemberHealth } from '../../../src/client/health/presence.ts';
 import type { QuorumParticipant } from '../../../src/client/health/fault-tolerance.ts';
-import { peersMissingFromSuccessor, computeFaultToleranceChange } from '../../../src/ops/fault-tolerance-change.ts';
+import { peersMissingFromSuccessor } from '../../../src/ops/fault-tolerance-change.ts';
+import { computeFaultToleranceChange } from '../../../src/client/health/membership-checks.ts';
 
 /** One character per member: `+` is an active voter, `-` an inactive one, `?` one of unknown state, `l` a learner. */
 const members = (text: string): QuorumParticipant[] =>

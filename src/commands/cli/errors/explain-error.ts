@@ -14,7 +14,8 @@ import { quoteShellWord } from '../../../base/text/shell-word.ts';
 import { findTrait } from '../spec.ts';
 
 export const hintsByReason: Readonly<Record<string, string>> = {
-  noSpace: 'the database is at its quota: compact, defrag, then `alarm disarm`, or raise --quota-backend-bytes',
+  noSpace:
+    'the database is at its quota: `doctor` shows what fills it, and the commands to compact, defrag, then `alarm disarm`; or raise --quota-backend-bytes',
   noLeader:
     'the cluster has no leader, or this member is cut off or has a stalled disk: `endpoint status --cluster` shows which, and whether a majority of the members is running',
   userEmpty: 'authentication is on: give --user NAME:PASSWORD or a client certificate',

@@ -15,9 +15,12 @@ import { type AdminOperationKind, type SelectedAdminOperation, AdminOperationDia
 import { MetricsPlots, findSlowDisks, useMetricsHistory } from './plots.tsx';
 import { type Column, DataTable } from '../table/data-table.tsx';
 import { countVotersUp, isOutage } from './cluster-health.tsx';
-import { ErrorNotice, Notice, Pending, type Polled } from '../components.tsx';
+import { ErrorNotice, Notice, Pending, type Polled, Loaded } from '../components.tsx';
 import { t } from '../texts.ts';
 import { BusiestClients } from './busiest-clients.tsx';
+import { callConsoleApi } from '../api-client.ts';
+
+const isAboutSpace = ({ kind }: HealthFinding): boolean => kind === 'no-space' || kind === 'quota-near';
 
 export function ClusterView({ me, cluster }: { me: CurrentUserInfo; cluster: Polled<ClusterOverview> }): JSX.Element {
   const { value: state, error, reload } = cluster;
@@ -25,6 +28,7 @@ export function ClusterView({ me, cluster }: { me: CurrentUserInfo; cluster: Pol
   const slow = findSlowDisks(metrics.points);
   const [chosen, setChosen] = useState<SelectedAdminOperation>();
   if (state === undefined) return <Pending error={error} />;
+  const isFull = state.findings.some(isAboutSpace);
   const mayAct = me.admin && !me.readOnly;
   return (
     <div class="page">
@@ -52,6 +56,17 @@ export function ClusterView({ me, cluster }: { me: CurrentUserInfo; cluster: Pol
             </li>
           ))}
         </ul>
+      )}
+      {isFull && (
+        <Loaded load={(signal) => callConsoleApi('largestPrefixes', {}, signal)}>
+          {({ text }) => (
+            <Notice
+              action={mayAct ? { label: t.cluster.freeSpace, run: () => setChosen({ what: 'free-space' }) } : undefined}
+            >
+              {text}.
+            </Notice>
+          )}
+        </Loaded>
       )}
       <DataTable
         title={t.cluster.members}
@@ -91,6 +106,7 @@ export function ClusterView({ me, cluster }: { me: CurrentUserInfo; cluster: Pol
         <AdminOperationDialog
           chosen={chosen}
           revision={state.revision}
+          isFull={isFull}
           onClose={() => {
             setChosen(undefined);
             reload();

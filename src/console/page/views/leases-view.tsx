@@ -9,6 +9,7 @@ import { type Column, DataTable } from '../table/data-table.tsx';
 import { ValuePreview } from '../value/highlight.tsx';
 import { ConfirmDialog, ErrorNotice, EscapedBytes, KeyLink, useClockSeconds, usePolling } from '../components.tsx';
 import { t } from '../texts.ts';
+import { useOperationCheck } from './operation-check.tsx';
 
 const pollMs = 3_000;
 /** The TTL by which backups recognise their marker leases. It is part of the backup format. */
@@ -185,18 +186,19 @@ function LeaseKeys({
 }
 
 function RevokeDialog({ lease: { id, keys, keyCount }, onClose }: { lease: Lease; onClose: () => void }): JSX.Element {
+  const operation = { what: 'revoke-lease', lease: id, keys, keyCount } as const;
+  const { notices } = useOperationCheck(operation);
   return (
     <ConfirmDialog
       title={`${t.leases.revoke}: ${id}`}
       about={t.operations['revoke-lease'].about}
       button={t.leases.revoke}
       danger
-      run={async (removed) =>
-        (await callConsoleApi('operate', { what: 'revoke-lease', lease: id, keys, keyCount }, removed)).text
-      }
+      run={async (removed) => (await callConsoleApi('operate', operation, removed)).text}
       onClose={onClose}
     >
       {keyCount > 0 && <KeyNameList keys={keys} total={keyCount} />}
+      {notices}
     </ConfirmDialog>
   );
 }

@@ -6,6 +6,7 @@ import { callConsoleApi, startDownload } from '../api-client.ts';
 import { ConfirmDialog } from '../components.tsx';
 import { Checkbox, Field } from '../controls.tsx';
 import { t } from '../texts.ts';
+import { useOperationCheck } from './operation-check.tsx';
 
 /** Number of revisions that a compaction keeps by default, since users most often want to undo the newest changes. */
 const keptRevisions = 1_000;
@@ -18,27 +19,36 @@ export interface SelectedAdminOperation {
   readonly member?: MemberOverview | undefined;
 }
 
-const dangerous: ReadonlySet<string> = new Set(['remove-member', 'compact', 'disarm-corrupt']);
+const dangerous: ReadonlySet<string> = new Set(['remove-member', 'compact', 'free-space', 'disarm-corrupt']);
 
 export function AdminOperationDialog({
   chosen,
   revision,
+  isFull,
   onClose,
 }: {
   chosen: SelectedAdminOperation;
   revision: number;
+  /** Whether space must be freed. Recently deleted keys then have to be compacted too. */
+  isFull: boolean;
   onClose: () => void;
 }): JSX.Element {
   const { what, member } = chosen;
   const { label, about } = t.operations[what];
-  const [text, setText] = useState(
-    what === 'compact' && revision > keptRevisions ? String(revision - keptRevisions) : '',
-  );
+  const proposed = isFull ? revision : revision - keptRevisions;
+  // The proposal follows the cluster's revision until the user types.
+  const [typed, setText] = useState<string>();
+  const text = typed ?? (what === 'compact' && proposed > 0 ? String(proposed) : '');
   const [learner, setLearner] = useState(true);
+  const id = member?.id ?? '';
+  // No check depends on the typed text.
+  const { notices, isBlocked, force } = useOperationCheck(
+    what === 'snapshot' ? undefined : buildOperation(what, id, { text: '', learner }),
+  );
   const run = async (unmounted: AbortSignal): Promise<string | undefined> => {
-    const id = member?.id ?? '';
     if (what !== 'snapshot')
-      return (await callConsoleApi('operate', buildOperation(what, id, { text, learner }), unmounted)).text;
+      return (await callConsoleApi('operate', { ...buildOperation(what, id, { text, learner }), force }, unmounted))
+        .text;
     await startDownload({ what, member: id });
     return undefined;
   };
@@ -48,6 +58,7 @@ export function AdminOperationDialog({
       about={about}
       button={label}
       danger={dangerous.has(what)}
+      disabled={isBlocked}
       run={run}
       onClose={onClose}
     >
@@ -75,6 +86,7 @@ export function AdminOperationDialog({
           <Checkbox label={t.cluster.learner} checked={learner} onChange={setLearner} />
         </>
       )}
+      {notices}
     </ConfirmDialog>
   );
 }
@@ -93,6 +105,8 @@ function buildOperation(
   switch (what) {
     case 'compact':
       return { what, revision: Number(text) };
+    case 'free-space':
+      return { what };
     case 'disarm':
       return { what, alarm: 'no-space' };
     case 'disarm-corrupt':

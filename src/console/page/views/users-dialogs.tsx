@@ -8,6 +8,7 @@ import { ConfirmDialog, Notice } from '../components.tsx';
 import { Checkbox, Field, Select } from '../controls.tsx';
 import { t } from '../texts.ts';
 import { storedKeySeparator } from '../tree/separator.ts';
+import { checkPermissionText } from '../../permission-text.ts';
 
 /** What a dialog changes. Its fields supply the rest. */
 export type AuthDialogAction =
@@ -38,8 +39,9 @@ export function parsePermissionRange(text: string): AccessRange {
 
 /** Warns about a key that was probably meant as a prefix or a glob. */
 export function PermissionKeyWarning({ text }: { text: string }): JSX.Element | null {
-  if (text.slice(0, -1).includes('*')) return <Notice>{t.users.literalStar}</Notice>;
-  return text.endsWith(storedKeySeparator()) ? <Notice>{t.users.singleKey(text)}</Notice> : null;
+  const mistake = checkPermissionText(text, storedKeySeparator());
+  if (mistake === 'literalStar') return <Notice>{t.users.literalStar}</Notice>;
+  return mistake === 'singleKey' ? <Notice>{t.users.singleKey(text)}</Notice> : null;
 }
 
 const dangerous: ReadonlySet<string> = new Set(['delete-user', 'delete-role', 'take-role', 'revoke']);

@@ -1,0 +1,64 @@
+/** Gathers the facts for the safety rules of an administrative operation, which the commands apply too. */
+import { checkLeaseRevocation } from '../../bulk/lock-key.ts';
+import { checkCluster } from '../../client/health/cluster-check.ts';
+import { isGrpcProxyMemberList } from '../../client/health/member-list.ts';
+import {
+  assessMembershipChange,
+  checkPromotion,
+  checkRemoval,
+  type MembershipChange,
+  probeLearner,
+  refusePromotionThroughProxy,
+} from '../../client/health/membership-checks.ts';
+import type { MemberHealth } from '../../client/health/presence.ts';
+import { compactionWarning } from '../../client/health/space-advice.ts';
+import { Cluster } from '../../api/gen/methods.ts';
+import { clusterCallTimeoutMs } from '../access.ts';
+import { parseHexIdField } from '../bytes.ts';
+import type { OperationCheck } from '../protocol.ts';
+import type { ConsoleRequest } from './request.ts';
+
+type CheckRequest = Pick<ConsoleRequest<'checkOperation'>, 'access' | 'clock' | 'params'>;
+const callOptions = { timeoutMs: clusterCallTimeoutMs };
+
+export async function handleCheckOperation(request: CheckRequest): Promise<OperationCheck> {
+  const { access, params } = request;
+  switch (params.what) {
+    case 'add-member':
+      return params.learner ? {} : checkMembership(request, { what: 'add', learner: false });
+    case 'promote-member':
+      return checkMembership(request, { what: 'promote', id: parseHexIdField(params.member, 'the member') });
+    case 'remove-member':
+      return checkMembership(request, { what: 'remove', id: parseHexIdField(params.member, 'the member') });
+    case 'compact':
+    case 'free-space':
+      return { warning: compactionWarning };
+    case 'revoke-lease': {
+      const id = parseHexIdField(params.lease, 'the lease');
+      const { keys } = await access.client.leaseTimeToLive(id, { ...callOptions, keys: true });
+      return { warning: checkLeaseRevocation(id, keys) };
+    }
+    default:
+      return {};
+  }
+}
+
+async function checkMembership({ access, clock }: CheckRequest, change: MembershipChange): Promise<OperationCheck> {
+  const { members, header } = await access.client.call(Cluster.memberList, { linearizable: true }, callOptions);
+  if (isGrpcProxyMemberList(members))
+    return change.what === 'promote'
+      ? { refusal: refusePromotionThroughProxy(access.client.endpoints, change.id).text, mayForce: true }
+      : {};
+  const probe = async (): Promise<readonly MemberHealth[]> =>
+    (await checkCluster(access.network, { members, clusterId: header?.clusterId })).members;
+  if (change.what === 'promote') {
+    const learner = members.find((m) => m.ID === change.id);
+    const refusal = checkPromotion(await probeLearner(learner, probe, clock));
+    if (refusal !== undefined) return { refusal: refusal.text };
+  }
+  const present = await probe();
+  const refusal = change.what === 'remove' ? checkRemoval(present, change.id) : undefined;
+  const { text, isWorse, needsConfirmation } = assessMembershipChange(present, change);
+  if (refusal !== undefined || needsConfirmation) return { refusal: refusal?.text ?? text, mayForce: true };
+  return isWorse ? { warning: text } : {};
+}
