@@ -7,7 +7,8 @@ const minuteMs = 60_000;
 const hourMs = 3_600_000;
 const dayMs = 86_400_000;
 
-export const localTimeZone: TimeZone = (epochMs) => -new Date(epochMs).getTimezoneOffset() * minuteMs;
+/** The JavaScript runtime's guess of the local zone. */
+export const runtimeTimeZone: TimeZone = (epochMs) => -new Date(epochMs).getTimezoneOffset() * minuteMs;
 
 /** The abbreviations that `date` prints, by their offset in hours. Some are ambiguous. */
 const abbreviations: readonly (readonly [hours: number, names: string])[] = [
@@ -45,24 +46,25 @@ const abbreviations: readonly (readonly [hours: number, names: string])[] = [
  *
  * @param nearMs  the approximate time being parsed, used to look up the local zone's offset
  */
-export function parseTimeZone(text: string, nearMs: number): TimeZone | undefined {
+export function parseTimeZone(text: string, nearMs: number, localTimeZone: TimeZone): TimeZone | undefined {
   if (text === '') return localTimeZone;
   const [, sign, hours = '', minutes = '0'] =
     /^(?:UTC|GMT)? ?([+-])([01]?\d|2[0-3])(?::?([0-5]\d))?(?: (?:[A-Z]{2,5}|[+-]\d{2,4})|\[[\w/+-]+\])?$/i.exec(text) ??
     [];
   if (sign !== undefined) return () => (sign === '-' ? -1 : 1) * (Number(hours) * hourMs + Number(minutes) * minuteMs);
   if (text.includes('/')) return namedZone(text);
-  const local = [localTimeZone(nearMs - dayMs), localTimeZone(nearMs + dayMs)];
+  const isLocal = (offsetMs: number): boolean =>
+    [nearMs - dayMs, nearMs + dayMs].some((ms) => localTimeZone(ms) === offsetMs);
   // PST also stands for Philippine Standard Time.
   if (/^PST$/i.test(text) && Intl.DateTimeFormat().resolvedOptions().timeZone === 'Asia/Manila') return localTimeZone;
   const offsets = abbreviations
     .filter(([, names]) => names.split(' ').includes(text.toUpperCase()))
     .map(([h]) => h * hourMs);
-  const offsetMs = offsets.length === 1 ? offsets[0] : offsets.find((one) => local.includes(one));
+  const offsetMs = offsets.length === 1 ? offsets[0] : offsets.find(isLocal);
   return offsetMs === undefined ? undefined : () => offsetMs;
 }
 
-function namedZone(timeZone: string): TimeZone | undefined {
+export function namedZone(timeZone: string): TimeZone | undefined {
   let format: Intl.DateTimeFormat;
   try {
     format = new Intl.DateTimeFormat('en-US', { timeZone, timeZoneName: 'longOffset' });

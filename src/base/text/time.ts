@@ -6,7 +6,7 @@
  * recent such time; a missing time of day means the start of the day.
  */
 import { NumberParseError, parseDuration } from './go-numbers.ts';
-import { wallTimeToInstants, parseTimeZone, type TimeZone } from './time-zone.ts';
+import { wallTimeToInstants, parseTimeZone, type TimeZone, runtimeTimeZone } from './time-zone.ts';
 
 export interface PointInTime {
   readonly epochMs: number;
@@ -32,8 +32,8 @@ const textCharsMax = 200;
 /** The 29th of February recurs within this many years. */
 const yearsBackMax = 8;
 
-/** @throws TimeParseError */
-export function parseTime(given: string, nowMs: number): PointInTime {
+/** @param localZone  called only if the text depends on it @throws TimeParseError */
+export function parseTime(given: string, nowMs: number, localZone: TimeZone = runtimeTimeZone): PointInTime {
   const quoted = JSON.stringify(given);
   const text = given.length > textCharsMax ? '' : normalize(given);
   const unixMs = parseUnixTime(text);
@@ -53,6 +53,7 @@ export function parseTime(given: string, nowMs: number): PointInTime {
   const zone = parseTimeZone(
     fields.zone,
     date.year === undefined ? nowMs : Date.UTC(date.year, (date.month ?? 1) - 1, date.day),
+    localZone,
   );
   if (zone === undefined)
     throw new TimeParseError(

@@ -1,6 +1,9 @@
 /** Reads a point in the past from the command line. Every flag that takes a time uses this. */
 import { badArgsError } from '../../process/exit.ts';
 import { parseTime, type PointInTime, TimeParseError } from '../../../base/text/time.ts';
+import type { TimeZone } from '../../../base/text/time-zone.ts';
+import { findLocalZone } from '../../../host/platform/local-zone.ts';
+import { writeStderr } from '../../process/output.ts';
 
 /** Clock differences up to this are considered normal, ms. */
 export const clockSkewToleranceMs = 5000;
@@ -8,9 +11,10 @@ export const clockSkewToleranceMs = 5000;
 /** @throws CommandError for an invalid, ambiguous or future time */
 export function parsePastTime(text: string): PointInTime {
   const nowMs = Date.now();
+  let zone: TimeZone | undefined;
   let time: PointInTime;
   try {
-    time = parseTime(text, nowMs);
+    time = parseTime(text, nowMs, (epochMs) => (zone ??= requireLocalZone())(epochMs));
   } catch (error) {
     throw error instanceof TimeParseError ? badArgsError(error.message) : error;
   }
@@ -20,4 +24,13 @@ export function parsePastTime(text: string): PointInTime {
       'timeInFuture',
     );
   return time;
+}
+
+/** @throws CommandError if the local time zone cannot be determined */
+function requireLocalZone(): TimeZone {
+  const { zone, problem } = findLocalZone();
+  const advice = 'add a time zone to the time, such as Z for UTC or +01:00';
+  if (zone === undefined) throw badArgsError(`${problem}: ${advice}`, 'unknownLocalZone');
+  if (problem !== undefined) writeStderr(`Warning: ${problem}; to be sure, ${advice}\n`);
+  return zone;
 }
