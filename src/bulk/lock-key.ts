@@ -79,6 +79,10 @@ export function parseLockName({ key, lease }: Pick<KeyValue, 'key' | 'lease'>): 
   return end === undefined ? undefined : key.subarray(0, end);
 }
 
+/** Whether a key queues for a lock that several clients can hold at once. */
+export const isSharedLockKey = (key: Uint8Array): boolean =>
+  [permitKey, readWriteKey].some((pattern) => pattern.test(bytesToLatin1(key)));
+
 /**
  * How many keys at the front of a lock's queue hold it; undefined if a semaphore's limit is unknown.
  * @param queue  oldest first

@@ -1,7 +1,8 @@
 /** When a key was changed and by which user. tsetcd records this; etcd does not. */
-import { History } from '../api/gen/tsetcdpb.ts';
+import { History, type WrittenRequest } from '../api/gen/tsetcdpb.ts';
 import { Code, RpcError } from '../api/status.ts';
 import type { CallLayer } from './layers/layer.ts';
+import type { MessageInit } from '../api/proto-io.ts';
 
 export interface RevisionTimeAndUser {
   /** When the change was made; undefined if only the user is known. */
@@ -13,29 +14,41 @@ export interface RevisionTimeAndUser {
   readonly user: string;
 }
 
+export type ChangedKey = Uint8Array | ((revision: number) => Uint8Array);
+
 /** Maximum number of revisions in one request; a member returns no more. */
 const revisionsMax = 100;
 
 /**
  * Fetches the time and user of each given revision, indexed by revision. Revisions that the member has no record of are
  * left out; with etcd, the result is empty.
+ * @param key  a key that was changed at these revisions, or a function that returns one for each
  */
 export async function fetchRevisionTimesAndUsers(
   client: Pick<CallLayer, 'call'>,
-  key: Uint8Array,
+  key: ChangedKey,
   revisions: readonly number[],
   options: { readonly timeoutMs: number; readonly signal?: AbortSignal | undefined },
 ): Promise<Map<number, RevisionTimeAndUser>> {
   const found = new Map<number, RevisionTimeAndUser>();
+  const ask = async (request: MessageInit<WrittenRequest>): Promise<Set<number>> => {
+    const { written } = await client.call(History.written, request, options);
+    for (const { revision, time, user } of written)
+      if (time > 0 || user !== '') found.set(revision, { time: time > 0 ? new Date(time * 1000) : undefined, user });
+    return new Set(written.map(({ revision }) => revision));
+  };
   try {
     for (let i = 0; i < revisions.length; i += revisionsMax) {
-      const { written } = await client.call(
-        History.written,
-        { key, revisions: revisions.slice(i, i + revisionsMax) },
-        options,
-      );
-      for (const { revision, time, user } of written)
-        if (time > 0 || user !== '') found.set(revision, { time: time > 0 ? new Date(time * 1000) : undefined, user });
+      const some = revisions.slice(i, i + revisionsMax);
+      if (typeof key !== 'function') {
+        await ask({ key, revisions: some });
+        continue;
+      }
+      const keys = some.map(key);
+      const answered = await ask({ key: keys[0], keys, revisions: some });
+      // Members before 0.5.0 answer for one key at a time.
+      const left = some.slice(1).filter((revision) => !answered.has(revision));
+      await Promise.all(left.map((revision) => ask({ key: key(revision), revisions: [revision] })));
     }
   } catch (error) {
     if (!(error instanceof RpcError) || error.code !== Code.Unimplemented) throw error;

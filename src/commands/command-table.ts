@@ -41,6 +41,7 @@ const loaders: Readonly<Record<string, () => Promise<CommandSpec>>> = {
   top: async () => (await import('./cluster/top.ts')).topCommand,
   elect: async () => (await import('./concurrency/elect.ts')).electCommand,
   lock: async () => (await import('./concurrency/lock.ts')).lockCommand,
+  locks: async () => (await import('./concurrency/locks.ts')).locksCommand,
   exec: async () => (await import('./sidecar/exec.ts')).execCommand,
   register: async () => (await import('./sidecar/register.ts')).registerCommand,
   render: async () => (await import('./sidecar/render.ts')).renderCommand,

@@ -249,6 +249,11 @@ export interface LockSummary {
     readonly lease: string;
     readonly ttl: number;
     readonly value: JsonBytes;
+    /** When it got the lock or joined the queue, ms since 1970. */
+    readonly since?: number | undefined;
+    readonly user: string;
+    /** The client that last renewed the lease; only for administrators. */
+    readonly address?: string | undefined;
   }[];
 }
 

@@ -95,11 +95,12 @@ export const ChangesResponse: ProtoCodec<ChangesResponse> = /* @__PURE__ */ crea
 export interface WrittenRequest {
   key: Uint8Array;
   revisions: number[];
+  keys: Uint8Array[];
 }
 export const WrittenRequest: ProtoCodec<WrittenRequest> = /* @__PURE__ */ createProtoCodec<WrittenRequest>({
   typeName: 'tsetcdpb.WrittenRequest',
   create() {
-    return { key: empty, revisions: [] };
+    return { key: empty, revisions: [], keys: [] };
   },
   write(m, w) {
     if (m.key !== undefined && m.key.length !== 0) {
@@ -112,6 +113,11 @@ export const WrittenRequest: ProtoCodec<WrittenRequest> = /* @__PURE__ */ create
       for (const e of m.revisions) w.int64(e);
       w.endMessage(mark);
     }
+    if (m.keys !== undefined)
+      for (const e of m.keys) {
+        w.varint32(26);
+        w.bytes(e);
+      }
   },
   read(r, end) {
     const m = WrittenRequest.create();
@@ -130,6 +136,9 @@ export const WrittenRequest: ProtoCodec<WrittenRequest> = /* @__PURE__ */ create
           while (r.pos < stop) m.revisions.push(r.int64());
           break;
         }
+        case 26:
+          m.keys.push(r.bytes());
+          break;
         default:
           r.skip(tag);
       }
@@ -224,16 +233,23 @@ export const Written: ProtoCodec<Written> = /* @__PURE__ */ createProtoCodec<Wri
 
 export interface UsageRequest {
   largestPrefixes: boolean;
+  leases: number[];
 }
 export const UsageRequest: ProtoCodec<UsageRequest> = /* @__PURE__ */ createProtoCodec<UsageRequest>({
   typeName: 'tsetcdpb.UsageRequest',
   create() {
-    return { largestPrefixes: false };
+    return { largestPrefixes: false, leases: [] };
   },
   write(m, w) {
     if (m.largestPrefixes === true) {
       w.varint32(8);
       w.varint32(m.largestPrefixes ? 1 : 0);
+    }
+    if (m.leases !== undefined && m.leases.length !== 0) {
+      w.varint32(18);
+      const mark = w.beginMessage();
+      for (const e of m.leases) w.int64(e);
+      w.endMessage(mark);
     }
   },
   read(r, end) {
@@ -245,6 +261,14 @@ export const UsageRequest: ProtoCodec<UsageRequest> = /* @__PURE__ */ createProt
         case 8:
           m.largestPrefixes = r.bool();
           break;
+        case 16:
+          m.leases.push(r.int64());
+          break;
+        case 18: {
+          const stop = r.messageEnd();
+          while (r.pos < stop) m.leases.push(r.int64());
+          break;
+        }
         default:
           r.skip(tag);
       }
@@ -259,11 +283,12 @@ export interface UsageResponse {
   periodMs: number;
   quotas: PrefixUsage[];
   largestPrefixes: PrefixUsage[];
+  renewers: LeaseRenewer[];
 }
 export const UsageResponse: ProtoCodec<UsageResponse> = /* @__PURE__ */ createProtoCodec<UsageResponse>({
   typeName: 'tsetcdpb.UsageResponse',
   create() {
-    return { clients: [], periodMs: 0, quotas: [], largestPrefixes: [] };
+    return { clients: [], periodMs: 0, quotas: [], largestPrefixes: [], renewers: [] };
   },
   write(m, w) {
     if (m.clients !== undefined)
@@ -291,6 +316,13 @@ export const UsageResponse: ProtoCodec<UsageResponse> = /* @__PURE__ */ createPr
         PrefixUsage.write(e, w);
         w.endMessage(mark);
       }
+    if (m.renewers !== undefined)
+      for (const e of m.renewers) {
+        w.varint32(42);
+        const mark = w.beginMessage();
+        LeaseRenewer.write(e, w);
+        w.endMessage(mark);
+      }
   },
   read(r, end) {
     const m = UsageResponse.create();
@@ -309,6 +341,57 @@ export const UsageResponse: ProtoCodec<UsageResponse> = /* @__PURE__ */ createPr
           break;
         case 34:
           m.largestPrefixes.push(PrefixUsage.read(r, r.messageEnd()));
+          break;
+        case 42:
+          m.renewers.push(LeaseRenewer.read(r, r.messageEnd()));
+          break;
+        default:
+          r.skip(tag);
+      }
+    }
+    r.leave(r.pos, end);
+    return m;
+  },
+});
+
+export interface LeaseRenewer {
+  lease: bigint;
+  address: string;
+  ageMs: number;
+}
+export const LeaseRenewer: ProtoCodec<LeaseRenewer> = /* @__PURE__ */ createProtoCodec<LeaseRenewer>({
+  typeName: 'tsetcdpb.LeaseRenewer',
+  create() {
+    return { lease: 0n, address: '', ageMs: 0 };
+  },
+  write(m, w) {
+    if (m.lease !== undefined && m.lease !== 0n) {
+      w.varint32(8);
+      w.bigint64(m.lease);
+    }
+    if (m.address !== undefined && m.address.length !== 0) {
+      w.varint32(18);
+      w.string(m.address);
+    }
+    if (m.ageMs !== undefined && m.ageMs !== 0) {
+      w.varint32(24);
+      w.int64(m.ageMs);
+    }
+  },
+  read(r, end) {
+    const m = LeaseRenewer.create();
+    r.enter();
+    while (r.pos < end) {
+      const tag = r.varint32();
+      switch (tag) {
+        case 8:
+          m.lease = r.bigInt64();
+          break;
+        case 18:
+          m.address = r.string();
+          break;
+        case 24:
+          m.ageMs = r.int64();
           break;
         default:
           r.skip(tag);

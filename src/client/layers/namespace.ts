@@ -27,7 +27,7 @@ import type {
 import * as rpc from '../../api/gen/methods.ts';
 import type { MethodDef } from '../../api/gen/methods.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
-import { History } from '../../api/gen/tsetcdpb.ts';
+import { History, type WrittenRequest } from '../../api/gen/tsetcdpb.ts';
 import type { CampaignResponse, LeaderResponse } from '../../api/gen/v3electionpb.ts';
 import type { LockResponse } from '../../api/gen/v3lockpb.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
@@ -98,7 +98,13 @@ export class NamespaceTranslator {
       response: (r: WatchResponse) => this.#events(r),
     });
     on(rpc.Lease.leaseTimeToLive, { response: (r: LeaseTimeToLiveResponse) => this.#keys(r) });
-    on(History.written, { request: (r: MessageInit<{ key: Uint8Array }>) => ({ ...r, key: this.key(r.key) }) });
+    on(History.written, {
+      request: (r: MessageInit<WrittenRequest>) => ({
+        ...r,
+        key: this.key(r.key),
+        keys: r.keys?.map((key) => this.key(key)),
+      }),
+    });
     on(rpc.Lock.lock, { request: name, response: (r: LockResponse) => void (r.key = this.strip(r.key)) });
     on(rpc.Lock.unlock, { request: (r: MessageInit<{ key: Uint8Array }>) => ({ ...r, key: this.key(r.key) }) });
     on(rpc.Election.campaign, {

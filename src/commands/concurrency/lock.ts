@@ -1,3 +1,4 @@
+import { isatty } from 'node:tty';
 import { KV } from '../../api/gen/methods.ts';
 import { Mutex } from '../../client/concurrency/mutex.ts';
 import { Semaphore } from '../../client/concurrency/semaphore.ts';
@@ -25,6 +26,9 @@ import { retryDuringOutage } from '../../client/outage.ts';
 import { waiterKeyDeleteTimeoutMs } from '../../client/concurrency/wait-queue.ts';
 import { killModeFlag, parseKillMode } from '../cli/flags/kill-mode.ts';
 import { LeaseExpiredError } from '../../client/errors.ts';
+
+/** How long `lock` waits silently on a terminal, ms. */
+const silentWaitMs = 2000;
 
 const lockFlags = [
   {
@@ -121,19 +125,36 @@ async function acquireLock(mutex: Mutex, { ms, late, noAnswer }: WaitLimit, stop
   }
 }
 
+/** On a terminal, names the holder once the wait gets long. Call the returned function when the wait is over. */
+function reportLongWait(inv: LockInvocation, { lease }: Session): () => void {
+  let isWaiting = true;
+  const report = async (): Promise<void> => {
+    if (!inv.isTsetcd || !isatty(2)) return;
+    const text = await (await import('./locks.ts')).describeWait(inv, inv.args[0] ?? '', lease);
+    if (isWaiting && text !== undefined) writeStderr(text);
+  };
+  // The report only informs, so its failure must not end the wait.
+  const timer = setTimeout(() => void report().catch(() => undefined), silentWaitMs);
+  return () => {
+    isWaiting = false;
+    clearTimeout(timer);
+  };
+}
+
 /** Acquires the lock. With `--timeout`, a session that expires in an outage is replaced until the time is up. */
 async function waitForLock(
   inv: LockInvocation,
   session: Session,
   limit: WaitLimit,
   stop: AbortSignal,
+  isRetry = false,
 ): Promise<{ readonly session: Session; readonly mutex: Mutex }> {
   revokeAtEnd(inv, session);
   const name = argumentToBytes(inv.args[0] ?? '');
   const holders = inv.flags.int('limit');
   const mutex = holders > 1 ? new Semaphore(session, name, holders) : new Mutex(session, name);
   try {
-    await acquireLock(mutex, limit, stop);
+    await acquireLock(mutex, limit, stop).finally(isRetry ? undefined : reportLongWait(inv, session));
     if (stop.aborted) throw new CommandError(ExitCode.Error, 'context canceled');
     return { session, mutex };
   } catch (error) {
@@ -144,7 +165,7 @@ async function waitForLock(
   session.orphan();
   writeStderr('the session has expired; waiting for the lock with a new one\n');
   const noAnswer = AbortSignal.any([stop, limit.noAnswer]);
-  return waitForLock(inv, await openSession(inv, inv.flags.int('ttl'), { ...limit, noAnswer }), limit, stop);
+  return waitForLock(inv, await openSession(inv, inv.flags.int('ttl'), { ...limit, noAnswer }), limit, stop, true);
 }
 
 /** Prints a message if the lock is lost. Call the returned function to stop that. */
@@ -205,7 +226,7 @@ export const lockCommand = defineCommand({
     'Acquires a lock, prints its key, and holds it until interrupted. If a command is given, runs it while holding the lock and exits with its status.',
     "The command receives the lock's key in ETCD_LOCK_KEY and a fencing token, which increases with each holder, in ETCD_LOCK_REV.",
     'With --on-lost stop, the command is ended before the lock can expire, and the exit status is 75. Otherwise a lost lock only prints a warning. With --on-lost, --kill-after or --kill-mode, a signal stops the command and its descendants; without them, lock waits for the command.',
-    'With --try or --timeout, if the lock is not acquired in time, the command is not run and the exit status is 1.',
+    'With --try or --timeout, if the lock is not acquired in time, the command is not run and the exit status is 1. On a terminal, it names the holder after waiting for two seconds; `locks` lists all holders.',
   ],
   examples: [
     { command: 'lock backup --on-lost stop -- ./backup.sh --full', about: 'one backup at a time' },

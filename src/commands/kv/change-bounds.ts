@@ -1,11 +1,10 @@
 /** Safeguards of commands that change many keys: `--max-deletes`, and the warning about the whole key space. */
 import { pluralizeCount } from '../../base/text/plural.ts';
-import { contextFlags } from '../cli/connection/contexts.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import type { FlagsOf, FlagSpec } from '../cli/spec.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { writeStderr } from '../process/output.ts';
-import { quoteShellWord } from '../../base/text/shell-word.ts';
+import { formatFollowUpCommand } from '../cli/connection/follow-up-command.ts';
 
 export const maxDeletesFlag = {
   name: 'max-deletes',
@@ -39,22 +38,5 @@ export function warnOfWholeKeySpace(inv: CommandInvocation, revision: number): v
 
 /** The command line that restores the keys with a prefix to a revision. */
 export function formatRollbackCommand(inv: CommandInvocation, prefix: string, revision: number): string {
-  const flags = [`--to=${revision}`, ...connectionArguments(inv)];
-  const word = quoteShellWord(prefix);
-  return [inv.programName, 'rollback', ...(prefix.startsWith('-') ? [...flags, '--', word] : [word, ...flags])].join(
-    ' ',
-  );
-}
-
-/** The flags that lead to the same keys, without a password. Variables are left out, since a flag conflicts with them. */
-function connectionArguments({ flags, program }: CommandInvocation): string[] {
-  const settings = contextFlags
-    .filter((name) => flags.source(name) === 'flag')
-    .map((name) => {
-      const value = name === 'user' ? flags.typed(name).replace(/:.*/s, '') : flags.typed(name);
-      return `--${name}=${quoteShellWord(value)}`;
-    });
-  if (flags.context !== undefined && program.env['ETCDCTL_CONTEXT'] === undefined)
-    settings.push(`--context=${quoteShellWord(flags.context.name)}`);
-  return settings;
+  return formatFollowUpCommand(inv, 'rollback', prefix, [`--to=${revision}`]);
 }

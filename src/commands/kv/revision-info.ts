@@ -3,7 +3,11 @@ import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { RpcError } from '../../api/status.ts';
 import { Client } from '../../client/client.ts';
 import type { KeyChange } from '../../bulk/key-history.ts';
-import { type RevisionTimeAndUser, fetchRevisionTimesAndUsers } from '../../client/revision-metadata.ts';
+import {
+  type RevisionTimeAndUser,
+  fetchRevisionTimesAndUsers,
+  type ChangedKey,
+} from '../../client/revision-metadata.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
 
@@ -51,7 +55,7 @@ export class RevisionInfoFetcher {
   }
 
   /** Returns the known times and users of revisions at which this key was changed. */
-  async lookUp(key: Uint8Array, revisions: readonly number[]): Promise<RevisionInfoMap> {
+  async lookUp(key: ChangedKey, revisions: readonly number[]): Promise<RevisionInfoMap> {
     const { commandTimeoutMs } = this.#inv;
     const client = await this.#inv.client();
     const known = new Map<number, RevisionTimeAndUser>();
@@ -88,11 +92,12 @@ export class RevisionInfoFetcher {
 
   async #connect(endpoints: readonly string[]): Promise<ReadonlyMap<string, Client>> {
     const options = await this.#inv.clientOptions();
-    return new Map(
-      [...new Set(endpoints)].map((endpoint) => [
+    const clients = new Map<string, Client>();
+    for (const endpoint of new Set(endpoints))
+      clients.set(
         endpoint,
-        this.#inv.scope.own(new Client({ ...options, endpoints: [endpoint] })),
-      ]),
-    );
+        this.#inv.scope.own(await this.#inv.within(new Client({ ...options, endpoints: [endpoint] }))),
+      );
+    return clients;
   }
 }

@@ -5,9 +5,10 @@ import { findEtcdErrorName } from '../../bulk/txn-splitter.ts';
 import { clusterCallTimeoutMs, type ClusterAccess, createCaller } from '../access.ts';
 import { BadRequest, parseWireRange } from '../bytes.ts';
 import type { ConsoleResponse, ConsolePermission } from '../protocol.ts';
-import { type ConsoleRequest, mapWithConcurrency, requireStringField } from './request.ts';
+import { type ConsoleRequest, requireStringField } from './request.ts';
 import { permissionTypeNames } from './users.ts';
 import { enableAuth } from '../../bulk/auth/enable-auth.ts';
+import { mapWithConcurrency } from '../../bulk/map-concurrently.ts';
 
 const callOptions = { timeoutMs: clusterCallTimeoutMs };
 const callsAtOnce = 8;

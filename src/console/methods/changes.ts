@@ -12,8 +12,9 @@ import type { Job } from '../jobs.ts';
 import { KeyDiffCollector } from '../key-diffs.ts';
 import type { ConsoleResponse, KeyBatchJobSummary } from '../protocol.ts';
 import { readCurrentRevision } from '../reads.ts';
-import { type ConsoleRequest, mapWithConcurrency, requireUintField } from './request.ts';
+import { type ConsoleRequest, requireUintField } from './request.ts';
 import { rangesCover, resolveUserPermissions } from './users.ts';
+import { mapWithConcurrency } from '../../bulk/map-concurrently.ts';
 
 /** Number of jobs checked against the cluster concurrently. */
 const checksAtOnce = 8;

@@ -6,7 +6,7 @@ import type { CallOptions } from '../../wire/channel.ts';
 import type { ClusterAccess } from '../access.ts';
 import type { ClusterProblem } from '../protocol.ts';
 import { fetchMemberList, rootCauseMessage, reachableMemberUrls } from './cluster.ts';
-import { mapWithConcurrency } from './request.ts';
+import { mapWithConcurrency } from '../../bulk/map-concurrently.ts';
 
 const statusMs = 2_000;
 /** Maximum number of endpoints queried when one reports no leader. */

@@ -11,10 +11,11 @@ import type { MemberHealth } from '../../client/health/presence.ts';
 import { checkCluster } from '../../client/health/cluster-check.ts';
 import { idToHex } from '../bytes.ts';
 import type { ConsoleResponse, HealthFinding, MemberOverview, MemberStatus } from '../protocol.ts';
-import { mapWithConcurrency, type ConsoleRequest } from './request.ts';
+import { type ConsoleRequest } from './request.ts';
 import { rankClients } from '../../api/client-ranking.ts';
 import { Usage, type UsageResponse } from '../../api/gen/tsetcdpb.ts';
 import type { ClientLoad } from '../../api/client-load.ts';
+import { mapWithConcurrency } from '../../bulk/map-concurrently.ts';
 
 /** Timeout of a status call, ms. A healthy member responds immediately. */
 const statusMs = 2_000;

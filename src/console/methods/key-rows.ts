@@ -18,7 +18,8 @@ import type { ConsoleResponse, KeyRow } from '../protocol.ts';
 import { readRangePages, readRangeWithStaleFallback } from '../reads.ts';
 import { detectValueKind, previewValue } from '../values.ts';
 import { failFastWithoutLeader } from './cluster-health.ts';
-import { type ConsoleRequest, mapWithConcurrency, requireArrayField, requireUintField } from './request.ts';
+import { type ConsoleRequest, requireArrayField, requireUintField } from './request.ts';
+import { mapWithConcurrency } from '../../bulk/map-concurrently.ts';
 
 /** Limits per response: rows, bytes of values read, and leases (each lease needs a call). */
 const rowsMax = 10_000;

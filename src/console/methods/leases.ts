@@ -1,14 +1,15 @@
 /** Lists leases, and the locks and elections that depend on them. */
 import type { LeaseTimeToLiveResponse } from '../../api/gen/etcdserverpb.ts';
-import { KV } from '../../api/gen/methods.ts';
-import type { KeyValue } from '../../api/gen/mvccpb.ts';
-import { compareBytes, equalBytes, bytesToLatin1 } from '../../base/bytes.ts';
-import { countLockHolders, parseLockName } from '../../bulk/lock-key.ts';
-import { clusterCallTimeoutMs, type ClusterAccess } from '../access.ts';
+import { compareBytes, equalBytes } from '../../base/bytes.ts';
+import { clusterCallTimeoutMs, type ClusterAccess, createCaller } from '../access.ts';
 import { BadRequest, parseJsonBytes, idToHex, parseHexIdField, toJsonBytes } from '../bytes.ts';
 import type { ConsoleResponse, LeaseSummary, LockSummary, AdminOperation } from '../protocol.ts';
-import { mapWithConcurrency, requireArrayField, requireUintField, type ConsoleRequest } from './request.ts';
+import { requireArrayField, requireUintField, type ConsoleRequest } from './request.ts';
 import { failFastWithoutLeader } from './cluster-health.ts';
+import { mapWithConcurrency } from '../../bulk/map-concurrently.ts';
+import { describeLocks } from '../../bulk/locks/describe-locks.ts';
+import { findLockKeysOfLeases } from '../../bulk/locks/find-lock-keys.ts';
+import { findRenewers } from '../../bulk/locks/find-renewers.ts';
 
 /** Leases per page: default and maximum. */
 const pageSize = 100;
@@ -83,34 +84,23 @@ export async function handleListLeases({
 export async function handleListLocks({ access, signal }: ConsoleRequest<'locks'>): Promise<ConsoleResponse<'locks'>> {
   const all = await sortedLeases(access, signal);
   const checked = all.slice(0, lockLeasesMax);
-  const byName = new Map<string, { name: Uint8Array; holders: { kv: KeyValue; ttl: number }[] }>();
-  await mapWithConcurrency(checked, atOnce, async (id) => {
-    const { keys, TTL } = await fetchTimeToLive(access, id, signal);
-    for (const key of keys) {
-      const name = parseLockName({ key, lease: id });
-      if (name === undefined) continue;
-      const [kv] = (await access.client.call(KV.range, { key }, { timeoutMs: clusterCallTimeoutMs, signal })).kvs;
-      if (kv === undefined) continue;
-      const text = bytesToLatin1(name);
-      const lock = byName.get(text) ?? { name, holders: [] };
-      byName.set(text, lock);
-      lock.holders.push({ kv, ttl: TTL });
-    }
-  });
-  const lines = [...byName.values()].map(({ name, holders }): LockSummary => ({
-    name: toJsonBytes(name),
-    holding: countLockHolders(
-      holders.sort((a, b) => a.kv.createRevision - b.kv.createRevision).map(({ kv }) => kv.key),
-    ),
-    holders: holders.map(({ kv, ttl }) => ({
-      key: toJsonBytes(kv.key),
-      lease: idToHex(kv.lease),
-      ttl,
-      value: toJsonBytes(kv.value),
-    })),
-  }));
+  const caller = createCaller({ access, signal });
+  const locks = await describeLocks(caller, await findLockKeysOfLeases(caller, checked));
+  const addresses = await findRenewers(access.client, (urls) => access.member(urls), locks);
   return {
-    locks: lines.sort((a, b) => (String(a.name) < String(b.name) ? -1 : 1)),
+    locks: locks.map(({ name, holding, queue }): LockSummary => ({
+      name: toJsonBytes(name),
+      holding,
+      holders: queue.map(({ kv, ttl, since, user }) => ({
+        key: toJsonBytes(kv.key),
+        lease: kv.lease === 0n ? '' : idToHex(kv.lease),
+        ttl,
+        value: toJsonBytes(kv.value),
+        since: since?.getTime(),
+        user,
+        address: addresses.get(kv.lease),
+      })),
+    })),
     looked: checked.length,
     leases: all.length,
   };

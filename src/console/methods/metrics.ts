@@ -3,7 +3,8 @@ import { parseMetricSamples, ScrapedMetrics, tsetcdVersionFromMetrics } from '..
 import { idToHex } from '../bytes.ts';
 import type { ConsoleResponse, PlotMetricName, MemberMetricsSample } from '../protocol.ts';
 import { isGrpcProxyMember, memberCallConcurrency, fetchMemberList, reachableMemberUrls } from './cluster.ts';
-import { mapWithConcurrency, type ConsoleRequest } from './request.ts';
+import { type ConsoleRequest } from './request.ts';
+import { mapWithConcurrency } from '../../bulk/map-concurrently.ts';
 
 const listMs = 2_000;
 

@@ -6,13 +6,8 @@ import { hasPrefix, isUnboundedRangeEnd, keyAfter, prefixEnd, utf8Bytes } from '
 import { BadRequest, parseJsonBytes, toJsonBytes, parseWireRange } from '../bytes.ts';
 import { readRangeWithStaleFallback } from '../reads.ts';
 import type { ConsoleResponse, PrefixListEntry } from '../protocol.ts';
-import {
-  mapWithConcurrency,
-  requireArrayField,
-  requireUintField,
-  type ConsoleRequest,
-  requireStringField,
-} from './request.ts';
+import { requireArrayField, requireUintField, type ConsoleRequest, requireStringField } from './request.ts';
+import { mapWithConcurrency } from '../../bulk/map-concurrently.ts';
 
 /** Entries per page: default and maximum. */
 const pageDefault = 200;

@@ -8,8 +8,9 @@ import type { CallOptions } from '../../wire/channel.ts';
 import { clusterCallTimeoutMs, type ClusterAccess, effectiveUserName } from '../access.ts';
 import { parseWireRange, toAccessRange, type WireRange } from '../bytes.ts';
 import type { ConsoleResponse, ConsolePermission, AccessRange } from '../protocol.ts';
-import { mapWithConcurrency, type ConsoleRequest, requireStringField } from './request.ts';
+import { type ConsoleRequest, requireStringField } from './request.ts';
 import { isClusterLeaderless, failFastWithoutLeader } from './cluster-health.ts';
+import { mapWithConcurrency } from '../../bulk/map-concurrently.ts';
 
 const atOnce = 8;
 /** The role that may do everything, whatever its permissions say. */

@@ -81,6 +81,9 @@ function own<Req>(
   return { need: 'own', refusal: ({ auth }, info, request) => refusal(auth, info, request) };
 }
 
+/** History.Written ignores further revisions and their keys, since each may take 0.03 ms of the event loop. */
+export const writtenRevisionsMax = 100;
+
 const readRange = keys<RangeRequest>((auth, info, range) => auth.check(info, { range }));
 
 /**
@@ -120,8 +123,10 @@ const rules: Readonly<Record<MethodPath | NonEtcdMethodPath, RpcAuthRule>> = {
   '/etcdserverpb.KV/Txn': keys<TxnRequest>((auth, info, txn) => auth.check(info, { txn })),
   '/etcdserverpb.KV/Compact': admin,
   '/etcdserverpb.Watch/Watch': watch,
-  '/tsetcdpb.History/Written': keys<WrittenRequest>((auth, info, { key }) =>
-    auth.checkRange(info, key, new Uint8Array(0), false),
+  '/tsetcdpb.History/Written': keys<WrittenRequest>((auth, info, { key, keys }) =>
+    [key, ...keys.slice(0, writtenRevisionsMax)]
+      .map((one) => auth.checkRange(info, one, new Uint8Array(0), false))
+      .find((refusal) => refusal !== undefined),
   ),
 
   '/etcdserverpb.Lease/LeaseGrant': user,

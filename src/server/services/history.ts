@@ -6,22 +6,17 @@ import { History } from '../../api/gen/tsetcdpb.ts';
 import type { RevisionTimes } from '../times/revision-times.ts';
 import type { Backend } from '../../store/backend.ts';
 import type { ServiceContext } from './context.ts';
-
-/**
- * Maximum number of revisions in one answer, since each may take 0.03 ms of the event loop. Further
- * ones are ignored.
- */
-const revisionsMax = 100;
+import { writtenRevisionsMax } from '../auth/rpc-auth-rules.ts';
 
 export function registerHistoryService(context: ServiceContext, times: Pick<RevisionTimes, 'of'>): void {
   const { member } = context;
   context.unary(
     History.written,
     (call) => {
-      const { key, revisions } = call.request;
+      const { key, keys, revisions } = call.request;
       const requested = revisions
-        .slice(0, revisionsMax)
-        .filter((revision) => keyChangedAt(member.backend, key, revision));
+        .slice(0, writtenRevisionsMax)
+        .filter((revision, i) => keyChangedAt(member.backend, keys[i] ?? key, revision));
       call.reply({ written: requested.map((revision) => ({ revision, ...times.of(revision) })) });
     },
     { learner: () => true },

@@ -15,6 +15,7 @@ import { failCallOnError, type ServiceContext } from './context.ts';
 import type { GuardedStreamRequest, StreamCallScope } from './stream-scope.ts';
 import { LeaseListResponder } from './lease-list.ts';
 import type { QuotaGuard } from './quota-guard.ts';
+import type { LeaseRenewers } from './sharing/lease-renewers.ts';
 
 /**
  * Maximum number of unanswered keepalives per stream; above this, the member stops reading from the stream. A client
@@ -27,7 +28,7 @@ const concurrentRenewalsMax = 128;
 const confirmationAgeMsMax = 1000;
 const signBit = 1n << 63n;
 
-export function registerLeaseService(context: ServiceContext, quota: QuotaGuard): void {
+export function registerLeaseService(context: ServiceContext, quota: QuotaGuard, renewers: LeaseRenewers): void {
   const { member } = context;
   context.unary(Lease.leaseGrant, (call, info) => grant(context, call, info), {
     check: (call) =>
@@ -40,7 +41,7 @@ export function registerLeaseService(context: ServiceContext, quota: QuotaGuard)
   context.stream(
     Lease.leaseKeepAlive,
     (scope) => {
-      new KeepAliveSession(context, scope);
+      new KeepAliveSession(context, scope, renewers);
     },
     { whileStalled: true },
   );
@@ -94,13 +95,19 @@ interface Renewal {
 class KeepAliveSession {
   readonly #context: ServiceContext;
   readonly #scope: StreamCallScope<LeaseKeepAliveRequest, LeaseKeepAliveResponse>;
+  readonly #renewers: LeaseRenewers;
   readonly #queue: GuardedStreamRequest<LeaseKeepAliveRequest>[] = [];
   readonly #renewals: Renewal[] = [];
   #isProcessing = false;
   #full = false;
   #halfClosed = false;
 
-  constructor(context: ServiceContext, scope: StreamCallScope<LeaseKeepAliveRequest, LeaseKeepAliveResponse>) {
+  constructor(
+    context: ServiceContext,
+    scope: StreamCallScope<LeaseKeepAliveRequest, LeaseKeepAliveResponse>,
+    renewers: LeaseRenewers,
+  ) {
+    this.#renewers = renewers;
     this.#context = context;
     this.#scope = scope;
     const { call } = scope;
@@ -164,7 +171,10 @@ class KeepAliveSession {
     const span = this.#scope.call.span?.child('lease_renew', { id });
     this.#context.member.renewLease(id, (error, ttl) => {
       span?.end();
-      if (error === undefined) renewal.confirmed = { id, atMs: this.#context.member.clock.mono() };
+      if (error === undefined) {
+        renewal.confirmed = { id, atMs: this.#context.member.clock.mono() };
+        this.#renewers.record(id, this.#scope.call.peer.address, renewal.confirmed.atMs);
+      }
       renewal.result =
         error === errors.leaseNotFound ? { header, ID: id, TTL: 0 } : (error ?? { header, ID: id, TTL: ttl });
       this.#processQueue();

@@ -21,6 +21,7 @@ import { QuotaGuard } from './quota-guard.ts';
 import { registerReflectionService } from './reflection.ts';
 import { registerWatchService } from './watch.ts';
 import { registerUsageService } from './sharing/usage.ts';
+import { LeaseRenewers } from './sharing/lease-renewers.ts';
 
 export function registerServices(
   table: GrpcHandlerTable,
@@ -31,12 +32,13 @@ export function registerServices(
   const quota = new QuotaGuard(member);
   registerKVService(context, quota);
   registerWatchService(context);
-  registerLeaseService(context, quota);
+  const renewers = new LeaseRenewers(context.member);
+  registerLeaseService(context, quota, renewers);
   registerClusterService(context);
   registerMaintenanceService(context);
   registerBackupService(context);
   registerAuthService(context);
-  registerUsageService(context);
+  registerUsageService(context, renewers);
   // The Lock and Election services are built on the services registered above.
   const calls = new LockElectionContext(context, dependencies.onHandlerError);
   registerLockService(calls);

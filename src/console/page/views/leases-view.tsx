@@ -63,6 +63,16 @@ function Locks({ onChoose }: { onChoose: OnChoose }): JSX.Element {
   );
 }
 
+function describeHolder({ since, user, address = '', lease, ttl }: Lock['holders'][number]): string {
+  const facts = [
+    since !== undefined && t.leases.since(new Date(since).toLocaleString()),
+    user !== '' && t.leases.user(toDisplayString(user)),
+    address !== '' && t.leases.address(address),
+    lease === '' ? t.leases.noLease : t.key.expires(formatSecondsAsDuration(Math.max(0, ttl))),
+  ];
+  return facts.filter(Boolean).join(', ');
+}
+
 function LockCard({ lock: { name, holders, holding }, onChoose }: { lock: Lock; onChoose: OnChoose }): JSX.Element {
   const others = holders.length - (holding ?? 1);
   return (
@@ -78,6 +88,7 @@ function LockCard({ lock: { name, holders, holding }, onChoose }: { lock: Lock; 
               <ValuePreview name={holder.key} value={holder.value} />
             </span>
           )}
+          <bdi class="quiet line">{describeHolder(holder)}</bdi>
         </p>
       ))}
       {others > 0 && <p class="quiet">{(holding === undefined ? t.leases.unknownLimit : t.leases.waiting)(others)}</p>}

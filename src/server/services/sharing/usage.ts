@@ -1,4 +1,4 @@
-/** The Usage service, a tsetcd extension: reports the busiest clients, the prefix quotas and the largest prefixes. */
+/** The Usage service, a tsetcd extension: reports the busiest clients, who renews leases, and what fills the store. */
 import { type PrefixUsage, Usage, type UsageRequest, type UsageResponse } from '../../../api/gen/tsetcdpb.ts';
 import { errors } from '../../../api/status.ts';
 import { equalBytes } from '../../../base/bytes.ts';
@@ -9,21 +9,30 @@ import type { UnaryCall } from '../../../wire/call.ts';
 import type { PausableSteps } from '../../txn/steps.ts';
 import type { ServiceContext } from '../context.ts';
 import { runStepsUntilCancelled } from '../range/large-response.ts';
+import type { LeaseRenewers } from './lease-renewers.ts';
 
 const largestPrefixesMax = 5;
 /** Prefixes have up to this many segments, which tells `/registry/events/` from `/registry/pods/`. */
 const prefixDepthMax = 2;
 const slash = 0x2f;
 
-export function registerUsageService(context: ServiceContext): void {
+export function registerUsageService(context: ServiceContext, renewers: LeaseRenewers): void {
   const reports = new CooperativeScheduler(context.member.clock);
   const scans = new CooperativeScheduler(context.member.clock);
-  context.unary(Usage.report, (call) => (call.request.largestPrefixes ? scans : reports).run(report(context, call)), {
-    learner: () => true,
-  });
+  context.unary(
+    Usage.report,
+    (call) => (call.request.largestPrefixes ? scans : reports).run(report(context, renewers, call)),
+    {
+      learner: () => true,
+    },
+  );
 }
 
-function* report(context: ServiceContext, call: UnaryCall<UsageRequest, UsageResponse>): CooperativeTask {
+function* report(
+  context: ServiceContext,
+  renewers: LeaseRenewers,
+  call: UnaryCall<UsageRequest, UsageResponse>,
+): CooperativeTask {
   const { member } = context;
   const { backend } = member;
   const busiest = yield* context.clients.findBusiest();
@@ -32,7 +41,13 @@ function* report(context: ServiceContext, call: UnaryCall<UsageRequest, UsageRes
     ? yield* runStepsUntilCancelled(findLargestPrefixes(backend), isWanted)
     : [];
   if (largestPrefixes === undefined) call.fail(errors.timeout);
-  else call.reply({ ...busiest, quotas: context.quotas.usage(), largestPrefixes });
+  else
+    call.reply({
+      ...busiest,
+      quotas: context.quotas.usage(),
+      largestPrefixes,
+      renewers: renewers.report(call.request.leases),
+    });
 }
 
 /** The index is sorted by key, so only the current prefix of each depth needs a sum. */

@@ -1,0 +1,146 @@
+import { formatPaddedHexId } from '../../base/text/hex-id.ts';
+import { pluralizeCount } from '../../base/text/plural.ts';
+import { argumentToBytes, bytesToArgument, quoteIfUnprintable } from '../../base/text/quote.ts';
+import { encodeBytesField } from '../../bulk/export-records.ts';
+import { revokedHolderWarning } from '../../bulk/lock-key.ts';
+import { describeLocks, type LockParticipant, type LockState } from '../../bulk/locks/describe-locks.ts';
+import { findLockKeysUnder } from '../../bulk/locks/find-lock-keys.ts';
+import { findRenewers } from '../../bulk/locks/find-renewers.ts';
+import { Client } from '../../client/client.ts';
+import { clientOptionsFromFlags } from '../cli/connection/client-options.ts';
+import { formatFollowUpCommand } from '../cli/connection/follow-up-command.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
+import { defineCommand } from '../cli/spec.ts';
+import { startProgressIndicator } from '../cli/terminal/progress.ts';
+import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
+import { writeStderr } from '../process/output.ts';
+
+/** Longer values are cut, except in JSON. */
+const shownValueBytesMax = 100;
+
+interface LockListing {
+  readonly locks: readonly LockState[];
+  readonly addresses: ReadonlyMap<bigint, string>;
+}
+
+async function listLocks(
+  inv: CommandInvocation,
+  prefix: string,
+  onProgress?: (keys: number) => void,
+): Promise<LockListing> {
+  const keys = await findLockKeysUnder(inv, argumentToBytes(prefix), onProgress);
+  const locks = await describeLocks(inv, keys, prefix === '' ? undefined : argumentToBytes(prefix.replace(/\/$/, '')));
+  const options = await clientOptionsFromFlags(inv.flags);
+  const clients: Client[] = [];
+  const connect = (endpoints: readonly string[]): Client => {
+    const client = inv.scope.own(new Client({ ...options, endpoints, failFast: true }));
+    clients.push(client);
+    return client;
+  };
+  const addresses = await findRenewers(await inv.client(), connect, locks);
+  for (const client of clients) client.close();
+  return { locks, addresses };
+}
+
+const formatTime = (time: Date | undefined): string | undefined => time?.toISOString().replace('.000', '');
+const listHolders = ({ queue, holding = 1 }: LockState): readonly LockParticipant[] => queue.slice(0, holding);
+
+function describeParticipant({ kv, ttl, since, user }: LockParticipant, { addresses }: LockListing): string {
+  const address = addresses.get(kv.lease);
+  const value = `${quoteIfUnprintable(kv.value.subarray(0, shownValueBytesMax))}${kv.value.length > shownValueBytesMax ? '…' : ''}`;
+  return [
+    kv.lease === 0n
+      ? `key ${quoteIfUnprintable(kv.key)} (no lease)`
+      : `lease ${formatPaddedHexId(kv.lease)} (${Math.max(0, ttl)}s left)`,
+    `since ${formatTime(since) ?? `revision ${kv.createRevision}`}`,
+    user !== '' && `user ${quoteIfUnprintable(argumentToBytes(user))}`,
+    address && `renewed from ${address}`,
+    kv.lease !== 0n && kv.value.length > 0 && `value ${value}`,
+  ]
+    .filter(Boolean)
+    .join(', ');
+}
+
+function formatLock({ name, holding, queue }: LockState, listing: LockListing): string {
+  const roleAt = (i: number): string =>
+    i < (holding ?? 1) ? 'holder' : holding === undefined ? 'holder or waiter' : 'waiter';
+  const lines = queue.map((one, i) => `  ${roleAt(i)}: ${describeParticipant(one, listing)}\n`);
+  return `${quoteIfUnprintable(name)}\n${lines.join('')}`;
+}
+
+function lockToJson({ name, holding = 1, queue }: LockState, { addresses }: LockListing): object {
+  const all = queue.map(({ kv, ttl, since, user }) => ({
+    ...encodeBytesField('key', kv.key),
+    ...encodeBytesField('value', kv.value),
+    ...(kv.lease === 0n ? {} : { lease: formatPaddedHexId(kv.lease), ttl }),
+    revision: kv.createRevision,
+    since: formatTime(since),
+    user,
+    address: addresses.get(kv.lease),
+  }));
+  return { ...encodeBytesField('name', name), holders: all.slice(0, holding), waiters: all.slice(holding) };
+}
+
+function printReleaseHints(inv: CommandInvocation, locks: readonly LockState[]): void {
+  const holders = locks.flatMap(listHolders).map(({ kv }) => kv);
+  const [leased, another] = holders.filter(({ lease }) => lease !== 0n);
+  if (leased !== undefined) {
+    const command = formatFollowUpCommand(
+      inv,
+      'lease revoke',
+      another === undefined ? formatPaddedHexId(leased.lease) : 'LEASE',
+    );
+    writeStderr(`hint: ${revokedHolderWarning}. To release a stuck lock:\n  ${command}\n`);
+  }
+  for (const { key, lease } of holders)
+    if (lease === 0n)
+      writeStderr(
+        `hint: a key without a lease blocks its lock for ever. If nothing else needs it:\n  ${formatFollowUpCommand(inv, 'del', bytesToArgument(key))}\n`,
+      );
+}
+
+/** Says whom the session with this lease waits for; undefined if it no longer waits. */
+export async function describeWait(inv: CommandInvocation, name: string, lease: bigint): Promise<string | undefined> {
+  const listing = await listLocks(inv, `${name}/`);
+  const lock = listing.locks.find((one) => bytesToArgument(one.name) === name);
+  if (lock === undefined || listHolders(lock).some(({ kv }) => kv.lease === lease)) return undefined;
+  const holders = listHolders(lock)
+    .map((one) => describeParticipant(one, listing))
+    .join('; ');
+  return `waiting for the lock ${quoteIfUnprintable(lock.name)}, held by ${holders}\nhint: \`${formatFollowUpCommand(inv, 'locks', `${name}/`)}\` shows the queue, and how to release it\n`;
+}
+
+export const locksCommand = defineCommand({
+  name: 'locks',
+  args: '[prefix]',
+  group: 'Concurrency commands',
+  tsetcdOnly: true,
+  summary: 'List locks and elections, with their holders and waiters',
+  namespace: 'applied',
+  about: [
+    'Lists the locks, semaphores and elections under a prefix, or all of them. Each holder and waiter has its lease with the remaining TTL, a time (UTC) and its user. The time is when an exclusive holder got the lock, and otherwise when the client joined the queue. etcd records neither times nor users.',
+    'Users with the root role also see the address from which each lease was last renewed. A service registration that is named after its lease looks like an election, and is listed too.',
+  ],
+  examples: [
+    { command: 'locks', about: 'all locks and elections' },
+    { command: 'locks jobs/ -w json', about: 'those under jobs/, as JSON' },
+  ],
+  complete: ['keys'],
+  async run(inv) {
+    if (inv.args.length > 1) throw badArgsError('locks command accepts at most one prefix');
+    const { format } = await inv.printer();
+    if (format !== 'simple' && !inv.printsJson)
+      throw new CommandError(ExitCode.BadFeature, `${format} not supported as output format`);
+    await inv.client();
+    const meter = await startProgressIndicator(inv, 'locks', (n) => pluralizeCount(Math.round(n), 'key'));
+    const listing = await listLocks(inv, inv.args[0] ?? '', (keys) => meter.update(keys, 0)).finally(() => meter.end());
+    const { locks } = listing;
+    await inv.printResult(
+      { locks: locks.map((lock) => lockToJson(lock, listing)) },
+      locks.map((lock) => formatLock(lock, listing)).join(''),
+    );
+    if (inv.printsJson || process.stderr.isTTY !== true) return;
+    if (locks.length === 0) writeStderr('no locks or elections found\n');
+    printReleaseHints(inv, locks);
+  },
+});
