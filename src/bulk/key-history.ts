@@ -19,6 +19,8 @@ export interface KeyChange {
   readonly omitted?: number | undefined;
 }
 
+export type ChangeVisitor = (change: KeyChange) => Promise<void> | void;
+
 export interface KeyHistoryOptions {
   /** Default: the oldest revision that is not compacted. */
   readonly fromRevision?: number | undefined;
@@ -72,13 +74,14 @@ interface RevisionRange extends KeyHistoryOptions {
 
 /**
  * Calls `visit` for each change from revision `span.from` to `span.to` inclusive, oldest first.
+ * If `visit` returns a promise, the next change waits for it.
  * @returns the compaction revision if `span.from` has been compacted, otherwise undefined
  */
 export async function forEachHistoryEvent(
   client: Client,
   range: { readonly key: Uint8Array; readonly rangeEnd: Uint8Array },
   span: Pick<RevisionRange, 'from' | 'to' | 'timeoutMs' | 'signal'>,
-  visit: (change: KeyChange) => void,
+  visit: ChangeVisitor,
 ): Promise<number | undefined> {
   // Use a dedicated stream, so that other watches neither delay nor receive its progress notifications.
   const watches = new WatchClient(client.connection);
@@ -101,9 +104,14 @@ export async function forEachHistoryEvent(
   wait();
   try {
     for await (const batch of watcher) {
+      // The time that `visit` takes, as for a slow reader of its output, does not count against the member.
+      if (batch.events.length > 0) timer?.cancel();
+      for (const { kv, type } of batch.events) {
+        if (kv === undefined || kv.modRevision > span.to) continue;
+        const pending = visit({ kv, deleted: type === 1 });
+        if (pending instanceof Promise) await pending;
+      }
       if (batch.events.length > 0) wait();
-      for (const { kv, type } of batch.events)
-        if (kv !== undefined && kv.modRevision <= span.to) visit({ kv, deleted: type === 1 });
       // A batch's header has the store's newest revision even while the watch is still catching up, so use the revision
       // of the last event.
       if ((batch.events.at(-1)?.kv?.modRevision ?? batch.revision) >= span.to) return undefined;

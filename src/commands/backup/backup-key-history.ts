@@ -1,9 +1,8 @@
 /**
- * `history KEY --from LOCATION`: the changes of a key according to the backups of one cluster,
+ * `history --from LOCATION`: the changes of keys according to the backups of one cluster,
  * including changes that the cluster has compacted.
  */
 import { KeyValue } from '../../api/gen/mvccpb.ts';
-import { equalBytes } from '../../base/bytes.ts';
 import type { KeyChange } from '../../bulk/key-history.ts';
 import type { RevisionTimeAndUser } from '../../client/revision-metadata.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
@@ -23,11 +22,11 @@ import { findSegmentAfterGap, areSegmentsPruned, backupRevision } from '../../ba
 import { openSnapshotAsStore } from '../../backup/restore/store-snapshot.ts';
 import { BrokenChainError, readChangesWithRelisting } from '../../backup/restore/read-changes.ts';
 import type { ReplayTarget } from '../../backup/restore/replayed-store.ts';
-import type { ChangedRow } from '../../backup/continuous/segment-records.ts';
 import { SegmentScratchFile } from '../../backup/restore/scratch-file.ts';
 import { warnOfMissingChainEnd } from '../../backup/restore/restore-warnings.ts';
 import { verifyBeforeRestore } from '../../backup/restore/verified-restore-point.ts';
 import { clockSkewWarningMs } from '../../backup/take-backup.ts';
+import type { HistoryEntry } from '../../bulk/history/entries.ts';
 
 export interface BackupKeyHistory {
   /** The key's changes, from oldest to newest. */
@@ -36,11 +35,43 @@ export interface BackupKeyHistory {
   readonly known: ReadonlyMap<number, RevisionTimeAndUser>;
 }
 
+type BackupInvocation = CommandInvocation<StorageFlags & DecryptFlags & { backup: 'string'; 'cluster-id': 'string' }>;
+
+export interface BackupChangeQuery {
+  readonly matches: (key: Uint8Array) => boolean;
+  /** Leaves out the changes that are known to be older, ms since 1970. */
+  readonly sinceMs?: number | undefined;
+  /** Called in the order of revisions. If it returns a promise, the next change waits for it. */
+  readonly visit: (change: HistoryEntry) => Promise<void> | void;
+}
+
 /** @throws CommandError */
-export function readKeyHistoryFromBackups(
-  inv: CommandInvocation<StorageFlags & DecryptFlags & { backup: 'string'; 'cluster-id': 'string' }>,
-  key: Uint8Array,
+export async function readKeyHistoryFromBackups(
+  inv: BackupInvocation,
+  query: Omit<BackupChangeQuery, 'visit'>,
 ): Promise<BackupKeyHistory> {
+  const changes: KeyChange[] = [];
+  const known = new Map<number, RevisionTimeAndUser>();
+  const absentAt = await forEachBackupChange(inv, {
+    ...query,
+    visit({ written, ...change }) {
+      changes.push(change);
+      if (written !== undefined) known.set(change.kv.modRevision, written);
+    },
+  });
+  if (hasGap(changes))
+    writeStderr('some changes between the listed versions are missing: no backup of this history has them\n');
+  const last = changes.at(-1);
+  if (last?.deleted === false && last.kv.modRevision <= absentAt)
+    writeStderr(`the key was deleted by revision ${absentAt}: no backup of this history has that change\n`);
+  return { changes, known };
+}
+
+/**
+ * @returns the revision of the newest backup that has no matching key; 0 if there is none
+ * @throws CommandError
+ */
+export function forEachBackupChange(inv: BackupInvocation, query: BackupChangeQuery): Promise<number> {
   return withStorage(inv, 'from', async (all) => {
     const { storage, quiet } = all;
     const files = await storage.list();
@@ -52,7 +83,7 @@ export function readKeyHistoryFromBackups(
         ? planRestore(graph, { clusterId: inv.flags.string('cluster-id') }, storage.name)[0].base
         : await readManifestByName(storage, name);
     const keys = await loadDecryptionKeyRing(inv);
-    const reader = new KeyHistoryReader(all, keys, key);
+    const reader = new KeyHistoryReader(all, keys, query);
     const isOwn = (e: Manifest): boolean => backupHistoryId(e) === backupHistoryId(newest);
     // Also use all backups that share a continuous backup chain with the selected ones. A chain's first base backup may
     // have a different history id although it belongs to the same cluster; see `restore-planner.ts`.
@@ -74,7 +105,6 @@ export function readKeyHistoryFromBackups(
       }
     reader.close();
     if (!hasRead) throw first;
-    reader.changes.sort((a, b) => a.kv.modRevision - b.kv.modRevision);
     const states = await readChainStates(storage, files);
     for (const chainId of new Set(used.flatMap((e) => e.line ?? []))) {
       const state = states.get(chainId);
@@ -83,7 +113,7 @@ export function readKeyHistoryFromBackups(
       if (missing !== undefined) reader.problems.push(missing);
     }
     quiet();
-    for (const problem of reader.problems) writeStderr(`${problem}\n`);
+    for (const problem of new Set(reader.problems)) writeStderr(`${problem}\n`);
     const before = findDivergedBackup(
       newest,
       catalogue.entries.filter((e) => e.clusterId === newest.clusterId).map((e) => graph.pathFrom(e)),
@@ -92,12 +122,7 @@ export function readKeyHistoryFromBackups(
       const { name: last, time } = before.entry;
       writeStderr(`${before.text} ${last} of ${time}; --backup=${last} shows the key's value in that backup\n`);
     }
-    if (hasGap(reader.changes))
-      writeStderr('some changes between the listed versions are missing: no backup of this history has them\n');
-    const last = reader.changes.at(-1);
-    if (last?.deleted === false && last.kv.modRevision <= reader.absentAt)
-      writeStderr(`the key was deleted by revision ${reader.absentAt}: no backup of this history has that change\n`);
-    return reader;
+    return reader.absentAt;
   });
 }
 
@@ -110,29 +135,25 @@ function hasGap(changes: readonly KeyChange[]): boolean {
   });
 }
 
-class KeyHistoryReader implements BackupKeyHistory {
-  readonly changes: KeyChange[] = [];
-  readonly known = new Map<number, RevisionTimeAndUser>();
+class KeyHistoryReader {
   /** Why some changes could not be read. */
   readonly problems: string[] = [];
   /** The revision of the newest backup that does not contain the key; 0 if there is none. */
   absentAt = 0;
   readonly #all: BackupContext;
   readonly #keys: DecryptionKeyRing;
-  readonly #key: Uint8Array;
+  readonly #query: BackupChangeQuery;
   /** Avoids fetching and reading the same full backup again for each differential backup. */
   readonly #last = new FullBackupCache();
-  /** All changes up to this revision have been read, except those in the revision ranges listed in `#gaps`. */
+  /** All changes up to this revision have been read, or are in no backup. */
   #reached = 0;
-  /** Revisions whose changes are missing or corrupt. The next backup may still have them. */
-  #gaps: { readonly from: number; readonly to: number }[] = [];
   /** For each backup chain, the revision after which it has no further changes. */
   readonly #chainEnds = new Map<string, number>();
 
-  constructor(all: BackupContext, keys: DecryptionKeyRing, key: Uint8Array) {
+  constructor(all: BackupContext, keys: DecryptionKeyRing, query: BackupChangeQuery) {
     this.#all = all;
     this.#keys = keys;
-    this.#key = key;
+    this.#query = query;
   }
 
   /**
@@ -142,7 +163,7 @@ class KeyHistoryReader implements BackupKeyHistory {
    */
   async read(backup: Manifest, all: readonly Manifest[]): Promise<void> {
     const revision = backupRevision(backup);
-    if (revision > this.#reached || this.#gaps.some(({ from }) => from <= revision)) await this.#readRows(backup, all);
+    if (revision > this.#reached) await this.#readRows(backup, all);
     // The backup's chain may have later changes, even if the backup itself has nothing new.
     const { line } = backup;
     if (line === undefined || this.#chainEnds.get(line) === this.#reached) return;
@@ -169,17 +190,23 @@ class KeyHistoryReader implements BackupKeyHistory {
         problem = error.what;
         return read({ revision: error.reached });
       });
-      for (const change of changes.records())
-        for (const row of change.rows)
-          if (this.#add(change.main, row) && changes.hasTimeOf(change))
-            this.known.set(change.main, { time: new Date(change.timeMs), user: '' });
+      for (const change of changes.records()) {
+        // A change may have been recorded later than it was made, but not earlier.
+        if (change.timeMs < (this.#query.sinceMs ?? 0)) continue;
+        const written = changes.hasTimeOf(change) ? { time: new Date(change.timeMs), user: '' } : undefined;
+        for (const { tombstone, value } of change.rows) {
+          const kv = KeyValue.decode(value);
+          if (this.#query.matches(kv.key))
+            await this.#visit({ kv: { ...kv, modRevision: change.main }, deleted: tombstone, written });
+        }
+      }
       this.#reached = changes.revision;
       const bases = all.filter((e) => e.line === from.line);
       const next = findSegmentAfterGap(groupSegmentsByChain(files).get(from.line ?? '') ?? [], this.#reached, bases);
       if (next !== undefined) {
         if (!areSegmentsPruned(from, this.#reached, bases, next))
           problem ??= `changes from revision ${this.#reached + 1} to ${next.from - 1} are missing in ${storage.name}, or corrupt`;
-        this.#gaps.push({ from: this.#reached + 1, to: next.from - 1 });
+        await this.#fillGap(next.from - 1, all);
       }
       if (problem !== undefined) this.problems.push(problem);
       return next === undefined ? undefined : next.from - 1;
@@ -188,7 +215,18 @@ class KeyHistoryReader implements BackupKeyHistory {
     }
   }
 
-  async #readRows(backup: Manifest, all: readonly Manifest[]): Promise<void> {
+  /** Reads the changes up to a revision from later backups, which may have those that the segments lack. */
+  async #fillGap(to: number, all: readonly Manifest[]): Promise<void> {
+    for (const backup of all)
+      try {
+        if (this.#reached < Math.min(to, backupRevision(backup))) await this.#readRows(backup, all, to);
+      } catch (error) {
+        if (!(error instanceof BackupError)) throw error;
+        this.problems.push(error.message);
+      }
+  }
+
+  async #readRows(backup: Manifest, all: readonly Manifest[], to = Infinity): Promise<void> {
     const { storage } = this.#all;
     this.#keys.check(backup);
     const file = await openBackup(storage, backup, this.#keys, this.#last);
@@ -198,23 +236,20 @@ class KeyHistoryReader implements BackupKeyHistory {
       // For a differential backup, skip the records of its full backup if they were already read. Read them anyway if
       // this may be the last backup, since only the complete set of records can show that the key no longer exists.
       const isLast = backup.line !== undefined || all.every((e) => e.revision <= backup.revision);
-      const hasOlder =
-        differential !== undefined &&
-        differential.since.revision <= this.#reached &&
-        this.#gaps.length === 0 &&
-        !isLast;
+      const hasOlder = differential !== undefined && differential.since.revision <= this.#reached && !isLast;
       const rows = openSnapshotAsStore(hasOlder ? differential.snapshot : file).rows();
+      const isRecent = Date.parse(backup.time) >= (this.#query.sinceMs ?? 0);
       let hasKey = false;
       for (let row = rows.next(); row !== undefined; row = rows.next()) {
-        if (!equalBytes(KeyValue.decode(row.value).key, this.#key)) continue;
+        const kv = KeyValue.decode(row.value);
+        if (!this.#query.matches(kv.key)) continue;
         hasKey = true;
-        if (this.#lacks(row.main)) this.#add(row.main, row);
+        if (isRecent && row.main > this.#reached && row.main <= to)
+          await this.#visit({ kv: { ...kv, modRevision: row.main }, deleted: row.tombstone });
       }
       if (!hasKey && !hasOlder) this.absentAt = backupRevision(backup);
-      this.#reached = Math.max(this.#reached, backupRevision(backup));
-      // Stop looking for missing changes up to this backup's revision. If this backup lacks them, they were compacted,
-      // so later backups lack them too.
-      this.#gaps = this.#gaps.filter(({ to }) => to > backupRevision(backup));
+      // Changes that this backup lacks were compacted, so later backups lack them too.
+      this.#reached = Math.max(this.#reached, Math.min(to, backupRevision(backup)));
     } finally {
       file.close();
     }
@@ -229,14 +264,9 @@ class KeyHistoryReader implements BackupKeyHistory {
     this.#last.close();
   }
 
-  #lacks(main: number): boolean {
-    return main > this.#reached || this.#gaps.some(({ from, to }) => main >= from && main <= to);
-  }
-
-  #add(main: number, { tombstone, value }: ChangedRow): boolean {
-    const kv = KeyValue.decode(value);
-    if (!equalBytes(kv.key, this.#key)) return false;
-    this.changes.push({ kv: { ...kv, modRevision: main }, deleted: tombstone });
-    return true;
+  #visit(change: HistoryEntry): Promise<void> | void {
+    // The visitor may print.
+    this.#all.quiet();
+    return this.#query.visit(change);
   }
 }

@@ -2,23 +2,21 @@ import { KV } from '../../api/gen/methods.ts';
 import { etcdHistoryRevisionsMax, isHistoryCostly, type KeyChange, readKeyHistory } from '../../bulk/key-history.ts';
 import { badArgsError } from '../process/exit.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
-import { withBackupFlags } from '../backup/backup-flags.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import { defineCommand, type FlagsOf, longRead } from '../cli/spec.ts';
-import { outputFlags } from '../cli/flags/output-flags.ts';
-import { type PrintableChange, createChangeSink, usesDefaultFormat, changeJsonStyle } from '../printers/changes.ts';
-import { formatDecodedLine } from '../printers/decoded.ts';
-import { type JsonStyle, formatMessageJson } from '../printers/json.ts';
-import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
-import { type RevisionInfoMap, timeAndUserColumns, formatIsoTime, RevisionInfoFetcher } from '../kv/revision-info.ts';
+import { defineCommand, longRead } from '../cli/spec.ts';
+import { createChangeSink, usesDefaultFormat, changeJsonStyle } from '../printers/changes.ts';
+import { argumentToBytes } from '../../base/text/quote.ts';
+import { type RevisionInfoMap, timeAndUserColumns, RevisionInfoFetcher } from '../kv/revision-info.ts';
 import type { PrintOptions } from '../printers/print-options.ts';
 import { formatPaddedHexId } from '../../base/text/hex-id.ts';
-
-/** A value on one line, decoded if that was asked for. */
-function valueText(value: Uint8Array, { decode }: PrintOptions): string {
-  const decoded = decode?.(value);
-  return quoteIfUnprintable(decoded === undefined ? value : argumentToBytes(formatDecodedLine(decoded)));
-}
+import { equalBytes, hasPrefix } from '../../base/bytes.ts';
+import { listedChangesMax } from '../../bulk/history/entries.ts';
+import { historyFlags, type HistoryFlags } from './history/flags.ts';
+import { asChange, formatLeaseSuffix, valueText } from './history/format.ts';
+import { findHistoryStart, isSince, parseSince } from './history/start.ts';
+import { printPrefixHistory } from './history/prefix.ts';
+import { adviseIfPrefix, advisePrefixHistory, guessPrefix } from './history/prefix-advice.ts';
+import { repeatBackupFlags } from './history/prefix-printer.ts';
 
 function simpleText(steps: readonly KeyChange[], known: RevisionInfoMap, options: PrintOptions): string {
   const columns = timeAndUserColumns(steps, known);
@@ -27,7 +25,7 @@ function simpleText(steps: readonly KeyChange[], known: RevisionInfoMap, options
     deleted ? 'delete' : 'put',
     deleted ? '' : `version ${kv.version}`,
     ...columns(kv),
-    deleted ? '' : `${valueText(kv.value, options)}${kv.lease === 0n ? '' : ` (lease ${formatPaddedHexId(kv.lease)})`}`,
+    deleted ? '' : `${valueText(kv.value, options)}${formatLeaseSuffix(kv)}`,
   ]);
   if (options.headings === true && rows[0] !== undefined)
     rows.unshift([...['REVISION', 'CHANGE', 'VERSION', 'TIME', 'USER'].slice(0, rows[0].length - 1), 'VALUE']);
@@ -54,24 +52,6 @@ async function gridText(steps: readonly KeyChange[], known: RevisionInfoMap, opt
   return renderBoxTable(['revision', 'change', 'version', 'value', 'lease', ...more], rows, { align: 'left' });
 }
 
-/** @param hasTimes  whether rows include the time and user columns */
-function asChange(
-  { kv, deleted }: KeyChange,
-  known: RevisionInfoMap,
-  style: JsonStyle,
-  hasTimes: boolean,
-): PrintableChange {
-  const type = deleted ? 'DELETE' : 'PUT';
-  const written = known.get(kv.modRevision);
-  const time = written?.time === undefined ? '' : formatIsoTime(written.time);
-  const more =
-    written === undefined ? '' : `${time === '' ? '' : `,"time":"${time}"`},"user":${JSON.stringify(written.user)}`;
-  return {
-    json: () => `{"type":"${type}","kv":${formatMessageJson('mvccpb.KeyValue', kv, style)}${more}}`,
-    rows: [{ cells: hasTimes ? [type, time, written?.user ?? ''] : [type], kv }],
-  };
-}
-
 interface KeyHistoryResult {
   readonly steps: readonly KeyChange[];
   readonly known: RevisionInfoMap;
@@ -94,8 +74,9 @@ async function readHistoryFromCluster(
   key: Uint8Array,
   limit: number,
 ): Promise<KeyHistoryResult> {
+  const start = await findHistoryStart(inv, key);
   const found = await readKeyHistory(await inv.client(), key, {
-    fromRevision: inv.flags.int('from-rev'),
+    fromRevision: start.revision,
     toRevision: inv.flags.int('to-rev'),
     limit: limit > 0 ? limit : await defaultLimit(inv, key),
     timeoutMs: inv.commandTimeoutMs,
@@ -111,7 +92,15 @@ async function readHistoryFromCluster(
     );
   const revisions = steps.map(({ kv }) => kv.modRevision);
   const asker = new RevisionInfoFetcher(inv);
-  return { steps, known: await asker.lookUp(key, revisions) };
+  const known = await asker.lookUp(key, revisions);
+  const advice = steps.length === 0 ? await adviseIfPrefix(inv, key) : undefined;
+  if (advice !== undefined) writeStderr(`hint: ${advice}\n`);
+  // The version that was current at the compaction may be older than `--since`.
+  const first = inv.flags.given('since') ? start.revision : 0;
+  return {
+    steps: steps.filter(({ kv }) => kv.modRevision >= first && isSince(start, known.get(kv.modRevision))),
+    known,
+  };
 }
 
 async function readHistoryFromBackups(
@@ -120,7 +109,16 @@ async function readHistoryFromBackups(
   limit: number,
 ): Promise<KeyHistoryResult> {
   const { readKeyHistoryFromBackups } = await import('../backup/backup-key-history.ts');
-  const { changes, known } = await readKeyHistoryFromBackups(inv, Buffer.concat([inv.namespace, key]));
+  const stored = Buffer.concat([inv.namespace, key]);
+  const prefix = guessPrefix(stored);
+  let isPrefix = false;
+  const matches = (other: Uint8Array): boolean => {
+    isPrefix ||= hasPrefix(other, prefix);
+    return equalBytes(other, stored);
+  };
+  const { changes, known } = await readKeyHistoryFromBackups(inv, { matches, sinceMs: parseSince(inv) });
+  if (changes.length === 0 && isPrefix)
+    writeStderr(`hint: ${advisePrefixHistory(inv, guessPrefix(key), repeatBackupFlags(inv))}\n`);
   const [first, last] = [inv.flags.int('from-rev'), inv.flags.int('to-rev') || Infinity];
   const steps = changes
     .filter(({ kv }) => kv.modRevision >= first && kv.modRevision <= last)
@@ -128,43 +126,25 @@ async function readHistoryFromBackups(
   return { steps: limit > 0 ? steps.slice(-limit) : steps, known };
 }
 
-const historyFlags = withBackupFlags([
-  {
-    name: 'backup',
-    type: 'string',
-    value: 'NAME',
-    usage:
-      'with --from: read the backups that are related to this one; name an older backup to see changes from before a cluster restore',
-  },
-  { name: 'from-rev', type: 'int', usage: 'start at this revision' },
-  { name: 'limit', type: 'int', usage: 'show only this many of the newest changes; 0 shows all' },
-  {
-    name: 'times',
-    type: 'bool',
-    usage: 'show the time and user of each change, even if the output is not a terminal',
-  },
-  { name: 'to-rev', type: 'int', usage: 'end at this revision; 0 for the newest' },
-  ...outputFlags,
-]);
-type HistoryFlags = FlagsOf<typeof historyFlags>;
-
 export const historyCommand = defineCommand({
   name: 'history',
   args: '<key>',
   group: 'Key-value commands',
   tsetcdOnly: true,
-  summary: 'Show the history of a key',
+  summary: 'Show the history of a key or a prefix',
   longWork: longRead,
   namespace: 'applied',
   about: [
     'Shows each change to a key since the last compaction, oldest first: revision, put or delete, version and value. The version that was current at the compaction is included.',
     "On a terminal, or with --times, it also shows the time (UTC) and user of each change. Only tsetcd members record these. A deletion has no user if the key's lease expired or was revoked by root.",
+    `With --prefix it shows the revision, time, user, key and value of every change under a prefix. On a terminal, a revision with more than ${listedChangesMax} keys is summarized, with the command that undoes it. Backups record no users.`,
     `From etcd, at most the newest ${etcdHistoryRevisionsMax} changes are read unless --limit or --from-rev is given.`,
     'With --from it reads backups instead of the cluster, so it also shows compacted changes. Times are then those recorded by `backup run --continuous`, even for etcd.',
     'With `-w jsonl` each change is one line of JSON; `-w yaml`, --jsonpath and --template work on each of these. `-w grid`, `-w csv` and --columns print a row per change.',
   ],
   examples: [
     { command: 'history config/app', about: 'the whole history' },
+    { command: 'history config/ --prefix --since=1h --deletions', about: 'who deleted what in the last hour' },
     { command: 'history config/app --from=/mnt/backups', about: 'also what was compacted, from a continuous backup' },
     { command: 'history config/app --from-rev=1000 -w jsonl --utf8', about: 'as JSON lines, from revision 1000 on' },
   ],
@@ -172,11 +152,12 @@ export const historyCommand = defineCommand({
   complete: ['keys'],
   async run(inv) {
     const [keyText] = inv.args;
-    if (inv.args.length !== 1 || keyText === undefined || keyText === '')
+    if (inv.args.length !== 1 || keyText === undefined || (keyText === '' && !inv.flags.bool('prefix')))
       throw badArgsError('history command needs one key');
     for (const flag of ['backup', 'cluster-id'] as const)
       if (inv.flags.given(flag) && !inv.flags.given('from'))
         throw badArgsError(`--${flag} needs --from, the backup location`);
+    if (inv.flags.bool('prefix')) return printPrefixHistory(inv, argumentToBytes(keyText));
     const printer = await inv.printer();
     const { format, options } = printer;
     const isGrid = format === 'grid' && options.pairColumns === undefined;
@@ -185,12 +166,15 @@ export const historyCommand = defineCommand({
       usesDefaultFormat(printer) || isGrid
         ? undefined
         : createChangeSink(printer, hasTimes ? ['event', 'time', 'user'] : ['event']);
-    const limit = inv.flags.int('limit');
+    const onlyDeletions = inv.flags.bool('deletions');
+    const limit = onlyDeletions ? 0 : inv.flags.int('limit');
     const key = argumentToBytes(keyText);
     const found = inv.flags.given('from')
       ? await readHistoryFromBackups(inv, key, limit)
       : await readHistoryFromCluster(inv, key, limit);
-    const { steps } = found;
+    const steps = onlyDeletions
+      ? found.steps.filter(({ deleted }) => deleted).slice(-Math.max(0, inv.flags.int('limit')))
+      : found.steps;
     // Show times only on a terminal, in JSON-based formats, or with `--times` or `--from`. Other output keeps the
     // columns of earlier releases, since scripts may parse it.
     const showsTimes =
@@ -205,7 +189,7 @@ export const historyCommand = defineCommand({
     if (sink === undefined)
       return isGrid ? inv.page(await gridText(steps, known, options)) : writeStdout(simpleText(steps, known, options));
     const style = changeJsonStyle(printer);
-    for (const step of steps) sink.add(asChange(step, known, style, hasTimes));
+    for (const step of steps) sink.add(asChange({ ...step, written: known.get(step.kv.modRevision) }, style, hasTimes));
     sink.end();
   },
 });

@@ -17,6 +17,7 @@ import { createNeighbourCheck } from '../cli/warnings/prefix-warnings.ts';
 import { longPlanning } from './write-progress.ts';
 import { KeyNotes } from '../cli/warnings/key-notes.ts';
 import { checkKeys } from '../../bulk/prefix-checks.ts';
+import { adviseIfPrefix } from './history/prefix-advice.ts';
 
 /** Yields the changes of a rollback, then prints how many keys were treated specially, and why. */
 async function* planWithNotes(
@@ -101,10 +102,15 @@ export const undeleteCommand = defineCommand({
     if (newest !== undefined && !newest.deleted)
       throw new CommandError(ExitCode.Error, 'the key exists', { reason: 'keyExists' });
     const before = last.changes.findLast((c) => !c.deleted);
-    if (before === undefined)
-      throw new CommandError(ExitCode.Error, 'the history no longer contains a value for this key', {
-        reason: 'noValueInHistory',
-      });
+    if (before === undefined) {
+      const advice = newest === undefined ? await adviseIfPrefix(inv, key) : undefined;
+      const backups = last.compacted > 0 ? '; `history --from=LOCATION` finds compacted changes in backups' : '';
+      throw new CommandError(
+        ExitCode.Error,
+        `${advice ?? 'the history no longer contains a value for this key'}${backups}`,
+        { reason: 'noValueInHistory' },
+      );
+    }
     if (isLockKey(before.kv))
       throw new CommandError(
         ExitCode.Error,

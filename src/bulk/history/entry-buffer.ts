@@ -1,0 +1,54 @@
+/** Holds the entries of a history until they are printed. */
+import { copyBytes } from '../../base/bytes.ts';
+import { type HistoryEntry, RevisionSummarizer } from './entries.ts';
+
+/** Without a limit, entries are taken once there are this many, or their values have this size. */
+const entriesMax = 1000;
+const bytesMax = 4 * 1024 * 1024;
+
+export interface EntrySelection {
+  readonly onlyDeletions: boolean;
+  readonly summarizes: boolean;
+  /** Keeps only this many entries, the newest ones; 0 for all. */
+  readonly limit: number;
+}
+
+export class EntryBuffer {
+  readonly #selection: EntrySelection;
+  readonly #summarizer = new RevisionSummarizer((entry) => this.#keep(entry));
+  #entries: HistoryEntry[] = [];
+  #bytes = 0;
+
+  constructor(selection: EntrySelection) {
+    this.#selection = selection;
+  }
+
+  /** Returns true if it is time to call `take`. */
+  add(change: HistoryEntry): boolean {
+    const { onlyDeletions, summarizes, limit } = this.#selection;
+    if (onlyDeletions && !change.deleted) return false;
+    if (summarizes) this.#summarizer.add(change);
+    else this.#keep(change);
+    return limit === 0 && (this.#entries.length >= entriesMax || this.#bytes >= bytesMax);
+  }
+
+  take(): HistoryEntry[] {
+    this.#bytes = 0;
+    return this.#entries.splice(0).slice(-this.#selection.limit);
+  }
+
+  /** Like `take`, after the last change. */
+  finish(): HistoryEntry[] {
+    this.#summarizer.endRevision();
+    return this.take();
+  }
+
+  #keep(entry: HistoryEntry): void {
+    const { kv } = entry;
+    const { limit } = this.#selection;
+    // The bytes are views, which would keep a whole message in memory for each entry.
+    this.#entries.push({ ...entry, kv: { ...kv, key: copyBytes(kv.key), value: copyBytes(kv.value) } });
+    this.#bytes += kv.value.length;
+    if (limit > 0 && this.#entries.length > 2 * limit) this.#entries = this.#entries.slice(-limit);
+  }
+}

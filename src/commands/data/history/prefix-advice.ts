@@ -1,0 +1,50 @@
+/** Advice for `history` and `undelete` of a name that has no history, because it is really a prefix. */
+import { KV } from '../../../api/gen/methods.ts';
+import { pluralizeCount } from '../../../base/text/plural.ts';
+import { bytesToArgument, quote } from '../../../base/text/quote.ts';
+import { DeletionRuns } from '../../../bulk/history/entries.ts';
+import { forEachRetainedChange } from '../../../bulk/history/range-changes.ts';
+import { etcdHistoryRevisionsMax } from '../../../bulk/key-history.ts';
+import { appendSlash, endsInWord } from '../../../bulk/prefix-checks.ts';
+import { formatFollowUpCommand } from '../../cli/connection/follow-up-command.ts';
+import type { CommandInvocation } from '../../cli/invocation.ts';
+import { prefixRange } from '../../kv/key-range.ts';
+
+/** `app` probably means `app/`, and not also `apple`. */
+export const guessPrefix = (name: Uint8Array): Uint8Array => (endsInWord(name) ? appendSlash(name) : name);
+
+/** @param flags  for the suggested command, quoted for a shell */
+export const advisePrefixHistory = (
+  inv: CommandInvocation,
+  prefix: Uint8Array,
+  flags: readonly string[] = [],
+): string =>
+  `${quote(prefix)} is a prefix, not a key: \`${formatFollowUpCommand(inv, 'history', bytesToArgument(prefix), ['--prefix', ...flags])}\` shows its changes, and how to undo them`;
+
+/** Returns undefined if nothing suggests that the name is a prefix. Reads only the newest revisions. */
+export async function adviseIfPrefix(inv: CommandInvocation, name: Uint8Array): Promise<string | undefined> {
+  const prefix = guessPrefix(name);
+  const range = prefixRange(prefix);
+  const deletions = new DeletionRuns();
+  let isPrefix = bytesToArgument(name).endsWith('/');
+  let isComplete = false;
+  try {
+    const { count, header } = await inv.call(KV.range, { ...range, countOnly: true });
+    // If keys remain, a rollback could revert wanted changes, so the user should see the history first.
+    if (count > 0) return advisePrefixHistory(inv, prefix);
+    const to = header?.revision ?? 0;
+    const span = { from: Math.max(1, to - etcdHistoryRevisionsMax), to, timeoutMs: inv.commandTimeoutMs };
+    await forEachRetainedChange(await inv.client(), range, span, (change) => {
+      deletions.add(change);
+      isPrefix = true;
+      isComplete = deletions.largest?.to === change.kv.modRevision;
+    });
+  } catch {
+    // This is only advice, and the user may have permission for the one key alone.
+    isComplete = false;
+  }
+  const run = deletions.largest;
+  if (run === undefined || !isComplete) return isPrefix ? advisePrefixHistory(inv, prefix) : undefined;
+  const rollback = formatFollowUpCommand(inv, 'rollback', bytesToArgument(prefix), [`--to=${run.from - 1}`]);
+  return `${advisePrefixHistory(inv, prefix)}. To restore the last ${pluralizeCount(run.keys, 'deleted key')}: \`${rollback}\``;
+}

@@ -1,0 +1,128 @@
+/** Prints the history of a prefix as it is read, with the commands that undo its large changes. */
+import { pluralizeCount } from '../../../base/text/plural.ts';
+import { argumentToBytes, bytesToArgument, quoteIfUnprintable } from '../../../base/text/quote.ts';
+import { quoteShellWord } from '../../../base/text/shell-word.ts';
+import { DeletionRuns, type HistoryEntry } from '../../../bulk/history/entries.ts';
+import { withBackupFlags } from '../../backup/backup-flags.ts';
+import { formatFollowUpCommand } from '../../cli/connection/follow-up-command.ts';
+import type { CommandInvocation } from '../../cli/invocation.ts';
+import { formatIsoTime } from '../../kv/revision-info.ts';
+import { changeJsonStyle, createChangeSink, usesDefaultFormat } from '../../printers/changes.ts';
+import type { PrintOptions } from '../../printers/print-options.ts';
+import type { Printer } from '../../printers/printer.ts';
+import { writeStderr, writeStdout } from '../../process/output.ts';
+import type { HistoryFlags } from './flags.ts';
+import { asChange, formatLeaseSuffix, valueText } from './format.ts';
+
+/** On a terminal, longer values are cut. */
+const shownValueCharsMax = 60;
+const headings = ['REVISION', 'TIME', 'USER', 'CHANGE', 'KEY AND VALUE'];
+
+export interface EntryPrinter {
+  /** Whether large revisions are to be summarized. */
+  readonly summarizes: boolean;
+  print(entries: readonly HistoryEntry[]): void;
+  end(): void;
+}
+
+/** @throws CommandError if the format cannot show changes */
+export function createEntryPrinter(
+  inv: CommandInvocation<HistoryFlags>,
+  printer: Printer,
+  prefix: Uint8Array,
+): EntryPrinter {
+  if (usesDefaultFormat(printer)) return new TextPrinter(inv, printer.options, prefix);
+  const sink = createChangeSink(printer, ['event', 'time', 'user']);
+  const style = changeJsonStyle(printer);
+  return {
+    summarizes: false,
+    print: (entries) => entries.forEach((entry) => sink.add(asChange(entry, style, true))),
+    end: () => sink.end(),
+  };
+}
+
+/** The given flags that locate and decrypt backups, for a command to paste. */
+export const repeatBackupFlags = ({ flags }: CommandInvocation<HistoryFlags>): string[] =>
+  [...withBackupFlags([]).map(({ name }) => name), 'backup' as const]
+    .filter((name) => flags.source(name) === 'flag')
+    .map((name) => `--${name}=${quoteShellWord(flags.typed(name))}`);
+
+class TextPrinter implements EntryPrinter {
+  readonly summarizes = process.stdout.isTTY === true;
+  readonly #inv: CommandInvocation<HistoryFlags>;
+  readonly #options: PrintOptions;
+  readonly #prefix: Uint8Array;
+  readonly #deletions = new DeletionRuns();
+  /** Columns only grow, since earlier lines are already printed. */
+  #widths: number[] | undefined;
+  #hasUndo = false;
+
+  constructor(inv: CommandInvocation<HistoryFlags>, options: PrintOptions, prefix: Uint8Array) {
+    this.#inv = inv;
+    this.#options = options;
+    this.#prefix = prefix;
+  }
+
+  print(entries: readonly HistoryEntry[]): void {
+    if (entries.length === 0) return;
+    for (const entry of entries) this.#deletions.add(entry);
+    const rows = entries.map((entry) => [
+      String(entry.kv.modRevision),
+      entry.written?.time === undefined ? '-' : formatIsoTime(entry.written.time),
+      quoteIfUnprintable(argumentToBytes(entry.written?.user || '-')),
+      ...this.#describe(entry),
+    ]);
+    if (this.#widths === undefined && this.#options.headings === true) rows.unshift(headings);
+    const widths = headings
+      .slice(0, -1)
+      .map((_, i) => rows.reduce((most, row) => Math.max(most, row[i]?.length ?? 0), this.#widths?.[i] ?? 0));
+    this.#widths = widths;
+    writeStdout(rows.map((row) => `${row.map((cell, i) => cell.padEnd(widths[i] ?? 0)).join('  ')}\n`).join(''));
+  }
+
+  end(): void {
+    if (process.stderr.isTTY !== true) return;
+    if (this.#widths === undefined) writeStderr('no changes found\n');
+    const run = this.#deletions.largest;
+    if (run !== undefined) {
+      const when = run.from === run.to ? `revision ${run.from}` : `revisions ${run.from} to ${run.to}`;
+      writeStderr(
+        `hint: to undo the largest deletion shown (${pluralizeCount(run.keys, 'key')}, ${when}):\n  ${this.#formatUndo(run.prefix, run.from)}\n`,
+      );
+    }
+    if (this.#hasUndo) writeStderr('hint: an undo also reverts later changes under its prefix; --dry-run lists them\n');
+  }
+
+  #describe({ kv, deleted, summary }: HistoryEntry): [change: string, details: string] {
+    if (summary === undefined) {
+      const key = quoteIfUnprintable(kv.key);
+      if (deleted) return ['delete', key];
+      const value = valueText(kv.value, this.#options);
+      const shown =
+        this.summarizes && value.length > shownValueCharsMax ? `${value.slice(0, shownValueCharsMax)}…` : value;
+      return ['put', `${key}  ${shown}${formatLeaseSuffix(kv)}`];
+    }
+    const kinds = (['created', 'changed', 'deleted'] as const).filter((kind) => summary[kind] > 0);
+    const counts = kinds.map((kind) => `${pluralizeCount(summary[kind], 'key')} ${kind}`).join(', ');
+    const where = summary.prefix.length === 0 ? '' : ` under ${quoteIfUnprintable(summary.prefix)}`;
+    // An import from a backup deletes nothing.
+    const canUndo = !this.#inv.flags.given('from') || summary.changed + summary.deleted > 0;
+    const undo = canUndo ? `\n  undo: ${this.#formatUndo(summary.prefix, kv.modRevision)}` : '';
+    return [summary.deleted === 0 ? 'put' : kinds.length === 1 ? 'delete' : 'txn', `${counts}${where}${undo}`];
+  }
+
+  #formatUndo(common: Uint8Array, revision: number): string {
+    this.#hasUndo = true;
+    const inv = this.#inv;
+    // A command cannot be pasted with an unprintable name.
+    const isUsable = common.length > this.#prefix.length && !/\p{C}/u.test(bytesToArgument(common));
+    const prefix = bytesToArgument(isUsable ? common : this.#prefix);
+    if (!inv.flags.given('from')) return formatFollowUpCommand(inv, 'rollback', prefix, [`--to=${revision - 1}`]);
+    const show = formatFollowUpCommand(inv, 'backup show', prefix, [
+      ...repeatBackupFlags(inv),
+      `--revision=${revision - 1}`,
+      '-w json',
+    ]);
+    return `${show} | ${formatFollowUpCommand(inv, 'import', '-', ['--overwrite'])}`;
+  }
+}
