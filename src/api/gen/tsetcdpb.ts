@@ -233,22 +233,22 @@ export const Written: ProtoCodec<Written> = /* @__PURE__ */ createProtoCodec<Wri
 
 export interface UsageRequest {
   largestPrefixes: boolean;
-  leases: number[];
+  lease: bigint[];
 }
 export const UsageRequest: ProtoCodec<UsageRequest> = /* @__PURE__ */ createProtoCodec<UsageRequest>({
   typeName: 'tsetcdpb.UsageRequest',
   create() {
-    return { largestPrefixes: false, leases: [] };
+    return { largestPrefixes: false, lease: [] };
   },
   write(m, w) {
     if (m.largestPrefixes === true) {
       w.varint32(8);
       w.varint32(m.largestPrefixes ? 1 : 0);
     }
-    if (m.leases !== undefined && m.leases.length !== 0) {
+    if (m.lease !== undefined && m.lease.length !== 0) {
       w.varint32(18);
       const mark = w.beginMessage();
-      for (const e of m.leases) w.int64(e);
+      for (const e of m.lease) w.bigint64(e);
       w.endMessage(mark);
     }
   },
@@ -262,11 +262,11 @@ export const UsageRequest: ProtoCodec<UsageRequest> = /* @__PURE__ */ createProt
           m.largestPrefixes = r.bool();
           break;
         case 16:
-          m.leases.push(r.int64());
+          m.lease.push(r.bigInt64());
           break;
         case 18: {
           const stop = r.messageEnd();
-          while (r.pos < stop) m.leases.push(r.int64());
+          while (r.pos < stop) m.lease.push(r.bigInt64());
           break;
         }
         default:

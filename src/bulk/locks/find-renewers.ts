@@ -23,7 +23,7 @@ export async function findRenewers(
   const found: LeaseRenewer[] = [];
   const ask = async (member: Client): Promise<void> => {
     for (let at = 0; at < leases.length; at += leasesPerCallMax) {
-      const request = { leases: leases.slice(at, at + leasesPerCallMax) };
+      const request = { lease: leases.slice(at, at + leasesPerCallMax) };
       found.push(...(await member.call(Usage.report, request, callOptions)).renewers);
     }
   };

@@ -33,7 +33,8 @@ export async function connectToMemberById(
       client: (await connectToMember(access, member, { timeoutMs: clusterCallTimeoutMs })).client,
     };
   } catch (error) {
-    throw markUnsent(error);
+    // Mark the error as unsent, since only the status call failed and the operation itself was never attempted.
+    throw error instanceof RpcError ? new RpcError(error.status, { cause: error.cause, unsent: true }) : error;
   }
 }
 
@@ -44,9 +45,7 @@ export async function handleAdminOperation({
 }: ConsoleRequest<'operate'>): Promise<ConsoleResponse<'operate'>> {
   const { client } = access;
   const slow = { timeoutMs: slowMs };
-  const { refusal, mayForce } = await handleCheckOperation({ access, clock, params }).catch((error: unknown) => {
-    throw markUnsent(error);
-  });
+  const { refusal, mayForce } = await handleCheckOperation({ access, clock, params });
   if (refusal !== undefined && !(mayForce === true && params.force === true))
     throw new BadRequest(`nothing was done: ${refusal}`);
   switch (params.what) {
@@ -95,10 +94,6 @@ export async function handleAdminOperation({
       throw new BadRequest('there is no such operation');
   }
 }
-
-/** For the failure of a preparatory call, after which the operation itself was never attempted. */
-const markUnsent = (error: unknown): unknown =>
-  error instanceof RpcError ? new RpcError(error.status, { cause: error.cause, unsent: true }) : error;
 
 async function disarm(client: Client, alarm: AlarmType): Promise<void> {
   const { alarms } = await client.call(Maintenance.alarm, { action: AlarmAction.GET, alarm }, soon);

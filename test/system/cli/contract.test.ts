@@ -46,6 +46,7 @@ const online: Record<string, string> = {
   rename: 'copy/ moved/',
   diff: 'app/ moved/other/',
   du: '',
+  locks: '',
   edit: 'app/port',
   export: 'app/ --output app.jsonl',
   import: 'app.jsonl --to imported/',

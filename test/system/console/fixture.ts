@@ -20,13 +20,13 @@ export interface ConsoleFixture {
   expectNoProblems(opened: MonitoredPage): Promise<void>;
 }
 
-export function useConsole(kind: (typeof kinds)[number]): ConsoleFixture {
+export function useConsole(kind: (typeof kinds)[number], args: readonly string[] = []): ConsoleFixture {
   let browser: Browser;
   let member: MemberProcess & { remove(): Promise<void> };
   let client: Client;
   let ui: Ui;
   beforeAll(async () => {
-    [browser, member] = await Promise.all([openBrowser(), startSingleMember({ kind })]);
+    [browser, member] = await Promise.all([openBrowser(), startSingleMember({ kind, args })]);
     client = connect({ endpoints: [member.endpoint] });
     ui = await startUi(member.endpoint);
   });

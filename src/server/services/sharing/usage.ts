@@ -46,7 +46,7 @@ function* report(
       ...busiest,
       quotas: context.quotas.usage(),
       largestPrefixes,
-      renewers: renewers.report(call.request.leases),
+      renewers: renewers.report(call.request.lease),
     });
 }
 

@@ -37,6 +37,7 @@ const applying: Record<string, [args: string, output?: string]> = {
   import: ['app.yaml'],
   'lease timetolive': ['$LEASE --keys', '[leased]'],
   lock: ['job true'],
+  locks: ['-w json', 'locks'],
   put: ['k v'],
   register: ['web host:80 -- true'],
   rename: ['app/ moved/'],
