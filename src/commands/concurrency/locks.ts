@@ -1,5 +1,4 @@
 import { formatPaddedHexId } from '../../base/text/hex-id.ts';
-import { pluralizeCount } from '../../base/text/plural.ts';
 import { argumentToBytes, bytesToArgument, quoteIfUnprintable } from '../../base/text/quote.ts';
 import { encodeBytesField } from '../../bulk/export-records.ts';
 import { revokedHolderWarning } from '../../bulk/lock-key.ts';
@@ -10,8 +9,8 @@ import { Client } from '../../client/client.ts';
 import { clientOptionsFromFlags } from '../cli/connection/client-options.ts';
 import { formatFollowUpCommand } from '../cli/connection/follow-up-command.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import { defineCommand } from '../cli/spec.ts';
-import { startProgressIndicator } from '../cli/terminal/progress.ts';
+import { defineCommand, longRead } from '../cli/spec.ts';
+import { startProgressIndicator, formatKeyCount } from '../cli/terminal/progress.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { writeStderr } from '../process/output.ts';
 
@@ -116,6 +115,7 @@ export const locksCommand = defineCommand({
   group: 'Concurrency commands',
   tsetcdOnly: true,
   summary: 'List locks and elections, with their holders and waiters',
+  longWork: longRead,
   namespace: 'applied',
   about: [
     'Lists the locks, semaphores and elections under a prefix, or all of them. Each holder and waiter has its lease with the remaining TTL, a time (UTC) and its user. The time is when an exclusive holder got the lock, and otherwise when the client joined the queue. etcd records neither times nor users.',
@@ -132,7 +132,7 @@ export const locksCommand = defineCommand({
     if (format !== 'simple' && !inv.printsJson)
       throw new CommandError(ExitCode.BadFeature, `${format} not supported as output format`);
     await inv.client();
-    const meter = await startProgressIndicator(inv, 'locks', (n) => pluralizeCount(Math.round(n), 'key'));
+    const meter = await startProgressIndicator(inv, 'locks', formatKeyCount);
     const listing = await listLocks(inv, inv.args[0] ?? '', (keys) => meter.update(keys, 0)).finally(() => meter.end());
     const { locks } = listing;
     await inv.printResult(

@@ -15,7 +15,7 @@ export const compactionCommand = defineCommand({
   longWork: { afterInterrupt: 'A compaction that has begun continues on the members, and cannot be undone.' },
   namespace: 'cluster-wide',
   about: [
-    'Discards key versions older than a revision, so that their space can be reused. Reads and watches at older revisions then fail.',
+    'Discards key versions older than a revision, so that their space can be reused. Reads and watches at older revisions then fail, and earlier changes can no longer be undone.',
     'With --physical the command waits until the old revisions are removed from the database.',
   ],
   examples: [
@@ -34,7 +34,7 @@ export const compactionCommand = defineCommand({
     );
     const preview = async (): Promise<ActionPreview> => {
       const { header } = await inv.call(KV.range, { key: new Uint8Array(1), countOnly: true });
-      if (process.stderr.isTTY === true) writeStderr(`Warning: ${compactionWarning}\n`);
+      if (inv.flags.bool('dry-run') && process.stderr.isTTY === true) writeStderr(`Warning: ${compactionWarning}\n`);
       return { action: `compact the history before revision ${revision}; the newest is ${header?.revision ?? 0}` };
     };
     if (!(await confirmWithPreview(inv, preview))) return;

@@ -9,6 +9,7 @@ import { appendSlash, endsInWord } from '../../../bulk/prefix-checks.ts';
 import { formatFollowUpCommand } from '../../cli/connection/follow-up-command.ts';
 import type { CommandInvocation } from '../../cli/invocation.ts';
 import { prefixRange } from '../../kv/key-range.ts';
+import { formatRollbackCommand } from '../../kv/change-bounds.ts';
 
 /** `app` probably means `app/`, and not also `apple`. */
 export const guessPrefix = (name: Uint8Array): Uint8Array => (endsInWord(name) ? appendSlash(name) : name);
@@ -45,6 +46,6 @@ export async function adviseIfPrefix(inv: CommandInvocation, name: Uint8Array): 
   }
   const run = deletions.largest;
   if (run === undefined || !isComplete) return isPrefix ? advisePrefixHistory(inv, prefix) : undefined;
-  const rollback = formatFollowUpCommand(inv, 'rollback', bytesToArgument(prefix), [`--to=${run.from - 1}`]);
+  const rollback = formatRollbackCommand(inv, bytesToArgument(prefix), run.from - 1);
   return `${advisePrefixHistory(inv, prefix)}. To restore the last ${pluralizeCount(run.keys, 'deleted key')}: \`${rollback}\``;
 }

@@ -13,6 +13,7 @@ import type { Printer } from '../../printers/printer.ts';
 import { writeStderr, writeStdout } from '../../process/output.ts';
 import type { HistoryFlags } from './flags.ts';
 import { asChange, formatLeaseSuffix, valueText } from './format.ts';
+import { formatRollbackCommand } from '../../kv/change-bounds.ts';
 
 /** On a terminal, longer values are cut. */
 const shownValueCharsMax = 60;
@@ -117,7 +118,7 @@ class TextPrinter implements EntryPrinter {
     // A command cannot be pasted with an unprintable name.
     const isUsable = common.length > this.#prefix.length && !/\p{C}/u.test(bytesToArgument(common));
     const prefix = bytesToArgument(isUsable ? common : this.#prefix);
-    if (!inv.flags.given('from')) return formatFollowUpCommand(inv, 'rollback', prefix, [`--to=${revision - 1}`]);
+    if (!inv.flags.given('from')) return formatRollbackCommand(inv, prefix, revision - 1);
     const show = formatFollowUpCommand(inv, 'backup show', prefix, [
       ...repeatBackupFlags(inv),
       `--revision=${revision - 1}`,

@@ -28,6 +28,7 @@ beforeAll(async () => {
   await client.put('evil/bytes', Buffer.from([0x9b, 0x32, 0x4a, 0xff]));
   await client.put('w/1', widget);
   await cli.ok(['put', `leased/${evil}`, evil, `--lease=${lease}`]);
+  await cli.ok(['put', `vote/${evil}/${lease.replace(/^0+/, '')}`, evil, `--lease=${lease}`]);
   for (const words of [
     ['role', 'add', evil],
     ['role', 'grant-permission', evil, 'read', key],
@@ -142,6 +143,8 @@ describe('control characters in terminal output', () => {
     ['tree'],
     ['render', 'evil/', `--template-file=${join(dir, 'template')}`],
     ['du', 'evil/'],
+    ['locks'],
+    ['history', 'evil/', '--prefix'],
     ['history', key],
     ['diff', 'evil/', 'none/'],
     ['export', 'evil/'],
