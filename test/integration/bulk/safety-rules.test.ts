@@ -10,6 +10,7 @@ import { unreachableEndpoint } from '../../support/unreachable-endpoint.ts';
 import { until } from '../../support/wait.mjs';
 import { ScriptedMember } from '../commands/scripted-member.ts';
 import { type ConsoleTestClient, openConsole } from '../console/console-client.ts';
+import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
 
 let cli: CliFixture;
 let web: ConsoleTestClient;
@@ -32,7 +33,7 @@ async function command(line: string, options: CliOptions = {}): Promise<string> 
   return stdout + stderr;
 }
 async function post(method: string, params: unknown): Promise<string> {
-  const access = new NetworkClusterAccess({ endpoints: [endpoint] });
+  const access = new NetworkClusterAccess({ endpoints: [endpoint], connect: connectHttp2 });
   atTestEnd(() => access.close());
   return (await web.post(method, params, { authorization: `Bearer ${web.served.invite(access)}` })).text;
 }
