@@ -26,6 +26,7 @@ const shortTests = [
     'two-builds',
   ].map((name) => `system/runtime/${name}`),
   ...['shared-streams', 'supervisor', 'terminal'].map((name) => `system/cli/${name}`),
+  'system/terminal/',
   'system/security/member',
   'system/robustness/faults',
 ];

@@ -12,6 +12,8 @@ export interface TerminalOptions {
   readonly cwd?: string;
   /** Number of lines on the screen; 24 by default. */
   readonly rows?: number;
+  /** 100 by default. */
+  readonly columns?: number;
 }
 
 export class Terminal {
@@ -22,8 +24,14 @@ export class Terminal {
   readonly exit: Promise<number | null>;
 
   constructor(words: readonly string[], options: TerminalOptions = {}) {
-    const command = `stty rows ${options.rows ?? 24} cols 100; exec ${words.map(shellWord).join(' ')}`;
-    const env: NodeJS.ProcessEnv = { ...process.env, TERM: 'xterm', SHELL: '/bin/sh', ...options.env };
+    const command = `stty rows ${options.rows ?? 24} cols ${options.columns ?? 100}; exec ${words.map(shellWord).join(' ')}`;
+    const env: NodeJS.ProcessEnv = {
+      ...process.env,
+      TERM: 'xterm',
+      SHELL: '/bin/sh',
+      TSETCD_HISTORY: '0',
+      ...options.env,
+    };
     // Remove inherited variables that change the program's interactive behaviour.
     for (const name of ['CI', 'NO_COLOR', 'FORCE_COLOR', 'PAGER'])
       if (options.env?.[name] === undefined) delete env[name];

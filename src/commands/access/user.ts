@@ -38,6 +38,7 @@ const add = defineCommand({
   name: 'add',
   args: '<name or name:password>',
   summary: 'Create a user',
+  publicArgs: 0,
   stdin: 'data',
   about: [
     'Creates a user. The password is taken from NAME:PASSWORD, --new-user-password, a prompt, or standard input.',
@@ -155,6 +156,7 @@ const passwd = defineCommand({
   name: 'passwd',
   args: '<user>',
   summary: 'Change the password of a user',
+  publicArgs: 0,
   stdin: 'data',
   about: ["Changes a user's password. The new one is entered twice at a prompt, or read from standard input."],
   examples: [

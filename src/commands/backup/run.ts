@@ -313,6 +313,7 @@ type RunFlags = FlagsOf<typeof runFlags>;
 export const backupRunCommand = defineCommand({
   name: 'run',
   summary: 'Take a backup: once, on a schedule or continuously',
+  longWork: { afterInterrupt: 'No backup was made.' },
   namespace: 'cluster-wide',
   about: [
     'Takes a snapshot from an up-to-date member, verifies it, stores it in the backup location, and then adds it to the catalog. For a bucket, the local copy is verified before the upload; `backup verify` checks the stored one. An interrupted backup is never listed, and a later run deletes its partial files.',
@@ -358,6 +359,8 @@ export const backupRunCommand = defineCommand({
     inv.readEnvironment();
     const key = await loadBackupEncryption(inv);
     const stop = createStopSignal();
+    // A service is idle most of the time.
+    if (isService) inv.progressMonitor?.close();
     const options = { key, rules, stop, fullEveryMs: flags.duration('whole-every'), make: true };
     if (isService) return runAsService(inv, options);
     await backUpOnce(inv, options).catch((error: unknown) => {

@@ -92,6 +92,8 @@ export interface CommandTraits {
   readonly stdin?: 'data' | RegExp;
   /** Set if the command can take more than two seconds before it ends by itself: see `terminal/long-work.ts`. */
   readonly longWork?: LongWork;
+  /** The number of leading arguments that cannot hold a value or password. `shell` saves no line with more. */
+  readonly publicArgs?: number;
   /** Where the command line names the endpoints of a second cluster. */
   readonly secondCluster?: 'in-arguments' | 'in-flag';
   /** A command that etcdctl does not have. */

@@ -43,6 +43,7 @@ export const electCommand = defineCommand({
   args: '<election-name> [proposal]',
   group: 'Concurrency commands',
   summary: 'Campaign in or observe a leader election',
+  publicArgs: 1,
   namespace: 'applied',
   permission: 'queue',
   about: [

@@ -220,6 +220,7 @@ export const lockCommand = defineCommand({
   args: '<name> [-- command [args...]]',
   group: 'Concurrency commands',
   summary: 'Acquire a distributed lock',
+  publicArgs: 1,
   namespace: 'applied',
   permission: 'queue',
   about: [

@@ -1,14 +1,27 @@
 /** Hints for a user whose `get`, `del` or `watch` probably does not match the intended keys. */
 import type { CommandInvocation } from '../cli/invocation.ts';
-import { fetchKeyCompletions } from '../cli/terminal/key-completion.ts';
 import { writeStderr } from '../process/output.ts';
 import { quoteShellWord } from '../../base/text/shell-word.ts';
+import { KV } from '../../api/gen/methods.ts';
+import { prefixEnd } from '../../base/bytes.ts';
+import { argumentToBytes } from '../../base/text/quote.ts';
+
+/** How long a hint may delay the command's exit, ms. */
+const lookupMs = 1000;
+
+function hasKeys(inv: CommandInvocation, key: Uint8Array): Promise<boolean> {
+  const request = { key, rangeEnd: prefixEnd(key), keysOnly: true, limit: 1, serializable: true };
+  return inv.call(KV.range, request, { timeoutMs: lookupMs }).then(
+    ({ kvs }) => kvs.length > 0,
+    () => false,
+  );
+}
 
 /** Suggests what to type instead of a key that matched nothing; undefined without a good guess. */
 async function guessIntendedKey(inv: CommandInvocation<{ prefix: 'bool' }>, key: string): Promise<string | undefined> {
   const isPrefix = inv.flags.bool('prefix');
   const command = (prefix: string): string => `\`${inv.path.spec.name} ${quoteShellWord(prefix)} --prefix\``;
-  const exists = async (prefix: string): Promise<boolean> => (await fetchKeyCompletions(inv, prefix)).length > 0;
+  const exists = (prefix: string): Promise<boolean> => hasKeys(inv, argumentToBytes(prefix));
   const star = key.indexOf('*');
   if (star >= 0)
     return /^\*+$/.test(key.slice(star))

@@ -219,6 +219,7 @@ export const putCommand = defineCommand({
   args: '<key> [value]',
   group: 'Key-value commands',
   summary: 'Write one key',
+  publicArgs: 0,
   stdin: 'data',
   namespace: 'applied',
   about: [

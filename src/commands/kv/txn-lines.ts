@@ -7,7 +7,14 @@ import type { MessageInit } from '../../api/proto-io.ts';
 import { findCommand } from '../cli/find-command.ts';
 import { FlagError, HelpRequested } from '../cli/flags/flag-errors.ts';
 import { ParsedFlags } from '../cli/flags/flags.ts';
-import { InvalidEscapeError, splitLineIntoWords, unclosedQuoteAt, wordStartOffsets } from '../cli/terminal/words.ts';
+import {
+  InvalidEscapeError,
+  splitLineIntoWords,
+  unclosedQuoteAt,
+  wordStartOffsets,
+  type PartialLine,
+  splitPartialLine,
+} from '../cli/terminal/words.ts';
 import { quote } from '../../base/text/quote.ts';
 import { compareTargets, parseCompare, parseTxnRequestOp, txnCommands, type TxnLineFlags } from './txn-syntax.ts';
 import { OperationError } from '../../base/operation-error.ts';
@@ -136,4 +143,20 @@ export function parseInteractiveRequestOp(line: string): MessageInit<RequestOp> 
   if (name === 'put' && value === undefined && !flags.bool('ignore-value'))
     throw new TxnLineError(line.length, 'expected a value; write "" for an empty one');
   return withErrorPosition(starts[1] ?? 0, () => parseTxnRequestOp(key === undefined ? `${line} ""` : line));
+}
+
+/** Finds the key that is being typed in a condition. @throws CommandError */
+export function findComparedKey(text: string): PartialLine | undefined {
+  const [start] = /^\s*\w+\s*\(\s*/.exec(text) ?? [];
+  if (start === undefined || /^[^"'].*\)/.test(text.slice(start.length))) return undefined;
+  const { words } = splitPartialLine(text.slice(start.length), 'txn');
+  return words.length === 1 ? { words, lastAt: start.length } : undefined;
+}
+
+/** Finds the first key of a request, if it is being typed. @throws CommandError */
+export function findRequestKey(text: string): PartialLine | undefined {
+  const found = splitPartialLine(text, 'txn');
+  return found.words.length > 1 && found.words.slice(1, -1).every((word) => /^--([\w-]+(=.*)?)?$/.test(word))
+    ? found
+    : undefined;
 }

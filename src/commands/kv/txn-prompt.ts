@@ -5,11 +5,19 @@ import { equalBytes } from '../../base/bytes.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { fetchKeyCompletions } from '../cli/terminal/key-completion.ts';
 import { type LineCompleter, lineEditor } from '../cli/terminal/line-editor.ts';
-import { trimGoWhitespace } from '../cli/terminal/words.ts';
+import { trimGoWhitespace, isReadAsFlag, type PartialLine } from '../cli/terminal/words.ts';
 import { canceledError, CommandError, ExitCode } from '../process/exit.ts';
 import { writeStdout } from '../process/output.ts';
 import { quote } from '../../base/text/quote.ts';
-import { TxnLineError, parseInteractiveCompare, parseInteractiveRequestOp } from './txn-lines.ts';
+import {
+  TxnLineError,
+  parseInteractiveCompare,
+  parseInteractiveRequestOp,
+  findComparedKey,
+  findRequestKey,
+} from './txn-lines.ts';
+import { displayWidth } from '../cli/terminal/line-completion.ts';
+import { describeRangeWithCount, isRange } from './txn-preview.ts';
 
 interface Section<T> {
   readonly title: string;
@@ -17,8 +25,8 @@ interface Section<T> {
   readonly prompt: string;
   /** The texts with which a line can begin, for completion. */
   readonly beginnings: readonly string[];
-  /** Matches a line that ends with a partial key, captured in the last group. */
-  readonly keyAtEnd: RegExp;
+  /** Finds the partial key with which a text ends. */
+  findKey(text: string): PartialLine | undefined;
   /** @throws TxnLineError */
   parse(line: string, before: readonly T[]): T;
 }
@@ -28,7 +36,7 @@ const compareSection = {
   example: 'value(foo) = bar, or version(foo) > 0',
   prompt: 'if> ',
   beginnings: ['value(', 'version(', 'create(', 'mod(', 'lease('],
-  keyAtEnd: /^\s*\w+\(\s*["']?([^\s"')]*)$/,
+  findKey: findComparedKey,
   parse: parseInteractiveCompare,
 };
 
@@ -37,7 +45,7 @@ const requestSection = (title: string, prompt: string, example: string): Section
   example,
   prompt,
   beginnings: ['put ', 'get ', 'del '],
-  keyAtEnd: /^\s*\w+\s+["']?([^\s"']*)$/,
+  findKey: findRequestKey,
   parse(line, before) {
     const request = parseInteractiveRequestOp(line);
     const key = request.requestPut?.key;
@@ -62,10 +70,13 @@ class TxnPrompt {
   }
 
   async prompt(): Promise<MessageInit<TxnRequest>> {
-    writeStdout('An empty line ends each of the three sections. Tab completes keys. Ctrl-C cancels.\n');
+    writeStdout('An empty line ends each section. Tab completes keys. Ctrl-C cancels.\n');
     const compare = await this.#section(compareSection);
-    const success = await this.#section(requestSection('success', 'then> ', 'put foo "new value"'));
-    const failure = await this.#section(requestSection('failure', 'else> ', 'get foo'));
+    const success = await this.#section(
+      requestSection('success', 'then> ', 'put foo "new value"'),
+      this.#announceRange,
+    );
+    const failure = await this.#section(requestSection('failure', 'else> ', 'get foo'), this.#announceRange);
     if (this.#hasRejected)
       await this.#confirm(`${compare.length} if, ${success.length} then and ${failure.length} else`);
     return { compare, success, failure };
@@ -89,7 +100,7 @@ class TxnPrompt {
     throw input.kind === 'interrupt' ? canceledError(text) : new CommandError(ExitCode.InvalidInput, text);
   }
 
-  async #section<T>(section: Section<T>): Promise<T[]> {
+  async #section<T>(section: Section<T>, onAdded?: (item: T) => Promise<void>): Promise<T[]> {
     writeStdout(`${section.title}  e.g. ${section.example}\n`);
     const items: T[] = [];
     for (;;) {
@@ -97,11 +108,13 @@ class TxnPrompt {
       const line = trimGoWhitespace(text);
       if (line === '') return items;
       try {
-        items.push(section.parse(line, items));
+        const item = section.parse(line, items);
+        items.push(item);
+        await onAdded?.(item);
       } catch (error) {
         if (!(error instanceof TxnLineError)) throw error;
         this.#hasRejected = true;
-        const indent = ' '.repeat([...line.slice(0, error.at)].length);
+        const indent = ' '.repeat(displayWidth(line.slice(0, error.at)));
         writeStdout(`  ${line.replaceAll('\t', ' ')}\n  ${indent}^ ${error.message}\n`);
         writeStdout(
           `The line was not added; the up arrow brings it back.\n${section.title}  e.g. ${section.example}\n`,
@@ -110,12 +123,28 @@ class TxnPrompt {
     }
   }
 
-  async #complete<T>({ beginnings, keyAtEnd }: Section<T>, line: string): ReturnType<LineCompleter> {
-    const key = keyAtEnd.exec(line)?.[1];
-    if (key !== undefined) return { word: key, choices: await fetchKeyCompletions(this.#inv, key) };
-    const word = line.trimStart();
-    return { word, choices: beginnings.filter((beginning) => beginning.startsWith(word)) };
+  async #complete<T>(section: Section<T>, text: string): ReturnType<LineCompleter> {
+    const found = section.findKey(text);
+    if (found === undefined) {
+      const word = text.trimStart();
+      const choices = section.beginnings.filter((beginning) => beginning.startsWith(word));
+      return { at: text.length - word.length, word, choices, kind: 'syntax' };
+    }
+    const [before, word] = [found.words.slice(0, -1), found.words.at(-1) ?? ''];
+    // A comparison has no words before its key, and no flags.
+    const choices = (await fetchKeyCompletions(this.#inv, word)).filter(
+      (key) => before.length === 0 || !isReadAsFlag(key, before),
+    );
+    return { at: found.lastAt, word, choices, kind: 'argument' };
   }
+
+  /** A second word after `del` is easily taken for a second key, or is the rest of an unquoted one. */
+  readonly #announceRange = async ({ requestDeleteRange: range }: MessageInit<RequestOp>): Promise<void> => {
+    if (range !== undefined && isRange(range))
+      writeStdout(
+        `This deletes a range: ${await describeRangeWithCount(this.#inv, range)}.\nCtrl-C cancels the transaction.\n`,
+      );
+  };
 }
 
 /** Asks for a transaction. @throws CommandError when the user cancels */

@@ -33,7 +33,7 @@ export const compareTargets: Readonly<Record<string, number>> = {
   value: CompareTarget.VALUE,
   lease: CompareTarget.LEASE,
 };
-const compareResults: Readonly<Record<string, number>> = {
+export const compareResults: Readonly<Record<string, number>> = {
   '=': CompareResult.EQUAL,
   '!=': CompareResult.NOT_EQUAL,
   '>': CompareResult.GREATER,

@@ -2,7 +2,7 @@ import { isatty } from 'node:tty';
 import type { TxnRequest } from '../../api/gen/etcdserverpb.ts';
 import { KV } from '../../api/gen/methods.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
-import { confirmationFlags, confirmWithPreview } from '../cli/terminal/confirm.ts';
+import { confirmationFlags, confirmWithPreview, type CommandPreview } from '../cli/terminal/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { outputFlags } from '../cli/flags/output-flags.ts';
 import { defineCommand } from '../cli/spec.ts';
@@ -11,7 +11,6 @@ import { stdin, writeStdout } from '../process/output.ts';
 import { quoteIfUnprintable } from '../../base/text/quote.ts';
 import { reportExtraArgs } from './key-range.ts';
 import { readTxn, type TxnInput } from './txn-syntax.ts';
-import type { ActionPreview } from '../../ops/action-preview.ts';
 import { needsPasswordPrompt } from '../cli/connection/client-options.ts';
 
 /** An empty line or the left side of a comparison, its right side, or a request that comes too early. */
@@ -65,12 +64,14 @@ export const txnCommand = defineCommand({
   args: '',
   group: 'Key-value commands',
   summary: 'Run an atomic transaction: compare, then put, get or delete',
+  publicArgs: 0,
   stdin: 'data',
   namespace: 'applied',
   about: [
     'Reads a transaction from standard input in three sections, each ended by an empty line: the comparisons, the requests to run if all are true, and the requests to run otherwise.',
     'A comparison is TARGET("key") OP "value" with the target value, version, create, mod or lease and the operator =, !=, > or <. Requests are put, get and del lines with their flags.',
     'With --interactive at a terminal, lines can be edited, Tab completes keys, and a wrong line is asked for again. Quotes are then needed only around spaces: value(foo) = bar, version(foo) > 0. Ctrl-C commits nothing.',
+    '--dry-run lists the conditions, the branch that would run now, and its operations.',
   ],
   examples: [
     {
@@ -88,11 +89,12 @@ export const txnCommand = defineCommand({
     if (inv.args.length > 0) throw badArgsError('txn command does not accept argument');
     const request = await readRequest(inv);
     const items = deletedRanges(request);
-    const preview = (): Promise<ActionPreview> =>
-      Promise.resolve({
-        action: `run a transaction${items.length === 0 ? '' : ' that may delete these ranges of keys'}`,
-        items,
-      });
+    const preview = async (): Promise<CommandPreview> => {
+      const { previewTxn } = await import('./txn-preview.ts');
+      const { fields, text } = await previewTxn(inv, request, !inv.flags.bool('dry-run'));
+      const action = `run a transaction${items.length === 0 ? '' : ' that may delete these ranges of keys'}`;
+      return { action, items, counts: fields, details: text };
+    };
     if (!(await confirmWithPreview(inv, preview, { weight: items.length === 0 ? 'small' : 'usual' }))) return;
     inv.print('txn', await inv.call(KV.txn, request));
   },

@@ -80,6 +80,7 @@ export const execCommand = defineCommand({
   group: sidecarGroup,
   tsetcdOnly: true,
   summary: 'Run a program with a prefix as its environment',
+  publicArgs: 1,
   namespace: 'applied',
   about: [
     'Runs a command with one variable for each key, and exits with its status. After the prefix, the key db/host becomes DB_HOST. Values never pass through a shell.',

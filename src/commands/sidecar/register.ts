@@ -51,6 +51,7 @@ export const registerCommand = defineCommand({
   group: sidecarGroup,
   tsetcdOnly: true,
   summary: 'Register an instance of a service while it is healthy',
+  publicArgs: 2,
   namespace: 'applied',
   about: [
     'Keeps the keys of an instance in the store while its health check passes. They are written again after a deletion or an outage, and expire if this process dies.',

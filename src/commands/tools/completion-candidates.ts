@@ -9,6 +9,7 @@ import { fetchKeyCompletions } from '../cli/terminal/key-completion.ts';
 import type { CommandPath, CommandSpec, FlagSpec, ServerCompletionKind } from '../cli/spec.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import { formatUnpaddedHexId, formatPaddedHexId } from '../../base/text/hex-id.ts';
+import { isReadAsFlag } from '../cli/terminal/words.ts';
 
 export interface CompletionCandidate {
   readonly value: string;
@@ -47,18 +48,20 @@ export async function findCompletions(program: CliProgram, words: readonly strin
     flags: parseTypedFlags(argv, specs),
   });
   if (awaiting !== undefined) return completeValues(line(rest.slice(0, -1)), awaiting.complete, last);
-  const assigned = /^(--([^=]+)=)(.*)$/.exec(last);
+  const isFlag = isReadAsFlag(last, before);
+  const assigned = isFlag ? /^(--([^=]+)=)(.*)$/s.exec(last) : null;
   if (assigned !== null) {
     const flag = specs.find((f) => f.name === assigned[2]);
     return completeValues(line(rest), flag?.complete, assigned[3] ?? '', assigned[1]);
   }
-  if (last.startsWith('-')) return flagCandidates(specs, last);
+  if (isFlag) return flagCandidates(specs, last);
   const children = (path.spec.commands ?? []).filter((c: CommandSpec) => c.hidden !== true && c.name.startsWith(last));
   if (children.length > 0 || path.spec.commands !== undefined)
     return children.map((c) => ({ value: c.name, about: c.summary }));
   const list = path.spec.complete ?? [];
   const typed = line(rest);
-  return completeValues(typed, list[Math.min(typed.flags.args.length, list.length - 1)], last);
+  const found = await completeValues(typed, list[Math.min(typed.flags.args.length, list.length - 1)], last);
+  return found.filter(({ value }) => !isReadAsFlag(value, before));
 }
 
 /** The command line so far. */
@@ -114,13 +117,16 @@ async function completeFromServer(
   typed: string,
 ): Promise<CompletionCandidate[]> {
   const inv = new CommandInvocation(program, path, flags);
-  const timeout = new Promise<CompletionCandidate[]>((resolve) => setTimeout(() => resolve([]), liveTimeoutMs));
+  const timeout = new Promise<undefined>((resolve) => setTimeout(() => resolve(undefined), liveTimeoutMs));
   const options = { timeoutMs: liveTimeoutMs };
   const fetchCandidates = async (): Promise<CompletionCandidate[]> => {
     try {
+      if ((await Promise.race([inv.client(), timeout])) === undefined) return [];
       switch (kind) {
         case 'keys':
-          return (await fetchKeyCompletions(inv, typed, liveTimeoutMs)).map((value) => ({ value, about: '' }));
+          return (await fetchKeyCompletions(inv, typed, program.shell === undefined ? liveTimeoutMs : undefined)).map(
+            (value) => ({ value, about: '' }),
+          );
         case 'members': {
           const { members } = await inv.call(Cluster.memberList, {}, options);
           return members.map((m) => ({ value: formatUnpaddedHexId(m.ID), about: m.name }));
@@ -143,8 +149,5 @@ async function completeFromServer(
       throw error;
     }
   };
-  // Skip candidates with control characters, since the shell prints them unescaped.
-  return (await Promise.race([fetchCandidates(), timeout]).finally(() => inv.close())).filter(
-    ({ value, about }) => !/\p{Cc}/u.test(value + about),
-  );
+  return fetchCandidates().finally(() => inv.close());
 }

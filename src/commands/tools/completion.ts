@@ -8,51 +8,71 @@ import { defineCommand } from '../cli/spec.ts';
 const scripts: Readonly<Record<string, (program: string, fn: string) => string>> = {
   bash: (program, fn) => `# bash completion for ${program}
 _${fn}() {
-  local line value words=() typed=() cut='' ask i n=-1 rest="\$COMP_LINE"
+  local line="\${COMP_LINE:0:\${COMP_POINT:-\${#COMP_LINE}}}" typed=() word='' begun='' quote='' cut=0 opened=0
+  local ask rest value reply char i
   COMPREPLY=()
-  # Bash splits words at = and : too: what no blank parts is put together again.
-  for ((i = 0; i <= COMP_CWORD; i++)); do
-    case "\$rest" in [[:blank:]]*) n=\$((n + 1)) ;; *) [ "\$n" -lt 0 ] && n=0 ;; esac
-    typed[n]="\${typed[n]}\${COMP_WORDS[i]}"
-    rest="\${rest#"\${rest%%[![:blank:]]*}"}"
-    rest="\${rest#"\${COMP_WORDS[i]}"}"
+  # Split the line and remove its quotes. Bash replaces only what follows an open quote, or the last = or :.
+  for ((i = 0; i < \${#line}; i++)); do
+    char="\${line:i:1}"
+    case "$quote$char" in
+      [[:blank:]]) [ -n "$begun" ] && typed+=("$word"); word='' begun='' cut=0; continue ;;
+      \\\\) i=$((i + 1)); word+="\${line:i:1}" ;;
+      \\"\\\\) case "\${line:i+1:1}" in [\\\\\\"\\$\\\`] | '') i=$((i + 1)) ;; esac; word+="\${line:i:1}" ;;
+      \\" | \\') quote="$char" opened=\${#word} ;;
+      \\"\\" | \\'\\') quote='' ;;
+      [=:]) word+="$char"; [[ "\${COMP_WORDBREAKS-=:}" == *"$char"* ]] && cut=\${#word} ;;
+      @) [[ "\${COMP_WORDBREAKS-}" == *@* ]] && cut=\${#word}; word+=@ ;;
+      *) word+="$char" ;;
+    esac
+    begun=1
   done
-  local cur="\${typed[n]}"
-  # It also puts the answer behind the last of them.
-  case "\$cur" in *[=:]*) cut="\${cur%"\${cur##*[=:]}"}" ;; esac
+  typed+=("$word")
+  [ -n "$quote" ] && cut=$opened
   # An alias is only known to \`eval\`, with the flags that stand in it.
   if [ "$(type -t -- "\${typed[0]}")" = alias ]; then ask="\${typed[0]}"; else printf -v ask %q "\${typed[0]}"; fi
   printf -v rest ' %q' "\${typed[@]:1}"
   while IFS= read -r line; do
     value="\${line%%$'\\t'*}"
     [ "$value" = ":files" ] && { compopt -o default 2>/dev/null; continue; }
-    words+=("$value")
+    [[ "$value" == "$word"* ]] || continue
+    reply=''
+    for ((i = cut; i < \${#value}; i++)); do
+      char="\${value:i:1}"
+      case "$quote$char" in
+        \\'\\' | \\"\\!) reply+="$quote\\\\$char$quote" ;;
+        [][\\ \\\\\\"\\'\\$\\\`\\!\\#\\&\\(\\)\\*\\;\\<\\>\\?\\^\\{\\|\\}\\~] | \\"[\\\\\\"\\$\\\`]) reply+="\\\\$char" ;;
+        *) reply+="$char" ;;
+      esac
+    done
+    COMPREPLY+=("$reply")
   done < <(eval "$ask __complete$rest" 2>/dev/null)
-  local IFS=$'\\n'
-  for value in "\${words[@]}"; do
-    case "$value" in "$cur"*) COMPREPLY+=("$(printf '%q' "\${value#"$cut"}")") ;; esac
-  done
-  [ "\${#COMPREPLY[@]}" -eq 1 ] && case "\${COMPREPLY[0]}" in *=|*/) compopt -o nospace 2>/dev/null ;; esac
+  [ "\${#COMPREPLY[@]}" -eq 1 ] || return 0
+  case "\${COMPREPLY[0]}" in *=|*/) compopt -o nospace 2>/dev/null ;; esac
+  # Bash takes a quote at either end of the reply for the word's own.
+  [[ -n "$quote" && "\${COMPREPLY[0]}" == *"$quote" ]] && COMPREPLY[0]+="$quote"
+  [[ -n "$quote" && "\${COMPREPLY[0]}" == "$quote"* ]] && COMPREPLY[0]="$quote\${COMPREPLY[0]}"
+  return 0
 }
 complete -F _${fn} ${program}
 `,
   zsh: (program, fn) => `#compdef ${program}
 # zsh completion for ${program}
 _${fn}() {
-  local line value about
-  local -a found ask
+  local line value about item current="\${compstate[quote]}$PREFIX\${compstate[quote][-1]}"
+  local -a whole partial ask
   ask=("\${words[1]}")
   (( \${+aliases[\${words[1]}]} )) && ask=("\${(@Q)\${(z)aliases[\${words[1]}]}}")
-  for line in "\${(@f)$("\${ask[@]}" __complete "\${(@)words[2,CURRENT]}" 2>/dev/null)}"; do
+  for line in "\${(@f)$("\${ask[@]}" __complete "\${(@Q)words[2,CURRENT-1]}" "\${(Q)current}" 2>/dev/null)}"; do
     value="\${line%%$'\\t'*}"
     about="\${line#*$'\\t'}"
-    if [[ "$value" == ":files" ]]; then
-      _files
-    elif [[ -n "$value" ]]; then
-      found+=("\${value//:/\\\\:}:$about")
-    fi
+    item="\${\${value//\\\\/\\\\\\\\}//:/\\\\:}\${about:+:$about}"
+    case "$value" in
+      :files) _files ;;
+      *[/=]) partial+=("$item") ;;
+      ?*) whole+=("$item") ;;
+    esac
   done
-  (( \${#found} )) && _describe '${program}' found
+  (( \${#whole} + \${#partial} )) && _describe '${program}' whole -- partial -S ''
 }
 compdef _${fn} ${program}
 # The first time, zsh loads this file in order to complete something.
@@ -60,12 +80,13 @@ if [ "\${funcstack[1]}" = "_${fn}" ]; then _${fn} "$@"; fi
 `,
   fish: (program, fn) => `# fish completion for ${program}
 function __${fn}_complete
-  set -l words (commandline -opc) (commandline -ct)
+  set -l current (commandline -ct | string unescape)
+  set -l words (commandline -opc) "$current"
   for line in ($words[1] __complete $words[2..-1] 2>/dev/null)
     if string match -q ':files*' -- $line
       __fish_complete_path (commandline -ct)
     else
-      echo $line
+      printf '%s\\n' $line
     end
   end
 end
@@ -74,13 +95,14 @@ complete -c ${program} -f -a '(__${fn}_complete)'
   powershell: (program) => `# PowerShell completion for ${program}
 Register-ArgumentCompleter -Native -CommandName '${program}' -ScriptBlock {
   param($wordToComplete, $commandAst, $cursorPosition)
-  $words = @($commandAst.CommandElements | Select-Object -Skip 1 | ForEach-Object { $_.ToString() })
+  $words = @($commandAst.CommandElements | Select-Object -Skip 1 | ForEach-Object { if ($_.Value -is [string]) { $_.Value } else { $_.ToString() } })
   if ($wordToComplete -eq '') { $words += '' }
   & '${program}' __complete @words 2>$null | ForEach-Object {
     $parts = $_ -split "\`t", 2
-    if ($parts[0] -ne ':files' -and $parts[0].StartsWith($wordToComplete)) {
+    if ($parts[0] -ne ':files') {
       $about = if ($parts.Length -gt 1 -and $parts[1] -ne '') { $parts[1] } else { $parts[0] }
-      [System.Management.Automation.CompletionResult]::new($parts[0], $parts[0], 'ParameterValue', $about)
+      $text = if ($parts[0] -match '[^\\w/.:=-]') { "'" + ($parts[0] -replace "['\\u2018-\\u201b]", '$0$0') + "'" } else { $parts[0] }
+      [System.Management.Automation.CompletionResult]::new($text, $parts[0], 'ParameterValue', $about)
     }
   }
 }
@@ -118,6 +140,8 @@ export const completeWordCommand = defineCommand({
   async run(inv) {
     const { findCompletions } = await import('./completion-candidates.ts');
     const list = await findCompletions(inv.program, inv.args);
-    writeStdout(list.map((c) => `${c.value}\t${c.about}\n`).join(''));
+    // A shell prints control characters and invalid UTF-8 unescaped.
+    const printable = list.filter(({ value, about }) => !/[\p{Cc}\p{Cs}]/u.test(value + about));
+    writeStdout(printable.map((c) => `${c.value}\t${c.about}\n`).join(''));
   },
 });

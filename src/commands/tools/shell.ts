@@ -5,7 +5,13 @@ import { writeStderr, stdin, writeStdout } from '../process/output.ts';
 import { runCommandTree } from '../cli/run.ts';
 import { removeSignalHandlers, wasTerminated } from '../process/signals.ts';
 import { defineCommand } from '../cli/spec.ts';
-import { splitLineIntoWords, trimGoWhitespace, unclosedQuoteAt } from '../cli/terminal/words.ts';
+import {
+  splitLineIntoWords,
+  trimGoWhitespace,
+  unclosedQuoteAt,
+  isReadAsFlag,
+  splitPartialLine,
+} from '../cli/terminal/words.ts';
 import { findCompletions } from './completion-candidates.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import { raiseSignal } from '../../host/platform/signals.ts';
@@ -63,13 +69,17 @@ const withoutProgram = (words: readonly string[]): readonly string[] =>
   /^(\S*\/)?(tsetcd|etcdctl)$/.test(words[0] ?? '') ? words.slice(1) : words;
 
 /** Runs one line; returns undefined when the user wants to leave. */
-async function runLine(program: CliProgram, line: string): Promise<number | undefined> {
+async function runLine(
+  program: CliProgram,
+  line: string,
+  onCommand?: (words: readonly string[]) => void,
+): Promise<number | undefined> {
   const text = trimGoWhitespace(line);
   if (text.startsWith('#')) return ExitCode.Success;
   let words: readonly string[];
   try {
-    words = withoutProgram(splitLineIntoWords(text));
-    const unclosed = unclosedQuoteAt(text);
+    words = withoutProgram(splitLineIntoWords(text, 'shell'));
+    const unclosed = unclosedQuoteAt(text, 'shell');
     if (unclosed >= 0 && !/\s#/.test(text.slice(0, unclosed)))
       throw new CommandError(ExitCode.InvalidInput, `the quote in column ${unclosed + 1} is not closed`);
   } catch (error) {
@@ -84,6 +94,7 @@ async function runLine(program: CliProgram, line: string): Promise<number | unde
     writeStderr('Error: already in a shell\n');
     return ExitCode.Error;
   }
+  onCommand?.(words);
   const code = await runCommandTree(program, words);
   removeSignalHandlers();
   if (wasTerminated()) raiseSignal('SIGTERM');
@@ -104,10 +115,15 @@ async function runPipedShell(program: CliProgram): Promise<number> {
 
 async function runInteractiveShell(shell: ShellSession, program: CliProgram): Promise<number> {
   const { lineEditor } = await import('../cli/terminal/line-editor.ts');
-  const complete: LineCompleter = async (line) => {
-    const words = line.trimStart().split(/\s+/);
+  const { HistoryFile, isFreeOfSecrets } = await import('./shell-history.ts');
+  const history = HistoryFile.locate(program.env);
+  lineEditor.remember(history?.read() ?? []);
+  const complete: LineCompleter = async (text) => {
+    const { words, lastAt } = splitPartialLine(text, 'shell');
+    const word = words.at(-1) ?? '';
     const list = await findCompletions(program, words.length > 1 ? withoutProgram(words) : words);
-    return { word: words.at(-1) ?? '', choices: list.map(({ value }) => value).filter((value) => value !== ':files') };
+    const choices = list.map(({ value }) => value).filter((value) => value !== ':files');
+    return { at: lastAt, word, choices, kind: isReadAsFlag(word, words.slice(0, -1)) ? 'flag' : 'argument' };
   };
   try {
     for (;;) {
@@ -115,7 +131,9 @@ async function runInteractiveShell(shell: ShellSession, program: CliProgram): Pr
       const input = await lineEditor.read(`${program.name}${context === undefined ? '' : ` (${context})`}> `, complete);
       if (input.kind === 'line') {
         lineEditor.release();
-        const code = await runLine(program, input.text);
+        const code = await runLine(program, input.text, (words) => {
+          if (isFreeOfSecrets(program, words)) history?.add(input.text);
+        });
         if (code === undefined) return ExitCode.Success;
       } else {
         // Ctrl-C discards the current line, as in other shells.
@@ -137,9 +155,10 @@ export const shellCommand = defineCommand({
   stdin: /^\s*(#|$|\S+\s+\S)/,
   namespace: 'applied',
   about: [
-    "Reads one command per line and runs them over one connection. At a terminal it offers history and completion. In a pipe, the shell exits at the first failure, with that command's exit status.",
+    "Reads one command per line and runs them over one connection. At a terminal, Tab completes commands and keys, and Ctrl-R searches the history. In a pipe, the shell exits at the first failure, with that command's exit status.",
     'Global flags given to the shell, such as --endpoints, --user or --write-out, apply to every line; a line can override them. `context use` switches the shell to another cluster, and the prompt names the context.',
-    'Words are separated by spaces and grouped by quotes, as in txn. A line that starts with # is a comment, and a leading `tsetcd` or `etcdctl` is ignored. Extra arguments to put and get are an error. A command that reads standard input, such as txn, reads the following lines. Ctrl-C cancels the running command; `exit` or the end of input quits the shell.',
+    'The last 1,000 commands are saved in ~/.local/state/tsetcd/history, or under XDG_STATE_HOME; TSETCD_HISTORY=0 switches that off. Lines that begin with a space, or may hold a value or a password, are not saved.',
+    'Words are separated by spaces and grouped by quotes, as in txn; the quotes of --flag="a b" are removed, as in a POSIX shell. A line that starts with # is a comment, and a leading `tsetcd` or `etcdctl` is ignored. Extra arguments to put and get are an error. A command that reads standard input, such as txn, reads the following lines. Ctrl-C cancels the running command; `exit` or the end of input quits the shell.',
   ],
   examples: [
     { command: 'shell', about: 'a prompt' },

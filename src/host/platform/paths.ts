@@ -20,10 +20,11 @@ export function isNullDevice(path: string): boolean {
 const userDirectories = {
   config: { xdg: 'XDG_CONFIG_HOME', windows: 'APPDATA', inHome: '.config' },
   cache: { xdg: 'XDG_CACHE_HOME', windows: 'LOCALAPPDATA', inHome: '.cache' },
+  state: { xdg: 'XDG_STATE_HOME', windows: 'LOCALAPPDATA', inHome: '.local/state' },
 } as const;
 
-/** This program's directory for the user's settings or caches. Undefined without a home directory. */
-export function userDirectory(env: NodeJS.ProcessEnv, kind: 'config' | 'cache'): string | undefined {
+/** This program's directory for the user's settings, caches or history. Undefined without a home directory. */
+export function userDirectory(env: NodeJS.ProcessEnv, kind: keyof typeof userDirectories): string | undefined {
   const { xdg, windows, inHome } = userDirectories[kind];
   // The XDG specification says to ignore relative paths. APPDATA comes before HOME, which only Git Bash sets, so that
   // all shells of Windows use the same directory.

@@ -11,6 +11,16 @@ export function raiseSignal(signal: 'SIGHUP' | 'SIGINT' | 'SIGTERM'): void {
   process.kill(process.pid, signal);
 }
 
+/** Stops the whole process group, as Ctrl-Z does outside raw mode. Returns when it continues. Windows has no job control. */
+export function suspendJob(): void {
+  if (!isWindows) process.kill(0, 'SIGTSTP');
+}
+
+/** Makes the standard streams read the terminal's size again. A stopped job is not notified of changes. */
+export function refreshTerminalSize(): void {
+  if (!isWindows) process.kill(process.pid, 'SIGWINCH');
+}
+
 /** Whether the parent is part of the same job and ignores SIGHUP, like a script started by `nohup`. Linux only. */
 export function parentIgnoresHangup(): boolean {
   try {

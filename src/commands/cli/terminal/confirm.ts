@@ -116,26 +116,33 @@ export function requireTerminal(inv: MayConfirm, why = ''): void {
     );
 }
 
+export interface CommandPreview extends ActionPreview {
+  /** Further fields for `-w json`. */
+  readonly counts?: object;
+  /** Lines that follow the items in text. */
+  readonly details?: string;
+}
+
 /**
  * Handles `--dry-run` and the confirmation prompt. Calls `preview` only if its result will be shown.
  * @returns true if the command should make the change; false for a dry run, or if the user declines
  */
 export async function confirmWithPreview(
   inv: CommandInvocation<ConfirmationFlags>,
-  preview: () => Promise<ActionPreview & { readonly counts?: object }>,
+  preview: () => Promise<CommandPreview>,
   about: ConfirmationOptions = {},
 ): Promise<boolean> {
   const dryRun = inv.flags.bool('dry-run');
   const question = dryRun ? undefined : await requiredConfirmationPrompt(inv, about);
   inv.scope.throwIfInterrupted();
   if (!dryRun && question === undefined) return true;
-  const { action, items = [], more = 0, counts } = await preview();
+  const { action, items = [], more = 0, counts, details = '' } = await preview();
   const list = `${items.map((i) => `  ${i}\n`).join('')}${more > 0 ? `  … and ${more} more\n` : ''}`;
   if (question === undefined) {
-    await inv.printResult({ dryRun: true, action, ...counts, items, more }, `would ${action}\n${list}`);
+    await inv.printResult({ dryRun: true, action, ...counts, items, more }, `would ${action}\n${list}${details}`);
     return false;
   }
-  writeStderr(`This will ${action}${list === '' ? '.' : ':'}\n${list}`);
+  writeStderr(`This will ${action}${list === '' ? '.' : ':'}\n${list}${details}`);
   return promptYesNo(question);
 }
 

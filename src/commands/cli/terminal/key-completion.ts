@@ -1,27 +1,47 @@
-/** Best-effort key lookup for completion and hints: it gives up quickly and ignores errors. */
+/** Best-effort key lookup for completion: it gives up quickly and ignores errors. */
+import type { RangeResponse } from '../../../api/gen/etcdserverpb.ts';
 import { KV } from '../../../api/gen/methods.ts';
-import { prefixEnd, utf8Text } from '../../../base/bytes.ts';
-import { argumentToBytes } from '../../../base/text/quote.ts';
-import type { CommandInvocation } from '../invocation.ts';
 import { OperationError } from '../../../base/operation-error.ts';
+import { argumentToBytes, bytesToArgument } from '../../../base/text/quote.ts';
+import { type LevelReader, listKeyLevel } from '../../../bulk/key-level.ts';
+import { TxnSplitter } from '../../../bulk/txn-splitter.ts';
+import type { CommandInvocation } from '../invocation.ts';
 
-/** Maximum number of keys that are offered. */
-const keysMax = 100;
+/** After this time, an incomplete list is offered, ms. */
+const patienceMs = 1000;
+/** The limit for all requests together, ms. */
+const timeoutMs = 2000;
 
-/** The first keys with a prefix; none if the server refuses or does not answer within `timeoutMs`. */
-export async function fetchKeyCompletions(inv: CommandInvocation, prefix: string, timeoutMs = 1000): Promise<string[]> {
-  const key = prefix === '' ? new Uint8Array(1) : argumentToBytes(prefix);
-  const rangeEnd = prefix === '' ? key : prefixEnd(key);
-  try {
-    const { kvs } = await inv.call(
-      KV.range,
-      { key, rangeEnd, keysOnly: true, limit: keysMax, serializable: true },
-      { timeoutMs },
-    );
-    // Skip keys with control characters, which the shell would print or insert into the command line.
-    return kvs.map((kv) => utf8Text(kv.key)).filter((name) => !/\p{Cc}/u.test(name));
-  } catch (error) {
-    if (error instanceof OperationError) return [];
-    throw error;
-  }
+/**
+ * The keys with a prefix, each up to its next slash: see `listKeyLevel`. They may contain any bytes (`bytesToArgument`).
+ * @param firstTimeoutMs  how long to wait for a member that has not yet responded
+ */
+export async function fetchKeyCompletions(
+  inv: CommandInvocation,
+  prefix: string,
+  firstTimeoutMs = patienceMs,
+): Promise<string[]> {
+  const beganMs = performance.now();
+  const splitter = new TxnSplitter();
+  let deadline = beganMs + firstTimeoutMs;
+  const read: LevelReader = async (ranges) => {
+    const pages: RangeResponse[] = [];
+    const operations = ranges.map((range) => ({ requestRange: { ...range, keysOnly: true, serializable: true } }));
+    try {
+      await splitter.each(operations, async (success) => {
+        const options = { timeoutMs: deadline - performance.now() };
+        // A learner serves no transactions.
+        if (success.length === 1) pages.push(await inv.call(KV.range, success[0]?.requestRange ?? {}, options));
+        else
+          pages.push(...(await inv.call(KV.txn, { success }, options)).responses.flatMap((r) => r.responseRange ?? []));
+      });
+    } catch (error) {
+      if (error instanceof OperationError) return undefined;
+      throw error;
+    }
+    deadline = beganMs + timeoutMs;
+    return pages;
+  };
+  const names = await listKeyLevel(argumentToBytes(prefix), read, () => performance.now() - beganMs > patienceMs);
+  return names.map(bytesToArgument);
 }

@@ -1,11 +1,11 @@
 /**
  * Splits a line into words like etcdctl's interactive commands: at whitespace, with quotes for
  * grouping and escapes in double quotes. JavaScript's `\s` and `trim` recognise more whitespace: a
- * no-break or ideographic space must stay in the value.
+ * no-break or ideographic space must stay in the value. Also writes words so that they are read back unchanged.
  */
 import { CommandError, ExitCode } from '../../process/exit.ts';
 import { NumberParseError, mapNumberParseError } from '../../../base/text/go-numbers.ts';
-import { bytesToArgument } from '../../../base/text/quote.ts';
+import { bytesToArgument, quote } from '../../../base/text/quote.ts';
 
 /**
  * Matches a quoted string, or a word that does not begin with a quote and, if possible, does not end with one.
@@ -13,10 +13,31 @@ import { bytesToArgument } from '../../../base/text/quote.ts';
  */
 const words = /"[^"\\]*(?:\\[^\n][^"\\]*)*"|'[^']*'|[^'"\t\n\f\r ][^\t\n\f\r ]*[^'"\t\n\f\r ]?/gu;
 
+const quotedPart = String.raw`'[^']*'|"[^"\\]*(?:\\[^][^"\\]*)*"`;
+const barePart = String.raw`[^'"\t\n\f\r ]`;
+/**
+ * The words that `shell` reads as a POSIX shell does: `--flag='a b'`, `--user=name:'a b'` and `'it'\''s'`. Other quotes
+ * inside a word are data, as in `--value={"a":1}`.
+ */
+const posixStart = String.raw`(?:--[\w-]+=(?:[\w./:,=*@-]*[/:,=])?|-[a-zA-Z]=?)(?=['"])|'[^']*'\\'`;
+const shellWords = new RegExp(
+  String.raw`(?<posix>(?:${posixStart})(?:${quotedPart}|\\[^]|${barePart})*)|${words.source}`,
+  'gu',
+);
+
+/** `txn` is etcdctl's syntax, which `shell` extends. */
+export type WordSyntax = 'txn' | 'shell';
+
 /** @throws CommandError for a word with millions of escapes, which overflows the regex engine's stack */
-function matchWords(line: string): RegExpExecArray[] {
+function matchWords(line: string, syntax: WordSyntax): RegExpExecArray[] {
   try {
-    return [...line.matchAll(words)];
+    const found = [...line.matchAll(syntax === 'shell' ? shellWords : words)];
+    const dashAt = found.findIndex(([word]) => word === '--');
+    const head = found.slice(0, dashAt + 1);
+    if (!head.some(([word]) => word === 'put')) return found;
+    // In `put KEY -- --flag="a"`, the last word is a value, and keeps its quotes.
+    const rest = Object.assign(new RegExp(words), { lastIndex: (found[dashAt]?.index ?? 0) + '--'.length });
+    return [...head, ...line.matchAll(rest)];
   } catch (error) {
     if (!(error instanceof RangeError)) throw error;
     throw new CommandError(
@@ -29,9 +50,10 @@ function matchWords(line: string): RegExpExecArray[] {
 /** A word in double quotes contains an unknown escape. */
 export class InvalidEscapeError extends CommandError {}
 
-/** Splits a line of txn or watch. @throws InvalidEscapeError */
-export function splitLineIntoWords(line: string): string[] {
-  return matchWords(line).map(([word]) => {
+/** Splits a line of txn, watch or shell. @throws InvalidEscapeError */
+export function splitLineIntoWords(line: string, syntax: WordSyntax = 'txn'): string[] {
+  return matchWords(line, syntax).map(({ 0: word, groups }) => {
+    if (groups?.['posix'] !== undefined) return unquotePosixWord(word);
     if (word.startsWith("'")) return word.slice(1, -1);
     if (!word.startsWith('"')) return word;
     return mapNumberParseError(
@@ -41,15 +63,75 @@ export function splitLineIntoWords(line: string): string[] {
   });
 }
 
+function unquotePosixWord(word: string): string {
+  return word.replace(new RegExp(String.raw`${quotedPart}|\\[^]`, 'gu'), (part) => {
+    if (part.startsWith('\\')) return part.slice(1);
+    return part.startsWith("'") ? part.slice(1, -1) : part.slice(1, -1).replace(/\\([\\"$`])/g, '$1');
+  });
+}
+
 /** The index at which each word of `splitLineIntoWords` begins. */
 export function wordStartOffsets(line: string): number[] {
-  return matchWords(line).map((match) => match.index);
+  return matchWords(line, 'txn').map((match) => match.index);
 }
 
 /** The index of the first unmatched quote, which `splitLineIntoWords` would drop; -1 if there is none. */
-export function unclosedQuoteAt(line: string): number {
-  return line.replace(words, (word) => ' '.repeat(word.length)).search(/["']/);
+export function unclosedQuoteAt(line: string, syntax: WordSyntax = 'txn'): number {
+  let end = 0;
+  for (const { 0: word, index } of [...matchWords(line, syntax), { 0: '', index: line.length }]) {
+    const at = line.slice(end, index).search(/["']/);
+    if (at >= 0) return end + at;
+    end = index + word.length;
+  }
+  return -1;
 }
+
+/** A line that is being typed. */
+export interface PartialLine {
+  /** Without their quotes. The last word may be incomplete, and is empty after a space. */
+  readonly words: readonly string[];
+  /** The index at which the last word begins. */
+  readonly lastAt: number;
+}
+
+/** Splits a line whose last quote may still be open. @throws CommandError */
+export function splitPartialLine(line: string, syntax: WordSyntax): PartialLine {
+  const closed = line + line.charAt(unclosedQuoteAt(line, syntax));
+  const found = splitLineIntoWords(closed, syntax);
+  const last = matchWords(closed, syntax).at(-1);
+  return last === undefined || last.index + last[0].length < closed.length
+    ? { words: [...found, ''], lastAt: line.length }
+    : { words: found, lastAt: last.index };
+}
+
+export interface QuoteOptions {
+  /** Whether the word is `--flag=value` in a `shell`, where only the value is quoted. */
+  readonly isFlag?: boolean;
+  /** Leaves a quote open, since text typed after a closing one would be a second word. */
+  readonly isPartial?: boolean;
+  /** The quote with which the user began the word, and expects to end it. */
+  readonly preferred?: string;
+}
+
+/** Writes a word so that both syntaxes read it back, also as the key of a typed comparison. */
+export function quoteWord(
+  word: string,
+  { isFlag = false, isPartial = false, preferred = '' }: QuoteOptions = {},
+): string {
+  const valueAt = isFlag ? word.indexOf('=') + 1 : 0;
+  const value = word.slice(valueAt);
+  const isPrintable = quote(value) === `"${value.replace(/["\\]/g, '\\$&')}"`;
+  if (preferred === '' && isPrintable && !/[\s"'`()]/.test(value)) return word;
+  let quoted = quote(value);
+  if (preferred === "'" && isPrintable && !value.includes("'")) quoted = `'${value}'`;
+  // A flag's value has no escapes for unprintable characters, but a word that is quoted whole has.
+  const text = isPrintable ? word.slice(0, valueAt) + quoted : quote(word);
+  return isPartial ? text.slice(0, -1) : text;
+}
+
+/** Whether a word would be read as a flag after the words `before` it. Quotes do not prevent that. */
+export const isReadAsFlag = (word: string, before: readonly string[]): boolean =>
+  word.startsWith('-') && !before.includes('--');
 
 /** Unicode whitespace, as Go's trim and scan functions define it. */
 export const goWhitespaceChars = '\\t-\\r \\u0085\\u00a0\\u1680\\u2000-\\u200a\\u2028\\u2029\\u202f\\u205f\\u3000';

@@ -225,7 +225,7 @@ describe('a protected cluster', () => {
     expect(parseFailure(await line([jsonErrors, 'txn'], { stdin }))).toEqual(
       exitsWith(1, 'confirmationRequired', 'prod'),
     );
-    expect((await line(['txn', '--dry-run'], { stdin })).stdout).toBe(
+    expect((await line(['txn', '--dry-run'], { stdin })).stdout).toContain(
       'would run a transaction that may delete these ranges of keys\n  [p/, p0)\n',
     );
     expect(await line(['txn'], { stdin: '\ndel p/a\n\n\n' })).toMatchObject({ code: 0, stdout: 'SUCCESS\n\n1\n' });

@@ -45,7 +45,7 @@ it.each<readonly [readonly string[], readonly string[]]>([
   ],
   [
     ['get', ''],
-    ['app/a', 'app/b', 'z'],
+    ['app/', 'z'],
   ],
   [['get', 'none'], []],
   [['put', 'z', '--lease='], ['--lease=0000000000000abc']],
@@ -57,10 +57,7 @@ it.each<readonly [readonly string[], readonly string[]]>([
     ['role', 'grant-permission', 'reader', 'read'],
     ['read', 'readwrite'],
   ],
-  [
-    ['role', 'grant-permission', 'reader', 'read', 'a'],
-    ['app/a', 'app/b'],
-  ],
+  [['role', 'grant-permission', 'reader', 'read', 'a'], ['app/']],
   [['role', 'grant-permission', '--prefix', 'reader', 'read', 'a', 'app/a'], ['app/a']],
   [['import', ''], [':files']],
   [['put', 'a', '--file='], [':files']],
