@@ -57,12 +57,12 @@ function go() {
 }
 
 /**
- * Builds `etcd-VERSION` for each module in test/etcd-releases, unless it was already built from an identical `go.mod`.
+ * Builds `etcd-VERSION` for each module in test/tools/etcd-releases, unless it was already built from an identical `go.mod`.
  */
 function etcdReleases() {
   if (!has('go', ['version'])) return undefined;
-  for (const version of readdirSync(join(top, 'test/etcd-releases'))) {
-    const module = join(top, 'test/etcd-releases', version);
+  for (const version of readdirSync(join(top, 'test/tools/etcd-releases'))) {
+    const module = join(top, 'test/tools/etcd-releases', version);
     const stamp = join(bin, `.etcd-${version}.mod`);
     const wanted = readFileSync(join(module, 'go.mod'), 'utf8');
     if (existsSync(stamp) && readFileSync(stamp, 'utf8') === wanted) continue;
@@ -99,14 +99,14 @@ async function etcdTests() {
 }
 
 function h2spec() {
-  if (has('go', ['version'])) installTools(join(top, 'test/h2spec'));
+  if (has('go', ['version'])) installTools(join(top, 'test/tools/h2spec'));
   return undefined;
 }
 
 /** Installs the tools for backup tests: a directory-backed S3 server, and the file encryption tool age. */
 function forBackups() {
   if (!has('go', ['version'])) return 'go is missing: backups to a bucket, and age beside them, are not tested';
-  for (const folder of ['s3', 'age']) installTools(join(top, 'test', folder));
+  for (const folder of ['s3', 'age']) installTools(join(top, 'test/tools', folder));
   return undefined;
 }
 
@@ -125,7 +125,7 @@ function pythonPackages(name, requirements) {
 function python() {
   if (!has('python3')) return 'python3 is missing: its clients are skipped, and so is moto, which speaks S3';
   pythonPackages('python', join(top, 'test/system/clients/python/requirements.txt'));
-  pythonPackages('moto', join(top, 'test/s3/requirements.txt'));
+  pythonPackages('moto', join(top, 'test/tools/s3/requirements.txt'));
   const server = join(bin, 'moto_server');
   rmSync(server, { force: true });
   symlinkSync('../moto/bin/moto_server', server);

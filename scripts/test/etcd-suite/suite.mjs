@@ -51,7 +51,7 @@ export function prepareLastRelease() {
   const server = 'go.etcd.io/etcd/server/v3';
   const cwd = mkdtempSync(join(tmpdir(), 'etcd-gofail-'));
   try {
-    cpSync(join(top, 'test/etcd-releases/3.6'), cwd, { recursive: true });
+    cpSync(join(top, 'test/tools/etcd-releases/3.6'), cwd, { recursive: true });
     cpSync(JSON.parse(go(['mod', 'download', '-json', server], { cwd })).Dir, join(cwd, 'server'), { recursive: true });
     execFileSync('chmod', ['-R', 'u+w', cwd]);
     go(['mod', 'edit', `-replace=${server}=./server`, '-require=go.etcd.io/gofail@v0.2.0'], { cwd });
