@@ -13,7 +13,7 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
-import { join, relative } from 'node:path';
+import { basename, dirname, join, relative } from 'node:path';
 import { top } from '../../scripts/lib/project.mjs';
 import { releasesDir } from '../../scripts/lib/release.mjs';
 
@@ -76,6 +76,7 @@ function compareRuns(label, files, { tests, client, server }) {
     // Copy over the old tree without deleting anything, since an old test may import a helper from a source file that
     // has since been removed.
     if (client !== tests) for (const name of product) cpSync(join(client, name), join(dir, name), { recursive: true });
+    forwardMovedSources(dir, { tests, client });
     symlinkSync(join(client, 'node_modules'), join(dir, 'node_modules'));
     mkdirSync(join(dir, '.cache'));
     symlinkSync(join(top, '.cache/reference'), join(dir, '.cache/reference'));
@@ -84,6 +85,20 @@ function compareRuns(label, files, { tests, client, server }) {
     return { unchanged: passed, differences: failures.map((test) => ({ ...test, name: `${label}: ${test.name}` })) };
   } finally {
     rmSync(dir, { recursive: true });
+  }
+}
+
+/**
+ * Replaces each source file that has moved into a subdirectory by a re-export. An old test would otherwise run the old
+ * file, or mix its classes with the candidate's.
+ */
+function forwardMovedSources(dir, { tests, client }) {
+  const [before, after] = [tests, client].map((tree) => readdirSync(join(tree, 'src'), { recursive: true }));
+  const added = after.filter((file) => !before.includes(file));
+  for (const file of before.filter((name) => name.endsWith('.ts') && !after.includes(name))) {
+    const moved = added.find((name) => basename(name) === basename(file) && dirname(dirname(name)) === dirname(file));
+    if (moved !== undefined)
+      writeFileSync(join(dir, 'src', file), `export * from './${relative(dirname(file), moved)}';\n`);
   }
 }
 
