@@ -4,6 +4,7 @@ import { existsSync, readFileSync, readdirSync } from 'node:fs';
 import { dirname, join, posix, sep } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { listTestFiles } from '../scripts/test/test-files.mjs';
+import { findViolation, tidyPatterns } from './tidy-patterns.ts';
 
 const top = join(import.meta.dirname, '..');
 const src = join(top, 'src');
@@ -186,12 +187,11 @@ interface Import {
   readonly typeOnly: boolean;
 }
 
-function importsOf(file: string): Import[] {
+function importsOf(file: string, source = text.get(file)!): Import[] {
   const out: Import[] = [];
-  for (const m of text.get(file)!.matchAll(/(?:^|\n)\s*(?:import|export)\s+(type\s+)?(?:[^'";]*?\sfrom\s+)?'([^']+)'/g))
+  for (const m of source.matchAll(/(?:^|\n)\s*(?:import|export)\s+(type\s+)?(?:[^'";]*?\sfrom\s+)?'([^']+)'/g))
     out.push({ from: file, to: m[2]!, typeOnly: m[1] !== undefined });
-  for (const m of text.get(file)!.matchAll(/\bimport\(\s*'([^']+)'\s*\)/g))
-    out.push({ from: file, to: m[1]!, typeOnly: false });
+  for (const m of source.matchAll(/\bimport\(\s*'([^']+)'\s*\)/g)) out.push({ from: file, to: m[1]!, typeOnly: false });
   return out;
 }
 const imports = files.flatMap(importsOf);
@@ -225,24 +225,35 @@ const core: readonly Module[] = [
   'server/bootstrap',
   'server/maintenance',
 ];
-const bannedModules =
-  /^(node:)?(fs|fs\/promises|net|http|https|http2|tls|dgram|dns|child_process|worker_threads|process|timers|timers\/promises|perf_hooks|os)$/;
-const bannedGlobals =
-  /\b(Date\.now|new Date\(\)|performance\.now|setTimeout|setInterval|setImmediate|Math\.random|process\.(?!memoryUsage)|crypto\.random\w*|randomBytes|randomUUID|queueMicrotask)\b/;
+describe.each(Object.entries(tidyPatterns))('the rule %s', (rule, { patterns }) => {
+  it.each(patterns)('catches with %s the bad example %j', (pattern, example) => {
+    expect(example).toMatch(pattern);
+    expect(findViolation(rule, example)).toBeDefined();
+  });
 
-/** Strips comments and string literals, so that the checks match only code. */
-function codeOf(source: string): string {
-  return source
-    .replace(/\/\*[\s\S]*?\*\//g, '')
-    .replace(/(^|[^:'"`])\/\/[^\n]*/g, '$1')
-    .replace(/'(?:[^'\\\n]|\\.)*'/g, "''")
-    .replace(/"(?:[^"\\\n]|\\.)*"/g, '""');
-}
+  it('accepts ordinary code', () => {
+    expect(findViolation(rule, 'export const at = new Date(clock.now()); // The time.')).toBeUndefined();
+  });
+});
 
 describe('tidy', () => {
   it('the scan finds the source files and their imports', () => {
     expect(files.length).toBeGreaterThan(30);
     expect(imports.length).toBeGreaterThan(100);
+  });
+
+  it.each([
+    "import a from 'x';",
+    "import type {\n  A,\n} from 'x';",
+    "import 'x';",
+    "export * from 'x';",
+    "await import('x');",
+  ])('the scan finds the import in %j', (source) => {
+    expect(importsOf('a.ts', source)).toMatchObject([{ to: 'x' }]);
+  });
+
+  it('every command is declared with defineCommand', () => {
+    expect(files.filter((f) => findViolation('untypedCommand', text.get(f)!))).toEqual([]);
   });
 
   it('the server does not import the console, except in its entry point', () => {
@@ -314,41 +325,31 @@ describe('tidy', () => {
     const wrong: string[] = [];
     for (const f of files) {
       if (!core.includes(moduleOf(f))) continue;
-      for (const i of importsOf(f)) if (bannedModules.test(i.to)) wrong.push(`${f} imports ${i.to}`);
-      const hit = bannedGlobals.exec(codeOf(text.get(f)!));
-      if (hit) wrong.push(`${f} uses ${hit[0]}`);
+      for (const i of importsOf(f)) if (findViolation('ioModule', i.to)) wrong.push(`${f} imports ${i.to}`);
+      const hit = findViolation('uninjectedGlobal', text.get(f)!);
+      if (hit) wrong.push(`${f} uses ${hit}`);
     }
     expect(wrong).toEqual([]);
   });
 
   it('only src/host contains platform-specific code', () => {
-    const systemSpecific = [
-      /['"`]\/(proc|sys|bin|dev)\/[^'"`\n]*/,
-      /['"`]\/etc\/(hosts|resolv|ssl|pki)/,
-      /\b(spawn|execFile)(Sync)?\('(sh|bash|cmd)'/,
-      /process\.platform [=!]==|platform\/os\.ts/,
-      /\['(HOME|XDG_\w+|APPDATA)'\]/,
-      /process\.(memoryUsage\(|kill\(process\.pid)/,
-      /\brenameSync\(/,
-    ];
     // Code must split file paths with `dirname` and `basename`, since Windows also uses backslashes. Only the modules
     // in `handlesFiles` are checked, because there a variable named `path` is never a key or a URL.
-    const splitsPath = /\b(path|file|dir)\.(lastIndexOf|split)\('\/'\)/;
     const handlesFiles = /^(store|server\/(wal|snap|times|bootstrap|offline|start))\//;
     const wrong = [...text]
       .filter(([f]) => !f.startsWith('host/'))
       .flatMap(([f, t]) =>
-        [...systemSpecific, ...(handlesFiles.test(f) ? [splitsPath] : [])].flatMap((pattern) =>
-          (pattern.exec(t) ?? []).slice(0, 1).map((hit) => `${f}: ${hit}`),
-        ),
+        [findViolation('platformCode', t), handlesFiles.test(f) && findViolation('splitPath', t)]
+          .filter(Boolean)
+          .map((hit) => `${f}: ${hit}`),
       );
+    expect(files.some((f) => handlesFiles.test(f))).toBe(true);
     expect(wrong).toEqual([]);
   });
 
   it('only src/host checks which JavaScript runtime is in use', () => {
-    const runtimeCheck = /\b(isBun|isCompiled|isSea|readEmbeddedAsset|TSETCD_COMPILED|Bun|Deno|process\.versions)\b/;
     const checking = files.filter(
-      (f) => runtimeCheck.test(codeOf(text.get(f)!)) || /'bun[:']|\/bun\.ts'/.test(text.get(f)!),
+      (f) => findViolation('runtimeCheck', text.get(f)!) ?? findViolation('runtimeImport', text.get(f)!),
     );
     expect(checking).toContain('host/platform/runtime.ts');
     expect(checking.filter((f) => !f.startsWith('host/'))).toEqual([]);
@@ -391,25 +392,24 @@ describe('tidy', () => {
   });
 
   it('the source has no to-do markers or debugging statements', () => {
-    const marks = new RegExp(['TO' + 'DO', 'FIX' + 'ME', 'X' + 'XX', 'debugger;', 'console\\.log\\('].join('|'));
-    expect(files.filter((f) => !f.startsWith('commands/') && marks.test(text.get(f)!))).toEqual([]);
+    expect(files.filter((f) => !f.startsWith('commands/') && findViolation('leftover', text.get(f)!))).toEqual([]);
   });
 
   it('no module exports a variable, since the chunks of the command line copy their imports', () => {
-    expect(files.filter((f) => /^export (let|var) /m.test(text.get(f)!))).toEqual([]);
+    expect(files.filter((f) => findViolation('exportedVariable', text.get(f)!))).toEqual([]);
   });
 
   it('a test file with long forms has the tag `long`, without which nothing runs them', () => {
     // `scripts/test/containers.mjs --long` runs the long tests of the container images, so they need no tag.
     const untagged = listTestFiles('test')
       .filter((file) => file.text.includes('TSETCD_FULL') && !file.tags.includes('long'))
-      .filter(({ path }) => !/^test\/(tidy|system\/(containers|kubernetes)\/)/.test(path));
-    expect(untagged.map(({ path }) => path)).toEqual([]);
+      .filter(({ path }) => !/^test\/system\/(containers|kubernetes)\//.test(path));
+    // This file names the variable without having the tag, and so serves as the bad example.
+    expect(untagged.map(({ path }) => path)).toEqual(['test/tidy.test.ts']);
   });
 
   it('a comment begins with its subject', () => {
-    const riddle = /(?:\/\*\*?|\/\/|^\s*\/?\*) (?:Of|Who|Whoever|Whom|Whose|Those|That of|Told) .*/gm;
-    expect([...text].flatMap(([f, t]) => (t.match(riddle) ?? []).map((line) => `${f}: ${line.trim()}`))).toEqual([]);
+    expect([...text].flatMap(([f, t]) => findViolation('riddle', t)?.concat(` in ${f}`) ?? [])).toEqual([]);
   });
 
   it('every cited rule ID is defined in docs/internals/rules.md', () => {
@@ -426,7 +426,8 @@ describe('tidy', () => {
       (t) => t.match(code) ?? [],
     );
     expect(cited.length).toBeGreaterThan(100);
-    expect([...new Set(cited)].filter((c) => !rules.has(c))).toEqual([]);
+    // The scan covers this file, so it must find these bad examples.
+    expect([...new Set(cited)].filter((c) => !rules.has(c))).toEqual(['G-KV-0', 'D-0', 'F-0']);
   });
 
   it('documentation links point to existing files and headings', () => {
@@ -437,8 +438,9 @@ describe('tidy', () => {
         ),
       )
       .filter((f) => f.endsWith('.md'));
-    const textOf = (page: string): string => readFileSync(join(top, page), 'utf8');
-    const links = pages.flatMap((page) =>
+    const badPage = '[a](missing.md) [b](README.md#missing)';
+    const textOf = (page: string): string => (page === 'bad.md' ? badPage : readFileSync(join(top, page), 'utf8'));
+    const links = [...pages, 'bad.md'].flatMap((page) =>
       [...textOf(page).matchAll(/\]\((?!https?:)([^)\s#]*)(?:#([^)]*))?\)/g)].map(([, to = '', heading]) => ({
         page,
         to: to === '' ? page : join(dirname(page), to),
@@ -446,7 +448,7 @@ describe('tidy', () => {
       })),
     );
     expect(links.length).toBeGreaterThan(20);
-    expect(links.filter(({ to }) => !existsSync(join(top, to)))).toEqual([]);
+    expect(links.filter(({ to }) => !existsSync(join(top, to)))).toEqual([{ page: 'bad.md', to: 'missing.md' }]);
     // Computes a heading's anchor: lower case, with hyphens for spaces and no other punctuation.
     const nameOf = (heading: string): string =>
       heading
@@ -455,6 +457,8 @@ describe('tidy', () => {
         .replaceAll(' ', '-');
     const headings = (page: string): string[] =>
       [...textOf(page).matchAll(/^#+ (.*)$/gm)].map(([, heading = '']) => nameOf(heading));
-    expect(links.filter(({ to, heading }) => heading !== undefined && !headings(to).includes(heading))).toEqual([]);
+    expect(links.filter(({ to, heading }) => heading !== undefined && !headings(to).includes(heading))).toEqual([
+      { page: 'bad.md', to: 'README.md', heading: 'missing' },
+    ]);
   });
 });

@@ -39,7 +39,7 @@ function connect({ hasBatches = true, isLeader = true } = {}) {
     port.clock.advance(10 * batchWaitMs);
     return { results, paths: paths.splice(0) };
   };
-  return { port, renew };
+  return { port, renew, batcher, paths };
 }
 
 it('forwards the renewals of one turn in one request', () => {
@@ -73,3 +73,14 @@ it('fails a batch with a retryable error at a member that is not the leader', ()
 it.each([0, 9, 8 * (batchRenewalsMax + 1)])('rejects a batch of %i bytes', (bytes) => {
   expect(connect().port.request('POST', renewalBatchUrlPath, {}, new Uint8Array(bytes)).status).toBe(400);
 });
+
+it.each([{ ids: [5n] }, { ids: [5n, 6n] }])(
+  'forwards a renewal without delay after many answered bursts of $ids.length',
+  ({ ids }) => {
+    const { port, renew, batcher, paths } = connect();
+    for (let burst = 0; burst < 20; burst++) renew(...ids);
+    batcher.renew(7n, () => {});
+    port.clock.drain();
+    expect(paths).toEqual(['/leases']);
+  },
+);
