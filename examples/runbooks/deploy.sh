@@ -1,0 +1,32 @@
+#!/usr/bin/env bash
+# Deploys a configuration file as one revision, runs a check, and rolls the prefix back if the check fails.
+#
+#     deploy.sh shop/ application.yml curl -fsS --retry 5 http://localhost:8080/health
+#
+# ETCDCTL_ENDPOINTS or a context selects the cluster. MAX_DELETES (default: 5) guards against a truncated file.
+set -euo pipefail
+
+if [[ $# -lt 3 || $1 != ?*/ ]]; then
+  echo "usage: $0 PREFIX/ FILE CHECK-COMMAND [ARGUMENT...]" >&2
+  exit 2
+fi
+
+# Run again under a lock, so that a rollback cannot undo somebody else's deployment.
+[[ ${ETCD_LOCK_KEY-} == locks/deploy/* ]] ||
+  exec tsetcd lock locks/deploy --timeout 10m --on-lost stop -- "$BASH" "$0" "$@"
+
+prefix=$1 file=$2
+shift 2
+
+before=$(tsetcd get "$prefix" --count-only -w fields | sed -n 's/^"Revision" : //p')
+# If this script is stopped, it may no longer hold the lock. The decision is then the operator's.
+printf 'To undo this deployment: tsetcd rollback %q --to %s\n' "$prefix" "$before"
+
+tsetcd apply -f "$file" --flatten --to "$prefix" --prune "$prefix" --max-deletes "${MAX_DELETES:-5}" --atomic --yes
+
+if ! "$@"; then
+  echo "The check failed. Rolling $prefix back to revision $before." >&2
+  tsetcd rollback "$prefix" --to "$before" --yes
+  exit 1
+fi
+echo "Deployed $file to $prefix"

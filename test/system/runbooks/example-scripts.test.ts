@@ -1,0 +1,149 @@
+// Runs the README's script and those of examples/runbooks on three members, also when a step fails.
+import { spawnSync } from 'node:child_process';
+import { existsSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { ProcessCluster } from '../../support/cluster.ts';
+import { program, repoRoot, run, scratch } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
+import { readCodeBlocks } from '../docs/page.ts';
+
+const examples = join(repoRoot, 'examples/runbooks');
+const readmeScript = readCodeBlocks('README.md')
+  .find(({ language }) => language === 'bash')
+  .lines.join('\n');
+const { dir } = scratch();
+let cluster: ProcessCluster;
+
+beforeAll(async () => {
+  cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'] });
+  symlinkSync(program, join(dir, 'tsetcd'));
+});
+
+const bash = (script: string) =>
+  run('bash', ['-c', script], {
+    cwd: dir,
+    env: {
+      PATH: `${dir}:${examples}:${process.env['PATH']}`,
+      ETCDCTL_ENDPOINTS: cluster.members.map(({ endpoint }) => endpoint).join(','),
+    },
+  });
+const read = async (prefix: string) => (await bash(`tsetcd get ${prefix} --prefix`)).stdout;
+
+async function stopDuringTest(member): Promise<void> {
+  await member.stop('SIGTERM');
+  onTestFinished(async () => {
+    member.spawn();
+    await member.ready();
+  });
+}
+
+it.skipIf(spawnSync('shellcheck', ['--version']).status !== 0)('shellcheck accepts the scripts', async () => {
+  const result = await run('shellcheck', ['--shell=bash', '-', ...readdirSync(examples)], {
+    cwd: examples,
+    stdin: readmeScript,
+  });
+  expect(result).toMatchObject({ code: 0, stdout: '' });
+});
+
+it("the README's script writes both keys, or fails and writes neither", async () => {
+  await bash('tsetcd put app/version 1.0; tsetcd put app/frozen yes');
+  expect(await bash(readmeScript)).toMatchObject({ code: 1, stdout: '' });
+  await bash('tsetcd del app/frozen');
+  expect(await bash(readmeScript)).toMatchObject({ code: 0, stdout: 'SUCCESS\napp/previous\n1.0\napp/version\n2.0\n' });
+});
+
+describe('deploy.sh', () => {
+  const deployed = 'shop/db/host\na\nshop/port\n80\n';
+  beforeAll(() => {
+    writeFileSync(join(dir, 'first.yml'), 'db: {host: a}\nport: 80\n');
+    writeFileSync(join(dir, 'second.yml'), 'db: {host: b, user: u}\n');
+  });
+
+  it('deploys a file while it holds the lock', async () => {
+    expect(await bash(`deploy.sh shop/ first.yml sh -c '! tsetcd lock locks/deploy --try true'`)).toMatchObject({
+      code: 0,
+    });
+    expect(await read('shop/')).toBe(deployed);
+  });
+
+  it.each([
+    { step: 'the check', line: 'deploy.sh shop/ second.yml false', says: 'Rolling shop/ back' },
+    { step: 'the limit on deletions', line: 'MAX_DELETES=0 deploy.sh shop/ second.yml true', says: '--max-deletes' },
+  ])('leaves the earlier keys and no lock when $step fails', async ({ line, says }) => {
+    expect(await bash(line)).toMatchObject({ code: 1, stderr: expect.stringContaining(says) });
+    expect(await read('shop/')).toBe(deployed);
+    expect(await read('locks/')).toBe('');
+  });
+});
+
+describe('rolling-maintenance.sh', { timeout: 180_000 }, () => {
+  const request = join(dir, 'request');
+  /** A command that asks the test to maintain its member, and waits for that. */
+  const delegate = `sh -c 'printf %s "$MEMBER_NAME" >r; mv r request; while [ -e request ]; do sleep 0.1; done'`;
+  async function awaitRequest() {
+    await until('a request', () => existsSync(request), 60_000);
+    return cluster.members.find(({ options }) => options.name === readFileSync(request, 'utf8'));
+  }
+
+  it('restarts each member as a follower, and the former leader last', async () => {
+    const leader = await cluster.leader();
+    const script = bash(`rolling-maintenance.sh ${delegate}`);
+    const names = [];
+    while (names.length < 3) {
+      const member = await awaitRequest();
+      expect((await cluster.leader()).endpoint).not.toBe(member.endpoint);
+      names.push(member.options.name);
+      await member.stop('SIGTERM');
+      rmSync(request);
+      member.spawn();
+      await member.ready();
+    }
+    expect(await script).toMatchObject({ code: 0 });
+    expect(names.toSorted()).toEqual(['m0', 'm1', 'm2']);
+    expect(names.at(-1)).toBe(leader.options.name);
+  });
+
+  it('stops at the first command that fails', async () => {
+    expect(await bash('rolling-maintenance.sh false')).toMatchObject({
+      code: 1,
+      stdout: expect.stringMatching(/^Maintaining m\d\n$/),
+    });
+  });
+
+  it('touches no other member while one stays down, also in a second run', async () => {
+    const script = bash(`WAIT_SECONDS=0 rolling-maintenance.sh ${delegate}`);
+    await stopDuringTest(await awaitRequest());
+    rmSync(request);
+    expect(await script).toMatchObject({ code: 1, stdout: expect.stringMatching(/^Maintaining m\d\n$/) });
+    expect(await bash('WAIT_SECONDS=0 rolling-maintenance.sh true')).toMatchObject({
+      code: 1,
+      stdout: '',
+      stderr: expect.stringContaining('not healthy'),
+    });
+  });
+});
+
+describe('verified-snapshot.sh', () => {
+  it('skips a member that is down', async () => {
+    const [first] = await cluster.client(cluster.member(0)).members();
+    await stopDuringTest(cluster.members.find(({ options }) => options.name === first.name));
+    expect(await bash('verified-snapshot.sh good.db')).toMatchObject({
+      code: 0,
+      stderr: expect.stringContaining('Skipped'),
+    });
+    expect(await bash('tsetcd util snapshot status good.db')).toMatchObject({ code: 0 });
+  });
+
+  it('keeps the earlier file if the new snapshot is corrupt', async () => {
+    writeFileSync(join(dir, 'kept.db'), 'earlier');
+    const corrupting =
+      'tsetcd() { command tsetcd "$@" || return; [ "$2" != save ] || printf corrupt | dd of="$3" seek=20 conv=notrunc; }';
+    expect(await bash(`${corrupting}; export -f tsetcd; verified-snapshot.sh kept.db`)).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('sha256'),
+    });
+    expect(readFileSync(join(dir, 'kept.db'), 'utf8')).toBe('earlier');
+    expect(readdirSync(dir).filter((name) => name.startsWith('kept'))).toEqual(['kept.db']);
+  });
+});
