@@ -194,7 +194,7 @@ function importsOf(file: string, source = text.get(file)!): Import[] {
   for (const m of source.matchAll(/\bimport\(\s*'([^']+)'\s*\)/g)) out.push({ from: file, to: m[1]!, typeOnly: false });
   return out;
 }
-const imports = files.flatMap(importsOf);
+const imports = files.flatMap((file) => importsOf(file));
 const resolveLocal = (i: Import): string => posix.join(posix.dirname(i.from), i.to);
 
 /** Finds import cycles by depth-first search, and returns each as a list of files. */

@@ -137,7 +137,9 @@ function migrationCommand(name: 'migrate-from-etcd' | 'migrate-to-etcd', summary
     args: '',
     tsetcdOnly: true,
     summary,
-    longWork: { afterInterrupt: 'No data was lost. Keep the member stopped, and run the command again to finish.' },
+    longWork: {
+      afterInterrupt: 'The original directory is unchanged. Run the command again, with an empty directory as --to.',
+    },
     about: [about],
     examples: [
       { command: `util ${name} --data-dir=old.etcd --to=new.etcd`, about: 'the member must be stopped' },

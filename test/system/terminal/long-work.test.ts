@@ -14,7 +14,7 @@ import { converse, ctrl, startTerminalFixture } from './fixture.ts';
 let fixture: Awaited<ReturnType<typeof startTerminalFixture>>;
 beforeAll(async () => void (fixture = await startTerminalFixture()));
 
-const spinner = /[⠋⠙⠹⠸⠼⠴⠦⠧⠇⠏] /;
+const spinner = /[⠋⠙⠹⠸⠼⠴⠦⠧⠇⠏]/;
 
 /** Arguments with which each command waits: for a silent cluster or bucket, or for the lock of a running member's data. */
 const bucket = 's3://bucket/b';
@@ -22,7 +22,7 @@ const long = {
   apply: '-f one.env',
   'backup fetch': `out.db --from ${bucket}`,
   'backup list': `--from ${bucket}`,
-  'backup prune': `--from ${bucket} --keep 1`,
+  'backup prune': `--from ${bucket} --keep 7d`,
   'backup relist': `--from ${bucket}`,
   'backup restore': `--from ${bucket} --data-dir new`,
   'backup run': '--to backups',
@@ -30,7 +30,7 @@ const long = {
   'backup verify': `--from ${bucket}`,
   'check datascale': '',
   'check perf': '',
-  'cluster replace': 'm1 --yes',
+  'cluster replace': 'm1 --yes --name m4 --peer-urls $ETCDCTL_ENDPOINTS',
   'cluster rescue': 'stopped',
   compaction: '1 --physical',
   copy: 'a/ b/',
@@ -54,8 +54,8 @@ const long = {
   'util defrag': '--data-dir $DATA',
   'util hashkv': '$DATA/member/snap/db',
   'util migrate': '--data-dir $DATA --target-version 3.6',
-  'util migrate-from-etcd': '--data-dir $DATA',
-  'util migrate-to-etcd': '--data-dir $DATA',
+  'util migrate-from-etcd': '--data-dir $DATA --to migrated',
+  'util migrate-to-etcd': '--data-dir $DATA --to migrated',
   'util snapshot restore': '$DATA/member/snap/db --skip-hash-check --data-dir restored',
   'util snapshot status': '$DATA/member/snap/db',
 };
