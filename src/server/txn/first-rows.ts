@@ -79,6 +79,19 @@ export function* selectFirstRows(
   return { kvs: yield* table.readFirstRows(readPages, order, limit + 1), count };
 }
 
+/** Like `selectFirstRows`, for descending keys without a filter. The result is the end of the range, so nothing is sorted. */
+export function* selectLastRows(readPages: RowPageSource, limit: number): PausableSteps<SelectedRows> {
+  const ring: Uint8Array[] = [];
+  const size = limit + 1;
+  let count = 0;
+  for (const page of readPages()) {
+    if (count > 0 || page.length === 0) yield;
+    for (const kv of page) ring[count++ % size] = kv;
+  }
+  const older = ring.splice(count % size);
+  return { kvs: older.concat(ring).reverse(), count };
+}
+
 function* scanSortKeys(readPages: RowPageSource, order: RowOrder): PausableSteps<SortKeyTable> {
   const table = new SortKeyTable();
   let position = 0;

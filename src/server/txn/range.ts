@@ -6,11 +6,17 @@ import { writeVarint } from '../../base/varint.ts';
 import { RangeRequest_SortOrder, RangeRequest_SortTarget, type RangeRequest } from '../../api/gen/etcdserverpb.ts';
 import type { ProtoWriter } from '../../api/proto-io.ts';
 import { pdqsortIncrementally } from '../../base/pdqsort.ts';
-import type { RangeQuery, RangeResult } from '../mvcc/types.ts';
+import type { RangeQuery, RangeResult, RowSelector } from '../mvcc/types.ts';
 import { framedRowBytes } from '../../store/range-row-collector.ts';
 import { toStoreRangeEnd } from '../../store/key-ranges.ts';
-import { precedes, type RowOrder, selectFirstRows, type SortKey } from './first-rows.ts';
-import { stripValueAndLease, decodeRowFields, stripRowValue, type DecodedRowFields } from './row-fields.ts';
+import { precedes, type RowOrder, selectFirstRows, selectLastRows, type SortKey } from './first-rows.ts';
+import {
+  stripValueAndLease,
+  decodeRowCounters,
+  decodeRowFields,
+  stripRowValue,
+  type RowCounters,
+} from './row-fields.ts';
 import { unlimitedTimeSlice, runStepsToCompletion, type TimeSliceBudget, type PausableSteps } from './steps.ts';
 
 export interface RangeResponseBody {
@@ -34,9 +40,15 @@ export function toRangeQuery(r: RangeRequest): RangeQuery {
     rev: r.revision,
     limit: everything || r.limit <= 0 ? 0 : r.limit + 1,
     countOnly: r.countOnly,
-    select:
-      everything && r.limit > 0 && !r.countOnly ? (pages) => selectFirstRows(pages, toRowOrder(r), r.limit) : undefined,
+    select: everything && r.limit > 0 && !r.countOnly ? toRowSelector(r) : undefined,
   };
+}
+
+/** Only for a request that is filtered, or not in ascending key order. */
+function toRowSelector(r: RangeRequest): RowSelector {
+  return r.sortTarget === RangeRequest_SortTarget.KEY && !hasFilter(r)
+    ? (pages) => selectLastRows(pages, r.limit)
+    : (pages) => selectFirstRows(pages, toRowOrder(r), r.limit);
 }
 
 /** Filters, sorts and limits the rows. Decodes them only if a filter or the order needs that. */
@@ -92,7 +104,7 @@ function hasFilter(r: RangeRequest): boolean {
   return r.minModRevision !== 0 || r.maxModRevision !== 0 || r.minCreateRevision !== 0 || r.maxCreateRevision !== 0;
 }
 
-function passesFilter(r: RangeRequest, { modRevision, createRevision }: DecodedRowFields): boolean {
+function passesFilter(r: RangeRequest, { modRevision, createRevision }: RowCounters): boolean {
   return (
     (r.maxModRevision === 0 || modRevision <= r.maxModRevision) &&
     (r.minModRevision === 0 || modRevision >= r.minModRevision) &&
@@ -104,8 +116,7 @@ function passesFilter(r: RangeRequest, { modRevision, createRevision }: DecodedR
 /** If no sort order is given, it is ascending. */
 function toRowOrder(r: RangeRequest): RowOrder {
   const sortKey = (kv: Uint8Array, position: number): SortKey | undefined => {
-    if (r.sortTarget === RangeRequest_SortTarget.KEY && !hasFilter(r)) return position;
-    const row = decodeRowFields(kv);
+    const row = decodeRowCounters(kv);
     if (!passesFilter(r, row)) return undefined;
     switch (r.sortTarget) {
       case RangeRequest_SortTarget.KEY:
@@ -117,7 +128,7 @@ function toRowOrder(r: RangeRequest): RowOrder {
       case RangeRequest_SortTarget.MOD:
         return row.modRevision;
       default:
-        return row.value;
+        return decodeRowFields(kv).value;
     }
   };
   return { sortKey, isDescending: r.sortOrder === RangeRequest_SortOrder.DESCEND };
@@ -132,7 +143,7 @@ function* filterAndSortRows(
   const order = toRowOrder(r);
   if (r.sortTarget === RangeRequest_SortTarget.KEY) {
     const passed = hasFilter(r)
-      ? yield* mapRows(kvs, (kv) => (passesFilter(r, decodeRowFields(kv)) ? kv : undefined), budget)
+      ? yield* mapRows(kvs, (kv) => (passesFilter(r, decodeRowCounters(kv)) ? kv : undefined), budget)
       : kvs;
     return order.isDescending ? passed.toReversed() : passed;
   }

@@ -73,6 +73,22 @@ export function decodeRowFields(row: Uint8Array): DecodedRowFields {
   return { key, value, createRevision, modRevision, version, lease };
 }
 
+export type RowCounters = Pick<DecodedRowFields, 'createRevision' | 'modRevision' | 'version'>;
+
+/** Cheaper than `decodeRowFields`, since it creates no views. */
+export function decodeRowCounters(row: Uint8Array): RowCounters {
+  const r = new ProtoReader(row);
+  const counters = { createRevision: 0, modRevision: 0, version: 0 };
+  while (r.pos < row.length) {
+    const tag = r.varint32();
+    if (tag === tagCreate) counters.createRevision = r.int64();
+    else if (tag === tagMod) counters.modRevision = r.int64();
+    else if (tag === tagVersion) counters.version = r.int64();
+    else r.skip(tag);
+  }
+  return counters;
+}
+
 /** The row without value and lease. A view if the fields are in order, otherwise a copy. */
 export function stripValueAndLease(row: Uint8Array): Uint8Array {
   const r = new ProtoReader(row);
