@@ -76,7 +76,10 @@ async function handleBatch({ printer, exec, env, asker, hasBacklog }: EventHandl
     return;
   }
   // These formats have a record for each event, which stays whole in a shared pipe if it is queued as one item.
-  if (asker === undefined && hasBacklog && /^(simple|jsonl|csv)$/.test(printer.format))
+  // The default format sees to that itself, which is faster.
+  const needsSingleEvents =
+    /^(jsonl|csv)$/.test(printer.format) || (printer.format === 'simple' && printer.options.pairColumns !== undefined);
+  if (asker === undefined && hasBacklog && needsSingleEvents)
     for (const event of batch.events) printer.print('watch', { ...response, events: [event] });
   else if (asker === undefined) printer.print('watch', response);
   else

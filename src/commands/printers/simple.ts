@@ -20,6 +20,8 @@ import { formatUnpaddedHexId, formatPaddedHexId } from '../../base/text/hex-id.t
 import type { PrintOptions } from './print-options.ts';
 
 const newline = Buffer.from('\n');
+const putLine = Buffer.from('PUT\n');
+const deleteLine = Buffer.from('DELETE\n');
 const line = (text: string): void => writeStdout(argumentToBytes(`${text}\n`));
 
 export function formatAlarm(a: AlarmMember): string {
@@ -81,9 +83,10 @@ export function simpleFormat(options: PrintOptions): OutputFormat {
     }),
     watch: collected((r, out) => {
       for (const e of r.events) {
-        out.text(e.type === 1 ? 'DELETE\n' : 'PUT\n');
+        out.bytes(e.type === 1 ? deleteLine : putLine);
         if (e.prevKv !== undefined) pair(out, e.prevKv, false);
         if (e.kv !== undefined) pair(out, e.kv, false);
+        out.endRecord();
       }
     }),
     grant: (r) => line(`lease ${formatPaddedHexId(r.ID)} granted with TTL(${r.TTL}s)`),

@@ -21,7 +21,8 @@ import {
 } from '../../host/platform/terminal.ts';
 import { JobLog } from './job-log.ts';
 import { createStopSignal, waitForAbort, wasTerminated } from './signals.ts';
-import { type WriteMode, WriteQueue } from './write-queue.ts';
+import { inspectRecordStream, type RecordStream } from '../../host/platform/record-stream.ts';
+import { joinedBytesMax, type WriteMode, WriteQueue } from './write-queue.ts';
 import { findLogins } from '../../base/text/secrets.ts';
 
 const pause = new Int32Array(new SharedArrayBuffer(4));
@@ -145,9 +146,9 @@ function encodeFor(fd: 1 | 2, text: string): Uint8Array {
   return Buffer.from(shown, 'utf8');
 }
 
-function bytesFor(fd: 1 | 2, data: string | Uint8Array): Uint8Array {
+function bytesFor(fd: 1 | 2, data: string | Uint8Array, escapes = escapesControlChars(fd)): Uint8Array {
   const bytes = typeof data === 'string' ? encodeFor(fd, data) : data;
-  return escapesControlChars(fd) ? escapeBytesForTerminal(bytes) : bytes;
+  return escapes ? escapeBytesForTerminal(bytes) : bytes;
 }
 
 /**
@@ -159,11 +160,10 @@ export function writeControlSequences(fd: 1 | 2, text: string): void {
 
 export function writeStdout(data: string | Uint8Array): void {
   if (dataStreams.includes(1)) return writeStderr(data);
-  const bytes = bytesFor(1, data);
-  if (backgroundOutput === undefined || needsConsoleApi(1)) return writeAll(1, bytes);
+  if (backgroundOutput === undefined || needsConsoleApi(1)) return writeAll(1, bytesFor(1, data));
   // The queue may be in the middle of a line at any time.
   announceOutput(1, false);
-  backgroundOutput.queue.push(bytes);
+  backgroundOutput.queue.push(bytesFor(1, data, backgroundOutput.escapes));
 }
 
 /**
@@ -176,14 +176,22 @@ class BackgroundOutput {
   /** How long in all the command waits for a slow reader while the queue is above `bytesMin`, but below its limit, ms. */
   static readonly waitLimitMs = 1000;
   readonly queue: WriteQueue;
+  /** Checked once, since the system calls cost more than printing a watch event. */
+  readonly escapes = escapesControlChars(1);
   #waitedMs = 0;
   #failure: Error | undefined;
 
   constructor(mode: WriteMode) {
-    this.queue = new WriteQueue(1, mode, (error) => {
+    const onError = (error: Error): void => {
       if (isBrokenPipeError(error)) process.exit(brokenPipeExit);
       this.#failure = outputFailed(error);
-    });
+    };
+    this.queue = new WriteQueue(
+      1,
+      mode,
+      onError,
+      mode === 'records' && ownsProcess ? (stdoutRecords ??= inspectRecordStream(1)) : {},
+    );
   }
 
   async waitForCapacity(bytesMax: number): Promise<void> {
@@ -202,6 +210,7 @@ class BackgroundOutput {
 }
 
 let backgroundOutput: BackgroundOutput | undefined;
+let stdoutRecords: RecordStream | undefined;
 
 /**
  * Makes later writes to standard output go through a background queue. Resolves when the caller may write more.
@@ -236,6 +245,8 @@ export function writeDroppableWarning(text: string): void {
 export class BufferedStdout {
   #parts: Uint8Array[] = [];
   #bytes = 0;
+  /** The number of parts before the last `endRecord`. */
+  #recordParts = 0;
   /** The buffer is flushed when it holds this many bytes. */
   static readonly bytesMax = 64 * 1024;
 
@@ -244,9 +255,21 @@ export class BufferedStdout {
   }
 
   bytes(b: Uint8Array): void {
+    if (this.#recordParts > 0 && this.#bytes + b.length > joinedBytesMax.records) this.#flushRecords();
     this.#parts.push(b);
     this.#bytes += b.length;
     if (this.#bytes >= BufferedStdout.bytesMax) this.flush();
+  }
+
+  /** Marks the end of a record. Records are joined only as far as they stay whole in a shared pipe. */
+  endRecord(): void {
+    this.#recordParts = this.#parts.length;
+  }
+
+  #flushRecords(): void {
+    const unfinished = this.#parts.splice(this.#recordParts);
+    this.flush();
+    for (const part of unfinished) this.bytes(part);
   }
 
   flush(): void {
@@ -254,6 +277,7 @@ export class BufferedStdout {
     const parts = this.#parts;
     this.#parts = [];
     this.#bytes = 0;
+    this.#recordParts = 0;
     writeStdout(parts.length === 1 ? (parts[0] ?? Buffer.alloc(0)) : Buffer.concat(parts));
   }
 }

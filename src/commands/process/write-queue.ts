@@ -1,5 +1,6 @@
 /** Writes to a standard stream in the background, so that a slow reader does not stop the event loop. */
-import { write } from 'node:fs';
+import { write, writeSync } from 'node:fs';
+import type { RecordStream } from '../../host/platform/record-stream.ts';
 import { abortBlockedCalls } from '../../host/platform/shared-streams.ts';
 import { Queue } from '../../base/queue.ts';
 
@@ -10,7 +11,9 @@ const retryMs = 10;
  * 4,096 bytes (PIPE_BUF) with those of other processes, so `records` keeps items whole in a shared pipe. A larger item
  * gets one write of its own, which stays whole while the pipe has room.
  */
-const joinedBytesMax = { bulk: 64 * 1024, records: 4096 } as const;
+export const joinedBytesMax = { bulk: 64 * 1024, records: 4096 } as const;
+/** After this many bytes, one write goes through a thread, so that a long backlog does not hold the event loop. */
+const directBytesMax = 1024 * 1024;
 export type WriteMode = keyof typeof joinedBytesMax;
 
 /** The caller limits the queue, by `bytes`. */
@@ -20,14 +23,16 @@ export class WriteQueue {
   readonly #fd: number;
   readonly #onError: (error: Error) => void;
   readonly #abort = (): void => abortBlockedCalls(this.#fd);
-  readonly #mode: WriteMode;
+  readonly #joinedBytesMax: number;
+  readonly #nonBlockingFd: number | undefined;
   #items = new Queue<Uint8Array>();
   #wake: (() => void)[] = [];
 
   /** @param onError  called when a write has failed, after which the queue is empty */
-  constructor(fd: number, mode: WriteMode, onError: (error: Error) => void) {
+  constructor(fd: number, mode: WriteMode, onError: (error: Error) => void, stream: RecordStream = {}) {
     this.#fd = fd;
-    this.#mode = mode;
+    this.#joinedBytesMax = stream.atomicBytes ?? joinedBytesMax[mode];
+    this.#nonBlockingFd = stream.nonBlockingFd;
     this.#onError = onError;
   }
 
@@ -37,8 +42,9 @@ export class WriteQueue {
     this.#items.push(bytes);
     this.bytes += bytes.length;
     if (this.bytes > bytes.length) return;
-    process.on('exit', this.#abort);
-    this.#write(this.#take());
+    if (this.#nonBlockingFd === undefined) this.#writeItems();
+    // The caller's further items can then be joined with this one.
+    else queueMicrotask(() => this.#writeItems());
   }
 
   /** Resolves when at most `bytes` are left, or after the time limit. */
@@ -55,21 +61,46 @@ export class WriteQueue {
     let size = 0;
     for (let next = this.#items.head; next !== undefined; next = this.#items.head) {
       size += next.length;
-      if (items.length > 0 && size > joinedBytesMax[this.#mode]) break;
+      if (items.length > 0 && size > this.#joinedBytesMax) break;
       items.push(next);
       this.#items.shift();
     }
     return items.length === 1 ? (items[0] as Uint8Array) : Buffer.concat(items);
   }
 
+  /** Writes directly while the stream has room, and otherwise lets a thread wait for the reader. */
+  #writeItems(): void {
+    const bytesBefore = this.bytes;
+    while (this.bytes > 0) {
+      const bytes = this.#take();
+      const written = bytesBefore - this.bytes < directBytesMax ? this.#writeDirectly(bytes) : 0;
+      this.bytes -= written;
+      if (written === bytes.length) continue;
+      this.#write(bytes.subarray(written));
+      break;
+    }
+    this.#notify();
+  }
+
+  #writeDirectly(bytes: Uint8Array): number {
+    try {
+      return this.#nonBlockingFd === undefined ? 0 : writeSync(this.#nonBlockingFd, bytes);
+    } catch {
+      // Unless the pipe is only full, the thread's write gets the same error, and reports it.
+      return 0;
+    }
+  }
+
   #write(bytes: Uint8Array): void {
+    process.on('exit', this.#abort);
     write(this.#fd, bytes, (error, written) => {
+      process.off('exit', this.#abort);
       if (error?.code === 'EAGAIN') return void setTimeout(() => this.#write(bytes), retryMs);
       if (error === null) this.bytes -= written;
       else [this.bytes, this.#items] = [0, new Queue()];
-      if (this.bytes === 0) process.off('exit', this.#abort);
-      else this.#write(written < bytes.length ? bytes.subarray(written) : this.#take());
       if (error !== null) this.#onError(error);
+      else if (written < bytes.length) this.#write(bytes.subarray(written));
+      else this.#writeItems();
       this.#notify();
     });
   }

@@ -66,6 +66,18 @@ describe('synchronous output', () => {
     expect(() => writeStdout('x')).toThrow('exit 141');
   });
 
+  it('is divided only between records, and a large record is written alone', () => {
+    const sizes: number[] = [];
+    stand({ writeSync: ((_fd: number, { length }: Uint8Array) => (sizes.push(length), length)) as never });
+    const collected = new BufferedStdout();
+    for (const size of [2048, 2048, 3000, 2000, 10_000, 2]) {
+      for (const half of ['a', 'b']) collected.text(half.repeat(size / 2));
+      collected.endRecord();
+    }
+    collected.flush();
+    expect(sizes).toEqual([4096, 3000, 2000, 10_000, 2]);
+  });
+
   it('is batched into large writes by BufferedStdout', () => {
     const out = pipe(1e9);
     const collected = new BufferedStdout();
