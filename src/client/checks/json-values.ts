@@ -72,13 +72,16 @@ function mayHaveRawJson(value: unknown): boolean {
 
 /** JavaScript writes all other numbers, the short integers, as it read them. */
 const mayChangeDigits = /\d[.eE]|\d{16}|-0/;
+/** Any 16 digits with one decimal point have eight in a row. Written out, the pattern is several times faster. */
+const eightDigits = /\d\d\d\d\d\d\d\d/;
 /** A double holds 15 digits exactly, unless the exponent is extreme. */
-const mayBeRounded = /[\d.]{16}|\d[eE][+-]?\d{3}/;
+const mayBeRounded = (text: string): boolean =>
+  (eightDigits.test(text) && /[\d.]{16}/.test(text)) || /\d[eE][+-]?\d\d\d/.test(text);
 
 function restoreDigits(key: Bytes, original: string, updated: string): string {
-  const ambiguous = mayBeRounded.test(original) ? findAmbiguousValues(key, original, updated) : [];
+  const ambiguous = mayBeRounded(original) ? findAmbiguousValues(key, original, updated) : [];
   const skipped = new Set(ambiguous);
-  const [old, bytes] = [encode(original), encode(updated)];
+  const [old, bytes] = [Buffer.from(original), Buffer.from(updated)];
   const restored = Buffer.allocUnsafe(old.length + bytes.length);
   let read = 0;
   let written = 0;
@@ -93,9 +96,6 @@ function restoreDigits(key: Bytes, original: string, updated: string): string {
   });
   return restored.toString('utf8', 0, written + bytes.copy(restored, written, read));
 }
-
-/** Drops a byte order mark. */
-const encode = (text: string): Buffer => Buffer.from(text.trimStart());
 
 function hasSameValue(before: JsonToken, after: JsonToken): boolean {
   // Most numbers need no parsing: they are equal, or have lost a fraction of zeros, as in Python's `1.0`.
@@ -125,7 +125,7 @@ function findAmbiguousValues(key: Bytes, original: string, updated: string): num
   };
   for (const digits of numbers) count(digits, 'before');
   for (const digits of listNumbers(updated)) count(digits, 'after');
-  pairNumbers(encode(original), encode(updated), (before, after) => {
+  pairNumbers(Buffer.from(original), Buffer.from(updated), (before, after) => {
     if (hasSameValue(before, after)) count(tokenText(after), 'kept');
   });
   const all = [...rounded];
@@ -149,7 +149,7 @@ const significantDigits = (digits: string): string =>
   /[1-9](?:\d*[1-9])?/.exec(digits.replace('.', '').replace(/e.*/i, ''))?.[0] ?? '';
 
 function isRounded(digits: string): boolean {
-  if (!mayBeRounded.test(digits)) return false;
+  if (!mayBeRounded(digits)) return false;
   const written = String(Number(digits));
   return digits !== written && significantDigits(digits) !== significantDigits(written);
 }
