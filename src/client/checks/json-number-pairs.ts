@@ -13,21 +13,30 @@ export interface JsonToken {
 /** Called in the order of the updated text. The tokens are valid only during the call. */
 type OnPair = (before: JsonToken, after: JsonToken) => void;
 
+interface Visitor {
+  readonly onPair: OnPair;
+  /** May move both cursors past whole elements of the current array or object. */
+  readonly skipElements?: ((before: Cursor, after: Cursor) => void) | undefined;
+}
+
 export const tokenText = ({ bytes, from, at }: JsonToken): string => bytes.toString('utf8', from, at);
 
-/** The number of bytes that follow `start` in `token`; negative if `token` begins otherwise. */
-export function measureSuffix(token: JsonToken, start: JsonToken): number {
-  const length = start.at - start.from;
-  for (let i = 0; i < length; i++) if (token.bytes[token.from + i] !== start.bytes[start.from + i]) return -1;
-  return token.at - token.from - length;
+function hasSameText(a: JsonToken, b: JsonToken): boolean {
+  const length = a.at - a.from;
+  for (let i = 0; i < length; i++) if (a.bytes[a.from + i] !== b.bytes[b.from + i]) return false;
+  return length === b.at - b.from;
 }
 
 /** Deeper values are skipped, so that the stack cannot overflow. */
 const depthMax = 2000;
+/** Each level reads a changed element again, so only the upper ones try `skipElements`. */
+const skipDepthMax = 6;
 const space = 0x20;
 const quote = 0x22;
 const comma = 0x2c;
 const minus = 0x2d;
+const dot = 0x2e;
+const zero = 0x30;
 const colon = 0x3a;
 const openArray = 0x5b;
 const backslash = 0x5c;
@@ -37,19 +46,93 @@ const endsScalar = (code: number): boolean => code <= space || code === comma ||
 const startsNumber = (code: number): boolean => code === minus || (code >= 0x30 && code <= 0x39);
 
 export function pairNumbers(original: Buffer, updated: Buffer, onPair: OnPair): void {
-  pairValues(new Cursor(original), new Cursor(updated), onPair, 0);
+  pairValues(new Cursor(original), new Cursor(updated), { onPair }, 0);
 }
 
-function pairValues(before: Cursor, after: Cursor, onPair: OnPair, depth: number): void {
+/** Returns `updated` with the original digits of each number whose value is the same, and is not in `excluded`. */
+export function copyDigits(original: Buffer, updated: Buffer, excluded: ReadonlySet<number>): string {
+  const out = { bytes: Buffer.allocUnsafe(original.length + updated.length), length: 0 };
+  const append = (bytes: Buffer, from: number, to: number): void => {
+    // For such short pieces, a loop is faster than `copy`.
+    for (let i = from; i < to; i++) out.bytes[out.length++] = bytes[i] as number;
+  };
+  let read = 0;
+  const onPair: OnPair = (before, after) => {
+    if (!hasSameValue(before, after) || (excluded.size > 0 && excluded.has(Number(tokenText(after))))) return;
+    append(updated, read, after.from);
+    append(original, before.from, before.at);
+    read = after.at;
+  };
+  const skipElements = (before: Cursor, after: Cursor): void => {
+    append(updated, read, after.at);
+    out.length = copyEqualElements(before, after, out.bytes, out.length);
+    read = after.at;
+  };
+  pairValues(
+    new Cursor(original),
+    new Cursor(updated),
+    { onPair, skipElements: excluded.size > 0 ? undefined : skipElements },
+    0,
+  );
+  append(updated, read, updated.length);
+  return out.bytes.toString('utf8', 0, out.length);
+}
+
+export const hasSameValue = (before: JsonToken, after: JsonToken): boolean =>
+  hasSameText(before, after) || Number(tokenText(before)) === Number(tokenText(after));
+
+/**
+ * The fast path: copies elements for as long as they differ only in white space, and in the `.0` that Python adds to whole
+ * numbers. Moves the cursors past them, and returns the new length of the output.
+ */
+function copyEqualElements(before: Cursor, after: Cursor, out: Buffer, length: number): number {
+  const old = before.bytes;
+  const updated = after.bytes;
+  let depth = 0;
+  let isInString = false;
+  let isEscaped = false;
+  for (let i = before.at, j = after.at, to = length; depth >= 0; i++) {
+    const code = old[i] as number;
+    if (code !== updated[j]) {
+      if (isInString) break;
+      if (code <= space) continue;
+      if (code !== dot || old[++i] !== zero || !endsScalar(old[i + 1] as number)) break;
+      out[to++] = dot;
+      out[to++] = zero;
+      continue;
+    }
+    if (isInString) {
+      isInString = isEscaped || code !== quote;
+      isEscaped = !isEscaped && code === backslash;
+    } else if (code === quote) isInString = true;
+    else if (code === openArray || code === openObject) depth++;
+    else if (code === comma ? depth === 0 : isClosing(code) && --depth < 0) {
+      before.at = i;
+      after.at = j;
+      length = to;
+    }
+    out[to++] = code;
+    j++;
+  }
+  return length;
+}
+
+/** Whether both arrays or objects have another element to pair. */
+function findNextElement(before: Cursor, after: Cursor, visitor: Visitor, depth: number): boolean {
+  if (depth <= skipDepthMax && before.hasMore() && after.hasMore()) visitor.skipElements?.(before, after);
+  return before.hasMore() && after.hasMore();
+}
+
+function pairValues(before: Cursor, after: Cursor, visitor: Visitor, depth: number): void {
   const first = before.peek();
   const second = after.peek();
   if (startsNumber(first) && startsNumber(second)) {
-    onPair(before.readScalar(), after.readScalar());
+    visitor.onPair(before.readScalar(), after.readScalar());
   } else if (first === second && (first === openArray || first === openObject) && depth < depthMax) {
     before.at++;
     after.at++;
-    if (first === openObject) pairMembers(before, after, onPair, depth + 1);
-    else while (before.hasMore() && after.hasMore()) pairValues(before, after, onPair, depth + 1);
+    if (first === openObject) pairMembers(before, after, visitor, depth + 1);
+    else while (findNextElement(before, after, visitor, depth)) pairValues(before, after, visitor, depth + 1);
     before.skip(1);
     after.skip(1);
   } else {
@@ -58,19 +141,19 @@ function pairValues(before: Cursor, after: Cursor, onPair: OnPair, depth: number
   }
 }
 
-function pairMembers(before: Cursor, after: Cursor, onPair: OnPair, depth: number): void {
-  while (before.hasMore() && after.hasMore()) {
-    if (measureSuffix(before.readScalar(), after.readScalar()) !== 0) {
+function pairMembers(before: Cursor, after: Cursor, visitor: Visitor, depth: number): void {
+  while (findNextElement(before, after, visitor, depth)) {
+    if (!hasSameText(before.readScalar(), after.readScalar())) {
       before.at = before.from;
       after.at = after.from;
-      return pairMembersByName(before, after, onPair, depth);
+      return pairMembersByName(before, after, visitor, depth);
     }
-    pairValues(before, after, onPair, depth);
+    pairValues(before, after, visitor, depth);
   }
 }
 
 /** Pairs the remaining members of two objects whose names differ in order or spelling. */
-function pairMembersByName(before: Cursor, after: Cursor, onPair: OnPair, depth: number): void {
+function pairMembersByName(before: Cursor, after: Cursor, visitor: Visitor, depth: number): void {
   const offsets = new Map<string, number>();
   for (; before.hasMore(); before.skip(0)) offsets.set(before.readName(), before.at);
   const end = before.at;
@@ -79,7 +162,7 @@ function pairMembersByName(before: Cursor, after: Cursor, onPair: OnPair, depth:
     if (offset === undefined) after.skip(0);
     else {
       before.at = offset;
-      pairValues(before, after, onPair, depth);
+      pairValues(before, after, visitor, depth);
     }
   }
   before.at = end;

@@ -1,6 +1,6 @@
 /** Writes values as JSON, and keeps or reports what `JSON.parse` and `JSON.stringify` would lose. */
 import { type Bytes, keyDisplayName } from '../arguments.ts';
-import { type JsonToken, measureSuffix, pairNumbers, tokenText } from './json-number-pairs.ts';
+import { copyDigits, hasSameValue, pairNumbers, tokenText } from './json-number-pairs.ts';
 import { describeType, typeTag, warnOnce } from './warnings.ts';
 
 const warningCode = 'TSETCD_JSON_DATA_LOSS';
@@ -80,29 +80,7 @@ const mayBeRounded = (text: string): boolean =>
 
 function restoreDigits(key: Bytes, original: string, updated: string): string {
   const ambiguous = mayBeRounded(original) ? findAmbiguousValues(key, original, updated) : [];
-  const skipped = new Set(ambiguous);
-  const [old, bytes] = [Buffer.from(original), Buffer.from(updated)];
-  const restored = Buffer.allocUnsafe(old.length + bytes.length);
-  let read = 0;
-  let written = 0;
-  pairNumbers(old, bytes, (before, after) => {
-    if (!hasSameValue(before, after) || (skipped.size > 0 && skipped.has(Number(tokenText(after))))) return;
-    // For such short pieces, a loop is faster than `copy`.
-    let to = written;
-    for (let i = read; i < after.from; i++) restored[to++] = bytes[i] as number;
-    for (let i = before.from; i < before.at; i++) restored[to++] = old[i] as number;
-    written = to;
-    read = after.at;
-  });
-  return restored.toString('utf8', 0, written + bytes.copy(restored, written, read));
-}
-
-function hasSameValue(before: JsonToken, after: JsonToken): boolean {
-  // Most numbers need no parsing: they are equal, or have lost a fraction of zeros, as in Python's `1.0`.
-  const suffix = measureSuffix(before, after);
-  if (suffix === 0 || (suffix === 2 && before.bytes[before.at - 2] === 0x2e && before.bytes[before.at - 1] === 0x30))
-    return true;
-  return Number(tokenText(before)) === Number(tokenText(after));
+  return copyDigits(Buffer.from(original), Buffer.from(updated), new Set(ambiguous));
 }
 
 /**

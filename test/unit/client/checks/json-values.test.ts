@@ -44,6 +44,8 @@ it.each([
   ['has a name that JavaScript sorts', '[{"b":1.0,"2":2.0},3.0]', () => {}, '[{"2":2.0,"b":1.0},3.0]', 0],
   ['follows a value of another type', '[[1.0],2.0]', (v) => (v[0] = { 0: 1 }), '[{"0":1},2.0]', 0],
   ['follows a longer array', '[[1.0],2.0]', (v) => v[0].push(2), '[[1.0,2],2.0]', 0],
+  ['changes behind an equal start', '[1.0, 1.05, 2.0]', (v) => (v[1] = 15), '[1.0,15,2.0]', 0],
+  ['is part of a changed string', '["1.0 ", 2.0]', (v) => (v[0] = '1'), '["1",2.0]', 0],
   ['moves and is exact', '[1,2.50]', (v) => v.shift(), '[2.5]', 0],
   ['moves and is rounded', `[1,${big}]`, (v) => v.shift(), `[${rounded}]`, 1],
   ['takes the place of one that rounds alike', `[${big},${neighbor}]`, (v) => v.shift(), `[${rounded}]`, 1],
