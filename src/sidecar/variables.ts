@@ -38,12 +38,14 @@ export interface VariablePlan {
 
 /**
  * Maps `PREFIX/db/host` to `DB_HOST`. Messages never contain a value, which may be a secret.
+ * @param separator  replaces each slash
  * @throws OperationError if a program could not receive these keys faithfully
  */
 export function planVariables(
   kvs: readonly Pick<KeyValue, 'key' | 'value'>[],
   prefix: Uint8Array,
   inherited: NodeJS.ProcessEnv,
+  separator = '_',
 ): VariablePlan {
   const variables: Record<string, string> = {};
   const ignored: string[] = [];
@@ -56,7 +58,10 @@ export function planVariables(
     const invalid = (what: string): OperationError =>
       new OperationError('invalidInput', `the key ${quote(key)} ${what}`, { reason: 'invalidVariable' });
     const rest = asBuffer(key).toString('utf8', prefix.length);
-    const name = rest.replace(/^\//, '').replace(/\W/g, '_').toUpperCase();
+    const name = rest
+      .replace(/^\//, '')
+      .replace(/\W/g, (char) => (char === '/' ? separator : '_'))
+      .toUpperCase();
     const isNeighbour = lacksSeparator && !rest.startsWith('/');
     const obstacle = isNeighbour ? `it is not below ${quote(`${prefixText}/`)}` : describeObstacle(name, inherited);
     if (obstacle !== undefined) {

@@ -72,6 +72,7 @@ export const argumentCounts: Readonly<Record<string, readonly [number, number]>>
     [
       ['not len json base64decode base', 1, 1],
       ['getv getenv', 1, 2],
+      ['getlist', 1, 1],
       ['and or index printf exists', 1, Infinity],
       ['ne lt le gt ge split join', 2, 2],
       ['eq', 2, Infinity],

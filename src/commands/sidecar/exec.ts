@@ -25,12 +25,13 @@ interface Job {
   readonly words: readonly string[];
   readonly inherited: NodeJS.ProcessEnv;
   readonly source: PrefixSource;
+  readonly separator: string;
   readonly splayMs: number;
   readonly reporter: Reporter;
 }
 
-function buildEnvironment({ inherited, source, reporter }: Job, { kvs }: RangeResponse): NodeJS.ProcessEnv {
-  const { variables, ignored } = planVariables(kvs, source.prefix, inherited);
+function buildEnvironment({ inherited, source, separator, reporter }: Job, { kvs }: RangeResponse): NodeJS.ProcessEnv {
+  const { variables, ignored } = planVariables(kvs, source.prefix, inherited, separator);
   for (const text of ignored) reporter.warn(text);
   return { ...inherited, ...variables };
 }
@@ -96,6 +97,13 @@ export const execCommand = defineCommand({
   flags: [
     { name: 'restart', type: 'bool', usage: 'restart the command when its variables change' },
     {
+      name: 'separator',
+      type: 'string',
+      default: '_',
+      value: 'TEXT',
+      usage: 'what a slash becomes in variable names; .NET needs __',
+    },
+    {
       name: 'splay',
       type: 'duration',
       usage: 'delay each restart by a random time up to this, so that instances do not restart together',
@@ -109,7 +117,11 @@ export const execCommand = defineCommand({
     const { own, words } = splitAtDash(inv);
     if (own.length !== 1 || words.length === 0) throw badArgsError('exec takes a prefix, then -- and a command');
     if (flags.given('splay') && !flags.bool('restart')) throw badArgsError('--splay requires --restart');
+    const separator = flags.string('separator');
+    if (!/^[\w.:-]+$/.test(separator))
+      throw badArgsError('--separator must consist of letters, digits, or the characters _ . : -');
     const job: Job = {
+      separator,
       words,
       inherited: inv.program.env,
       source: new PrefixSource(inv, own[0] ?? ''),

@@ -9,6 +9,7 @@ import type { TemplateFunctions } from '../../template/template-functions.ts';
 import { formatTemplateValue, templateError } from '../../template/template-value.ts';
 import { formatMessageJson, type JsonStyle } from '../printers/json.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
+import { KeyLists } from './key-lists.ts';
 
 type Fields = ReadonlyMap<string, JsonTree>;
 
@@ -43,6 +44,7 @@ export function compileFileTemplate(
   const directory = prefix.replace(/\/?$/, '/');
   let kvs: readonly Fields[] = [];
   let valuesByKey: Map<unknown, JsonTree | undefined> | undefined;
+  let lists: KeyLists | undefined;
   const functions: TemplateFunctions = {
     getv([name, fallback]) {
       const key = formatTemplateValue(name);
@@ -55,12 +57,19 @@ export function compileFileTemplate(
       if (value === undefined) throw templateError(`there is no key ${quote(key)} in the prefix ${quote(prefix)}`);
       return value;
     },
+    getlist([name]) {
+      const key = formatTemplateValue(name);
+      lists ??= new KeyLists(kvs);
+      const items = lists.find(key) ?? lists.find(prefix + key) ?? lists.find(directory + key.replace(/^\//, ''));
+      if (items === undefined) throw templateError(`there is no list ${quote(key)} in the prefix ${quote(prefix)}`);
+      return items;
+    },
     getenv: ([name, fallback = '']) => (Object.hasOwn(env, String(name)) && env[String(name)]) || fallback,
   };
   const template = compileGoTemplate(text, { strict: true, functions });
   return (snapshot) => {
     kvs = snapshot.kvs.map(convertKey);
-    valuesByKey = undefined;
+    valuesByKey = lists = undefined;
     return template.whole(new Map(convert('etcdserverpb.RangeResponse', { ...snapshot, kvs: [] })).set('kvs', kvs));
   };
 }

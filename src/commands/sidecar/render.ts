@@ -39,7 +39,7 @@ export const renderCommand = defineCommand({
   namespace: 'applied',
   about: [
     'Renders the keys of one revision with a Go template. If the result differs from the file, runs --check on a staged copy, replaces the file atomically, and runs --reload. Owner, mode and symbolic links are kept.',
-    'The template sees the same data as that of get --prefix, but a missing field is an error. It can also call getv KEY [DEFAULT] and getenv NAME [DEFAULT].',
+    'The template sees the same data as that of get --prefix, but a missing field is an error. It can also call getv KEY [DEFAULT], getenv NAME [DEFAULT], and getlist KEY for the items KEY/0, KEY/1 and so on, in numeric order.',
     'A failure keeps the old file, and the command fails. With --watch, it is logged and retried, and contents that passed --check stay even if the reload fails.',
   ],
   examples: [
