@@ -8,6 +8,7 @@ import { pluralizeCount } from '../base/text/plural.ts';
 import { compare } from '../client/txn.ts';
 import type { PlannedChange } from './planned-change.ts';
 import { BatchedKeyReader, findEtcdErrorName, isTxnTooLarge, type RpcCaller } from './txn-splitter.ts';
+import { describeSize } from './value-size.ts';
 
 type FlatTxn = { readonly compare: PlannedChange['compare']; readonly success: PlannedChange['operations'] };
 
@@ -33,9 +34,10 @@ export async function writeAtomically(caller: RpcCaller, changes: readonly Plann
     return header?.revision ?? 0;
   } catch (error) {
     if (!isTxnTooLarge(error)) throw error;
+    const largest = changes.reduce((a, b) => (b.bytes > a.bytes ? b : a));
     throw new OperationError(
       'failed',
-      `nothing was written: a change of ${pluralizeCount(changes.length, 'key')} does not fit into one transaction (${(error as Error).message}); raise the members' --max-txn-ops or --max-request-bytes, or leave out --atomic`,
+      `nothing was written: a change of ${pluralizeCount(changes.length, 'key')} does not fit into one transaction (${(error as Error).message}); raise the members' --max-txn-ops or --max-request-bytes, or leave out --atomic. The largest key is ${describeSize(largest)}`,
       { reason: 'tooLargeForAtomic' },
     );
   }

@@ -10,7 +10,14 @@ import { Code } from '../api/status.ts';
 import { emptyBytes, equalBytes } from '../base/bytes.ts';
 import { compare } from '../client/txn.ts';
 import type { PlannedChange } from './planned-change.ts';
-import { type RpcCaller, BatchedKeyReader, TxnSplitter, findEtcdErrorName, findRpcErrorCause } from './txn-splitter.ts';
+import {
+  type RpcCaller,
+  BatchedKeyReader,
+  TxnSplitter,
+  findEtcdErrorName,
+  findRpcErrorCause,
+  isTxnTooLarge,
+} from './txn-splitter.ts';
 import { sleep } from '../base/sleep.ts';
 import { processClock } from '../host/process-clock.ts';
 
@@ -47,6 +54,8 @@ export class GuardedChangeWriter {
   refusal: Error | undefined;
   /** The number of changes in the last transaction if it got no response. Their outcome is unknown. */
   unanswered = 0;
+  /** The change that was refused because it alone exceeds the size of a request. */
+  tooLarge: PlannedChange | undefined;
   /** The header of the latest response. */
   header: ResponseHeader | undefined;
   /** The revision of the first transaction that is known to be written. */
@@ -69,6 +78,7 @@ export class GuardedChangeWriter {
     try {
       written = await this.#commit(changes);
     } catch (error) {
+      if (changes.length === 1 && isTxnTooLarge(error)) this.tooLarge = first;
       // Permission may be denied only because one change uses a lease that also has keys the user may not write. Find
       // and skip that change, and write the others.
       if (findEtcdErrorName(error) !== 'permissionDenied' || !changes.some((c) => c.operations.some(hasLease)))

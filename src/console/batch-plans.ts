@@ -29,6 +29,8 @@ import {
 import { readRangePages } from './reads.ts';
 import type { KeyValueFile } from '../bulk/formats/key-value-file.ts';
 import { checkKeys, createNeighbourDetector, createSlashDetector } from '../bulk/prefix-checks.ts';
+import { ListLeftovers } from '../bulk/list-leftovers.ts';
+import { describeOversized, isOversized } from '../bulk/value-size.ts';
 
 /** Maximum number of ranges in one request. */
 const rangesMax = 10_000;
@@ -204,21 +206,29 @@ function parseImport(batch: ImportBatch): BatchPlanner {
       await checkImportFile(file);
       const prefixes = { from: await findReplacedPrefix(file, to), to };
       const checkSlash = createSlashDetector(prefixes, (warning) => context.onWarning?.(warning));
+      const lists = new ListLeftovers();
       for await (const entries of readImportBatches(file)) {
         for (const { key } of entries) checkSlash(key);
         const renamed = entries.map((entry) => ({ ...entry, key: replaceKeyPrefix(entry.key, prefixes) }));
         const found = await reader.find(renamed.map(({ key }) => key));
         for (const [i, entry] of renamed.entries()) {
           const now = found[i];
+          lists.add(entry);
           const action = chooseImportAction(entry, now, overwrite);
           if (action === 'unchanged' || isSkippedMirrorKey(entry.key, to.length > 0 ? to : file.prefix)) continue;
           if (action === 'conflict') context.onNote?.('exists');
           // Do not overwrite a lock's key: the write would detach its lease, and the lock would be held forever.
           else if (now !== undefined && isLockKey(now)) context.onNote?.('lock');
           else if (entry.lease !== 0n) context.onNote?.(classifyLockKey(entry) === 'lock' ? 'lock' : 'hasLease');
-          else yield planWrite(entry.key, now, { value: entry.value });
+          else {
+            const change = planWrite(entry.key, now, { value: entry.value });
+            if (isOversized(change)) context.onWarning?.(describeOversized(change));
+            yield change;
+          }
         }
       }
+      if (context.onWarning !== undefined)
+        for (const warning of await lists.check(createCaller(context))) context.onWarning(warning);
     } finally {
       file.close();
     }

@@ -15,7 +15,7 @@ import {
 import { encryptedBySopsError, type KeyValueWithLine, parseMapKeyValue } from './extract-key-values.ts';
 import { InputErrors, mapReportingAll } from './input-errors.ts';
 import { inputTextBytesMax, invalidInputError, quoteExcerpt } from './input-text.ts';
-import { exportHeaderFields, isExportHeader, keyValueFieldNames } from './records.ts';
+import { exportHeaderFields, isExportHeader, keyValueFieldNames, type Nesting } from './records.ts';
 
 /** Limits for one file. Its keys are held in memory, and aliases or long names let a small file have many. */
 const keysMax = 1_000_000;
@@ -24,6 +24,7 @@ const charsMax = inputTextBytesMax;
 interface Leaf extends DocumentField {
   readonly value: string | Uint8Array;
   readonly document: DocumentTree;
+  readonly nesting: Nesting;
 }
 
 const isCollection = (tree: DocumentTree): tree is DocumentMap | readonly DocumentTree[] =>
@@ -32,11 +33,15 @@ const isCollection = (tree: DocumentTree): tree is DocumentMap | readonly Docume
 export const isNestedMap = (tree: DocumentTree): boolean =>
   tree instanceof DocumentMap && tree.all.some(({ value }) => isCollection(value));
 
-const isRecord = (tree: DocumentTree): boolean =>
+export const isRecord = (tree: DocumentTree): boolean =>
   tree instanceof DocumentMap &&
   !isNestedMap(tree) &&
   ['key', 'value'].every((name) => tree.has(name) || tree.has(`${name}_base64`)) &&
   tree.names.every((name) => keyValueFieldNames.has(name) || name === 'flags');
+
+/** Among records, such a document is one with a misspelt or missing field. */
+export const resemblesRecord = (tree: DocumentTree): boolean =>
+  tree instanceof DocumentMap && tree.names.some((name) => /^(key|value)(_base64)?$/i.test(name));
 
 /**
  * Whether a document is an application's own, as opposed to a format that names its keys: records, an export, a dump or
@@ -80,23 +85,39 @@ export function flattenDocuments(
     if (before === undefined) leaves.set(name, leaf);
     else if (!Buffer.from(before.value).equals(Buffer.from(value))) errors.add(conflictError(before, leaf, file));
   };
-  const visit = (document: DocumentTree, { name, value, line }: DocumentField, depth: number): void => {
+  const visit = (
+    document: DocumentTree,
+    { name, value, line }: DocumentField,
+    depth: number,
+    outerList?: string,
+  ): void => {
     // The parsers do not count the levels that aliases add.
     if (depth > documentDepthMax)
       throw invalidInputError(
         `${file}:${line}: the document is nested too deeply: at most ${documentDepthMax} levels are allowed`,
       );
     const children = listChildren(value, line);
-    if (children.length === 0) add({ name, value: value === null || isCollection(value) ? '' : value, line, document });
-    for (const child of children) visit(document, { ...child, name: `${name}/${child.name}` }, depth + 1);
+    const list = outerList ?? (isDocumentList(value) ? name : undefined);
+    if (children.length === 0) {
+      const nesting: Nesting = {
+        listSuffixBytes: list === undefined ? undefined : Buffer.byteLength(name.slice(list.length)),
+        empty: value === null ? 'null' : value instanceof DocumentMap ? 'map' : undefined,
+      };
+      add({ name, value: value === null || isCollection(value) ? '' : value, line, document, nesting });
+    }
+    for (const child of children) visit(document, { ...child, name: `${name}/${child.name}` }, depth + 1, list);
   };
   for (const document of documents) {
     if (document instanceof DocumentMap && document.get('sops') instanceof DocumentMap)
       throw encryptedBySopsError(`${file}:${document.line}`);
-    for (const field of listChildren(document, firstLine)) visit(document, field, 1);
+    for (const field of listChildren(document, firstLine))
+      visit(document, field, 1, isDocumentList(document) ? '' : undefined);
   }
   errors.throwIfAny();
-  return mapReportingAll([...leaves.values()], (leaf) => parseMapKeyValue(leaf, file));
+  return mapReportingAll([...leaves.values()], (leaf) => ({
+    line: leaf.line,
+    entry: { ...parseMapKeyValue(leaf, file).entry, nesting: leaf.nesting },
+  }));
 }
 
 /** @param line  of a list's name, since its items have none of their own */

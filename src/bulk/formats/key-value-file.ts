@@ -34,7 +34,9 @@ import { OperationError } from '../../base/operation-error.ts';
 import { mapReportingAll, readReportingAll, type InputErrors } from './input-errors.ts';
 import { findStoredAsEnv, readPropertiesKeeping, type StoredValues } from './properties-as-env.ts';
 import { equalBytes, utf8Bytes } from '../../base/bytes.ts';
-import { flattenDocuments, isApplicationDocument, isNestedMap } from './flatten.ts';
+import { flattenDocuments, isApplicationDocument, isNestedMap, isRecord, resemblesRecord } from './flatten.ts';
+import { listProfileSettings, type ProfileChoice, readProfileDocuments } from './spring-profiles.ts';
+import { selectPropertiesProfiles } from './properties-profiles.ts';
 
 /** Lines read to detect the format. Spreadsheets may have some above the header. */
 const firstLinesMax = 10;
@@ -49,6 +51,12 @@ export interface KeyValueFile extends Pick<KeyValueFileContent, 'prefix'> {
   /** All key-value pairs, in file order. @throws OperationError at the end, with all errors of the file */
   read(): AsyncGenerator<PositionedKeyValue, void>;
   close(): void;
+}
+
+export interface ReadOptions {
+  /** Reads nested YAML and JSON as `flatten.ts` describes. */
+  readonly flatten?: boolean;
+  readonly profiles?: ProfileChoice | undefined;
 }
 
 const truncatedFileError = (name: string): OperationError =>
@@ -80,7 +88,7 @@ function extractUnflattened(...[tree, name, options]: Parameters<typeof extractK
 function readJsonSequence(
   name: string,
   first: JsonTreeWithLine,
-  flatten: boolean,
+  options: ReadOptions,
   values: (errors: InputErrors) => AsyncIterable<PositionedJsonValue> | Iterable<PositionedJsonValue>,
 ): KeyValueFileContent {
   return {
@@ -90,6 +98,9 @@ function readJsonSequence(
         : undefined,
     async *read(errors) {
       let ended = true;
+      let hasRecords: boolean | undefined;
+      const isMisspeltRecord = async (tree: DocumentTree): Promise<boolean> =>
+        resemblesRecord(tree) && (hasRecords ??= await includesRecord(values(errors)));
       for await (const { tree, line, at } of values(errors)) {
         if (!(tree instanceof DocumentMap))
           errors.add(invalidInputError(`${name}:${line}: expected a JSON object`, 'notJsonObject'));
@@ -99,8 +110,9 @@ function readJsonSequence(
           ended = false;
         } else if (tree.size === 1 && tree.get('end') === 'true') ended = true;
         else {
+          const flattens = options.flatten && ended && isApplicationDocument(tree) && !(await isMisspeltRecord(tree));
           const pairs = errors.attempt(() =>
-            flatten && ended && isApplicationDocument(tree)
+            flattens
               ? flattenDocuments([tree], name, line)
               : extractUnflattened(tree, name, { alone: false, inExport: !ended, line }),
           );
@@ -112,11 +124,16 @@ function readJsonSequence(
   };
 }
 
+async function includesRecord(values: AsyncIterable<JsonTreeWithLine> | Iterable<JsonTreeWithLine>): Promise<boolean> {
+  for await (const { tree } of values) if (isRecord(tree)) return true;
+  return false;
+}
+
 /** Documents that were parsed as a whole: lists of key-value pairs, maps, and formats of other programs. */
 function readDocuments(
   name: string,
   trees: readonly DocumentTree[],
-  { bytes, line, flatten }: { readonly bytes: number; readonly line: number; readonly flatten: boolean },
+  { bytes, line, flatten, profiles }: ReadOptions & { readonly bytes: number; readonly line: number },
 ): KeyValueFileContent {
   const [root] = trees;
   const exported = root instanceof DocumentMap && isExportHeader(root) ? root : undefined;
@@ -124,12 +141,14 @@ function readDocuments(
   const prefix = exported && parseExportPrefix(exported, name);
   // Files with several documents often contain an empty one.
   const documents = trees.filter((tree) => tree !== null || trees.length === 1);
-  const flattened = new Set(flatten ? documents.filter(isApplicationDocument) : []);
-  const list = mapReportingAll(documents, (tree) =>
-    flattened.has(tree) ? [] : extractUnflattened(tree, name, { alone: true, line }),
-  )
-    .flat()
-    .concat(flattenDocuments([...flattened], name, line));
+  const hasRecords = documents.some(isRecord);
+  const flattens = (tree: DocumentTree): boolean =>
+    flatten === true && isApplicationDocument(tree) && !(hasRecords && resemblesRecord(tree));
+  const read = (some: readonly DocumentTree[]): KeyValueWithLine[] =>
+    mapReportingAll(some, (tree) => (flattens(tree) ? [] : extractUnflattened(tree, name, { alone: true, line })))
+      .flat()
+      .concat(flattenDocuments(some.filter(flattens), name, line));
+  const list = readProfileDocuments({ file: name, documents, listSettings: listProfileSettings, read }, profiles);
   return {
     prefix,
     async *read() {
@@ -156,18 +175,18 @@ function readJsonLines(
   fd: number,
   name: string,
   [first, second]: readonly InputLine[],
-  flatten: boolean,
+  options: ReadOptions,
 ): KeyValueFileContent | undefined {
   if (first === undefined || second === undefined || !first.text.trimStart().startsWith('{')) return undefined;
   const [head] = tryParseJson(() => parseJsonTrees(first.text, name, first.number)) ?? [];
   if (head === undefined || !second.text.trimStart().startsWith('{') || second.text.trim() === '{') return undefined;
-  return readJsonSequence(name, head, flatten, async function* (errors) {
+  return readJsonSequence(name, head, options, async function* (errors) {
     for await (const { text, number, at } of readInputLines(fd, name))
       for (const value of errors.attempt(() => parseJsonTrees(text, name, number)) ?? []) yield { ...value, at };
   });
 }
 
-function readJsonDocument(fd: number, name: string, flatten: boolean): KeyValueFileContent {
+function readJsonDocument(fd: number, name: string, options: ReadOptions): KeyValueFileContent {
   const bytes = fstatSync(fd).size;
   const values = parseJsonTrees(
     readInputText(fd, name, { bytesMax: inputTextBytesMax, advice: 'use JSON lines, as `export` writes them' }),
@@ -175,8 +194,8 @@ function readJsonDocument(fd: number, name: string, flatten: boolean): KeyValueF
   );
   const [first] = values;
   if (first === undefined) throw noKeysError(name);
-  if (values.length === 1) return readDocuments(name, [first.tree], { bytes, line: first.line, flatten });
-  return readJsonSequence(name, first, flatten, () =>
+  if (values.length === 1) return readDocuments(name, [first.tree], { bytes, line: first.line, ...options });
+  return readJsonSequence(name, first, options, () =>
     values.map((value, i) => ({ ...value, at: Math.round((bytes * (i + 1)) / values.length) })),
   );
 }
@@ -185,20 +204,20 @@ async function yaml(
   fd: number,
   name: string,
   lines: readonly InputLine[],
-  flatten: boolean,
+  options: ReadOptions,
 ): Promise<KeyValueFileContent> {
   // JSON is valid YAML with the same meaning, and its parser needs far less time and memory.
   const json = /^\s*[[{]/.test(lines[0]?.text ?? '')
-    ? (readJsonLines(fd, name, lines, flatten) ?? tryParseJson(() => readJsonDocument(fd, name, flatten)))
+    ? (readJsonLines(fd, name, lines, options) ?? tryParseJson(() => readJsonDocument(fd, name, options)))
     : undefined;
   const known = json ?? (await readYamlExport(fd, name));
   if (known !== undefined) return known;
   const text = readInputText(fd, name, { bytesMax: yamlBytesMax, advice: 'use JSON lines instead of YAML' });
   const { parseYamlTrees } = await import('./yaml-tree.ts');
-  return readDocuments(name, parseYamlTrees(text, name, 1, flatten), {
+  return readDocuments(name, parseYamlTrees(text, name, 1, options.flatten), {
     bytes: fstatSync(fd).size,
     line: lines[0]?.number ?? 1,
-    flatten,
+    ...options,
   });
 }
 
@@ -222,7 +241,7 @@ async function readContent(
   name: string,
   chosen: KeyValueFileFormat | undefined,
   stored: StoredValues | undefined,
-  flatten: boolean,
+  options: ReadOptions,
 ): Promise<KeyValueFileContent> {
   const lines = await firstLines(fd, name, (chosen ?? formatFromName(name)) === 'properties');
   if (lines.length === 0) throw noKeysError(name);
@@ -237,12 +256,12 @@ async function readContent(
   };
   switch (format) {
     case 'json': {
-      const content = readJsonLines(fd, name, lines, flatten) ?? readJsonDocument(fd, name, flatten);
+      const content = readJsonLines(fd, name, lines, options) ?? readJsonDocument(fd, name, options);
       if (content.prefix !== undefined) return content;
       return { prefix: undefined, read: (errors) => warnOfBase64(content.read(errors), name, warn) };
     }
     case 'yaml':
-      return yaml(fd, name, lines, flatten);
+      return yaml(fd, name, lines, options);
     case 'csv': {
       const shape = detectCsvLayout(name, lines);
       return { prefix: undefined, read: (errors) => readCsvKeyValues(allLines(), name, shape, errors, warn) };
@@ -253,7 +272,10 @@ async function readContent(
       const kept = chosen === undefined && stored !== undefined ? await findStoredAsEnv(anyLines(), name, stored) : [];
       return {
         prefix: undefined,
-        read: (errors) => refuseSops(readPropertiesKeeping(kept, anyLines(), name, errors), name),
+        read: (errors) => {
+          const pairs = refuseSops(readPropertiesKeeping(kept, anyLines(), name, errors), name);
+          return selectPropertiesProfiles(pairs, anyLines(), name, options.profiles);
+        },
       };
     }
     case 'env':
@@ -299,7 +321,6 @@ async function* refuseSops(
  * @param name  a file, or `-` for standard input. With `content`, it is not opened, and only suggests the format
  * @param format  by default, it is detected
  * @param stored  decides between the two readings of a `.properties` file, if no format is given; gets warnings
- * @param options  with `flatten`, nested YAML and JSON is read as `flatten.ts` describes
  * @throws OperationError
  */
 export async function openKeyValueFile(
@@ -307,13 +328,13 @@ export async function openKeyValueFile(
   content?: Uint8Array,
   format?: KeyValueFileFormat,
   stored?: StoredValues,
-  options: { readonly flatten?: boolean } = {},
+  options: ReadOptions = {},
 ): Promise<KeyValueFile> {
   const shown = name === '-' ? 'standard input' : name;
   let opened: number | undefined;
   try {
     const fd = (opened = openInputAsUtf8(name, content));
-    const { prefix, read } = await readContent(fd, shown, format, stored, options.flatten === true);
+    const { prefix, read } = await readContent(fd, shown, format, stored, options);
     return {
       prefix,
       read: () => readReportingAll(read),

@@ -14,6 +14,16 @@ export interface FileKeyValue {
   readonly lease: bigint;
   /** The granted TTL of the lease; 0 if it had already expired, undefined if the file does not say. */
   readonly ttlSeconds: number | undefined;
+  /** Set for a key of a flattened document. */
+  readonly nesting?: Nesting | undefined;
+}
+
+/** What a key's name and value no longer tell about its place in a nested document. */
+export interface Nesting {
+  /** In a list, the bytes of the key after the outermost list's name; 0 for `[]`. This survives a change of prefix. */
+  readonly listSuffixBytes: number | undefined;
+  /** Set if the empty value stands for `{}` or `null`. */
+  readonly empty: 'map' | 'null' | undefined;
 }
 
 export interface PositionedKeyValue {

@@ -8,7 +8,7 @@ import { confirmWithPreview, type ConfirmationLevel, type ConfirmationFlags } fr
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { pluralizeCount } from '../../base/text/plural.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
-import { writeStderr } from '../process/output.ts';
+import { writeStderr, writeWarning } from '../process/output.ts';
 import { quoteIfUnprintable } from '../../base/text/quote.ts';
 import { RevisionGuardedWriter, listedKeysMax } from './guarded-writes.ts';
 import { KeyChangePlan } from './key-change-plan.ts';
@@ -132,6 +132,7 @@ export async function confirmAndApplyPlan(
   try {
     const preview = async () => {
       await make();
+      plan.sizeWarnings.forEach(writeWarning);
       return {
         action: describeCounts(plan.counts, actionVerbs) || 'change nothing',
         counts: countsToJson(plan.counts),

@@ -4,7 +4,7 @@ import type { CommandInvocation } from '../cli/invocation.ts';
 import { defineCommand, type FlagsOf } from '../cli/spec.ts';
 import { badArgsError } from '../process/exit.ts';
 import { argumentToBytes } from '../../base/text/quote.ts';
-import { readDiffSideKeyValues, type DiffSide } from './diff.ts';
+import { readDiffSideKeyValues, type DiffSide } from './diff-side.ts';
 import { confirmAndApplyPlan } from './apply-plan.ts';
 import { maxDeletesFlag } from '../kv/change-bounds.ts';
 import { createNeighbourCheck, createSlashCheck } from '../cli/warnings/prefix-warnings.ts';

@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { Client } from '../../client/client.ts';
 import { type KeyValueDiff, diffKeyValues, type SortedKeyValues } from '../../bulk/key-value-diff.ts';
@@ -7,48 +8,23 @@ import { outputFlags } from '../cli/flags/output-flags.ts';
 import { type PrintableChange, createChangeSink, usesDefaultFormat, changeJsonStyle } from '../printers/changes.ts';
 import { badArgsError, ExitCode } from '../process/exit.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import { BufferedStdout, writeStderr } from '../process/output.ts';
+import { BufferedStdout, writeStderr, writeWarning } from '../process/output.ts';
 import { startProgressIndicator, formatKeyCount } from '../cli/terminal/progress.ts';
 import { rpcErrorToCommandError } from '../cli/errors/rpc-failure.ts';
 import { defineCommand, type FlagsOf, type FlagSpec, longRead } from '../cli/spec.ts';
-import { prefixRange } from '../kv/key-range.ts';
-import { readRangeInParts } from '../kv/range-parts.ts';
 import { type JsonStyle, formatMessageJson } from '../printers/json.ts';
 import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
 import { createNeighbourCheck } from '../cli/warnings/prefix-warnings.ts';
 import { adviseFullKeys } from '../cli/warnings/namespace-warning.ts';
-
-/** One side of the comparison: the keys with a prefix, at a revision, in a cluster. */
-export interface DiffSide {
-  readonly client: Client;
-  readonly prefix: Uint8Array;
-  /** The revision to read; 0 for the latest. */
-  readonly revision: number;
-  /** If true, `prefix` is a single key rather than a prefix. */
-  readonly one?: boolean;
-}
-
-export const readDiffSideKeyValues = (inv: CommandInvocation, side: DiffSide): SortedKeyValues => ({
-  prefix: side.prefix,
-  pairs: scanKeyValues(inv, side),
-});
-
-async function* scanKeyValues(inv: CommandInvocation, side: DiffSide): AsyncGenerator<KeyValue, undefined> {
-  const range = side.one === true ? { key: side.prefix } : prefixRange(side.prefix);
-  const request = { ...range, revision: side.revision };
-  for await (const { kvs } of readRangeInParts({ client: side.client, timeoutMs: inv.commandTimeoutMs }, request))
-    yield* kvs;
-  return undefined;
-}
-
-export function diffKeyRanges(
-  inv: CommandInvocation,
-  left: DiffSide,
-  right: DiffSide,
-  wanted?: { readonly same: boolean },
-): AsyncGenerator<KeyValueDiff | undefined, void> {
-  return diffKeyValues(readDiffSideKeyValues(inv, left), readDiffSideKeyValues(inv, right), wanted);
-}
+import { adviseOnMissingPrefix, fileFlags, readDesiredKeyValues } from './desired-files.ts';
+import { readDiffSideKeyValues } from './diff-side.ts';
+import { KeyNotes } from '../cli/warnings/key-notes.ts';
+import { findRpcErrorCause } from '../../bulk/txn-splitter.ts';
+import { hasPrefix } from '../../base/bytes.ts';
+import { pluralizeCount } from '../../base/text/plural.ts';
+import { classifyLockKey } from '../../bulk/lock-key.ts';
+import { describeOversized, isOversized } from '../../bulk/value-size.ts';
+import { formatFromName } from '../../bulk/formats/file-format.ts';
 
 const signs: Readonly<Record<KeyValueDiff['change'], string>> = { added: '+', removed: '-', changed: '~', same: '=' };
 
@@ -108,14 +84,70 @@ function asChange(d: KeyValueDiff, style: JsonStyle): PrintableChange {
   };
 }
 
-async function parseDiffSides(inv: CommandInvocation<DiffFlags>): Promise<readonly [DiffSide, DiffSide]> {
+type Sides = readonly [SortedKeyValues, SortedKeyValues];
+
+function parseRevision({ flags }: CommandInvocation<DiffFlags>, name: 'rev' | 'other-rev'): number {
+  if (flags.int(name) < 0) throw badArgsError(`--${name} must be a revision, or 0 for the newest`, 'invalidRevision');
+  return flags.int(name);
+}
+
+/** Compares the cluster with files. Locks are left out, since `apply` leaves them alone. */
+async function openFileSides(inv: CommandInvocation<DiffFlags>): Promise<Sides> {
+  const { flags, args } = inv;
+  if (args.length > 1 || flags.given('other-rev') || flags.given('other-endpoints'))
+    throw badArgsError(
+      'with -f, the files are the second side: give one prefix, and no --other-rev or --other-endpoints',
+    );
+  const [text = flags.string('to')] = args;
+  const prefix = argumentToBytes(text);
+  const wanted = await readDesiredKeyValues(inv, new KeyNotes()).catch((error: unknown) => {
+    // Status 1 would mean that the sides differ.
+    throw rpcErrorToCommandError(findRpcErrorCause(error) ?? error, ExitCode.BadConnection);
+  });
+  const inside = wanted.filter(({ key }) => hasPrefix(key, prefix));
+  if (inside.length === 0 && wanted.length > 0)
+    throw badArgsError(
+      `no key of the files begins with ${quoteIfUnprintable(prefix)}; ${adviseOnMissingPrefix(inv, wanted, text)}`,
+      'nothingToCompare',
+    );
+  if (inside.length < wanted.length && !flags.given('to'))
+    writeWarning(
+      `not compared: ${pluralizeCount(wanted.length - inside.length, 'key')} of the files outside ${quoteIfUnprintable(prefix)}`,
+    );
+  const stored = readDiffSideKeyValues(inv, {
+    client: await inv.client(),
+    prefix,
+    revision: parseRevision(inv, 'rev'),
+  });
+  async function* readStored(): AsyncGenerator<KeyValue, undefined> {
+    for await (const kv of stored.pairs) if (classifyLockKey(kv) !== 'lock') yield kv;
+  }
+  async function* readWanted(): AsyncGenerator<KeyValue, undefined> {
+    for (const { key, value } of inside) yield { key, value, lease: 0n, createRevision: 0, modRevision: 0, version: 0 };
+  }
+  return [
+    { prefix, pairs: readStored() },
+    { prefix, pairs: readWanted() },
+  ];
+}
+
+function warnIfOversized({ key, value }: KeyValue): void {
+  const change = { key, bytes: key.length + value.length };
+  if (isOversized(change)) writeWarning(describeOversized(change));
+}
+
+async function openClusterSides(inv: CommandInvocation<DiffFlags>): Promise<Sides> {
   const { flags, args } = inv;
   if (args.length > 2) throw badArgsError('diff command accepts at most two prefixes');
   const [prefix = '', otherPrefix = prefix] = args;
+  for (const { name } of fileFlags)
+    if (flags.given(name)) throw badArgsError(`--${name} needs a file: name it with -f`);
+  if (args.length === 2 && formatFromName(otherPrefix) !== undefined && existsSync(otherPrefix))
+    writeWarning(`${otherPrefix} is read as a prefix; to compare with that file, put -f before it`);
   const endpoints = flags.strings('other-endpoints');
   if (args.length < 2 && !flags.given('rev') && !flags.given('other-rev') && endpoints.length === 0)
     throw badArgsError(
-      'nothing to compare with: give another prefix, a revision (--rev, --other-rev), or --other-endpoints',
+      'nothing to compare with: give another prefix, a file (-f), a revision (--rev, --other-rev), or --other-endpoints',
       'nothingToCompare',
     );
   const client = await inv.client();
@@ -123,14 +155,13 @@ async function parseDiffSides(inv: CommandInvocation<DiffFlags>): Promise<readon
     endpoints.length === 0
       ? client
       : inv.scope.own(new Client(secondConnectionOptions(await inv.clientOptions(), endpoints)));
-  const revision = (name: 'rev' | 'other-rev'): number => {
-    const value = flags.int(name);
-    if (value < 0) throw badArgsError(`--${name} must be a revision, or 0 for the newest`, 'invalidRevision');
-    return value;
-  };
   return [
-    { client, prefix: argumentToBytes(prefix), revision: revision('rev') },
-    { client: other, prefix: argumentToBytes(otherPrefix), revision: revision('other-rev') },
+    readDiffSideKeyValues(inv, { client, prefix: argumentToBytes(prefix), revision: parseRevision(inv, 'rev') }),
+    readDiffSideKeyValues(inv, {
+      client: other,
+      prefix: argumentToBytes(otherPrefix),
+      revision: parseRevision(inv, 'other-rev'),
+    }),
   ];
 }
 
@@ -144,6 +175,7 @@ const diffFlags = [
   },
   { name: 'other-rev', type: 'int', usage: 'revision of the second side; 0 for the newest' },
   { name: 'rev', type: 'int', usage: 'revision of the first side; 0 for the newest' },
+  ...fileFlags,
   ...outputFlags,
 ] as const satisfies readonly FlagSpec[];
 type DiffFlags = FlagsOf<typeof diffFlags>;
@@ -153,7 +185,7 @@ export const diffCommand = defineCommand({
   args: '[prefix] [other_prefix]',
   group: 'Key-value commands',
   tsetcdOnly: true,
-  summary: 'Compare prefixes, revisions or clusters',
+  summary: 'Compare prefixes, revisions, clusters or files',
   longWork: { ...longRead, startsOwnProgress: true },
   stdin: 'data',
   secondCluster: 'in-flag',
@@ -165,6 +197,7 @@ export const diffCommand = defineCommand({
   about: [
     'Compares the keys under a prefix, or all keys, with another prefix, revision or cluster. It prints `-` for keys only on the first side, `+` for keys only on the second, and `~` for keys whose values differ, followed by the values.',
     'Each side is streamed at a single revision, so its size is not limited. The exit status is 0 if the sides are equal, 1 if they differ, and higher if the comparison fails. As in every command, an unknown flag or a flag value of the wrong type also gives 1.',
+    'With -f, the second side is what `apply` would read with the same flags, so `-` marks the keys that --prune would delete.',
     'With --decode, decoded values are compared and only the differing lines are shown, so JSON formatting is ignored.',
     'With `-w json` or `-w jsonl`, each difference is one line of JSON; `-w yaml`, --jsonpath and --template work on each of these. With `-w csv`, `-w grid` or --columns, each side of a difference is a row.',
   ],
@@ -185,7 +218,8 @@ export const diffCommand = defineCommand({
     const byLine = decode && (await decodedLines(decode));
     const style = changeJsonStyle(printer);
     const sink = usesDefaultFormat(printer) ? undefined : createChangeSink(printer, ['change', 'side']);
-    const [left, right] = await parseDiffSides(inv);
+    const hasFiles = inv.flags.given('filename');
+    const [left, right] = await (hasFiles ? openFileSides(inv) : openClusterSides(inv));
     const checkLeft = createNeighbourCheck(inv, left.prefix);
     const checkRight = inv.args.length < 2 ? checkLeft : createNeighbourCheck(inv, right.prefix);
     const keysOnly = inv.flags.bool('keys-only');
@@ -194,11 +228,12 @@ export const diffCommand = defineCommand({
     const meter = await startProgressIndicator(inv, 'diff', formatKeyCount);
     let keys = 0;
     try {
-      for await (const d of diffKeyRanges(inv, left, right)) {
+      for await (const d of diffKeyValues(left, right)) {
         meter.update(++keys, 0);
         if (d === undefined || d.change === 'same' || (decode !== undefined && sameContent(d, decode))) continue;
         if (d.old !== undefined) checkLeft(d.old.key);
         if (d.new !== undefined) checkRight(d.new.key);
+        if (d.new !== undefined && hasFiles) warnIfOversized(d.new);
         counts[d.change]++;
         if (sink === undefined) out.text(formatDifference(d, keysOnly, byLine));
         else sink.add(asChange(d, style));

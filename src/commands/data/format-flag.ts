@@ -1,4 +1,4 @@
-/** `--format` and `--flatten`, for the commands that read key-value files. */
+/** `--format`, `--flatten` and `--profile`, for the commands that read key-value files. */
 import { keyValueFileFormats, type KeyValueFileFormat } from '../../bulk/formats/file-format.ts';
 import type { ParsedFlags } from '../cli/flags/flags.ts';
 import type { FlagsOf, FlagSpec } from '../cli/spec.ts';
@@ -6,9 +6,10 @@ import { CommandError, ExitCode } from '../process/exit.ts';
 import { KV } from '../../api/gen/methods.ts';
 import type { StoredValues } from '../../bulk/formats/properties-as-env.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import { writeStderr } from '../process/output.ts';
-import { argumentToBytes } from '../../base/text/quote.ts';
+import { writeWarning } from '../process/output.ts';
+import { argumentToBytes, quote } from '../../base/text/quote.ts';
 import type { targetPrefixFlag } from './target-prefix.ts';
+import type { ReadOptions } from '../../bulk/formats/key-value-file.ts';
 
 export const inputFormatFlag = {
   name: 'format',
@@ -25,6 +26,29 @@ export const flattenFlag = {
   usage:
     'read nested YAML and JSON: `server: {port: 80}` becomes server/port, and list items become NAME/0, NAME/1 and so on',
 } as const satisfies FlagSpec;
+
+export const profileFlag = {
+  name: 'profile',
+  type: 'strings',
+  empty: 'refused',
+  value: 'NAMES',
+  usage: 'Spring profiles whose documents are laid over the common ones, comma-separated; default stands for none',
+} as const satisfies FlagSpec;
+
+export function parseReadOptions(flags: ParsedFlags<FlagsOf<[typeof flattenFlag, typeof profileFlag]>>): ReadOptions {
+  const names = flags.strings('profile').map((name) => name.trim());
+  return { flatten: flags.bool('flatten'), profiles: names.length === 0 ? undefined : { names, known: new Set() } };
+}
+
+/** Call it once all files are read. It is no error, since a profile may need only the common documents. */
+export function warnOfUnknownProfiles({ profiles }: ReadOptions): void {
+  if (profiles === undefined) return;
+  const { names, known } = profiles;
+  for (const name of names.filter((one) => one !== 'default' && !known.has(one)))
+    writeWarning(
+      `no document has the profile ${quote(name)}; the files have ${[...known].join(', ') || 'no profiles'}`,
+    );
+}
 
 /** Returns undefined if the flag is not given. @throws CommandError */
 export function parseInputFormat(
@@ -46,5 +70,5 @@ export const storedValues = (inv: CommandInvocation<FlagsOf<[typeof targetPrefix
     const key = Buffer.concat([argumentToBytes(inv.flags.string('to')), keyInFile]);
     return (await inv.call(KV.range, { key })).kvs[0]?.value;
   },
-  warn: (text) => writeStderr(`Warning: ${text}\n`),
+  warn: writeWarning,
 });

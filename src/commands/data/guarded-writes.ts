@@ -11,6 +11,7 @@ import { revisionMismatchError } from '../kv/put.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { writeStderr } from '../process/output.ts';
 import { quoteIfUnprintable } from '../../base/text/quote.ts';
+import { describeSize } from '../../bulk/value-size.ts';
 
 /** Maximum number of keys that are listed. */
 export const listedKeysMax = 20;
@@ -21,6 +22,7 @@ export class RevisionGuardedWriter extends Writes {
     try {
       await super.write(batch);
     } catch (error) {
+      if (this.tooLarge !== undefined) writeStderr(`${describeSize(this.tooLarge)} is too large for one request.\n`);
       if (this.unanswered > 0)
         writeStderr(
           `No response was received for the last ${pluralizeCount(this.unanswered, 'key')}: they may or may not have been written.\n`,

@@ -7,7 +7,7 @@ import { BatchedKeyReader } from '../../bulk/txn-splitter.ts';
 import { confirmationFlags, requiredConfirmationPrompt, promptYesNo } from '../cli/terminal/confirm.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import { BufferedStdout, writeStdout, writeStderr } from '../process/output.ts';
+import { BufferedStdout, writeStdout, writeStderr, writeWarning } from '../process/output.ts';
 import { startProgressIndicator } from '../cli/terminal/progress.ts';
 import { defineCommand, type FlagsOf, type FlagSpec } from '../cli/spec.ts';
 import { quoteIfUnprintable } from '../../base/text/quote.ts';
@@ -17,11 +17,20 @@ import { RevisionGuardedWriter } from './guarded-writes.ts';
 import { ConflictingKeys, omitMirrorKeys } from './apply-plan.ts';
 import { KeyChangePlan } from './key-change-plan.ts';
 import type { FileKeyValue } from '../../bulk/formats/records.ts';
-import { flattenFlag, inputFormatFlag, parseInputFormat, storedValues } from './format-flag.ts';
+import {
+  flattenFlag,
+  inputFormatFlag,
+  parseInputFormat,
+  storedValues,
+  parseReadOptions,
+  profileFlag,
+  warnOfUnknownProfiles,
+} from './format-flag.ts';
 import { type KeyTarget, parseKeyTarget, targetPrefixFlag } from './target-prefix.ts';
 import { longPlanning, writeWithProgress } from './write-progress.ts';
 import { KeyNotes } from '../cli/warnings/key-notes.ts';
 import { skipsLockKey } from '../../bulk/lock-key.ts';
+import { ListLeftovers } from '../../bulk/list-leftovers.ts';
 
 interface ImportSettings extends KeyTarget {
   readonly overwrite: boolean;
@@ -34,6 +43,7 @@ class ImportPlan {
   readonly #settings: ImportSettings;
   readonly #lookUps: BatchedKeyReader;
   readonly plan = new KeyChangePlan();
+  readonly lists = new ListLeftovers();
   readonly notes = new KeyNotes();
   readonly conflicts = new ConflictingKeys();
   readonly #counts: Record<ImportAction, number> = { create: 0, change: 0, unchanged: 0, conflict: 0 };
@@ -56,6 +66,7 @@ class ImportPlan {
     const wanted = omitMirrorKeys(renamed, prefix);
     const found = await this.#lookUps.find(wanted.map(({ key }) => key));
     for (const [i, { key, entry }] of wanted.entries()) {
+      this.lists.add({ key, nesting: entry.nesting });
       const action = chooseImportAction(entry, found[i], overwrite);
       if (action !== 'unchanged' && skipsLockKey([entry, found[i]], this.notes.add)) {
         this.#skipped++;
@@ -174,6 +185,8 @@ async function makePlan(
     meter.end();
   }
   out?.flush();
+  (await job.lists.check(inv)).forEach(writeWarning);
+  if (inv.flags.bool('dry-run')) job.plan.sizeWarnings.forEach(writeWarning);
   job.notes.print();
   return job;
 }
@@ -212,6 +225,7 @@ const importFlags = [
     type: 'bool',
     usage: 'overwrite existing keys that have a different value, or a lease that the file does not have',
   },
+  profileFlag,
   { name: 'skip-existing', type: 'bool', usage: 'skip existing keys that have a different value' },
   targetPrefixFlag,
 ] as const satisfies readonly FlagSpec[];
@@ -248,14 +262,20 @@ export const importCommand = defineCommand({
   flags: importFlags,
   complete: ['files'],
   async run(inv) {
-    if (inv.args.length > 1) throw badArgsError('import command accepts at most one file');
-    const file = await openKeyValueFile(inv.args[0] ?? '-', undefined, parseInputFormat(inv.flags), storedValues(inv), {
-      flatten: inv.flags.bool('flatten'),
-    });
+    if (inv.args.length > 1) throw badArgsError('import command accepts at most one file; `apply` reads several');
+    const options = parseReadOptions(inv.flags);
+    const file = await openKeyValueFile(
+      inv.args[0] ?? '-',
+      undefined,
+      parseInputFormat(inv.flags),
+      storedValues(inv),
+      options,
+    );
     try {
       const settings = parseImportSettings(inv, file);
       await inv.client();
       const job = await makePlan(inv, settings, file);
+      warnOfUnknownProfiles(options);
       try {
         if (inv.flags.bool('dry-run')) return await inv.printResult({ dryRun: true, ...job.json }, `${job.text}\n`);
         (inv.printsJson ? writeStderr : writeStdout)(`${job.text}\n`);

@@ -9,14 +9,20 @@ import type { PlannedChange } from '../../bulk/planned-change.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
 import { openAnonymousTempFile } from '../../host/disk/anonymous-file.ts';
+import { describeOversized, isOversized } from '../../bulk/value-size.ts';
 
 /** Maximum number of bytes of a plan in memory; the rest goes to a temporary file. */
 const inMemoryBytesMax = 64 * 1024 * 1024;
 /** Memory that a change takes in addition to its key and value, bytes. */
 const changeBytes = 1024;
+const sizeWarningsMax = 20;
 
 export class KeyChangePlan {
   readonly counts: Partial<Record<PlannedChange['sign'], number>> = {};
+  /** For a preview. A real run learns the members' limit instead. */
+  readonly sizeWarnings: string[] = [];
+  /** The largest oversized change is written first, so that nothing is written if it is refused. */
+  #largest: PlannedChange | undefined;
   #heldBytes = 0;
   readonly #held: (readonly PlannedChange[])[] = [];
   readonly #batches = new TxnChangeBatcher();
@@ -32,10 +38,18 @@ export class KeyChangePlan {
   add({ sign, key, compare, operations, bytes }: PlannedChange): void {
     // Copy only these fields, so that the plan does not keep the previous values that a `ReversibleChange` carries.
     const change = { sign, key, compare, operations, bytes };
+    this.counts[sign] = (this.counts[sign] ?? 0) + 1;
+    if (!isOversized(change)) return this.#append(change);
+    if (this.sizeWarnings.length < sizeWarningsMax) this.sizeWarnings.push(describeOversized(change));
+    const [larger, smaller] = bytes > (this.#largest?.bytes ?? 0) ? [change, this.#largest] : [this.#largest, change];
+    this.#largest = larger;
+    if (smaller !== undefined) this.#append(smaller);
+  }
+
+  #append(change: PlannedChange): void {
     const full = this.#batches.add(change);
     if (full !== undefined && this.#heldBytes <= inMemoryBytesMax) this.#held.push(full);
     else if (full !== undefined) this.#write(serialize(full));
-    this.counts[change.sign] = (this.counts[change.sign] ?? 0) + 1;
     this.#heldBytes += change.bytes + changeBytes;
   }
 
@@ -51,8 +65,9 @@ export class KeyChangePlan {
     }
   }
 
-  /** The changes in order, in batches for one transaction each. */
+  /** The changes, in batches for one transaction each. */
   *batches(): Generator<readonly PlannedChange[], void> {
+    if (this.#largest !== undefined) yield [this.#largest];
     yield* this.#held;
     if (this.#fd !== undefined) yield* readBatches(this.#fd);
     if (this.#batches.rest.length > 0) yield this.#batches.rest;

@@ -9,7 +9,7 @@ import { resolveRevisionOrTime } from '../kv/revision-at-time.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { writeStderr } from '../process/output.ts';
 import { argumentToBytes } from '../../base/text/quote.ts';
-import { readDiffSideKeyValues } from './diff.ts';
+import { readDiffSideKeyValues } from './diff-side.ts';
 import { putIfUnmodified } from './guarded-writes.ts';
 import { confirmAndApplyPlan } from './apply-plan.ts';
 import { maxDeletesFlag } from '../kv/change-bounds.ts';

@@ -233,11 +233,13 @@ export function writeStderr(data: string | Uint8Array): void {
   writeAll(2, bytesFor(2, data));
 }
 
+export const writeWarning = (text: string): void => writeStderr(`Warning: ${text}\n`);
+
 /** Prints a warning that must not keep the command from running, even if the log is full or closed. */
 export function writeDroppableWarning(text: string): void {
   const before = dropsLog;
   dropsLog = true;
-  writeStderr(`Warning: ${text}\n`);
+  writeWarning(text);
   dropsLog = before;
 }
 

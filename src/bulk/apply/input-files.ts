@@ -1,0 +1,75 @@
+/** Finds the files that `apply` reads in a directory, and those that it skips. */
+import { createReadStream, readdirSync, statSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { asBuffer } from '../../base/bytes.ts';
+import { OperationError } from '../../base/operation-error.ts';
+import { formatIoError } from '../../base/text/io-error.ts';
+import { splitByteLines } from '../../base/text/lines.ts';
+import { isCsvHeaderLine } from '../formats/csv-file.ts';
+import { openInputAsUtf8 } from '../formats/input-text.ts';
+
+/** Maximum directory depth that is read. */
+const depthMax = 32;
+const fileExtensions = /\.(ya?ml|json|jsonl|ndjson|env)$/i;
+/**
+ * Matches the files that are skipped when a directory is read, since such files often serve another purpose. They are
+ * read only when named explicitly.
+ */
+const explicitOnlyExtensions = /^\.env\.|\.(csv|tsv|properties|jsonc|json5)$/i;
+
+/** The input files for a path: the file itself, or the files in a directory, sorted by name. */
+export function listInputFiles(name: string, wanted = fileExtensions, depth = 0): string[] {
+  if (name === '-') return [name];
+  if (depth > depthMax)
+    throw new OperationError('io', `${name}: more than ${depthMax} folders deep`, { reason: 'directoryTooDeep' });
+  try {
+    if (!statSync(name).isDirectory()) return [name];
+    const entries = readdirSync(name, { withFileTypes: true }).sort((a, b) => (a.name < b.name ? -1 : 1));
+    return entries.flatMap((entry) => {
+      // Skip hidden files except `.env` files, since they belong to editors and version control.
+      if (entry.name.startsWith('.') && !/^\.env(\.|$)/.test(entry.name)) return [];
+      const path = join(name, entry.name);
+      return statSync(path).isDirectory()
+        ? listInputFiles(path, wanted, depth + 1)
+        : wanted.test(entry.name)
+          ? [path]
+          : [];
+    });
+  } catch (error) {
+    if (error instanceof OperationError) throw error;
+    throw new OperationError('io', formatIoError(error));
+  }
+}
+
+/** The key-value files in the given directories that are not read. */
+export function listSkippedFiles(given: readonly string[]): string[] {
+  const isRead = new Set(given.flatMap((name) => listInputFiles(name)).map((name) => resolve(name)));
+  return given
+    .flatMap((name) => listInputFiles(name, explicitOnlyExtensions))
+    .filter((name) => !isRead.has(resolve(name)));
+}
+
+/**
+ * The files of a directory are layered by name, in which `app-prod.yml` and `app.Production.json` precede their base.
+ * @throws OperationError if a base file would override its variant
+ */
+export function checkLayerOrder(names: readonly string[]): void {
+  for (const [i, base] of names.entries()) {
+    const stem = base.replace(fileExtensions, '');
+    const variant = names[i - 1];
+    if (variant?.startsWith(stem) === true && /^[-.].*\./.test(variant.slice(stem.length)))
+      throw new OperationError('usage', `${base} would override ${variant}: name the layers in order, each with -f`, {
+        reason: 'ambiguousLayerOrder',
+      });
+  }
+}
+
+/** Whether a file is a table with other data: it has no key and value columns, and the prefix occurs nowhere in it. */
+export async function isUnrelatedTable(name: string, prefix: Uint8Array): Promise<boolean> {
+  if (!/\.[ct]sv$/i.test(name)) return false;
+  for await (const line of splitByteLines(createReadStream(name, { fd: openInputAsUtf8(name), start: 0 }))) {
+    const bytes = asBuffer(line);
+    if (bytes.includes(asBuffer(prefix)) || isCsvHeaderLine({ text: bytes.toString(), number: 0, at: 0 })) return false;
+  }
+  return true;
+}

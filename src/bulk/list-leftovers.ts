@@ -1,0 +1,60 @@
+/** Finds the stored items of a list that its file no longer has. Without a prune, they would remain in effect. */
+import { KV } from '../api/gen/methods.ts';
+import { bytesToLatin1, latin1ToBytes } from '../base/bytes.ts';
+import { quoteIfUnprintable } from '../base/text/quote.ts';
+import { findListName } from './formats/layers.ts';
+import type { FileKeyValue } from './formats/records.ts';
+import { findEtcdErrorName, type RpcCaller, TxnSplitter } from './txn-splitter.ts';
+
+const warningsMax = 20;
+/** How many keys are read beyond those that a list should have. */
+const extraKeysMax = 100;
+
+export class ListLeftovers {
+  /** The keys of each list in the files, by the list's prefix. */
+  readonly #lists = new Map<string, Set<string>>();
+
+  /** @param entry  with its name in the cluster */
+  add(entry: Pick<FileKeyValue, 'key' | 'nesting'>): void {
+    // Removing the last item of a YAML list leaves a null.
+    if (entry.nesting?.listSuffixBytes === undefined && entry.nesting?.empty !== 'null') return;
+    const key = bytesToLatin1(entry.key);
+    const name = findListName(entry) ?? key;
+    const prefix = name === '' ? '' : `${name}/`;
+    this.#lists.set(prefix, (this.#lists.get(prefix) ?? new Set<string>()).add(key));
+  }
+
+  /**
+   * Returns a warning for each list with leftovers. Lists that the user may not read as a range are skipped.
+   * @param isHandled  whether another part of the plan writes or deletes a key
+   */
+  async check(caller: RpcCaller, isHandled: (key: Uint8Array) => boolean = () => false): Promise<string[]> {
+    const warnings: string[] = [];
+    await new TxnSplitter().each([...this.#lists], async (lists) => {
+      if (warnings.length >= warningsMax) return;
+      // The colon follows the digits in byte order.
+      const success = lists.map(([prefix, { size }]) => ({
+        requestRange: {
+          key: latin1ToBytes(`${prefix}0`),
+          rangeEnd: latin1ToBytes(`${prefix}:`),
+          keysOnly: true,
+          limit: size + extraKeysMax,
+        },
+      }));
+      const found = await caller.call(KV.txn, { success }).catch((error: unknown) => {
+        if (findEtcdErrorName(error) !== 'permissionDenied') throw error;
+      });
+      for (const [i, [prefix, keys]] of lists.entries()) {
+        const isLeftOver = (name: string): boolean => !keys.has(name) && /^\d+(\/|$)/.test(name.slice(prefix.length));
+        const [first, second] = (found?.responses[i]?.responseRange?.kvs ?? []).filter(
+          ({ key }) => isLeftOver(bytesToLatin1(key)) && !isHandled(key),
+        );
+        if (first !== undefined)
+          warnings.push(
+            `${quoteIfUnprintable(first.key)} is no longer in its list, but stays${second === undefined ? '' : ', as do further keys of that list'}; \`apply --prune\` deletes leftover items`,
+          );
+      }
+    });
+    return warnings.slice(0, warningsMax);
+  }
+}

@@ -1,0 +1,166 @@
+/** Reads the files of `apply` and `diff -f`, so that both see the same keys. */
+import { asBuffer, hasPrefix } from '../../base/bytes.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
+import type { FlagsOf, FlagSpec } from '../cli/spec.ts';
+import { badArgsError } from '../process/exit.ts';
+import { writeWarning } from '../process/output.ts';
+import { quoteIfUnprintable, argumentToBytes, quote } from '../../base/text/quote.ts';
+import { openKeyValueFile, type ReadOptions } from '../../bulk/formats/key-value-file.ts';
+import { OperationError } from '../../base/operation-error.ts';
+import {
+  flattenFlag,
+  inputFormatFlag,
+  parseInputFormat,
+  storedValues,
+  parseReadOptions,
+  profileFlag,
+  warnOfUnknownProfiles,
+} from './format-flag.ts';
+import { invalidInputError } from '../../bulk/formats/input-text.ts';
+import { formatFromName, type KeyValueFileFormat } from '../../bulk/formats/file-format.ts';
+import type { StoredValues } from '../../bulk/formats/properties-as-env.ts';
+import { parseKeyTarget, targetPrefixFlag } from './target-prefix.ts';
+import { quoteShellWord } from '../../base/text/shell-word.ts';
+import type { KeyNotes } from '../cli/warnings/key-notes.ts';
+import { combineFiles, type DesiredKeyValue } from '../../bulk/apply/desired-keys.ts';
+import { checkLayerOrder, isUnrelatedTable, listInputFiles, listSkippedFiles } from '../../bulk/apply/input-files.ts';
+
+export const fileFlags = [
+  {
+    name: 'filename',
+    short: 'f',
+    type: 'strings',
+    value: 'FILE|DIR',
+    usage: 'files or directories to read; - for standard input',
+    complete: 'files',
+  },
+  flattenFlag,
+  inputFormatFlag,
+  {
+    name: 'layer',
+    type: 'bool',
+    usage: 'let later files override earlier ones: maps merge, and a list is replaced whole',
+  },
+  profileFlag,
+  targetPrefixFlag,
+] as const satisfies readonly FlagSpec[];
+type FileFlags = FlagsOf<typeof fileFlags>;
+
+/** The key-value pairs of all files, under their names in the cluster, and sorted. @throws OperationError */
+export async function readDesiredKeyValues(
+  inv: CommandInvocation<FileFlags>,
+  notes: KeyNotes,
+): Promise<DesiredKeyValue[]> {
+  const { flags } = inv;
+  const groups = flags.strings('filename').map((name) => listInputFiles(name));
+  if (groups.flat().length === 0)
+    throw invalidInputError('there are no .yaml, .json, .jsonl or .env files', 'noInputFiles');
+  if (flags.bool('layer')) {
+    if (flags.suspectValues.has('filename'))
+      throw badArgsError(
+        '--filename is empty, so a layer is missing: give it a value, or leave the flag out',
+        'emptyFlagValue',
+      );
+    groups.forEach(checkLayerOrder);
+  }
+  const options = parseReadOptions(flags);
+  const exported = new Set<string>();
+  const files = groups.flat().map((name) => readFile(inv, name, { ...options, stored: storedValues(inv), exported }));
+  const wanted = await combineFiles(files, flags.bool('layer'), { note: notes.add, warn: writeWarning });
+  warnOfUnknownProfiles(options);
+  if (exported.size > 1 && flags.given('to') && !flags.bool('layer'))
+    writeWarning(
+      `--to replaces each of the exported prefixes ${[...exported].join(', ')}, so their keys are mixed; to keep them apart, apply each file with its own --to`,
+    );
+  return wanted;
+}
+
+/** Explains why none of the files' keys has a prefix. */
+export function adviseOnMissingPrefix(
+  { flags }: CommandInvocation<FileFlags>,
+  wanted: readonly DesiredKeyValue[],
+  prefix: string,
+): string {
+  if (wanted.length === 0) return 'the files have no keys';
+  return flags.given('to')
+    ? `--to puts the files' keys under ${quote(flags.string('to'))}`
+    : `to put the files' keys under it, pass --to=${quoteShellWord(prefix)}`;
+}
+
+/**
+ * `--format` applies to the files that are named. The files in a directory have mixed formats, so there it only chooses
+ * the dialect of `.env` files.
+ */
+function chooseFormat({ flags }: CommandInvocation<FileFlags>, name: string): KeyValueFileFormat | undefined {
+  const format = parseInputFormat(flags);
+  const isDialect = format === 'dotenv' || format === 'docker-env';
+  return flags.strings('filename').includes(name) || (isDialect && formatFromName(name) === 'env') ? format : undefined;
+}
+
+interface FileOptions extends ReadOptions {
+  readonly stored?: StoredValues;
+  /** Receives the quoted prefix of an export. */
+  readonly exported?: Set<string>;
+}
+
+/** Yields the key-value pairs of a file, under their names in the cluster. @throws OperationError */
+async function* readFile(
+  inv: CommandInvocation<FileFlags>,
+  name: string,
+  options: FileOptions,
+): AsyncGenerator<DesiredKeyValue> {
+  const file = await openKeyValueFile(name, undefined, chooseFormat(inv, name), options.stored, options);
+  try {
+    if (file.prefix !== undefined) options.exported?.add(quote(file.prefix));
+    const { rename } = parseKeyTarget(inv.flags, file);
+    for await (const { entry, line } of file.read())
+      yield { ...entry, key: rename(entry.key), location: `${file.name}:${line}` };
+  } finally {
+    file.close();
+  }
+}
+
+/**
+ * Refuses `--prune` if it would delete a key that is defined only in a file that was skipped because of its extension.
+ * @throws CommandError
+ */
+export async function refusePruningSkippedFiles(
+  inv: CommandInvocation<FileFlags>,
+  known: ReadonlySet<string>,
+  prefix: Uint8Array,
+): Promise<void> {
+  for (const name of listSkippedFiles(inv.flags.strings('filename'))) {
+    const lost = await findPrunedKey(inv, name, prefix, known);
+    if (lost !== undefined)
+      throw badArgsError(
+        `${lost.location}: --prune would delete ${quoteIfUnprintable(lost.key)}, because files of this type are skipped when a directory is read; name this file explicitly with -f`,
+        'pruneOfSkippedFile',
+      );
+  }
+}
+
+/**
+ * The first key in a skipped file that has the prefix and is not `known`.
+ * @throws OperationError if the file may have such a key, but cannot be read to its end
+ */
+async function findPrunedKey(
+  inv: CommandInvocation<FileFlags>,
+  name: string,
+  prefix: Uint8Array,
+  known: ReadonlySet<string>,
+): Promise<DesiredKeyValue | undefined> {
+  try {
+    for await (const pair of readFile(inv, name, parseReadOptions(inv.flags)))
+      if (hasPrefix(pair.key, prefix) && !known.has(asBuffer(pair.key).toString('latin1'))) return pair;
+  } catch (error) {
+    if (!(error instanceof OperationError)) throw error;
+    const prefixInFile = prefix.subarray(argumentToBytes(inv.flags.string('to')).length);
+    if (error.reason !== 'emptyFile' && !(await isUnrelatedTable(name, prefixInFile)))
+      throw new OperationError(
+        error.kind,
+        `nothing was written: --prune might delete keys of ${name}, which cannot be read to its end; correct the file, or move it out of the directory\n${error.message}`,
+        { reason: 'pruneOfUnreadableFile' },
+      );
+  }
+  return undefined;
+}
