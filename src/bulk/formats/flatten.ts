@@ -18,7 +18,7 @@ import { inputTextBytesMax, invalidInputError, quoteExcerpt } from './input-text
 import { exportHeaderFields, isExportHeader, keyValueFieldNames, type Nesting } from './records.ts';
 
 /** Limits for one file. Its keys are held in memory, and aliases or long names let a small file have many. */
-const keysMax = 1_000_000;
+export const flattenedKeysMax = 1_000_000;
 const charsMax = inputTextBytesMax;
 
 interface Leaf extends DocumentField {
@@ -76,9 +76,9 @@ export function flattenDocuments(
   const add = (leaf: Leaf): void => {
     const { name, value, line } = leaf;
     chars += name.length + value.length;
-    if (leaves.size === keysMax || chars > charsMax)
+    if (leaves.size === flattenedKeysMax || chars > charsMax)
       throw invalidInputError(
-        `${file}:${line}: flattening gives more than ${keysMax} keys or ${charsMax} bytes: split the file`,
+        `${file}:${line}: flattening gives more than ${flattenedKeysMax} keys or ${charsMax} bytes: split the file`,
         'flattenedTooLarge',
       );
     const before = leaves.get(name);

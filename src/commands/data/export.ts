@@ -15,6 +15,9 @@ import { pluralizeCount } from '../../base/text/plural.ts';
 import { argumentToBytes } from '../../base/text/quote.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import { createNeighbourCheck } from '../cli/warnings/prefix-warnings.ts';
+import type { KeyValue } from '../../api/gen/mvccpb.ts';
+import { KeyNotes } from '../cli/warnings/key-notes.ts';
+import { skipsLockKey } from '../../bulk/lock-key.ts';
 
 /** Reads the granted TTL of each lease once. */
 class LeaseTtlCache {
@@ -39,13 +42,14 @@ class LeaseTtlCache {
 
 interface ExportFormat {
   begin(head: object): string;
-  pair(o: object): string;
+  /** Undefined if the key is left out. */
+  pair(kv: KeyValue, ttlSeconds: number): string | undefined;
   end(): string;
 }
 
 const jsonLines: ExportFormat = {
   begin: (head) => `${JSON.stringify(head)}\n`,
-  pair: (o) => `${JSON.stringify(o)}\n`,
+  pair: (kv, ttlSeconds) => `${JSON.stringify(exportKeyValueRecord(kv, ttlSeconds))}\n`,
   end: () => `${JSON.stringify(exportEndRecord)}\n`,
 };
 
@@ -63,13 +67,48 @@ async function loadYamlFormat(): Promise<ExportFormat> {
   let any = false;
   return {
     begin: (head) => `${text(head)}keys:`,
-    pair: (o) => {
+    pair: (kv, ttlSeconds) => {
       const before = any ? '' : '\n';
       any = true;
-      return before + indented(o);
+      return before + indented(exportKeyValueRecord(kv, ttlSeconds));
     },
     end: () => `${any ? '' : ' []\n'}end: true\n`,
   };
+}
+
+/** Writes nothing before the end, so that an error leaves no partial output. */
+async function loadNestedFormat(prefix: Uint8Array, format: 'yaml' | 'json'): Promise<ExportFormat> {
+  const document = new (await import('../../bulk/formats/nest.ts')).NestedDocument(prefix);
+  const notes = new KeyNotes();
+  return {
+    begin: () => '',
+    pair(kv) {
+      if (skipsLockKey([kv], notes.add)) return undefined;
+      document.add(kv);
+      return '';
+    },
+    end() {
+      notes.print();
+      return document.format(format);
+    },
+  };
+}
+
+/** @throws CommandError */
+async function loadFormat(
+  { flags }: CommandInvocation<{ format: 'string'; nested: 'bool'; output: 'string' }>,
+  prefix: Uint8Array,
+): Promise<ExportFormat> {
+  const isNested = flags.bool('nested');
+  const byName = /\.json$/i.test(flags.string('output')) ? 'json' : 'yaml';
+  const format = isNested && !flags.given('format') ? byName : flags.string('format');
+  if (isNested && (format === 'yaml' || format === 'json')) return loadNestedFormat(prefix, format);
+  if (!isNested && (format === 'yaml' || format === 'jsonl')) return format === 'yaml' ? loadYamlFormat() : jsonLines;
+  throw new CommandError(
+    ExitCode.BadFeature,
+    `unknown export format ${format}: ${isNested ? 'json' : 'jsonl'} or yaml`,
+    { reason: 'unknownExportFormat' },
+  );
 }
 
 /**
@@ -132,9 +171,12 @@ async function write(
       let text = '';
       const exported = kvs.filter(({ key }) => !isSkippedMirrorKey(key, prefix));
       for (const { key } of exported) checkNeighbour(key);
-      for (const kv of exported) text += shape.pair(exportKeyValueRecord(kv, await leases.of(kv.lease)));
+      for (const kv of exported) {
+        const part = shape.pair(kv, await leases.of(kv.lease));
+        text += part ?? '';
+        if (part !== undefined) keys++;
+      }
       if (text !== '') target.write(text);
-      keys += exported.length;
       meter.update(keys, head.count);
     }
     target.write(shape.end());
@@ -155,6 +197,7 @@ export const exportCommand = defineCommand({
   about: [
     'Exports the keys under a prefix, or all keys, at one revision, for `import`, version control or other programs. Keys and values are written as text if they are valid UTF-8, and otherwise as base64. Keys with a lease include its ID and granted TTL.',
     'The first line records the prefix and revision, and an end marker reveals a truncated file. With --output, the file appears only once it is complete.',
+    'With --nested, the file has only the names below the prefix, and their values. Applying it with --flatten and --to changes nothing. Binary data, a lease, and a key that has keys below it are errors; locks are skipped.',
     'An export is not a cluster backup: it omits users, roles and history. Use `backup run` or `snapshot save` for that.',
   ],
   examples: [
@@ -167,8 +210,13 @@ export const exportCommand = defineCommand({
       type: 'string',
       default: 'jsonl',
       value: 'FORMAT',
-      usage: 'format of the export: jsonl or yaml',
-      complete: ['jsonl', 'yaml'],
+      usage: 'format of the export: jsonl or yaml; with --nested, yaml or json',
+      complete: ['jsonl', 'yaml', 'json'],
+    },
+    {
+      name: 'nested',
+      type: 'bool',
+      usage: 'write a nested file, as --flatten reads it; YAML unless --format or the file name says JSON',
     },
     {
       name: 'output',
@@ -183,19 +231,15 @@ export const exportCommand = defineCommand({
   complete: ['keys'],
   async run(inv) {
     if (inv.args.length > 1) throw badArgsError('export command accepts at most one prefix');
-    const format = inv.flags.string('format');
-    if (format !== 'jsonl' && format !== 'yaml')
-      throw new CommandError(ExitCode.BadFeature, `unknown export format ${format}: jsonl or yaml`, {
-        reason: 'unknownExportFormat',
-      });
+    const prefix = argumentToBytes(inv.args[0] ?? '');
+    const shape = await loadFormat(inv, prefix);
     await promptOnStderr(() => inv.client());
     if (!/^(simple|jsonl?)$/.test(inv.flags.string('write-out')) && !inv.flags.given('format'))
       writeStderr('hint: export ignores -w; use --format to choose jsonl or yaml\n');
-    const shape = format === 'yaml' ? await loadYamlFormat() : jsonLines;
     const file = inv.flags.string('output');
     const target = file === '' || file === '-' ? standardOutput : fileTarget(file);
     try {
-      const { keys, revision } = await write(inv, argumentToBytes(inv.args[0] ?? ''), shape, target);
+      const { keys, revision } = await write(inv, prefix, shape, target);
       target.finish();
       if (target === standardOutput) return;
       await inv.printResult({ file, keys, revision }, '');
