@@ -51,7 +51,7 @@ export interface KeyHistory {
 }
 
 /** Interval between watch progress requests, ms. */
-const progressPollMs = 100;
+export const progressPollMs = 100;
 
 /**
  * The most revisions of history that are read from etcd unless the user forces it. For every 1,000 revisions that etcd

@@ -1,5 +1,4 @@
 /** Holds the entries of a history until they are printed. */
-import { copyBytes } from '../../base/bytes.ts';
 import { type HistoryEntry, RevisionSummarizer } from './entries.ts';
 
 /** Without a limit, entries are taken once there are this many, or their values have this size. */
@@ -47,7 +46,7 @@ export class EntryBuffer {
     const { kv } = entry;
     const { limit } = this.#selection;
     // The bytes are views, which would keep a whole message in memory for each entry.
-    this.#entries.push({ ...entry, kv: { ...kv, key: copyBytes(kv.key), value: copyBytes(kv.value) } });
+    this.#entries.push({ ...entry, kv: { ...kv, key: Buffer.from(kv.key), value: Buffer.from(kv.value) } });
     this.#bytes += kv.value.length;
     if (limit > 0 && this.#entries.length > 2 * limit) this.#entries = this.#entries.slice(-limit);
   }

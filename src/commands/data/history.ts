@@ -69,6 +69,10 @@ async function defaultLimit(inv: CommandInvocation<HistoryFlags>, key: Uint8Arra
     : undefined;
 }
 
+/** If so, an existing key may have no changes either. */
+const isPeriodLimited = ({ flags }: CommandInvocation<HistoryFlags>): boolean =>
+  flags.given('since') || flags.given('from-rev') || flags.given('to-rev');
+
 async function readHistoryFromCluster(
   inv: CommandInvocation<HistoryFlags>,
   key: Uint8Array,
@@ -93,7 +97,7 @@ async function readHistoryFromCluster(
   const revisions = steps.map(({ kv }) => kv.modRevision);
   const asker = new RevisionInfoFetcher(inv);
   const known = await asker.lookUp(key, revisions);
-  const advice = steps.length === 0 ? await adviseIfPrefix(inv, key) : undefined;
+  const advice = steps.length === 0 && !isPeriodLimited(inv) ? await adviseIfPrefix(inv, key) : undefined;
   if (advice !== undefined) writeStderr(`hint: ${advice}\n`);
   // The version that was current at the compaction may be older than `--since`.
   const first = inv.flags.given('since') ? start.revision : 0;
@@ -117,7 +121,7 @@ async function readHistoryFromBackups(
     return equalBytes(other, stored);
   };
   const { changes, known } = await readKeyHistoryFromBackups(inv, { matches, sinceMs: parseSince(inv) });
-  if (changes.length === 0 && isPrefix)
+  if (changes.length === 0 && isPrefix && !isPeriodLimited(inv))
     writeStderr(`hint: ${advisePrefixHistory(inv, guessPrefix(key), repeatBackupFlags(inv))}\n`);
   const [first, last] = [inv.flags.int('from-rev'), inv.flags.int('to-rev') || Infinity];
   const steps = changes

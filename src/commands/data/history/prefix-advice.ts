@@ -10,6 +10,8 @@ import { formatFollowUpCommand } from '../../cli/connection/follow-up-command.ts
 import type { CommandInvocation } from '../../cli/invocation.ts';
 import { prefixRange } from '../../kv/key-range.ts';
 import { formatRollbackCommand } from '../../kv/change-bounds.ts';
+import { findRpcErrorCause } from '../../../bulk/txn-splitter.ts';
+import { WatchCanceledError } from '../../../client/errors.ts';
 
 /** `app` probably means `app/`, and not also `apple`. */
 export const guessPrefix = (name: Uint8Array): Uint8Array => (endsInWord(name) ? appendSlash(name) : name);
@@ -40,8 +42,9 @@ export async function adviseIfPrefix(inv: CommandInvocation, name: Uint8Array): 
       isPrefix = true;
       isComplete = deletions.largest?.to === change.kv.modRevision;
     });
-  } catch {
+  } catch (error) {
     // This is only advice, and the user may have permission for the one key alone.
+    if (findRpcErrorCause(error) === undefined && !(error instanceof WatchCanceledError)) throw error;
     isComplete = false;
   }
   const run = deletions.largest;

@@ -19,6 +19,8 @@ import { findHistoryStart, isSince, parseSince } from './start.ts';
 /** With `--limit`, this many of the newest revisions are read first, then `windowGrowth` times more, and so on. */
 const windowRevisionsMin = 2000;
 const windowGrowth = 8;
+/** A member sends nothing while it searches millions of other changes. Applies without `--command-timeout`, ms. */
+const searchMs = 60_000;
 
 interface PrefixHistory {
   readonly inv: CommandInvocation<HistoryFlags>;
@@ -91,8 +93,9 @@ async function printFromCluster({ inv, prefix, printer, buffer, checkNeighbour }
         .filter(({ written }) => isSince(start, written)),
     );
   };
+  const silenceMs = flags.given('command-timeout') ? timeoutMs : searchMs;
   const read = (from: number): Promise<number> =>
-    forEachRetainedChange(client, range, { from, to, timeoutMs }, (change) => {
+    forEachRetainedChange(client, range, { from, to, timeoutMs: silenceMs }, (change) => {
       if (showsProgress) meter.update(change.kv.modRevision - from, to - from);
       checkNeighbour(change.kv.key);
       return buffer.add(change) ? print(buffer.take()) : undefined;
