@@ -34,11 +34,10 @@ import type { MessageInit } from '../../api/proto-io.ts';
 import { errors, RpcError } from '../../api/status.ts';
 import { emptyBytes, hasPrefix, isUnboundedRangeEnd, prefixEnd } from '../../base/bytes.ts';
 import type { CallOptions, ClientStream } from '../../wire/channel.ts';
-import type { BalancerEndpoint } from '../balancer.ts';
 import { toBytes, type Bytes } from '../arguments.ts';
 import { checkClient, Client } from '../client.ts';
 import { EtcdError } from '../errors.ts';
-import { type CallLayer, PassThroughLayer } from './layer.ts';
+import { type CallLayer, PassThroughLayer, type OpenedStream } from './layer.ts';
 import { BorrowedLayer } from './borrowed.ts';
 import { validateOptions } from '../known-options.ts';
 import { usableOptions } from '../checks/ignored-arguments.ts';
@@ -237,12 +236,9 @@ export class NamespaceLayer extends PassThroughLayer {
     return this.#namespace.response(method, answer);
   }
 
-  override async stream<Req, Res>(
-    method: MethodDef<Req, Res>,
-    options?: CallOptions,
-  ): Promise<{ stream: ClientStream<Req, Res>; slot: BalancerEndpoint }> {
-    const { stream, slot } = await this.below.stream(method, options);
-    return { stream: new NamespaceStream(this.#namespace, method, stream), slot };
+  override async stream<Req, Res>(method: MethodDef<Req, Res>, options?: CallOptions): Promise<OpenedStream<Req, Res>> {
+    const opened = await this.below.stream(method, options);
+    return { ...opened, stream: new NamespaceStream(this.#namespace, method, opened.stream) };
   }
 }
 

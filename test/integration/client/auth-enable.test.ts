@@ -1,6 +1,6 @@
 // A client with a password, and with a certificate whose name is no user, when authentication is switched on.
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { type Client, rpc } from '../../../src/client/index.ts';
+import { type Client, rpc, withNamespace } from '../../../src/client/index.ts';
 import { startMemoryTarget } from '../../support/recovery/memory-target.ts';
 import type { Target } from '../../support/recovery/target.ts';
 
@@ -32,6 +32,8 @@ const requests = Object.entries<() => Promise<unknown>>({
   'a Lock call': () => client.call(rpc.Lock.lock, { name: Buffer.from('lock'), lease }),
   'a watch on an open stream': () => client.watch('key').ready,
   'a watch on a stream from before the login': () => client.get('key').then(() => client.watch('key').ready),
+  'a watch in a namespace': () => withNamespace(client, 'team/').watch('key').ready,
+  'a renewal in a namespace': () => withNamespace(client, 'team/').keepLeaseOnce(lease),
   'a renewal': () => client.keepLeaseOnce(lease),
 });
 

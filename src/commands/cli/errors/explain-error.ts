@@ -9,7 +9,8 @@ import { formatToolLogLine } from '../../process/log-line.ts';
 import { writeStderr } from '../../process/output.ts';
 import { usageHint } from './usage-hints.ts';
 import type { OperationError } from '../../../base/operation-error.ts';
-import { splitPemCertificates } from '../../../base/pem.ts';
+import { describeCommentedCa, splitPemCertificates } from '../../../base/pem.ts';
+import { keyUsageLimitText } from '../../../base/tls-info.ts';
 import { quoteShellWord } from '../../../base/text/shell-word.ts';
 import { findTrait } from '../spec.ts';
 
@@ -97,13 +98,13 @@ export function describeUnreachable(
     return `the certificate of ${endpoints} is for another name: use a name that it is valid for`;
   if (/self.signed|UNABLE_TO|unable to (get|verify)|unknown authority/i.test(seen))
     return `the certificate of ${endpoints} is not signed by a known CA: ${adviseOnCaFile(ca)}`;
+  const refusal = describeRefusedCertificate(seen, endpoints);
+  if (refusal !== undefined) return refusal;
   // An etcd server without TLS just closes the connection.
   if (/wrong[ _]version[ _]number|EPROTO|before secure TLS connection/i.test(seen))
     return `${endpoints} does not speak TLS: use http:// or omit the TLS flags`;
-  if (/certificate[ _]required|handshake[ _]failure|bad[ _]certificate/i.test(seen))
-    return `${endpoints} requires a client certificate: give --cert and --key`;
-  if (/connection closed|ECONNRESET|socket hang up/i.test(seen))
-    return `${endpoints} closed the connection before speaking HTTP/2: does it require TLS (https:// and --cacert), or is it another port?`;
+  if (/connection closed|ECONNRESET|EPIPE|socket hang up/i.test(seen))
+    return `${endpoints} closed the connection before speaking HTTP/2: does it require TLS (https:// and --cacert) or another client certificate, or is it another port?`;
   if (/Protocol error|HTTP\/1/i.test(seen))
     return `${endpoints} does not speak HTTP/2: is it the client port of a member?`;
   if (cause.code === Code.DeadlineExceeded || /connection timed out/.test(seen))
@@ -113,13 +114,38 @@ export function describeUnreachable(
   return undefined;
 }
 
+/** Explains the remaining failures of a handshake. An alert is the server's verdict on the client. */
+function describeRefusedCertificate(seen: string, endpoints: string): string | undefined {
+  if (/KEY_USAGE_BIT_INCORRECT/.test(seen))
+    return `the certificate of ${endpoints}, or else the client certificate, is refused: ${keyUsageLimitText}`;
+  if (/insecure algorithm/.test(seen))
+    return `the certificate of ${endpoints}, or an intermediate CA, has a weak signature such as SHA-1: issue it again with SHA-256`;
+  const problem = /x509: ([^|"]*[^|" ])/.exec(seen)?.[1];
+  if (problem !== undefined) return `the certificate of ${endpoints} is refused (${problem}): run \`cert check\` on it`;
+  const words = seen.toLowerCase().replaceAll('_', ' ');
+  if (/alert certificate expired/.test(words))
+    return 'the client certificate has expired or is not yet valid: renew the file of --cert';
+  if (/alert unknown ca/.test(words))
+    return `${endpoints} does not trust the CA of the client certificate: see its --trusted-ca-file`;
+  if (/certificate required|handshake failure/.test(words))
+    return `${endpoints} requires a client certificate: give --cert and --key`;
+  if (/bad certificate/.test(words))
+    return `${endpoints} requires a client certificate: give --cert and --key; if you did, its log says why it refused them`;
+  if (/ssl routines/.test(words) && !/wrong version number/.test(words))
+    return `the TLS handshake with ${endpoints} failed: see its log, and run \`cert check\` on the client certificate; a compiled member requires the key usage digitalSignature`;
+  return undefined;
+}
+
 const caFile = ({ flags }: CommandInvocation): string => (flags.has('cacert') ? flags.string('cacert') : '');
 
 function adviseOnCaFile(path: string): string {
   if (path === '') return 'give --cacert';
   try {
     // A pipe cannot be read again.
-    if (statSync(path).isFile() && splitPemCertificates(readFileSync(path, 'latin1')).length === 0)
+    const text = statSync(path).isFile() ? readFileSync(path, 'latin1') : undefined;
+    const commented = describeCommentedCa(text ?? '', path);
+    if (commented !== undefined) return `give --cacert the CA that signed it; ${commented}`;
+    if (text !== undefined && splitPemCertificates(text).length === 0)
       return `--cacert has no certificate in PEM format; convert a DER file with \`openssl x509 -inform der -in ${quoteShellWord(path)} -out converted.pem\``;
   } catch {
     // The file was readable when the command started, so the general advice applies.
