@@ -59,6 +59,8 @@ export async function buildWorkers(out) {
     ...commonJs,
     entryPoints: listWorkers().map(({ name, path }) => ({ in: join(top, path), out: name })),
     outdir: join(out, 'workers'),
+    // Only from the ES module can esbuild remove the unused algorithms.
+    alias: { 'hash-wasm': 'hash-wasm/dist/index.esm.js' },
     banner: { js: bundleUrl },
   });
   for (const file of readdirSync(join(out, 'workers')))
