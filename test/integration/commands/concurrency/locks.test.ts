@@ -10,7 +10,8 @@ beforeEach(async () => {
 afterEach(() => cli.close());
 
 const ok = (line: string): Promise<string> => cli.ok(line.split(' '));
-const list = async (more = ''): Promise<any[]> => JSON.parse(await ok(`locks -w json${more}`)).locks;
+const list = async (more = ''): Promise<Record<'holders' | 'waiters', [{ since: string }]>[]> =>
+  JSON.parse(await ok(`locks -w json${more}`)).locks;
 /** Joins the queue of a lock, and returns the lease. */
 async function enqueue(name: string, login = '', value = ''): Promise<string> {
   const lease = (await ok(`lease grant 600${login}`)).split(' ')[1]!;
@@ -34,12 +35,12 @@ it('`locks` lists holders and waiters, and prints a command that releases the lo
 it('`locks` dates a holder from the handover, not from when it began to wait', async () => {
   const first = await enqueue('job');
   await enqueue('job');
-  const queuedMs = Date.parse((await list())[0].waiters[0].since);
+  const queuedMs = Date.parse((await list())[0]!.waiters[0].since);
   await until('a later second', () => Date.now() > queuedMs + 2000);
   await cli.put({ a: '', b: '' });
   await ok(`lease revoke ${first}`);
   await cli.put({ a: '', b: '', c: '' });
-  expect(Date.parse((await list())[0].holders[0].since)).toBeGreaterThan(queuedMs);
+  expect(Date.parse((await list())[0]!.holders[0].since)).toBeGreaterThan(queuedMs);
 });
 
 it('`locks` names a leftover key without a lease as the holder', async () => {

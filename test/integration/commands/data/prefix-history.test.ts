@@ -19,7 +19,7 @@ afterEach(() => cli.close());
 
 const ok = (line: string): Promise<string> => cli.ok(line.split(' '));
 const typed = (line: string): Promise<CliResult> => cli.run(line.split(' '), { terminal: true });
-const changes = async (args: string): Promise<any[]> =>
+const changes = async (args: string): Promise<{ kv: { mod_revision: number } }[]> =>
   (await ok(`history ${args} -w jsonl --utf8`))
     .split('\n')
     .filter(Boolean)
