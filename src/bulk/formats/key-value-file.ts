@@ -44,6 +44,8 @@ const firstLinesMax = 10;
 const firstCharsMax = 1024 * 1024;
 /** Further warnings about a file are omitted. */
 const warningsMax = 20;
+/** Documents of these sizes take about a second to parse. */
+const slowParseBytes = { yaml: 256 * 1024, json: 4 * 1024 * 1024 };
 
 export interface KeyValueFile extends Pick<KeyValueFileContent, 'prefix'> {
   readonly name: string;
@@ -57,6 +59,8 @@ export interface ReadOptions {
   /** Reads nested YAML and JSON as `flatten.ts` describes. */
   readonly flatten?: boolean;
   readonly profiles?: ProfileChoice | undefined;
+  /** Called before a large document is parsed in one synchronous step. */
+  readonly onSlowParse?: (name: string) => void;
 }
 
 const truncatedFileError = (name: string): OperationError =>
@@ -188,6 +192,7 @@ function readJsonLines(
 
 function readJsonDocument(fd: number, name: string, options: ReadOptions): KeyValueFileContent {
   const bytes = fstatSync(fd).size;
+  if (bytes > slowParseBytes.json) options.onSlowParse?.(name);
   const values = parseJsonTrees(
     readInputText(fd, name, { bytesMax: inputTextBytesMax, advice: 'use JSON lines, as `export` writes them' }),
     name,
@@ -213,6 +218,7 @@ async function yaml(
   const known = json ?? (await readYamlExport(fd, name));
   if (known !== undefined) return known;
   const text = readInputText(fd, name, { bytesMax: yamlBytesMax, advice: 'use JSON lines instead of YAML' });
+  if (text.length > slowParseBytes.yaml) options.onSlowParse?.(name);
   const { parseYamlTrees } = await import('./yaml-tree.ts');
   return readDocuments(name, parseYamlTrees(text, name, 1, options.flatten), {
     bytes: fstatSync(fd).size,

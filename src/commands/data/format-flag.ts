@@ -1,4 +1,5 @@
 /** `--format`, `--flatten` and `--profile`, for the commands that read key-value files. */
+import { isatty } from 'node:tty';
 import { keyValueFileFormats, type KeyValueFileFormat } from '../../bulk/formats/file-format.ts';
 import type { ParsedFlags } from '../cli/flags/flags.ts';
 import type { FlagsOf, FlagSpec } from '../cli/spec.ts';
@@ -6,7 +7,7 @@ import { CommandError, ExitCode } from '../process/exit.ts';
 import { KV } from '../../api/gen/methods.ts';
 import type { StoredValues } from '../../bulk/formats/properties-as-env.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import { writeWarning } from '../process/output.ts';
+import { writeStderr, writeWarning } from '../process/output.ts';
 import { argumentToBytes, quote } from '../../base/text/quote.ts';
 import type { targetPrefixFlag } from './target-prefix.ts';
 import type { ReadOptions } from '../../bulk/formats/key-value-file.ts';
@@ -37,7 +38,16 @@ export const profileFlag = {
 
 export function parseReadOptions(flags: ParsedFlags<FlagsOf<[typeof flattenFlag, typeof profileFlag]>>): ReadOptions {
   const names = flags.strings('profile').map((name) => name.trim());
-  return { flatten: flags.bool('flatten'), profiles: names.length === 0 ? undefined : { names, known: new Set() } };
+  return {
+    flatten: flags.bool('flatten'),
+    profiles: names.length === 0 ? undefined : { names, known: new Set() },
+    onSlowParse: announceSlowParse,
+  };
+}
+
+/** No progress line can move during a parse, and a signal handler would delay Ctrl-C until its end. */
+function announceSlowParse(name: string): void {
+  if (isatty(2)) writeStderr(`Reading ${name}. Nothing has been written yet.\n`);
 }
 
 /** Call it once all files are read. It is no error, since a profile may need only the common documents. */

@@ -1,4 +1,5 @@
 /** Shows the progress of a plan's writes, and says after an interruption how to finish or undo them. */
+import { bytesToLatin1, latin1ToBytes } from '../../base/bytes.ts';
 import { bytesToArgument } from '../../base/text/quote.ts';
 import { pluralizeCount } from '../../base/text/plural.ts';
 import { type GuardedChangeWriter, requestOpKey } from '../../bulk/guarded-writer.ts';
@@ -59,9 +60,10 @@ export async function writeWithProgress(
       `\nInterrupted after ${sum(writer.done)} of ${pluralizeCount(total, 'key')}${doubt}. To finish, run the command again${how}.\n`,
     );
     if (writer.firstRevision === undefined) return;
-    writeStderr('To undo it, and all later changes under the same prefix, run this before the next compaction:\n');
-    for (const prefix of touched.list())
-      writeStderr(`  ${formatRollbackCommand(inv, prefix, writer.firstRevision - 1)}\n`);
+    const prefixes = touched.list();
+    const scope = prefixes.includes('') ? 'to any key' : 'under the same prefix';
+    writeStderr(`To undo it, and all later changes ${scope}, run this before the next compaction:\n`);
+    for (const prefix of prefixes) writeStderr(`  ${formatRollbackCommand(inv, prefix, writer.firstRevision - 1)}\n`);
   });
 }
 
@@ -81,26 +83,39 @@ export function writeAtomicallyWithProgress(inv: CommandInvocation, write: () =>
   );
 }
 
-/** The common prefixes of the deleted and of the written keys. They differ after a rename. */
+/** With more top-level folders than this, one command undoes the changes to all of them. */
+const foldersMax = 10;
+
+function commonPrefix(a: string, b: string): string {
+  let length = 0;
+  while (length < a.length && a[length] === b[length]) length++;
+  return a.slice(0, length);
+}
+
+/** The common prefixes of the deleted and of the written keys, by top-level folder, so that an undo spares other folders. */
 class TouchedPrefixes {
-  readonly #common: { deleted?: Uint8Array; written?: Uint8Array } = {};
+  /** In latin1. The empty name stands for all folders. */
+  readonly #deleted = new Map<string, string>();
+  readonly #written = new Map<string, string>();
 
   add(batch: Batch): void {
     for (const operation of batch.flatMap(({ operations }) => operations)) {
-      const kind = operation.requestPut === undefined ? 'deleted' : 'written';
-      const key = requestOpKey(operation);
-      const common = this.#common[kind] ?? key;
-      const end = common.findIndex((byte, i) => byte !== key[i]);
-      this.#common[kind] = end < 0 ? common : common.subarray(0, end);
+      const folders = operation.requestPut === undefined ? this.#deleted : this.#written;
+      const key = bytesToLatin1(requestOpKey(operation));
+      const folder = folders.has('') ? '' : key.slice(0, key.indexOf('/', 1) + 1 || key.length);
+      folders.set(folder, commonPrefix(folders.get(folder) ?? key, key));
+      if (folders.size <= foldersMax) continue;
+      const common = [...folders.values()].reduce(commonPrefix);
+      folders.clear();
+      folders.set('', common);
     }
   }
 
   /** Deleted keys come first, so that an undo that stops halfway has lost nothing. */
   list(): string[] {
-    const prefixes = [this.#common.deleted, this.#common.written].flatMap((bytes) => {
-      if (bytes === undefined) return [];
+    const prefixes = [...this.#deleted.values(), ...this.#written.values()].map((common) => {
       // A command line cannot hold all bytes, and a prefix may end inside a character.
-      const text = bytesToArgument(bytes).replace(/[\p{Cc}\p{Cf}\p{Cs}].*/su, '');
+      const text = bytesToArgument(latin1ToBytes(common)).replace(/[\p{Cc}\p{Cf}\p{Cs}].*/su, '');
       return text.lastIndexOf('/') > 0 ? text.slice(0, text.lastIndexOf('/') + 1) : text;
     });
     return [...new Set(prefixes)];

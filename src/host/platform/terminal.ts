@@ -38,6 +38,15 @@ export function canPromptOnTerminal(): boolean {
   }
 }
 
+/** Whether the terminal on standard error has its echo off, as during a password prompt, a pager or a shell's line editor. */
+export function isTerminalEchoOff(): boolean {
+  if (isWindows) return false;
+  const { stdout } = process
+    .getBuiltinModule('node:child_process')
+    .spawnSync('/bin/sh', ['-c', 'stty -a <&2 2>/dev/null'], { stdio: ['ignore', 'pipe', 'inherit'] });
+  return /\s-echo\s/.test(String(stdout));
+}
+
 const keyPollIntervalMs = 10;
 
 /** Bun cannot cancel its blocking read of a terminal, so a destroyed stream would consume the next line that is typed. */

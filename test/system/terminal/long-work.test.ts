@@ -45,6 +45,7 @@ const long = {
   get: 'a/ --prefix',
   history: 'a',
   import: 'one.env',
+  locks: '',
   'member promote': '1',
   rename: 'a/ b/',
   rollback: 'a/ --to 1',
@@ -123,6 +124,31 @@ describe('a command that waits', () => {
     expect(await terminal.exit, terminal.text).toBe(name === 'backup run' ? 5 : 130);
     expect(terminal.text).toMatch(/interrupted/i);
   });
+
+  it.concurrent.each(['tsetcd get a | cat', 'tsetcd get a >got', 'set -m; tsetcd get a & wait'])(
+    '`%s` draws nothing over a prompt',
+    async (line) => {
+      const limits = { ETCDCTL_COMMAND_TIMEOUT: '3s', ETCDCTL_DIAL_TIMEOUT: '3s' };
+      const terminal = fixture.open(`stty -echo; ${line}`, { ...env, ...limits });
+      await terminal.exit;
+      expect(terminal.text).toContain('Error');
+      expect(terminal.text).not.toMatch(spinner);
+    },
+  );
+
+  it('shows progress in a pipeline once its prompt is answered', async () => {
+    const terminal = fixture.open('tsetcd get a | (read -t 3 -sp Password: </dev/tty; cat)', env);
+    await converse(terminal, ['get: working', ctrl('c')]);
+    await terminal.exit;
+  });
+});
+
+it('the parsing of a large file is announced, but only on a terminal', async () => {
+  writeFileSync(join(fixture.dir, 'large.yaml'), `a: ${'x'.repeat(300_000)}\n`);
+  const terminal = fixture.open('tsetcd apply -f large.yaml --dry-run && tsetcd apply -f large.yaml --dry-run 2>log');
+  expect(await terminal.exit).toBe(0);
+  expect(terminal.text).toContain('Reading large.yaml');
+  expect(readFileSync(join(fixture.dir, 'log'), 'utf8')).toBe('');
 });
 
 describe('an interrupted write', () => {
@@ -152,6 +178,20 @@ describe('an interrupted write', () => {
       expect({ old: await fixture.count('old/'), new: await fixture.count('new/') }).toEqual({ old: total, new: 0 });
     },
   );
+
+  it.each([
+    { folders: 2, undone: ['0of2/', '1of2/'], scope: 'under the same prefix' },
+    { folders: 11, undone: ["''"], scope: 'to any key' },
+  ])('to $folders folders is undone with the changes $scope', async ({ folders, undone, scope }) => {
+    const pairs = Array.from({ length: total }, (_, i) => [`${i % folders}of${folders}/${i}`, 'v']);
+    writeFileSync(join(fixture.dir, 'folders.json'), JSON.stringify(Object.fromEntries(pairs)));
+    const terminal = fixture.open('tsetcd import folders.json');
+    for await (const _ of fixture.client.watch(`1of${folders}/`, { prefix: true })) break;
+    terminal.type(ctrl('c'));
+    expect(await terminal.exit).toBe(130);
+    expect(terminal.text).toContain(scope);
+    expect(terminal.text.match(/(?<=tsetcd rollback )\S+/g)).toEqual(undone);
+  });
 
   it.each(['tsetcd check perf', 'etcdctl check perf', 'tsetcd check datascale --load=m'])(
     'of `%s` leaves no keys',

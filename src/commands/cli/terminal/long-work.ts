@@ -5,6 +5,8 @@
 import { fstatSync } from 'node:fs';
 import { isatty } from 'node:tty';
 import { formatDuration } from '../../../base/duration.ts';
+import { readProcessEntry } from '../../../host/platform/process-table.ts';
+import { isTerminalEchoOff } from '../../../host/platform/terminal.ts';
 import type { ProgressIndicator } from '../../../ops/reporter.ts';
 import { observeOutput, writeStderr } from '../../process/output.ts';
 import { reportInterrupt } from '../../process/signals.ts';
@@ -15,6 +17,10 @@ import { createProgressLine } from './progress.ts';
 
 /** How long a command may be silent before the elapsed time appears, ms. */
 const silenceMs = 1000;
+
+/** Whether a progress line would erase the prompt or screen of the pipe's reader, or of the shell of a background job. */
+const isTerminalInUse = (): boolean =>
+  (!isatty(1) || readProcessEntry('self')?.isForeground !== true) && isTerminalEchoOff();
 
 export class LongWorkMonitor implements ProgressMonitor {
   readonly #inv: CommandInvocation;
@@ -82,6 +88,7 @@ export class LongWorkMonitor implements ProgressMonitor {
     const silence = this.#silence;
     const label = formatCommandPath('', this.#inv.path).trim();
     this.#handleInterrupt();
+    if (isTerminalInUse()) return void silence?.refresh();
     const line = await createProgressLine(this.#inv, label);
     if (this.#silence !== silence) return line.end();
     this.#elapsedLine = line;
