@@ -18,7 +18,7 @@ function createLimiter() {
     await setImmediate();
     clock.advance(10);
     await setImmediate();
-    return results;
+    return { results };
   }
   async function finishRetries() {
     const running = retrying.splice(0);
@@ -42,9 +42,9 @@ it('loses no slot to a waiter that was cancelled', async () => {
   const { start, finishRetries } = createLimiter();
   const cancel = new AbortController();
   await start(2);
-  const [waiter] = await start(1, cancel.signal);
+  const { results } = await start(1, cancel.signal);
   cancel.abort('cancelled');
-  expect(await waiter).toBe('cancelled');
+  expect(await results[0]).toBe('cancelled');
   await finishRetries();
   await start(2);
   expect(await finishRetries()).toBe(2);
