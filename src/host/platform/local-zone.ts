@@ -15,6 +15,9 @@ export interface LocalZone {
 
 const systemZoneFile = '/etc/localtime';
 const zoneDirectories = ['/usr/share/zoneinfo', '/etc/zoneinfo'];
+/** Excludes what only the runtimes accept: offsets, lower case, and abbreviations such as `JST`. */
+const zoneFileName = /^(?:[CEMW]ET|[EHM]ST|PRC|RO[CK]|(?![A-Z]{3}$)[A-Z][^/]*(?:\/[A-Z][^/]*)*)$/;
+const posixRuleStart = /^(?:[A-Za-z]{3,}|<.*>)[+-]?\d/;
 const utc: LocalZone = { zone: () => 0 };
 
 /** @param read  returns undefined if a file cannot be read */
@@ -36,13 +39,16 @@ export function findLocalZone(
   const posix = parsePosixZone(name);
   if (posix !== undefined) return { zone: posix };
   // In a container without zone files, the runtime's own data still has the zone that the user asked for.
-  const zone = namedZone(name);
-  return zone === undefined
+  const zone = zoneFileName.test(name) ? namedZone(name) : undefined;
+  if (zone !== undefined)
+    return {
+      zone,
+      problem: `the time is read in the zone TZ=${name}, but this system has no file for it, so \`date\` may show UTC`,
+    };
+  // C libraries differ on an incomplete rule, and use UTC for any other unknown value.
+  return posixRuleStart.test(name)
     ? { problem: `TZ=${name} is neither a known time zone nor a complete POSIX rule` }
-    : {
-        zone,
-        problem: `the time is read in the zone TZ=${name}, but this system has no file for it, so \`date\` may show UTC`,
-      };
+    : { ...utc, problem: `TZ=${name} is not a known time zone, so the time is read as UTC` };
 }
 
 function tryReadFile(path: string): Uint8Array | undefined {
