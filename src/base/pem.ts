@@ -57,7 +57,9 @@ export function readPemBlocks(text: string): PemBlock[] {
 }
 
 function isCommentedOut(text: string, from: number): boolean {
-  const before = text.slice(text.lastIndexOf('\n', from) + 1, from);
+  const line = text.slice(text.lastIndexOf('\n', from) + 1, from);
+  // An unquoted `echo $BUNDLE` puts all blocks on one line.
+  const before = line.replace(/-----BEGIN [A-Z0-9 ]+-----[^-]*-----END [A-Z0-9 ]+-----/g, '');
   return !/^(?:\s*-----END [A-Z0-9 ]+-----)?(?:\xef\xbb\xbf)?[\s"']*$/.test(before);
 }
 

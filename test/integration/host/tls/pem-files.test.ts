@@ -3,6 +3,7 @@ import { generateKeyPairSync, X509Certificate } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
+import { splitPemCertificates } from '../../../../src/base/pem.ts';
 import { connect, rpc } from '../../../../src/client/index.ts';
 import { startMember } from '../../../../src/server/embed.ts';
 import { type CertKeyPair, TestCA } from '../../../support/certificates.ts';
@@ -42,6 +43,13 @@ it.each<[string, (text: string) => string]>([
   onTestFinished(() => client.close());
   expect(await client.getText('k')).toBe('v');
   expect(await runCli(['cert', 'check', cert, '--ca', ca])).toMatchObject({ code: 0 });
+});
+
+it.each([' ', '\r'])('trusts every CA of a bundle with %j for line ends, unless it is commented out', async (end) => {
+  const bundle = [second.ca, second.ca, first.ca].map(read).join('').replaceAll('\n', end);
+  const put = await runCli(['--endpoints', await start(), '--cacert', save(bundle), 'put', 'k', 'v']);
+  expect(put).toMatchObject({ code: 0, stderr: '' });
+  expect(splitPemCertificates(`# ${bundle}`)).toEqual([]);
 });
 
 it('applies every revocation list of a file to its own CA, also after a reload', async () => {
