@@ -98,6 +98,9 @@ export function describeUnreachable(
     return `the certificate of ${endpoints} is for another name: use a name that it is valid for`;
   if (/self.signed|UNABLE_TO|unable to (get|verify)|unknown authority/i.test(seen))
     return `the certificate of ${endpoints} is not signed by a known CA: ${adviseOnCaFile(ca)}`;
+  // Bun refuses a file in which it finds no certificate, where Node fails only in the handshake.
+  if (/Invalid CA\b/.test(seen))
+    return 'the CA file cannot be loaded: it needs PEM format, with BEGIN and END on lines of their own; convert a DER file with `openssl x509 -inform der`';
   const refusal = describeRefusedCertificate(seen, endpoints);
   if (refusal !== undefined) return refusal;
   // An etcd server without TLS just closes the connection.

@@ -3,8 +3,10 @@ import { generateKeyPairSync, X509Certificate } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
+import { errors, RpcError } from '../../../../src/api/status.ts';
 import { splitPemCertificates } from '../../../../src/base/pem.ts';
 import { connect, rpc } from '../../../../src/client/index.ts';
+import { describeUnreachable } from '../../../../src/commands/cli/errors/explain-error.ts';
 import { startMember } from '../../../../src/server/embed.ts';
 import { type CertKeyPair, TestCA } from '../../../support/certificates.ts';
 import { runCli } from '../../../support/command-line.ts';
@@ -76,6 +78,11 @@ it('advises converting a DER file that is given as --cacert', async () => {
   const der = save(new X509Certificate(read(first.ca)).raw);
   const { stderr } = await runCli(['--endpoints', await start(), '--cacert', der, '--command-timeout=2s', 'get', 'k']);
   expect(stderr).toContain(`openssl x509 -inform der -in ${der}`);
+});
+
+it('explains a CA file that the compiled build cannot load', () => {
+  const error = new RpcError(errors.contextDeadlineExceeded, { cause: new Error('Invalid CA') });
+  expect(describeUnreachable(error, 'member:2379', 1000)).toContain('the CA file cannot be loaded');
 });
 
 it('an embedded member signs JWTs with a pasted key', async () => {
