@@ -11,6 +11,7 @@ import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStderr } from '../process/output.ts';
 import { toBackupCommandError, withStorage, type StorageFlags } from './open-storage.ts';
 import { record, type RecorderOptions } from '../../backup/continuous/recorder.ts';
+import { clientOptionsFromFlags } from '../cli/connection/client-options.ts';
 
 /**
  * The interval at which watch events are processed in a batch, in ms. Waking up for each event would cost more CPU time
@@ -45,7 +46,10 @@ export async function runContinuousBackup(
         make = false;
         const leaseClient = new Client(new RequireLeaderLayer((await inv.client()).connection));
         // The backup covers the whole cluster, even if the user's commands are limited to a namespace.
-        const watchOptions = await inv.clientOptions(batchIntervalMs);
+        const watchOptions = await clientOptionsFromFlags(inv.flags, {
+          denials: inv.denials,
+          gatherMs: batchIntervalMs,
+        });
         const watching = new Client(watchOptions);
         await work({
           storage,

@@ -227,10 +227,10 @@ export class CommandInvocation<Flags = object> {
   }
 
   /** The options for a further client: see `clientOptionsFromFlags`. Call `readEnvironment` first. @throws CommandError */
-  clientOptions(gatherMs?: number): Promise<ClientOptions> {
+  clientOptions(): Promise<ClientOptions> {
     const input = this.isTsetcd ? this.path.spec.stdin : undefined;
     const isData = input === 'data' ? () => false : input && ((line: string) => input.test(line));
-    return clientOptionsFromFlags(this.#flags, { denials: this.denials, gatherMs, isData });
+    return clientOptionsFromFlags(this.#flags, { denials: this.denials, isData });
   }
 
   /** The prefix of `--namespace`; empty without one. Call `readEnvironment` first. */

@@ -33,7 +33,7 @@ interface ConnectionExtras {
 }
 
 /**
- * Builds the client options from the global flags. Commands call `CommandInvocation.clientOptions`.
+ * Builds the client options from the global flags. Most commands call `CommandInvocation.clientOptions`.
  * @throws CommandError for unreadable files, contradicting flags, or missing endpoints
  */
 export async function clientOptionsFromFlags(
