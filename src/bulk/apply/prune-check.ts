@@ -26,6 +26,10 @@ export class PruneCheck {
     this.#facts = facts;
   }
 
+  get deleted(): number {
+    return this.#deleted;
+  }
+
   countKept(count: number): void {
     this.#kept += count;
   }

@@ -186,7 +186,8 @@ const grant = defineCommand({
     }
     inv.print('authChange', responseWithMessage(`Role ${role} updated`, response, 'AuthRoleGrantPermissionResponse'));
     const mistake = findPermissionMistake(key, range.rangeEnd.length > 0);
-    if (inv.isTsetcd && mistake !== undefined) {
+    // A script may grant a key that ends in a slash on purpose, and expect no message.
+    if (mistake === 'literalStar' ? inv.isTsetcd : mistake !== undefined && inv.showsHints) {
       const problem = mistake === 'literalStar' ? '* is not a wildcard here' : 'this names a single key';
       const words = [role, type, key.replace(/\*.*/s, '')].map((word) => quoteShellWord(word)).join(' ');
       writeStderr(`hint: ${problem}: \`role grant-permission ${words} --prefix\` means all keys with that prefix\n`);

@@ -227,7 +227,7 @@ export const lockCommand = defineCommand({
     'Acquires a lock, prints its key, and holds it until interrupted. If a command is given, runs it while holding the lock and exits with its status.',
     "The command receives the lock's key in ETCD_LOCK_KEY and a fencing token, which increases with each holder, in ETCD_LOCK_REV.",
     'With --on-lost stop, the command is ended before the lock can expire, and the exit status is 75. Otherwise a lost lock only prints a warning. With --on-lost, --kill-after or --kill-mode, a signal stops the command and its descendants; without them, lock waits for the command.',
-    'With --try or --timeout, if the lock is not acquired in time, the command is not run and the exit status is 1. On a terminal, it names the holder after waiting for two seconds; `locks` lists all holders.',
+    'With --try or --timeout, if the lock is not acquired in time, the command is not run and the exit status is 1.',
   ],
   examples: [
     { command: 'lock backup --on-lost stop -- ./backup.sh --full', about: 'one backup at a time' },

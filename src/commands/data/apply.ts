@@ -11,7 +11,7 @@ import { badArgsError } from '../process/exit.ts';
 import { writeWarning } from '../process/output.ts';
 import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
 import { confirmAndApplyPlan, omitMirrorKeys } from './apply-plan.ts';
-import { maxDeletesFlag, formatRollbackCommand } from '../kv/change-bounds.ts';
+import { maxDeletesFlag, formatRollbackCommand, checkMaxDeletes } from '../kv/change-bounds.ts';
 import { createNeighbourCheck } from '../cli/warnings/prefix-warnings.ts';
 import { longPlanning } from './write-progress.ts';
 import { KeyNotes } from '../cli/warnings/key-notes.ts';
@@ -79,6 +79,8 @@ async function* planDeletes(
       yield planWrite(kv.key, kv);
     }
   }
+  // A refused plan has nothing to undo, and scripts parse its error.
+  checkMaxDeletes(inv, check.deleted);
   check.finish(formatRollbackCommand(inv, inv.flags.string('prune'), revision)).forEach(writeWarning);
 }
 

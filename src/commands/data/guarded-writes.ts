@@ -22,7 +22,8 @@ export class RevisionGuardedWriter extends Writes {
     try {
       await super.write(batch);
     } catch (error) {
-      if (this.tooLarge !== undefined) writeStderr(`${describeSize(this.tooLarge)} is too large for one request.\n`);
+      if (this.tooLarge !== undefined && error instanceof CommandError)
+        error.message += `: ${describeSize(this.tooLarge)}`;
       if (this.unanswered > 0)
         writeStderr(
           `No response was received for the last ${pluralizeCount(this.unanswered, 'key')}: they may or may not have been written.\n`,

@@ -150,7 +150,7 @@ it.each([
   ['a/', 'singleKey', 'single key'],
 ])('both routes warn of a permission for %s', async (key, mistake, text) => {
   await command('role add r');
-  expect(await command(`role grant-permission r read ${key}`)).toContain(text);
+  expect((await cli.run(['role', 'grant-permission', 'r', 'read', key], { terminal: true })).stderr).toContain(text);
   expect(checkPermissionText(key, '/')).toBe(mistake);
 });
 

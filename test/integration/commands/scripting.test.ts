@@ -34,13 +34,15 @@ beforeEach(async () => {
 
 describe('bulk changes', () => {
   const input = { stdin: 'app/new: 1' };
+  const keepsNoKey = expect.stringContaining('keeps none');
 
   it.each(['apply -f - --prune app/', 'del app/ --prefix', 'rollback app/ --to 1', 'rename app/ moved/'])(
     '`%s` writes nothing when it would exceed --max-deletes',
     async (line) => {
       expect(await cli.failure(words(`${line} --max-deletes 2`), input)).toEqual(exitsWith(1, 'tooManyDeletes', 3, 2));
       expect(await cli.pairs('')).toEqual(initial);
-      await cli.ok(words(`${line} --max-deletes 3`), input);
+      const warning = line.startsWith('apply') ? keepsNoKey : '';
+      expect(await cli.run(words(`${line} --max-deletes 3`), input)).toMatchObject({ code: 0, stderr: warning });
       expect(await cli.pairs('app/a')).toEqual({});
     },
   );
@@ -61,7 +63,11 @@ describe('bulk changes', () => {
   });
 
   it.each([110, 4093])('apply --atomic writes %i keys and prunes in one revision', async (count) => {
-    const output = await cli.ok(words('apply -f - --prune app/ --atomic -w json'), manyKeys(count));
+    const { stdout: output, ...rest } = await cli.run(
+      words('apply -f - --prune app/ --atomic -w json'),
+      manyKeys(count),
+    );
+    expect(rest).toMatchObject({ code: 0, stderr: keepsNoKey });
     expect(JSON.parse(output)).toMatchObject({ created: count, deleted: 3, revision: revision + 1 });
     expect(Object.keys(await cli.pairs('app/'))).toHaveLength(count);
   });

@@ -133,6 +133,11 @@ describe.each(routes)('the checks with $flags', ({ flags, inFile, prefix }) => {
     expect(await stored()).toBe('p/a=1 p/port=80');
   });
 
+  it('print only the error if --max-deletes refuses such a plan', async () => {
+    const { stderr } = await load('@404: Not Found', `apply --prune ${prefix} --max-deletes 1 --error-format json -f`);
+    expect(JSON.parse(stderr)).toMatchObject({ reason: 'tooManyDeletes' });
+  });
+
   it('warn of a key that is indented too far', async () => {
     expect(await load('@a: |\n  text\n  @port: 80\n')).toMatchObject(says(0, 'p/port, which appears only inside'));
   });
