@@ -26,7 +26,7 @@ beforeEach(async () => {
 });
 afterAll(() => web.close());
 
-// Each route returns what the user is told.
+// Each route returns its messages.
 type Route = () => Promise<string>;
 async function command(line: string, options: CliOptions = {}): Promise<string> {
   const { stdout, stderr } = await cli.run(line.split(' '), { ...options, env: { ETCDCTL_ENDPOINTS: endpoint } });
