@@ -12,7 +12,10 @@ export interface PemBlock {
   readonly to: number;
   /** Whether BEGIN is at the start of a line. Go and OpenSSL skip other blocks. */
   readonly startsLine: boolean;
-  /** Whether text such as `#` precedes BEGIN. Indentation, a quotation mark or the end of another block does not count. */
+  /**
+   * Whether text such as `#` precedes BEGIN. Indentation, a quotation mark, the end of another block and
+   * `shellSyntax` do not count.
+   */
   readonly isCommentedOut: boolean;
   /** Whether the block has its END line. */
   readonly isComplete: boolean;
@@ -56,11 +59,14 @@ export function readPemBlocks(text: string): PemBlock[] {
   return blocks;
 }
 
+/** A variable assignment, or an option of `echo` that the shell printed. Scripts leave these before a block by mistake. */
+const shellSyntax = /^\s*(?:(?:export )?\w+=|-[en]+ )/;
+
 function isCommentedOut(text: string, from: number): boolean {
   const line = text.slice(text.lastIndexOf('\n', from) + 1, from);
   // An unquoted `echo $BUNDLE` puts all blocks on one line.
   const before = line.replace(/-----BEGIN [A-Z0-9 ]+-----[^-]*-----END [A-Z0-9 ]+-----/g, '');
-  return !/^(?:\s*-----END [A-Z0-9 ]+-----)?(?:\xef\xbb\xbf)?[\s"']*$/.test(before);
+  return !/^(?:\s*-----END [A-Z0-9 ]+-----)?(?:\xef\xbb\xbf)?[\s"']*$/.test(before.replace(shellSyntax, ''));
 }
 
 /** The warning for a CA file with a certificate that is commented out, wholly or in its BEGIN line. */

@@ -54,6 +54,16 @@ it.each([' ', '\r'])('trusts every CA of a bundle with %j for line ends, unless 
   expect(splitPemCertificates(`# ${bundle}`)).toEqual([]);
 });
 
+it.each(['CA="', "export CA_CERT='", 'CA=', '-e ', '-n '])(
+  'trusts a CA after the shell syntax %j, unless it is commented out',
+  async (before) => {
+    const text = before + read(first.ca);
+    const put = await runCli(['--endpoints', await start(), '--cacert', save(text), 'put', 'k', 'v']);
+    expect(put).toMatchObject({ code: 0, stderr: '' });
+    for (const mark of ['#', '// ', ';', 'disabled ']) expect(splitPemCertificates(mark + text)).toEqual([]);
+  },
+);
+
 it('applies every revocation list of a file to its own CA, also after a reload', async () => {
   // The next certificates of both CAs get the same serial number.
   for (const ca of [first, second]) writeFileSync(join(ca.dir, 'ca.srl'), '10\n');
