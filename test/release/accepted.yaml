@@ -61,6 +61,11 @@
   release: '8fac9580'
   name: 'tests: test/integration/commands/cli/printed-values.test.ts > control characters in terminal output are tested for every command that is not explicitly exempt'
   error: 'Array(113)'
+- reason: The table lacks the new command `locks`.
+  part: tests
+  release: '8fac9580'
+  name: 'tests: test/system/cli/contract.test.ts > the contract table has a row for every tsetcd-only command'
+  error: "expected [ 'locks' ] to"
 - reason: Tab offers one level at a time; it used to enter the first prefix.
   part: tests
   release: '8fac9580'

@@ -89,16 +89,17 @@ function compareRuns(label, files, { tests, client, server }) {
 }
 
 /**
- * Replaces each source file that has moved into a subdirectory by a re-export. An old test would otherwise run the old
- * file, or mix its classes with the candidate's.
+ * Replaces each source file that has moved into a subdirectory by a symlink. An old test would otherwise run the old
+ * file, or mix its classes with the candidate's. A re-export would not do, since a spy on it has no effect.
  */
 function forwardMovedSources(dir, { tests, client }) {
   const [before, after] = [tests, client].map((tree) => readdirSync(join(tree, 'src'), { recursive: true }));
   const added = after.filter((file) => !before.includes(file));
   for (const file of before.filter((name) => name.endsWith('.ts') && !after.includes(name))) {
     const moved = added.find((name) => basename(name) === basename(file) && dirname(dirname(name)) === dirname(file));
-    if (moved !== undefined)
-      writeFileSync(join(dir, 'src', file), `export * from './${relative(dirname(file), moved)}';\n`);
+    if (moved === undefined) continue;
+    rmSync(join(dir, 'src', file));
+    symlinkSync(join(dir, 'src', moved), join(dir, 'src', file));
   }
 }
 
