@@ -18,7 +18,7 @@ import { runtimeVersionSuffix } from '../host/platform/runtime.ts';
 /** Runs one command line of `program` (the name it was invoked by) and exits with its exit code. */
 export async function runControl(program: string, args: readonly string[]): Promise<void> {
   takeOverStandardStreams();
-  const code = await runProgram(program, args);
+  const code = await runProgram(program, args, process.env, { ownsProcess: true });
   raiseInterruptAgain(code);
   // Exit immediately, without waiting for open connections and timers.
   process.exit(code);
@@ -29,6 +29,7 @@ export async function runProgram(
   program: string,
   argv: readonly string[],
   variables: NodeJS.ProcessEnv = process.env,
+  { ownsProcess = false }: { readonly ownsProcess?: boolean } = {},
 ): Promise<number> {
   const env = readRawEnv(variables);
   if (program === 'etcdutl') return runUtil(program, argv, env);
@@ -50,11 +51,16 @@ export async function runProgram(
     writeStdout(`${formatVersionOutput(program)}Release: ${versionBanner}${runtimeVersionSuffix}\n`);
     return 0;
   }
-  return runClient(program, readRawArguments(argv), env);
+  return runClient(program, readRawArguments(argv), env, ownsProcess);
 }
 
 /** Under the name etcdctl, only etcdctl's commands and flags exist. */
-async function runClient(name: string, argv: readonly string[], env: NodeJS.ProcessEnv): Promise<number> {
+async function runClient(
+  name: string,
+  argv: readonly string[],
+  env: NodeJS.ProcessEnv,
+  ownsProcess: boolean,
+): Promise<number> {
   const globals = name === 'etcdctl' ? globalFlags : allGlobalFlags;
   const restrict = (spec: CommandSpec): CommandSpec => (name === 'etcdctl' ? withoutTsetcdOnly(spec) : spec);
   const [word] = positionalWords(
@@ -64,7 +70,10 @@ async function runClient(name: string, argv: readonly string[], env: NodeJS.Proc
   let root = restrict(await loadRootCommand(word));
   // To etcdctl, the name of a tsetcd command is an unknown word, for which it suggests others.
   if (root.commands?.length === 0) root = restrict(await loadRootCommand());
-  return runCommandTree({ name, root, globals, env, runUtil: (args) => runUtil(`${name} util`, args, env) }, argv);
+  return runCommandTree(
+    { name, root, globals, env, ownsProcess, runUtil: (args) => runUtil(`${name} util`, args, env) },
+    argv,
+  );
 }
 
 async function runUtil(program: string, argv: readonly string[], env: NodeJS.ProcessEnv): Promise<number> {

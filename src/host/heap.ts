@@ -61,7 +61,7 @@ function deferBufferCollectionsOnceFrequent(): void {
 
 /**
  * Trades speed for memory, in a process that runs beside each instance of a service. Each flag saves about a seventh
- * of the memory of a busy `render`. The second turns the optimising compiler off.
+ * of the memory of a busy `render`. The second turns the optimising compiler off, in all threads and permanently.
  */
 export function minimiseFootprint(): void {
   if (!isMeasuredNode()) return;

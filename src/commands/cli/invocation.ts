@@ -38,6 +38,8 @@ export interface CliProgram {
   readonly env: NodeJS.ProcessEnv;
   /** Runs a command of `tsetcd util`, the equivalent of etcdutl; undefined if this program does not include it. */
   readonly runUtil?: ((argv: readonly string[]) => Promise<number>) | undefined;
+  /** Whether the process exits after this command, which may therefore change the runtime's settings. */
+  readonly ownsProcess?: boolean;
   /** Set inside `tsetcd shell`. Commands use the shell's connection and global flags unless they give their own. */
   readonly shell?: EnclosingShell;
 }

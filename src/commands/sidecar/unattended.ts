@@ -42,7 +42,7 @@ export async function runUnattended<T>(
   work: (client: Client) => Promise<T>,
 ): Promise<T> {
   const client = await connectDespiteOutage(inv, new AbortController().signal);
-  (await import('../../host/heap.ts')).minimiseFootprint();
+  if (inv.program.ownsProcess === true) (await import('../../host/heap.ts')).minimiseFootprint();
   const report = (retry: unknown): void =>
     reporter.warn(`retrying a failed request to ${client.endpoints.join()}`, (retry as BackgroundRetry).error);
   subscribe('tsetcd.retry', report);

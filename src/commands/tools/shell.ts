@@ -168,7 +168,7 @@ export const shellCommand = defineCommand({
     const { isatty } = await import('node:tty');
     const shell = new ShellSession(inv, isatty(0) && isatty(1));
     await shell.client();
-    const program = { ...inv.program, shell };
+    const program = { ...inv.program, shell, ownsProcess: false };
     return (shell.isInteractive ? runInteractiveShell(shell, program) : runPipedShell(program)).finally(() =>
       shell.close(),
     );
