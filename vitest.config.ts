@@ -91,7 +91,7 @@ export default defineConfig({
   test: {
     pool: 'forks',
     tags: Object.entries(testTags).map(([name, description]) => ({ name, description })),
-    setupFiles: ['register-type-stripping.mjs', 'loopback-only.ts', 'default-v8-flags.ts', 'teardown-setup.ts']
+    setupFiles: ['register-type-stripping.mjs', 'net/loopback-only.ts', 'default-v8-flags.ts', 'teardown-setup.ts']
       .concat(process.env['TSETCD_DISK'] === 'windows' ? ['windows-disk-setup.ts'] : [])
       .map((name) => path(`test/support/${name}`)),
     projects: [
