@@ -27,17 +27,17 @@ async function runPrintingFlags(line: string, input = ''): Promise<string> {
   return job.output();
 }
 
-it('a sidecar in its own process turns the optimiser off', async () => {
+it("`register` turns off V8's optimising compiler in its own process", async () => {
   expect(await runPrintingFlags(register)).toContain(noOptimiser);
 });
 
-it('a sidecar in a shell leaves the optimiser on for the following commands', async () => {
+it("`register` inside `tsetcd shell` leaves V8's optimising compiler on", async () => {
   const output = await runPrintingFlags('shell', `${register}\nput a 1\n`);
   expect(output).toContain('OK');
   expect(output).not.toContain(noOptimiser);
 });
 
-it('a sidecar runs in a test process, where V8 flags are refused', async () => {
+it('`register` sets no V8 flag when it runs inside a test process', async () => {
   expect(() => setFlagsFromString(noOptimiser)).toThrow('would affect other tests');
   expect(await cli.run(register.split(' '), { env: { PATH: process.env['PATH'] } })).toMatchObject({ code: 0 });
 });
