@@ -2,6 +2,7 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, it } from 'vitest';
+import { rpc } from '../../../src/client/index.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
 import type { MemberProcess } from '../../support/member.ts';
 
@@ -62,5 +63,7 @@ it('a member with unrepairable corruption exits at startup and logs how to repla
   victim.spawn();
   expect((await victim.exit)?.code).toBe(20);
   victim.child = undefined;
-  expect(victim.log).toMatch(/tsetcd cluster replace [0-9a-f]{16} --name m\d --peer-urls http:/);
+  const { members } = await cluster.client(await cluster.leader()).call(rpc.Cluster.memberList, {});
+  const { ID, name, peerURLs } = members.find((m) => m.name === victim.options.name);
+  expect(victim.log).toContain(`tsetcd cluster replace ${ID.toString(16)} --name ${name} --peer-urls ${peerURLs[0]} `);
 }, 180_000);
