@@ -2,19 +2,20 @@
 // `node code-cache.cjs DIST cli/main.cjs`: runs a program through typical commands, then saves the code that V8 compiled as
 // its code cache. member.cjs is compiled completely instead. A member that rejoins its cluster or lags far behind runs
 // much code that a first start does not, and compiling it would take a sixth of the CPU time until it has caught up.
-// With `node --hash-seed=1`, the cache is reproducible.
+// If Node starts with the flags in package/reproducible-cache.cjs, the cache is reproducible.
 const fs = require('node:fs');
 const http2 = require('node:http2');
 const { join, resolve } = require('node:path');
 const { cachedDataVersionTag, setFlagsFromString } = require('node:v8');
 const { cacheFile, cacheOf, compileText, linkChunks, run } = require(join(__dirname, '..', 'bin', 'load.cjs'));
+const { forbidMajorGc, reproducibleFlags, resetStartupFlags } = require('./package/reproducible-cache.cjs');
 
 /** True for the single executable, whose Node is pinned. */
-const isReproducible = process.execArgv.includes('--hash-seed=1');
+const isReproducible = reproducibleFlags.every((flag) => process.execArgv.includes(flag));
+const assertNoMajorGc = isReproducible ? forbidMajorGc() : undefined;
 
 // V8 accepts a cache only under the flags that it was saved with, so every flag returns to its default before that.
-// The seed has had its effect by now.
-setFlagsFromString('--hash-seed=0');
+if (isReproducible) resetStartupFlags();
 const defaultFlagsTag = cachedDataVersionTag();
 const disabledFeatures = [];
 
@@ -101,6 +102,7 @@ async function useCli(bundle) {
 
 compileProgram().then(
   () => {
+    assertNoMajorGc?.();
     restoreFeatures();
     for (const [name, script] of scripts)
       fs.writeFileSync(cacheFile(join(dist, name)), cacheOf(join(dist, name), script));

@@ -26,6 +26,7 @@ import { debianPackage } from './debian.mjs';
 import { strip, withoutLibatomic } from './elf.mjs';
 import { nodeFor } from './node-binaries.mjs';
 import { unpackPinned } from './pinned-package.mjs';
+import { reproducibleFlags } from './reproducible-cache.cjs';
 import { integrity, version as nodeVersion, windowsNode } from './node-version.mjs';
 import { checkUnderWine, withoutSignature } from './windows.mjs';
 import { writeChecksums } from './checksums.mjs';
@@ -153,7 +154,7 @@ function compiled(arch, node) {
       filter: (file) => !file.endsWith('.cache'),
     });
   for (const program of ['cli/main.cjs', 'member.cjs']) {
-    const words = [...run, node, '--hash-seed=1', join(top, 'scripts/code-cache.cjs'), folder, program];
+    const words = [...run, node, ...reproducibleFlags, join(top, 'scripts/code-cache.cjs'), folder, program];
     execFileSync(words[0], words.slice(1), { env: { PATH: process.env.PATH }, stdio: ['ignore', 'ignore', 'inherit'] });
   }
   const assets = {};
