@@ -15,18 +15,18 @@ cache.resetStartupFlags();
 for (let i = 0; i < 5000; i++) globalThis.garbage = new Array(1000).fill(0);
 const kept = Array.from({ length: 7500 }, () => new Array(1000).fill(0));`;
 
-it('no major GC runs while 100 MB are allocated', async () => {
+it('the V8 flags for a reproducible code cache prevent a major GC while 100 MB are allocated', async () => {
   const result = await evaluate(reproducibleFlags, `${allocate100Mb} assertNoMajorGc(); kept.length`);
   expect(result).toMatchObject({ code: 0, stderr: '' });
 });
 
-it('a major GC fails the build', async () => {
+it('forbidMajorGc throws after a major GC, which would make the code cache vary', async () => {
   const { code, stderr } = await evaluate(['--expose-gc'], 'const check = cache.forbidMajorGc(); gc(); check()');
   expect(code).toBe(1);
   expect(stderr).toContain('Error: a major GC ran');
 });
 
-it('the flags return to their defaults, without which V8 would reject the cache', async () => {
+it('resetStartupFlags restores the default V8 flags, so that V8 accepts the code cache', async () => {
   const tag = 'v8.cachedDataVersionTag()';
   const { stdout } = await evaluate([], tag);
   expect(await evaluate(reproducibleFlags, `cache.resetStartupFlags(); ${tag}`)).toMatchObject({ code: 0, stdout });
