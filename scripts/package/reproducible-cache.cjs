@@ -6,11 +6,11 @@ const { GCProfiler, setFlagsFromString } = require('node:v8');
 /** Flags that V8 reads only at start-up, each with its default. */
 const startupFlags = {
   '--hash-seed=1': '--hash-seed=0',
-  // Both sizes, in MiB, exceed all that the run allocates.
+  // These sizes, in MiB, exceed all that the run allocates.
   '--min-semi-space-size=128': '--min-semi-space-size=0',
   '--max-semi-space-size=128': '--max-semi-space-size=0',
   '--initial-old-space-size=512': '--initial-old-space-size=0',
-  // It starts a major GC after 8 s, which a run under emulation exceeds.
+  // The memory reducer starts a major GC on a timer, which a slow run could reach.
   '--no-memory-reducer': '--memory-reducer',
 };
 const reproducibleFlags = Object.keys(startupFlags);
