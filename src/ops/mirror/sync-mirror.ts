@@ -169,7 +169,11 @@ export class SyncMirror {
     this.#isForced = false;
     status.copied(header.revision);
     status.interruption = undefined;
-    await this.#follow(header, writer, call);
+    const feed = (this.#feed = new ChangeFeed(source, destination.prefix, header, call.signal));
+    // The watch cannot notice a restore that took place before it was opened.
+    if (markerLease !== recorded && !(await this.#markers.has(markerLease, call)))
+      throw new ContinuityLost('the source has lost its marker lease');
+    await this.#follow(feed, writer, call);
   }
 
   /** A restored destination may have the record of an earlier version. This mirror's own marker then vouches for it. */
@@ -218,9 +222,8 @@ export class SyncMirror {
     return id.toString(16);
   }
 
-  async #follow(from: ResponseHeader, writer: DestinationWriter, call: RoundCall): Promise<void> {
-    const { source, destination, clock, status } = this.#options;
-    const feed = (this.#feed = new ChangeFeed(source, destination.prefix, from, call.signal));
+  async #follow(feed: ChangeFeed, writer: DestinationWriter, call: RoundCall): Promise<void> {
+    const { clock, status } = this.#options;
     const renewer = new MarkerRenewer(
       { leases: this.#markers, clock, call, wake: () => feed.poll() },
       writer.record.markerLease,

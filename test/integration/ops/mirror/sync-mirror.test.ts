@@ -133,6 +133,27 @@ describe.concurrent('make-mirror --sync', { timeout: 120_000 }, () => {
     },
   );
 
+  it('notices a restore of the source between the comparison and the watch', async (context) => {
+    const { source, destination, mirror } = await setUp(context);
+    const restore = await source.backUp();
+    await source.client.put('a/key', 'lost');
+    const call = destination.client.call.bind(destination.client);
+    const spy = vi.spyOn(destination.client, 'call').mockImplementation(async (method, ...args) => {
+      const response = await call(method, ...args);
+      if (method === KV.txn && (await destination.contents()) === 'key=lost') {
+        spy.mockRestore();
+        await restore();
+        // The source is back at the compared revision, so its watch has nothing to report.
+        await source.client.put('a/key', 'new');
+      }
+      return response;
+    });
+    let refusal: unknown;
+    void mirror().ended.then((reason) => (refusal = reason));
+    expect(await until('a refusal', () => refusal)).toBe('mirrorSourceReset');
+    expect(await destination.contents()).toBe('key=lost');
+  });
+
   it('writes a transaction of 128 operations in one revision', async (context) => {
     const { source, destination, mirror, converged } = await setUp(context);
     await mirror().ready();
