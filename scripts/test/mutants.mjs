@@ -22,10 +22,8 @@ import { Compiler, mistakesIn } from './mutants/mistakes.mjs';
 import { findModuleByName, findModuleByFile, modules } from './mutants/modules.mjs';
 
 const top = join(dirname(fileURLToPath(import.meta.url)), '../..');
-/**
- * A wave of tests that exceeds both this limit and three times its normal duration has hung, which kills the mutant.
- */
-const waveMsMax = { near: 45_000, wide: 60_000, built: 240_000 };
+/** A test file that exceeds both this limit and three times its normal duration has hung, which kills the mutant. */
+const fileMsMax = { near: 45_000, wide: 60_000, built: 240_000 };
 
 const script = fileURLToPath(import.meta.url);
 const flags = flagsOf(script, {
@@ -148,7 +146,7 @@ function draw(module, count, random, compiler) {
 const env = { ...process.env, CI: '', NO_COLOR: '1' };
 delete env.FORCE_COLOR;
 let child;
-/** Runs a command in the copy; false when it fails or takes too long. */
+/** Runs a command in the copy. The time limit begins anew after each test file. */
 function run(cwd, args, ms) {
   return new Promise((resolve) => {
     let output = '';
@@ -161,7 +159,10 @@ function run(cwd, args, ms) {
         // The process and its children have already exited.
       }
     };
-    child.stdout.on('data', (d) => (output += d));
+    child.stdout.on('data', (d) => {
+      output += d;
+      if (d.includes('.test.ts (')) over.refresh();
+    });
     child.stderr.on('data', (d) => (output += d));
     child.on('close', (code, signal) => {
       clearTimeout(over);
@@ -219,7 +220,7 @@ for (const name of readdirSync(top)) {
 for (const name of ['node_modules', '.cache'])
   if (existsSync(join(top, name))) symlinkSync(join(top, name), join(copy, name));
 
-// Run the fastest files first, since the first failure ends the run. By default, vitest starts with the slowest.
+// The order of the files matters, since the first failure ends the run. By default, vitest starts with the slowest.
 writeFileSync(
   join(copy, 'vitest.mutants.ts'),
   `import { BaseSequencer } from 'vitest/node';
@@ -231,7 +232,7 @@ class AsGiven extends BaseSequencer {
     return [...files].sort((a, b) => place(a) - place(b));
   }
 }
-export default { ...base, test: { ...base.test, projects: undefined, sequence: { sequencer: AsGiven } } };
+export default { ...base, test: { ...base.test, sequence: { sequencer: AsGiven } } };
 `,
 );
 /** How long test files took, in ms, kept from run to run. */
@@ -240,12 +241,17 @@ const times = new Map(existsSync(timesFile) ? Object.entries(JSON.parse(readFile
 /** For a file that has never run, estimate one second per ten kilobytes. */
 const timeOf = (file) => times.get(file) ?? (textOf.get(file)?.length ?? 0) / 10;
 
-const inOrder = (files) => [...files].sort((a, b) => timeOf(a) - timeOf(b));
+/** Sorts test files: first those that import `source` itself, then those that import from its directory, then by time. */
+function sortTests(files, source) {
+  const countMatches = (file) =>
+    [source, `${dirname(source)}/`].filter((path) => textOf.get(file).includes(path)).length;
+  return files.toSorted((a, b) => countMatches(b) - countMatches(a) || timeOf(a) - timeOf(b));
+}
 
-/** Runs all files in one worker without isolation, since re-importing the modules would take half of the time. */
+/** Runs the files one at a time, up to the first failure. */
 async function vitest(files, ms) {
-  env.TSETCD_TEST_ORDER = JSON.stringify(inOrder(files));
-  const flags = ['--config=vitest.mutants.ts', '--bail=1', '--no-isolate', '--maxWorkers=1', '--reporter=default'];
+  env.TSETCD_TEST_ORDER = JSON.stringify(files);
+  const flags = ['--config=vitest.mutants.ts', '--bail=1', '--maxWorkers=1', '--reporter=default'];
   const result = await run(copy, [join(top, 'node_modules/vitest/vitest.mjs'), 'run', ...flags, ...files], ms);
   for (const m of result.output.matchAll(/ (test\/\S+\.test\.ts) \([^)]*\) (\d+)ms/g)) times.set(m[1], Number(m[2]));
   writeFileSync(timesFile, JSON.stringify(Object.fromEntries(times)));
@@ -273,7 +279,7 @@ async function tried(m, files, limitMs) {
   const { good, late, output } = await vitest(files, limitMs);
   writeFileSync(join(copy, m.file), textOf.get(m.file));
   if (good) return undefined;
-  const failed = /FAIL\s+(test\/\S+\.test\.ts)/.exec(output)?.[1];
+  const failed = /FAIL\s+\S+ (test\/\S+\.test\.ts)/.exec(output)?.[1];
   if (failed !== undefined) {
     // A failed assertion is conclusive, but a timeout may be caused by a busy machine.
     if (!/timed out|timeout|waited|did not come about|deadline/i.test(output)) return failed;
@@ -283,7 +289,7 @@ async function tried(m, files, limitMs) {
   }
   if (!late) return (await withoutMistake(files)).good ? 'an error outside of the tests' : undefined;
   // The hanging file is the first one without a result. Without the mutation, it must finish in a third of the time.
-  const left = inOrder(files).filter((f) => !output.includes(` ${f} (`));
+  const left = files.filter((f) => !output.includes(` ${f} (`));
   const usual = await withoutMistake(left.slice(0, 1));
   if (usual.good && usual.ms * 3 < limitMs) return 'time';
   const rest = usual.good ? left : left.slice(1);
@@ -292,13 +298,13 @@ async function tried(m, files, limitMs) {
 
 async function noticed(m) {
   for (const wave of waves) {
-    const files = testsFor(m.file, wave).filter((f) => sound.get(f)?.good !== false);
+    const files = sortTests(testsFor(m.file, wave), m.file).filter((f) => sound.get(f)?.good !== false);
     if (files.length === 0) continue;
     if (wave === 'built') {
       writeFileSync(join(copy, m.file), m.changed);
       if (!(await build()).good) return 'the build';
     }
-    const by = await tried(m, files, waveMsMax[wave]);
+    const by = await tried(m, files, fileMsMax[wave]);
     if (wave === 'built') await build();
     if (by !== undefined) return by;
   }
