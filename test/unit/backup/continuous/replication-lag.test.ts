@@ -65,6 +65,22 @@ it('ReplicationLag uses the current time after the clock is set back', () => {
   expect(standing.tryClearProblem(true)).toBe(true);
 });
 
+it('ReplicationLag passes all observations that the chain has reached at once', () => {
+  const tail = new ChainTailChecksums(10);
+  const lag = new ReplicationLag(tail, 0, new RealClock());
+  lag.saw(11, 1000);
+  lag.saw(11, 2000);
+  tail.add([row]);
+  expect(lag.coveredMs).toBe(2000);
+});
+
+it('ReplicationLag ignores a response that arrives after a newer one', () => {
+  const lag = new ReplicationLag(new ChainTailChecksums(10), 0, new RealClock());
+  lag.saw(10, 5000);
+  lag.saw(10, 4000);
+  expect(lag.coveredMs).toBe(5000);
+});
+
 it('ReplicationLag marks changes as late when they come from a member that hung', () => {
   const tail = new ChainTailChecksums(10);
   const standing = new ReplicationLag(tail, 0, new RealClock());

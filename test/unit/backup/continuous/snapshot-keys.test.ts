@@ -23,6 +23,16 @@ it.each([50, 4 * summarizedKeysMax])('SnapshotKeys counts the live keys before i
   expect(covered.length).toBeGreaterThanOrEqual(Math.min(live.size, summarizedKeysMax / 4));
 });
 
+it('SnapshotKeys keeps the lower half of its keys when it reaches its limit', () => {
+  const keys = new SnapshotKeys();
+  const add = (n: number) =>
+    keys.addRow({ tombstone: false, value: KeyValue.encode({ key: Buffer.from(`${10_000 + n}`) }) });
+  for (let n = 1; n < summarizedKeysMax; n++) add(n);
+  expect(keys.end).toBeUndefined();
+  add(0);
+  expect(keys.summarize()).toEqual({ count: summarizedKeysMax / 2, first: '10000' });
+});
+
 const none = { count: 0, first: undefined };
 const two = { count: 2, first: 'team/a' };
 it.each([

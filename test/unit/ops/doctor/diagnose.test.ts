@@ -1044,6 +1044,18 @@ describe('doctor on peer URLs', () => {
       isReported ? [{ member: '1', remedy: mentioning('member update 1') }] : [],
     );
   });
+
+  it('mentions the firewall only if the port itself was not found to be wrong', () => {
+    const remedy = (facts: Partial<DoctorFacts>) => findings(facts).find(({ id }) => id === 'wrong-peer-url').remedy;
+    const probes = [first, second, third];
+    const peerProbes = [1, 2, 3].map((id) => ({
+      url: `http://${host(id)}:2380`,
+      portState: id === 1 ? 'closed' : 'open',
+      why: 'refused',
+    }));
+    expect(remedy({ probes })).toContain('check the firewall');
+    expect(remedy({ probes, peerProbes })).not.toContain('firewall');
+  });
 });
 
 it.each<[string, Partial<DoctorFacts>, string[]]>([

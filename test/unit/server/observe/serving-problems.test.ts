@@ -64,6 +64,14 @@ it.each<[string, Partial<ServingFacts>, string?]>([
   expect(findServingProblems({ ...healthy, ...changes }).map((p) => p.event)).toEqual(event ? [event] : []);
 });
 
+it('findServingProblems names the flag of each expired certificate', () => {
+  const [problem] = findServingProblems({ ...healthy, certificates: { client: [leaf(0)], peer: [ca('ca', 1)] } });
+  expect(problem.fields.expired).toEqual([
+    '--cert-file: m1, 1970-01-01T00:00:00.000Z',
+    '--peer-trusted-ca-file: ca, 1970-01-01T00:00:00.001Z',
+  ]);
+});
+
 it('startServingLog repeats the causes of an outage, but logs differing peer URLs alone only once', () => {
   const clock = new FakeClock();
   const events: unknown[] = [];

@@ -132,6 +132,28 @@ describe('RangeCache', () => {
     expect(kept(other, 'a@5', 'b@6')).toEqual([]);
   });
 
+  it.each([
+    [64, ['a-k', 'l']],
+    [65, []],
+  ])('caches only unaffected ranges for 10 s after %i writes with an unknown outcome', (writes, cached) => {
+    const cache = filled([]);
+    const ids = ['a-k', 'k', 'l'];
+    const readAll = (): string[] => {
+      for (const id of ids) cache.add(cache.begin(b(id.slice(0, 1)), b(id.slice(2))), id, 0, b('v'));
+      return kept(cache, ...ids);
+    };
+    for (let i = 0; i < writes; i++) cache.distrust(b('k'), b('l'));
+    now += 9999;
+    expect(readAll()).toEqual(cached);
+    now += 1;
+    expect(readAll()).toEqual(ids);
+  });
+
+  it('counts a replaced response as recently used', () => {
+    const ids = [...Array.from({ length: 2048 }, (_, i) => `k${i}`), 'k0', 'new'];
+    expect(kept(filled(ids.map((id) => [id, id, ''])), 'k0', 'k1')).toEqual(['k0']);
+  });
+
   it('evicts least recently used entries at its entry and byte limits', () => {
     const gauge = new Gauge();
     const cache = new RangeCache(gauge, clock);
