@@ -86,6 +86,7 @@ describe.each(kinds)('doctor on a cluster of %s', { timeout: 120_000 }, (kind) =
       expect([added.code, stagedIn(added)]).toEqual([1, ['unstarted']]);
       expect((await report([endpoint], '--fail-on=critical')).code).toBe(0);
       await c.member(1).stop('SIGKILL');
+      await c.leader();
       const away = await report([endpoint]);
       expect([away.code, away.spare, stagedIn(away)]).toEqual([2, 0, ['quorum-at-risk', 'refused', 'unstarted']]);
       expect(away.findings.find((f) => f.id === 'refused')?.what).toContain('m1 is down');
