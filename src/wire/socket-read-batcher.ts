@@ -6,6 +6,7 @@
  * wait in the kernel. With `data` events, a paused socket would keep reading into a buffer of its own.
  */
 import type { OnReadOpts, Socket } from 'node:net';
+import { pausesSocketsCheaply } from '../host/platform/runtime.ts';
 
 /**
  * Bounds for the number of bytes that may accumulate in the kernel while the socket is paused. A pause must not fill
@@ -27,6 +28,8 @@ const gatheredBytesMax = 256 * 1024;
  * a low rate, and cause a long pause.
  */
 const backlogMs = 100;
+/** Where pauses limit the throughput, a batch of `pauseBytesMin` suspends them for this long, ms. */
+const busyMs = 5000;
 /** Reads are appended to buffers of this size. */
 const bufferBytes = 512 * 1024;
 const readBytesMin = 64 * 1024;
@@ -44,6 +47,7 @@ export class SocketReadBatcher {
     },
   };
   readonly #gatherMs: number;
+  readonly #pausesCheaply: boolean;
   /** The batch consists of `#full`, followed by this buffer's bytes from `#from` to `#used`. */
   #buffer = Buffer.allocUnsafeSlow(bufferBytes);
   #from = 0;
@@ -58,13 +62,14 @@ export class SocketReadBatcher {
   #checkedAt = performance.now();
   #processedAt = -Infinity;
   #fullTurns = 0;
-  #backlogAt = -Infinity;
+  #unpausedUntil = -Infinity;
   #socket: Socket | undefined;
   #take: (bytes: Buffer) => void = () => undefined;
 
   /** @param gatherMs  maximum delay before received bytes are processed */
-  constructor(gatherMs: number) {
+  constructor(gatherMs: number, pausesCheaply = pausesSocketsCheaply) {
     this.#gatherMs = gatherMs;
+    this.#pausesCheaply = pausesCheaply;
   }
 
   /** Calls `take` with everything that arrives over this socket, or has arrived before. */
@@ -103,8 +108,9 @@ export class SocketReadBatcher {
     const now = performance.now();
     const waitedMs = now - this.#processedAt;
     this.#fullTurns = this.#newBytes >= gatheredBytesMax ? this.#fullTurns + 1 : 0;
-    if (this.#fullTurns >= 2) this.#backlogAt = now;
-    const hasBacklog = now - this.#backlogAt < backlogMs;
+    if (!this.#pausesCheaply && gathered >= pauseBytesMin) this.#unpausedUntil = now + busyMs;
+    else if (this.#fullTurns >= 2) this.#unpausedUntil = now + backlogMs;
+    const hasBacklog = now < this.#unpausedUntil;
     // Timers may fire up to a millisecond early.
     const isDue = hasBacklog || waitedMs + 1 >= this.#gatherMs || gathered >= gatheredBytesMax;
     const untilDueMs = isDue ? this.#gatherMs : this.#gatherMs - waitedMs;

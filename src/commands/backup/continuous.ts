@@ -12,7 +12,6 @@ import { writeStderr } from '../process/output.ts';
 import { toBackupCommandError, withStorage, type StorageFlags } from './open-storage.ts';
 import { record, type RecorderOptions } from '../../backup/continuous/recorder.ts';
 import type { EndpointCheck } from '../../backup/continuous/endpoint-check.ts';
-import { pausesSocketsCheaply } from '../../host/platform/runtime.ts';
 import { clientOptionsFromFlags } from '../cli/connection/client-options.ts';
 
 /**
@@ -51,7 +50,7 @@ export async function runContinuousBackup(
         // The backup covers the whole cluster, even if the user's commands are limited to a namespace.
         const watchOptions = await clientOptionsFromFlags(inv.flags, {
           denials: inv.denials,
-          gatherMs: pausesSocketsCheaply ? batchIntervalMs : undefined,
+          gatherMs: batchIntervalMs,
         });
         const watching = new Client(watchOptions);
         const client = new Client(new HedgedReadLayer(leaseClient.connection));

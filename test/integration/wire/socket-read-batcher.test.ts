@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { connect as connectTls, createServer as createTlsServer, type ConnectionOptions } from 'node:tls';
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, vi } from 'vitest';
 import { SocketReadBatcher } from '../../../src/wire/socket-read-batcher.ts';
 import { TestCA } from '../../support/certificates.ts';
 import { scratch } from '../../support/member.ts';
@@ -73,4 +73,24 @@ describe.each(['TCP', 'TLS'])('SocketReadBatcher over %s', (kind) => {
     const pieces = await read(2000, (socket) => new Promise((resolve) => socket.write(much, () => resolve())));
     expect(Buffer.concat(pieces).equals(much)).toBe(true);
   });
+});
+
+it.each([
+  { pausesCheaply: true, bytes: 32 * 1024, pauses: [true, true, true] },
+  { pausesCheaply: false, bytes: 100, pauses: [true, true, true] },
+  { pausesCheaply: false, bytes: 32 * 1024, pauses: [false, false, true] },
+])('SocketReadBatcher suspends only costly pauses of a busy socket: %j', ({ pausesCheaply, bytes, pauses }) => {
+  vi.useFakeTimers();
+  ends.push(() => vi.useRealTimers());
+  const socket = { on() {}, pause: vi.fn(), resume() {} };
+  const reads = new SocketReadBatcher(250, pausesCheaply);
+  reads.begin(socket, () => {});
+  const isPausedAfter = (idleMs: number, received: number): boolean => {
+    vi.advanceTimersByTime(idleMs);
+    socket.pause.mockClear();
+    reads.onread.callback(received);
+    vi.advanceTimersByTime(0);
+    return socket.pause.mock.calls.length > 0;
+  };
+  expect([isPausedAfter(1000, bytes), isPausedAfter(4000, 100), isPausedAfter(1000, 100)]).toEqual(pauses);
 });
