@@ -378,7 +378,7 @@ describe.skipIf(browserPath === undefined)('the console when its only configured
       await cluster.member(0).stop('SIGKILL');
       await page.locator('[data-kind="unreachable"]', { hasText: 'm0' }).waitFor();
       await page.getByRole('link', { name: 'Keys' }).click();
-      await cluster.client(cluster.member(1)).put('after', '');
+      await cluster.client(await cluster.leader()).put('after', '');
       await row(page, 'after').waitFor();
       await page.locator('.banner').waitFor({ state: 'detached' });
     } finally {
