@@ -116,10 +116,12 @@ function silenceWhile(isFrozen: () => boolean, channel: TestMemberChannel): Test
       pause: () => inner.pause(),
       resume: () => inner.resume(),
       onMessage: undefined,
-      onEnd: undefined,
+      // The inner stream holds back an early end until it has a listener.
+      set onEnd(listener) {
+        inner.onEnd = listener && ((status) => isFrozen() || listener(status));
+      },
     };
     inner.onMessage = (message) => isFrozen() || outer.onMessage?.(message);
-    inner.onEnd = (status) => isFrozen() || outer.onEnd?.(status);
     return outer;
   };
   return channel;
