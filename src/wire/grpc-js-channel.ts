@@ -46,6 +46,7 @@ import {
   type ChannelTarget,
   type ChannelTls,
 } from './channel-options.ts';
+import { StreamEndNotifier } from './stream-end-notifier.ts';
 
 type SecureConnector = experimental.SecureConnector;
 
@@ -341,9 +342,8 @@ class GrpcJsChannel implements Channel {
   }
 }
 
-class GrpcJsStream<Req, Res> implements ClientStream<Req, Res> {
+class GrpcJsStream<Req, Res> extends StreamEndNotifier implements ClientStream<Req, Res> {
   onMessage: ((message: Res) => void) | undefined;
-  onEnd: ((status: Status) => void) | undefined;
   onClosed: (() => void) | undefined;
   ended = false;
   readonly #method: MethodDef<Req, Res>;
@@ -359,6 +359,7 @@ class GrpcJsStream<Req, Res> implements ClientStream<Req, Res> {
   #read = false;
 
   constructor(method: MethodDef<Req, Res>, sendBytesMax: number, forget: () => void) {
+    super();
     this.#method = method;
     this.#sendBytesMax = sendBytesMax;
     this.#forget = forget;
@@ -393,7 +394,7 @@ class GrpcJsStream<Req, Res> implements ClientStream<Req, Res> {
     if (this.#halfClosed) call.end();
   }
 
-  /** Ends the stream asynchronously, so that its owner can set `onEnd` first. */
+  /** Ends the stream asynchronously, so that `onEnd` never runs inside a call of its owner. */
   failSoon(status: Status): void {
     queueMicrotask(() => this.#finish(status));
   }
@@ -442,7 +443,7 @@ class GrpcJsStream<Req, Res> implements ClientStream<Req, Res> {
     this.ended = true;
     this.#forget();
     this.onClosed?.();
-    this.onEnd?.(status);
+    this.notifyEnd(status);
   }
 }
 

@@ -39,6 +39,7 @@ import {
 } from './h2/client-connection.ts';
 import { Http2ErrorCode } from './h2/frames.ts';
 import { GrpcMessageReader } from './message-reader.ts';
+import { StreamEndNotifier } from './stream-end-notifier.ts';
 
 /** Opens a channel; connects when first used. */
 export function connectHttp2(target: ChannelTarget, options: ChannelOptions): Channel {
@@ -382,9 +383,8 @@ function keepAlive(
   timer.unref();
 }
 
-class Http2Call<Req, Res> implements ClientStream<Req, Res> {
+class Http2Call<Req, Res> extends StreamEndNotifier implements ClientStream<Req, Res> {
   onMessage: ((message: Res) => void) | undefined;
-  onEnd: ((status: Status) => void) | undefined;
   /** The request was not sent, or the server says that it did not process it. */
   unsent = true;
   readonly #method: MethodDef<Req, Res>;
@@ -413,6 +413,7 @@ class Http2Call<Req, Res> implements ClientStream<Req, Res> {
     signal: AbortSignal | undefined,
     forget: () => void,
   ) {
+    super();
     this.#method = method;
     this.#options = options;
     this.#deadline = deadline;
@@ -507,7 +508,7 @@ class Http2Call<Req, Res> implements ClientStream<Req, Res> {
   }
 
   /**
-   * Ends the call in a later turn, so that its owner can set `onEnd` first. Messages that have
+   * Ends the call asynchronously, so that `onEnd` never runs inside a call of its owner. Messages that have
    * arrived are no longer delivered.
    */
   finishSoon(status: Status): void {
@@ -590,7 +591,7 @@ class Http2Call<Req, Res> implements ClientStream<Req, Res> {
     this.#signal?.removeEventListener('abort', this.#abort);
     this.#early = [];
     this.#forget();
-    this.onEnd?.(status);
+    this.notifyEnd(status);
   }
 }
 

@@ -109,7 +109,13 @@ function observeStream<Req, Res>(
   let lastRequest: unknown;
   const outer: ClientStream<Req, Res> = {
     onMessage: undefined,
-    onEnd: undefined,
+    // The inner stream holds back an early end until it has a listener.
+    set onEnd(listener: ClientStream<Req, Res>['onEnd']) {
+      inner.onEnd = (status) => {
+        if (isDenied(status)) onDenied(lastRequest);
+        listener?.(status);
+      };
+    },
     send(request) {
       lastRequest = request;
       if (isWatch && (request as MessageInit<WatchRequest>).createRequest !== undefined) unconfirmed.push(request);
@@ -126,10 +132,6 @@ function observeStream<Req, Res>(
       if (parseWatchCancelReason((message as WatchResponse).cancelReason) === 'permissionDenied') onDenied(request);
     }
     outer.onMessage?.(message);
-  };
-  inner.onEnd = (status) => {
-    if (isDenied(status)) onDenied(lastRequest);
-    outer.onEnd?.(status);
   };
   return outer;
 }
