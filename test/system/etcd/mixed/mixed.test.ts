@@ -13,6 +13,9 @@ const clusters: readonly (readonly ServerKind[])[] = [
   ['tsetcd', 'etcd', 'etcd'],
 ];
 
+const findMismatches = ({ log }: MemberProcess): string[] =>
+  log.split('\n').filter((line) => /hash mismatch|hashes must match|from follower must be/.test(line));
+
 describe.skipIf(etcd === undefined).each(clusters)('a mixed cluster of %s, %s, %s', (...kinds) => {
   let cluster: ProcessCluster;
   let key = 0;
@@ -100,27 +103,32 @@ describe.skipIf(etcd === undefined).each(clusters)('a mixed cluster of %s, %s, %
           first(kind).log.includes('finished compaction hash check') ||
           first(kind).log.includes('finished peer corruption check'),
       );
-      expect(first(kind).log).not.toContain('hash mismatch');
+      expect(findMismatches(first(kind))).toEqual([]);
     }
     await noAlarms();
   }, 60_000);
 
   it('raises no alarm when all keys are deleted and compacted', async () => {
     for (const kind of ['etcd', 'tsetcd'] as const) {
-      await cluster.moveLeader(first(kind));
+      // etcd's hash of an empty key space changes during a compaction. An etcd leader that checks at that moment raises
+      // an alarm against itself or another etcd member, so it takes over only when every member has finished.
+      await cluster.moveLeader(first('tsetcd'));
       await writes(2);
-      const leader = cluster.client(first(kind));
+      const leader = cluster.client(first('tsetcd'));
       const before = await leader.delete('', { prefix: true });
       await leader.compact((before.header?.revision ?? 0) - 1, { physical: true });
       await leader.put('last', 'x');
-      const after = await leader.delete('last');
+      const { revision } = (await leader.delete('last')).header!;
+      await leader.compact(revision, { physical: true });
+      const finished = new RegExp(`"storing new hash".*"revision":${revision},`);
+      await until('the end of the compaction', () => cluster.members.every((m) => finished.test(m.log)));
+      await cluster.moveLeader(first(kind));
       const markers = cluster.members.map((m) => m.log.length);
-      await leader.compact(after.header?.revision ?? 0, { physical: true });
-      await cluster.converged();
       // The leader may have changed, so search every member's log.
       for (const check of ['finished compaction hash check', 'finished peer corruption check'])
         await until(check, () => cluster.members.some((m, i) => m.log.slice(markers[i]).includes(check)));
-      for (const m of cluster.members) expect(m.log).not.toContain('hash mismatch');
+      expect(cluster.members.flatMap(findMismatches)).toEqual([]);
+      await cluster.converged();
     }
     await noAlarms();
   }, 60_000);
