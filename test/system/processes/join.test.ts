@@ -113,11 +113,13 @@ it.each(kinds)(
     expect(members).toHaveLength(2);
     // The automatic promotion must appear in the audit log, although no client requested it.
     if (kind === 'tsetcd')
-      expect(readFileSync(auditLog, 'utf8')).toMatch(
-        new RegExp(
-          `"call":"Cluster/MemberPromote","ID":"${members.find((m) => m.name === 'late')?.ID.toString(16)}","asked-by":"member","outcome":"OK"`,
-        ),
-      );
+      await expect
+        .poll(() => readFileSync(auditLog, 'utf8'))
+        .toMatch(
+          new RegExp(
+            `"call":"Cluster/MemberPromote","ID":"${members.find((m) => m.name === 'late')?.ID.toString(16)}","asked-by":"member","outcome":"OK"`,
+          ),
+        );
     expect(written).toBeGreaterThan(10);
     const there = await c.client(late).get('load/', { prefix: true, limit: 0 });
     expect(there.kvs).toHaveLength(written);
