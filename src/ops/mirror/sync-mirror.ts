@@ -161,18 +161,18 @@ export class SyncMirror {
     this.#writer = writer;
     await this.#markers.retirePredecessor(markerLease);
     const changed = await writeDifferences(plan.readPairs(), writer, this.#describeCopy(header.revision));
-    log(`in sync at revision ${header.revision}; keys changed: ${changed}`);
     if (this.#isForced)
       log(
         `remove --force before the next start. Until a compaction, the destination has its former keys at revision ${target.header.revision}`,
       );
     this.#isForced = false;
-    status.copied(header.revision);
-    status.interruption = undefined;
     const feed = (this.#feed = new ChangeFeed(source, destination.prefix, header, call.signal));
     // The watch cannot notice a restore that took place before it was opened.
     if (markerLease !== recorded && !(await this.#markers.has(markerLease, call)))
       throw new ContinuityLost('the source has lost its marker lease');
+    log(`in sync at revision ${header.revision}; keys changed: ${changed}`);
+    status.copied(header.revision);
+    status.interruption = undefined;
     await this.#follow(feed, writer, call);
   }
 

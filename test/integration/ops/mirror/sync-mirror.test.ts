@@ -149,9 +149,11 @@ describe.concurrent('make-mirror --sync', { timeout: 120_000 }, () => {
       return response;
     });
     let refusal: unknown;
-    void mirror().ended.then((reason) => (refusal = reason));
+    const messages: string[] = [];
+    void mirror({ log: (message) => messages.push(message) }).ended.then((reason) => (refusal = reason));
     expect(await until('a refusal', () => refusal)).toBe('mirrorSourceReset');
     expect(await destination.contents()).toBe('key=lost');
+    expect(messages.join('\n')).not.toMatch(/in sync|following the source/);
   });
 
   it('writes a transaction of 128 operations in one revision', async (context) => {
