@@ -107,10 +107,15 @@ function observeStream<Req, Res>(
   /** A member confirms or refuses watches in the order of their requests. */
   const unconfirmed: unknown[] = [];
   let lastRequest: unknown;
+  let endListener: ClientStream<Req, Res>['onEnd'];
   const outer: ClientStream<Req, Res> = {
     onMessage: undefined,
+    get onEnd(): ClientStream<Req, Res>['onEnd'] {
+      return endListener;
+    },
     // The inner stream holds back an early end until it has a listener.
     set onEnd(listener: ClientStream<Req, Res>['onEnd']) {
+      endListener = listener;
       inner.onEnd = (status) => {
         if (isDenied(status)) onDenied(lastRequest);
         listener?.(status);
