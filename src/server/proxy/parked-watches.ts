@@ -8,6 +8,8 @@ import { broadcastForReceiver, type EncodedEventBatch, type WatchReceiver } from
 
 /** How long a watch stays parked once the proxy has a member again, ms. */
 const parkedMs = 60_000;
+/** Maximum number of parked watches. Further clients resume from their last event, as they do at a member. */
+const parkedWatchesMax = 250_000;
 
 export interface ParkableWatcher extends WatchReceiver {
   /** Equal for the watchers of one client host that want the same events. */
@@ -43,9 +45,12 @@ class ParkedWatch implements WatchReceiver {
 export class ParkedWatches {
   readonly #upstream: ProxyUpstream;
   readonly #parked = new Map<string, ParkedWatch>();
+  /** A replaced watch keeps its slot until it expires. */
+  #freeSlots: number;
 
-  constructor(upstream: ProxyUpstream) {
+  constructor(upstream: ProxyUpstream, capacity = parkedWatchesMax) {
     this.#upstream = upstream;
+    this.#freeSlots = capacity;
   }
 
   park(watcher: ParkableWatcher): void {
@@ -53,7 +58,8 @@ export class ParkedWatches {
     const broadcast = broadcastForReceiver(watcher);
     const known = this.#parked.get(parkingKey);
     const isCovered = known && broadcastForReceiver(known) && known.watcher.resumeRevision <= resumeRevision;
-    if (broadcast === undefined || isCovered) return;
+    if (broadcast === undefined || isCovered || this.#freeSlots === 0) return;
+    this.#freeSlots--;
     const parked = new ParkedWatch(watcher, Math.max(watcher.nextRevision, broadcast.nextRevision));
     this.#parked.set(parkingKey, parked);
     const { hub } = broadcast.group;
@@ -65,6 +71,7 @@ export class ParkedWatches {
         if (this.#parked.get(parkingKey) === parked) this.#parked.delete(parkingKey);
         broadcastForReceiver(parked)?.remove(parked);
         hub.leave();
+        this.#freeSlots++;
       });
     });
   }
