@@ -6,6 +6,7 @@ import { emptyBytes, equalBytes, isUnboundedRangeEnd, prefixEnd } from '../../ba
 import { OperationError } from '../../base/operation-error.ts';
 import { pluralizeCount } from '../../base/text/plural.ts';
 import { bytesToArgument, quote } from '../../base/text/quote.ts';
+import { checkTxnRequest } from '../../server/txn/checks.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { quoteWord } from '../cli/terminal/words.ts';
 import { promptOnStderr, writeStderr } from '../process/output.ts';
@@ -41,6 +42,7 @@ export async function previewTxn(
   request: MessageInit<TxnRequest>,
   willRun: boolean,
 ): Promise<TxnPreview> {
+  warnIfInvalid(request);
   const { compare = [] } = request;
   const results = await evaluateConditions(inv, compare);
   const branch = results && (results.includes(false) ? 'failure' : 'success');
@@ -64,6 +66,14 @@ export async function previewTxn(
     text += formatList(`${name} branch${name === branch ? ', which would run now' : ''}`, lines);
   }
   return { fields: { conditions, branch, operations }, text };
+}
+
+/** Runs a member's checks, except for `--max-txn-ops`, which the client does not know. */
+function warnIfInvalid(request: MessageInit<TxnRequest>): void {
+  const codec = KV.txn.request;
+  const rejection = checkTxnRequest(codec.decode(codec.encode(request)), Infinity);
+  if (rejection !== undefined)
+    writeStderr(`Warning: the cluster would reject this transaction: ${rejection.message}\n`);
 }
 
 const formatList = (title: string, lines: readonly string[]): string =>

@@ -40,3 +40,17 @@ it('txn --dry-run succeeds without a cluster, and lists both branches', async ()
     stderr: expect.stringContaining('could not be evaluated'),
   });
 });
+
+const duplicateKeyWarning =
+  'Warning: the cluster would reject this transaction: etcdserver: duplicate key given in txn request\n';
+
+it.for([
+  ['two puts of one key', '\nput twice 1\nput twice 2\n\n\n', duplicateKeyWarning],
+  ['a put into a deleted range', '\ndel twice --prefix\nput twice/a 1\n\n\n', duplicateKeyWarning],
+  ['two puts in the branch that does not run', '\n\nput twice 1\nput twice 2\n\n', duplicateKeyWarning],
+  ['one put in each branch', '\nput twice 1\n\nput twice 2\n\n', ''],
+  ['two deletes of one key', '\ndel twice\ndel twice\n\n\n', ''],
+])('txn --dry-run agrees with the server about %s', async ([, stdin, warning]) => {
+  expect(await cli.run(['txn', '--dry-run'], { stdin })).toMatchObject({ code: 0, stderr: warning });
+  expect((await cli.run(['txn'], { stdin })).code).toBe(warning === '' ? 0 : 1);
+});
