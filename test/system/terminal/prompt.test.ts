@@ -34,15 +34,15 @@ it('txn says at once that a two-key del is a range, and counts its keys', async 
 });
 
 it.each([
-  { line: 'tsetcd txn -i', key: 'direct' },
-  { line: `sh -c 'tsetcd txn -i; true'`, key: 'wrapped' },
-  { line: 'tsetcd shell', key: 'shell' },
-])('`$line` continues its line after Ctrl-Z and fg', async ({ line, key }) => {
+  { line: 'tsetcd txn -i', prompt: 'if> ', key: 'direct' },
+  { line: `sh -c 'tsetcd txn -i; true'`, prompt: 'if> ', key: 'wrapped' },
+  { line: 'tsetcd shell', prompt: '> ', key: 'shell' },
+])('`$line` continues its line after Ctrl-Z and fg', async ({ line, prompt, key }) => {
   const terminal = fixture.open(`PS1='bash% ' bash --norc -i`);
   await converse(
     terminal,
     ['bash% ', `${line}\r`],
-    ['> ', `\rput ${key} before`],
+    [prompt, `\rput ${key} before`],
     ['before', ctrl('z')],
     ['Stopped'],
     ['bash% ', 'fg\r'],
