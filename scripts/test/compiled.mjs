@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync, readlinkSync, rmSync } from 'node:fs';
+import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { flagsOf } from '../lib/flags.mjs';
 import { top } from '../lib/project.mjs';
@@ -50,6 +51,8 @@ assert.match(readDoc('LICENSES.txt'), /WebKit +commit [0-9a-f]{40}.*GNU LESSER G
 assert.equal(JSON.parse(readDoc('sbom.cdx.json')).components.find(({ name }) => name === 'bun').version, bunVersion);
 
 process.env.TSETCD_PROGRAM = join(dir, 'bin/tsetcd');
+// These tests mostly wait for processes and timers, so they get as many workers as the system tier.
+if (!flags.long) process.env.VITEST_MAX_WORKERS = String(availableParallelism() + 2);
 const results = [];
 for (const command of flags.long ? longSteps : [`npm test --silent ${shortTests.join(' ')}`])
   results.push(await runStep(command));
