@@ -7,7 +7,7 @@ vi.mock('../../../../src/server/proxy/watch-group.ts', () => {
   return { broadcastForReceiver: () => ({ nextRevision: 9, group: { hub }, add() {}, remove() {} }) };
 });
 
-it('parks no watch above its limit, until another one has expired', () => {
+it('the proxy remembers a limited number of watch positions, and frees a slot when one expires', () => {
   const expiries = [];
   const upstream = { whenMemberResponds: (then) => then(), clock: { after: (_ms, expire) => expiries.push(expire) } };
   const parked = new ParkedWatches(upstream, 2);
