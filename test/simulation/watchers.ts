@@ -30,6 +30,7 @@ export class WatchClient {
   /** The requested start revision; 0 means the current one. */
   #from = 0;
   #created = false;
+  #createdRev = 0;
   /** The events received so far of a fragmented response. */
   #parts: Event[] = [];
   #turn = 0;
@@ -160,6 +161,7 @@ export class WatchClient {
       return this.#fail(`a header tells of revision ${rev}, nobody is past ${this.#model.rev}`);
     if (m.created) {
       this.#created = true;
+      this.#createdRev = rev;
       if (this.#from === 0) this.#next = rev + 1;
       if (!m.canceled) return;
     }
@@ -199,6 +201,8 @@ export class WatchClient {
         `wanted revisions ${this.#next} to ${last}:\n  ${wanted.map((w) => w.text).join('\n  ')}\ngot\n  ${events.map((e) => gotText(e, true)).join('\n  ')}`,
       );
     }
+    const [skipped] = last > this.#createdRev ? this.#matching(last + 1, rev, wish) : [];
+    if (skipped !== undefined) this.#fail(`the header's revision ${rev} is ahead of the event ${skipped.text}`);
     this.#next = last + 1;
   }
 

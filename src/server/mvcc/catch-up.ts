@@ -9,6 +9,9 @@
  *
  * While a short pass runs, other watchers wait for its end, and then share the next one. If each stream started its own
  * pass, a busy member would read every revision once per stream, and its watchers would fall further and further behind.
+ *
+ * History, the revisions from before a watcher's creation, is delivered in large batches, as in etcd. Later revisions are
+ * delivered as a synced watcher would get them: in small batches, whose revision is below all undelivered events.
  */
 import type { Clock } from '../../base/clock.ts';
 import type { RevisionRow, RowScan, Backend } from '../../store/backend.ts';
@@ -21,7 +24,7 @@ import { watcherBucketRevisions, UnsyncedWatcherQueue } from './unsynced-watcher
 import { WatchMatcher } from './watch-matcher.ts';
 import type { Watcher, WatchDelivery, WatchStream } from './watcher.ts';
 import { RowRepairPendingError, rowRepairRetryMs, type ReportCorruptRow } from './errors.ts';
-import { watchEventBytes } from './pending-events.ts';
+import { watchDeliveryBytes, watchDeliveryBytesMax, watchEventBytes } from './pending-events.ts';
 
 /**
  * Maximum number of unsynced watchers that share one catch-up pass (a scan of the history). It limits the number of
@@ -36,8 +39,8 @@ export const catchUpPassesMax = 4;
 /** Maximum number of distinct revisions in one delivery, as in etcd. */
 export const watchBatchRevisionsMax = 1000;
 /**
- * Maximum number of bytes buffered for one watcher; they are delivered at the next revision boundary. Without this
- * limit, a pass over large values could exhaust memory. etcd has no such limit, and some clients expect all missed
+ * Maximum number of bytes of history buffered for one watcher; they are delivered at the next revision boundary. Without
+ * this limit, a pass over large values could exhaust memory. etcd has no such limit, and some clients expect all missed
  * events in one response, so the limit is higher than a typical watcher's backlog.
  */
 export const watchBatchBytesMax = 16 << 20;
@@ -319,6 +322,8 @@ export class WatcherCatchUpPass {
       }
       const event = w.prevKv ? (withPrevious ??= this.#event(row, true)) : (plain ??= this.#event(row, false));
       const bytes = watchEventBytes(event);
+      const isFull = row.main > w.createdRev && w.batchBytes + bytes > watchDeliveryBytesMax;
+      if (isFull && !this.#flushBefore(w, row.main)) continue;
       w.batchBytes += bytes;
       this.#bytes += bytes;
       if (w.batch === undefined) w.batch = [event];
@@ -351,6 +356,20 @@ export class WatcherCatchUpPass {
     this.#bytes = 0;
   }
 
+  /** Like `flush`, but the events of `rev`, which is being scanned, stay buffered. */
+  #flushBefore(w: Watcher, rev: number): boolean {
+    const { batch } = w;
+    if (batch === undefined || batch[0]?.modRev === rev) return true;
+    const begun = batch.splice(batch.findLastIndex(({ modRev }) => modRev < rev) + 1);
+    const begunBytes = watchDeliveryBytes(begun);
+    w.batchBytes -= begunBytes;
+    if (!this.#flush(w, rev)) return false;
+    // The caller adds the next event of this revision.
+    w.batch = begun;
+    w.batchBytes = begunBytes;
+    return true;
+  }
+
   /** Delivers a watcher's buffered events. @returns false if the watcher no longer takes part in this scan */
   #flush(w: Watcher, next: number): boolean {
     const { batch } = w;
@@ -362,7 +381,8 @@ export class WatcherCatchUpPass {
     w.nextRev = Math.max(w.nextRev, next);
     if (batch === undefined) return true;
     this.#bytes -= bytes;
-    const { rev } = this.#hub;
+    // Clients such as npm's etcd3 resume after this revision.
+    const rev = next > w.createdRev ? next - 1 : this.#hub.rev;
     const taken = this.#hub.deliver(w, batch, rev);
     // The receiver may have cancelled the watcher.
     if (w.pass !== this) return false;

@@ -88,7 +88,10 @@ export class Watcher implements WatchedKeyRange {
 export interface WatchDelivery {
   readonly watcher: Watcher;
   readonly events: readonly WatchEvent[];
-  /** The store's revision at the time of this delivery, for `header.revision`. */
+  /**
+   * For `header.revision`: the watcher has now had all events up to it. Only while some of its history remains, it is
+   * the store's revision, as in etcd.
+   */
   readonly rev: number;
   /** If not 0, the compacted revision: the watcher is cancelled because its next revision was compacted. */
   readonly compactRev: number;
