@@ -142,7 +142,7 @@ export interface FeedChangeBatch {
 }
 
 export interface FeedMessage extends FeedChangeBatch {
-  /** The store's revision when this message was sent. */
+  /** The revision that the feed has reached, and after which the page resumes. */
   readonly revision: number;
   /** Set on the first message of a feed. */
   readonly opened?: boolean | undefined;

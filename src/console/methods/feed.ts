@@ -148,7 +148,8 @@ class FeedSession {
       this.#wake?.();
     };
     watcher.onBatch = ({ events, revision }) => {
-      this.#revision = Math.max(this.#revision, revision);
+      // The page resumes after this revision, and the header of a batch of history may be ahead of its events.
+      this.#revision = Math.max(this.#revision, events.at(-1)?.kv.modRevision ?? revision);
       for (const event of events) {
         if ((event.kv?.modRevision ?? 0) <= (this.#question.params.since ?? 0)) continue;
         this.#all.add(event);

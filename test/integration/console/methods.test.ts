@@ -16,6 +16,7 @@ import type {
 } from '../../../src/console/protocol.ts';
 import { RealClock } from '../../../src/host/real-clock.ts';
 import { request, openConsole, type ConsoleTestClient } from './console-client.ts';
+import { until } from '../../support/wait.mjs';
 
 let consoleClient: ConsoleTestClient;
 /** The parts of a request's context that do not depend on the user. */
@@ -453,6 +454,25 @@ it('a resumed change feed repeats no event and does not block history on an idle
   stop.abort();
   await ended;
   expect(changes).toEqual([]);
+});
+
+it('the change feed reports no revision that is ahead of its changes while it reads history', async () => {
+  const watcher = { cancel: () => undefined };
+  const client = Object.assign(Object.create(consoleClient.access.client), { watchRange: () => watcher });
+  const stop = new AbortController();
+  const lines = [];
+  const ended = handleChangeFeed({
+    ...alone,
+    access: { ...consoleClient.access, client },
+    params: { ranges: [{ start: '' }], since: 1 },
+    signal: stop.signal,
+    send: async (line) => void lines.push(line),
+  });
+  const kv = { key: Buffer.from('k'), value: Buffer.from('v'), modRevision: 1001, lease: 0n };
+  (await until(() => watcher.onBatch))({ events: [{ type: 0, kv }], revision: 5000 });
+  expect(await until(() => lines.find(({ changes }) => changes.length > 0))).toMatchObject({ revision: 1001 });
+  stop.abort();
+  await ended;
 });
 
 it("the change feed reports a replaced store when the page's revision is in the future", async () => {
