@@ -1,7 +1,8 @@
 /**
  * The TCP gateway: forwards client connections unchanged to the members, round-robin or by the priority and weight of
  * SRV records. A member that refuses a connection gets no more until it accepts one again, or no other member does.
- * A frozen member still accepts connections, and is recognized by a handshake that it does not answer.
+ * A frozen member still accepts connections, and is recognized by a handshake that it does not answer
+ * (`gateway-handshake.ts`).
  */
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { bracketHost, toListenOptions } from '../../base/host-port.ts';
@@ -9,6 +10,7 @@ import type { Clock, Timer } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
 import type { Random } from '../../base/random.ts';
 import { formatDuration } from '../../base/duration.ts';
+import { GatewayHandshake } from './gateway-handshake.ts';
 
 /**
  * Maximum number of client connections; further ones are closed at once. Each needs two sockets.
@@ -16,12 +18,6 @@ import { formatDuration } from '../../base/duration.ts';
 const connectionsMax = 20_000;
 /** Timeout for connecting to a member, ms. */
 const dialTimeoutMs = 10_000;
-/**
- * A member that leaves a handshake unanswered for this long gets no new connections, ms. After the same time again, the
- * client is disconnected, so that it tries another member.
- */
-const handshakeTimeoutMs = 1500;
-const tlsHandshakeRecord = 0x16;
 /**
  * If other SRV records have non-zero weights, a record of weight 0 is chosen with a probability of one in this number.
  * RFC 2782 requires a small chance.
@@ -128,7 +124,7 @@ export class TcpGateway {
     this.#clients++;
     this.#track(client);
     client.on('close', () => this.#clients--);
-    this.#dial(client, this.#remotes);
+    this.#dial(new GatewayHandshake(client, this.#clock), this.#remotes, () => client.destroy());
   }
 
   #track(socket: Socket): void {
@@ -136,68 +132,39 @@ export class TcpGateway {
     socket.on('close', () => this.#sockets.delete(socket));
   }
 
-  /** Connects a client to the first of `untried` that accepts. Inactive members come last: they may have restarted. */
-  #dial(client: Socket, untried: readonly Remote[]): void {
-    if (client.destroyed) return;
+  /** Offers a client to the first of `untried` that accepts. Inactive members come last: they may have restarted. */
+  #dial(handshake: GatewayHandshake, untried: readonly Remote[], onNoneAccepts?: () => void): void {
+    if (!handshake.isPending) return;
     const remote = this.#pick(untried.filter((r) => r.active)) ?? this.#pick(untried);
-    if (remote === undefined) {
-      client.destroy();
-      return;
-    }
+    if (remote === undefined) return onNoneAccepts?.();
+    const others = untried.filter((r) => r !== remote);
     const { host, port } = remote.target;
     const member = connect({ host, port, noDelay: true, allowHalfOpen: true, ...tcpKeepAliveOptions });
     this.#track(member);
-    let connected = false;
-    const failed = (error: Error): void => {
-      if (connected) {
-        client.destroy();
-        return;
-      }
-      connected = true;
-      member.destroy();
-      this.#deactivate(remote, error);
-      this.#dial(
-        client,
-        untried.filter((r) => r !== remote),
-      );
-    };
+    let isDialling = true;
     member.setTimeout(dialTimeoutMs, () => member.destroy(new Error('i/o timeout')));
-    member.on('error', failed);
+    member.on('error', (error) => {
+      if (!isDialling) return;
+      isDialling = false;
+      this.#deactivate(remote, error);
+      this.#dial(handshake, others, onNoneAccepts);
+    });
     member.once('connect', () => {
-      connected = true;
+      isDialling = false;
       member.setTimeout(0);
       if (!remote.active) {
         this.#activate(remote);
         // Otherwise this member would get all connections until the next check.
         this.#checkInactive();
       }
-      if (client.destroyed) {
-        member.destroy();
-        return;
-      }
-      member.on('close', () => client.destroy());
-      client.on('close', () => member.destroy());
-      // Closing one direction keeps the other open, so that a client that has finished sending
-      // still gets its answer.
-      client.pipe(member);
-      member.pipe(client);
-      client.once('data', (first: Buffer) => {
-        if (member.bytesRead === 0 && isHandshake(first)) this.#awaitHandshake(remote, member);
+      handshake.offer(member, {
+        onAnswer: () => this.#activate(remote),
+        onSilent: () => {
+          this.#deactivate(remote, new Error('no answer to the handshake'));
+          const active = others.filter((r) => r.active);
+          this.#dial(handshake, active);
+        },
       });
-    });
-  }
-
-  #awaitHandshake(remote: Remote, member: Socket): void {
-    let timer = this.#clock.after(handshakeTimeoutMs, () => {
-      this.#deactivate(remote, new Error('no answer to the handshake'));
-      timer = this.#clock.after(handshakeTimeoutMs, () => {
-        if (!remote.active && this.#remotes.some((r) => r.active)) member.destroy();
-      });
-    });
-    member.once('close', () => timer.cancel());
-    member.once('data', () => {
-      timer.cancel();
-      if (!remote.active) this.#activate(remote);
     });
   }
 
@@ -233,6 +200,7 @@ export class TcpGateway {
   }
 
   #activate(remote: Remote): void {
+    if (remote.active) return;
     remote.active = true;
     this.#log.info('activated', { address: remote.address });
   }
@@ -249,7 +217,7 @@ export class TcpGateway {
     socket.setTimeout(dialTimeoutMs, () => socket.destroy(new Error('i/o timeout')));
     socket.once('connect', () => {
       remote.checking = false;
-      if (!remote.active) this.#activate(remote);
+      this.#activate(remote);
       socket.destroy();
     });
     socket.once('error', (error) => {
@@ -263,11 +231,6 @@ export class TcpGateway {
       });
     });
   }
-}
-
-/** Whether a connection begins with TLS or HTTP/2, which a member answers at once. An HTTP/1 request may wait long. */
-function isHandshake(first: Buffer): boolean {
-  return first[0] === tlsHandshakeRecord || first.toString('latin1', 0, 4) === 'PRI ';
 }
 
 function formatAddress({ host, port }: TcpGatewayTarget): string {

@@ -1,4 +1,5 @@
 // Tests how the TCP gateway selects members and forwards data.
+import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import type { Random } from '../../../../src/base/random.ts';
@@ -222,12 +223,12 @@ describe('TcpGateway', () => {
   });
 
   it.each([
-    { first: 'PRI * HTTP/2.0', silentMs: 3000, hasOther: true, answer: '', next: 'bbye' },
-    { first: '\x16\x03', silentMs: 3000, hasOther: true, answer: '', next: 'bbye' },
+    { first: 'PRI * HTTP/2.0', silentMs: 50_000, hasOther: true, answer: 'late', next: 'awake' },
+    { first: '\x16\x03', silentMs: 50_000, hasOther: true, answer: 'late', next: 'awake' },
     { first: 'PRI * HTTP/2.0', silentMs: 2999, hasOther: true, answer: 'late', next: 'awake' },
     { first: 'PRI * HTTP/2.0', silentMs: 3000, hasOther: false, answer: 'late', next: 'awake' },
     { first: 'POST /v3/lock/lock', silentMs: 3000, hasOther: true, answer: 'late', next: 'awake' },
-  ])('leaves a member only if it ignores a handshake and another is active: %j', async (row) => {
+  ])('closes no connection that waits for a slow member: %j', async (row) => {
     const [a, b] = [await member('a'), await member('b')];
     const reached = new Promise<Socket>((resolve) =>
       a.server.removeAllListeners('connection').once('connection', (socket) => {
@@ -244,6 +245,69 @@ describe('TcpGateway', () => {
     socket.end('late');
     expect(await answer).toBe(row.answer);
     expect(await talk(gateway.port, '')).toBe(row.next);
+  });
+
+  describe.each([
+    { protocol: 'HTTP/2', handshake: 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n', request: 'a write' },
+    { protocol: 'TLS', handshake: '\x16\x03 hello', request: '' },
+  ])('when a member ignores a $protocol handshake', ({ handshake, request }) => {
+    /** Connects a client, and waits until both members, which stay silent, have its handshake. */
+    async function startWaitingClient() {
+      const members = [await member('a'), await member('b')];
+      const links = [];
+      for (const { server } of members)
+        server.removeAllListeners('connection').on('connection', (socket) => {
+          const link = { socket, port: socket.localPort, received: '' };
+          socket.on('error', () => undefined).on('data', (data) => (link.received += data.toString('latin1')));
+          links.push(link);
+          ends.push(() => socket.destroy());
+        });
+      const clock = new FakeClock();
+      const targets = members.map(({ port }, priority) => ({ port, priority }));
+      const gateway = await gatewayTo(targets, 600_000, silentLog, { clock });
+      const client = connect(gateway.port, '127.0.0.1').setEncoding('latin1');
+      client.write(handshake + request, 'latin1');
+      await until('the first handshake', () => links[0]?.received === handshake);
+      clock.advance(1500);
+      await until('the second handshake', () => links[1]?.received === handshake);
+      return { client, clock, gateway, links };
+    }
+
+    it.each([0, 1])('gives the connection and its requests only to the member that answers first (%i)', async (i) => {
+      const { client, clock, links } = await startWaitingClient();
+      const [winner, loser] = [links[i], links[1 - i]];
+      clock.advance(60_000);
+      winner.socket.write('first');
+      expect(await once(client, 'data')).toEqual(['first']);
+      loser.socket.write('second');
+      await once(loser.socket, 'end');
+      client.write('more');
+      await until('the requests', () => winner.received === `${handshake}${request}more`);
+      winner.socket.write('response');
+      expect(await once(client, 'data')).toEqual(['response']);
+      expect(loser.received).toBe(handshake);
+    });
+
+    it('sends new connections to the other member', async () => {
+      const { gateway, links } = await startWaitingClient();
+      void talk(gateway.port, '');
+      expect((await until('the next connection', () => links[2])).port).toBe(links[1].port);
+    });
+
+    it('keeps waiting for the other member if one hangs up', async () => {
+      const { client, links } = await startWaitingClient();
+      links[0].socket.end();
+      await once(links[0].socket, 'close');
+      links[1].socket.write('answer');
+      expect(await once(client, 'data')).toEqual(['answer']);
+    });
+
+    it('closes the connections to both members when the client resets its own', async () => {
+      const { client, gateway, links } = await startWaitingClient();
+      client.resetAndDestroy();
+      await Promise.all(links.map(({ socket }) => once(socket, 'end')));
+      await until('the end of the connection', () => gateway.connections === 0);
+    });
   });
 
   it('disconnects the client when no member is reachable', async () => {
