@@ -28,8 +28,8 @@ export interface WatchBatch {
   /** The changes, in order; empty for a progress notification. */
   readonly events: readonly Event[];
   /**
-   * The store's revision at this batch. For a progress notification, the watch has delivered every event up to this
-   * revision.
+   * The revision in the response's header. While the watch reads history, it may be ahead of the events, so resume
+   * after the last event instead. For a progress notification, the watch has delivered every event up to this revision.
    */
   readonly revision: number;
   /** The server's response as received. */

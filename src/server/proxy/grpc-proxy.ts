@@ -1,4 +1,4 @@
-/** Assembles the gRPC proxy, with the members behind it and one port for clients. */
+/** Assembles the gRPC proxy, with the members behind it and one port for clients. README.md explains the layers. */
 import { Election, Lock, Maintenance, type MethodDef } from '../../api/gen/methods.ts';
 import { Backup } from '../../api/gen/tsetcdpb.ts';
 import type { Timer } from '../../base/clock.ts';
@@ -79,12 +79,9 @@ export class GrpcProxy {
     this.memberClient = new Client(layer);
     if (leasingPrefix !== '')
       layer = this.#leasing = new ProxyLeasingLayer(layer, { prefix: leasingPrefix, cache, clock, log });
-    const upstream = new ProxyUpstream(
-      new SlicedWatchLayer(layer, clock, namespace),
-      clock,
-      layer === revisions,
-      members,
-    );
+    // Without an optional layer, nothing reads or changes a response, so it need not be decoded.
+    const isRaw = layer === revisions;
+    const upstream = new ProxyUpstream(new SlicedWatchLayer(layer, clock, namespace), clock, isRaw, members);
     this.acceptDelayMs = () => upstream.acceptsFromMs - clock.mono();
     this.client = new Client(layer);
     this.#cluster = new ClusterProxy({ ...options, upstream, client: this.client });

@@ -65,7 +65,11 @@ class KeepAliveSession {
   constructor(call: KeepAliveCall, renewer: LeaseRenewer, upstream: ProxyUpstream) {
     this.#call = call;
     this.#renewer = renewer;
-    this.#stopMonitor = upstream.monitorStream(call, 'keepAlive', (status) => this.fail(status));
+    this.#stopMonitor = upstream.monitorStream(
+      call,
+      () => 'keepAlive',
+      (status) => this.fail(status),
+    );
     renewer.join(this);
     call.onMessage = (m) => {
       this.#waiting++;

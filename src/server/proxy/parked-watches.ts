@@ -1,10 +1,11 @@
 /**
- * Remembers the position of watchers whose stream the proxy ended for lack of a member. A client resumes after its last
- * event, which for quiet keys was compacted long ago. If it returns to this proxy, its parked watch proves that it
- * missed nothing.
+ * Remembers the position of watchers whose stream the proxy ended, for lack of a member or of a valid token. A client
+ * resumes after its last event, which for quiet keys was compacted long ago. If it returns to this proxy, its parked
+ * watch proves that it missed nothing.
  */
+import type { EncodedEventBatch } from './event-batch.ts';
 import type { ProxyUpstream } from './upstream.ts';
-import { broadcastForReceiver, type EncodedEventBatch, type WatchReceiver } from './watch-group.ts';
+import { broadcastForReceiver, type WatchReceiver } from './watch-group.ts';
 
 /** How long a watch stays parked once the proxy has a member again, ms. */
 const parkedMs = 60_000;
@@ -30,7 +31,7 @@ class ParkedWatch implements WatchReceiver {
     this.nextRevision = nextRevision;
   }
 
-  events(_header: Uint8Array, batch: EncodedEventBatch): void {
+  events(batch: EncodedEventBatch): void {
     const wanted = this.watcher.findWanted(batch, this.nextRevision);
     if (wanted === undefined) return;
     this.nextRevision = wanted;

@@ -21,8 +21,11 @@ const refusalMsMax = 2500;
 const goAttemptShare = 1 / 20;
 /** The same two minutes for a call without a deadline, such as the login before a keepalive stream, ms. */
 const goAttemptMs = 1200;
-/** The outage after which a stream ends if its client reopens it, ms. A lease has less time to spare than a watch. */
-const reopenedStreamMs = { watch: 5000, keepAlive: 1000 };
+/**
+ * The outage after which a stream ends if its client reopens it, ms. A lease has less time to spare than a watch, and a
+ * quiet watch should outlast a reboot.
+ */
+const reopenedStreamMs = { watch: 5000, quietWatch: 120_000, keepAlive: 1000 };
 
 export interface Patience {
   /** How long a call that has not been sent waits for a member, ms. */
@@ -54,8 +57,16 @@ export function decideCallPatience(
   return { unsentMs: remainingMs === undefined ? longWaitMs : Infinity, refusal: noConnectionStatus, sentMs: Infinity };
 }
 
-/** Returns the outage after which a client's stream ends, ms. */
-export function decideStreamPatienceMs(metadata: CallMetadata, kind: keyof typeof reopenedStreamMs): number {
+/**
+ * `watch`: its client can resume each watcher anywhere, since it is sent their positions. `quietWatch`: some watcher has
+ * not asked for progress notifications, and would resume after its last event, which may be compacted. `observe`: a
+ * long-lived stream without requests.
+ */
+export type StreamKind = 'watch' | 'quietWatch' | 'keepAlive' | 'observe';
+
+/** Returns the outage after which a client's stream ends, ms. Most clients never reopen a stream, so theirs waits. */
+export function decideStreamPatienceMs(metadata: CallMetadata, kind: StreamKind): number {
+  if (kind === 'observe') return requiresLeader(metadata) || metadata.has(failoverHeader) ? longWaitMs : Infinity;
   if (isGoClient(metadata)) return reopenedStreamMs[kind];
-  return requiresLeader(metadata) ? reopenedStreamMs.watch : longWaitMs;
+  return requiresLeader(metadata) ? reopenedStreamMs.watch : Infinity;
 }

@@ -17,7 +17,7 @@ import { forwardedForAddresses, forwardedForHeader } from '../../wire/metadata.t
 import { identityFromMetadata, type CallerIdentity } from './identity.ts';
 import type { MemberMonitor } from './member-monitor.ts';
 import type { PatientCallOptions } from './member-wait-layer.ts';
-import { decideCallPatience, decideStreamPatienceMs, isGoClient, longWaitMs } from './patience.ts';
+import { decideCallPatience, decideStreamPatienceMs, isGoClient, type StreamKind } from './patience.ts';
 
 /** How long a stream that is opened during an outage stays open, ms. It paces the client's attempts. */
 const streamWaitMsMin = 500;
@@ -96,13 +96,13 @@ export class ProxyUpstream {
   /**
    * Calls `fail` when the proxy has had no member for so long that the client should reopen this stream elsewhere.
    * Returns a function that stops monitoring.
+   * @param kind  called during an outage, since a stream's watchers change
    */
   monitorStream(
     call: Pick<StreamCall, 'metadata' | 'connectionLoad'>,
-    kind: 'watch' | 'keepAlive',
+    kind: () => StreamKind,
     fail: (status: Status) => void,
   ): (() => void) | undefined {
-    const outageMs = decideStreamPatienceMs(call.metadata, kind);
     const onOutage = (): void => {
       // etcd's Go client takes its endpoints in turn, and logs in before each stream. With two endpoints, each new stream
       // would return to this proxy. It skips an endpoint only while it is connecting to it.
@@ -112,12 +112,19 @@ export class ProxyUpstream {
       }
       fail(noConnectionStatus);
     };
-    return this.#members?.add({ outageMs, waitMs: streamWaitMsMin, onOutage });
+    return this.#members?.add({
+      get outageMs() {
+        return decideStreamPatienceMs(call.metadata, kind());
+      },
+      waitMs: streamWaitMsMin,
+      onOutage,
+    });
   }
 
-  /** During an outage: calls `onMember` once when it is over. */
+  /** Calls `onMember` once: now, or when the outage is over. */
   whenMemberResponds(onMember: () => void): void {
-    this.#members?.add({ outageMs: Infinity, waitMs: 0, onOutage: onMember, onMember });
+    if (this.#members?.use() !== false) return onMember();
+    this.#members.add({ outageMs: Infinity, waitMs: 0, onOutage: onMember, onMember });
   }
 
   /** Forwards a unary method unchanged. */
@@ -157,7 +164,8 @@ export class ProxyUpstream {
         options,
       );
       if (abort.signal.aborted) return stream.cancel();
-      const stopMonitor = this.#failAfterOutage(call, isLongLivedMethod(call.method) ? longWaitMs : Infinity, abort);
+      const outageMs = isLongLivedMethod(call.method) ? decideStreamPatienceMs(call.metadata, 'observe') : Infinity;
+      const stopMonitor = this.#failAfterOutage(call, outageMs, abort);
       call.onCancel = () => stream.cancel();
       call.onDrain = () => stream.resume();
       stream.onMessage = (message) => {

@@ -11,18 +11,17 @@
  *   watcher from revision 90  ─┴▶ broadcast at 120 ─┐
  *   watcher from revision 3   ──▶ broadcast at 57  ─┴▶ streams to the members (`watch-streams.ts`)
  */
-import { type ResponseHeader, WatchResponse } from '../../api/gen/etcdserverpb.ts';
-import type { Event, KeyValue } from '../../api/gen/mvccpb.ts';
-import type { MessageInit } from '../../api/proto-io.ts';
+import type { ResponseHeader } from '../../api/gen/etcdserverpb.ts';
+import type { Event } from '../../api/gen/mvccpb.ts';
 import { Code, errors, RpcError, type Status } from '../../api/status.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import { isStaleTokenCancelReason, type WatchClient } from '../../client/watch.ts';
 import type { WatchBatch, Watcher } from '../../client/watcher.ts';
 import type { CallLayer } from '../../client/layers/layer.ts';
 import { responseRevision } from '../../client/revision.ts';
+import { EncodedEventBatch, encodeWatchHeader } from './event-batch.ts';
 import type { CallerIdentity } from './identity.ts';
 import type { ProxyMetrics } from './metrics.ts';
-import { encodeEventField } from './sliced-watch-layer.ts';
 import { type SideStreamPlace, UpstreamWatchStreams } from './watch-streams.ts';
 
 /**
@@ -38,45 +37,14 @@ const unwantedRevisionsMax = 100;
 export interface WatchReceiver {
   /** Events before this revision were already delivered or are not wanted. */
   nextRevision: number;
-  /**
-   * Delivers a batch of events, which contains only whole revisions, and advances `nextRevision`. `header` is the
-   * encoded header field of the response.
-   */
-  events(header: Uint8Array, batch: EncodedEventBatch): void;
+  /** Delivers a batch of events, and advances `nextRevision`. */
+  events(batch: EncodedEventBatch): void;
+  /** Delivers a progress notification. `header` is the encoded header field of the response. */
   progress(header: Uint8Array, revision: number): void;
   /** Called when the member has cancelled the upstream watch. The receiver gets no further calls. */
   canceled(header: Uint8Array, compactRevision: number, reason: string): void;
-  failed(status: Status): void;
-}
-
-/** At least one event, encoded once for all receivers. */
-export class EncodedEventBatch {
-  readonly events: readonly Event[];
-  readonly encoded: readonly Uint8Array[];
-  /** The revision of each event, ascending. */
-  readonly revisions: readonly number[];
-  readonly firstRevision: number;
-  readonly lastRevision: number;
-  #whole: Uint8Array | undefined;
-
-  constructor(events: readonly Event[]) {
-    this.events = events;
-    this.encoded = events.map(encodeEventField);
-    this.revisions = events.map(({ kv }) => (kv as KeyValue).modRevision);
-    this.firstRevision = this.revisions[0] as number;
-    this.lastRevision = this.revisions.at(-1) as number;
-  }
-
-  /** All events in one buffer. */
-  get whole(): Uint8Array {
-    this.#whole ??= this.encoded.length === 1 ? (this.encoded[0] as Uint8Array) : Buffer.concat(this.encoded);
-    return this.#whole;
-  }
-}
-
-/** Encodes the `header` field of a WatchResponse, with another revision if one is given. */
-export function encodeWatchHeader(header: MessageInit<ResponseHeader> | undefined, revision?: number): Uint8Array {
-  return WatchResponse.encode({ header: revision === undefined ? header : { ...header, revision } });
+  /** Called when the watch cannot continue. If the client can resume it, the receiver is still attached. */
+  failed(status: Status, isResumable?: boolean): void;
 }
 
 /** The upstream watches that are shared by all clients with the same credentials. */
@@ -85,12 +53,12 @@ export class ProxyWatchHub {
   readonly clock: Clock;
   readonly metrics: ProxyMetrics;
   readonly streams: UpstreamWatchStreams;
-  /** The member's revision in the latest response. */
+  /** The latest known revision of the store. The header of a watch that is behind may have an earlier one. */
   storeRevision = 0;
   /** Called with all events before the clients get them. */
   readonly onEvents: (events: readonly Event[], group: ProxyWatchGroup) => void;
   /** Called when a progress notification was delivered to all upstream watches (broadcasts). */
-  onMark: ((revision: number, header: ResponseHeader | undefined) => void) | undefined;
+  onProgress: ((revision: number, header: ResponseHeader | undefined) => void) | undefined;
   readonly #groups = new Map<string, ProxyWatchGroup>();
   readonly #onIdle: () => void;
   #users = 0;
@@ -110,7 +78,7 @@ export class ProxyWatchHub {
       options.layer,
       { metadata: options.identity.metadata },
       options.clock,
-      (response) => this.onMark?.(responseRevision(response), response.header),
+      (response) => this.onProgress?.(responseRevision(response), response.header),
     );
     this.onEvents = options.onEvents;
     this.#onIdle = options.onIdle;
@@ -326,7 +294,7 @@ export class WatchBroadcast {
 
   /** Takes the next step of the move, after `watcher` has delivered a batch. */
   #moveToMainStream(watcher: Watcher, batch: WatchBatch): void {
-    const behind = responseRevision(batch.raw) + 1 - watcher.nextRevision;
+    const behind = this.group.hub.storeRevision + 1 - watcher.nextRevision;
     if (watcher === this.#main) {
       if (batch.events.length > 0 || behind <= 0) this.#leaveSideStream();
     } else if (behind <= unwantedRevisionsMax)
@@ -345,17 +313,17 @@ export class WatchBroadcast {
   #deliver(batch: WatchBatch): void {
     if (this.#isClosed) return;
     const { hub } = this.group;
-    hub.storeRevision = responseRevision(batch.raw);
     if (batch.events.length > 0) {
+      hub.storeRevision = Math.max(hub.storeRevision, responseRevision(batch.raw));
       hub.onEvents(batch.events, this.group);
-      const encoded = new EncodedEventBatch(batch.events);
-      const header = encodeWatchHeader(batch.raw.header);
+      const encoded = new EncodedEventBatch(batch.events, batch.raw.header);
       if (this.#position === 'future' && encoded.lastRevision + 1 >= this.nextRevision) this.#position = 'present';
       this.nextRevision = Math.max(this.nextRevision, encoded.lastRevision + 1);
       hub.metrics.eventsCoalescing.inc(this.#receivers.size - 1);
       // Copy the list, since a receiver may leave while it is served.
-      for (const r of [...this.#receivers]) r.events(header, encoded);
+      for (const r of [...this.#receivers]) r.events(encoded);
     } else {
+      hub.storeRevision = responseRevision(batch.raw);
       // A progress notification shows that this watch has caught up only if `batch.revision` equals the member's
       // revision in the response header. If the notification does not apply to this watch, `batch.revision` is lower.
       const hasCaughtUp = batch.revision === responseRevision(batch.raw);
@@ -370,23 +338,31 @@ export class WatchBroadcast {
     if (!this.#isClosed) this.group.advanced(this);
   }
 
+  /** Ends the clients' streams while their positions are known, and then removes the watches that they have parked. */
+  #onStaleToken(watcher: Watcher): void {
+    // The watcher also knows of the progress notifications that it requested by itself.
+    this.nextRevision = Math.max(this.nextRevision, watcher.nextRevision);
+    for (const r of [...this.#receivers]) r.failed(tokenExpiredStatus, true);
+    for (const r of [...this.#receivers]) this.remove(r);
+  }
+
   #onWatchEnd(watcher: Watcher, error: Error | undefined): void {
     if (this.#isClosed) return;
+    const by = watcher.canceledBy;
+    const reason = by?.cancelReason ?? (error instanceof RpcError ? error.status.message : '');
+    if (isStaleTokenCancelReason(reason)) return this.#onStaleToken(watcher);
     this.#stop();
     const receivers = [...this.#receivers];
     this.#receivers.clear();
     if (receivers.length > 1) this.group.hub.metrics.watchersCoalescing.add(1 - receivers.length);
     for (const r of receivers) receiverBroadcast.delete(r);
-    const by = watcher.canceledBy;
     const header = encodeWatchHeader(by?.header);
-    const reason = by?.cancelReason ?? (error instanceof RpcError ? error.status.message : '');
     const { hub, key, end, prevKv } = this.group;
     const compactRevision = by?.compactRevision ?? 0;
     for (const r of receivers) {
       // Only another watcher needed the compacted revisions.
       if (compactRevision > watcher.nextRevision && r.nextRevision >= compactRevision)
         hub.group(key, end, prevKv).add(r, false, Math.max(compactRevision, watcher.seen.revision));
-      else if (isStaleTokenCancelReason(reason)) r.failed(tokenExpiredStatus);
       else if (by !== undefined) r.canceled(header, by.compactRevision, by.cancelReason);
       else if (error instanceof RpcError) r.failed(error.status);
       else r.canceled(header, 0, error?.message ?? '');

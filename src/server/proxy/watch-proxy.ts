@@ -15,25 +15,21 @@ import type { ResponseHeader } from '../../api/gen/etcdserverpb.ts';
 import { KV, Watch } from '../../api/gen/methods.ts';
 import type { Event } from '../../api/gen/mvccpb.ts';
 import { Code, errors, noConnectionStatus, RpcError, type Status } from '../../api/status.ts';
-import { bytesToLatin1, compareBytes, copyBytes, emptyBytes, isUnboundedRangeEnd } from '../../base/bytes.ts';
+import { compareBytes, copyBytes, emptyBytes, isUnboundedRangeEnd } from '../../base/bytes.ts';
 import type { Log } from '../../base/log.ts';
 import { etcdErrorName } from '../../client/errors.ts';
 import type { GrpcHandlerTable, StreamCall } from '../../wire/call.ts';
-import { encodeWatchControlMessage, encodeWatchIdField, type WireWatchId } from '../services/watch-encoder.ts';
+import { encodeWatchControlMessage, type WireWatchId } from '../services/watch-encoder.ts';
+import { encodeWatchHeader } from './event-batch.ts';
 import { identityFromMetadata, type CallerIdentity } from './identity.ts';
 import type { PatientCallOptions } from './member-wait-layer.ts';
 import type { ProxyMetrics } from './metrics.ts';
-import { type ParkableWatcher, ParkedWatches } from './parked-watches.ts';
-import { longWaitMs } from './patience.ts';
+import { ParkedWatches } from './parked-watches.ts';
+import { longWaitMs, type StreamKind } from './patience.ts';
+import { ProxyWatcher } from './proxy-watcher.ts';
 import type { RangeCache } from './range-cache.ts';
 import type { ProxyUpstream } from './upstream.ts';
-import {
-  broadcastForReceiver,
-  type EncodedEventBatch,
-  encodeWatchHeader,
-  type ProxyWatchGroup,
-  ProxyWatchHub,
-} from './watch-group.ts';
+import { broadcastForReceiver, type ProxyWatchGroup, ProxyWatchHub } from './watch-group.ts';
 import { clientClock } from '../../client/timers.ts';
 import { RetryLimiter } from '../../base/retry-limiter.ts';
 
@@ -49,19 +45,11 @@ const retryMs = 300;
 const concurrentRetriesMax = 128;
 /** Interval for repeating a progress request that a client is waiting for, ms. */
 const progressRequestMs = 1000;
-/**
- * Messages for clients that accept fragments are split at this size: etcd's default request limit
- * plus overhead.
- */
-const fragmentBytes = 1_572_864 + 524_288;
 /** A batch of more events invalidates the whole watched range in the cache, instead of each key. */
 const invalidatedKeysMax = 256;
 
 const invalidWatchId = -1;
 const zeroKey = new Uint8Array(1);
-const filterNoPut = 0;
-const filterNoDelete = 1;
-const fragmentField = Uint8Array.of(0x38, 1);
 
 interface PermissionCheck {
   readonly error?: Status | undefined;
@@ -119,8 +107,8 @@ export class WatchProxy {
         onEvents: (events, group) => this.#invalidate(events, group),
         onIdle: () => this.#hubs.delete(identity.key),
       });
-      hub.onMark = (revision, header) => {
-        for (const session of waiting) if (session.marked(revision, header)) waiting.delete(session);
+      hub.onProgress = (revision, header) => {
+        for (const session of waiting) if (session.forwardProgress(revision, header)) waiting.delete(session);
       };
       entry = { hub, waiting, timer: false };
       this.#hubs.set(identity.key, entry);
@@ -230,6 +218,8 @@ class WatchSession {
   readonly #stopMonitor: (() => void) | undefined;
   #requestQueue: QueuedRequest[] = [];
   #nextId = 0;
+  /** The number of watchers without progress notifications. */
+  #quietWatchers = 0;
   /** Whether too much is buffered for this client, in which case none of its watchers gets events. */
   #lagging = false;
   #held = false;
@@ -241,7 +231,8 @@ class WatchSession {
     this.#identity = identityFromMetadata(call.metadata);
     this.#hub = proxy.hub(this.#identity);
     this.#hub.enter();
-    this.#stopMonitor = proxy.upstream.monitorStream(call, 'watch', (status) => this.#sendAway(status));
+    const kind = (): StreamKind => (this.#quietWatchers > 0 ? 'quietWatch' : 'watch');
+    this.#stopMonitor = proxy.upstream.monitorStream(call, kind, (status) => this.sendAway(status));
     call.onMessage = (m) => this.#request(m);
     call.onDrain = () => this.#drained();
     call.onCancel = () => this.#close();
@@ -260,8 +251,8 @@ class WatchSession {
     return this.#proxy.parked;
   }
 
-  /** Ends the stream for lack of a member, so that the client can resume here or elsewhere. */
-  #sendAway(status: Status): void {
+  /** Ends the stream for lack of a member or of a valid token, so that the client can resume here or elsewhere. */
+  sendAway(status: Status): void {
     for (const w of this.#watchers.values()) {
       this.parked.park(w);
       const revision = broadcastForReceiver(w)?.confirmedRevision;
@@ -341,8 +332,9 @@ class WatchSession {
     } else if (this.#watchers.has(id)) return this.#refuse('mvcc: duplicate watch ID provided on the WatchStream');
     const revision = admission.header?.revision ?? 0;
     const fromNow = request.startRevision === 0;
-    const watcher = new ProxyWatcher(this, this.#hub, id, request, fromNow ? revision + 1 : request.startRevision);
+    const watcher = new ProxyWatcher(this, this.#hub, id, request, revision);
     this.#watchers.set(id, watcher);
+    if (!watcher.wantsProgress) this.#quietWatchers++;
     if (!this.#lagging || watcher.nextRevision > revision) watcher.join(fromNow, revision);
     const reported = fromNow ? watcher.nextRevision - 1 : revision;
     // etcd's Go client resumes at the revision of the confirmation.
@@ -368,11 +360,12 @@ class WatchSession {
     const watcher = this.#watchers.get(id);
     if (watcher === undefined) return;
     broadcastForReceiver(watcher)?.remove(watcher);
-    this.#watchers.delete(id);
+    this.forget(id);
     this.send(encodeWatchControlMessage(encodeWatchHeader(this.#lastHeader ?? {}), id, { canceled: true }));
   }
 
   forget(id: WireWatchId): void {
+    if (this.#watchers.get(id)?.wantsProgress === false) this.#quietWatchers--;
     this.#watchers.delete(id);
   }
 
@@ -380,7 +373,7 @@ class WatchSession {
    * Forwards a progress notification if all watchers of this stream have received every event up to its revision and
    * none is beyond it, since a client resumes after that revision. Returns whether it was forwarded.
    */
-  marked(revision: number, header: ResponseHeader | undefined): boolean {
+  forwardProgress(revision: number, header: ResponseHeader | undefined): boolean {
     if (this.over) return true;
     if (this.#lagging) return false;
     for (const w of this.#watchers.values())
@@ -417,122 +410,4 @@ function toWireWatchId(id: number): WireWatchId {
 function isEmptyRange({ key, rangeEnd }: WatchCreateRequest): boolean {
   if (rangeEnd.length === 0 || isUnboundedRangeEnd(rangeEnd)) return false;
   return compareBytes(key.length === 0 ? zeroKey : key, rangeEnd) >= 0;
-}
-
-class ProxyWatcher implements ParkableWatcher {
-  nextRevision: number;
-  resumeRevision = 0;
-  readonly #session: WatchSession;
-  readonly #hub: ProxyWatchHub;
-  readonly #id: WireWatchId;
-  readonly #idField: Uint8Array;
-  readonly #key: Uint8Array;
-  readonly #end: Uint8Array;
-  readonly #prevKv: boolean;
-  readonly #noPut: boolean;
-  readonly #noDelete: boolean;
-  readonly #progress: boolean;
-  readonly #fragment: boolean;
-
-  constructor(
-    session: WatchSession,
-    hub: ProxyWatchHub,
-    id: WireWatchId,
-    request: WatchCreateRequest,
-    nextRevision: number,
-  ) {
-    this.#session = session;
-    this.#hub = hub;
-    this.#id = id;
-    this.#idField = encodeWatchIdField(id);
-    this.#key = request.key;
-    this.#end = request.rangeEnd;
-    this.#prevKv = request.prevKv;
-    this.#noPut = request.filters.includes(filterNoPut);
-    this.#noDelete = request.filters.includes(filterNoDelete);
-    this.#progress = request.progressNotify;
-    this.#fragment = request.fragment;
-    this.nextRevision = nextRevision;
-  }
-
-  get parkingKey(): string {
-    return JSON.stringify([
-      this.#session.host,
-      bytesToLatin1(this.#key),
-      bytesToLatin1(this.#end),
-      this.#noPut,
-      this.#noDelete,
-    ]);
-  }
-
-  /** @param storeRevision  the latest known revision of a member */
-  join(fromNow: boolean, storeRevision: number): void {
-    this.#hub.group(this.#key, this.#end, this.#prevKv).add(this, fromNow, storeRevision);
-  }
-
-  events(header: Uint8Array, batch: EncodedEventBatch): void {
-    if (batch.lastRevision < this.nextRevision) return;
-    const from = this.nextRevision;
-    this.nextRevision = batch.lastRevision + 1;
-    if (this.#session.isLagging) {
-      const missed = this.findWanted(batch, from);
-      if (missed === undefined) return;
-      this.nextRevision = missed;
-      return broadcastForReceiver(this)?.remove(this);
-    }
-    const wantsAll = !this.#noPut && !this.#noDelete && batch.firstRevision >= from;
-    const last = wantsAll ? batch.lastRevision : batch.revisions.findLast((_, i) => this.#wants(batch, i, from));
-    if (last === undefined) return;
-    this.resumeRevision = last + 1;
-    if (wantsAll && (!this.#fragment || batch.whole.length < fragmentBytes))
-      return this.#session.send([header, this.#idField, batch.whole]);
-    const wanted = batch.encoded.filter((_, i) => this.#wants(batch, i, from));
-    this.#sendEvents(header, wanted);
-  }
-
-  findWanted(batch: EncodedEventBatch, fromRevision: number): number | undefined {
-    return batch.revisions.find((_, i) => this.#wants(batch, i, fromRevision));
-  }
-
-  #wants(batch: EncodedEventBatch, index: number, fromRevision: number): boolean {
-    if ((batch.revisions[index] as number) < fromRevision) return false;
-    return batch.events[index]?.type === 1 ? !this.#noDelete : !this.#noPut;
-  }
-
-  #sendEvents(header: Uint8Array, events: readonly Uint8Array[]): void {
-    let parts: Uint8Array[] = [];
-    let size = 0;
-    for (const e of events) {
-      if (this.#fragment && parts.length > 0 && size + e.length >= fragmentBytes) {
-        this.#session.send([header, this.#idField, fragmentField, ...parts]);
-        parts = [];
-        size = 0;
-      }
-      parts.push(e);
-      size += e.length;
-    }
-    this.#session.send([header, this.#idField, ...parts]);
-  }
-
-  progress(header: Uint8Array, revision: number): void {
-    // A watcher that starts at a future revision gets no progress notifications yet.
-    if (this.#progress && !this.#session.isLagging && revision >= this.nextRevision - 1)
-      this.#session.send([header, this.#idField]);
-  }
-
-  canceled(header: Uint8Array, compactRevision: number, reason: string): void {
-    const position = compactRevision > this.nextRevision ? this.#session.parked.findPosition(this) : 0;
-    if (position > 0 && position >= compactRevision) {
-      this.nextRevision = position;
-      return this.join(false, Math.max(compactRevision, position - 1));
-    }
-    this.#session.forget(this.#id);
-    this.#session.send(
-      encodeWatchControlMessage(header, this.#id, { canceled: true, compactRevision, cancelReason: reason }),
-    );
-  }
-
-  failed(status: Status): void {
-    this.#session.fail(status);
-  }
 }

@@ -30,7 +30,7 @@ it.runIf(etcdctl)('etcdctl with a login leaves a proxy without a member, or wait
 
   // Both streams must begin at the first proxy.
   route.proxies[1].child.kill('SIGSTOP');
-  const watch = startEtcdctl(route.endpoints, 'watch', 'k', '--rev=1');
+  const watch = startEtcdctl(route.endpoints, 'watch', 'k', '--rev=1', '--progress-notify');
   const renewals = startEtcdctl(route.endpoints, 'lease', 'keep-alive', ID.toString(16));
   await until('the streams', () => watch().includes('first') && renewals().includes('TTL'));
   route.proxies[1].child.kill('SIGCONT');

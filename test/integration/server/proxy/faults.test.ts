@@ -48,12 +48,12 @@ async function enableAuth(client: Client): Promise<void> {
 }
 
 /** Opens a watch stream that does not recover by itself. */
-async function openWatch(client: Client, metadata = {}) {
+async function openWatch(client: Client, metadata = {}, request = {}) {
   const { stream } = await client.connection.stream(rpc.Watch.watch, { metadata });
   const state = { messages: 0, status: undefined as Status | undefined };
   stream.onMessage = () => state.messages++;
   stream.onEnd = (status) => (state.status = status);
-  stream.send({ createRequest: { key: Buffer.from('k') } });
+  stream.send({ createRequest: { key: Buffer.from('k'), ...request } });
   await until('the watch', () => state.messages === 1);
   return state;
 }
@@ -76,7 +76,7 @@ describe.concurrent('a gRPC proxy without a member', () => {
   it.for(['disconnect', 'freeze'] as const)("ends a Go client's streams after a %s", async (fault, context) => {
     const { relay, client, clock } = await start(context);
     const metadata = { 'client-api-version': '3.7' };
-    const watch = await openWatch(client, metadata);
+    const watch = await openWatch(client, metadata, { progressNotify: true });
     const { stream } = await client.connection.stream(rpc.Lease.leaseKeepAlive, { metadata });
     const ended = new Promise((resolve) => (stream.onEnd = resolve));
     relay[fault]();
@@ -86,11 +86,38 @@ describe.concurrent('a gRPC proxy without a member', () => {
     expect(watch.status).toEqual(noConnectionStatus);
   });
 
+  it("keeps Go's quiet watches for two minutes, and the streams of plain clients without a limit", async (context) => {
+    const { member, relay, client, clock, logged } = await start(context);
+    const go = { 'client-api-version': '3.7', hasleader: 'true' };
+    const [notified, quiet, plain] = [
+      await openWatch(client, go, { progressNotify: true }),
+      await openWatch(client, go),
+      await openWatch(client),
+    ];
+    const { ID } = await client.grantLease(600);
+    const { stream: keepAlive } = await client.connection.stream(rpc.Lease.leaseKeepAlive);
+    const renewed = new Promise((resolve) => (keepAlive.onMessage = keepAlive.onEnd = resolve));
+    relay.disconnect();
+    await until('the outage', () => logged('proxyWithoutMember').length > 0);
+    keepAlive.send({ ID });
+    clock.skippedMs += 60_000;
+    await until('the end of the watch with progress notifications', () => notified.status);
+    await client.call(rpc.Cluster.memberList, {});
+    expect(quiet).toEqual({ messages: 1, status: undefined });
+    clock.skippedMs += 3_600_000;
+    await until('the end of the quiet watch', () => quiet.status);
+    expect(quiet).toEqual({ messages: 1, status: noConnectionStatus });
+    await member.client.put('k', 'v');
+    relay.heal();
+    await until('the event', () => plain.messages === 2);
+    expect(await renewed).toMatchObject({ TTL: 600 });
+  });
+
   it('resumes a quiet watch that it ended, unless an event was compacted', async (context) => {
     const { member, relay, client, clock, logged } = await start(context);
     const before = (await client.put('k', 'old')).header.revision;
     const created = (await client.put('other', '')).header.revision;
-    const watch = await openWatch(client);
+    const watch = await openWatch(client, { hasleader: 'true' });
     await until('the upstream watch', () => /mvcc_watcher_total 1/.test(member.metrics()));
     for (let i = 0; i < 3; i++) await member.client.put('other', '');
     await member.client.compact(created + 3);

@@ -35,8 +35,16 @@ it.each([
   [leader, 'watch', 5000],
   [leader, 'keepAlive', 5000],
   [go, 'keepAlive', 1000],
-  [{}, 'watch', 15_000],
-  [{}, 'keepAlive', 15_000],
-] as const)('with the metadata %j, a %s stream survives an outage of %i ms', (fields, kind, ms) => {
+  [go, 'quietWatch', 120_000],
+  [{ ...go, ...leader }, 'quietWatch', 120_000],
+  [leader, 'quietWatch', 5000],
+  [leader, 'observe', 15_000],
+  [{ 'tsetcd-failover': 'true' }, 'observe', 15_000],
+  [go, 'observe', Infinity],
+  [{}, 'observe', Infinity],
+  [{}, 'watch', Infinity],
+  [{}, 'quietWatch', Infinity],
+  [{}, 'keepAlive', Infinity],
+] as const)('with the metadata %j, a %s stream survives an outage of %d ms', (fields, kind, ms) => {
   expect(decideStreamPatienceMs(toMetadata(fields), kind)).toBe(ms);
 });

@@ -3,11 +3,10 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import type { Event } from '../../../../src/api/gen/mvccpb.ts';
 import { WatchResponse } from '../../../../src/api/gen/etcdserverpb.ts';
 import { processMetricReaders } from '../../../../src/host/process-metrics.ts';
+import { EncodedEventBatch, encodeWatchHeader } from '../../../../src/server/proxy/event-batch.ts';
 import { ProxyMetrics } from '../../../../src/server/proxy/metrics.ts';
 import {
   broadcastForReceiver,
-  EncodedEventBatch,
-  encodeWatchHeader,
   type WatchReceiver,
   type ProxyWatchGroup,
   ProxyWatchHub,
@@ -45,7 +44,7 @@ class Watching implements WatchReceiver {
   constructor(nextRevision: number) {
     this.nextRevision = nextRevision;
   }
-  events(_header: Uint8Array, batch: EncodedEventBatch): void {
+  events(batch: EncodedEventBatch): void {
     this.told.push(`${batch.firstRevision}-${batch.lastRevision}`);
     this.nextRevision = batch.lastRevision + 1;
   }
@@ -206,7 +205,7 @@ describe('upstream watches of the same range', () => {
 describe('upstream progress notification', () => {
   it('is reported once when it applies to all watches of the stream', async () => {
     const marks: number[] = [];
-    hub.onMark = (revision) => marks.push(revision);
+    hub.onProgress = (revision) => marks.push(revision);
     const [a, b] = [join(3), join(11, true)];
     await flushTasks();
     confirm(0);

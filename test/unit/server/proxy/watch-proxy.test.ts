@@ -8,7 +8,7 @@ import { processMetricReaders } from '../../../../src/host/process-metrics.ts';
 import { ProxyMetrics } from '../../../../src/server/proxy/metrics.ts';
 import { RangeCache } from '../../../../src/server/proxy/range-cache.ts';
 import { ProxyUpstream } from '../../../../src/server/proxy/upstream.ts';
-import { EncodedEventBatch } from '../../../../src/server/proxy/watch-group.ts';
+import { EncodedEventBatch } from '../../../../src/server/proxy/event-batch.ts';
 import { WatchProxy } from '../../../../src/server/proxy/watch-proxy.ts';
 import { GrpcHandlerTable } from '../../../../src/wire/call.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
@@ -34,7 +34,7 @@ beforeEach(() => {
 afterEach(async () => {
   for (const c of clients.splice(0)) await c.cancel();
   // Disconnected clients must leave no timer, stream or watcher behind.
-  for (let i = 0; i < 3 && clock.fire(); i++) await flushTasks();
+  for (let i = 0; i < 6 && clock.step(); i++) await flushTasks();
   expect([clock.idle, members.streams.every((s) => s.cancelled || s.ended), metrics.watchersCoalescing.value]).toEqual([
     true,
     true,
@@ -263,6 +263,26 @@ describe('watch proxy events', () => {
     events(0, put(9));
     expect([seen(a), seen(b)]).toEqual([['0: put@9', '3: put@9'], ['0: put@9']]);
     expect(metrics.watchersCoalescing.value).toBe(2);
+  });
+
+  it("come in small responses after a watcher's creation, with no header ahead of them", async () => {
+    const [early, late] = [client(), client()];
+    await create(early, { startRevision: 11 });
+    await create(late, { startRevision: 11 }, 14);
+    confirm(0);
+    const list = [11, 12, 13, 13, 14, 15].map((revision) => put(revision, 'x'.repeat(400_000)));
+    stream().respond({ watchId: 0, events: list, ...header(99) });
+    const responses = (call) =>
+      call.take().map((m) => ({ header: m.header.revision, revisions: m.events.map(({ kv }) => kv.modRevision) }));
+    expect(responses(early)).toEqual([
+      { header: 12, revisions: [11, 12] },
+      { header: 13, revisions: [13, 13] },
+      { header: 15, revisions: [14, 15] },
+    ]);
+    expect(responses(late)).toEqual([
+      { header: 14, revisions: [11, 12, 13, 13, 14] },
+      { header: 15, revisions: [15] },
+    ]);
   });
 
   it('are filtered by NOPUT and NODELETE', async () => {
@@ -623,6 +643,19 @@ describe('watch proxy cancellation', () => {
       expect(c.status).toEqual(retried);
     },
   );
+
+  it('resumes a quiet watch after a compaction, when its client returns with a new token', async () => {
+    await create(client({ token: 'old' }));
+    confirm(0);
+    mark(0, 30);
+    await stream().end(errors.invalidAuthToken);
+    const again = client({ token: 'new' });
+    await create(again, { startRevision: 10 }, 30);
+    confirm(0, 30);
+    stream().respond({ watchId: 0, canceled: true, compactRevision: 25, ...header(0) });
+    await flushTasks();
+    expect({ upstream: asked().at(-1), responses: again.take() }).toEqual({ upstream: 'from 30', responses: [] });
+  });
 
   it('ends client streams with the status of a rejected upstream stream', async () => {
     const [a, b] = [client(), client()];
