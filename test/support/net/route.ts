@@ -14,7 +14,11 @@ export interface Route {
   close(): Promise<void>;
 }
 
-export async function startRoute(name: RouteName, members: string[], { hasRelays = false } = {}): Promise<Route> {
+export async function startRoute(
+  name: RouteName,
+  members: string[],
+  { hasRelays = false, reference = name === "etcd's proxy" } = {},
+): Promise<Route> {
   if (name === 'no proxy') return { endpoints: members, proxies: [], relays: [], close: async () => undefined };
   // A single member gets two proxies, so that clients still have a choice.
   const each = members.length > 1 ? members.map((member) => [member]) : [members, members];
@@ -22,7 +26,6 @@ export async function startRoute(name: RouteName, members: string[], { hasRelays
   const relays = hasRelays ? await Promise.all(upstreams[0].map((member) => Relay.start(member))) : [];
   if (hasRelays) upstreams[0] = relays.map(({ endpoint }) => endpoint);
   const kind = name === 'the gateway' ? 'gateway' : 'grpc-proxy';
-  const reference = name === "etcd's proxy";
   const proxies = await Promise.all(upstreams.map((upstream) => startProxy(kind, upstream, [], { reference })));
   return {
     endpoints: proxies.map(({ endpoint }) => endpoint),

@@ -13,15 +13,16 @@ import type { Target, TargetOptions } from './target.ts';
 export async function startProcessTarget(
   kind: ServerKind,
   routeName: RouteName,
-  { members: count, flags, hasRelays }: TargetOptions,
-): Promise<Target> {
+  { members: count, flags, hasRelays, hasEtcdProxies }: TargetOptions,
+): Promise<Target & { heal(): Promise<void> }> {
   const args = Object.entries(flags).map(([name, value]) => `--${name}=${value}`);
   const cluster = await ProcessCluster.start({ kinds: Array<ServerKind>(count).fill(kind), args });
   const { members } = cluster;
   const first = cluster.member(0);
   const direct = members.map(({ endpoint }) => endpoint);
-  const route = await startRoute(routeName, direct, { hasRelays });
+  const route = await startRoute(routeName, direct, { hasRelays, reference: hasEtcdProxies });
   const { endpoints } = route;
+  let isFrozen = false;
   return {
     endpoints,
     route,
@@ -36,10 +37,17 @@ export async function startProcessTarget(
     },
     async freeze() {
       first.child?.kill('SIGSTOP');
+      isFrozen = true;
       if (routeName !== "etcd's proxy") return;
       // Resume the member after a while, since etcd's proxy never fails over from a suspended member.
       await sleep(6000);
       first.child?.kill('SIGCONT');
+    },
+    /** Lets a suspension or a link's fault last for some seconds, and then ends it. */
+    async heal() {
+      if (isFrozen || (route.proxies.length > 1 && hasRelays)) await sleep(7000);
+      first.child?.kill('SIGCONT');
+      for (const relay of route.relays) relay.heal();
     },
     async restore(snapshot, bumpRevision) {
       const { dataDir, initialCluster, peerPort } = first.options;

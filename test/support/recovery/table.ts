@@ -36,7 +36,7 @@ interface Column extends Partial<TargetOptions> {
   readonly inject: (stage: Stage) => Promise<unknown>;
 }
 
-async function restart(target: Target, whileDown?: () => unknown): Promise<void> {
+export async function restart(target: Target, whileDown?: () => unknown): Promise<void> {
   await target.stop();
   await whileDown?.();
   await target.start();
@@ -221,12 +221,12 @@ export async function runColumn(
   }
 }
 
-async function advanceRevision(admin: Client, count: number): Promise<number> {
+export async function advanceRevision(admin: Client, count: number): Promise<number> {
   const responses = await Promise.all(Array.from({ length: count }, () => admin.put('other', '')));
   return Math.max(...responses.map(({ header }) => header.revision));
 }
 
-async function downloadSnapshot(admin: Client): Promise<Buffer> {
+export async function downloadSnapshot(admin: Client): Promise<Buffer> {
   const { stream } = await admin.connection.stream(rpc.Maintenance.snapshot);
   const chunks: Buffer[] = [];
   return new Promise((resolve, reject) => {

@@ -10,6 +10,8 @@ export interface TargetOptions {
   readonly commonName?: string | undefined;
   /** Puts relays between the first proxy and its members. */
   readonly hasRelays?: boolean | undefined;
+  /** Uses etcd's gateway or gRPC proxies for the route. */
+  readonly hasEtcdProxies?: boolean | undefined;
   readonly flags: Readonly<Record<string, string>>;
 }
 
