@@ -1,14 +1,12 @@
 /**
  * Keepalive for one HTTP/2 connection: limits how often the client may ping, and decides when the server pings to check
- * that the client is still there. The rules are grpc-go's, with etcd's settings: a client must leave a minimum interval
- * between pings, and must not ping while it has no open call.
+ * that the client is still there. A client must leave a minimum interval between pings, by grpc-go's rules. It may ping
+ * without an open call, as on etcd's TLS port.
  */
 import type { WireLimits } from './limits.ts';
 
 /** Number of pings that may come too early before the connection is closed. */
 const strikesMax = 2;
-/** Shortest interval between a client's pings while it has no open call, ms. */
-const pingWithoutCallMs = 7_200_000;
 
 export class KeepalivePolicy {
   readonly #limits: WireLimits;
@@ -42,7 +40,7 @@ export class KeepalivePolicy {
    * Returns false when the client pings too often. The connection is then closed with GOAWAY,
    * ENHANCE_YOUR_CALM and `too_many_pings`.
    */
-  pingReceived(nowMs: number, hasCalls: boolean): boolean {
+  pingReceived(nowMs: number): boolean {
     this.activity(nowMs);
     if (this.#reset) {
       this.#reset = false;
@@ -50,8 +48,7 @@ export class KeepalivePolicy {
       this.#lastPingMs = -Infinity;
       return true;
     }
-    const least = hasCalls ? this.#limits.keepaliveMinMs : pingWithoutCallMs;
-    if (this.#lastPingMs + least > nowMs) this.#strikes++;
+    if (this.#lastPingMs + this.#limits.keepaliveMinMs > nowMs) this.#strikes++;
     this.#lastPingMs = nowMs;
     return this.#strikes <= strikesMax;
   }

@@ -799,7 +799,7 @@ export class Http2ServerConnection implements ConnectionLoad, FrameReceiver, Fra
       else this.#countUselessFrame();
       return;
     }
-    if (!this.#keepalive.pingReceived(this.nowMs, this.#streams.size > 0)) {
+    if (!this.#keepalive.pingReceived(this.nowMs)) {
       throw new H2Error(Http2ErrorCode.enhanceYourCalm, 'too_many_pings');
     }
     if (this.#answered && this.#heldPing === undefined) {

@@ -575,30 +575,33 @@ describe('HTTP/2 server connection', () => {
     expect(reset(socket.take(), 3)).toBe(0);
   });
 
-  it('S-073: sends GOAWAY too_many_pings on frequent pings, as grpc-go does', () => {
-    const ping = frame(PING, 0, 0, Buffer.from('12345678'));
-    send(ping);
-    expect(socket.take()[0]).toMatchObject({ type: PING, flags: 1, payload: Buffer.from('12345678') });
-    // While a call is open, one ping every five seconds is allowed. Faster pings without other traffic are not.
-    send(call(1, 'hang:p'));
-    for (let i = 0; i < 10; i++) {
-      clock.advance(5_001);
+  it.each(['an open call', 'no call'])(
+    'S-073: sends GOAWAY too_many_pings only on frequent pings, with %s',
+    (calls) => {
+      const ping = frame(PING, 0, 0, Buffer.from('12345678'));
       send(ping);
-    }
-    expect(goaway(socket.take())).toBeUndefined();
-    for (let i = 0; i < 3; i++) {
-      clock.advance(100);
-      send(ping);
-    }
-    const frames = socket.take();
-    expect(goaway(frames)).toBe(CALM);
-    expect(
-      frames
-        .find((f) => f.type === GOAWAY)
-        ?.payload.subarray(8)
-        .toString(),
-    ).toBe('too_many_pings');
-  });
+      expect(socket.take()[0]).toMatchObject({ type: PING, flags: 1, payload: Buffer.from('12345678') });
+      // One ping every five seconds is allowed. Faster pings without other traffic are not.
+      if (calls === 'an open call') send(call(1, 'hang:p'));
+      for (let i = 0; i < 10; i++) {
+        clock.advance(5_001);
+        send(ping);
+      }
+      expect(goaway(socket.take())).toBeUndefined();
+      for (let i = 0; i < 3; i++) {
+        clock.advance(100);
+        send(ping);
+      }
+      const frames = socket.take();
+      expect(goaway(frames)).toBe(CALM);
+      expect(
+        frames
+          .find((f) => f.type === GOAWAY)
+          ?.payload.subarray(8)
+          .toString(),
+      ).toBe('too_many_pings');
+    },
+  );
 
   it('allows frequent pings between calls', () => {
     for (let i = 0; i < 100; i++) send(call(i * 2 + 1, 'abc'), frame(PING, 0, 0, Buffer.alloc(8)));

@@ -124,17 +124,15 @@ describe('DeadlineWheel', () => {
 
 describe('keepalive', () => {
   it('enforces the minimum client ping interval as grpc-go does', () => {
-    const calls = (gap: number, busy: boolean, n: number): boolean => {
+    const calls = (gap: number, n: number): boolean => {
       const policy = new KeepalivePolicy(defaultWireLimits, 0);
       let good = true;
-      for (let i = 1; i <= n; i++) good = policy.pingReceived(i * gap, busy);
+      for (let i = 1; i <= n; i++) good = policy.pingReceived(i * gap);
       return good;
     };
-    expect(calls(5_000, true, 100)).toBe(true);
-    expect(calls(4_999, true, 3)).toBe(true);
-    expect(calls(4_999, true, 4)).toBe(false);
-    expect(calls(60_000, false, 4)).toBe(false);
-    expect(calls(7_200_000, false, 20)).toBe(true);
+    expect(calls(5_000, 100)).toBe(true);
+    expect(calls(4_999, 3)).toBe(true);
+    expect(calls(4_999, 4)).toBe(false);
   });
 
   it('checks connections every second, or more often for a short timeout', () => {

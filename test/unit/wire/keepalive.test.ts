@@ -22,7 +22,7 @@ describe('KeepalivePolicy on an idle connection', () => {
     expect(policy.tick(1_000)).toBe('ping');
     policy.activity(1_100);
     expect([2_099, 2_100].map((now) => policy.tick(now))).toEqual(['nothing', 'ping']);
-    policy.pingReceived(2_200, true);
+    policy.pingReceived(2_200);
     expect([2_300, 3_199, 3_200, 3_400].map((now) => policy.tick(now))).toEqual(['nothing', 'nothing', 'ping', 'dead']);
   });
 });
@@ -30,7 +30,7 @@ describe('KeepalivePolicy on an idle connection', () => {
 describe('KeepalivePolicy for client pings', () => {
   /** Sends a ping every `everyMs`, and returns how many are accepted before the first rejection. */
   const taken = (policy: KeepalivePolicy, from: number, everyMs: number): number => {
-    for (let n = 0; n < 10; n++) if (!policy.pingReceived(from + n * everyMs, true)) return n;
+    for (let n = 0; n < 10; n++) if (!policy.pingReceived(from + n * everyMs)) return n;
     return Infinity;
   };
 
@@ -42,9 +42,9 @@ describe('KeepalivePolicy for client pings', () => {
 
   it('resets the count of early pings when the server sends data', () => {
     const policy = new KeepalivePolicy(limits, 0);
-    for (const now of [0, 1, 2]) expect(policy.pingReceived(now, true)).toBe(true);
+    for (const now of [0, 1, 2]) expect(policy.pingReceived(now)).toBe(true);
     policy.sent();
-    expect(policy.pingReceived(3, true)).toBe(true);
+    expect(policy.pingReceived(3)).toBe(true);
     expect(taken(policy, 4, 1)).toBe(3);
   });
 });
