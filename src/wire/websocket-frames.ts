@@ -43,7 +43,10 @@ export function createFrameReader(messageBytesMax: number, listener: FrameListen
   };
 }
 
-/** Encodes one server-to-client frame. Returns the buffers to write, in order. */
-export function encodeFrame(opcode: number, payload: Uint8Array): readonly Uint8Array[] {
-  return Sender.frame(payload, { fin: true, opcode, mask: false });
+/**
+ * Encodes one server-to-client frame. Returns the buffers to write, in order.
+ * @param isFinal  whether the frame ends its message
+ */
+export function encodeFrame(opcode: number, payload: Uint8Array, isFinal: boolean): readonly Uint8Array[] {
+  return Sender.frame(payload, { fin: isFinal, opcode, mask: false });
 }

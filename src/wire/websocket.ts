@@ -6,13 +6,14 @@
  */
 import { createHash } from 'node:crypto';
 import type { Duplex } from 'node:stream';
-import { utf8Bytes, utf8Text } from '../base/bytes.ts';
+import { asBuffer, utf8Bytes } from '../base/bytes.ts';
 import type { HttpHandler, HttpHeaders, HttpRequest, HttpResponse } from './http.ts';
 import type * as Frames from './websocket-frames.ts';
 
 const acceptSuffix = '258EAFA5-E914-47DA-95CA-C5AB0DC85B11';
-const opcode = { text: 1, close: 8, pong: 10 } as const;
+const opcode = { continuation: 0, text: 1, close: 8, pong: 10 } as const;
 const closeCode = { normal: 1000, protocol: 1002, tooBig: 1009 } as const;
+const lineFeed = 0x0a;
 
 let frameCodec: Promise<typeof Frames> | undefined;
 
@@ -103,7 +104,7 @@ class WebSocketCall {
     if (token !== undefined) headers.set('authorization', `Bearer ${token}`);
     this.#request = new SocketRequest(request, headers, socket);
     this.#response = new SocketResponse(
-      (line) => this.#frame(opcode.text, line),
+      (kind, payload, isFinal) => this.#frame(kind, payload, isFinal),
       () => this.#close(closeCode.normal),
     );
     socket.on('data', (chunk: Buffer) => this.feed(chunk));
@@ -142,11 +143,11 @@ class WebSocketCall {
     end?.();
   }
 
-  #frame(kind: number, payload: Uint8Array): boolean {
+  #frame(kind: number, payload: Uint8Array, isFinal = true): boolean {
     if (!this.#open) return true;
     let more = true;
     this.#socket.cork();
-    for (const part of this.#frames.encodeFrame(kind, payload)) more = this.#socket.write(part);
+    for (const part of this.#frames.encodeFrame(kind, payload, isFinal)) more = this.#socket.write(part);
     this.#socket.uncork();
     return more;
   }
@@ -194,16 +195,22 @@ class SocketRequest implements HttpRequest {
   }
 }
 
-/** Sends each line of the response as a message; drops status and headers. */
+type FrameSender = (kind: number, payload: Uint8Array, isFinal: boolean) => boolean;
+
+/**
+ * Sends each line of the response as a message; drops status and headers. A line that is written in several chunks
+ * becomes several frames, so nothing is held back.
+ */
 class SocketResponse implements HttpResponse {
   onDrain: (() => void) | undefined = undefined;
   headSent = false;
   ended = false;
   readonly bufferedBytes = 0;
-  readonly #send: (line: Uint8Array) => boolean;
+  readonly #send: FrameSender;
   readonly #close: () => void;
+  #isInMessage = false;
 
-  constructor(send: (line: Uint8Array) => boolean, close: () => void) {
+  constructor(send: FrameSender, close: () => void) {
     this.#send = send;
     this.#close = close;
   }
@@ -213,8 +220,7 @@ class SocketResponse implements HttpResponse {
   }
 
   write(chunk: Uint8Array | string): boolean {
-    const text = typeof chunk === 'string' ? chunk : utf8Text(chunk);
-    return this.#send(utf8Bytes(text.endsWith('\n') ? text.slice(0, -1) : text));
+    return this.#sendLines(chunk, false);
   }
 
   abort(): void {
@@ -224,8 +230,25 @@ class SocketResponse implements HttpResponse {
 
   end(chunk?: Uint8Array | string): void {
     if (this.ended) return;
-    if (chunk !== undefined && chunk.length > 0) this.write(chunk);
+    this.#sendLines(chunk ?? '', true);
     this.ended = true;
     this.#close();
+  }
+
+  /** @param isLast  whether the chunk ends the response, and so its last line */
+  #sendLines(chunk: Uint8Array | string, isLast: boolean): boolean {
+    let rest = asBuffer(typeof chunk === 'string' ? utf8Bytes(chunk) : chunk);
+    let more = true;
+    for (let end = rest.indexOf(lineFeed); end >= 0; end = rest.indexOf(lineFeed)) {
+      more = this.#sendFragment(rest.subarray(0, end), true);
+      rest = rest.subarray(end + 1);
+    }
+    return rest.length > 0 || (isLast && this.#isInMessage) ? this.#sendFragment(rest, isLast) : more;
+  }
+
+  #sendFragment(payload: Uint8Array, isFinal: boolean): boolean {
+    const kind = this.#isInMessage ? opcode.continuation : opcode.text;
+    this.#isInMessage = !isFinal;
+    return this.#send(kind, payload, isFinal);
   }
 }

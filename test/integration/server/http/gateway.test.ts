@@ -3,6 +3,7 @@ import { createHash, randomBytes } from 'node:crypto';
 import http from 'node:http';
 import net from 'node:net';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { WebSocket } from 'ws';
 import { type EmbeddedMember, startMember } from '../../../../src/server/embed.ts';
 import { sleep } from '../../../support/wait.mjs';
 
@@ -110,6 +111,17 @@ describe('JSON gateway', () => {
     const value = Buffer.alloc(2_200_000, 1).toString('base64');
     const { status, text } = await post('/v3/kv/put', [`{"key":"YQ==","value":"${value}"}`]);
     expect([status, (JSON.parse(text) as { code: number }).code]).toEqual([429, 8]);
+  });
+
+  it('sends a large range over WebSocket as one message', async () => {
+    await Promise.all(Array.from({ length: 30 }, (_, i) => member.client.put(`large/${i}`, 'v'.repeat(100_000))));
+    const socket = new WebSocket(`ws://127.0.0.1:${port}/v3/kv/range`);
+    const messages: string[] = [];
+    socket.onopen = () => socket.send(JSON.stringify({ key: btoa('large/'), range_end: btoa('large0') }));
+    socket.onmessage = ({ data }) => messages.push(data);
+    await new Promise((resolve) => (socket.onclose = resolve));
+    expect(messages.length).toBe(1);
+    expect(JSON.parse(messages[0]!).kvs).toHaveLength(30);
   });
 
   it('serves streaming and unary calls over WebSocket', async () => {

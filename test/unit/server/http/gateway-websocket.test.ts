@@ -1,11 +1,14 @@
 // Tests the WebSocket gateway at the frame level: upgrades, message size limits and closing.
 import { Duplex } from 'node:stream';
 import { beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
+import { Receiver } from 'ws';
 import { KV, Lease } from '../../../../src/api/gen/methods.ts';
 import { errors } from '../../../../src/api/status.ts';
 import { JsonGateway } from '../../../../src/server/http/gateway.ts';
 import { upgradeGatewayWebSocket } from '../../../../src/server/http/gateway-websocket.ts';
 import { GrpcHandlerTable, type StreamCall, type UnaryCall } from '../../../../src/wire/call.ts';
+import type { HttpResponse } from '../../../../src/wire/http.ts';
+import { acceptWebSocket } from '../../../../src/wire/websocket.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { FakeRequest } from './support.ts';
 
@@ -264,6 +267,41 @@ it.each([125, 126, 65_535, 65_536])(
     expect([answer?.length, answer?.slice(0, 11), end]).toEqual([2 + bytes, '1 {"code":5', `${close} 1000`]);
   },
 );
+
+describe('a WebSocket response', () => {
+  const euro = Buffer.from('€');
+  it.each<[string, readonly (string | Uint8Array)[], string | undefined, string[]]>([
+    ['a line in several chunks', ['{"a"', '', ':1', '}\n', '{}\n'], undefined, ['{"a":1}', '{}']],
+    ['a line break in a chunk of its own', ['{}', '\n'], undefined, ['{}']],
+    ['a chunk with parts of several lines', ['{', '}\n[]\n['], ']\n', ['{}', '[]', '[]']],
+    ['a last line without a line break', ['{', '"a":'], '1}', ['{"a":1}']],
+    ['an empty last chunk', ['{}'], '', ['{}']],
+    ['a character that spans chunks', [euro.subarray(0, 1), euro.subarray(1)], undefined, ['€']],
+  ])('has one message per line, with %s', async (_what, chunks, last, expected) => {
+    const wire = new Wire();
+    const response = await new Promise<HttpResponse>((resolve) =>
+      acceptWebSocket(new FakeRequest('/', { headers: upgrade }), wire, Buffer.alloc(0), {
+        handler: (_request, one) => resolve(one),
+        bytesMax: messageBytesMax,
+        single: false,
+      }),
+    );
+    wire.written = Buffer.alloc(0);
+    const messages: string[] = [];
+    const receiver = new Receiver().on('message', (message: Buffer) => messages.push(message.toString()));
+    for (const chunk of chunks) {
+      const before = wire.written.length;
+      response.write(chunk);
+      // No chunk waits for the end of its line, and a pong may come between two.
+      expect(wire.written.length - before).toBeGreaterThanOrEqual(chunk.length);
+      wire.push(frame(ping, ''));
+      await settled();
+    }
+    response.end(last);
+    receiver.write(wire.written);
+    expect(messages).toEqual(expected);
+  });
+});
 
 describe('a WebSocket connection', () => {
   it.each<[string, Buffer, number]>([
