@@ -39,7 +39,7 @@ export const rules = {
   dataStart: {
     replaced: { action: 'stop', when: (e) => e.successor !== undefined },
     copied: { action: 'stop', when: (e) => e.runningAt !== undefined },
-    'restored-alone': { action: 'stop', when: (e) => e.serving.some(byPeerUrl(e.peerUrls)) },
+    'restored-alone': { action: 'stop', when: (e) => e.serving.some(byPeerUrl(e.peerUrls)) && !e.isElsewhere },
   },
   removedStart: {
     'still-removed': { action: 'stop', when: (e) => !e.lists.some((list) => hasServedIn(list, e.memberId)) },

@@ -56,6 +56,8 @@ export interface Evidence {
      * member was restored alone; otherwise empty.
      */
     readonly serving: Members;
+    /** Whether this process is known not to run at `peerUrls`. Checked only if `serving` lists them. */
+    readonly isElsewhere: boolean;
   };
   /** The member starts after it has accepted a notice of removal. */
   readonly removedStart: {

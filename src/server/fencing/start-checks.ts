@@ -100,7 +100,9 @@ export async function checkDataStart(
   const isHere = byPeerUrl(peerUrls);
   const successor = hasLeft ? now.find((m) => !hasServed(m) && isHere(m)) : undefined;
   const runningAt = await findRunningTwin(options, own, members, now);
-  const { rule } = decide('dataStart', { successor, runningAt, peerUrls, serving });
+  const original = serving.find(isHere);
+  const isElsewhere = original !== undefined && (await runsBeside(options, original));
+  const { rule } = decide('dataStart', { successor, runningAt, peerUrls, serving, isElsewhere });
   const id = formatIdAsHex(own.memberId);
   const choice =
     'To join that cluster, keep this directory and start with an empty one. To continue with this data instead, stop the members of that cluster';
@@ -123,7 +125,7 @@ export async function checkDataStart(
       isFinal: true,
       message:
         `${paths.dataDir} was restored from a snapshot as a single-member cluster, but the cluster in --initial-cluster has a leader, and lists a member at ${peerUrls.join(',')}: the two would serve different data. ` +
-        `To repair this member, no snapshot is needed: keep it stopped, move ${paths.dataDir} away, and run ${formatReplaceCommand(serving.find(isHere)?.name || config.name, peerUrls)} with the endpoints of the other members. ` +
+        `To repair this member, no snapshot is needed: keep it stopped, move ${paths.dataDir} away, and run ${formatReplaceCommand(original?.name || config.name, peerUrls)} with the endpoints of the other members. ` +
         `To return the whole cluster to the snapshot instead, first stop the other members (${others.join(', ')})`,
     };
   }
@@ -148,6 +150,26 @@ function fetchServingMembers({ remote }: StartCheckOptions, urls: readonly strin
   });
   return Promise.any(answers).catch((): Members => []);
 }
+
+/**
+ * Whether this process has only inherited the advertised peer URLs of `original`, as a test restore may, and does not take
+ * its place. Listen URLs alone cannot show that, since addresses and ports may be mapped.
+ */
+async function runsBeside({ config, remote }: StartCheckOptions, original: ClusterMember): Promise<boolean> {
+  const { peerUrls, clientUrls } = original;
+  if (peerUrls.some((url) => config.listenPeerUrls.includes(url))) return false;
+  const [there, isStopped] = await Promise.all([
+    // This process does not serve a member list yet, so any response comes from another process.
+    remote?.members(peerUrls, peerGraceMs, true),
+    remote?.isStoppedAt?.(peerUrls, peerGraceMs),
+  ]);
+  if (there?.members.some(byId(original.id)) === true) return true;
+  // A load balancer also refuses connections until this process is ready, so the ports must differ too.
+  const ports = new Set([...config.listenPeerUrls, ...config.listenClientUrls].map(parsePort));
+  return isStopped === true && ![...peerUrls, ...clientUrls].some((url) => ports.has(parsePort(url)));
+}
+
+const parsePort = (url: string): string => url.slice(url.lastIndexOf(':') + 1);
 
 /** The member list of the first peer that answers; empty if none does, or if it has lost its data. */
 async function fetchCurrentMembers(

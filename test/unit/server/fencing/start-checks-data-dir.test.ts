@@ -100,6 +100,38 @@ describe('checkDataStart with a copied data directory', () => {
   });
 });
 
+describe('checkDataStart after a restore as a single member, while the cluster serves', () => {
+  const original = { ...one, clientUrls: ['http://10.0.0.1:2379'] };
+  it.each([
+    { at: 'the original', peerPort: 12380, clientPort: 12379, isRefused: false },
+    { at: 'the original', peerPort: 2380, clientPort: 2379, isRefused: false },
+    { at: 'a closed port', peerPort: 12380, clientPort: 12379, isRefused: false },
+    { at: 'a closed port', peerPort: 2380, clientPort: 12379, isRefused: true },
+    { at: 'a closed port', peerPort: 12380, clientPort: 2379, isRefused: true },
+    { at: 'this process', peerPort: 12380, clientPort: 12379, isRefused: true },
+  ])(
+    'with $at at the advertised URL, and ports $peerPort and $clientPort, refuses: $isRefused',
+    async ({ at, peerPort, clientPort, isRefused }) => {
+      const remote: Partial<RemoteClusterSource> = {
+        members: async ([url]) =>
+          url === two.peerUrls[0] || at === 'the original' ? { clusterId: 7n, members: [original, two] } : undefined,
+        serves: async (_clusterId, [url]) => url,
+        isStoppedAt: async () => at === 'a closed port',
+      };
+      const config = configFromArgs([
+        `--initial-advertise-peer-urls=${one.peerUrls[0]}`,
+        `--advertise-client-urls=${original.clientUrls[0]}`,
+        `--listen-peer-urls=http://0.0.0.0:${peerPort}`,
+        `--listen-client-urls=http://0.0.0.0:${clientPort}`,
+      ]);
+      const backend = { entries: () => [[utf8Bytes('1'), utf8Bytes(formatMemberJson(one))]] };
+      const options = { config, remote, backend, paths: { dataDir: 'copy' } } as unknown as BootstrapOptions;
+      const refusal = await checkDataStart(options, own, two.peerUrls, { isRestoredAlone: true });
+      expect(refusal?.reason).toBe(isRefused ? 'restoredBesideCluster' : undefined);
+    },
+  );
+});
+
 describe('checkDataStart with --join', () => {
   const alone = { memberId: 1n, clusterId: computeClusterId([1n]) };
 
