@@ -2,6 +2,7 @@
 import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
 import { beforeAll, beforeEach, expect, it } from 'vitest';
+import { KV } from '../../../src/api/gen/methods.ts';
 import { addLeases } from '../../../src/bulk/key-leases.ts';
 import { CliFixture } from '../../support/command-line.ts';
 import { atTestEnd } from '../../support/teardown.ts';
@@ -24,6 +25,25 @@ it('addLeases keeps the listed revision of a changed key, and leaves out a delet
   await client.put(key, 'new', { lease });
   await client.delete('a/kept');
   expect(await addLeases(client, kvs)).toMatchObject([{ lease, modRevision: header.revision }]);
+});
+
+it('addLeases names no unwanted key in a request, since the member would read its value', async () => {
+  const { client } = cli.member;
+  const names = Array.from({ length: 450 }, (_, i) => `b/${1000 + i}`);
+  await Promise.all(names.map((name, i) => client.put(name, '', i === 448 ? { lease } : {})));
+  const { kvs } = await client.get('b/', { prefix: true, keysOnly: true });
+  const unwanted = new Set(kvs.filter((_, i) => i % 3 === 2));
+  const ranges = [];
+  const call = (method, request) => {
+    const isTxn = method === KV.txn;
+    ranges.push(...(isTxn ? [...(request.compare ?? []), ...request.success.map((op) => op.requestRange)] : [request]));
+    return client.call(method, request);
+  };
+  const found = await addLeases({ call, commandTimeoutMs: 5000 }, kvs, (kv) => !unwanted.has(kv));
+  expect(found.map((kv) => kv.lease)).toEqual([...Array(299).fill(0n), lease]);
+  const isNamed = (kv) =>
+    ranges.some(({ key, rangeEnd = key }) => Buffer.compare(key, kv.key) <= 0 && Buffer.compare(kv.key, rangeEnd) < 0);
+  expect([...unwanted].filter(isNamed).length).toBe(0);
 });
 
 it.each(['apply -f - --prune a/', 'rename a/ b/'])('`%s` removes leased keys, with one warning', async (line) => {
