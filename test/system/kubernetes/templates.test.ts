@@ -1,5 +1,5 @@
 // Tests the manifests that the Helm chart's templates produce.
-import { cpSync, readdirSync, readFileSync } from 'node:fs';
+import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
@@ -74,6 +74,20 @@ describe.skipIf(!hasImages)("the chart's values", () => {
     const pods = (await renderChart(features)).flatMap(({ spec }) => spec?.template?.spec ?? []);
     expect(pods.map(({ containers }) => containers[0].env[0].name)).toEqual(Array(4).fill('POD_NAMESPACE'));
     expect(JSON.stringify(pods)).not.toContain('.default.');
+  });
+
+  it("give a parent chart's includes the release's namespace", async () => {
+    const { dir } = scratch();
+    cpSync(currentChart, dir, { recursive: true });
+    const helpers = ['serviceUrl', 'peerDomain', 'memberUrls', 'clusterEnv'];
+    const data = helpers.map((name) => `  ${name}: {{ include "tsetcd.${name}" . | quote }}\n`).join('');
+    writeFileSync(join(dir, 'templates/app.yaml'), `apiVersion: v1\nkind: App\ndata:\n${data}`);
+    expect(find(await renderChart({ replicas: 1 }, dir), 'App').data).toEqual({
+      serviceUrl: 'http://etcd.default.svc.cluster.local:2379',
+      peerDomain: 'etcd-headless.default.svc.cluster.local',
+      memberUrls: 'http://etcd-0.etcd-headless.default.svc.cluster.local:2379',
+      clusterEnv: expect.stringContaining('"etcd-headless.default.svc.cluster.local"'),
+    });
   });
 
   it('cause no warning if they are in values.yaml, or are set for every subchart', async () => {

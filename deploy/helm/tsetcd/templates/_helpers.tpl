@@ -34,26 +34,26 @@ app.kubernetes.io/managed-by: {{ (first .).Release.Service }}
 {{- end }}
 
 {{/*
-The first variable of every container. The names below refer to it, so that a copy of the rendered objects in another
+The first variable of every container. The `inPod` helpers refer to it, so that a copy of the rendered objects in another
 namespace does not address the original.
 */}}
 {{- define "tsetcd.namespaceEnv" -}}
 - { name: POD_NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
 {{- end }}
 
-{{- define "tsetcd.peerDomain" -}}
+{{- define "tsetcd.inPod.peerDomain" -}}
 {{ include "tsetcd.name" . }}-headless.$(POD_NAMESPACE).svc.{{ .Values.clusterDomain }}
 {{- end }}
 
 {{/* The client URL of the Service, which leads to the members that are ready. */}}
-{{- define "tsetcd.serviceUrl" -}}
+{{- define "tsetcd.inPod.serviceUrl" -}}
 {{ include "tsetcd.scheme" . }}://{{ include "tsetcd.name" . }}.$(POD_NAMESPACE).svc.{{ .Values.clusterDomain }}:2379
 {{- end }}
 
 {{/* The client URLs of all members, separated by commas. */}}
-{{- define "tsetcd.memberUrls" -}}
+{{- define "tsetcd.inPod.memberUrls" -}}
 {{- range $i := until (int .Values.replicas) -}}
-{{ if $i }},{{ end }}{{ include "tsetcd.scheme" $ }}://{{ include "tsetcd.name" $ }}-{{ $i }}.{{ include "tsetcd.peerDomain" $ }}:2379
+{{ if $i }},{{ end }}{{ include "tsetcd.scheme" $ }}://{{ include "tsetcd.name" $ }}-{{ $i }}.{{ include "tsetcd.inPod.peerDomain" $ }}:2379
 {{- end -}}
 {{- end }}
 
@@ -110,11 +110,28 @@ envFrom: {{ toJson . }}
 {{- end }}
 
 {{/* How `tsetcd server --chart` reaches the pods. */}}
-{{- define "tsetcd.clusterEnv" -}}
+{{- define "tsetcd.inPod.clusterEnv" -}}
 - { name: STATEFULSET, value: {{ include "tsetcd.name" . | quote }} }
-- { name: PEER_DOMAIN, value: {{ include "tsetcd.peerDomain" . | quote }} }
+- { name: PEER_DOMAIN, value: {{ include "tsetcd.inPod.peerDomain" . | quote }} }
 - { name: PEER_SCHEME, value: {{ include "tsetcd.scheme" . }} }
 {{- include "tsetcd.clientEnv" (list . "") }}
+{{- end }}
+
+{{/* The same with the release's namespace, for use outside the chart's pods. Parent charts include these. */}}
+{{- define "tsetcd.peerDomain" -}}
+{{ include "tsetcd.inPod.peerDomain" . | replace "$(POD_NAMESPACE)" .Release.Namespace }}
+{{- end }}
+
+{{- define "tsetcd.serviceUrl" -}}
+{{ include "tsetcd.inPod.serviceUrl" . | replace "$(POD_NAMESPACE)" .Release.Namespace }}
+{{- end }}
+
+{{- define "tsetcd.memberUrls" -}}
+{{ include "tsetcd.inPod.memberUrls" . | replace "$(POD_NAMESPACE)" .Release.Namespace }}
+{{- end }}
+
+{{- define "tsetcd.clusterEnv" -}}
+{{ include "tsetcd.inPod.clusterEnv" . | replace "$(POD_NAMESPACE)" .Release.Namespace }}
 {{- end }}
 
 {{- define "tsetcd.volumes" -}}

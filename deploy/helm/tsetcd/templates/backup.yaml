@@ -37,7 +37,7 @@ spec:
             {{- end }}
           env:
             {{- include "tsetcd.namespaceEnv" . | nindent 12 }}
-            {{- include "tsetcd.clientEnv" (list . (include "tsetcd.memberUrls" .)) | nindent 12 }}
+            {{- include "tsetcd.clientEnv" (list . (include "tsetcd.inPod.memberUrls" .)) | nindent 12 }}
           ports:
             - { name: metrics, containerPort: 2382 }
           livenessProbe:

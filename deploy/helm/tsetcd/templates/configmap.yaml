@@ -13,4 +13,4 @@ data:
   warnings: {{ regexFindAll ".*: use .*" (include "tsetcd.ignoredValues" .) -1 | join "\n" | quote }}
   # Version 0.1.0 of the chart and its pods need these two, for example during an upgrade.
   initial-cluster: ""
-  peer-url: {{ printf "%s://POD.%s:2380" (include "tsetcd.scheme" .) (include "tsetcd.peerDomain" .) | replace "$(POD_NAMESPACE)" .Release.Namespace | quote }}
+  peer-url: {{ printf "%s://POD.%s:2380" (include "tsetcd.scheme" .) (include "tsetcd.peerDomain" .) | quote }}

@@ -54,7 +54,7 @@ spec:
             - --listen-client-urls={{ $scheme }}://0.0.0.0:2379
             - --listen-peer-urls={{ $scheme }}://0.0.0.0:2380
             - --listen-metrics-urls=http://0.0.0.0:2381
-            - --advertise-client-urls={{ $scheme }}://$(POD_NAME).{{ include "tsetcd.peerDomain" . }}:2379
+            - --advertise-client-urls={{ $scheme }}://$(POD_NAME).{{ include "tsetcd.inPod.peerDomain" . }}:2379
             - --initial-advertise-peer-urls=$(PEER_URL)
             # From one member to three without a time with two.
             - --max-learners=2
@@ -71,7 +71,7 @@ spec:
             - --peer-trusted-ca-file=/etc/tsetcd/tls/ca.crt
             # Peers are recognized by the name in their certificate, which clients lack, and not by their address, which
             # reaches DNS some time after a pod has started.
-            - --peer-cert-allowed-hostname={{ $name }}-0.{{ include "tsetcd.peerDomain" . }}
+            - --peer-cert-allowed-hostname={{ $name }}-0.{{ include "tsetcd.inPod.peerDomain" . }}
             - --peer-skip-client-san-verification
             {{- end }}
             {{- range $flag, $value := .Values.config }}
@@ -83,12 +83,12 @@ spec:
           env:
             {{- include "tsetcd.namespaceEnv" . | nindent 12 }}
             - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
-            - { name: PEER_URL, value: "{{ $scheme }}://$(POD_NAME).{{ include "tsetcd.peerDomain" . }}:2380" }
+            - { name: PEER_URL, value: "{{ $scheme }}://$(POD_NAME).{{ include "tsetcd.inPod.peerDomain" . }}:2380" }
             - { name: DATA_DIR, value: /var/lib/tsetcd/data }
-            {{- include "tsetcd.clusterEnv" . | nindent 12 }}
+            {{- include "tsetcd.inPod.clusterEnv" . | nindent 12 }}
             {{- if .Values.tls.existingSecret }}
             # Commands in a pod talk to its own member. The certificate does not cover the default endpoint.
-            - { name: ETCDCTL_ENDPOINTS, value: "https://$(POD_NAME).{{ include "tsetcd.peerDomain" . }}:2379" }
+            - { name: ETCDCTL_ENDPOINTS, value: "https://$(POD_NAME).{{ include "tsetcd.inPod.peerDomain" . }}:2379" }
             {{- end }}
             {{- range list "replicas" "bootstrap" "maintenance" }}
             - { name: {{ upper . }}, valueFrom: { configMapKeyRef: { name: {{ $name }}, key: {{ . }} } } }
