@@ -3,6 +3,7 @@
 . "$(dirname "$0")/lib.sh"
 # The page needs `--join`, which etcd lacks.
 server=(tsetcd server)
+use_host_names
 
 step 'three members, one of which misses the last write'
 place a b c
@@ -22,7 +23,7 @@ done
 mapfile -t names < <(sort -k 1,1nr -k 2,2nr "$work/logs" | cut -d ' ' -f 3)
 
 step "continue from ${names[0]}"
-mean "${names[0]}"
+mean "${names[0]}" "$(bootstrap_flags a b c)"
 ID=$(typed --yes | sed -n 's/.*member update \([0-9a-f]*\) .*/\1/p')
 serve 'server $FLAGS'
 healthy "$NAME"
@@ -30,7 +31,7 @@ typed 'member update'
 
 step 'join the others'
 for name in "${names[@]:1}"; do
-  mean "$name"
+  mean "$name" "$(bootstrap_flags a b c)"
   typed 'mv "$DIR"'
   serve --join
 done

@@ -16,6 +16,8 @@ fi
 work=$(mktemp -d "${TMPDIR:-/tmp}/runbook.XXXXXX")
 server=(etcd)
 scheme=http
+# The host in advertised URLs. Members listen on 127.0.0.1.
+advertised_host=127.0.0.1
 # Flags that every member gets.
 common=()
 declare -A client peer pid
@@ -94,11 +96,20 @@ serve() {
   pid[$NAME]=$!
 }
 
-# mean NAME: makes this the current member, by setting the variables that the pages use.
+# mean NAME [FLAG…]: makes this the current member, by setting the variables that the pages use.
 mean() {
   NAME=$1 ONE=${client[$1]} PEER=${peer[$1]} DIR=$work/$1
-  FLAGS="--name $NAME --data-dir $DIR --listen-client-urls $ONE --advertise-client-urls $ONE --listen-peer-urls $PEER --initial-advertise-peer-urls $PEER ${common[*]}"
+  FLAGS="--name $NAME --data-dir $DIR --listen-client-urls $(listen_url "$ONE") --advertise-client-urls $ONE --listen-peer-urls $(listen_url "$PEER") --initial-advertise-peer-urls $PEER ${common[*]} ${*:2}"
 }
+
+# use_host_names: makes `place` use a host name. This one resolves everywhere, but unlike `localhost` it is no valid listen address.
+use_host_names() { advertised_host=LOCALHOST; }
+
+# listen_url URL: where the member with this advertised URL listens.
+listen_url() { echo "${1/$advertised_host/127.0.0.1}"; }
+
+# bootstrap_flags NAME…: the flags with which `start_all` bootstraps these members, and which real members usually keep.
+bootstrap_flags() { echo "--initial-cluster $(cluster "$@") --initial-cluster-state=new --initial-cluster-token ${token:-rehearsal}"; }
 
 # Prints an unused port below the ephemeral port range.
 free_port() {
@@ -114,8 +125,8 @@ free_port() {
 place() {
   local name
   for name in "$@"; do
-    client[$name]=$scheme://127.0.0.1:$(free_port)
-    peer[$name]=$scheme://127.0.0.1:$(free_port)
+    client[$name]=$scheme://$advertised_host:$(free_port)
+    peer[$name]=$scheme://$advertised_host:$(free_port)
   done
 }
 
@@ -144,8 +155,8 @@ start() {
   local name=$1
   shift
   "${server[@]}" --name "$name" --data-dir "$work/$name" \
-    --listen-client-urls "${client[$name]}" --advertise-client-urls "${client[$name]}" \
-    --listen-peer-urls "${peer[$name]}" --initial-advertise-peer-urls "${peer[$name]}" \
+    --listen-client-urls "$(listen_url "${client[$name]}")" --advertise-client-urls "${client[$name]}" \
+    --listen-peer-urls "$(listen_url "${peer[$name]}")" --initial-advertise-peer-urls "${peer[$name]}" \
     ${common[@]+"${common[@]}"} "$@" >>"$work/$name.log" 2>&1 &
   pid[$name]=$!
 }
@@ -153,7 +164,8 @@ start() {
 # start_all NAME…: bootstraps a cluster of these members, and waits until it serves.
 start_all() {
   local name
-  for name in "$@"; do start "$name" --initial-cluster "$(cluster "$@")" --initial-cluster-token "${token:-rehearsal}"; done
+  # shellcheck disable=SC2046
+  for name in "$@"; do start "$name" $(bootstrap_flags "$@"); done
   export ETCDCTL_ENDPOINTS
   ETCDCTL_ENDPOINTS=$(endpoints "$@")
   for name in "$@"; do healthy "$name"; done

@@ -2,6 +2,8 @@
 # Rehearses reset-root-password.md: sets a new root password without using the old one.
 . "$(dirname "$0")/lib.sh"
 
+use_host_names
+
 step 'a member with authentication'
 place a
 start_all a
@@ -13,7 +15,7 @@ cd "$work"
 typed 'cert init'
 stop a
 mean a
-PORT=$(free_port)
+PORT=$(free_port) LISTEN=$(listen_url "$ONE")
 # Restart the same program, which may be a real etcd.
 line=$(block 'server $FLAGS')
 eval "start a ${line#*FLAGS}"
