@@ -5,7 +5,7 @@ import type { PlannedChange } from './planned-change.ts';
  * Maximum number of operations, and of comparisons, in one transaction. Servers accept 128 by
  * default.
  */
-const operationsMax = 100;
+export const batchOperationsMax = 100;
 /** Maximum bytes in one transaction, unless a single key-value pair is larger: half of what servers accept. */
 const batchBytesMax = 768 * 1024;
 
@@ -22,7 +22,7 @@ export class TxnChangeBatcher<T extends PlannedChange = PlannedChange> {
     const operations = Math.max(change.operations.length, change.compare.length);
     const isFull =
       this.#batch.length > 0 &&
-      (this.#operations + operations > operationsMax || this.#bytes + change.bytes > batchBytesMax);
+      (this.#operations + operations > batchOperationsMax || this.#bytes + change.bytes > batchBytesMax);
     const full = isFull ? this.#batch : undefined;
     if (isFull) [this.#batch, this.#bytes, this.#operations] = [[], 0, 0];
     this.#batch.push(change);

@@ -21,15 +21,24 @@ export interface RevisionSummary {
   firstDeletedKey?: Uint8Array;
 }
 
+/** Counts all changes of a revision, also those that are not shown. */
+export interface RevisionCounts {
+  puts: number;
+  deletions: number;
+}
+
 /** One change or, with `summary`, all changes of a revision, represented by the first. */
 export interface HistoryEntry extends KeyChange {
   readonly summary?: RevisionSummary | undefined;
   readonly written?: RevisionTimeAndUser | undefined;
   /** Set by a `WriteTracker`, and shared by the changes of a revision: the last write that their undo must not span. */
   readonly lastWrite?: { readonly revision: number } | undefined;
+  /** Set and shared like `lastWrite`. */
+  readonly counts?: RevisionCounts | undefined;
 }
 
-function findCommonPrefix(prefix: Uint8Array, key: Uint8Array): Uint8Array {
+/** What both have in common, up to a slash. */
+export function findCommonPrefix(prefix: Uint8Array, key: Uint8Array): Uint8Array {
   let end = 0;
   for (let i = 0; i < prefix.length && prefix[i] === key[i]; i++) if (key[i] === slash) end = i + 1;
   return end === prefix.length ? prefix : copyBytes(prefix.subarray(0, end));
@@ -72,6 +81,7 @@ export class RevisionSummarizer {
 export class WriteTracker {
   #current = { revision: 0, hasPut: false, hasDeletion: false };
   #lastWrite = { revision: 0 };
+  #counts: RevisionCounts = { puts: 0, deletions: 0 };
   /** The keys that were written since the last such write, with their revisions. */
   readonly #written = new Map<string, number>();
 
@@ -82,7 +92,9 @@ export class WriteTracker {
       if (separates || this.#written.size >= writtenKeysMax) this.#written.clear();
       this.#lastWrite = { revision: (separates ? this.#current : this.#lastWrite).revision };
       this.#current = { revision: kv.modRevision, hasPut: false, hasDeletion: false };
+      this.#counts = { puts: 0, deletions: 0 };
     }
+    this.#counts[deleted ? 'deletions' : 'puts']++;
     if (deleted) {
       this.#current.hasDeletion = true;
       this.#lastWrite.revision = Math.max(this.#lastWrite.revision, this.#written.get(bytesToLatin1(kv.key)) ?? 0);
@@ -90,11 +102,11 @@ export class WriteTracker {
       this.#current.hasPut = true;
       this.#written.set(bytesToLatin1(kv.key), kv.modRevision);
     }
-    return { ...change, lastWrite: this.#lastWrite };
+    return { ...change, lastWrite: this.#lastWrite, counts: this.#counts };
   }
 }
 
-/** Deletions that probably belong to one operation, such as the batches of a `rename`. */
+/** Deletions that may belong to one operation, such as the batches of a `rename`. */
 export interface DeletionRun {
   readonly from: number;
   readonly to: number;
@@ -111,9 +123,10 @@ export class DeletionRuns {
   #current: DeletionRun | undefined;
   #written: RevisionTimeAndUser | undefined;
 
-  add({ kv, deleted, summary, written, lastWrite }: HistoryEntry): void {
+  /** Returns the run so far, unless the entry deletes nothing that counts. */
+  add({ kv, deleted, summary, written, lastWrite }: HistoryEntry): DeletionRun | undefined {
     const keys = summary?.deleted ?? Number(deleted && !hasLockLikeName(kv.key));
-    if (keys === 0) return;
+    if (keys === 0) return undefined;
     const to = kv.modRevision;
     const spansWrite = (lastWrite?.revision ?? 0) >= (this.#current?.from ?? 0);
     // A few deletions before a large one were probably deliberate.
@@ -128,6 +141,7 @@ export class DeletionRuns {
     this.#current = { from: run?.from ?? to, to, keys: (run?.keys ?? 0) + keys, prefix, isMove };
     this.#written = written;
     if (this.#current.keys >= (this.largest?.keys ?? 0)) this.largest = this.#current;
+    return this.#current;
   }
 
   #continues(revision: number, written: RevisionTimeAndUser | undefined): boolean {

@@ -4,7 +4,7 @@ import { requestOpKey } from '../../bulk/guarded-writer.ts';
 import type { PlannedChange } from '../../bulk/planned-change.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStderr } from '../process/output.ts';
-import { formatUndoCommand } from '../kv/undo-command.ts';
+import { formatUndoCommand, laterDeletionsNote } from '../kv/undo-command.ts';
 
 type Batch = readonly PlannedChange[];
 
@@ -33,7 +33,11 @@ export function printUndo(
   const kind = key !== undefined ? 'deletedKey' : onlyDeletes ? 'deletedKeys' : 'writes';
   const prefixes = key === undefined ? touched.list(undoPrefix) : [key];
   const scope = prefixes.some(({ length }) => length === 0) ? 'to any key' : 'under the same prefix';
-  const effect = onlyDeletes ? 'restore the deleted keys' : `undo it, and all later changes ${scope}`;
+  const effect = {
+    deletedKey: 'restore the deleted key',
+    deletedKeys: `restore the deleted keys, ${laterDeletionsNote}`,
+    writes: `undo it, and all later changes ${scope}`,
+  }[kind];
   writeStderr(`To ${effect}, run this before the next compaction:\n`);
   for (const prefix of prefixes) writeStderr(`  ${formatUndoCommand(inv, { kind, prefix, revision })}\n`);
 }

@@ -124,7 +124,7 @@ export const rollbackCommand = defineCommand({
   permission: 'read-then-write',
   about: [
     'Restores the keys under a prefix to their state at an earlier revision or time, and deletes keys that were created since. The changes are new revisions, so no history is lost. It can go back as far as the last compaction. Each key gets the lease that it had; a deleted key whose lease has expired is skipped. Lock and election keys are never changed. Only tsetcd members record times.',
-    'With --skip-existing it only recreates missing keys, which undoes a deletion and keeps later writes. With --from it reads the earlier keys from backups, so it can go back beyond a compaction; --to must then be a revision. Like an import, it then deletes no key, and replaces an expired lease with a new one of the same TTL.',
+    'With --skip-existing it only recreates missing keys, which undoes a deletion and keeps later writes; keys that were deleted later return too. With --from it reads the earlier keys from backups, so it can go back beyond a compaction; --to must then be a revision. Like an import, it then deletes no key, and replaces an expired lease with a new one of the same TTL.',
     'On a terminal it shows the plan and asks for confirmation, unless you pass --yes. If it is interrupted, run it again to finish.',
   ],
   examples: [

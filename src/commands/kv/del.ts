@@ -47,9 +47,11 @@ async function warnOfNeighbour(inv: CommandInvocation<DelFlags>, revision: numbe
 }
 
 async function warnOfWholeKeySpace(inv: CommandInvocation, revision: number): Promise<void> {
-  const { formatUndoCommand } = await import('./undo-command.ts');
+  const { formatUndoCommand, laterDeletionsNote } = await import('./undo-command.ts');
   const undo = formatUndoCommand(inv, { kind: 'deletedKeys', prefix: new Uint8Array(0), revision });
-  writeWarning(`${wholeKeySpaceWarning}. To restore the deleted keys, run this before the next compaction:\n  ${undo}`);
+  writeWarning(
+    `${wholeKeySpaceWarning}. To restore the deleted keys, ${laterDeletionsNote}, run this before the next compaction:\n  ${undo}`,
+  );
 }
 
 async function previewDelete(

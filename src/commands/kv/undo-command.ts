@@ -14,6 +14,9 @@ export interface UndoneChange {
   readonly backupFlags?: readonly string[];
 }
 
+/** Completes "the deleted keys, …" wherever an undo of `deletedKeys` is printed. */
+export const laterDeletionsNote = 'and also keys under the same prefix that were deleted later';
+
 export function formatUndoCommand(
   inv: CommandInvocation,
   { kind, prefix, revision, backupFlags = [] }: UndoneChange,

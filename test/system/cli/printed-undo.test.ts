@@ -1,4 +1,4 @@
-// Makes a mistake among other clients' writes, pastes the printed undo, and compares two whole stores with a model.
+// Makes a mistake among other clients' writes and deletions, pastes the printed undo, and compares two whole stores with a model.
 // @module-tag long
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
@@ -46,6 +46,7 @@ const scenarios: Scenario[] = [
       reverts: from === '' ? users : /^users\/(?!1000)/,
     },
   ]),
+  { mistake: 'del users/ --prefix', ask: "history '' --prefix", recreates: users },
   { mistake: 'del users/ --prefix', ask: 'undelete users/', recreates: users },
   { mistake: 'del users/ --prefix', ask: 'history users/', recreates: users },
   { mistake: "del '' --prefix", recreates: /^/ },
@@ -117,7 +118,8 @@ it.each(seeds)('a printed undo restores the model, and only in its own cluster (
   const neighbours = ['users', 'users-old/1', 'users0', 'newer'];
   writeFileSync(join(dir, 'all.json'), JSON.stringify(Object.fromEntries(keys.map((key) => [key, 'wrong']))));
   writeFileSync(join(dir, 'wrong.json'), '{"users/wrong": "1"}');
-  await write([...keys, ...neighbours, 'users/left'], 'first');
+  const jobs = ['unfinished/1', 'unread/1', 'unread/2', 'used/1', 'used/2'];
+  await write([...keys, ...neighbours, ...jobs, 'users/left'], 'first');
   await client.delete(`${namespace}users/left`);
   await write([pick(keys), pick(neighbours)], 'earlier');
   if (setup !== undefined) await runDirectly(setup);
@@ -153,6 +155,8 @@ it.each(seeds)('a printed undo restores the model, and only in its own cluster (
   };
   if (ask !== undefined) {
     await runDirectly(mistake);
+    // Of equally large deletions, the hint is about the latest.
+    if (mistake !== 'del users/1') await client.delete(namespace + pick(['unfinished/', 'unread/']), { prefix: true });
     await writeLater();
     if (ask.includes('--from')) {
       await runDirectly('backup run --to=backups');
@@ -168,13 +172,15 @@ it.each(seeds)('a printed undo restores the model, and only in its own cluster (
   const printed = [
     ...output.matchAll(/(?:^ {2}(?:undo: )?|: `)([^`\r\n]*tsetcd [^`\r\n]*--(?:to|revision)=[^`\r\n]*)/gm),
   ];
-  const lines = printed.map(([, line]) => line).slice(0, isInterrupted ? undefined : 1);
+  const all = printed.map(([, line]) => line);
+  // A history ends with the undo of its largest deletion.
+  const lines = isInterrupted ? all : all.slice(recreates === undefined ? 0 : -1).slice(0, 1);
   expect(lines, output).not.toEqual([]);
   expect(await readStore(client)).not.toEqual(before);
 
   await writeLater();
   await write(['users/10', 'users/1000', pick(keys.slice(2))], 'later');
-  await client.delete(`${namespace}users/12`);
+  for (const key of ['users/12', pick(jobs.slice(-2))]) await client.delete(namespace + key);
   const model = await readStore(client);
   for (const key of Object.keys({ ...before, ...model }).filter((key) => key.startsWith(namespace))) {
     if (reverts?.test(key.slice(namespace.length))) model[key] = before[key];
@@ -187,6 +193,8 @@ it.each(seeds)('a printed undo restores the model, and only in its own cluster (
   for (const line of lines) answers += await enter(terminal, line);
   expect(await readStore(other.client), answers).toEqual(otherBefore);
   expect(await readStore(client), answers).toEqual(model);
+  if (lines.some((line) => line.includes('--skip-existing') && !line.includes('--one')))
+    expect(output).toContain('deleted later');
   // Later writes are reverted only after a list and a question.
   if (reverts !== undefined) expect(answers).toMatch(/This will .*:\s+[-+~] [^]*\[y\/N\]/);
 });

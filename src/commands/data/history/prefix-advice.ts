@@ -9,7 +9,7 @@ import { appendSlash, endsInWord } from '../../../bulk/prefix-checks.ts';
 import { formatFollowUpCommand } from '../../cli/connection/follow-up-command.ts';
 import type { CommandInvocation } from '../../cli/invocation.ts';
 import { prefixRange } from '../../kv/key-range.ts';
-import { formatUndoCommand } from '../../kv/undo-command.ts';
+import { formatUndoCommand, laterDeletionsNote } from '../../kv/undo-command.ts';
 import { findRpcErrorCause } from '../../../bulk/txn-splitter.ts';
 import { WatchCanceledError } from '../../../client/errors.ts';
 
@@ -53,5 +53,5 @@ export async function adviseIfPrefix(inv: CommandInvocation, name: Uint8Array): 
   const run = deletions.largest;
   if (run?.to !== lastRevision) return isPrefix ? advisePrefixHistory(inv, prefix) : undefined;
   const rollback = formatUndoCommand(inv, { kind: 'deletedKeys', prefix, revision: run.from });
-  return `${advisePrefixHistory(inv, prefix)}. To restore the last ${pluralizeCount(run.keys, 'deleted key')}: \`${rollback}\``;
+  return `${advisePrefixHistory(inv, prefix)}. To restore the last ${pluralizeCount(run.keys, 'deleted key')}, ${laterDeletionsNote}: \`${rollback}\``;
 }

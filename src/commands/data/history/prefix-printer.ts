@@ -1,8 +1,9 @@
 /** Prints the history of a prefix as it is read, with the commands that undo its large changes. */
 import { pluralizeCount } from '../../../base/text/plural.ts';
-import { argumentToBytes, quoteIfUnprintable } from '../../../base/text/quote.ts';
+import { argumentToBytes, quote, quoteIfUnprintable } from '../../../base/text/quote.ts';
 import { quoteShellWord } from '../../../base/text/shell-word.ts';
-import { DeletionRuns, type HistoryEntry } from '../../../bulk/history/entries.ts';
+import { DeletionOperations, type LargestDeletion } from '../../../bulk/history/deletion-operations.ts';
+import type { HistoryEntry } from '../../../bulk/history/entries.ts';
 import { withBackupFlags } from '../../backup/backup-flags.ts';
 import type { CommandInvocation } from '../../cli/invocation.ts';
 import { formatIsoTime } from '../../kv/revision-info.ts';
@@ -12,7 +13,7 @@ import type { Printer } from '../../printers/printer.ts';
 import { writeStderr, writeStdout } from '../../process/output.ts';
 import type { HistoryFlags } from './flags.ts';
 import { asChange, formatLeaseSuffix, valueText } from './format.ts';
-import { formatUndoCommand, type UndoneChange } from '../../kv/undo-command.ts';
+import { formatUndoCommand, laterDeletionsNote, type UndoneChange } from '../../kv/undo-command.ts';
 
 /** On a terminal, longer values are cut. */
 const shownValueCharsMax = 60;
@@ -52,10 +53,10 @@ class TextPrinter implements EntryPrinter {
   readonly #inv: CommandInvocation<HistoryFlags>;
   readonly #options: PrintOptions;
   readonly #prefix: Uint8Array;
-  readonly #deletions = new DeletionRuns();
+  readonly #deletions = new DeletionOperations();
   /** Columns only grow, since earlier lines are already printed. */
   #widths: number[] | undefined;
-  #revertsWrites = false;
+  readonly #printedUndos = new Set<UndoneChange['kind']>();
 
   constructor(inv: CommandInvocation<HistoryFlags>, options: PrintOptions, prefix: Uint8Array) {
     this.#inv = inv;
@@ -83,19 +84,27 @@ class TextPrinter implements EntryPrinter {
   end(): void {
     if (process.stderr.isTTY !== true) return;
     if (this.#widths === undefined) writeStderr('no changes found\n');
-    const run = this.#deletions.largest;
-    if (run !== undefined) {
-      const isMove = run.isMove && !this.#inv.flags.given('from');
-      const kind = run.keys === 1 ? 'deletedKey' : isMove ? 'writes' : 'deletedKeys';
-      const when = run.from === run.to ? `revision ${run.from}` : `revisions ${run.from} to ${run.to}`;
-      writeStderr(
-        `hint: to undo the largest deletion shown (${pluralizeCount(run.keys, 'key')}, ${when}):\n  ${this.#formatUndo(kind, run.prefix, run.from)}\n`,
-      );
-    }
-    if (this.#revertsWrites)
+    const largest = this.#deletions.finish();
+    if (largest !== undefined) this.#printLargest(largest);
+    if (this.#printedUndos.has('deletedKeys'))
+      writeStderr(`hint: an undo recreates the deleted keys, ${laterDeletionsNote}; --dry-run lists them\n`);
+    if (this.#printedUndos.has('writes'))
       writeStderr(
         'hint: an undo without --skip-existing also reverts later changes under its prefix; --dry-run lists them\n',
       );
+  }
+
+  #printLargest({ operation: { from, to, keys, prefix, isMove }, run }: LargestDeletion): void {
+    const kind = keys === 1 ? 'deletedKey' : isMove && !this.#inv.flags.given('from') ? 'writes' : 'deletedKeys';
+    const when = from === to ? `revision ${from}` : `revisions ${from} to ${to}`;
+    writeStderr(
+      `hint: to undo the largest deletion shown (${pluralizeCount(keys, 'key')}, ${when}):\n  ${this.#formatUndo(kind, prefix, from)}\n`,
+    );
+    if (run.keys === keys) return;
+    writeStderr(
+      `hint: that leaves out ${pluralizeCount(run.keys - keys, 'key')} that another client may have deleted at about the same time. ` +
+        `To restore all, use the prefix ${quote(this.#limitPrefix(run.prefix))} and --to=${run.from - 1}${keys === 1 ? ', without --one' : ''}\n`,
+    );
   }
 
   #describe({ kv, deleted, summary }: HistoryEntry): [change: string, details: string] {
@@ -120,8 +129,12 @@ class TextPrinter implements EntryPrinter {
   }
 
   #formatUndo(kind: UndoneChange['kind'], common: Uint8Array, revision: number): string {
-    this.#revertsWrites ||= kind === 'writes';
-    const prefix = common.length > this.#prefix.length ? common : this.#prefix;
+    this.#printedUndos.add(kind);
+    const prefix = this.#limitPrefix(common);
     return formatUndoCommand(this.#inv, { kind, prefix, revision, backupFlags: repeatBackupFlags(this.#inv) });
+  }
+
+  #limitPrefix(common: Uint8Array): Uint8Array {
+    return common.length > this.#prefix.length ? common : this.#prefix;
   }
 }

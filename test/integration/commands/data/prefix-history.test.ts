@@ -79,6 +79,31 @@ it('a deletion in several revisions gets one command that undoes all', async () 
   expect(await cli.pairs('web/')).toEqual({ 'web/a': '1', 'web/b': '2' });
 });
 
+it("the undo of a deletion keeps its prefix beside other clients' deletions, and says what else returns", async () => {
+  const { client } = cli.member;
+  const { ID: lease } = await client.grantLease(600);
+  const config = Object.fromEntries(Array.from({ length: 100 }, (_, i) => [`web/config/${i}`, 'v']));
+  await cli.put({ ...config, 'web/jobs/1': 'v', 'web/tokens/revoked': 'v' });
+  for (let i = 0; i < 12; i++) await client.put(`web/sessions/${i}`, 'v', { lease });
+  await client.delete('web/config/', { prefix: true });
+  await client.delete('web/jobs/1');
+  await client.revokeLease(lease);
+  await client.delete('web/tokens/revoked');
+  const { stderr } = await typed('history web/ --prefix');
+  await paste(/tsetcd rollback.*/.exec(stderr)![0]);
+  expect(await cli.pairs('web/')).toEqual(config);
+  expect(stderr).toContain('deleted later');
+});
+
+it.each(['apply -f - --prune web/', 'rename web/ new/'])('the batches of `%s` get one undo', async (line) => {
+  const all = Object.fromEntries(Array.from({ length: 203 }, (_, i) => [`web/${i < 201 ? 'a' : 'b'}/${i}`, 'v']));
+  await cli.put({ ...all, 'web/kept': 'v' });
+  await cli.run(line.split(' '), { stdin: 'web/kept: v' });
+  expect(await cli.pairs('web/b/')).toEqual({});
+  await paste(/tsetcd rollback.*/.exec((await typed('history web/ --prefix')).stderr)![0]);
+  expect(await cli.pairs('web/')).toEqual({ ...all, 'web/kept': 'v' });
+});
+
 it.each(['history app/', 'undelete app/', 'undelete app'])(
   '`%s` names the command that restores the prefix',
   async (line) => {
