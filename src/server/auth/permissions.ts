@@ -22,7 +22,7 @@ export class UserPermissions {
   constructor(grants: Iterable<Permission>) {
     this.#grants = [...grants];
     for (const grant of this.#grants) {
-      const { start, end } = interval(grant.key, grant.rangeEnd);
+      const { start, end } = grantInterval(grant);
       if (grantsAccess(grant, false)) this.#read.add(start, end);
       if (grantsAccess(grant, true)) this.#write.add(start, end);
     }
@@ -45,7 +45,7 @@ export class UserPermissions {
     const tree = new PermissionIntervalTree();
     for (const grant of this.#grants) {
       if (!grantsAccess(grant, write)) continue;
-      const { start, end } = interval(grant.key, grant.rangeEnd);
+      const { start, end } = grantInterval(grant);
       tree.add(start, end);
     }
     return tree;
@@ -61,6 +61,15 @@ export function isValidPermissionRange(p: Permission): boolean {
   if (p.key.length === 0) return false;
   const { start, end } = interval(p.key, p.rangeEnd);
   return start < end;
+}
+
+/**
+ * etcd 3.4 and older stored grants with an empty key. Every etcd sorts that key after all others, so such a grant covers
+ * nothing. It still takes its place in the interval tree.
+ */
+function grantInterval({ key, rangeEnd }: Permission): { start: string; end: string } {
+  const range = interval(key, rangeEnd);
+  return key.length === 0 ? { start: endOfKeys, end: range.end } : range;
 }
 
 /** Interprets `range_end` as the store does, for grants, checks and reads alike. */
