@@ -12,7 +12,7 @@ import { WalError } from './errors.ts';
 import { parseWalSegmentName, walFrameHeaderBytes, WalRecordType, type WalSegmentName } from './format.ts';
 import { WalSegmentReader } from './segment-reader.ts';
 
-/** A snapshot that the log has recorded. `confState` is set unless the index is 0. */
+/** A snapshot that the log has recorded. `confState` is unset at index 0, and in records of etcd 3.4. */
 export interface WalSnapshot {
   readonly index: number;
   readonly term: number;
@@ -320,10 +320,7 @@ export function decodeWalHardState(record: RecordData): HardState {
   return { term, vote, commit };
 }
 
-/**
- * Reads the fields 1 index, 2 term and 3 conf_state; the last one is required unless the index is
- * 0.
- */
+/** Reads the fields 1 index, 2 term and 3 conf_state (optional). */
 export function decodeWalSnapshot(record: RecordData): WalSnapshot {
   const r = recordReader(record);
   const index = readRequiredField(r, 0x08);
@@ -335,8 +332,8 @@ export function decodeWalSnapshot(record: RecordData): WalSnapshot {
     confState = ConfStateCodec.read(r, r.messageEnd());
   }
   expectRecordEnd(r, record);
-  if (index !== 0 && (confState === undefined || !isValidTermOrIndex(index) || !isValidTermOrIndex(term)))
-    throw new MisplacedRecordError('a snapshot record lacks its configuration');
+  if (index !== 0 && (!isValidTermOrIndex(index) || !isValidTermOrIndex(term)))
+    throw new MisplacedRecordError('a snapshot record has impossible values');
   return { index, term, confState };
 }
 

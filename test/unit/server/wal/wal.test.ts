@@ -637,10 +637,11 @@ describe('S-016: WAL validation on open', () => {
     ['an entry as a hard state', 'corrupt', (w) => w.record(WalRecordType.state, Buffer.from('10011801', 'hex'))],
     ['conflicting metadata', 'metadata-conflict', (w) => w.record(WalRecordType.metadata, Buffer.from('0801', 'hex'))],
     [
-      'a snapshot without its configuration',
-      'corrupt',
+      'a snapshot record of etcd 3.4',
+      'no error',
       (w) => w.record(WalRecordType.snapshot, Buffer.from('08051001', 'hex')),
     ],
+    ['a snapshot at term zero', 'corrupt', (w) => w.record(WalRecordType.snapshot, Buffer.from('08051000', 'hex'))],
     ['a mismatched CRC record', 'corrupt', (w) => ((w.crc ^= 1), w.crcRecord())],
     ['valid records', 'no error', (w) => (w.entry(entry(1)), w.state(state(1, 1)))],
   ])('a log with %s gives "%s"', (_name, code, build) => {
