@@ -58,6 +58,9 @@ import type { ApplyResult, AuthInfo } from '../../api/proposal.ts';
 import type { MvccStore } from '../mvcc/mvcc-store.ts';
 import { RowRepairPendingError } from '../mvcc/errors.ts';
 
+/** Makes the ready loop pass the entry again after a pause, as it does for a row that is not there yet. */
+class PasswordHashPendingError extends RowRepairPendingError {}
+
 export interface ApplierDeps {
   readonly kv: MvccStore;
   readonly backend: Pick<Backend, 'leaseKeys'>;
@@ -178,7 +181,10 @@ export class Applier implements TxnCheckContext {
     // A downgrade version test has no effect: it only checks that members can decode this kind of entry.
     if (request.downgradeVersionTest !== undefined) return this.#done();
     if (isAuthRequest(request)) {
-      const result = this.#auth.apply(request);
+      const hashed = this.#auth.hashLoggedPassword(request);
+      if (hashed === 'pending') throw new PasswordHashPendingError('the password of this entry is being hashed');
+      if ('error' in hashed) return errorResult(hashed.error);
+      const result = this.#auth.apply(hashed.request);
       return result.error === undefined ? withRevision(this.#kv.currentRev, result) : result;
     }
     // An empty entry, or one of a newer schema, has no effect, as in etcd.

@@ -7,6 +7,8 @@ import type { Status } from '../../api/status.ts';
 import type { CallMetadata, CallPeerInfo } from '../../wire/call.ts';
 import type { ApplyResult, AuthInfo, RaftRequest } from '../../api/proposal.ts';
 
+export type LoggedPasswordResult = 'pending' | { readonly request: InternalRaftRequest } | { readonly error: Status };
+
 export interface AuthStore {
   readonly enabled: boolean;
   readonly revision: number;
@@ -56,6 +58,12 @@ export interface AuthStore {
     done: (error: Status | undefined, request: RaftRequest | undefined) => void,
     from?: string,
   ): void;
+  /**
+   * Hashes the plain-text password that etcd 3.4 put into a committed request, in the background. Call it again until the
+   * result is no longer `pending`.
+   * @returns the request to apply, which is `request` itself if it has no such password; or the error that rejects it
+   */
+  hashLoggedPassword(request: InternalRaftRequest): LoggedPasswordResult;
   restore(): void;
   close(): void;
 }

@@ -35,7 +35,8 @@ import type { Log } from '../../base/log.ts';
 import type { CallMetadata, CallPeerInfo } from '../../wire/call.ts';
 import type { ApplyResult, AuthInfo, RaftRequest } from '../../api/proposal.ts';
 import type { Backend, BucketName } from '../../store/backend.ts';
-import type { AuthStore } from './auth-store.ts';
+import type { AuthStore, LoggedPasswordResult } from './auth-store.ts';
+import { LoggedPasswordHasher } from './logged-passwords.ts';
 import type { PasswordHasherFailure, PasswordHasher } from './password-hasher.ts';
 import { isValidPermissionRange, UserPermissions } from './permissions.ts';
 import { checkRequestPermissions } from './request-check.ts';
@@ -79,6 +80,7 @@ export class BucketAuthStore implements AuthStore {
   readonly #tokens: TokenProvider;
   readonly #hasher: PasswordHasher;
   readonly #cost: number;
+  readonly #loggedPasswords: LoggedPasswordHasher;
   readonly #certificateUsers: boolean;
   readonly #log: Log;
   readonly #users = new Map<string, User>();
@@ -113,6 +115,7 @@ export class BucketAuthStore implements AuthStore {
       });
     }
     this.#cost = possible ? cost : bcryptCostDefault;
+    this.#loggedPasswords = new LoggedPasswordHasher(this.#hasher, this.#cost);
     this.#load();
   }
 
@@ -255,6 +258,10 @@ export class BucketAuthStore implements AuthStore {
       // The user is created with `noPassword`, so keep any password in the request out of the raft log.
       done(undefined, { ...request, authUserAdd: { ...authUserAdd, password: '', hashedPassword: '' } });
     } else done(undefined, request);
+  }
+
+  hashLoggedPassword(request: InternalRaftRequest): LoggedPasswordResult {
+    return this.#loggedPasswords.hash(request);
   }
 
   restore(): void {
@@ -628,11 +635,7 @@ function extractToken(metadata: CallMetadata): string | undefined {
   return typeof value === 'string' ? value.replace(/^bearer +/i, '') : '';
 }
 
-/**
- * Decodes the password hash in a request, for storing. Members before 3.6 proposed plain-text passwords without a hash;
- * such a user cannot log in until the password is set again. The password cannot be hashed at apply time: that would
- * give a different result on each member, and block the event loop.
- */
+/** Decodes the password hash in a request, for storing. Without a hash, the user cannot log in. */
 function storedHash(hashedPassword: string): Uint8Array {
   return hashedPassword === '' ? emptyBytes : Buffer.from(hashedPassword, 'base64');
 }
