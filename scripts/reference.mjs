@@ -3,7 +3,7 @@
 //   server).
 // - With Python: python-etcd3 and etcd3gw. With Java and Maven: jetcd.
 // - etcdctl 3.5.1, and the npm package etcd3.
-// - For the client library's tests: etcd 3.5 and 3.6 (with Go), and Debian 12's etcd 3.4.
+// - For tests of the client library and of migration: etcd 3.5 and 3.6 (with Go), and Debian 12's etcd 3.4.
 // The argument "rust" adds a program that uses the etcd-client crate, which takes minutes to build.
 // The argument "zookeeper" adds the ZooKeeper server that `npm run bench -- peers` measures.
 import { execFileSync, spawnSync } from 'node:child_process';
@@ -72,22 +72,29 @@ function etcdReleases() {
   return undefined;
 }
 
-/** Debian 12's etcd 3.4.23, which sends progress notifications ahead of events. Only unpacked: installing it would start a service. */
-function debianEtcd() {
-  if (existsSync(join(bin, 'etcd-3.4'))) return undefined;
-  const dir = join(cache, 'etcd-server');
+/**
+ * A program of Debian 12's etcd 3.4.23, which sends progress notifications ahead of events. Only unpacked: installing the
+ * server would start a service.
+ */
+function debianProgram(name, program) {
+  if (existsSync(join(bin, `${program}-3.4`))) return undefined;
+  const dir = join(cache, name);
   rmSync(dir, { recursive: true, force: true });
   mkdirSync(dir);
   const download = () =>
-    spawnSync('apt-get', ['download', 'etcd-server=3.4.*'], { cwd: dir, stdio: 'ignore' }).status === 0;
+    spawnSync('apt-get', ['download', `${name}=3.4.*`], { cwd: dir, stdio: 'ignore' }).status === 0;
   // A new container has no package lists.
   const isThere = download() || (process.env.CI !== undefined && has('apt-get', ['update']) && download());
   if (isThere) {
     run('dpkg', ['-x', readdirSync(dir)[0], 'files'], { cwd: dir });
-    copyFileSync(join(dir, 'files/usr/bin/etcd'), join(bin, 'etcd-3.4'));
+    copyFileSync(join(dir, 'files/usr/bin', program), join(bin, `${program}-3.4`));
   }
   rmSync(dir, { recursive: true });
-  return isThere ? undefined : 'apt has no etcd-server 3.4: tests of the client against that release are skipped';
+  return isThere ? undefined : `apt has no ${name} 3.4: tests with that release are skipped`;
+}
+
+function debianEtcd() {
+  return debianProgram('etcd-server', 'etcd') ?? debianProgram('etcd-client', 'etcdctl');
 }
 
 async function etcdTests() {
