@@ -100,7 +100,9 @@ const migrate = defineCommand({
   args: '',
   summary: 'Migrate a data directory to another storage version',
   longWork: { afterInterrupt: 'No data was lost. Run the command again to finish.' },
-  about: ["Changes the storage version of a stopped member's data directory."],
+  about: [
+    "Changes the storage version of a stopped member's data directory, but not the cluster version. To return to an older etcd, see `util migrate-to-etcd`.",
+  ],
   examples: [
     { command: 'util migrate --data-dir=default.etcd --target-version=3.6', about: 'back to 3.6' },
     {
@@ -188,7 +190,7 @@ function migrationCommand(name: 'migrate-from-etcd' | 'migrate-to-etcd', summary
       // with a trailing slash, so "$DIR.new" becomes /data/.new.
       if (resolve(flags.string('to')).startsWith(`${resolve(flags.string('data-dir'))}${sep}`))
         writeStderr(
-          `${flags.string('to')} is inside the old data directory: move it elsewhere before you start the member, or deleting the old directory will delete the new one too\n`,
+          `${flags.string('to')} is inside the old data directory: deleting the old directory would delete the new one too\n`,
         );
     },
   });
@@ -206,12 +208,12 @@ export const etcdutlRootCommand = defineCommand({
     migrationCommand(
       'migrate-from-etcd',
       'Convert an etcd data directory for tsetcd',
-      'Creates a tsetcd data directory from that of an etcd member, with the same IDs, revision, leases and users.',
+      'Creates a tsetcd data directory from that of an etcd member, with the same IDs, revision, leases and users. Keys of the v2 API are left behind, with a warning.',
     ),
     migrationCommand(
       'migrate-to-etcd',
       'Convert a tsetcd data directory for etcd',
-      'Creates a data directory on which etcd 3.7 can start. For etcd 3.6, also run `util migrate --target-version=3.6` on the new directory.',
+      'Creates a data directory on which etcd 3.7 can start. For etcd 3.6, first run `downgrade enable 3.6`, and wait until `endpoint status --cluster` shows storage version 3.6 for every member. Then stop, convert and restart one member at a time.',
     ),
     etcdutlSnapshotCommand,
     versionCommand,

@@ -31,6 +31,7 @@ import { formatDuration } from '../base/duration.ts';
 import { GrpcHandlerTable } from '../wire/call.ts';
 import type { HttpHandler } from '../wire/http.ts';
 import { InProcessChannel } from '../wire/in-process.ts';
+import { isV2Entry } from './apply/v2-request.ts';
 import { bootstrap, type BootstrapResult } from './bootstrap/bootstrap.ts';
 import { type HostResolver, PeerUrlComparer } from './bootstrap/url-comparer.ts';
 import { etcdServerVersion } from '../base/version.ts';
@@ -118,7 +119,10 @@ async function startComponents(
   const tls = listen ? await openClientTls(config, log) : undefined;
   const peerTls = listen ? await openPeerTls(config, log) : undefined;
   const urls = new PeerUrlComparer(clock, options.resolveHost ?? hostResolver(clock));
-  const { paths, initialized, usesEtcdTools, inspectedWal, retireBoltFile } = await prepareDataDir(options, urls, undo);
+  const peers = listen && options.transport === undefined ? await import('./peer/peer-network.ts') : undefined;
+  const remote = options.remote ?? peers?.createRemoteClusterClient(config, clock, log, peerTls);
+  const prepared = await prepareDataDir(options, urls, undo, remote);
+  const { paths, initialized, usesEtcdTools, inspectedWal, retireBoltFile } = prepared;
   const fatalError = new FatalErrorLatch(options.onFatal);
   const metrics = new ServerMetrics(config.metricsLevel, clock);
   registerCertificateMetrics(metrics.registry, { client: tls, peer: peerTls });
@@ -136,12 +140,10 @@ async function startComponents(
 
   log.info('bootstrapping cluster');
   log.info('bootstrapping storage');
-  const peers = listen && options.transport === undefined ? await import('./peer/peer-network.ts') : undefined;
   // Until this member has loaded its data, answer peer requests at once with 503. Other starting members ask it about
   // its cluster, and should not have to wait.
   const starting = startupPeerHandler(store.backend);
   let peerHandler = starting;
-  const remote = options.remote ?? peers?.createRemoteClusterClient(config, clock, log, peerTls);
   const markers = new Markers(disk, paths.memberDir, log);
   const lone = new LoneMemberGuard(remote, markers, log);
   const answerPeer: HttpHandler = (request, response) =>
@@ -184,6 +186,7 @@ async function startComponents(
   );
   const { member, transport, peerNetwork } = made;
   reportRecoveryToGuard(lone, options, { member, state, initialized, fatalError });
+  const hasV2Requests = state.raftInitial.entries.some(isV2Entry);
   releaseRecoveredEntries(state);
 
   const table = new GrpcHandlerTable();
@@ -243,6 +246,8 @@ async function startComponents(
     startPurge(options, paths, state, undo);
     for (const port of ports.peer) log.info('serving peer traffic', { address: formatListenAddress(port.url) });
   });
+  // etcd 3.6 and later panic when they replay a v2 read, so the way back needs a raft snapshot after the last one.
+  if (hasV2Requests && !member.stopped) member.loop.snapshotNow();
   startMaintenance(options, { member, transport, times, corruption }, undo);
 
   await lone.started();

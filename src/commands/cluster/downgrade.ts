@@ -33,7 +33,7 @@ export const downgradeCommand = defineCommand({
   summary: 'Downgrade the cluster by one minor version',
   permission: 'root',
   about: [
-    'Prepares a cluster for the previous minor version: run validate, then enable, then restart the members with the older version one at a time.',
+    'Prepares a cluster for the previous minor version: run validate, then enable, and wait until `endpoint status --cluster` shows that storage version for every member. Then restart the members with the older etcd, one at a time. Convert a tsetcd member with `tsetcd util migrate-to-etcd` while it is stopped.',
   ],
   commands: [
     defineCommand({

@@ -536,7 +536,7 @@ function* checkVersions(c: RuleContext): Generator<DoctorFinding, void> {
       id: 'downgrade',
       severity: 'warning',
       what: `a downgrade to ${majorMinorVersion(under.targetVersion)} is in progress`,
-      remedy: `${c.command('downgrade cancel')}  # cancels the downgrade; to finish it instead, restart each member with the target version`,
+      remedy: `${c.command('downgrade cancel')}  # cancels the downgrade; to finish it instead, wait until \`endpoint status\` shows the target as every member's storage version, then stop each member, convert a tsetcd member's data with \`tsetcd util migrate-to-etcd\`, and start etcd ${majorMinorVersion(under.targetVersion)}`,
     };
   for (const { id, name, status } of c.met) {
     const { version } = status;

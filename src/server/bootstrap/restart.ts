@@ -16,6 +16,7 @@ import { findRejoinableMembers, recordForcedRemovals, wasRestored } from '../fen
 import { checkMaxLearners, findBootstrappedPeers, fetchRemotePeers, otherInitialPeerUrls } from './existing-cluster.ts';
 import { findWalMismatch, isOfAnotherCluster } from './choose-database.ts';
 import { findNewerVersion, readKnownMemberIds } from './inspect-data-dir.ts';
+import { snapshotLegacyEntries } from './legacy-log.ts';
 import { checkFlaggedMembers } from './flagged-members.ts';
 import { Metadata } from '../../api/gen/etcdserverpb.ts';
 import { utf8Bytes } from '../../base/bytes.ts';
@@ -66,7 +67,9 @@ export async function bootstrapFromDataDir(
     refuseStartIf(await checkForcedStart(current, { ...former, left, newerCopy }));
     await checkRemovedStart(current, { ...former, left });
     checkFlaggedMembers(current, memberId);
-    return await resumeFromLog(options, former, snapshotter);
+    const state = await resumeFromLog(options, former, snapshotter);
+    // After a forced start, the next start needs the log.
+    return options.config.forceNewCluster || left.length > 0 ? state : await snapshotLegacyEntries(state);
   } catch (error) {
     await wal.close();
     throw error;

@@ -20,6 +20,16 @@ export function readStoredMembers(store: Pick<BackendView, 'entries'>): ClusterM
     .map(([, value]) => decodeMember(value));
 }
 
+/** @throws SyntaxError for a key that is not a member ID */
+export function readRemovedIds(store: Pick<BackendView, 'entries'>): MemberId[] {
+  return store.entries('members_removed').map(([key]) => BigInt(`0x${utf8Text(key)}`));
+}
+
+export function readClusterVersion(store: Pick<BackendView, 'entries'>): string | undefined {
+  const version = store.entries('cluster').find(([key]) => utf8Text(key) === 'clusterVersion')?.[1];
+  return version === undefined ? undefined : utf8Text(version);
+}
+
 /** The configuration that corresponds to these members. */
 export function confStateOfMembers(members: readonly ClusterMember[]): ConfState {
   const ids = (learners: boolean): MemberId[] =>

@@ -12,10 +12,11 @@
  * The n-th operation has index n; directories have the index of the operation that created them. The last 1000
  * operations are the store's history.
  */
-import { utf8Bytes } from '../../base/bytes.ts';
+import { utf8Bytes, utf8Text } from '../../base/bytes.ts';
 import type { MemberId } from '../../raft/types.ts';
 import { formatIdAsHex } from './ids.ts';
 import {
+  decodeMember,
   formatMemberAttributesJson,
   stringifyGoJson,
   formatRaftAttributesJson,
@@ -103,6 +104,40 @@ export function encodeV2StoreSnapshot(state: {
       CurrentVersion: 2,
     }),
   );
+}
+
+/** The keys of a dump with their values; none if the data is not such a dump. */
+export function decodeV2StoreSnapshot(data: Uint8Array): Map<string, string> {
+  const values = new Map<string, string>();
+  const pending: unknown[] = [];
+  try {
+    pending.push((JSON.parse(utf8Text(data)) as { Root?: unknown }).Root);
+  } catch {
+    return values;
+  }
+  for (const node of pending) {
+    const { Path, Value, Children } = (node ?? {}) as Partial<Node>;
+    if (Children !== null) for (const child of Object.values(Children ?? {})) pending.push(child);
+    else if (typeof Path === 'string' && typeof Value === 'string') values.set(Path, Value);
+  }
+  return values;
+}
+
+/** The members and removed members among the keys of a dump. @throws SyntaxError for a malformed member */
+export function readV2StoreMembers(values: ReadonlyMap<string, string>): {
+  readonly members: ClusterMember[];
+  readonly removed: MemberId[];
+} {
+  const members: ClusterMember[] = [];
+  const removed: MemberId[] = [];
+  for (const [path, value] of values) {
+    const [, id, removedId] = /^\/0\/(?:members\/(\w+)\/raftAttributes|removed_members\/(\w+))$/.exec(path) ?? [];
+    if (removedId !== undefined) removed.push(BigInt(`0x${removedId}`));
+    if (id === undefined) continue;
+    const { name, clientUrls } = decodeMember(utf8Bytes(values.get(`/0/members/${id}/attributes`) ?? '{}'));
+    members.push({ ...decodeMember(utf8Bytes(value)), id: BigInt(`0x${id}`), name, clientUrls });
+  }
+  return { members, removed };
 }
 
 function directory(path: string, index: number): Node {

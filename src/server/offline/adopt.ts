@@ -6,16 +6,32 @@
 import { DataDirLockedError, type DataDirPaths, UnusableDataError } from '../bootstrap/data-dir.ts';
 import { installConvertedStore } from '../bootstrap/database-file.ts';
 import { BoltFormatError } from '../../store/bbolt/bolt-reader.ts';
+import { BootstrapError } from '../bootstrap/bootstrap-options.ts';
+import type { ClusterMember } from '../membership/member-json.ts';
+import { checkJoinableClusterVersion, type RemoteClusterSource } from '../membership/remote-cluster.ts';
+import { convertEtcdDatabase } from './convert-database.ts';
 import { OfflineToolError } from './errors.ts';
 import { lockWal } from './member-dir.ts';
-import { buildStoreFromEtcdDb, readRaftState } from './migrate-data-dir.ts';
+import { readRaftState } from './migrate-data-dir.ts';
 import type { OfflineToolContext } from './tool-context.ts';
+
+/** How long a peer may take to report its version. One that is itself starting does not answer at all. */
+const peerVersionMs = 3000;
+
+export interface InPlaceConversionOptions {
+  readonly remote?: Pick<RemoteClusterSource, 'version'> | undefined;
+  readonly forcesNewCluster?: boolean;
+}
 
 /**
  * Replaces the store by the content of etcd's bbolt file. The caller must hold the data directory's lock.
- * @throws DataDirLockedError, UnusableDataError, DiskError
+ * @throws BootstrapError, DataDirLockedError, UnusableDataError, DiskError
  */
-export async function convertEtcdDatabaseInPlace(tool: OfflineToolContext, paths: DataDirPaths): Promise<void> {
+export async function convertEtcdDatabaseInPlace(
+  tool: OfflineToolContext,
+  paths: DataDirPaths,
+  { remote, forcesNewCluster = false }: InPlaceConversionOptions = {},
+): Promise<void> {
   let release: () => void;
   try {
     release = await lockWal(tool, paths);
@@ -29,8 +45,11 @@ export async function convertEtcdDatabaseInPlace(tool: OfflineToolContext, paths
   }
   const built = `${paths.snapDir}/tmp-db-adopted`;
   try {
-    tool.disk.removeTree(built);
-    await buildStoreFromEtcdDb(tool, paths, readRaftState(tool, paths), built);
+    await convertEtcdDatabase(tool, { paths, raft: readRaftState(tool, paths), forcesNewCluster }, async (plan) => {
+      if (remote !== undefined && !forcesNewCluster) await refuseOldPeers(plan.peersOfOldCluster, remote);
+      tool.disk.removeTree(built);
+      return built;
+    });
     installConvertedStore(tool.disk, paths.snapDir, built);
   } catch (error) {
     tool.disk.removeTree(built);
@@ -41,4 +60,25 @@ export async function convertEtcdDatabaseInPlace(tool: OfflineToolContext, paths
   } finally {
     release();
   }
+}
+
+/**
+ * Refuses only if a peer reports an old server version. Silence or an old cluster version is no evidence: all members
+ * may have been stopped, and be starting with this program.
+ * @throws BootstrapError
+ */
+async function refuseOldPeers(
+  peers: readonly ClusterMember[],
+  remote: Pick<RemoteClusterSource, 'version'>,
+): Promise<void> {
+  const urls = peers.flatMap((peer) => peer.peerUrls);
+  const versions = await Promise.all(urls.map(async (url) => (await remote.version([url], peerVersionMs))?.server));
+  for (const [i, version] of versions.entries())
+    if (version !== undefined && checkJoinableClusterVersion(version) !== undefined)
+      throw new BootstrapError(
+        `the member at ${urls[i]} runs etcd ${version}, which cannot run in one cluster with tsetcd. The data directory is unchanged: ` +
+          'start etcd on it again, and upgrade the cluster to 3.6. Or stop all members, and then start them all with tsetcd ' +
+          '(or convert each with `tsetcd util migrate-from-etcd --whole-cluster`)',
+        { reason: 'clusterTooOld' },
+      );
 }

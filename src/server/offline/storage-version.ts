@@ -3,11 +3,12 @@
  * the entry with the version differs.
  */
 import { utf8Bytes, utf8Text } from '../../base/bytes.ts';
-import { majorMinorVersion, etcdServerVersion } from '../../base/version.ts';
+import { compareMinorVersions, majorMinorVersion, etcdServerVersion } from '../../base/version.ts';
 import type { BucketName } from '../../store/backend.ts';
 import { BoltReader } from '../../store/bbolt/bolt-reader.ts';
-import { BoltStore } from '../../store/bbolt/bolt-store.ts';
+import { BoltStore, type StoreContent } from '../../store/bbolt/bolt-store.ts';
 import { defaultBackendOptions, openBackend } from '../../store/revlog/log-backend.ts';
+import { readClusterVersion } from '../membership/conf-state.ts';
 import { badArgsExitCode, withOfflineToolErrors, OfflineToolError } from './errors.ts';
 import { openMemberDir } from './member-dir.ts';
 import { readStorageVersion } from './snapshot-status.ts';
@@ -24,6 +25,10 @@ export interface StorageMigrationResult {
   readonly from: string;
   readonly to: string;
 }
+
+/** How to prepare a member for the previous minor version of etcd. */
+export const downgradeAdvice =
+  'For an older etcd, first run `downgrade enable` on the running cluster, and wait until `endpoint status` shows the older storage version for every member';
 
 const oldest: MinorVersion = { major: 3, minor: 5 };
 const entry = utf8Bytes('storageVersion');
@@ -69,10 +74,17 @@ interface MigrationTarget {
 /** The new value of the version entry: undefined to remove it, null to change nothing. */
 function plan(
   tool: OfflineToolContext,
-  meta: readonly [Uint8Array, Uint8Array][],
+  store: Pick<StoreContent, 'entries'>,
   { target, force }: MigrationTarget,
 ): StorageMigrationResult & { readonly entry: string | undefined | null } {
   const to = `${target.major}.${target.minor}`;
+  const meta = store.entries('meta');
+  const cluster = readClusterVersion(store);
+  if (cluster !== undefined && compareMinorVersions(cluster, `${to}.0`) > 0)
+    tool.log.warn(
+      `etcd ${to} will not start on this directory, whose cluster version is ${majorMinorVersion(cluster)}. ${downgradeAdvice}`,
+      { event: 'notDowngraded' },
+    );
   const value = target.minor <= oldest.minor && target.major === oldest.major ? undefined : `${to}.0`;
   const stored = readStorageVersion(meta);
   const hasTerm = meta.some(([key]) => utf8Text(key) === 'term');
@@ -107,7 +119,7 @@ async function migrateRevisionLog(
   const { disk, clock, storageLog: log } = tool;
   const backend = openBackend({ ...defaultBackendOptions, disk, clock, log, dir });
   try {
-    const { from, to, entry: value } = plan(tool, backend.entries('meta'), wanted);
+    const { from, to, entry: value } = plan(tool, backend, wanted);
     if (value === undefined) backend.delete('meta', entry);
     else if (value !== null) backend.put('meta', entry, utf8Bytes(value));
     return { from, to };
@@ -124,7 +136,7 @@ async function migrateBolt(
   const file = tool.disk.open(path, { write: false });
   try {
     const store = new BoltStore(new BoltReader(file));
-    const { from, to, entry: value } = plan(tool, store.entries('meta'), wanted);
+    const { from, to, entry: value } = plan(tool, store, wanted);
     if (value === null) return { from, to };
     const entries = (bucket: BucketName): [Uint8Array, Uint8Array][] => {
       const list = store.entries(bucket);

@@ -16,6 +16,7 @@ import {
   replaceByPlaceholder,
   setAsideCorruptDatabase,
 } from '../bootstrap/database-file.ts';
+import type { RemoteClusterSource } from '../membership/remote-cluster.ts';
 import type { PeerUrlComparer } from '../bootstrap/url-comparer.ts';
 import { reducedStoreMemory } from '../config/memory-budget.ts';
 import { formatDuration } from '../../base/duration.ts';
@@ -40,6 +41,7 @@ export async function prepareDataDir(
   options: ServerOptions,
   peerUrls: PeerUrlComparer,
   undo: CleanupStack,
+  remote?: RemoteClusterSource,
 ): Promise<PreparedDataDir> {
   const { config, disk, log } = options;
   const paths = resolveDataDirPaths(config);
@@ -60,7 +62,7 @@ export async function prepareDataDir(
     throw new UnusableDataError(foreignDatabase(paths), { reason: 'etcdDataDir' });
   if (initialized && !config.skipFencing) throwIfWalLostEntries(disk, paths.walDir);
   const facts = inspectDataDir(disk, paths, files);
-  const corruptDb = await prepareStore(options, paths, facts);
+  const corruptDb = await prepareStore({ ...options, remote }, paths, facts);
   const retireBoltFile = (): void => {
     if (corruptDb !== undefined)
       log.warn('the bbolt file is corrupt; continuing with db.store, which matches the WAL', {
@@ -110,13 +112,15 @@ function foreignDatabase(paths: DataDirPaths): string {
 }
 
 /** Converts a database written by etcd or its tools to a store. */
-async function convertBoltDatabase({ config, disk, clock, log }: ServerOptions, paths: DataDirPaths): Promise<void> {
+async function convertBoltDatabase(options: ServerOptions, paths: DataDirPaths): Promise<void> {
+  const { config, disk, clock, log, remote } = options;
   const start = clock.mono();
   log.info("importing etcd's bbolt file", { path: paths.databaseFile });
   const { convertEtcdDatabaseInPlace } = await import('../offline/adopt.ts');
   await convertEtcdDatabaseInPlace(
     { disk, clock, log, storageLog: log, lockTimeoutMs: 1, memory: reducedStoreMemory(config) },
     paths,
+    { remote, forcesNewCluster: config.forceNewCluster },
   );
   log.info("imported etcd's bbolt file", {
     event: 'boltFileImported',

@@ -339,11 +339,16 @@ describe('EntryApplier with v2 API requests', () => {
     },
   );
 
+  it.each(['QGET', 'SYNC'])('skips the v2 request %s, which writes nothing', (method) => {
+    expect(applier.apply(former(method, ''), Infinity)).toBe(true);
+    expect(effects).toEqual([]);
+  });
+
   it.each([
     ['PUT', '/1/my/key'],
     ['PUT', ''],
     ['DELETE', '/0/version'],
-    ['SYNC', ''],
+    ['POST', '/1/queue'],
     ['PUT', '/x/0/members/1a/attributes'],
     ['PUT', '/0/members/1a/attributes/more'],
     ['PUT', '/0/members/11112222333344445/attributes'],

@@ -151,11 +151,7 @@ describe('data directory migration', () => {
     await expect(migrateFromEtcd(tool, { dataDir: '/etcd', ...plainMove, to: '/x' })).rejects.toThrow(
       withReason('walBehindStore', 1, 99),
     );
-    // The failed migration's target directory is recognised as incomplete.
-    await expect(defragDataDir(tool, '/x')).rejects.toThrow();
-    expect(() => openDataDir(disk, resolveDataDirPaths({ dataDir: '/x', walDir: '' }), silentLog)).toThrow(
-      'incomplete',
-    );
+    expect(disk.stat('/x')).toBeUndefined();
   });
 
   it('drops legacy v2 requests from the WAL when migrating to etcd', async () => {
