@@ -1,4 +1,5 @@
 /** Lists users, roles and their permissions, and checks what a user may do. */
+import { effectivePermissions } from '../../api/role-permissions.ts';
 import type { Permission as WirePermission } from '../../api/gen/authpb.ts';
 import { Auth } from '../../api/gen/methods.ts';
 import { compareBytes, isUnboundedRangeEnd, keyAfter } from '../../base/bytes.ts';
@@ -35,7 +36,8 @@ async function fetchRolePermissions(
   role: string,
   signal: AbortSignal,
 ): Promise<readonly WirePermission[]> {
-  return (await access.client.call(Auth.roleGet, { role }, { timeoutMs: clusterCallTimeoutMs, signal })).perm;
+  const { perm } = await access.client.call(Auth.roleGet, { role }, { timeoutMs: clusterCallTimeoutMs, signal });
+  return effectivePermissions(role, perm);
 }
 
 export async function handleListUsers({ access, signal }: ConsoleRequest<'users'>): Promise<ConsoleResponse<'users'>> {

@@ -1,4 +1,5 @@
 /** Says which permission a denied request lacks, by the server's own rules. */
+import { effectivePermissions } from '../../../api/role-permissions.ts';
 import { type Permission, Permission_Type as PermissionType } from '../../../api/gen/authpb.ts';
 import { Auth, KV, Lease, type MethodDef, Watch } from '../../../api/gen/methods.ts';
 import type { RaftRequest } from '../../../api/proposal.ts';
@@ -52,7 +53,7 @@ async function fetchGrants({ target, options, token }: Denial, name: string): Pr
   try {
     const { roles } = await channel.unary(Auth.userGet, { name }, call);
     const found = await Promise.all(roles.map((role) => channel.unary(Auth.roleGet, { role }, call)));
-    return found.flatMap(({ perm }) => perm);
+    return found.flatMap(({ perm }, i) => effectivePermissions(roles[i] ?? '', perm));
   } catch (error) {
     if (error instanceof RpcError) return undefined;
     throw error;
