@@ -190,7 +190,7 @@ function migrationCommand(name: 'migrate-from-etcd' | 'migrate-to-etcd', summary
       // with a trailing slash, so "$DIR.new" becomes /data/.new.
       if (resolve(flags.string('to')).startsWith(`${resolve(flags.string('data-dir'))}${sep}`))
         writeStderr(
-          `${flags.string('to')} is inside the old data directory: deleting the old directory would delete the new one too\n`,
+          `${flags.string('to')} is inside the old data directory: do not delete ${flags.string('data-dir')} as a whole\n`,
         );
     },
   });

@@ -1,8 +1,9 @@
 /** Checks etcd's database, and builds a store from it at the same raft position. */
-import { utf8Bytes } from '../../base/bytes.ts';
+import { utf8Bytes, utf8Text } from '../../base/bytes.ts';
 import { BoltReader } from '../../store/bbolt/bolt-reader.ts';
-import { BoltStore } from '../../store/bbolt/bolt-store.ts';
+import { BoltStore, type StoreContent } from '../../store/bbolt/bolt-store.ts';
 import { importBolt } from '../../store/bbolt/import-bolt.ts';
+import { isRevisionKey, readRevisionKeyMain } from '../../store/bbolt/revision-key.ts';
 import { buildBackend } from '../../store/revlog/build-backend.ts';
 import { defaultBackendOptions } from '../../store/revlog/log-backend.ts';
 import { encodeConfStateJson, encodeMetaIndex } from '../../store/revlog/meta.ts';
@@ -76,7 +77,15 @@ async function buildStore(
   // `confState`, so write the current members.
   builder.addEntry('meta', utf8Bytes('confState'), encodeConfStateJson(membership.confState));
   await builder.finish();
-  return { rows, revision: last?.main ?? 1, consistentIndex: position.index };
+  return { rows, revision: findRevision(store, last?.main), consistentIndex: position.index };
+}
+
+/** A store's revision, given that of its newest row. Older etcd versions remove that row if a compaction ends at it. */
+export function findRevision(store: Pick<StoreContent, 'entries'>, newestRow = 1): number {
+  const compactions = store
+    .entries('meta')
+    .filter(([key, value]) => utf8Text(key).endsWith('CompactRev') && isRevisionKey(value, 0, value.length));
+  return Math.max(newestRow, ...compactions.map(([, value]) => readRevisionKeyMain(value, 0)));
 }
 
 /**

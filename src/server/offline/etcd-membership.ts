@@ -85,8 +85,7 @@ function readPublication({ Type, Data }: Entry): [MemberId, MemberAttributes][] 
       return memberID === undefined || memberAttributes === undefined ? [] : [[memberID, memberAttributes]];
     }
     const { kind, path, value } = decodeV2Request(Data);
-    // The path is /0/members/ID/attributes, or /0/version.
-    const id = kind === 'internal' ? path.split('/')[3] : undefined;
+    const id = kind === 'internal' ? /members\/(\w+)/.exec(path)?.[1] : undefined;
     if (id === undefined) return [];
     const { name, clientUrls } = decodeMember(utf8Bytes(value));
     return [[BigInt(`0x${id}`), { name, clientUrls }]];

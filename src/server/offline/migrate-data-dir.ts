@@ -23,7 +23,7 @@ import { WalError } from '../wal/errors.ts';
 import { lostEntriesFileName } from '../wal/lost-entries.ts';
 import { listWalSegments, walSegmentsFromIndex } from '../wal/replay.ts';
 import { readStorePosition } from './conversion-check.ts';
-import { type ConvertedStore, convertEtcdDatabase } from './convert-database.ts';
+import { type ConvertedStore, convertEtcdDatabase, findRevision } from './convert-database.ts';
 import { withOfflineToolErrors, OfflineToolError } from './errors.ts';
 import { openMemberDir } from './member-dir.ts';
 import { createIncompleteDataDir, checkNewDataDir, type IncompleteDataDir } from './new-data-dir.ts';
@@ -101,7 +101,7 @@ export function migrateToEtcd(
         revision = row.main;
       }
       scan.close();
-      return { rows, revision, consistentIndex: position.index };
+      return { rows, revision: findRevision(store, revision), consistentIndex: position.index };
     } finally {
       store.close();
     }
