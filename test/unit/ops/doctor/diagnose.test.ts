@@ -560,6 +560,13 @@ describe('doctor on cluster members', () => {
     expect(run('0.1.0', '0.2.0', '0.2.0')).toMatchObject([{ id: 'versions', what: mentioning('0.1.0', '0.2.0') }]);
   });
 
+  it('advises waiting for the storage version and converting, to finish a downgrade', () => {
+    const probes = [1, 2, 3].map((n) => visitOf(n, {}, { downgradeInfo: { enabled: true, targetVersion: '3.6.0' } }));
+    expect(findings({ probes }).map((f) => f.remedy)).toEqual([
+      mentioning('storage version', 'migrate-to-etcd', 'etcd 3.6'),
+    ]);
+  });
+
   it('warns of a downgrade in progress', () => {
     const visits = [
       visitOf(1),

@@ -42,6 +42,12 @@ it('UserPermissions allows an inverted range only within a grant of the same acc
   expect(user.allows(utf8Bytes('z'), utf8Bytes('y'), false)).toBe(false);
 });
 
+it.each(['', 'm', all])('UserPermissions gives no effect to a stored grant from the empty key to %j', (end) => {
+  const user = new UserPermissions([grant(READWRITE, '', end), grant(READ, 'x', 'z')]);
+  const reads = ([key = '', to = '']: string[]): boolean => user.allows(utf8Bytes(key), utf8Bytes(to), false);
+  expect([['\0'], ['a'], ['a', 'b'], ['c', 'b'], ['x', all], ['y']].filter(reads)).toEqual([['y']]);
+});
+
 it('UserPermissions.allowedUpTo returns the end of the granted range that contains a key', () => {
   const user = new UserPermissions([grant(READ, 'a', 'c'), grant(READWRITE, 'x', all)]);
   const upTo = (key: string, write: boolean): string | undefined => {

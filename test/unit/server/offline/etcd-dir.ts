@@ -37,6 +37,8 @@ export interface DatabaseSpec {
   readonly cluster?: string;
   readonly removed?: readonly string[];
   readonly rows?: readonly RevisionRow[];
+  /** The content of further buckets. */
+  readonly buckets?: Content['entries'];
 }
 
 export function database({
@@ -47,12 +49,14 @@ export function database({
   cluster,
   removed = [],
   rows = [],
+  buckets,
 }: DatabaseSpec): Content {
   const entry = (key: string, value: Uint8Array | undefined): [Uint8Array, Uint8Array][] =>
     value === undefined ? [] : [[utf8Bytes(key), value]];
   return {
     rows,
     entries: {
+      ...buckets,
       cluster: entry('clusterVersion', cluster === undefined ? undefined : utf8Bytes(cluster)),
       members: members.map((m) => [utf8Bytes(formatIdAsHex(m.id)), utf8Bytes(formatMemberJson(m))]),
       members_removed: removed.map((id) => [utf8Bytes(id), utf8Bytes('removed')]),
@@ -72,7 +76,12 @@ export interface WalSpec {
   /** The type and data of selected entries, by index. */
   readonly holding?: Readonly<Record<number, Pick<Entry, 'Type' | 'Data'>>>;
   readonly commit?: number;
-  readonly snapshots?: readonly { readonly index: number; readonly term: number; readonly confState?: ConfState }[];
+  readonly snapshots?: readonly {
+    readonly index: number;
+    readonly term: number;
+    readonly confState?: ConfState;
+    readonly data?: Uint8Array;
+  }[];
   readonly segmentBytes?: number;
   /** Saves each entry separately, so that a small `segmentBytes` produces several segments. */
   readonly oneByOne?: boolean;
@@ -105,9 +114,9 @@ export async function writeEtcdDir(disk: Disk, dataDir: string, stored: Database
     await new Promise<void>((resolve) => wal.save(batch, state, true, resolve));
   }
   const snapshotter = new Snapshotter({ disk, dir: paths.snapDir, log: silentLog });
-  for (const { confState = { ...emptyConfState(), voters: [own] }, ...place } of snapshots) {
+  for (const { confState = { ...emptyConfState(), voters: [own] }, data = utf8Bytes('{}'), ...place } of snapshots) {
     const metadata = { ...place, confState };
-    snapshotter.saveSync({ metadata, data: utf8Bytes('{}') });
+    snapshotter.saveSync({ metadata, data });
     await new Promise<void>((resolve) => wal.saveSnapshot(metadata, resolve));
   }
   await wal.close();
