@@ -2,7 +2,8 @@
  * The Maintenance service: status, alarms, defragmentation, hashes, snapshots, leader transfer and
  * downgrades.
  */
-import { isPreviousMinorVersion, majorMinorVersion, etcdServerVersion } from '../../base/version.ts';
+import { utf8Bytes, utf8Text } from '../../base/bytes.ts';
+import { compareVersions, isPreviousMinorVersion, majorMinorVersion, etcdServerVersion } from '../../base/version.ts';
 import { enumName } from '../../api/enum-name.ts';
 import {
   AlarmType,
@@ -95,9 +96,21 @@ function buildStatusResponse(context: ServiceContext): StatusResponse {
     raftAppliedIndex: member.appliedIndex,
     errors: problems,
     isLearner: member.isLearner,
-    storageVersion: member.cluster.version ?? '',
+    storageVersion: reportedStorageVersion(member),
     downgradeInfo: { enabled: downgrade.enabled, targetVersion: downgrade.enabled ? downgrade.targetVersion : '' },
   };
+}
+
+/**
+ * The store follows the cluster version some seconds later. In a downgrade, operators wait for this value before they
+ * start the older etcd, so it must not fall until the store's has.
+ */
+function reportedStorageVersion({ cluster, backend }: ServiceContext['member']): string {
+  const { version = '' } = cluster;
+  const stored = backend.get('meta', utf8Bytes('storageVersion'));
+  return stored !== undefined && version !== '' && compareVersions(utf8Text(stored), version) > 0
+    ? utf8Text(stored)
+    : version;
 }
 
 function defragment(context: ServiceContext, call: UnaryCall<DefragmentRequest, DefragmentResponse>): void {

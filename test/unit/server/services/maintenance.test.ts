@@ -10,6 +10,15 @@ import { rejectionStatus, ServicesFixture } from './raftless-member.ts';
 const gates = (on: boolean): Partial<ServerConfig> =>
   ({ featureGates: new Map([['StopGRPCServiceOnDefrag', on]]), dataDir: 'd' }) as never;
 
+it('Status reports the lower storage version of a downgrade only when the store has it', async () => {
+  const { channel, member } = new ServicesFixture();
+  member.cluster.setVersion('3.6.0');
+  for (const storageVersion of ['3.7.0', '3.6.0']) {
+    member.backend.put('meta', Buffer.from('storageVersion'), Buffer.from(storageVersion));
+    expect(await channel.unary(Maintenance.status, {})).toMatchObject({ storageVersion });
+  }
+});
+
 it('Status reports store sizes, raft state and errors', async () => {
   const services = new ServicesFixture();
   const { channel, member } = services;
