@@ -315,3 +315,12 @@ export const diskStalledStatus: Status = { code: Code.Unavailable, message: 'etc
 
 /** The refusal after which etcd's Go client repeats a write at its next endpoint. Source: `isSafeRetryMutableRPC`. */
 export const noConnectionStatus: Status = { code: Code.Unavailable, message: 'there is no connection available' };
+
+/**
+ * `errors.damagedRow` for a transaction that ran into the corrupt key after its first write. All its writes take effect,
+ * as on the other members. Specific to tsetcd.
+ */
+export const damagedRowAfterWrite: Status = {
+  code: errors.damagedRow.code,
+  message: `${errors.damagedRow.message}; the write may have been applied`,
+};

@@ -1,5 +1,5 @@
 /** Typed errors of the client library. */
-import { Code, errors, RpcError, type ErrorName, type Status } from '../api/status.ts';
+import { Code, damagedRowAfterWrite, errors, RpcError, type ErrorName, type Status } from '../api/status.ts';
 import { enableCrossCopyInstanceof } from '../base/cross-copy-instanceof.ts';
 import { channelClosedStatus } from '../wire/channel-options.ts';
 
@@ -59,6 +59,7 @@ const byMessage = new Map(Object.entries(errors).map(([name, { message }]) => [m
  * replaces the code with Unknown.
  */
 export function etcdErrorName({ code, message }: Status): ErrorName | 'unknown' {
+  if (message === damagedRowAfterWrite.message) return 'damagedRow';
   return byText.get(`${code} ${message}`) ?? (code === Code.Unknown ? byMessage.get(message) : undefined) ?? 'unknown';
 }
 

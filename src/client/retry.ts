@@ -5,7 +5,7 @@
  */
 import type { MethodDef } from '../api/gen/methods.ts';
 import { Auth, Cluster, Election, KV, Lease, Lock, Maintenance } from '../api/gen/methods.ts';
-import { Code, RpcError, errors, noConnectionStatus } from '../api/status.ts';
+import { Code, RpcError, damagedRowAfterWrite, errors, noConnectionStatus } from '../api/status.ts';
 import { isStaleToken, etcdErrorName } from './errors.ts';
 import { channelClosedStatus } from '../wire/channel-options.ts';
 
@@ -125,4 +125,6 @@ const ambiguousWriteErrors: ReadonlySet<Code> = new Set([
 
 /** Whether a failed write may have taken effect. */
 export const mayWriteHaveApplied = (error: unknown): boolean =>
-  error instanceof RpcError && !error.unsent && ambiguousWriteErrors.has(originalCode(error));
+  error instanceof RpcError &&
+  !error.unsent &&
+  (ambiguousWriteErrors.has(originalCode(error)) || error.status.message === damagedRowAfterWrite.message);

@@ -28,7 +28,7 @@ import {
   type TxnRequest,
 } from '../../api/gen/etcdserverpb.ts';
 import { ProtoWriter } from '../../api/proto-io.ts';
-import { errors, type Status } from '../../api/status.ts';
+import { damagedRowAfterWrite, errors, type Status } from '../../api/status.ts';
 import { mustExist } from '../../base/invariant.ts';
 import type { AlarmStore } from '../alarm/alarm-store.ts';
 import type { AuthStore } from '../auth/auth-store.ts';
@@ -294,7 +294,7 @@ export class Applier implements TxnCheckContext {
     }
     write.end();
     if (outcome.error !== undefined) return errorResult(outcome.error);
-    if (write.corruptRow !== undefined) return errorResult(readErrorStatusOrThrow(write.corruptRow));
+    if (write.corruptRow !== undefined) return errorResult(damagedRowAfterWrite);
     return hasQuota ? successResult(this.#kv.currentRev, [outcome.body]) : errorResult(errors.noSpace);
   }
 
