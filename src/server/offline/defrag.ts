@@ -1,11 +1,15 @@
 /** `defrag`: frees the space of deleted data, in the data directory of a stopped member. */
 import { DiskError } from '../../base/disk.ts';
 import { formatDuration } from '../../base/duration.ts';
+import { StoreCorruptError } from '../../store/backend.ts';
 import { BoltReader } from '../../store/bbolt/bolt-reader.ts';
 import { BoltStore } from '../../store/bbolt/bolt-store.ts';
 import { defaultBackendOptions, openBackend } from '../../store/revlog/log-backend.ts';
+import type { DataDirPaths } from '../bootstrap/data-dir.ts';
+import { findDatabaseFiles } from '../bootstrap/database-file.ts';
 import { toOfflineToolError, formatDiskError, OfflineToolError } from './errors.ts';
 import { openMemberDir } from './member-dir.ts';
+import { acquireDataDirLock } from './store.ts';
 import type { OfflineToolContext } from './tool-context.ts';
 import { writeStoreAsBoltFile } from './write-bolt.ts';
 
@@ -21,7 +25,8 @@ export async function defragDataDir(tool: OfflineToolContext, dataDir: string): 
     try {
       const path = dir.database;
       const start = tool.clock.mono();
-      const done = dir.kind === 'tsetcd' ? await defragRevisionLog(tool, path) : await defragBolt(tool, path);
+      const done =
+        dir.kind === 'tsetcd' ? await defragRevisionLog(tool, path) : await defragBesideBolt(tool, dir.paths);
       tool.log.info('finished defragmenting directory', {
         path,
         'current-db-size-bytes-diff': done.bytesAfter - done.bytesBefore,
@@ -43,11 +48,35 @@ export async function defragDataDir(tool: OfflineToolContext, dataDir: string): 
   }
 }
 
+/**
+ * Rewriting a bbolt file makes the next start import it, and that format has no checksums. So if the file is only an
+ * export, which is compact anyway, the store is defragmented instead.
+ */
+async function defragBesideBolt(tool: OfflineToolContext, paths: DataDirPaths): Promise<OfflineDefragResult> {
+  const { kind, storeDir } = findDatabaseFiles(tool.disk, paths.snapDir);
+  if (kind !== 'store' || storeDir === undefined) return defragBolt(tool, paths.databaseFile);
+  const lock = await acquireDataDirLock(tool, `${paths.memberDir}/lock`, paths.databaseFile);
+  try {
+    return await defragRevisionLog(tool, storeDir);
+  } catch (error) {
+    if (!(error instanceof StoreCorruptError)) throw error;
+    tool.storageLog.warn('db.store is corrupt; the next start imports the bbolt file', { error: error.message });
+    return await defragBolt(tool, paths.databaseFile);
+  } finally {
+    lock.release();
+  }
+}
+
 async function defragRevisionLog(tool: OfflineToolContext, dir: string): Promise<OfflineDefragResult> {
   const { disk, clock, storageLog: log } = tool;
   const backend = openBackend({ ...defaultBackendOptions, disk, clock, log, dir });
   const bytesBefore = backend.diskBytes;
-  await backend.defragment();
+  try {
+    await backend.defragment();
+  } catch (error) {
+    backend.abandon();
+    throw error;
+  }
   const bytesAfter = backend.diskBytes;
   await backend.close();
   return { bytesBefore, bytesAfter };

@@ -4,7 +4,6 @@ import { rpc } from '../../../../src/client/index.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { isPlaceholderPath } from '../../../../src/server/bootstrap/database-placeholder.ts';
-import { defragDataDir } from '../../../../src/server/offline/defrag.ts';
 import { migrateFromEtcd } from '../../../../src/server/offline/migrate-data-dir.ts';
 import { migrateStorageVersion } from '../../../../src/server/offline/storage-version.ts';
 import { openAt, toolContext } from '../offline/harness.ts';
@@ -45,8 +44,8 @@ describe('committed but rejected ConfChanges', () => {
     await first.stop();
     expect(isPlaceholderPath(disk, 'data/member/snap/db')).toBe(false);
     const tool = toolContext(disk);
-    // Modify the bbolt file with an offline tool, so that the next start imports it.
-    if (version === '3.7') await defragDataDir(tool, 'data');
+    // Make the bbolt file count as changed, so that the next start imports it.
+    if (version === '3.7') disk.unlink('data/member/snap/db.exported');
     else await migrateStorageVersion(tool, { dataDir: 'data', target: { major: 3, minor: 5 }, force: false });
     await migrateFromEtcd(tool, { dataDir: 'data', walDir: '', to: 'moved', toWalDir: '' });
     for (const dataDir of ['data', 'moved']) {
