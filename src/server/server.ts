@@ -45,6 +45,8 @@ import { findPeerUrlMismatch } from './observe/serving-problems.ts';
 import { startAutoCompaction } from './maintenance/auto-compaction.ts';
 import { CorruptionMonitor } from './maintenance/corruption.ts';
 import { AutoSpaceReclaimer } from './maintenance/space-reclaimer.ts';
+import { StoreScrub } from './maintenance/scrub.ts';
+import { registerCorruptionMetrics } from './observe/corruption-metrics.ts';
 import { startWalAndSnapshotPurge } from './maintenance/purge.ts';
 import { registerServices } from './services/services.ts';
 import { logRecoveredBackend, logMemberServing } from './start/start-log.ts';
@@ -205,6 +207,8 @@ async function startComponents(
   undo.push(() => writeSweeps.cancel());
   bindMetrics(options, metrics, member, table, logins);
   registerQuotaMetrics(metrics.registry, quotas);
+  const scrub = new StoreScrub({ ...options, intervalMs: config.scrubIntervalMs, store: () => store.backend });
+  registerCorruptionMetrics(metrics.registry, store, scrub);
   logMemberServing(options, member);
 
   const tracing = listen ? await openTracing(options) : undefined;
@@ -248,7 +252,7 @@ async function startComponents(
   });
   // etcd 3.6 and later panic when they replay a v2 read, so the way back needs a raft snapshot after the last one.
   if (hasV2Requests && !member.stopped) member.loop.snapshotNow();
-  startMaintenance(options, { member, transport, times, corruption }, undo);
+  startMaintenance(options, { member, transport, times, corruption, scrub }, undo);
 
   await lone.started();
   if (!fatalError.happened) lone.serves();
@@ -330,7 +334,7 @@ function createSnapshotSource(member: Member, clock: Clock): DbSnapshotSource {
       return new BoltSnapshot({
         view: after === 0 ? view : viewAfterRevision(view, after),
         clock,
-        reportCorruptRow: (error) => void member.kv.reportCorruptRow(error),
+        reportCorruptRow: (error) => member.kv.reportCorruptRow(error, 'briefly'),
       });
     },
   };
@@ -349,18 +353,21 @@ function startPurge(
 interface MaintenanceDependencies extends Pick<AssembledMember, 'member' | 'transport'> {
   readonly times: RevisionTimes;
   readonly corruption: CorruptionMonitor;
+  readonly scrub: StoreScrub;
 }
 
 /** Starts the background tasks of a member that has joined its cluster. */
 function startMaintenance(
   { config, log }: ServerOptions,
-  { member, transport, times, corruption }: MaintenanceDependencies,
+  { member, transport, times, corruption, scrub }: MaintenanceDependencies,
   undo: CleanupStack,
 ): void {
   const timesSync = new RevisionTimesSync({ member, transport, times });
   undo.push(() => timesSync.stop());
   corruption.start();
   undo.push(() => corruption.stop());
+  if (config.scrubIntervalMs > 0) scrub.run().catch((error: unknown) => log.error('the scrub has stopped', { error }));
+  undo.push(() => scrub.stop());
   const compaction = startAutoCompaction(member, log);
   undo.push(() => compaction.stop());
   if (config.autoFreeSpace) {

@@ -433,7 +433,8 @@ export interface BackendBuilder {
 
 /**
  * A key in the `meta` bucket, written when the first corrupt row is found. It distinguishes a CORRUPT alarm for one
- * member's corrupt rows from an alarm for members that have diverged. etcd ignores it.
+ * member's corrupt rows from an alarm for members that have diverged. etcd ignores it. Its value is a decimal
+ * revision up to which the history may have gaps that the index does not show; 1 if it has none.
  */
 export const corruptRowsMetaKey = 'tsetcdDamagedRows';
 
@@ -449,7 +450,7 @@ export class StoreClosedError extends Error {
   }
 }
 
-/** Stored bytes do not match their checksum. The member refuses to start, or stops. */
+/** Stored bytes do not match their checksum. */
 export class StoreCorruptError extends ErrorWithReason {
   readonly code = 'corrupt';
   readonly path: string;
@@ -465,6 +466,11 @@ export class StoreCorruptError extends ErrorWithReason {
    * the range is unknown.
    */
   readonly lostBytes: number | undefined;
+  /**
+   * Whether a scan ran into corrupt bytes whose rows the store has not determined yet. `revision` and `key` are then
+   * only what those bytes show. A later scan reports each lost row, or none.
+   */
+  readonly isUnexamined: boolean;
 
   constructor(options: {
     path: string;
@@ -475,6 +481,7 @@ export class StoreCorruptError extends ErrorWithReason {
     key?: Uint8Array | undefined;
     size?: number;
     lostBytes?: number | undefined;
+    isUnexamined?: boolean;
   }) {
     super(`${options.path}: offset ${options.offset}: ${options.what}`, { reason: options.reason });
     this.path = options.path;
@@ -484,6 +491,7 @@ export class StoreCorruptError extends ErrorWithReason {
     this.key = options.key;
     this.size = options.size;
     this.lostBytes = options.lostBytes;
+    this.isUnexamined = options.isUnexamined ?? false;
   }
 }
 

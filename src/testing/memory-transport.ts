@@ -87,7 +87,9 @@ export class MemoryTransport implements PeerTransport {
   }
 
   /** Does nothing: in-memory disks have no corrupt rows to repair. */
-  row(): void {}
+  row(): number {
+    return 0;
+  }
 
   revisionTimes(id: MemberId, from: number, done: (times: Buffer | undefined) => void): void {
     this.#callPeer(id, (server) => done(server && Buffer.concat([...server.times.encoded(from)])));

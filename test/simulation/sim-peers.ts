@@ -163,7 +163,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
     const snapshot = new BoltSnapshot({
       view,
       clock: this.#process.clock,
-      reportCorruptRow: (error) => void (this.#server as RunningServer).member.kv.reportCorruptRow(error),
+      reportCorruptRow: (error) => (this.#server as RunningServer).member.reportCorruptTransfer(error),
     });
     const write = async (to: UploadBodyWriter): Promise<void> => {
       await snapshot.totalBytes();
@@ -184,7 +184,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
       return void this.#process.clock.after(refusedRetryMs, () => this.#report(to, false));
     }
     const isOld = this.#cluster.knobs.storeFiles !== true || target === undefined || target.number % 4 === 3;
-    if (isOld || !this.#reaches(to)) return source.asRows();
+    if (isOld || !this.#reaches(to) || this.#getRows.delete(to)) return source.asRows();
     const tellHeld = (_: RunningServer, answer: (held: PeerStoreInventory) => void): void => {
       if (target.process !== undefined) answer(target.process.peers.inbox.held);
     };
@@ -205,6 +205,8 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
       );
     });
   }
+
+  readonly #getRows = new Set<MemberId>();
 
   #reaches(id: MemberId): boolean {
     return !this.#stopped && this.machineOf(id) !== undefined && this.#known.has(id);
@@ -240,6 +242,8 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
       process.onDeath.delete(abort);
       if (ok) cluster.counts.snapshotsTaken++;
       if (ok && what.kind === 'files') cluster.counts.storesTaken++;
+      // Like the real transport, send rows next time if the files are corrupt.
+      if (!ok && what.kind === 'files' && cluster.knobs.fencing === true) this.#getRows.add(message.to);
       this.#report(message.to, ok);
     };
     const timer = process.clock.after(snapshotTimeoutMs, () => {
@@ -462,7 +466,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
     );
   }
 
-  row(revision: Revision, each: (copy: Uint8Array | undefined) => void): void {
+  row(revision: Revision, each: (copy: Uint8Array | undefined) => void): number {
     for (const id of this.#known.keys())
       this.request<{ copy: Uint8Array | undefined }>(
         this.machineOf(id),
@@ -480,6 +484,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
           if (value !== undefined && !this.#stopped) each(value.copy);
         },
       );
+    return this.#known.size;
   }
 
   revisionTimes(id: MemberId, from: number, done: (times: Buffer | undefined) => void): void {

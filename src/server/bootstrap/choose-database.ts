@@ -112,7 +112,7 @@ export function isOfAnotherCluster(
 }
 
 const mismatchAdvice =
-  'Check --wal-dir and its mount, and restore a copy of the files only into an empty directory. If the WAL is lost, keep this directory, and replace the member or restore a backup';
+  'Check --wal-dir and its mount, and restore a copy of the files only into an empty directory. If the WAL is lost, keep this directory, and replace the member if the cluster has others; otherwise follow docs/runbooks/damaged-data.md';
 
 /** Returns why the WAL cannot bring a database up to date (rules D-6, F-6); undefined if it can. */
 export function findWalMismatch(

@@ -20,7 +20,7 @@ import type { Clock } from '../../base/clock.ts';
 import { type Disk, DiskError } from '../../base/disk.ts';
 import { formatDuration } from '../../base/duration.ts';
 import type { Log } from '../../base/log.ts';
-import type { Backend } from '../../store/backend.ts';
+import { type Backend, StoreCorruptError } from '../../store/backend.ts';
 import { BoltSnapshot } from '../../store/bbolt/bolt-snapshot.ts';
 import { isPlaceholderPath, writePlaceholder } from './database-placeholder.ts';
 import { isPartlyRemovedDir, moveDirectory, removeDirectory } from './move-directory.ts';
@@ -215,7 +215,11 @@ export async function closeAndExportStore(options: CloseStoreOptions): Promise<v
     try {
       return await work();
     } catch (error) {
-      log.warn('failed to export the store as a bbolt file at shutdown; the store itself is intact', {
+      const message =
+        error instanceof StoreCorruptError
+          ? 'failed to export the store as a bbolt file at shutdown, because it has a corrupt record'
+          : 'failed to export the store as a bbolt file at shutdown; the store itself is intact';
+      log.warn(message, {
         error: error instanceof Error ? error : new Error(String(error)),
       });
       return false;

@@ -25,7 +25,7 @@ export interface PersistedRaftState extends LocalRaftLog {
   readonly snapshot: Snapshot | undefined;
 }
 
-interface InspectedDataDir extends DataDirFacts {
+export interface InspectedDataDir extends DataDirFacts {
   readonly raft: PersistedRaftState | Error | undefined;
 }
 
@@ -35,7 +35,8 @@ export function inspectDataDir(disk: Disk, paths: DataDirPaths, files: DatabaseF
   const { walDir, snapDir, backendDir } = paths;
   const db = boltFile === undefined ? undefined : resultOrError(() => inspectBoltFile(disk, boltFile));
   const store = resultOrError(() => {
-    const commit = storeDir === undefined ? undefined : readLastCommit(disk, storeDir);
+    // An export is a better source than a store that has lost rows.
+    const commit = storeDir === undefined ? undefined : readLastCommit(disk, storeDir, boltFile !== undefined);
     return { path: storeDir ?? backendDir, index: commit?.consistentIndex ?? 0, term: commit?.consistentTerm ?? 0 };
   });
   const raft = WAL.exists(disk, walDir) ? resultOrError(() => readRaftFiles(disk, paths, 'skip')) : undefined;

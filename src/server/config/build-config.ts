@@ -232,6 +232,7 @@ function buildStoreSettings({ number, bool }: FlagAccessors, gate: FeatureGateLo
     compactionSleepMs: number('compaction-sleep-interval') <= 0 ? 10 : number('compaction-sleep-interval'),
     watchProgressNotifyMs: progress <= 0 ? 600_000 : Math.max(progressMsMin, progress),
     unsafeNoFsync: bool('unsafe-no-fsync'),
+    scrubIntervalMs: number('scrub-interval'),
     corruptCheckTimeMs: number('corrupt-check-time'),
     initialCorruptCheck: gate('InitialCorruptCheck'),
     compactHashCheckTimeMs: number('compact-hash-check-time'),

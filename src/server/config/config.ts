@@ -62,6 +62,8 @@ export interface ServerConfig {
   readonly snapshotSendBytesPerSecond: number;
   readonly autoCompactionMode: '' | 'periodic' | 'revision';
   readonly autoFreeSpace: boolean;
+  /** The time in which the scrub reads the whole store; not positive if it is off. */
+  readonly scrubIntervalMs: number;
   /** Storage quotas in bytes, by key prefix. */
   readonly quotaPrefixBytes: ReadonlyMap<string, number>;
   readonly compactionBatchLimit: number;

@@ -240,6 +240,12 @@ section('Clustering', (flag) => {
     'When the database exceeds 80 % of the quota, compact early, defragment, and clear the NOSPACE alarm.',
   );
   flag(
+    'scrub-interval',
+    'duration',
+    '24h0m0s',
+    'Time in which the member reads its whole store once, to find and repair corruption; 0 disables that.',
+  );
+  flag(
     'quota-prefix-bytes',
     'strings',
     '',

@@ -86,6 +86,15 @@ export class EntryApplier {
     return true;
   }
 
+  /** Ends the request of an entry that has waited too long for a corrupt row. The entry is still applied later. */
+  #expireCaller(beganMs: number): void {
+    const { clock, proposals } = this.#options;
+    const completion = this.#completion;
+    if (completion === undefined || clock.mono() - beganMs < proposals.timeoutMs) return;
+    this.#completion = undefined;
+    completion.complete(errors.timeout, undefined);
+  }
+
   /**
    * Applies one non-empty entry. The caller then sets the consistent index and calls `answer`.
    *
@@ -100,6 +109,7 @@ export class EntryApplier {
     if (paused !== undefined) {
       const { applier } = this.#options;
       const { begun } = paused;
+      if (!begun) this.#expireCaller(paused.beganMs);
       // Clear `begun` during the call. If the call throws, the retry then starts the request from the beginning.
       paused.begun = false;
       const result = begun ? applier.goOn() : applier.begin(paused.request, this.#budget);

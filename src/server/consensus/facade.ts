@@ -14,7 +14,7 @@ import type { AuthStore } from '../auth/auth-store.ts';
 import type { ServerConfig } from '../config/config.ts';
 import type { Lessor } from '../lease/lessor.ts';
 import type { ClusterMembership } from '../membership/cluster.ts';
-import type { Backend } from '../../store/backend.ts';
+import type { Backend, StoreCorruptError } from '../../store/backend.ts';
 import type { ClusterMember } from '../membership/member-json.ts';
 import type { MvccStore } from '../mvcc/mvcc-store.ts';
 import type { StallMonitor } from './stall-monitor.ts';
@@ -81,6 +81,8 @@ export interface MemberFacade {
   removeMember(id: MemberId, done: MemberChangeCallback): void;
   updateMember(id: MemberId, peerUrls: readonly string[], done: MemberChangeCallback): void;
   promoteMember(id: MemberId, done: MemberChangeCallback): void;
+  /** See `Member.reportCorruptTransfer`. */
+  reportCorruptTransfer(error: StoreCorruptError): boolean;
   moveLeader(to: MemberId, done: (error: Status | undefined) => void): void;
 
   /** Renews a lease on the leader, which may be another member. `ttl` is in seconds. */

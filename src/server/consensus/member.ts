@@ -37,7 +37,11 @@ import { StallMonitor, type StallState } from './stall-monitor.ts';
 import type { ClusterMember } from '../membership/member-json.ts';
 import type { MvccStore } from '../mvcc/mvcc-store.ts';
 import { LateEntryDetector } from './late-entries.ts';
-import { handOverLeadership } from './shutdown-handover.ts';
+import { handOverForCorruption, handOverLeadership } from './shutdown-handover.ts';
+import type { StoreCorruptError } from '../../store/backend.ts';
+
+/** Minimum time between two handovers because of corruption, ms. The next leader's store may be corrupt too. */
+const corruptHandoverIntervalMs = 60_000;
 
 /**
  * New requests are refused while more committed entries than this wait to be applied. The limit is
@@ -377,6 +381,19 @@ export class Member implements MemberFacade, ReadyLoopHooks {
   handOver(done: () => void): void {
     handOverLeadership(this.#componentOptions, this.changes, done);
   }
+
+  /**
+   * Reports a corrupt row that a snapshot for another member needs.
+   * @returns true while the transfer should wait for its repair. Otherwise it fails, and another leader may succeed
+   */
+  reportCorruptTransfer(error: StoreCorruptError): boolean {
+    if (this.kv.reportCorruptRow(error, 'briefly') === true) return true;
+    const now = this.clock.mono();
+    if (now >= this.#corruptHandoverMs && handOverForCorruption(this.#componentOptions, this.changes))
+      this.#corruptHandoverMs = now + corruptHandoverIntervalMs;
+    return false;
+  }
+  #corruptHandoverMs = -Infinity;
 
   get backend(): Backend {
     return this.#backend;

@@ -66,9 +66,10 @@ export interface PeerTransport {
   ): void;
   /**
    * Asks the other members for a row whose local copy is corrupt. `each` is called for every member that responds: with
-   * the record, or undefined if the member does not have it.
+   * the record, or undefined if the member does not have it. It is never called before this method returns.
+   * @returns the number of members that were asked
    */
-  row(revision: Revision, each: (copy: Uint8Array | undefined) => void): void;
+  row(revision: Revision, each: (copy: Uint8Array | undefined) => void): number;
 
   /**
    * Asks a member when revisions were written, starting at `from`. The response has the format of
@@ -164,7 +165,7 @@ export const nullPeerTransport: PeerTransport = {
   hashes(_rev, done) {
     done(new Map());
   },
-  row() {},
+  row: () => 0,
   renewLease(_leader, _id, done) {
     done(errors.noLeader, 0);
   },

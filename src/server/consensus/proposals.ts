@@ -311,6 +311,10 @@ export class ProposalTracker {
     }
   }
 
+  get timeoutMs(): number {
+    return this.#options.timeoutMs;
+  }
+
   /** Fails the proposals that have timed out. Called on every tick. */
   expire(): void {
     if (this.#options.raft.lead === 0n || this.#options.raft.isTransferring) this.#dropAbandoned();

@@ -1,4 +1,7 @@
-/** Transfers leadership before a graceful shutdown, so that the cluster need not wait for an election timeout. */
+/**
+ * Transfers leadership before a graceful shutdown, so that the cluster need not wait for an election timeout, and when
+ * the leader's store is corrupt.
+ */
 import type { MemberId } from '../../raft/types.ts';
 import type { MembershipChanger } from './member-changes.ts';
 import type { MemberComponentOptions } from './component-options.ts';
@@ -36,14 +39,33 @@ export function handOverLeadership(
 }
 
 /**
+ * Transfers leadership from a member that cannot send its store, to a voter that is up to date.
+ * @returns false if this member does not lead, or there is no such voter
+ */
+export function handOverForCorruption(
+  options: HandoverOptions,
+  changes: Pick<MembershipChanger, 'moveLeader'>,
+): boolean {
+  const { leadership, raft, log } = options;
+  const successor = leadership.isLeader ? chooseSuccessor(options, raft.status().applied) : undefined;
+  if (successor === undefined) return false;
+  log.warn('leader cannot send its store because of a corrupt record; handing leadership over', {
+    event: 'corruptLeaderHandover',
+    'transferee-member-id': successor,
+  });
+  changes.moveLeader(successor, () => undefined);
+  return true;
+}
+
+/**
  * The connected voter with the longest log, which is not the one whose disk or link is slow. Among equals, the one
  * that has been connected longest.
  */
-function chooseSuccessor({ cluster, transport, memberId, raft }: HandoverOptions): MemberId | undefined {
+function chooseSuccessor({ cluster, transport, memberId, raft }: HandoverOptions, matchMin = 0): MemberId | undefined {
   const { progress } = raft.status();
   const voters = cluster.members().flatMap(({ id, isLearner }) => {
     const since = isLearner || id === memberId ? undefined : transport.activeSince(id);
     return since === undefined ? [] : [{ id, since, match: progress.get(id)?.match ?? 0 }];
   });
-  return voters.sort((a, b) => b.match - a.match || a.since - b.since)[0]?.id;
+  return voters.filter(({ match }) => match >= matchMin).sort((a, b) => b.match - a.match || a.since - b.since)[0]?.id;
 }

@@ -2,21 +2,24 @@
  * Handles stored rows that have become unreadable, because of a bad sector or a flipped bit.
  *
  * In a cluster, the member repairs the row with a peer's copy (`row-repairer.ts`). It exits only if it needs the row
- * and no peer has it. A single member cannot get the row from elsewhere, and exiting would make all other rows
+ * and every peer has answered without a copy. A single member cannot get the row from elsewhere, and exiting would make all other rows
  * unavailable, too. So it keeps running: reads of the corrupt row fail, all others are served, the CORRUPT alarm is
  * raised, and each corrupt row is logged once, so that its key can be rewritten or deleted.
+ *
+ * Rows that only the scrub or a rewrite has found are repaired or logged, and nothing else.
  */
 import { AlarmRequest_AlarmAction, AlarmType } from '../../api/gen/etcdserverpb.ts';
-import { utf8Bytes } from '../../base/bytes.ts';
-import type { Clock } from '../../base/clock.ts';
+import { utf8Bytes, utf8Text } from '../../base/bytes.ts';
+import type { Clock, Timer } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
 import type { PeerTransport } from '../consensus/peer-transport.ts';
 import type { MemberFacade } from '../consensus/facade.ts';
 import { completionFromCallback } from '../consensus/proposals.ts';
 import { runInTimeSlices, TimeSliceBudget } from '../mvcc/time-slices.ts';
-import { type Backend, type StoreCorruptError, corruptRowsMetaKey } from '../../store/backend.ts';
-import { PeerRowRepairer, type RepairableStore } from './row-repairer.ts';
-import { RowRepairPendingError, type ReportCorruptRow } from '../mvcc/errors.ts';
+import { type Backend, StoreCorruptError, corruptRowsMetaKey } from '../../store/backend.ts';
+import type { LogBackend } from '../../store/revlog/log-backend.ts';
+import { PeerRowRepairer } from './row-repairer.ts';
+import { RowRepairPendingError, rowRepairRetryMs, type ReportCorruptRow } from '../mvcc/errors.ts';
 
 const markKey = utf8Bytes(corruptRowsMetaKey);
 
@@ -27,6 +30,19 @@ const triesMax = 60;
 const retryMs = 1000;
 /** Longest time that adding a member waits for the scan of all rows, ms: enough for about 3 million small rows. */
 const inspectMsMax = 3000;
+/** Interval at which the peers are asked again for rows that no request waits for, ms. */
+const sweepIntervalMs = 5000;
+/** How long a scan may keep failing after the store has examined the corruption, ms. Its first retry should succeed. */
+const examinedRetryMsMax = 2000;
+/** Corruption counts as new if no scan has reported it for this long, ms. */
+const reportGapMs = 1000;
+
+/** Corrupt bytes that a scan has run into before the store knew their rows. */
+interface ScanFailure {
+  readonly error: StoreCorruptError;
+  reportedMs: number;
+  examinedMs?: number;
+}
 
 export interface CorruptRowHandlerOptions {
   readonly clock: Clock;
@@ -34,14 +50,18 @@ export interface CorruptRowHandlerOptions {
   /** Returns the current store. */
   readonly backend: () => Backend;
   /** Returns the same store, with the functions that repair rows. */
-  readonly store: () => RepairableStore;
+  readonly store: () => Pick<LogBackend, 'repairRow' | 'lostRows' | 'missingRows'>;
   readonly hasPeers: () => boolean;
+  /** Tells the operator how to replace this member. */
+  readonly adviseReplacement: () => string;
 }
 
 export class CorruptRowHandler {
   readonly #options: CorruptRowHandlerOptions;
   readonly #repairer: PeerRowRepairer;
   readonly #logged = new Set<string>();
+  readonly #scanFailures = new Map<string, ScanFailure>();
+  #sweep: Timer | undefined;
   #member: Pick<MemberFacade, 'memberId' | 'propose'> | undefined;
   /** Whether a corrupt row was found while this was the only member. */
   #hasContinued = false;
@@ -49,7 +69,7 @@ export class CorruptRowHandler {
 
   constructor(options: CorruptRowHandlerOptions) {
     this.#options = options;
-    this.#repairer = new PeerRowRepairer(options);
+    this.#repairer = new PeerRowRepairer({ ...options, onIdle: () => this.repairKnownRows() });
   }
 
   /** Sets the member that proposes the alarm, and the connection to the other members. */
@@ -62,6 +82,7 @@ export class CorruptRowHandler {
   /** Must be called before the store is closed; it is not read afterwards. */
   close(): void {
     this.#closed = true;
+    this.#sweep?.cancel();
     this.#repairer.close();
   }
 
@@ -75,31 +96,93 @@ export class CorruptRowHandler {
     );
   }
 
-  readonly met: ReportCorruptRow = (error, isNeeded) => {
-    if (!this.#options.hasPeers()) {
-      this.#continueWithoutRow(error);
-      return false;
+  /** The revision from which on no event was lost without a trace; 0 if none was. */
+  get firstIntactRev(): number {
+    const lostUpTo = Number(utf8Text(this.#options.backend().get('meta', markKey) ?? utf8Bytes('1')));
+    return lostUpTo > 1 ? lostUpTo + 1 : 0;
+  }
+
+  /**
+   * Handles the corruption with which a single member has opened its store.
+   * @param lostUpTo  see `LogBackend.revisionLostAtOpen`
+   */
+  startedWith(errors: readonly StoreCorruptError[], lostUpTo: number): void {
+    if (lostUpTo > 1 && lostUpTo >= this.firstIntactRev)
+      this.#options.backend().put('meta', markKey, utf8Bytes(String(lostUpTo)));
+    for (const error of errors) this.#continueWithoutRow(error);
+  }
+
+  readonly met: ReportCorruptRow = (error, need) => {
+    const { store, hasPeers, adviseReplacement } = this.#options;
+    const { revision } = error;
+    if (error.isUnexamined || revision === undefined) {
+      if (this.#awaitsExamination(error)) return this.#pending(error, need);
+    } else {
+      // This makes the store examine the segment, and repair its other rows too.
+      store().lostRows(error);
+      const state = hasPeers() ? this.#repairer.fetch(error, revision) : 'lost';
+      if (state === 'overdue' && need === 'briefly') return false;
+      if (state !== 'lost') return this.#pending(error, need);
     }
-    const isAwaited = this.#repairer.fetch(error);
-    if (isNeeded !== true || isAwaited === undefined) return isAwaited;
-    throw isAwaited ? new RowRepairPendingError(error.message, { cause: error }) : error;
+    if (!hasPeers()) this.#continueWithoutRow(error);
+    else if (need === true) {
+      const what = `${error.what}, and no other member has a copy. ${adviseReplacement()}`;
+      throw new StoreCorruptError({ path: error.path, offset: error.offset, what, reason: 'recordLost' });
+    }
+    return false;
   };
 
-  #continueWithoutRow(error: StoreCorruptError): void {
-    const { clock, log } = this.#options;
+  #pending(error: StoreCorruptError, need: Parameters<ReportCorruptRow>[1]): true {
+    if (need === true) throw new RowRepairPendingError(error.message, { cause: error });
+    return true;
+  }
+
+  /** Whether a failed scan should be repeated. Once the store has examined the bytes, scans report their rows instead. */
+  #awaitsExamination(error: StoreCorruptError): boolean {
+    const now = this.#options.clock.mono();
+    const failures = this.#scanFailures;
+    for (const [id, { reportedMs }] of failures) if (now - reportedMs > reportGapMs) failures.delete(id);
+    const location = `${error.path}:${error.offset}`;
+    const failure = failures.get(location) ?? { error, reportedMs: now };
+    failures.set(location, failure);
+    failure.reportedMs = now;
+    if (this.#options.store().lostRows(failure.error) !== undefined) failure.examinedMs ??= now;
+    return now - (failure.examinedMs ?? now) < examinedRetryMsMax;
+  }
+
+  /** Fetches the rows that the store knows to be corrupt, until none is left. A single member only logs them. */
+  repairKnownRows(): void {
+    const { clock, store, hasPeers } = this.#options;
+    this.#sweep?.cancel();
+    if (this.#closed) return;
+    const rows = store().missingRows();
+    for (const row of rows)
+      if (hasPeers() && row.revision !== undefined) this.#repairer.fetch(row, row.revision);
+      else this.#logRow(row);
+    if (rows.length > 0) this.#sweep = clock.after(sweepIntervalMs, () => this.repairKnownRows());
+  }
+
+  #logRow(error: StoreCorruptError): void {
+    const { path, offset, key, revision } = error;
     // Log a corrupt row once without its key and once with it: a single-row read knows only the row's position, and the
-    // full scan that follows finds the key.
-    const location = `${error.path}:${String(error.offset)}:${String(error.key !== undefined)}`;
-    if (!this.#logged.has(location) && this.#logged.size < loggedRowsMax) {
-      this.#logged.add(location);
-      log.error('a record is corrupt; the member continues without it: write or delete its key, or restore a backup', {
-        path: error.path,
-        offset: error.offset,
-        ...(error.key === undefined ? {} : { key: Buffer.from(error.key).toString() }),
-        ...(error.revision === undefined ? {} : { revision: error.revision.main }),
-        error: error.message,
-      });
-    }
+    // examination that follows finds the key.
+    const location = `${path}:${offset}:${revision?.main}.${revision?.sub}:${key !== undefined}`;
+    if (this.#logged.has(location) || this.#logged.size >= loggedRowsMax) return;
+    this.#logged.add(location);
+    const message =
+      'a record is corrupt; the member continues without it: write or delete its key, or restore a backup';
+    this.#options.log.error(message, {
+      path,
+      offset,
+      ...(key === undefined ? {} : { key: Buffer.from(key).toString() }),
+      ...(revision === undefined ? {} : { revision: revision.main }),
+      error: error.message,
+    });
+  }
+
+  #continueWithoutRow(error: StoreCorruptError): void {
+    const { clock } = this.#options;
+    this.#logRow(error);
     if (this.#hasContinued) return;
     this.#hasContinued = true;
     // Defer raising the alarm, since the corrupt row may have been found while an entry is being applied.
@@ -141,9 +224,12 @@ export class CorruptRowHandler {
    */
   #inspect(done: () => void, endMs = Infinity): void {
     const { clock } = this.#options;
-    const rows = this.#options
-      .backend()
-      .scan(0, Infinity, { onCorrupt: (error) => void this.met(error), pauses: true });
+    const unexamined: StoreCorruptError[] = [];
+    const onCorrupt = (error: StoreCorruptError): void => {
+      if (!error.isUnexamined) this.met(error);
+      else if (unexamined.length < loggedRowsMax) unexamined.push(error);
+    };
+    const rows = this.#options.backend().scan(0, Infinity, { onCorrupt, pauses: true });
     runInTimeSlices(clock, {
       slice: (until) => {
         const budget = new TimeSliceBudget(clock, until);
@@ -162,9 +248,21 @@ export class CorruptRowHandler {
           });
         }
         rows.close();
-        done();
+        this.#reportExamined(unexamined, done);
         return true;
       },
     });
+  }
+
+  /** Waits until the store has examined corrupt ranges, and reports their lost rows. */
+  #reportExamined(errors: readonly StoreCorruptError[], done: () => void): void {
+    const { clock, store } = this.#options;
+    const left = errors.filter((error) => {
+      const rows = this.#closed ? [] : store().lostRows(error);
+      for (const row of rows ?? []) this.met(row);
+      return rows === undefined;
+    });
+    if (left.length === 0) done();
+    else clock.after(rowRepairRetryMs, () => this.#reportExamined(left, done));
   }
 }

@@ -1,9 +1,6 @@
 /**
- * Repairs a member's corrupt rows with copies fetched from its peers: at run time, and before its store can be opened
+ * Fetches copies of a member's corrupt rows from its peers: at run time, and before its store can be opened
  * (`start/startup-repair.ts`).
- *
- * Until then, reads of such a row fail. Operations that need the row wait: applying an entry that depends on it,
- * sending a watch event, and compaction.
  */
 import type { Clock } from '../../base/clock.ts';
 import type { Log, LogFields } from '../../base/log.ts';
@@ -11,42 +8,55 @@ import type { PeerTransport } from '../consensus/peer-transport.ts';
 import type { StoreCorruptError, Revision } from '../../store/backend.ts';
 import type { LogBackend } from '../../store/revlog/log-backend.ts';
 
-/** Maximum number of rows fetched at a time. Further rows are fetched when a read hits them again. */
-const rowsMax = 100;
+/** Maximum number of rows fetched at a time. Further rows are fetched when they are asked for again. */
+const fetchedRowsMax = 100;
+/** Maximum number of rows whose repair is tracked. */
+const rowsMax = 10_000;
 /** Pause before a row that no member has sent is requested again, ms. */
 const retryMs = 500;
 /**
- * Number of retries after a peer first fails to supply a row, before the row is considered lost. The member then exits
- * if it needs the row. Retrying helps because a peer that has just started may not have applied the row yet.
+ * The number of requests in one attempt. A row is lost when all peers have answered this many without a usable copy:
+ * fewer prove little, since a peer that has just started may not have applied the row yet.
  */
 const triesMax = 20;
-/** Time after which a lost row is requested again, ms. */
-const lostRowRetryMs = 60_000;
+/** The time between two attempts, ms. Other rows get their turn then. */
+const restMs = { silent: 1000, lost: 60_000 };
 
-export type RepairableStore = Pick<LogBackend, 'repairRow' | 'lostRows'>;
+/**
+ * - `fetching`: the first attempt has not ended;
+ * - `overdue`: no peer has sent a copy, but one that does not answer may have it;
+ * - `lost`: every peer has answered without a usable copy.
+ */
+export type RowRepairState = 'fetching' | 'overdue' | 'lost';
+
+export type RepairableStore = Pick<LogBackend, 'repairRow'>;
 
 export interface PeerRowRepairerOptions {
   readonly clock: Clock;
   readonly log: Log;
   /** Returns the current store. */
   readonly store: () => RepairableStore;
+  /** Called when the last row that was being fetched has arrived. */
+  readonly onIdle?: () => void;
 }
 
 interface PendingRowRepair {
+  readonly id: string;
   readonly error: StoreCorruptError;
   readonly revision: Revision;
   readonly store: RepairableStore;
   readonly fields: LogFields;
-  /** A peer replied that it has no such row, or sent a different one. */
-  isRefused: boolean;
-  triesSinceRefusal: number;
-  isLost: boolean;
+  readonly sinceMs: number;
+  /** The number of requests that every peer has answered without a usable copy. */
+  refusals: number;
+  /** No attempt begins before this time. */
+  restsUntilMs: number;
 }
 
 export class PeerRowRepairer {
   readonly #options: PeerRowRepairerOptions;
-  /** Keyed by the position of the corrupt record. */
   readonly #rows = new Map<string, PendingRowRepair>();
+  readonly #fetched = new Set<PendingRowRepair>();
   #transport: Pick<PeerTransport, 'row'> | undefined;
   #closed = false;
 
@@ -62,73 +72,86 @@ export class PeerRowRepairer {
     this.#closed = true;
   }
 
-  /**
-   * Requests the rows affected by `error` from the peers, unless they were already requested.
-   * @returns true while the repair is pending; false if no peer has the rows; undefined if the corruption affects no
-   * row that is still needed
-   */
-  fetch(error: StoreCorruptError): boolean | undefined {
-    if (error.revision !== undefined) return this.#fetchRow(error, error.revision);
-    const rows = this.#options.store().lostRows(error);
-    if (rows === undefined) return true;
-    const areAwaited = rows.map((row) => this.fetch(row));
-    return areAwaited.length === 0 ? undefined : areAwaited.includes(true);
+  /** Requests a row from the peers, unless that is under way. Call this again for as long as the row is wanted. */
+  fetch(error: StoreCorruptError, revision: Revision): RowRepairState {
+    const { clock } = this.#options;
+    const now = clock.mono();
+    const row = this.#track(error, revision);
+    if (!this.#fetched.has(row) && this.#fetched.size < fetchedRowsMax && now >= row.restsUntilMs) {
+      // Ask again before calling the row lost, since a member with a copy may have joined.
+      if (row.refusals >= triesMax) row.refusals = 0;
+      this.#fetched.add(row);
+      // Defer the request, since the corrupt row may have been found while an entry is being applied.
+      clock.defer(() => this.#request(row, triesMax));
+    }
+    if (row.refusals >= triesMax) return 'lost';
+    return now - row.sinceMs < triesMax * retryMs ? 'fetching' : 'overdue';
   }
 
-  #fetchRow(error: StoreCorruptError, revision: Revision): boolean {
+  #track(error: StoreCorruptError, revision: Revision): PendingRowRepair {
+    const { clock, log } = this.#options;
     const { path, offset } = error;
-    const location = `${path}:${String(offset)}`;
+    const id = `${path}:${revision.main}.${revision.sub}`;
     const store = this.#options.store();
-    const known = this.#rows.get(location);
-    if (known?.store === store) return !known.isLost;
-    if (this.#rows.size >= rowsMax) return true;
+    const known = this.#rows.get(id);
+    if (known?.store === store) return known;
+    if (this.#rows.size >= rowsMax)
+      for (const row of this.#rows.values()) if (!this.#fetched.has(row)) this.#forget(row);
     const fields = { path, offset, revision: revision.main };
-    this.#options.log.warn('a record is corrupt; fetching it from another member', {
+    log.warn('a record is corrupt; fetching it from another member', {
       event: 'fetchingCorruptRecord',
       ...fields,
       error: error.message,
     });
-    const row = { error, revision, store, fields, isRefused: false, triesSinceRefusal: 0, isLost: false };
-    this.#rows.set(location, row);
-    // Defer the request, since the corrupt row may have been found while an entry is being applied.
-    this.#options.clock.defer(() => this.#requestRow(location, row));
-    return true;
+    const row = { id, error, revision, store, fields, sinceMs: clock.mono(), refusals: 0, restsUntilMs: 0 };
+    this.#rows.set(id, row);
+    return row;
   }
 
-  #requestRow(location: string, row: PendingRowRepair): void {
-    if (this.#closed || this.#rows.get(location) !== row) return;
-    const { clock, log, store } = this.#options;
-    if (store() !== row.store) {
-      this.#rows.delete(location);
-      return;
-    }
-    if (row.isRefused && ++row.triesSinceRefusal >= triesMax) {
-      row.isLost = true;
-      log.error('no other member has the corrupt record; replace this member, or write or delete the key', {
+  #forget(row: PendingRowRepair): void {
+    this.#fetched.delete(row);
+    if (this.#rows.get(row.id) === row) this.#rows.delete(row.id);
+  }
+
+  #request(row: PendingRowRepair, tries: number): void {
+    const { clock, store } = this.#options;
+    if (this.#closed || !this.#fetched.has(row)) return;
+    if (store() !== row.store) return this.#forget(row);
+    if (tries === 0 || row.refusals >= triesMax) return this.#rest(row);
+    let unusable = 0;
+    const peers = this.#transport?.row(row.revision, (copy) => {
+      this.#take(row, copy, () => {
+        if (++unusable === peers && this.#fetched.has(row)) row.refusals++;
+      });
+    });
+    clock.after(retryMs, () => this.#request(row, tries - 1));
+  }
+
+  #rest(row: PendingRowRepair): void {
+    const { clock, log } = this.#options;
+    const isLost = row.refusals >= triesMax;
+    if (isLost)
+      log.error('no other member has the corrupt record; write or delete the key, or run "tsetcd cluster replace"', {
         event: 'recordLost',
         ...row.fields,
       });
-      clock.after(lostRowRetryMs, () => this.#rows.delete(location));
-      return;
-    }
-    this.#transport?.row(row.revision, (copy) => this.#applyCopy(location, row, copy));
-    clock.after(retryMs, () => this.#requestRow(location, row));
+    this.#fetched.delete(row);
+    row.restsUntilMs = clock.mono() + (isLost ? restMs.lost : restMs.silent);
   }
 
-  #applyCopy(location: string, row: PendingRowRepair, copy: Uint8Array | undefined): void {
-    if (this.#closed || this.#rows.get(location) !== row || row.isLost) return;
-    if (copy === undefined) {
-      row.isRefused = true;
-      return;
-    }
+  #take(row: PendingRowRepair, copy: Uint8Array | undefined, refused: () => void): void {
+    if (this.#closed || this.#rows.get(row.id) !== row) return;
+    if (copy === undefined) return refused();
     row.store.repairRow(row.error, copy, (result) => {
-      if (result === 'unfit') row.isRefused = true;
-      if ((result !== 'repaired' && result !== 'gone') || !this.#rows.delete(location)) return;
+      if (result === 'unfit') return refused();
+      if (result === 'failed' || this.#rows.get(row.id) !== row) return;
+      this.#forget(row);
       if (result === 'repaired')
         this.#options.log.info('repaired a corrupt record with a copy from another member', {
           event: 'recordRepaired',
           ...row.fields,
         });
+      if (this.#fetched.size === 0) this.#options.onIdle?.();
     });
   }
 }

@@ -14,7 +14,8 @@
  * delivered as a synced watcher would get them: in small batches, whose revision is below all undelivered events.
  */
 import type { Clock } from '../../base/clock.ts';
-import type { RevisionRow, RowScan, Backend } from '../../store/backend.ts';
+import { bytesToLatin1 } from '../../base/bytes.ts';
+import type { RevisionRow, RowScan, Backend, StoreCorruptError } from '../../store/backend.ts';
 import { readKeyValueFields } from '../../store/revlog/format.ts';
 import { SnapshotExpiredError } from '../../store/revlog/recovery/log-scan.ts';
 import { encodeDeleteEvent, readRowKey, readRowKeyAsLatin1 } from './key-value.ts';
@@ -64,7 +65,7 @@ export interface CatchUpHub {
   enter(w: Watcher): void;
   deliver(w: Watcher, events: readonly WatchEvent[], rev: number): boolean;
   keep(w: Watcher, d: WatchDelivery, bytes?: number): void;
-  endCompacted(w: Watcher): void;
+  endCompacted(w: Watcher, compactRev?: number): void;
   previous(key: Uint8Array, modRev: number): Uint8Array | undefined;
 }
 
@@ -188,6 +189,7 @@ export class UnsyncedWatcherCatchUp {
    */
   #takeNextGroup(first: UnsyncedWatcherQueue, end: 'oldest' | 'newest'): Watcher[] {
     const { currentRev, compactRev } = this.#store;
+    const intactRev = this.#store.firstIntactRev?.() ?? 0;
     const members: Watcher[] = [];
     const others = this.#waiting.values();
     /** The oldest revision at which a scan may start without delaying this watcher much. */
@@ -206,7 +208,7 @@ export class UnsyncedWatcherCatchUp {
       }
       this.remove(w);
       if (ahead) this.#hub.enter(w);
-      else if (w.nextRev < compactRev) this.#hub.endCompacted(w);
+      else if (w.nextRev < Math.max(compactRev, intactRev)) this.#hub.endCompacted(w, Math.max(compactRev, intactRev));
       else members.push(w);
     }
     return members;
@@ -248,9 +250,29 @@ export class WatcherCatchUpPass {
     }
     this.exclusiveTurns = this.#end - from <= shortPassRevisionsMax ? shortPassTurnsMax : 0;
     this.#scan = options.store.backend.scan(Math.max(from, 0), this.#end, {
-      onCorrupt: (error) => void options.store.reportCorruptRow(error, true),
+      onCorrupt: (error) => this.#onCorrupt(error, options.store.reportCorruptRow(error, 'briefly') === true),
       pauses: true,
     });
+  }
+
+  /**
+   * Ends the watchers that would miss the event of a corrupt row as compacted, which makes their clients read their keys
+   * again. Watchers of other keys continue.
+   * @throws RowRepairPendingError if they should wait for the row instead
+   */
+  #onCorrupt(error: StoreCorruptError, isPending: boolean): void {
+    const { key, revision } = error.isUnexamined ? {} : error;
+    const main = revision?.main ?? this.#end - 1;
+    const found = key === undefined ? [...this.#members] : [];
+    if (key !== undefined) this.#matcher.find(bytesToLatin1(key), found);
+    const affected = found.filter((w) => w.nextRev <= main);
+    if (affected.length > 0 && isPending) throw new RowRepairPendingError(error.message, { cause: error });
+    for (const w of affected) {
+      if (w.pass !== this) continue;
+      this.#bytes -= w.batchBytes;
+      this.leave(w);
+      this.#hub.endCompacted(w, main + 1);
+    }
   }
 
   /**
@@ -422,4 +444,6 @@ export interface WatchHistorySource {
   readonly currentRev: number;
   readonly compactRev: number;
   readonly reportCorruptRow: ReportCorruptRow;
+  /** See `MvccStoreOptions.firstIntactRev`. */
+  readonly firstIntactRev?: (() => number) | undefined;
 }

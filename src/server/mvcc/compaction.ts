@@ -213,7 +213,8 @@ export class Compaction {
     yield failpointStep('compactBeforeSetFinishedCompact');
     backend.put('meta', finishedCompactKey, encodeRevisionKey(this.rev, 0));
     yield failpointStep('compactAfterSetFinishedCompact');
-    const hash = this.#hasher?.result();
+    // A hash without the skipped rows would differ from the other members', and raise an alarm.
+    const hash = this.#hasSkippedCorruptRow ? undefined : this.#hasher?.result();
     log.info('finished scheduled compaction', {
       'compact-revision': this.rev,
       took: formatDuration(clock.mono() - startedMs),
@@ -235,8 +236,8 @@ export class Compaction {
     this.#scanOpenedMs = this.#options.clock.mono();
     const { backend, reportCorruptRow } = this.#options;
     const onCorrupt = (error: StoreCorruptError): void => {
-      if (reportCorruptRow(error) === true) throw new RowRepairPendingError(error.message, { cause: error });
-      // No member can repair this row, so skip it. A later pass over the index (`CompactionIndexSweep`) deletes it,
+      if (reportCorruptRow(error, 'briefly') === true) throw new RowRepairPendingError(error.message, { cause: error });
+      // No member has sent this row, so skip it. A later pass over the index (`CompactionIndexSweep`) deletes it,
       // unless it is still visible to readers.
       this.#hasSkippedCorruptRow = true;
     };

@@ -20,12 +20,12 @@ export const rowRepairRetryMs = 20;
 /**
  * Reports a corrupt row that a read has encountered.
  *
- * @param isNeeded  true if the caller cannot continue without the row, because its result would differ from that of
- * other members, or a watch event would be lost
- * @returns true if the row is being fetched from another member
- * @throws RowRepairPendingError if `isNeeded` is set and the row is being fetched
- * @throws StoreCorruptError (`error` itself) if the member must stop, such as when no peer has a needed row
+ * @param need  `true` if the caller cannot continue without the row, because its result would differ from that of other
+ * members. `briefly` if the caller waits for a repair, but only for as long as one normally takes
+ * @returns true if the row is being repaired, so that a retry may succeed
+ * @throws RowRepairPendingError if `need` is true and the row is being fetched
+ * @throws StoreCorruptError if the member must stop, because no peer has a needed row
  */
-export type ReportCorruptRow = (error: StoreCorruptError, isNeeded?: boolean) => boolean | undefined;
+export type ReportCorruptRow = (error: StoreCorruptError, need?: boolean | 'briefly') => boolean | undefined;
 /** Why a range or hash could not be read. */
 export type MvccReadError = CompactedError | FutureRevisionError | CorruptRowError;

@@ -68,6 +68,8 @@ export interface MvccStoreOptions {
   readonly hashedKeysMax?: number | undefined;
   /** By default, any corrupt row stops the member. */
   readonly reportCorruptRow?: ReportCorruptRow;
+  /** The revision from which on no event was lost to corruption without a trace. Watches cannot begin before it. */
+  readonly firstIntactRev?: () => number;
 }
 
 const everyKey: KeyRange = { key: emptyBytes, end: emptyBytes };
@@ -91,6 +93,7 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
   readonly #hashes = new CompactionHashCache();
   readonly #pins = new ReadRevisionPins();
   readonly reportCorruptRow: ReportCorruptRow;
+  readonly firstIntactRev: (() => number) | undefined;
   readonly #batchRows: number;
   readonly #sleepMs: number;
   readonly #hashedKeysMax: number;
@@ -114,6 +117,7 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
       ((error) => {
         throw error;
       });
+    this.firstIntactRev = options.firstIntactRev;
     this.#sleepMs = options.compactionSleepMs ?? compactionSleepMsDefault;
     this.#hashedKeysMax = options.hashedKeysMax ?? mvccStoreDefaults.hashedKeysMax;
     this.#hub = new WatchHub({

@@ -193,7 +193,7 @@ export class WatchHub {
       return backend.read(version);
     } catch (error) {
       if (!(error instanceof StoreCorruptError)) throw error;
-      if (this.#store.reportCorruptRow(error) === true)
+      if (this.#store.reportCorruptRow(error, 'briefly') === true)
         throw new RowRepairPendingError(error.message, { cause: error });
       return undefined;
     }
@@ -258,8 +258,8 @@ export class WatchHub {
   }
 
   /** Cancels a watcher whose next revision is compacted, and notifies its receiver of the reason. */
-  endCompacted(w: Watcher): void {
-    const d: WatchDelivery = { watcher: w, events: [], rev: this.rev, compactRev: this.#store.compactRev };
+  endCompacted(w: Watcher, compactRev = this.#store.compactRev): void {
+    const d: WatchDelivery = { watcher: w, events: [], rev: this.rev, compactRev };
     if (!w.stream.blocked && w.stream.deliver(d)) this.#removeCompacted(w);
     else this.keep(w, d);
   }

@@ -27,6 +27,7 @@ import { type ConvertedStore, convertEtcdDatabase, findRevision } from './conver
 import { withOfflineToolErrors, OfflineToolError } from './errors.ts';
 import { openMemberDir } from './member-dir.ts';
 import { createIncompleteDataDir, checkNewDataDir, type IncompleteDataDir } from './new-data-dir.ts';
+import { withSalvagedDataDir } from './salvage-data-dir.ts';
 import { readStorageVersion } from './snapshot-status.ts';
 import { downgradeAdvice } from './storage-version.ts';
 import { openReadOnlyStore } from './store.ts';
@@ -80,6 +81,10 @@ export function migrateToEtcd(
   tool: OfflineToolContext,
   options: DataDirMigrationOptions,
 ): Promise<DataDirMigrationResult> {
+  return withSalvagedDataDir(tool, options, (salvaging) => convertToEtcd(salvaging, options));
+}
+
+function convertToEtcd(tool: OfflineToolContext, options: DataDirMigrationOptions): Promise<DataDirMigrationResult> {
   return migrateDataDir(tool, options, 'tsetcd', async (old, raft, createTarget) => {
     const store = await openReadOnlyStore(tool, old.databaseFile, { locked: true });
     try {

@@ -25,7 +25,8 @@ export class SkippedCorruptionReporter {
 
   /** Reports a bucket that lost entries to a corruption. */
   incomplete(bucket: BucketName): void {
-    this.#report(`entries of ${bucket}; check them`);
+    const risk = bucket.startsWith('auth') ? ': users, passwords and permissions may be outdated' : '';
+    this.#report(`entries of ${bucket}; check them${risk}`);
   }
 
   readonly leftOut = (onCorruption: StoreCorruption): void => {

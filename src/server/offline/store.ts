@@ -1,10 +1,12 @@
 /** Opens a store for reading only: a bbolt file, or the revision log of a data directory. */
-import { DiskError, type DiskLock } from '../../base/disk.ts';
+import { type Disk, DiskError, type DiskLock } from '../../base/disk.ts';
 import { bucketNames, type BucketName, StoreCorruptError } from '../../store/backend.ts';
 import { BoltReader } from '../../store/bbolt/bolt-reader.ts';
 import { BoltStore, type StoreContent } from '../../store/bbolt/bolt-store.ts';
 import { withForwardSlashes } from '../../store/files.ts';
 import { defaultBackendOptions, type LogBackend, openBackend } from '../../store/revlog/log-backend.ts';
+import { checkpointFileName } from '../../store/revlog/checkpoint/checkpoint.ts';
+import { authBuckets } from '../../store/revlog/recovery/log-losses.ts';
 import { parseSegmentName } from '../../store/revlog/format.ts';
 import { stripTrailingSlashes } from '../bootstrap/data-dir.ts';
 import { resolveDatabasePath } from '../bootstrap/database-file.ts';
@@ -88,15 +90,7 @@ async function openRevisionLog(tool: OfflineToolContext, dir: string, locked: bo
   try {
     // Without `--skip-corrupt`, the store and its scans throw at the first corrupt record.
     const skip = tool.salvage?.leftOut;
-    const backend = openBackend({
-      ...defaultBackendOptions,
-      disk: overlay,
-      clock: tool.clock,
-      log: tool.storageLog,
-      dir,
-      toleratesCorruption: skip !== undefined,
-      onTruncated: skip,
-    });
+    const backend = openSalvaging(tool, overlay, dir);
     reportTornTail(tool, backend);
     for (const bucket of backend.incompleteAtOpen) tool.salvage?.incomplete(bucket);
     const view = backend.view();
@@ -122,6 +116,42 @@ async function openRevisionLog(tool: OfflineToolContext, dir: string, locked: bo
     lock?.release();
     throw error;
   }
+}
+
+/** @throws OfflineToolError if `--skip-corrupt` does not help; otherwise like `openBackend` */
+function openSalvaging({ clock, storageLog: log, salvage }: OfflineToolContext, disk: Disk, dir: string): LogBackend {
+  const options = { ...defaultBackendOptions, disk, clock, log, dir };
+  if (salvage === undefined) return openBackend(options);
+  const open = (): LogBackend => openBackend({ ...options, toleratesCorruption: true, onTruncated: salvage.leftOut });
+  const checkpoint = `${dir}/${checkpointFileName}`;
+  let first: StoreCorruptError;
+  try {
+    return open();
+  } catch (error) {
+    if (!(error instanceof StoreCorruptError)) throw error;
+    first = error;
+  }
+  // The index checkpoint may refer to a part of the log that is gone. Without it, the log ends at an earlier commit.
+  try {
+    if (disk.stat(checkpoint) !== undefined) disk.unlink(checkpoint);
+    const backend = open();
+    if (backend.consistentIndex > 0) {
+      const { path, offset, what } = first;
+      salvage.leftOut(new StoreCorruptError({ path, offset, what, lostBytes: Infinity }));
+      for (const bucket of authBuckets) if (backend.entries(bucket).length > 0) salvage.incomplete(bucket);
+      return backend;
+    }
+    backend.abandon();
+  } catch (error) {
+    if (!(error instanceof StoreCorruptError)) throw error;
+  }
+  throw new OfflineToolError(
+    `invalid database: ${first.message}; only a backup or another copy can restore this data`,
+    {
+      cause: first,
+      reason: 'storeBeyondSalvage',
+    },
+  );
 }
 
 /**

@@ -151,7 +151,7 @@ export function createPeerNetwork(options: PeerNetworkOptions): PeerNetwork {
         reportSnapshot: (id, ok) => member.loop.reportSnapshot(id, ok),
         isRemoved: (id) => member.cluster.isDurablyRemoved(id),
         removed: fence.removed,
-        reportCorruptRow: (error) => void member.kv.reportCorruptRow(error),
+        reportCorruptRow: (error) => member.reportCorruptTransfer(error),
       });
     },
     close() {

@@ -27,18 +27,14 @@ export class PeerRowFetcher {
     this.#clients = members.map(({ peerUrls }) => new PeerClient({ urls: peerUrls, dialMs, lookup, tls }));
   }
 
-  /**
-   * Asks all peers for the row at a revision, and calls `each` for every copy received. Calls it with undefined only
-   * when every peer has answered that it lacks the row, since a peer that does not answer may still be starting.
-   */
-  row(revision: Revision, each: (copy: Uint8Array | undefined) => void): void {
+  /** See `PeerTransport.row`. */
+  row(revision: Revision, each: (copy: Uint8Array | undefined) => void): number {
     const { own, timeoutMs } = this.#options;
-    let refusals = 0;
     for (const client of this.#clients)
       fetchPeerRow(client, { own, revision, timeoutMs }, (copy) => {
-        if (copy instanceof Buffer) each(copy);
-        else if (copy === false && ++refusals === this.#clients.length) each(undefined);
+        if (copy !== undefined) each(copy || undefined);
       });
+    return this.#clients.length;
   }
 
   close(): void {

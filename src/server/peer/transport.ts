@@ -73,7 +73,7 @@ export interface TransportEvents {
   /** Called each time a peer reports that this member was removed from the cluster. */
   removed(from: MemberId): void;
   /** Called when a row could not be read while sending a snapshot. */
-  reportCorruptRow(error: StoreCorruptError): void;
+  reportCorruptRow(error: StoreCorruptError): boolean | undefined;
 }
 
 export interface HttpTransportOptions {
@@ -414,12 +414,13 @@ export class HttpTransport implements PeerTransport, FencingTransport {
     next();
   }
 
-  row(revision: Revision, each: (copy: Uint8Array | undefined) => void): void {
+  row(revision: Revision, each: (copy: Uint8Array | undefined) => void): number {
     const options = { own: this.own, revision, timeoutMs: this.#options.requestTimeoutMs };
     for (const peer of this.#peers.values())
       fetchPeerRow(peer.client, options, (copy) => {
         if (!this.#stopped && copy !== undefined) each(copy || undefined);
       });
+    return this.#peers.size;
   }
 
   peerClocks(): readonly number[] {

@@ -61,6 +61,10 @@ export class CurrentStore {
   readonly #disk: Disk;
   #store: LogBackend;
   #isClosing = false;
+  /** The number of corrupt rows that rewrites have replaced. */
+  repairedRows = 0;
+  /** See `LogBackendOptions.onExamined`. */
+  onExamined: () => void = () => undefined;
 
   /** @throws StoreCorruptError if essential data is corrupt; StartupRepairError if other members have a copy of it */
   constructor(options: CurrentStoreOptions) {
@@ -96,6 +100,9 @@ export class CurrentStore {
       onIndexLost: onFatal,
       toleratesCorruption: true,
       onCommit: () => times?.save(),
+      onExamined: () => this.onExamined(),
+      onRepaired: (rows) => (this.repairedRows += rows),
+      hasPeers: () => readStoredMembers(this.#store).length > 1,
     });
     refuseCorruptStore(store, config.name);
     return store;
@@ -196,7 +203,7 @@ export class CurrentStore {
 
 /**
  * Throws if the member must not start with the corruption found in its store. A member with peers does not start with
- * any corrupt row, since the peers have a copy. A single member refuses only if auth or membership data is corrupt. The
+ * any corrupt row, since the peers have a copy. A single member refuses only if auth or membership data may be lost. The
  * store is left unchanged, so the next start finds the same corruption.
  */
 function refuseCorruptStore(store: LogBackend, name: string): void {
@@ -211,7 +218,7 @@ function refuseCorruptStore(store: LogBackend, name: string): void {
   throw new StoreCorruptError({
     path: corruption.path,
     offset: corruption.offset,
-    what: `${corruption.what}; the corruption destroyed entries of ${lost.join(', ')}, without which the member would not enforce authentication or know its peers. To recover the intact records, run "tsetcd util snapshot restore --skip-corrupt"`,
+    what: `${corruption.what}; the corruption may have destroyed entries of ${lost.join(', ')}, without which the member would not enforce authentication or know its peers, and the WAL no longer has them. To recover the intact records with --skip-corrupt, follow docs/runbooks/damaged-data.md`,
     reason: 'criticalEntriesLost',
   });
 }

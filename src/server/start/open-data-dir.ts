@@ -7,6 +7,7 @@ import { type DataDirPaths, resolveDataDirPaths, UnusableDataError, openDataDir 
 import { BoltFormatError } from '../../store/bbolt/bolt-reader.ts';
 import { chooseDatabase, type DataDirFacts } from '../bootstrap/choose-database.ts';
 import { inspectDataDir } from '../bootstrap/inspect-data-dir.ts';
+import { repairStoreFromWal } from '../bootstrap/rewind-store.ts';
 import { throwIfWalLostEntries } from '../wal/lost-entries.ts';
 import type { WalReplay } from '../wal/replay.ts';
 import {
@@ -61,7 +62,9 @@ export async function prepareDataDir(
   if (files.kind === 'foreign' && options.upgradesEtcd !== true)
     throw new UnusableDataError(foreignDatabase(paths), { reason: 'etcdDataDir' });
   if (initialized && !config.skipFencing) throwIfWalLostEntries(disk, paths.walDir);
-  const facts = inspectDataDir(disk, paths, files);
+  let facts = inspectDataDir(disk, paths, files);
+  if (files.storeDir === paths.backendDir && repairStoreFromWal({ disk, log, paths }, facts))
+    facts = inspectDataDir(disk, paths, files);
   const corruptDb = await prepareStore({ ...options, remote }, paths, facts);
   const retireBoltFile = (): void => {
     if (corruptDb !== undefined)

@@ -13,6 +13,7 @@ import { ClusterMembership } from '../membership/cluster.ts';
 import { WatchableStore } from '../mvcc/store.ts';
 import type { Backend } from '../../store/backend.ts';
 import type { CurrentStore } from './current-store.ts';
+import { adviseReplacement } from './startup-repair.ts';
 import { logBackendQuota } from './start-log.ts';
 import type { CleanupStack } from './cleanup-stack.ts';
 import type { ServerOptions } from '../server-types.ts';
@@ -71,9 +72,11 @@ export function openReplicatedState(
     backend: () => slot.current,
     store: () => store.backend,
     hasPeers: () => cluster.members().length > 1,
+    adviseReplacement: () => adviseReplacement(cluster.members(), config.name),
   });
+  store.onExamined = () => corruptRows.repairKnownRows();
   undo.push(() => corruptRows.close());
-  for (const error of store.corruptAtOpen) corruptRows.met(error);
+  corruptRows.startedWith(store.corruptAtOpen, store.backend.revisionLostAtOpen);
   const kv = new WatchableStore({
     backend,
     clock: server.runtimeMetrics?.turns.measured(clock, 'mvcc') ?? clock,
@@ -82,6 +85,7 @@ export function openReplicatedState(
     compactionSleepMs: config.compactionSleepMs,
     hashedKeysMax: server.sizes?.hashedKeysMax ?? (config.compactHashCheckEnabled ? Infinity : undefined),
     reportCorruptRow: corruptRows.met,
+    firstIntactRev: () => corruptRows.firstIntactRev,
   });
   undo.push(() => kv.close());
   for (const m of cluster.members()) {

@@ -4,7 +4,7 @@
  */
 import type { MemberId } from '../../raft/types.ts';
 import { etcdServerVersion } from '../../base/version.ts';
-import { StoreCorruptError } from '../../store/backend.ts';
+import { type Revision, StoreCorruptError } from '../../store/backend.ts';
 import { repairRowOffline } from '../../store/revlog/repair/row-repair.ts';
 import type { DataDirPaths } from '../bootstrap/data-dir.ts';
 import { PeerRowRepairer, type RepairableStore } from '../maintenance/row-repairer.ts';
@@ -32,18 +32,19 @@ export class StartupRepairError extends StoreCorruptError {
   /** @param name  this member's name */
   constructor(rows: readonly StoreCorruptError[], members: readonly ClusterMember[], name: string) {
     const [{ path, offset, what }] = rows as readonly [StoreCorruptError];
-    const own = members.find((m) => m.name === name);
-    const id = own === undefined ? 'ID' : formatIdAsHex(own.id);
-    const urls = own?.peerUrls.join(',') ?? 'URL';
-    const command = `tsetcd cluster replace ${id} --name ${name} --peer-urls ${urls} --endpoints OTHERS`;
-    super({
-      path,
-      offset,
-      what: `${what}; the other members have this data. Replace this member with "${command}", and then start it as that command describes`,
-    });
+    super({ path, offset, what: `${what}; the other members have this data. ${adviseReplacement(members, name)}` });
     this.rows = rows;
     this.members = members;
   }
+}
+
+/** Tells the operator how to replace the member with this name. */
+export function adviseReplacement(members: readonly ClusterMember[], name: string): string {
+  const own = members.find((m) => m.name === name);
+  const id = own === undefined ? 'ID' : formatIdAsHex(own.id);
+  const urls = own?.peerUrls.join(',') ?? 'URL';
+  const command = `tsetcd cluster replace ${id} --name ${name} --peer-urls ${urls} --endpoints OTHERS`;
+  return `Replace this member with "${command}", and then start it as that command describes`;
 }
 
 export interface StartupRepairOptions {
@@ -80,14 +81,15 @@ export async function repairStartupRowsFromPeers(
    * that a disk error aborts startup.
    */
   const copies: Parameters<RepairableStore['repairRow']>[] = [];
-  const store: RepairableStore = { lostRows: () => [], repairRow: (...copy) => void copies.push(copy) };
+  const store: RepairableStore = { repairRow: (...copy) => void copies.push(copy) };
   const repairer = new PeerRowRepairer({ clock, log, store: () => store });
   repairer.bind(source);
   const until = clock.mono() + waitMsMax;
   let reportAt = clock.mono();
   try {
     while (missing.size > 0) {
-      if (clock.mono() >= until || ![...missing].every((row) => repairer.fetch(row))) return false;
+      const isLost = (row: StoreCorruptError): boolean => repairer.fetch(row, row.revision as Revision) === 'lost';
+      if (clock.mono() >= until || [...missing].some(isLost)) return false;
       if (clock.mono() >= reportAt) {
         log.warn('records needed for startup are corrupt; waiting to fetch them from other members', {
           rows: missing.size,

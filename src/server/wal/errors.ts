@@ -71,6 +71,9 @@ function operatorAdvice(code: WalErrorCode): string {
       'In the latter case, also add --force-new-cluster'
     );
   if (code === 'corrupt' || code === 'gap' || code === 'ends-early')
-    return '; remove this member from the cluster and add it again with an empty data directory, or restore a snapshot';
+    return (
+      '; if the cluster has other members, remove this member from the cluster and add it again with an empty data directory. ' +
+      'If it is the only one, keep its data directory and follow docs/runbooks/damaged-data.md, or restore a snapshot'
+    );
   return '';
 }

@@ -10,6 +10,7 @@ import {
   bucketNames,
   type BackendView,
   type BucketName,
+  type RevisionRow,
   StoreCorruptError,
   type RowScan,
   type RowSize,
@@ -29,6 +30,8 @@ const sliceMaxMs = 2;
 const bytesPerClockCheck = 16 * 1024;
 /** Rows counted between two clock checks: about 0.05 ms of work, or one block read from disk. */
 const rowsPerClockCheck = 128;
+/** Pause before a corrupt row that is being repaired is read again, ms. */
+const repairPollMs = 20;
 /** The number of bytes read at a time from a bucket other than `key`. */
 const entriesBytesMax = 8 * 1024;
 /** Fixed cost per entry, added to its size, so that many small entries also end a time slice. */
@@ -89,10 +92,12 @@ interface Layout {
 }
 
 export class BoltSnapshot {
-  readonly #clock: Pick<Clock, 'mono' | 'defer'>;
+  readonly #clock: Pick<Clock, 'mono' | 'defer'> & Partial<Pick<Clock, 'after'>>;
   readonly #view: BoltSnapshotView;
   readonly #transaction: bigint;
-  readonly #corrupt: ((error: StoreCorruptError) => void) | undefined;
+  readonly #corrupt: ((error: StoreCorruptError) => boolean | undefined) | undefined;
+  /** Whether the scan has run into a corrupt row that is being repaired. */
+  #awaitsRepair = false;
   #layout: Promise<Layout> | undefined;
   #writing: Generator<void, Layout> | undefined;
   #out: ChunkedPageSink | undefined;
@@ -104,13 +109,13 @@ export class BoltSnapshot {
   /**
    * Takes ownership of the view.
    * @param options  `transaction`: the last transaction id that the file should have; 0 by default. `reportCorruptRow`: reports
-   * an unreadable row, which aborts the snapshot.
+   * an unreadable row. The snapshot waits for as long as that returns true, and fails otherwise.
    */
   constructor(options: {
     readonly view: BoltSnapshotView;
-    readonly clock: Pick<Clock, 'mono' | 'defer'>;
+    readonly clock: Pick<Clock, 'mono' | 'defer'> & Partial<Pick<Clock, 'after'>>;
     readonly transaction?: number | undefined;
-    readonly reportCorruptRow?: (error: StoreCorruptError) => void;
+    readonly reportCorruptRow?: (error: StoreCorruptError) => boolean | undefined;
   }) {
     this.#corrupt = options.reportCorruptRow;
     this.#clock = options.clock;
@@ -201,26 +206,27 @@ export class BoltSnapshot {
     const until = start + Math.min(sliceMaxMs, Math.max(sliceMinMs, (start - this.#lastSliceEnd) * sliceShare));
     let now: number;
     do {
-      const r = this.#next(work);
+      const r = work.next();
       if (r.done === true) return r.value;
       now = this.#clock.mono();
-    } while (!enough() && now < until);
+    } while (!enough() && now < until && !this.#awaitsRepair);
     this.#lastSliceEnd = now;
     return undefined;
   }
 
-  #next(work: Generator<void, Layout>): IteratorResult<void, Layout> {
-    try {
-      return work.next();
-    } catch (error) {
-      if (error instanceof StoreCorruptError) this.#corrupt?.(error);
-      throw error;
-    }
+  /** Handles the error of a scan. Returns only if the scan should be continued after a pause. */
+  #awaitRepair(error: unknown): void {
+    this.#awaitsRepair = error instanceof StoreCorruptError && this.#corrupt?.(error) === true;
+    if (!this.#awaitsRepair) throw error;
   }
 
   /** Waits for another turn of the event loop. @throws SnapshotClosedError */
   async #nextTurn(): Promise<void> {
-    await new Promise<void>((resolve) => this.#clock.defer(resolve));
+    await new Promise<void>((resolve) => {
+      if (this.#awaitsRepair && this.#clock.after !== undefined) this.#clock.after(repairPollMs, resolve);
+      else this.#clock.defer(resolve);
+    });
+    this.#awaitsRepair = false;
     if (this.#closed) throw new SnapshotClosedError();
   }
 
@@ -275,8 +281,13 @@ export class BoltSnapshot {
     let read = 0;
     let spent = 0;
     for (;;) {
-      const row = rows.next();
-      if (row === undefined && rows.isPaused === true) {
+      let row: RevisionRow | undefined;
+      try {
+        row = rows.next();
+      } catch (error) {
+        this.#awaitRepair(error);
+      }
+      if (row === undefined && (rows.isPaused === true || this.#awaitsRepair)) {
         yield;
         continue;
       }
@@ -300,8 +311,14 @@ export class BoltSnapshot {
     const size: RowSize = { tombstone: false, bytes: 0 };
     let spent = 0;
     for (;;) {
-      if (!measure(rows, size)) {
-        if (rows.isPaused !== true) break;
+      let isMeasured = false;
+      try {
+        isMeasured = measure(rows, size);
+      } catch (error) {
+        this.#awaitRepair(error);
+      }
+      if (!isMeasured) {
+        if (rows.isPaused !== true && !this.#awaitsRepair) break;
         yield;
         continue;
       }

@@ -193,6 +193,17 @@ export function rowMainRevision(b: Buffer, at: number): number {
 export function rowSubRevision(b: Buffer, at: number): number {
   return b.readUInt32BE(at + recordHeaderBytes + 13);
 }
+/** Whether `b` is exactly the intact record of the row with this revision. */
+export function isRowRecordOf(b: Buffer, { main, sub }: { readonly main: number; readonly sub: number }): boolean {
+  return (
+    b.length >= rowRecordBytesMin &&
+    b.readUInt32LE(4) === b.length &&
+    isRecordIntact(b, 0, b.length) &&
+    isRowRecordType(b[8] as number) &&
+    rowMainRevision(b, 0) === main &&
+    rowSubRevision(b, 0) === sub
+  );
+}
 /** The `mvccpb.KeyValue` bytes of a row, as a view. */
 export function rowValue(b: Buffer, at: number): Buffer {
   return b.subarray(rowValueStart(b, at), rowValueEnd(b, at));

@@ -34,6 +34,12 @@ export interface LogBackendOptions extends BackendOptions {
    * that error. There is no way to tell which rows were lost.
    */
   readonly onTruncated?: ((error: StoreCorruptError) => void) | undefined;
+  /** Called when a corrupt segment has been examined, so that `LogBackend.missingRows` may list new rows. */
+  readonly onExamined?: () => void;
+  /** Whether other members may supply copies of corrupt rows. A defragmentation then waits briefly for them. */
+  readonly hasPeers?: () => boolean;
+  /** Called when a rewrite has replaced a corrupt segment, with the number of corrupt live rows that it had. */
+  readonly onRepaired?: (rows: number) => void;
   /** Starts a helper thread for scanning the whole log when the index has to be rebuilt. */
   readonly startSegmentHelper?: () => SegmentScanWorker;
   /** Maximum number of finished segments with an open descriptor; default: `openSegmentsMin`. */

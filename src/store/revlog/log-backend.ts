@@ -40,7 +40,8 @@ import { StoreBuildWriter } from './build-writer.ts';
 import type { LogCommitter } from './log-committer.ts';
 import { Defragmentation } from './rewrite/defragmentation.ts';
 import type { LogCommitState } from './log-state.ts';
-import { type RowRepairResult, RowRepair } from './repair/row-repair.ts';
+import { SegmentCheck } from './repair/segment-check.ts';
+import type { RowRepairResult } from './repair/segment-repair.ts';
 import { encodeConfStateJson, decodeMetaIndex, encodeMetaIndex, parseConfStateJson } from './meta.ts';
 import { BackendFormatError } from './format-error.ts';
 import {
@@ -55,7 +56,6 @@ import { LogBackendView, withCommitMetaKeys } from './log-view.ts';
 import { IndexBulkLoader } from './checkpoint/index-bulk-loader.ts';
 import { LogScan, type LogSnapshot } from './recovery/log-scan.ts';
 import type { SegmentStore } from './log-store.ts';
-import { LostRowFinder } from './repair/lost-row-finder.ts';
 import { openOldRows } from './old-rows.ts';
 import type { TornTail } from './recovery/replay.ts';
 import { commitAndPinFiles } from './store-files.ts';
@@ -107,8 +107,6 @@ export class LogBackend implements Backend {
   readonly #commits: LogCommitter;
 
   readonly #defragmentation: Defragmentation;
-  readonly #repairs: RowRepair;
-  readonly #lost: LostRowFinder;
   readonly #views = new Set<LogBackendView>();
   readonly #build: StoreBuildWriter | undefined;
   /** Bulk-loads rows into the index while the store is being built. */
@@ -130,13 +128,6 @@ export class LogBackend implements Backend {
     this.#state = parts.state;
     this.#commits = parts.commits;
     this.#defragmentation = new Defragmentation(parts);
-    this.#repairs = new RowRepair({ disk: parts.disk, log: parts.log, thread: () => parts.housekeeping.thread });
-    this.#lost = new LostRowFinder({
-      clock: parts.clock,
-      log: parts.log,
-      index: parts.index,
-      isDisposed: () => parts.isDisposed,
-    });
     if (parts.isBuild) this.#build = new StoreBuildWriter(parts);
     if (how.build === 'at once')
       this.#load = new IndexBulkLoader(parts.index, {
@@ -151,7 +142,12 @@ export class LogBackend implements Backend {
     return this.#parts.replayed.corruptions;
   }
 
-  /** Buckets that lost entries to corruption found when the store was opened. */
+  /** The newest revision that may have lost a row to that corruption, without a trace in the index; 0 if none has. */
+  get revisionLostAtOpen(): number {
+    return this.#parts.replayed.losses.revisionMax;
+  }
+
+  /** Buckets that have lost entries to that corruption, or may be outdated. */
   get incompleteAtOpen(): readonly BucketName[] {
     return this.#parts.replayed.incomplete;
   }
@@ -331,21 +327,36 @@ export class LogBackend implements Backend {
    * @throws StoreCorruptError if this member's copy is corrupt, too
    */
   rowCopy(revision: Revision): Uint8Array | undefined {
-    return this.#repairs.copyOf(revision);
+    const { main, sub } = revision;
+    const copy = this.#log.fileOfRevision(main, sub)?.damage?.find(revision)?.copy;
+    if (copy !== undefined) return copy;
+    const found = this.#log.findRevision(main, sub)?.row;
+    return found && Uint8Array.from(found.bytes.subarray(found.at, found.at + found.size));
   }
 
-  /** Replaces a corrupt row with another member's copy. */
+  /** Replaces a corrupt row with another member's copy: for readers at once, and on the disk soon. */
   repairRow(error: StoreCorruptError, copy: Uint8Array, done: (result: RowRepairResult) => void): void {
-    if (this.#parts.isDisposed || this.#parts.isRetired) return done('gone');
-    this.#repairs.repair(error, asBuffer(copy), (result) => {
-      if (result === 'repaired') this.#parts.dead.markRepaired(error.path);
-      done(result);
-    });
+    done(this.#parts.repairs.takeCopy(error, asBuffer(copy)));
   }
 
-  /** Finds the rows that were lost in or near a corrupt range. See `LostRowFinder.near`. */
+  /** See `SegmentRepair.lostRows`. */
   lostRows(error: StoreCorruptError): readonly StoreCorruptError[] | undefined {
-    return this.#parts.isDisposed ? undefined : this.#lost.near(error);
+    return this.#parts.repairs.lostRows(error);
+  }
+
+  /** Lists live rows that are known to be corrupt, and have no copy yet. */
+  missingRows(): readonly StoreCorruptError[] {
+    return this.#parts.repairs.missingRows();
+  }
+
+  /** The number of live rows that are known to be corrupt on the disk. */
+  get unrepairedRows(): number {
+    return this.#parts.repairs.unrepairedRows;
+  }
+
+  /** One check for each current segment, oldest first. They keep no file from being removed. */
+  segmentChecks(): SegmentCheck[] {
+    return this.#log.files.map((file) => new SegmentCheck(this.#parts, file));
   }
 
   // Buckets other than `key` (leases, auth, members, …).
@@ -495,6 +506,7 @@ export class LogBackend implements Backend {
     const parts = this.#parts;
     if (parts.isClosed) return;
     await this.#defragmentation.ended;
+    parts.rewrites.isStopping = true;
     await parts.rewrites.ended;
     parts.isClosed = true;
     // Skip the final commit if a raft entry is only partly applied. The raft log still has that entry.

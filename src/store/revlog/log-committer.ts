@@ -306,11 +306,12 @@ export class LogCommitter {
     const settles = this.#syncDir;
     this.#syncDir = false;
     const waiting = this.#waiting.splice(0);
-    const image = state.imageSegment;
+    const { imageSegment: image, commitEnd } = state;
     this.#inFlight = true;
     options.onCommit?.();
     const durable = (): void => {
       if (settles) this.#tailUnsynced = false;
+      state.durableEnd = commitEnd;
       this.#durable(commit, image, sealing, waiting);
     };
     failpointWithCallback('beforeCommit', () => {

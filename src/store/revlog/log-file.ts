@@ -18,6 +18,7 @@ import {
 } from './format.ts';
 import type { WasmRowCopier } from './row-copier.ts';
 import type { SegmentReaderPool } from './segment-readers.ts';
+import type { DamagedRow, SegmentDamage } from './repair/segment-damage.ts';
 import type { UnmarkedDeadRows } from './repair/unmarked-dead-rows.ts';
 
 /**
@@ -181,6 +182,18 @@ export class LogSegmentFile {
   bitmaps: number[] = [];
   /** Dead rows that are not in the bitmaps; undefined if there are none. */
   unplacedDead: UnmarkedDeadRows | undefined;
+  /** The number of its rows that have died since the file was opened. */
+  kills = 0;
+  /** Undefined unless corruption was found in the file. */
+  damage: SegmentDamage | undefined;
+  /** Whether a repair needs this file rewritten, however few dead rows it has. */
+  isRewriteDue = false;
+  /** The number of rewrites that have failed because of corruption. */
+  failedRewrites = 0;
+  /** Whether the trailer was lost, so that the row statistics omit unreadable rows. */
+  isRecounted = false;
+  /** Set if the file's last rows may be lost together with its footer. Only the index checkpoint knows them then. */
+  lostEnd: StoreCorruptError | undefined;
   #directory: RowDirectory | undefined;
   /**
    * A sample of the row directory (the sparse revision-to-offset index) that stays in memory after the directory is
@@ -227,20 +240,7 @@ export class LogSegmentFile {
     } catch (error) {
       if (!isBadSector(error)) throw error;
     }
-    const length = Math.min(into.length, Math.max(0, this.file.size() - position));
-    for (let at = 0; at < length;) {
-      const to = Math.min(length, at + diskPageBytes - ((position + at) % diskPageBytes));
-      const page = into.subarray(at, to);
-      try {
-        this.file.read(page, position + at);
-      } catch (error) {
-        if (!isBadSector(error)) throw error;
-        this.badSector = error;
-        page.fill(0);
-      }
-      at = to;
-    }
-    return length;
+    return readAroundBadSectors(this.file, into, position, (error) => (this.badSector = error));
   }
   /** The last bad sector that was found. */
   badSector: DiskError | undefined;
@@ -270,6 +270,11 @@ export class LogSegmentFile {
    */
   get original(): boolean {
     return this.header.generation === 0;
+  }
+
+  /** Whether a row with this main revision can belong here. If not, a misdirected write has put it here. */
+  mayHold(main: number): boolean {
+    return main >= this.firstMain && main <= this.lastMain;
   }
 
   noteRow(main: number, sub: number, offset: number, bytes: number): void {
@@ -401,11 +406,51 @@ export class LogSegmentFile {
     if (footer !== undefined) return RowDirectory.decode(footer, recordHeaderBytes);
     // If the footer is corrupt, rebuild the row directory from the rows, which costs only time.
     const d = new RowDirectory();
-    walkSegmentRecords(this, 0, this.end, false, (b, at, offset) => {
-      if (isRowRecordType(b[at + 8] as number)) d.add(rowMainRevision(b, at), rowSubRevision(b, at), offset);
-    });
+    const add = (b: Buffer, at: number, offset: number): void => {
+      if (isRowRecordType(b[at + 8] as number) && this.mayHold(rowMainRevision(b, at)))
+        d.add(rowMainRevision(b, at), rowSubRevision(b, at), offset);
+    };
+    // The directory ends at a corrupt record. Later rows are then searched from its last entry on.
+    walkSegmentRecords(this, 0, this.end, true, add, () => this.end);
     return d;
   }
+}
+
+/** The error for a row of a corrupt range that has no copy. */
+export function damagedRowError(file: LogSegmentFile, row: DamagedRow): StoreCorruptError {
+  const { main, sub, key, size } = row;
+  return new StoreCorruptError({
+    path: file.path,
+    offset: file.original ? row.position : (file.damage?.ranges?.find((r) => r.rows.includes(row))?.from ?? 0),
+    what: `row ${main}.${sub} with a wrong checksum`,
+    reason: 'rowChecksumMismatch',
+    revision: { main, sub },
+    key,
+    size,
+  });
+}
+
+/** Reads page by page, and returns zeros for the pages that fail. */
+export function readAroundBadSectors(
+  file: DiskFile,
+  into: Uint8Array,
+  position: number,
+  onBadSector?: (error: DiskError) => void,
+): number {
+  const length = Math.min(into.length, Math.max(0, file.size() - position));
+  for (let at = 0; at < length;) {
+    const to = Math.min(length, at + diskPageBytes - ((position + at) % diskPageBytes));
+    const page = into.subarray(at, to);
+    try {
+      file.read(page, position + at);
+    } catch (error) {
+      if (!isBadSector(error)) throw error;
+      onBadSector?.(error);
+      page.fill(0);
+    }
+    at = to;
+  }
+  return length;
 }
 
 function isBadSector(error: unknown): error is DiskError {

@@ -3,7 +3,7 @@ import type { ConfState } from '../../raft/types.ts';
 import { invariant } from '../../base/invariant.ts';
 import { BoltSizeEstimator } from './bolt-size.ts';
 import { type CommitRecord, compareLogPositions, type LogPosition } from './format.ts';
-import { logStartPosition } from './log-file.ts';
+import { type LogSegmentFile, logStartPosition } from './log-file.ts';
 
 /**
  * Stands in for the newest row's sub revision after the store is opened. The real value is not needed, since the next
@@ -38,6 +38,14 @@ export class LogCommitState {
   durableCommit = 0;
   durableIndex = 0;
   imageDurable = 0;
+  /** The end of the last durable commit. */
+  durableEnd: LogPosition = logStartPosition;
+
+  /** The offset up to which the records of a file have been synced. */
+  durableBytesOf({ last, end }: LogSegmentFile): number {
+    const { segment, offset } = this.durableEnd;
+    return last < segment ? end : last === segment ? offset : 0;
+  }
 
   /**
    * Call this for each new row.

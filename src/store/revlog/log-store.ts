@@ -24,7 +24,7 @@ import {
 import type { LogSegmentFile } from './log-file.ts';
 import { LogSnapshot } from './recovery/log-scan.ts';
 import { rowCopierInputBytes, WasmRowCopier } from './row-copier.ts';
-import { SkippableCorruptRanges } from './repair/skippable-ranges.ts';
+import type { DamagedRow } from './repair/segment-damage.ts';
 import { identifyCorruptRow, findCorruptionAtRevision, findIntactRow } from './repair/salvage.ts';
 import type { SegmentReaderPool } from './segment-readers.ts';
 
@@ -89,7 +89,6 @@ export class SegmentStore {
   #memoryOffset = 0;
   #chunksBytes = 0;
   readonly snapshots = new Set<LogSnapshot>();
-  readonly rowless = new SkippableCorruptRanges();
   readonly #retired = new Set<LogSegmentFile>();
   /** Closes and removes a file that no reader uses any more. */
   readonly #onFileDropped: (file: LogSegmentFile) => void;
@@ -344,13 +343,35 @@ export class SegmentStore {
     }
     const file = this.fileOf(segment);
     invariant(file !== undefined, 'the segment of a row is there', { segment });
+    const copy = file.damage?.find({ main, sub })?.copy;
+    if (copy === undefined) return this.#readRecord(file, offset, size, main, sub);
+    this.#recordAt = 0;
+    return copy;
+  }
+
+  /** The intact record of a row in a corrupt range. It may still be in memory, or be readable again. */
+  copyOf(file: LogSegmentFile, row: DamagedRow): Buffer | undefined {
+    if (row.copy !== undefined) return row.copy;
+    try {
+      const m = file.original ? this.fromMemory(file.first, row.position) : undefined;
+      const b = m?.chunk.bytes ?? this.#readRecord(file, row.position, row.size, row.main, row.sub);
+      const at = m?.at ?? this.#recordAt;
+      row.copy = Buffer.from(b.subarray(at, at + row.size));
+    } catch (error) {
+      if (!(error instanceof StoreCorruptError)) throw error;
+    }
+    return row.copy;
+  }
+
+  /** Like `#record`, from the file. */
+  #readRecord(file: LogSegmentFile, offset: number, size: number, main: number, sub: number): Buffer {
     if (file.original) {
       const forward = this.#isSequential(file, offset);
       this.#lastFile = file;
       this.#lastEnd = offset + size;
       if (
         this.#isAhead(file, offset, size) ||
-        (forward && this.#readAhead(file, segment, offset, size, readAheadBytes))
+        (forward && this.#readAhead(file, file.first, offset, size, readAheadBytes))
       ) {
         this.#recordAt = offset - this.#aheadFrom;
         this.#recordLent = true;
@@ -374,6 +395,7 @@ export class SegmentStore {
     const found = this.findIn(file, main, sub);
     if (found === undefined) {
       const what = `row ${main}.${sub} is missing`;
+      this.#searched = undefined;
       throw new StoreCorruptError({
         path: file.path,
         offset: this.#firstCorruptOffset(file, main, sub),
@@ -481,8 +503,7 @@ export class SegmentStore {
       this.#searched = undefined;
       if (file.sealed && to - from <= scratchBytes) {
         b = this.#scratch.subarray(0, to - from);
-        const n = file.read(b, from);
-        if (n !== b.length) throw new StoreCorruptError({ path: file.path, offset: from + n, what: 'file truncated' });
+        b.fill(0, file.read(b, from));
       } else b = this.readByteRange(file, from, to);
       this.#searched = { file, from, bytes: b };
     }
@@ -543,21 +564,9 @@ export class SegmentStore {
     return at === b.length ? 0 : from + at;
   }
 
-  /** Discards all cached bytes of a file, because it has changed. */
-  forgetRead(file: LogSegmentFile): void {
-    if (this.#searched?.file === file) this.#searched = undefined;
-    if (this.#aheadFile === file) this.#aheadFile = undefined;
-    file.sum = undefined;
-  }
-
-  /** Whether all bytes before `to` are in the file, and no write of them is pending. */
-  isWritten(file: LogSegmentFile, to: number): boolean {
-    return this.chunks.every((c) => c.file !== file || c.base >= to || (c.underWay === 0 && c.submitted === c.used));
-  }
-
   /**
    * Reads bytes [from, to) of a segment, from memory if they are still there and otherwise from the file. A read from
-   * the file uses the buffer `into` if it is large enough.
+   * the file uses the buffer `into` if it is large enough. Bytes that a truncated file has lost read as zeros.
    */
   readByteRange(file: LogSegmentFile, from: number, to: number, into?: Buffer): Buffer {
     if (!file.sealed || this.#memorySegment < Infinity) {
@@ -568,9 +577,7 @@ export class SegmentStore {
     }
     const b =
       into !== undefined && into.length >= to - from ? into.subarray(0, to - from) : Buffer.allocUnsafeSlow(to - from);
-    const n = file.read(b, from);
-    if (n !== b.length) throw new StoreCorruptError({ path: file.path, offset: from + n, what: 'file truncated' });
-    return b;
+    return b.fill(0, file.read(b, from));
   }
 
   #assemble(file: LogSegmentFile, from: number, to: number): Buffer {
@@ -589,8 +596,7 @@ export class SegmentStore {
             stop = Math.min(stop, c.base);
             break;
           }
-        const n = file.read(out.subarray(o - from, stop - from), o);
-        if (n !== stop - o) throw new StoreCorruptError({ path: file.path, offset: o + n, what: 'file truncated' });
+        out.fill(0, o - from + file.read(out.subarray(o - from, stop - from), o), stop - from);
         o = stop;
       }
     }

@@ -28,6 +28,7 @@ import { createFirstSegment, openLogFiles } from './recovery/open-log.ts';
 import { LogReplay } from './recovery/replay.ts';
 import { SegmentRewriteScheduler } from './rewrite/rewrite-schedule.ts';
 import { SegmentReaderPool } from './segment-readers.ts';
+import { SegmentRepair } from './repair/segment-repair.ts';
 import { verifyStore } from './repair/verify-store.ts';
 import type { LogBackendOptions } from './log-backend-options.ts';
 
@@ -55,8 +56,9 @@ export class StoreComponents {
   readonly checkpoints: CheckpointSchedule;
   readonly commits: LogCommitter;
   readonly rewrites: SegmentRewriteScheduler;
+  readonly repairs = new SegmentRepair(this);
   /** What the replay of the log found. */
-  readonly replayed: Pick<LogReplay, 'corruptions' | 'incomplete' | 'torn'>;
+  readonly replayed: Pick<LogReplay, 'corruptions' | 'incomplete' | 'losses' | 'torn'>;
 
   /** Why the store cannot be written any more. */
   failure: DiskError | IndexRebuildNeededError | undefined;

@@ -10,6 +10,7 @@ import type { KeyIndex } from '../index/key-index.ts';
 import type { IndexRebuildNeededError } from '../index/page-format.ts';
 import type { IndexPageStore } from '../index/page-store.ts';
 import type { DeadRowTracker } from './dead-rows.ts';
+import type { LogSegmentFile } from './log-file.ts';
 import type { LogCommitState } from './log-state.ts';
 import type { SegmentStore } from './log-store.ts';
 import type { SegmentReaderPool } from './segment-readers.ts';
@@ -26,6 +27,8 @@ export interface CheckpointResult {
 
 /** See `LogCommitter`. */
 export interface Commits {
+  leaveTail: boolean;
+  readonly isImageInProgress: boolean;
   committed(): Promise<void>;
   defer(): void;
   onNext(fixed: (commit: CommitRecord) => void): void;
@@ -59,6 +62,12 @@ export interface Rewrites {
   maybeBegin(): void;
 }
 
+/** See `SegmentRepair`. */
+export interface Repairs {
+  examine(file: LogSegmentFile): void;
+  isExamining(file: LogSegmentFile): boolean;
+}
+
 /** See `StoreComponents`. */
 export interface StoreContext {
   readonly options: LogBackendOptions;
@@ -78,6 +87,7 @@ export interface StoreContext {
   readonly checkpoints: Checkpoints;
   readonly commits: Commits;
   readonly rewrites: Rewrites;
+  readonly repairs: Repairs;
   readonly failure: DiskError | IndexRebuildNeededError | undefined;
   readonly isClosed: boolean;
   readonly isRetired: boolean;

@@ -1,8 +1,8 @@
 // Tests that a member repairs corrupt records on its disk from its peers, both while running and at start-up.
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { cpSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, it } from 'vitest';
-import { rpc } from '../../../src/client/index.ts';
+import { type Client, rpc } from '../../../src/client/index.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
 import type { MemberProcess } from '../../support/member.ts';
 
@@ -12,10 +12,11 @@ let cluster: ProcessCluster;
 afterEach(() => cluster.remove());
 
 /** Starts and fills a three-member cluster, then stops a follower with `signal` and returns it. */
-async function stoppedBy(signal: NodeJS.Signals): Promise<MemberProcess> {
+async function stoppedBy(signal: NodeJS.Signals, after?: (client: Client) => Promise<void>): Promise<MemberProcess> {
   cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'] });
   const client = cluster.client(cluster.member(0));
   for (let i = 0; i < 120; i++) await client.put(`key/${i % 60}`, `value ${i}. ${'x'.repeat(90)}`);
+  await after?.(client);
   await cluster.converged();
   const leader = await cluster.leader();
   const victim = cluster.members.find((m) => m !== leader) as MemberProcess;
@@ -49,16 +50,21 @@ it('a member repairs the records of a zeroed sector that a compaction runs into'
   expect(victim.log).toContain('repaired a corrupt record');
 }, 180_000);
 
-it('a member repairs a corrupt record from its peers at startup', async () => {
+it('a member repairs a zeroed sector from its WAL at startup', async () => {
   const victim = await stoppedBy('SIGKILL');
-  damage(victim, 'value 70.', (bytes, at) => void (bytes[at] = 0x21));
+  damage(victim, 'value 70.', (bytes, at) => bytes.fill(0, at - (at % sector), at - (at % sector) + sector));
   await victim.start();
   await cluster.converged();
-  expect(victim.log).toContain('repaired a corrupt record');
+  expect(victim.log).toContain('replayed from the WAL');
 }, 180_000);
 
-it('a member with unrepairable corruption exits at startup and logs how to replace it', async () => {
-  const victim = await stoppedBy('SIGKILL');
+it('a member whose WAL does not help fetches a corrupt record at startup, or logs how to replace it', async () => {
+  const victim = await stoppedBy('SIGKILL', async (client) => {
+    // Entries after a CORRUPT alarm are not replayed a second time.
+    for (const action of [1, 2] as const) await client.call(rpc.Maintenance.alarm, { action, memberID: 1n, alarm: 2 });
+  });
+  const intact = `${victim.options.dataDir}.intact`;
+  cpSync(victim.options.dataDir, intact, { recursive: true });
   damage(victim, 'value 70.', (bytes, at) => bytes.fill(0, at - (at % sector), at - (at % sector) + sector));
   victim.spawn();
   expect((await victim.exit)?.code).toBe(20);
@@ -66,4 +72,11 @@ it('a member with unrepairable corruption exits at startup and logs how to repla
   const { members } = await cluster.client(await cluster.leader()).call(rpc.Cluster.memberList, {});
   const { ID, name, peerURLs } = members.find((m) => m.name === victim.options.name);
   expect(victim.log).toContain(`tsetcd cluster replace ${ID.toString(16)} --name ${name} --peer-urls ${peerURLs[0]} `);
+
+  rmSync(victim.options.dataDir, { recursive: true });
+  renameSync(intact, victim.options.dataDir);
+  damage(victim, 'value 70.', (bytes, at) => void (bytes[at] = 0x21));
+  await victim.start();
+  await cluster.converged();
+  expect(victim.log).toContain('repaired a corrupt record with a copy from another member');
 }, 180_000);

@@ -15,11 +15,12 @@ const openSegmentsMax = 4;
 
 /**
  * Returns undefined if nothing was ever committed.
+ * @param needsSegmentEnds  see `OpenLogOptions`
  * @throws StoreCorruptError if the files do not form one log; NewerFormatError, DiskError
  */
-export function readLastCommit(disk: Disk, dir: string): CommitRecord | undefined {
+export function readLastCommit(disk: Disk, dir: string, needsSegmentEnds = false): CommitRecord | undefined {
   const readers = new SegmentReaderPool(disk, openSegmentsMax);
-  const options = { disk, dir, log: silentLog, readers, toleratesCorruption: true, keepsFiles: true };
+  const options = { disk, dir, log: silentLog, readers, toleratesCorruption: true, keepsFiles: true, needsSegmentEnds };
   const { files, durable } = openLogFiles(options);
   try {
     const checkpoint = loadCheckpoint(disk, dir).loaded?.state;

@@ -18,9 +18,9 @@ import {
   rowValueStart,
   revlogRecordType,
 } from '../format.ts';
-import type { LogSegmentFile, RowDirectory } from '../log-file.ts';
+import { damagedRowError, type LogSegmentFile, type RowDirectory } from '../log-file.ts';
 import { identifyCorruptRow, scanCorruptRange } from '../repair/salvage.ts';
-import type { SkippableCorruptRanges } from '../repair/skippable-ranges.ts';
+import type { DamagedRow } from '../repair/segment-damage.ts';
 
 /** Bytes that a scan reads at a time. Kept small, since a single row can keep the whole block in memory. */
 const blockBytes = 128 * 1024;
@@ -38,7 +38,7 @@ const skippedBytesMax = 1024 * 1024;
 /** What a scan needs from `SegmentStore`. */
 export interface ScannedSegments {
   readonly files: readonly LogSegmentFile[];
-  readonly rowless: SkippableCorruptRanges;
+  copyOf(file: LogSegmentFile, row: DamagedRow): Buffer | undefined;
   readByteRange(file: LogSegmentFile, from: number, to: number, into?: Buffer): Buffer;
   directoryOf(file: LogSegmentFile): ReturnType<LogSegmentFile['directory']>;
   isDead(file: LogSegmentFile, offset: number): boolean;
@@ -53,7 +53,7 @@ export class SnapshotExpiredError extends Error {
 
 export class LogSnapshot {
   readonly #store: ScannedSegments;
-  readonly files: readonly { readonly file: LogSegmentFile; readonly end: number }[];
+  readonly files: readonly { readonly file: LogSegmentFile; readonly end: number; readonly kills: number }[];
   /** Whether a scan has read from the snapshot since `idleSince` was last set. */
   wasRead = false;
   /** The time since which no scan has read from the snapshot, in ms on the monotonic clock. */
@@ -71,7 +71,7 @@ export class LogSnapshot {
   constructor(store: ScannedSegments, bornAt: number) {
     this.#store = store;
     this.idleSince = bornAt;
-    this.files = store.files.map((file) => ({ file, end: file.end }));
+    this.files = store.files.map((file) => ({ file, end: file.end, kills: file.kills }));
     for (const file of store.files)
       if (file.unplacedDead !== undefined) (this.#unplacedCounts ??= new Map()).set(file, file.unplacedDead.count);
   }
@@ -125,6 +125,17 @@ export class LogSnapshot {
     return count !== undefined && file.unplacedDead?.has(rowMainRevision(b, at), rowSubRevision(b, at), count) === true;
   }
 
+  /**
+   * Finds the examined corrupt range at an offset.
+   * @returns its end, and its rows that are live in this snapshot; undefined if those are not known
+   */
+  damageAt(file: LogSegmentFile, offset: number): { readonly to: number; readonly rows: DamagedRow[] } | undefined {
+    const { end = 0, kills = 0 } = this.files.find((entry) => entry.file === file) ?? {};
+    const range = file.damage?.rangeAt(offset, kills);
+    const isLive = (row: DamagedRow): boolean => row.killedAt > kills && !(file.original && row.position >= end);
+    return range && { to: range.to, rows: range.rows.filter(isLive) };
+  }
+
   /** Whether the row at this offset is marked dead in the bitmap. */
   isDead(file: LogSegmentFile, offset: number): boolean {
     const kept = this.#bits.get(file);
@@ -155,6 +166,11 @@ export class LogScan implements RowScan {
   #at = 0;
   #blockBytes = firstBlockBytes;
   #closed = false;
+  /** The revision of the last row that the scan has passed. */
+  #lastMain = 0;
+  #lastSub = 0;
+  /** The remaining rows of the corrupt range that the scan is in, last first. */
+  #damaged: DamagedRow[] = [];
 
   /**
    * A buffer that is reused for every block read. Set only with the `lent` option, where a returned row need only stay
@@ -225,6 +241,10 @@ export class LogScan implements RowScan {
       this.#snapshot.wasRead = true;
       this.#snapshot.check();
       if (this.#closed || this.#fileIndex >= this.#snapshot.files.length) return -1;
+      if (this.#damaged.length > 0) {
+        if (this.#takeDamaged()) return 0;
+        continue;
+      }
       const size = this.#loadRecord();
       if (size === 0) continue;
       const b = this.#block as Buffer;
@@ -235,7 +255,11 @@ export class LogScan implements RowScan {
         main === undefined || main < this.#from || this.#snapshot.isDeadRow(file, this.#blockStart + at, b, at);
       const isWanted = !isSkipped && main < this.#to;
       // Verify the checksum of every record that is skipped, since a corrupt length or type could hide other rows.
-      if ((check || !isWanted || main < file.firstMain || main > file.lastMain) && !isRecordIntact(b, at, b.length)) {
+      const isChecked = check || !isWanted || file.damage !== undefined;
+      if (
+        (isChecked && !isRecordIntact(b, at, b.length)) ||
+        (main !== undefined && !this.#pass(file, main, isChecked))
+      ) {
         this.#corrupt(at);
         continue;
       }
@@ -246,6 +270,37 @@ export class LogScan implements RowScan {
       this.#fileIndex = this.#snapshot.files.length;
       return -1;
     }
+  }
+
+  /** Notes the row at `#at`. Returns false if it cannot belong there, because a misdirected write has left it. */
+  #pass(file: LogSegmentFile, main: number, isChecked: boolean): boolean {
+    const sub = rowSubRevision(this.#block as Buffer, this.#at);
+    if (!file.mayHold(main) || (isChecked && this.#hasPassed(main, sub))) return false;
+    this.#lastMain = main;
+    this.#lastSub = sub;
+    return true;
+  }
+
+  #hasPassed(main: number, sub: number): boolean {
+    return main < this.#lastMain || (main === this.#lastMain && sub <= this.#lastSub);
+  }
+
+  /** Makes the copy of the next row of a corrupt range the current block. Returns false if there is no copy. */
+  #takeDamaged(): boolean {
+    const { file } = this.#snapshot.files[this.#fileIndex] as { file: LogSegmentFile };
+    const row = this.#damaged.at(-1) as DamagedRow;
+    const copy = this.#store.copyOf(file, row);
+    if (copy === undefined && this.#onCorrupt === undefined) throw damagedRowError(file, row);
+    this.#damaged.pop();
+    this.#lastMain = row.main;
+    this.#lastSub = row.sub;
+    this.#block = copy;
+    this.#at = row.size;
+    if (copy !== undefined) return true;
+    // Each attempt to read the row has cost about as much as skipping a block.
+    this.#skippedBytes += firstBlockBytes;
+    this.#onCorrupt?.(damagedRowError(file, row));
+    return false;
   }
 
   /**
@@ -317,12 +372,22 @@ export class LogScan implements RowScan {
   }
 
   /**
-   * Handles a corrupt record, and moves on to the next intact one. If the scan may have missed a wanted row, the error
-   * is passed to `onCorrupt`, or thrown if there is no such callback.
+   * Handles a corrupt record, and moves on to the next intact one. If the store has examined the range, its rows come
+   * first. Otherwise, if the scan may have missed a wanted row, the error is passed to `onCorrupt`, or thrown if there
+   * is no such callback.
    */
   #corrupt(at: number): void {
     const { file } = this.#snapshot.files[this.#fileIndex] as { file: LogSegmentFile };
     const corrupt = this.#blockStart + at;
+    const known = this.#snapshot.damageAt(file, corrupt);
+    if (known !== undefined) {
+      const isWanted = ({ main, sub }: DamagedRow): boolean =>
+        main >= this.#from && main < this.#to && !this.#hasPassed(main, sub);
+      this.#damaged = known.rows.filter(isWanted).reverse();
+      this.#offset = known.to;
+      this.#block = undefined;
+      return;
+    }
     const row = this.#corruptError(at);
     const main = row.revision?.main ?? this.#from;
     const read = (from: number, to: number): Buffer => this.#store.readByteRange(file, from, to);
@@ -331,13 +396,13 @@ export class LogScan implements RowScan {
     const isUnwanted = main < this.#from || this.#snapshot.isDead(file, corrupt);
     // A corrupt range can be skipped silently only if it hides no wanted row. Even if its first row is unwanted, it may
     // contain further rows.
-    const missed = main < this.#to && !(isUnwanted && isSingleRecord) && !this.#store.rowless.has(file, corrupt, next);
+    const missed = main < this.#to && !(isUnwanted && isSingleRecord);
     const what = 'record with a wrong checksum';
     const size = next - corrupt;
     const { path, revision, key } = row;
     const error = new StoreCorruptError(
       isUnwanted || revision === undefined
-        ? { path, offset: corrupt, what, reason: 'recordChecksumMismatch', size, lostBytes: size }
+        ? { path, offset: corrupt, what, reason: 'recordChecksumMismatch', size, lostBytes: size, isUnexamined: true }
         : {
             path,
             offset: corrupt,
@@ -346,11 +411,14 @@ export class LogScan implements RowScan {
             revision,
             key,
             lostBytes: isSingleRecord ? undefined : size,
+            isUnexamined: true,
           },
     );
-    if (missed && this.#onCorrupt === undefined) throw error;
-    this.#offset = next;
+    const fails = missed && this.#onCorrupt === undefined;
+    // After a failure, the next call reads the record from the disk again.
+    this.#offset = fails ? corrupt : next;
     this.#block = undefined;
+    if (fails) throw error;
     if (missed) this.#onCorrupt?.(error);
   }
 
@@ -370,6 +438,6 @@ export class LogScan implements RowScan {
       row.revision === undefined
         ? 'record with a wrong checksum'
         : `row ${row.revision.main}.${row.revision.sub} with a wrong checksum`;
-    return new StoreCorruptError({ path: file.path, offset: this.#blockStart + at, what, ...row });
+    return new StoreCorruptError({ path: file.path, offset: this.#blockStart + at, what, ...row, isUnexamined: true });
   }
 }

@@ -19,6 +19,7 @@ import {
   isRowRecordType,
   newerFormatVersion,
   parseSegmentName,
+  recordHeaderBytes,
   revlogRecordType,
   rowMainRevision,
   rowSubRevision,
@@ -26,6 +27,7 @@ import {
 import {
   LogSegmentFile,
   logStartPosition,
+  readAroundBadSectors,
   RowDirectory,
   type CorruptRecordHandler,
   walkSegmentRecords,
@@ -57,6 +59,8 @@ export interface OpenLogOptions {
   readonly toleratesCorruption: boolean;
   /** Leaves obsolete and broken files in place, so that nothing is changed. */
   readonly keepsFiles?: boolean;
+  /** Refuses a rewritten segment whose footer and trailer are corrupt, although the index can tell which rows they held. */
+  readonly needsSegmentEnds?: boolean;
   /** See `LogBackendOptions.onTruncated`. */
   readonly onTruncated?: ((error: StoreCorruptError) => void) | undefined;
 }
@@ -84,13 +88,7 @@ function refuseNewerVersion(path: string, head: Buffer): void {
 export function openLogFiles(options: OpenLogOptions): OpenLogResult {
   const { disk, dir } = options;
   const names = disk.list(dir);
-  const found = names.flatMap((name) => {
-    const parsed = parseSegmentName(name);
-    return parsed === undefined
-      ? []
-      : [{ name, path: `${dir}/${name}`, ...parsed, head: readHead(disk, `${dir}/${name}`) }];
-  });
-  for (const f of found) refuseNewerVersion(f.path, f.head);
+  const found = listSegments(disk, dir);
   const { chosen, leftovers } = chooseSegments(dir, found);
   const durable = durableEnd(disk, dir);
   const { headers, broken } = readHeaders(options, chosen, durable);
@@ -124,6 +122,17 @@ export function openLogFiles(options: OpenLogOptions): OpenLogResult {
   }
 }
 
+/** @throws NewerFormatError if a later release wrote one of them */
+export function listSegments(disk: Disk, dir: string): Segment[] {
+  return disk.list(dir).flatMap((name) => {
+    const [parsed, path] = [parseSegmentName(name), `${dir}/${name}`];
+    if (parsed === undefined) return [];
+    const head = readHead(disk, path);
+    refuseNewerVersion(path, head);
+    return [{ name, path, ...parsed, head }];
+  });
+}
+
 /** Creates the first segment of an empty log. */
 export function createFirstSegment(disk: Disk, dir: string): LogSegmentFile {
   return LogSegmentFile.create(disk, dir, {
@@ -140,7 +149,7 @@ function readHead(disk: Disk, path: string): Buffer {
   const file = disk.open(path, { write: false });
   try {
     const head = Buffer.alloc(headerRecordBytes);
-    return head.subarray(0, file.read(head, 0));
+    return head.subarray(0, readAroundBadSectors(file, head, 0));
   } finally {
     file.close();
   }
@@ -150,7 +159,7 @@ function readHead(disk: Disk, path: string): Buffer {
  * Decides which files are current. If several files cover the same segments, the result of the latest rewrite wins, and
  * the others are leftovers.
  */
-function chooseSegments(dir: string, found: Segment[]): { chosen: Segment[]; leftovers: Segment[] } {
+export function chooseSegments(dir: string, found: Segment[]): { chosen: Segment[]; leftovers: Segment[] } {
   found.sort((a, b) => a.first - b.first || b.last - a.last || b.generation - a.generation);
   const chosen: Segment[] = [];
   const leftovers: Segment[] = [];
@@ -314,7 +323,7 @@ function loadRows(options: OpenLogOptions, f: LogSegmentFile, next: LogSegmentFi
     f.end = expected.offset;
   } else f.end = findEndWithoutTrailer(options, f);
   rebuildRowStats(f, options.toleratesCorruption);
-  f.sealed = true;
+  f.sealed = f.isRecounted = true;
   options.log.warn('a log segment had no readable trailer; its rows were recounted', {
     event: 'segmentRecounted',
     path: f.path,
@@ -329,14 +338,16 @@ function rebuildRowStats(f: LogSegmentFile, toleratesCorruption: boolean): void 
   const passOver: CorruptRecordHandler = (_b, _at, offset) =>
     scanCorruptRangeAtOpen(f, offset, f.end, { from: f.lastMain, to: Infinity }).next;
   const each = (b: Buffer, at: number, offset: number): void => {
-    if (isRowRecordType(b[at + 8] as number))
+    // An earlier revision is another segment's, left by a misdirected write.
+    if (isRowRecordType(b[at + 8] as number) && rowMainRevision(b, at) >= f.lastMain)
       f.noteRow(rowMainRevision(b, at), rowSubRevision(b, at), offset, b.readUInt32LE(at + 4));
   };
   walkSegmentRecords(f, headerRecordBytes, f.end, true, each, toleratesCorruption ? passOver : undefined);
 }
 
 /** Finds the end of the rows in a rewritten file whose trailer is unreadable. @throws StoreCorruptError */
-function findEndWithoutTrailer({ toleratesCorruption, onTruncated }: OpenLogOptions, f: LogSegmentFile): number {
+function findEndWithoutTrailer(options: OpenLogOptions, f: LogSegmentFile): number {
+  const { toleratesCorruption, onTruncated, needsSegmentEnds = false } = options;
   const { path } = f;
   const size = f.file.size();
   const problem = { what: 'segment without a trailer', reason: 'segmentTrailerMissing' };
@@ -346,14 +357,28 @@ function findEndWithoutTrailer({ toleratesCorruption, onTruncated }: OpenLogOpti
     if (b[at + 8] === revlogRecordType.footer) footer ??= offset;
     intactEnd = offset + b.readUInt32LE(at + 4);
   };
-  const passOver: CorruptRecordHandler = (_b, _at, offset) =>
-    scanCorruptRangeAtOpen(f, offset, size, { from: 0, to: Infinity }).next;
+  let firstCorrupt: number | undefined;
+  const passOver: CorruptRecordHandler = (_b, _at, offset) => {
+    firstCorrupt ??= offset;
+    return scanCorruptRangeAtOpen(f, offset, size, { from: 0, to: Infinity }).next;
+  };
   f.setDirectory(new RowDirectory());
   if (toleratesCorruption) walkSegmentRecords(f, headerRecordBytes, size, true, each, passOver);
   if (footer !== undefined) return footer;
-  if (onTruncated === undefined) throw new StoreCorruptError({ path, offset: Math.max(0, size - 1), ...problem });
+  if (onTruncated === undefined) {
+    const error = new StoreCorruptError({ path, offset: Math.max(0, size - 1), ...problem });
+    if (needsSegmentEnds || firstCorrupt === undefined || isCutOff(f, firstCorrupt)) throw error;
+    f.lostEnd = error;
+    return size;
+  }
   onTruncated(new StoreCorruptError({ path, offset: intactEnd, ...problem, lostBytes: Infinity }));
   return intactEnd;
+}
+
+/** Whether the record at `offset` reaches beyond the end of its file, as the last one of a truncated file does. */
+function isCutOff(f: LogSegmentFile, offset: number): boolean {
+  const head = Buffer.alloc(recordHeaderBytes);
+  return f.read(head, offset) < head.length || offset + head.readUInt32LE(4) > f.file.size();
 }
 
 function checkEnds(files: readonly LogSegmentFile[]): void {

@@ -98,7 +98,13 @@ export function findLogTail(
  * Whether an intact commit record at or after `from` proves that the log was durable beyond `from`.
  */
 export function isDurableBeyond(f: LogSegmentFile, from: number): boolean {
-  return findCommit(f, from, (c) => compareLogPositions(c.before, { segment: f.last, offset: from }) > 0) !== undefined;
+  return isDurableAfter(f, { segment: f.last, offset: from });
+}
+
+/** Like `isDurableBeyond`, for a position in this segment or an earlier one. */
+export function isDurableAfter(f: LogSegmentFile, position: LogPosition): boolean {
+  const from = position.segment === f.last ? position.offset : 0;
+  return findCommit(f, from, (c) => compareLogPositions(c.before, position) > 0) !== undefined;
 }
 
 /** The first intact commit record of a segment, whatever precedes it. */

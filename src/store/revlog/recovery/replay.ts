@@ -32,6 +32,7 @@ import { IndexBulkLoader } from '../checkpoint/index-bulk-loader.ts';
 import { type LogSegmentFile, RowDirectory, type CorruptRecordHandler, walkSegmentRecords } from '../log-file.ts';
 import { unknownSubRevision } from '../log-state.ts';
 import type { SegmentStore } from '../log-store.ts';
+import { authBuckets, LogLosses } from './log-losses.ts';
 import { findQuarantinePath } from './open-log.ts';
 import { findLogTail, readCommitRecord } from './recovery.ts';
 import { WasmRowCopier } from '../row-copier.ts';
@@ -92,8 +93,9 @@ export class LogReplay {
   readonly #knownDurable: LogPosition;
   /** Rows that were found corrupt when the log was read; only with `toleratesCorruption`. */
   readonly corruptions: StoreCorruptError[] = [];
-  /** Buckets that lost entries to corruption in the log: their content does not match the last commit. */
+  /** Buckets that have lost entries to corruption in the log, or may be outdated. */
   readonly incomplete: BucketName[] = [];
+  readonly losses = new LogLosses();
   /** The truncated end of the log, if it contained an invalid record. */
   torn: TornTail | undefined;
   /** An upper bound for the main revisions in the last segment. */
@@ -167,6 +169,7 @@ export class LogReplay {
       Object.assign(shown, checkpoint.tail);
       shown.setDirectory(directory);
     }
+    widenRecountedFiles(log.files, commit.lastMain);
     state.take(commit, end);
     state.firstReplacing = checkpoint.firstReplacing ?? 1;
     this.#versions = commit.liveRows;
@@ -227,7 +230,10 @@ export class LogReplay {
         what: `commits before number ${tail.header.commitsBefore} are missing`,
       });
     state.commitEnd =
-      found.commit === undefined && tail.first > 1 ? tail.header.before : { segment: tail.last, offset: found.end };
+      found.end === headerRecordBytes && tail.first > 1
+        ? tail.header.before
+        : { segment: tail.last, offset: found.end };
+    state.durableEnd = state.commitEnd;
     state.durableCommit = state.commitNumber;
     state.durableIndex = state.consistentIndex;
     state.imageDurable = state.imageSegment;
@@ -261,6 +267,7 @@ export class LogReplay {
   everything(): void {
     const { log, index, checkpoints, options, disk, dir } = this.#parts;
     const finished = log.files.slice(0, -1);
+    for (const { lostEnd } of finished) if (lostEnd !== undefined) throw lostEnd;
     const uncached =
       finished.reduce((sum, file) => sum + file.end, 0) >= (options.uncachedBytesMin ?? pageCacheBypassBytesMin);
     const shared = ParallelSegmentScan.begin(finished, uncached, options.startSegmentHelper);
@@ -379,9 +386,24 @@ export class LogReplay {
     const onCorruptRecord: CorruptRecordHandler = (b, at, offset) =>
       this.#applyCorrupt(file, b, at, offset, to, countRows);
     const take = (b: Buffer, at: number, offset: number): void => {
-      if (!rowsOnly || isRowRecordType(b[at + 8] as number)) this.#apply(file, b, at, offset, countRows);
+      const isRow = isRowRecordType(b[at + 8] as number);
+      if (isRow && !this.#isInPlace(file, rowMainRevision(b, at), countRows)) this.#skipForeignRow(file, offset);
+      else if (isRow || !rowsOnly) this.#apply(file, b, at, offset, countRows);
     };
     walkSegmentRecords(file, from, to, verifyChecksums, take, onCorruptRecord, this.#building?.copier);
+  }
+
+  /** Whether a row belongs where it is, and was not left by a misdirected write. */
+  #isInPlace(file: LogSegmentFile, main: number, isTail: boolean): boolean {
+    return main >= this.#last.main && (isTail ? main <= this.#mainMax : file.mayHold(main));
+  }
+
+  #skipForeignRow(file: LogSegmentFile, offset: number): void {
+    const error = new StoreCorruptError({ path: file.path, offset, what: 'record out of place' });
+    if (this.#parts.options.toleratesCorruption !== true) throw error;
+    if (this.#lostUpTo !== file.last) this.corruptions.push(error);
+    this.losses.lost(Buffer.alloc(0));
+    this.#lostUpTo = file.last;
   }
 
   /**
@@ -408,7 +430,7 @@ export class LogReplay {
     const record = correctSingleByteError(position.subarray(0, firstCorruptRowBytes(position)));
     const row = identifyRowByNeighbors(file, record, 0, { before, next, end, mainMax });
     if (row === undefined) {
-      this.#reportLostBytes(file, offset, next);
+      this.#reportLostBytes(file, offset, position);
       return next;
     }
     const { revision, key } = row;
@@ -428,15 +450,16 @@ export class LogReplay {
       { key, lease, version: 0, createRevision: 0 },
       countRows,
     );
-    if (!range.isSingleRecord)
-      this.#reportLostBytes(file, record.length < position.length ? offset + record.length : offset, next);
+    const known = record.length < position.length ? record.length : 0;
+    if (!range.isSingleRecord) this.#reportLostBytes(file, offset + known, position.subarray(known));
     return next;
   }
 
   /** Records a corrupt range in which no record could be identified, so that any kind of record may have been lost. */
-  #reportLostBytes(file: LogSegmentFile, offset: number, end: number): void {
+  #reportLostBytes(file: LogSegmentFile, offset: number, bytes: Buffer): void {
+    this.losses.lost(bytes);
     this.corruptions.push(
-      new StoreCorruptError({ path: file.path, offset, what: `${end - offset} bytes that cannot be recognised` }),
+      new StoreCorruptError({ path: file.path, offset, what: `${bytes.length} bytes that cannot be recognized` }),
     );
     this.#lostUpTo = file.last;
   }
@@ -464,6 +487,7 @@ export class LogReplay {
       index.set(bucket, key, value);
     } else if (type === revlogRecordType.image) {
       const image = decodeBucketImage(b, at);
+      this.losses.image(image);
       index.replaceBuckets(image.from, image.to, image.entries);
     } else if (type === revlogRecordType.commit && file.original) this.#applyCommit(file, b, at, offset);
   }
@@ -480,6 +504,7 @@ export class LogReplay {
     if (c === undefined)
       throw new StoreCorruptError({ path: file.path, offset, what: 'commit record that cannot be decoded' });
     const end = { segment: file.last, offset: offset + b.readUInt32LE(at + 4) };
+    this.losses.commit(state, c);
     state.take(c, end);
     // Checkpoint the index periodically, so that a long replay does not fill memory with dirty pages. A rebuild does
     // not need this, since its page cache writes dirty pages out by itself. Never checkpoint after finding corruption:
@@ -520,6 +545,7 @@ export class LogReplay {
     countRows: boolean,
   ): void {
     if (countRows) file.noteRow(main, sub, offset, size);
+    this.losses.row(main, sub);
     this.#last.main = main;
     this.#last.sub = sub;
     this.#versions++;
@@ -615,6 +641,28 @@ export class LogReplay {
       for (const [key, value] of index.entries(name)) bytes += boltBucketEntryBytes(key, value);
       if (bytes !== state.size.buckets[bucketNameToNumber(name)]) this.incomplete.push(name);
     }
+    // Equal sizes prove nothing, since a new password is as long as the old one. But without users and roles, there is
+    // nothing to be outdated.
+    const isUsed = (name: BucketName): boolean => this.incomplete.includes(name) || index.entries(name).length > 0;
+    if (this.losses.mayLackAuthChange && (isUsed('authUsers') || isUsed('authRoles')))
+      this.incomplete.push(...authBuckets.filter((name) => !this.incomplete.includes(name)));
+  }
+}
+
+/**
+ * Extends the revisions of files that were recounted to all that lie between their neighbours, since the index may have
+ * rows there that are unreadable. Scans then reach the corrupt bytes.
+ */
+function widenRecountedFiles(files: readonly LogSegmentFile[], lastMain: number): void {
+  for (const [i, file] of files.entries()) {
+    if (!file.isRecounted) continue;
+    const from = (files.slice(0, i).findLast((f) => f.rows > 0)?.lastMain ?? 0) + 1;
+    const to = (files.slice(i + 1).find((f) => f.rows > 0)?.firstMain ?? lastMain + 1) - 1;
+    if (from > to) continue;
+    if (file.rows === 0 || from < file.firstMain) Object.assign(file, { firstMain: from, firstSub: 0 });
+    // A build may split a revision between two files. Any later row is another segment's, left by a misdirected write.
+    if (file.lastMain !== to + 1) Object.assign(file, { lastMain: to, lastSub: unknownSubRevision });
+    file.rows = Math.max(file.rows, 1);
   }
 }
 

@@ -1,9 +1,9 @@
 /**
  * The scanner for corrupt records: finds where a corrupt range ends, and which row it starts with. Replays, scans and
  * rewrites all use it. Their callers decide whether to reject the store, skip the range (`server/offline/store.ts`) or
- * repair it (`server/maintenance/row-repairer.ts`).
+ * repair it (`segment-repair.ts`).
  */
-import { StoreCorruptError, type Revision } from '../../backend.ts';
+import type { Revision } from '../../backend.ts';
 import {
   commitRecordMagic,
   decodeCommitRecord,
@@ -18,7 +18,8 @@ import {
   rowSubRevision,
   rowValueStart,
 } from '../format.ts';
-import { type LogSegmentFile, RowDirectory } from '../log-file.ts';
+import type { LogSegmentFile, RowDirectory } from '../log-file.ts';
+import { compareRevisions } from './segment-damage.ts';
 import { correctSingleByteError } from './single-byte-error.ts';
 
 /** Reads bytes [from, to) of a segment. */
@@ -45,7 +46,7 @@ export function scanCorruptRange(
   { offset, end }: { readonly offset: number; readonly end: number },
   isOwn?: LogRecordPredicate,
 ): CorruptRange {
-  const next = findNextIntactRecord(read, loadRowDirectory(directory), offset, end, isOwn);
+  const next = findNextIntactRecord(read, directory(), offset, end, isOwn);
   const bytes = read(offset, next);
   return { next, bytes, isSingleRecord: isSingleCorruptRecord(bytes) };
 }
@@ -156,23 +157,6 @@ export function identifyRowByNeighbors(
   return compareRevisions(revision, { main: rowMainRevision(head, 0), sub: rowSubRevision(head, 0) }) < 0
     ? { revision, key }
     : undefined;
-}
-
-function compareRevisions(a: Revision, b: Revision): number {
-  return a.main - b.main || a.sub - b.sub;
-}
-
-/**
- * Loads a segment's row directory (its sparse revision-to-offset index). Returns an empty one if corruption prevents
- * that.
- */
-function loadRowDirectory(load: () => RowDirectory): RowDirectory {
-  try {
-    return load();
-  } catch (error) {
-    if (!(error instanceof StoreCorruptError)) throw error;
-    return new RowDirectory();
-  }
 }
 
 /** Whether the record at `offset` looks like a row, intact or corrupt. */

@@ -1,9 +1,11 @@
 /**
  * Schedules the rewriting of log segments, which frees the space of compacted (dead) rows. Background rewrites take
- * only some of the segments with dead rows; a defragmentation takes all of them.
+ * only some of the segments with dead rows; a defragmentation takes all of them. Both also take the segments that a
+ * repair is due for.
  */
 import { DiskError } from '../../../base/disk.ts';
 import { invariant } from '../../../base/invariant.ts';
+import { sleep } from '../../../base/sleep.ts';
 import { StoreCorruptError } from '../../backend.ts';
 import { IndexRebuildNeededError } from '../../index/page-format.ts';
 import type { LogSegmentFile } from '../log-file.ts';
@@ -19,6 +21,11 @@ const pinnedBytesMax = 1024 * 1024 * 1024;
  * replaced files on disk forever.
  */
 const heldMsMaxDefault = 60 * 60 * 1000;
+/** After this many rewrites of a segment have run into corruption, only a scrub or a defragmentation tries again. */
+const failedRewritesMax = 5;
+/** How long a defragmentation waits for the copies of corrupt rows, and how often it checks for them, ms. */
+const copiesWaitMs = 2000;
+const copiesPollMs = 20;
 
 /**
  * Why segments are rewritten. A background pass takes only segments with enough dead rows; a defragmentation takes all
@@ -33,6 +40,8 @@ export class SegmentRewriteScheduler {
   #isWriting = false;
   /** True during a defragmentation, so that no background rewrite begins. */
   isHeld = false;
+  /** True once the store is about to close. Segments that are due for a repair then wait for the next start. */
+  isStopping = false;
 
   constructor(parts: StoreContext) {
     this.#parts = parts;
@@ -56,6 +65,7 @@ export class SegmentRewriteScheduler {
     if (this.isInProgress || this.isHeld || this.#parts.isClosed || this.#parts.failure !== undefined) return;
     this.#expireSnapshots();
     if (this.#isOver || this.#parts.housekeeping.isBackingOff) return;
+    this.#releaseDueSegments();
     const groups = this.#groups('background', Infinity);
     if (groups.length === 0) return;
     try {
@@ -69,21 +79,40 @@ export class SegmentRewriteScheduler {
       .catch((error: unknown) => this.#failed(error))
       .finally(() => {
         this.#session = undefined;
+        if (!this.#parts.log.files.some((f) => this.#isDue(f))) return;
+        // A commit calls this method again.
+        this.#parts.commits.touch();
       });
   }
 
+  #isDue(file: LogSegmentFile): boolean {
+    return file.isRewriteDue && !this.isStopping && !this.#isBlocked(file);
+  }
+
+  /** Whether a rewrite of the file would fail, because of corruption. */
+  #isBlocked(file: LogSegmentFile): boolean {
+    return file.damage?.isRepairable === false || file.failedRewrites >= failedRewritesMax;
+  }
+
+  /** Starts a new segment if a repair is due for the newest ones, which hold the image of the small buckets. */
+  #releaseDueSegments(): void {
+    const { log, state, commits } = this.#parts;
+    if (commits.isImageInProgress || !log.files.some((f) => f.last >= state.imageSegment && this.#isDue(f))) return;
+    commits.leaveTail = true;
+    commits.defer();
+  }
+
   #failed(error: unknown): void {
-    const { housekeeping, options, dead, dir, clock } = this.#parts;
+    const { housekeeping, options, log, repairs, dir, clock } = this.#parts;
     const report = options.log;
     if (this.#isOver || error instanceof IndexRebuildNeededError) return;
     if (error instanceof DiskError) housekeeping.rest('rewritesPaused', 'rewriting log segments is paused', error);
     else if (error instanceof StoreCorruptError) {
-      report.error('a log segment cannot be rewritten', {
-        path: error.path,
-        offset: error.offset,
-        error: error.message,
-      });
-      dead.markCorrupt(error);
+      const file = log.files.find((f) => f.path === error.path);
+      if (file === undefined || ++file.failedRewrites === failedRewritesMax)
+        report.error('a log segment cannot be rewritten', { path: error.path, error: error.message });
+      if (file !== undefined && error.isUnexamined && file.damage?.rangeAt(error.offset) === undefined)
+        repairs.examine(file);
     } else if (error instanceof SnapshotExpiredError) {
       report.warn('a rewrite was aborted', { path: dir, error: error.message });
     } else
@@ -97,15 +126,14 @@ export class SegmentRewriteScheduler {
    * the newest complete bucket image, and that are not in `done`.
    */
   #groups(reason: RewriteReason, before: number, done?: ReadonlySet<LogSegmentFile>): LogSegmentFile[][] {
-    const { log, state, dead, options } = this.#parts;
+    const { log, state, options } = this.#parts;
     const { segmentBytes } = options;
-    const isExcluded = (f: LogSegmentFile): boolean => dead.isCorrupt(f) || done?.has(f) === true;
+    const limit = Math.min(before, state.imageDurable);
+    const isExcluded = (f: LogSegmentFile): boolean => this.#isBlocked(f) || done?.has(f) === true;
+    const due = log.files.filter((f) => this.#isDue(f) && f.sealed && f.last < limit);
+    if (due.length > 0) return due.map((file) => [file]);
     const share = reason === 'background' ? rewriteDeadShareThreshold(log.files, segmentBytes, isExcluded) : 0;
-    return planRewriteGroups(
-      log.files,
-      { segmentBytes, share, before: Math.min(before, state.imageDurable) },
-      isExcluded,
-    );
+    return planRewriteGroups(log.files, { segmentBytes, share, before: limit }, isExcluded);
   }
 
   /**
@@ -134,6 +162,7 @@ export class SegmentRewriteScheduler {
         if (groups.length === 0) return;
         const files = this.#next(groups);
         done.add(await rewriteSegments(this.#parts, { files, snapshot, deadAsOf: end }));
+        for (const file of files) this.#reportRepair(file);
       }
     } finally {
       this.#isWriting = false;
@@ -142,17 +171,48 @@ export class SegmentRewriteScheduler {
     }
   }
 
-  /** Rewrites every finished segment that has dead rows. Skips a segment that was known to be corrupt and still is. */
+  #reportRepair({ path, damage }: LogSegmentFile): void {
+    if (damage === undefined) return;
+    const { log, onRepaired } = this.#parts.options;
+    const records = [...damage.liveRows()].length;
+    log.info('replaced a corrupt log segment', { event: 'segmentRepaired', path, records });
+    onRepaired?.(records);
+  }
+
+  /**
+   * Rewrites every finished segment that has dead rows. Skips a segment that is known to have lost live rows.
+   * @throws StoreCorruptError if it finds another such segment; DiskError
+   */
   async rewriteEverything(): Promise<void> {
-    const corrupt = this.#parts.dead.clearCorruptMarks();
+    const { log } = this.#parts;
+    for (const file of log.files) {
+      file.failedRewrites = 0;
+      // A read error may have been transient.
+      if (file.damage?.isRepairable === false) this.#parts.repairs.examine(file);
+      await this.#examined(file);
+    }
     while (this.#groups('defragmentation', Infinity).length > 0) {
       try {
         return await this.#rewriteAll('defragmentation');
       } catch (error) {
         this.#failed(error);
-        if (!(error instanceof StoreCorruptError && corrupt.delete(error.path))) throw error;
+        const file = error instanceof StoreCorruptError ? log.files.find((f) => f.path === error.path) : undefined;
+        if (file === undefined || !(await this.#isRepairedSoon(file))) throw error;
       }
     }
+  }
+
+  async #examined(file: LogSegmentFile): Promise<void> {
+    const { clock, repairs } = this.#parts;
+    while (repairs.isExamining(file)) await new Promise<void>((resolve) => clock.defer(resolve));
+  }
+
+  async #isRepairedSoon(file: LogSegmentFile): Promise<boolean> {
+    const { clock, options } = this.#parts;
+    await this.#examined(file);
+    const waitMs = options.hasPeers?.() === true ? copiesWaitMs : 0;
+    for (let ms = 0; ms < waitMs && this.#isBlocked(file); ms += copiesPollMs) await sleep(clock, copiesPollMs);
+    return !this.#isBlocked(file);
   }
 
   /**

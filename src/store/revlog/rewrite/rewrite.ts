@@ -1,6 +1,7 @@
 /**
  * A rewrite merges one or more adjacent segments into one file, omitting the rows that were dead (removed by a
- * compaction) at an index checkpoint. The log records such removals, called kills, in kill records.
+ * compaction) at an index checkpoint. The log records such removals, called kills, in kill records. A corrupt range is
+ * replaced by the copies of its live rows (`repair/segment-repair.ts`).
  *
  * The order of steps, and what a crash leaves:
  *   1. The index checkpoint that records the dead rows is durable. So no replay encounters the kill
@@ -29,14 +30,13 @@ import {
   isRecordIntact,
   revlogRecordType,
   rowMainRevision,
-  rowRecordBytesMin,
   rowSubRevision,
   formatSegmentName,
   writeKillEntry,
 } from '../format.ts';
-import { LogSegmentFile, RowDirectory } from '../log-file.ts';
+import { damagedRowError, LogSegmentFile, RowDirectory } from '../log-file.ts';
 import { type LogSnapshot, SnapshotExpiredError } from '../recovery/log-scan.ts';
-import { scanCorruptRange } from '../repair/salvage.ts';
+import type { DamagedRow } from '../repair/segment-damage.ts';
 import type { StoreContext } from '../store-context.ts';
 
 /** Bytes read and copied in one slice: less than 1 ms with checksums. */
@@ -77,9 +77,8 @@ class SegmentRewrite {
   readonly #free: Buffer[] = [];
   #source = 0;
   #offset = 0;
-  /** Rows seen so far in the current file, dead or not, and the offset of the first corrupt one. */
-  #rows = 0;
-  #corruptAt: number | undefined;
+  /** The remaining rows of the corrupt range that is being replaced, last first. */
+  #damaged: DamagedRow[] = [];
   #inFlight = 0;
   #unsyncedBytes = 0;
   #scheduled = false;
@@ -142,33 +141,23 @@ class SegmentRewrite {
       if (this.#inFlight === 0) this.#finish();
       return;
     }
-    if (this.#offset >= file.end) {
-      // Check the row count, since skipping a record with a corrupt length may have skipped live rows too.
-      if (this.#corruptAt !== undefined && this.#rows !== file.rows) throw corruptRecordError(file, this.#corruptAt);
+    if (this.#damaged.length > 0) this.#copyDamaged(file);
+    else if (this.#offset >= file.end) {
       this.#source++;
-      this.#offset = this.#rows = 0;
-      this.#corruptAt = undefined;
-      this.#schedule();
-      return;
+      this.#offset = 0;
+    } else {
+      let b = this.#read(file, Math.min(sliceBytes, file.end - this.#offset));
+      const firstBytes = b.length < recordHeaderBytes ? 0 : b.readUInt32LE(4);
+      if (firstBytes > b.length && this.#offset + firstBytes <= file.end) b = this.#read(file, firstBytes);
+      this.#copy(file, b);
     }
-    let b = this.#read(file, Math.min(sliceBytes, file.end - this.#offset));
-    const firstBytes = b.readUInt32LE(4);
-    if (firstBytes > b.length && this.#offset + firstBytes <= file.end) b = this.#read(file, firstBytes);
-    this.#copy(file, b);
     this.#schedule();
   }
 
+  /** Bytes that a truncated file has lost read as zeros. */
   #read(file: LogSegmentFile, bytes: number): Buffer {
     const b = bytes <= sliceBytes ? this.#in.subarray(0, bytes) : Buffer.allocUnsafeSlow(bytes);
-    const n = file.read(b, this.#offset);
-    if (n !== bytes)
-      throw new StoreCorruptError({
-        path: file.path,
-        offset: this.#offset + n,
-        what: 'segment truncated',
-        reason: 'segmentTruncated',
-      });
-    return b;
+    return b.fill(0, file.read(b, this.#offset));
   }
 
   /**
@@ -181,16 +170,15 @@ class SegmentRewrite {
     let used = 0;
     let at = 0;
     const start = this.#offset;
-    while (at + recordHeaderBytes <= b.length) {
-      const size = b.readUInt32LE(at + 4);
+    while (at === 0 || at + recordHeaderBytes <= b.length) {
+      const size = at + recordHeaderBytes <= b.length ? b.readUInt32LE(at + 4) : 0;
       if (size >= recordHeaderBytes && at + size > b.length && start + at + size <= file.end && at > 0) break;
-      if (!isRecordIntact(b, at, b.length)) {
-        at = this.#skipCorrupt(file, start + at) - start;
-        continue;
-      }
       const type = b[at + 8] as number;
+      if (!isRecordIntact(b, at, b.length) || (isRowRecordType(type) && !this.#isInPlace(file, b, at))) {
+        at = this.#enterDamage(file, start + at) - start;
+        break;
+      }
       if (isRowRecordType(type)) {
-        this.#rows++;
         if (!this.#job.snapshot.isDeadRow(file, start + at, b, at)) {
           b.copy(out, used, at, at + size);
           this.#out.noteRow(rowMainRevision(b, at), rowSubRevision(b, at), this.#out.end + used, size);
@@ -212,22 +200,47 @@ class SegmentRewrite {
     else this.#free.push(out);
   }
 
+  /** Whether an intact row belongs where it is, and was not left by a misdirected write. */
+  #isInPlace(file: LogSegmentFile, b: Buffer, at: number): boolean {
+    const main = rowMainRevision(b, at);
+    return file.mayHold(main) && this.#isAfterCopied(main, rowSubRevision(b, at));
+  }
+
+  #isAfterCopied(main: number, sub: number): boolean {
+    const { lastMain, lastSub } = this.#out;
+    return main > lastMain || (main === lastMain && sub > lastSub);
+  }
+
   /**
-   * Skips a corrupt row that is dead.
-   * @returns the offset after it
-   * @throws StoreCorruptError for any other corruption
+   * Queues the live rows of the corrupt range at `offset`.
+   * @returns the offset after the range
+   * @throws StoreCorruptError if the range has not been examined
    */
-  #skipCorrupt(file: LogSegmentFile, offset: number): number {
-    const { log } = this.#parts;
-    if (!this.#job.snapshot.isDead(file, offset)) throw corruptRecordError(file, offset);
-    const read = (from: number, to: number): Buffer => log.readByteRange(file, from, to);
-    const { next, isSingleRecord } = scanCorruptRange(read, () => log.directoryOf(file), { offset, end: file.end });
-    // A record shorter than the minimum row size is not a row. It only appears dead because it shares a bit of the
-    // dead-row bitmap with the next record.
-    if (next - offset < rowRecordBytesMin || !isSingleRecord) throw corruptRecordError(file, offset);
-    this.#rows++;
-    this.#corruptAt ??= offset;
-    return next;
+  #enterDamage(file: LogSegmentFile, offset: number): number {
+    const known = this.#job.snapshot.damageAt(file, offset);
+    if (known === undefined)
+      throw new StoreCorruptError({
+        path: file.path,
+        offset,
+        what: 'record with a wrong checksum',
+        isUnexamined: true,
+      });
+    this.#damaged = known.rows.filter(({ main, sub }) => this.#isAfterCopied(main, sub)).reverse();
+    return known.to;
+  }
+
+  /** Writes the next copies of corrupt rows. @throws StoreCorruptError if a row has none */
+  #copyDamaged(file: LogSegmentFile): void {
+    const copies: Buffer[] = [];
+    for (let used = 0; used < sliceBytes && this.#damaged.length > 0;) {
+      const row = this.#damaged.pop() as DamagedRow;
+      const copy = this.#parts.log.copyOf(file, row);
+      if (copy === undefined) throw damagedRowError(file, row);
+      this.#out.noteRow(row.main, row.sub, this.#out.end + used, copy.length);
+      copies.push(copy);
+      used += copy.length;
+    }
+    this.#write(Buffer.concat(copies));
   }
 
   /**
@@ -392,8 +405,4 @@ class SegmentRewrite {
     }
   }
   #failed = false;
-}
-
-function corruptRecordError({ path }: LogSegmentFile, offset: number): StoreCorruptError {
-  return new StoreCorruptError({ path, offset, what: 'record with a wrong checksum' });
 }

@@ -8,6 +8,10 @@ import { errors } from '../../../../src/api/status.ts';
 import type { Clock } from '../../../../src/base/clock.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { rpc } from '../../../../src/client/index.ts';
+import { mayWriteHaveApplied } from '../../../../src/client/retry.ts';
+import { RealDisk } from '../../../../src/host/disk/real-disk.ts';
+import { RealClock } from '../../../../src/host/real-clock.ts';
+import { restoreSnapshot } from '../../../../src/server/offline/restore.ts';
 import { type EmbeddedMember, startMember } from '../../../../src/server/embed.ts';
 import { nullPeerTransport } from '../../../../src/server/consensus/peer-transport.ts';
 import { CorruptRowHandler } from '../../../../src/server/maintenance/corrupt-row-handler.ts';
@@ -38,6 +42,11 @@ async function withDamage(damage = damageValue): Promise<string> {
   await member.client.put('bad', 'DAMAGE-ME');
   for (let i = 0; i < 100; i++) await member.client.put(`c/${String(i).padStart(2, '0')}`, String(i));
   await member.close();
+  damageSegment(dataDir, damage);
+  return dataDir;
+}
+
+function damageSegment(dataDir: string, damage: (bytes: Buffer) => void): void {
   const store = join(dataDir, 'member/snap');
   const file = readdirSync(store, { recursive: true, encoding: 'utf8' }).find(
     (name) => name.endsWith('.seg') && readFileSync(join(store, name)).includes('DAMAGE-ME'),
@@ -45,7 +54,6 @@ async function withDamage(damage = damageValue): Promise<string> {
   const bytes = readFileSync(join(store, file as string));
   damage(bytes);
   writeFileSync(join(store, file as string), bytes);
-  return dataDir;
 }
 
 function loseIndex(dataDir: string): void {
@@ -53,6 +61,31 @@ function loseIndex(dataDir: string): void {
   const index = readdirSync(snap, { recursive: true, encoding: 'utf8' }).filter((name) => /\/index[^/]*$/.test(name));
   expect(index.length).toBeGreaterThan(1);
   for (const name of index) rmSync(join(snap, name));
+}
+
+/** Restores a directory as a new cluster, whose WAL has none of its writes. Then applies `damage`, and deletes the index. */
+async function withDamageBeyondWal(damage = damageValue): Promise<string> {
+  const source = await withDamage(() => undefined);
+  const dataDir = `${source}.restored`;
+  const peerUrl = 'http://localhost:2380';
+  await restoreSnapshot(
+    { disk: new RealDisk(), clock: new RealClock(), log: silentLog, storageLog: silentLog, lockTimeoutMs: 5000 },
+    {
+      path: join(source, 'member/snap/db'),
+      name: 'default',
+      dataDir,
+      walDir: '',
+      initialCluster: `default=${peerUrl}`,
+      initialClusterToken: 'restored',
+      initialAdvertisePeerUrls: peerUrl,
+      skipHashCheck: true,
+      bumpRevision: 0,
+      markCompacted: false,
+    },
+  );
+  damageSegment(dataDir, damage);
+  loseIndex(dataDir);
+  return dataDir;
 }
 
 async function alarms(member: EmbeddedMember): Promise<number[]> {
@@ -91,8 +124,7 @@ describe('a single member with a corrupt record', () => {
   });
 
   it('serves the other records and raises CORRUPT when the index is lost too', async () => {
-    const dataDir = await withDamage();
-    loseIndex(dataDir);
+    const dataDir = await withDamageBeyondWal();
     for (const round of [1, 2]) {
       const member = await startMember({ dataDir });
       const { client } = member;
@@ -108,21 +140,35 @@ describe('a single member with a corrupt record', () => {
   });
 
   it('serves the intact records when many records are zeroed and the index is lost', async () => {
-    const dataDir = await withDamage((bytes) => bytes.fill(0, bytes.indexOf('DAMAGE-ME') - 40, bytes.indexOf('c/50')));
-    loseIndex(dataDir);
+    const dataDir = await withDamageBeyondWal((bytes) =>
+      bytes.fill(0, bytes.indexOf('DAMAGE-ME') - 40, bytes.indexOf('c/50')),
+    );
     const member = await startMember({ dataDir });
     const { kvs } = await member.client.call(rpc.KV.range, { key: Buffer.from('a'), rangeEnd: Buffer.from('d') });
     expect(kvs.length).toBeGreaterThanOrEqual(148);
     expect(await member.client.getText('a/99')).toBe('99');
     expect(await member.client.getText('c/51')).toBe('51');
     await corruptRaised(member);
+    // The history has a gap, although the index no longer shows it.
+    const watch = member.client.watchRange({ key: Buffer.from('c'), rangeEnd: Buffer.from('d') }, { startRevision: 2 });
+    await expect(watch[Symbol.asyncIterator]().next()).rejects.toThrow(errors.compacted.message);
     await member.client.put('c/10', 'again');
     await member.close();
   });
 
-  it('refuses to start when the record held membership data', async () => {
-    const dataDir = await withDamage((bytes) => void (bytes[bytes.lastIndexOf('peerURLs')] = 0x21));
+  it('replays the record from the WAL when the index is lost too', async () => {
+    const dataDir = await withDamage();
     loseIndex(dataDir);
+    const member = await startMember({ dataDir });
+    expect({ value: await member.client.getText('bad'), alarms: await alarms(member) }).toEqual({
+      value: 'DAMAGE-ME',
+      alarms: [],
+    });
+    await member.close();
+  });
+
+  it('refuses to start when the record held membership data', async () => {
+    const dataDir = await withDamageBeyondWal((bytes) => void (bytes[bytes.lastIndexOf('peerURLs')] = 0x21));
     await expect(startMember({ dataDir })).rejects.toThrow(
       withReason('criticalEntriesLost', ' members,', '--skip-corrupt'),
     );
@@ -139,7 +185,11 @@ describe('a single member with a corrupt record', () => {
     ).rejects.toThrow(damaged);
     await expect(client.call(rpc.KV.txn, { success: [range, put('t1')] })).rejects.toThrow(damaged);
     expect(await client.getText('t1')).toBeUndefined();
-    await expect(client.call(rpc.KV.txn, { success: [put('t2'), range, put('t3')] })).rejects.toThrow(damaged);
+    const applied = await client.call(rpc.KV.txn, { success: [put('t2'), range, put('t3')] }).catch((e: unknown) => e);
+    expect(applied).toMatchObject({ reason: 'damagedRow', message: expect.stringMatching(/may have been applied/) });
+    expect(mayWriteHaveApplied(applied)).toBe(true);
+    // The library has not repeated it.
+    expect((await client.get('t2')).kvs).toMatchObject([{ version: 1 }]);
     expect([await client.getText('t2'), await client.getText('t3')]).toEqual(['x', 'x']);
     await expect(client.call(rpc.KV.put, { key: Buffer.from('bad'), prevKv: true })).rejects.toThrow(damaged);
     await expect(client.call(rpc.KV.deleteRange, { key: Buffer.from('bad'), prevKv: true })).rejects.toThrow(damaged);
@@ -218,7 +268,8 @@ it('CorruptRowHandler stops retrying its alarm and leaves the store alone after 
     clock: clock as unknown as Clock,
     log: silentLog,
     hasPeers: () => false,
-    store: () => ({ repairRow: () => undefined, lostRows: () => [] }),
+    store: () => ({ repairRow: () => undefined, lostRows: () => [], missingRows: () => [] }),
+    adviseReplacement: () => '',
     backend: () => {
       asked++;
       return backend;
@@ -228,7 +279,7 @@ it('CorruptRowHandler stops retrying its alarm and leaves the store alone after 
     { memberId: 1n, propose: (_request, _auth, completion) => completion.complete(errors.stopped, undefined) },
     nullPeerTransport,
   );
-  rows.met(new StoreCorruptError({ path: 'log', offset: 0, what: 'a bad row' }));
+  rows.met(new StoreCorruptError({ path: 'log', offset: 0, what: 'a bad row', revision: { main: 2, sub: 0 } }));
   run();
   run();
   expect([asked > 0, later.length]).toEqual([true, 1]);
@@ -250,7 +301,8 @@ it('CorruptRowHandler.inspect stops scanning after 3 s', () => {
     clock,
     log: silentLog,
     hasPeers: () => false,
-    store: () => ({ repairRow: () => undefined, lostRows: () => [] }),
+    store: () => ({ repairRow: () => undefined, lostRows: () => [], missingRows: () => [] }),
+    adviseReplacement: () => '',
     backend: () => backend,
   });
   let done = 0;

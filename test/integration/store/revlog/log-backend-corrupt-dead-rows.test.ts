@@ -171,12 +171,12 @@ describe.each([
     expect(store.scan()).toEqual(left);
   });
 
-  it("fails defragmentation rather than drop rows covered by a dead row's corrupt length", async () => {
+  it("keeps the rows in a defragmentation that are covered by a dead row's corrupt length", async () => {
     const store = await Store.make(isRewritten);
     store.damage(20, (b) => void b.fill(0, 0, 4).writeUInt32LE(3 * putBytes, 4));
     const backend = store.start();
     await store.compact();
-    await expect(settle(store.clock, backend.defragment())).rejects.toThrow(StoreCorruptError);
+    await settle(store.clock, backend.defragment());
     for (const main of left) backend.read(backend.latest(keyOf(main)) as NonNullable<ReturnType<LogBackend['latest']>>);
   });
 });

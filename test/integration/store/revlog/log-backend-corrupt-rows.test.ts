@@ -466,7 +466,7 @@ it('an index rebuild does not invent a key from a row with a corrupt key length'
   disk.unlink(`${dir}/index.ckpt`);
   const backend = open(disk, clock, { segmentBytes: 400_000, toleratesCorruption: true, verify: false });
   expect(backend.corruptAtOpen.map((error) => error.message)).toEqual([
-    expect.stringContaining('bytes that cannot be recognised'),
+    expect.stringContaining('bytes that cannot be recognized'),
   ]);
   expect(backend.countLatest({ key: Buffer.alloc(0), end: Buffer.alloc(0) })).toBe(places.size - 1);
   backend.abandon();

@@ -9,6 +9,7 @@ const own = [
   ['join-user', 'string', ''],
   ['join-password-file', 'string', ''],
   ['auto-free-space', 'bool', 'false'],
+  ['scrub-interval', 'duration', '24h0m0s'],
   ['quota-prefix-bytes', 'strings', ''],
   ['unsafe-skip-fencing', 'bool', 'false'],
   ['backend-cache-bytes', 'uint', '100663296'],

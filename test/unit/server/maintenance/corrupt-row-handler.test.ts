@@ -28,7 +28,7 @@ const damaged = (offset: number, more: Partial<StoreCorruptError> = {}): StoreCo
     path: '1.seg',
     offset,
     key: undefined,
-    revision: undefined,
+    revision: { main: offset, sub: 0 },
     ...more,
   }) as unknown as StoreCorruptError;
 const member = {
@@ -49,6 +49,7 @@ beforeEach(() => {
     clock,
     log: { ...silentLog, error: note, warn: note },
     hasPeers: () => hasPeers,
+    store: () => ({ lostRows: () => [] }),
     backend: () => ({
       get: (bucket: string, key: Uint8Array) => (bucket === 'meta' ? meta.get(utf8Text(key)) : undefined),
       put: (bucket: string, key: Uint8Array, value: Uint8Array) => {
@@ -128,9 +129,9 @@ describe('CorruptRowHandler on a single member', () => {
     run();
     const place = { path: '1.seg', error: 'wrong checksum' };
     expect(lines.map((line) => line.fields)).toEqual([
-      { ...place, offset: 5 },
+      { ...place, offset: 5, revision: 5 },
       { ...place, offset: 5, key: 'k', revision: 7 },
-      { ...place, offset: 9, key: 'l' },
+      { ...place, offset: 9, key: 'l', revision: 9 },
     ]);
     expect([found, closed]).toEqual([[], 1]);
   });

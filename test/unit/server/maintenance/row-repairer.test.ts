@@ -1,9 +1,13 @@
 // Tests repairing corrupt rows with copies from peers: the requests, their retries, and the handling of responses.
 import { beforeEach, expect, it } from 'vitest';
 import { type LogFields, silentLog } from '../../../../src/base/log.ts';
-import { PeerRowRepairer, type RepairableStore } from '../../../../src/server/maintenance/row-repairer.ts';
+import {
+  PeerRowRepairer,
+  type RepairableStore,
+  type RowRepairState,
+} from '../../../../src/server/maintenance/row-repairer.ts';
 import { StoreCorruptError, type Revision } from '../../../../src/store/backend.ts';
-import type { RowRepairResult } from '../../../../src/store/revlog/repair/row-repair.ts';
+import type { RowRepairResult } from '../../../../src/store/revlog/repair/segment-repair.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
 let clock: FakeClock;
@@ -12,8 +16,6 @@ let asked: { readonly revision: Revision; readonly each: (copy: Uint8Array | und
 /** The store's results for the next repair attempts. */
 let results: RowRepairResult[];
 let store: RepairableStore;
-/** The rows that the store reports as lost when the corrupt bytes do not identify a row. */
-let lost: readonly StoreCorruptError[] | undefined;
 let rows: PeerRowRepairer;
 
 const damage = (offset: number, main = offset): StoreCorruptError =>
@@ -21,7 +23,6 @@ const damage = (offset: number, main = offset): StoreCorruptError =>
 const copy = new Uint8Array(1);
 const newStore = (): RepairableStore => ({
   repairRow: (_error, _copy, done) => done(results.shift() ?? 'repaired'),
-  lostRows: () => lost,
 });
 
 beforeEach(() => {
@@ -29,12 +30,24 @@ beforeEach(() => {
   [lines, asked, results, store] = [[], [], [], newStore()];
   const note = (_: string, fields?: LogFields): void => void lines.push(fields?.['event']);
   rows = new PeerRowRepairer({ clock, log: { ...silentLog, info: note, warn: note, error: note }, store: () => store });
-  rows.bind({ row: (revision, each) => void asked.push({ revision, each }) });
+  rows.bind({ row: (revision, each) => (asked.push({ revision, each }), peers) });
 });
+
+const peers = 2;
+const fetch = (error: StoreCorruptError): RowRepairState => rows.fetch(error, error.revision as Revision);
+
+/** Lets time pass while the row is wanted, and gives these answers to each request. */
+function keepAsking(error: StoreCorruptError, answers: readonly (Uint8Array | undefined)[], ms: number): void {
+  for (const end = clock.now + ms; clock.now < end; clock.now += 100) {
+    fetch(error);
+    while (clock.step(0));
+    for (const { each } of asked.splice(0)) for (const answer of answers) each(answer);
+  }
+}
 
 it('PeerRowRepairer sends one request per corrupt row and uses the first valid copy', () => {
   results = ['unfit', 'failed', 'repaired'];
-  for (let i = 0; i < 3; i++) expect(rows.fetch(damage(5, 7))).toBe(true);
+  for (let i = 0; i < 3; i++) expect(fetch(damage(5, 7))).toBe('fetching');
   expect(asked).toEqual([]);
   clock.step(0);
   expect(asked.map((a) => a.revision)).toEqual([{ main: 7, sub: 0 }]);
@@ -44,42 +57,40 @@ it('PeerRowRepairer sends one request per corrupt row and uses the first valid c
   expect(asked).toHaveLength(1);
 });
 
-it('PeerRowRepairer retries while peers are silent, and gives up for a while if none has the row', () => {
-  rows.fetch(damage(5));
-  for (let i = 0; i < 100; i++) clock.step();
-  expect([asked.length, rows.fetch(damage(5))]).toEqual([100, true]);
-  asked[0]?.each(undefined);
-  // One peer has answered that it has no copy. The repairer keeps asking for a while, since that peer may have just
-  // started.
-  for (let i = 0; i < 19; i++) clock.step();
-  expect([asked.length, rows.fetch(damage(5))]).toEqual([119, true]);
-  clock.step();
-  expect([asked.length, rows.fetch(damage(5))]).toEqual([119, false]);
-  // A copy that arrives after the repairer gave up is ignored, since the member may already be stopping.
-  asked[1]?.each(copy);
-  expect(lines.at(-1)).toBe('recordLost');
-  clock.step();
-  expect(rows.fetch(damage(5))).toBe(true);
+it('PeerRowRepairer never calls a row lost while one peer is silent, and takes its late copy', () => {
+  keepAsking(damage(5), [undefined], 9000);
+  expect(fetch(damage(5))).toBe('fetching');
+  keepAsking(damage(5), [undefined], 120_000);
+  expect(fetch(damage(5))).toBe('overdue');
+  keepAsking(damage(5), [copy], 1500);
+  expect(lines).toContain('recordRepaired');
+  expect(lines).not.toContain('recordLost');
 });
 
-it('PeerRowRepairer asks the store which rows were lost if the error names only an offset', () => {
-  const place = new StoreCorruptError({ path: '1.seg', offset: 5, what: 'x' });
-  lost = undefined;
-  expect(rows.fetch(place)).toBe(true);
-  lost = [damage(6), damage(7)];
-  expect(rows.fetch(place)).toBe(true);
-  clock.step(0);
-  expect(asked.map((a) => a.revision.main)).toEqual([6, 7]);
-  lost = [];
-  expect(rows.fetch(place)).toBeUndefined();
+it('PeerRowRepairer calls a row lost when all peers keep answering without a usable copy, and asks again later', () => {
+  results = Array.from({ length: 20 }, () => 'unfit');
+  keepAsking(damage(5), [undefined, copy], 9000);
+  expect(fetch(damage(5))).toBe('fetching');
+  keepAsking(damage(5), [undefined, copy], 2000);
+  expect({ state: fetch(damage(5)), logged: lines.at(-1) }).toEqual({ state: 'lost', logged: 'recordLost' });
+  keepAsking(damage(5), [copy], 60_000);
+  expect(lines).toContain('recordRepaired');
+});
+
+it('PeerRowRepairer lets other rows take turns with those that nobody sends', () => {
+  for (let i = 0; i < 100; i++) fetch(damage(i));
+  keepAsking(damage(100), [], 11_000);
+  clock.now += 500;
+  while (clock.step(0));
+  expect(asked.map(({ revision }) => revision.main)).toEqual([100]);
 });
 
 it('PeerRowRepairer abandons a repair when the store is replaced or it is closed', () => {
-  rows.fetch(damage(5));
+  fetch(damage(5));
   store = newStore();
   while (clock.step());
   expect(asked).toEqual([]);
-  expect(rows.fetch(damage(5))).toBe(true);
+  expect(fetch(damage(5))).toBe('fetching');
   clock.step(0);
   expect(asked).toHaveLength(1);
   rows.close();
@@ -88,7 +99,7 @@ it('PeerRowRepairer abandons a repair when the store is replaced or it is closed
 });
 
 it('PeerRowRepairer fetches at most 100 rows at a time', () => {
-  for (let i = 0; i < 150; i++) expect(rows.fetch(damage(i))).toBe(true);
+  for (let i = 0; i < 150; i++) expect(fetch(damage(i))).toBe('fetching');
   clock.step(0);
   expect(asked).toHaveLength(100);
 });

@@ -269,7 +269,9 @@ describe('salvage', () => {
     const disk = await closed();
     disk.unlink(`${dir}/index.ckpt`);
     damage(disk, (file) => file.write('XXXX', file.indexOf('user41')));
-    expect((await salvaged(disk)).lines).toContain('entries of authUsers; check them');
+    expect((await salvaged(disk)).lines).toContain(
+      'entries of authUsers; check them: users, passwords and permissions may be outdated',
+    );
   });
 
   it('reports a corrupt last commit after a crash, although it looks like a torn write', async () => {

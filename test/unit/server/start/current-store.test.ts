@@ -115,10 +115,10 @@ describe('opening a store with a corrupt bucket entry', () => {
   it.each<[BucketName, number, string | undefined]>([
     ['lease', 1, undefined],
     // A member that has lost a lease refuses to start if it has peers, since its state would differ from theirs.
-    ['lease', 2, 'bytes that cannot be recognised'],
+    ['lease', 2, 'bytes that cannot be recognized'],
     ['auth', 1, 'entries of auth, without which'],
-    ['authRoles', 1, 'entries of authRoles, without which'],
-    ['authUsers', 1, 'entries of authUsers, without which'],
+    ['authRoles', 1, 'entries of authRoles, auth, authUsers, without which'],
+    ['authUsers', 1, 'entries of authUsers, auth, authRoles, without which'],
     ['members_removed', 1, 'entries of members_removed, without which'],
   ])('succeeds only if the loss is tolerable (bucket %s, %i members, error: %s)', async (bucket, members, refusal) => {
     const disk = await damaged(bucket, members);

@@ -117,8 +117,8 @@ it('a corrupt row is skipped by a single member, but awaits repair in a larger c
         );
     }).state;
   const [alone, member] = [withMembers(1n).corruptRows, withMembers(1n, 3n).corruptRows];
-  expect([alone.met(error), alone.met(error, true)]).toEqual([false, false]);
   const known = new StoreCorruptError({ path: '/db', offset: 1, what: 'x', revision: { main: 5, sub: 0 } });
+  expect([alone.met(known), alone.met(known, true)]).toEqual([false, false]);
   for (const met of [error, known]) {
     expect(member.met(met)).toBe(true);
     expect(() => member.met(met, true)).toThrow(RowRepairPendingError);

@@ -651,7 +651,7 @@ describe('S-016: WAL validation on open', () => {
   test('the error names file, offset, record and what to do', () => {
     const m = logOf((w) => [entry(1), entry(3)].forEach((e) => w.entry(e)));
     expect(() => WAL.open(m.options, noSnapshot)).toThrow(
-      /entry 3 follows entry 1 \(.*0000000000000000-0000000000000000\.wal, offset \d+, record 4\); remove this member from the cluster and add it again/,
+      /entry 3 follows entry 1 \(.*0000000000000000-0000000000000000\.wal, offset \d+, record 4\); if the cluster has other members, remove this member .* only one, keep its data directory/,
     );
     const advice = (code: 'gap' | 'corrupt'): string => new WalError(code, 'x', { path: 'p' }).message;
     expect(advice('corrupt')).toBe(advice('gap'));

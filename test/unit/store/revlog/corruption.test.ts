@@ -182,10 +182,10 @@ describe('an index rebuild on a corrupt log', { timeout: 60_000 }, () => {
       const store = new Store(written);
       store.lose(at);
       const backend = store.openWithoutIndex();
-      expect(backend.corruptAtOpen.at(-1)?.what, `offset ${at}`).toMatch('bytes that cannot be recognised');
-      expect(backend.incompleteAtOpen, `offset ${at}`).toEqual(
-        backend.entries('authUsers').length < users.length ? ['authUsers'] : [],
-      );
+      expect(backend.corruptAtOpen.at(-1)?.what, `offset ${at}`).toMatch('bytes that cannot be recognized');
+      // Users count as outdated also if the sector only may have held a change of them.
+      if (backend.entries('authUsers').length < users.length) expect(backend.incompleteAtOpen).toContain('authUsers');
+      expect(backend.incompleteAtOpen.filter((bucket) => !bucket.startsWith('auth'))).toEqual([]);
     }
   });
 });
@@ -215,7 +215,7 @@ describe('a temporarily unreadable sector', { timeout: 60_000 }, () => {
       recover();
       backend.lostRows(error);
       await runTurns(store.clock, 5);
-      expect(backend.lostRows(error)).toBeUndefined();
+      expect(backend.lostRows(error)).toEqual([]);
       store.lose(at);
       expect(scan(backend).errors).toContainEqual(error);
     }

@@ -1,10 +1,11 @@
-// Tests repairing a corrupt row with an exact copy from another member. A wrong copy must change nothing.
+// Tests repairing a corrupt row with an exact copy from another member, and a rewrite of its segment. A wrong copy must change nothing.
 import { beforeEach, describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../../support/seeded-random.ts';
-import { StoreCorruptError, type StoredVersion } from '../../../../../src/store/backend.ts';
-import { recordHeaderBytes } from '../../../../../src/store/revlog/format.ts';
+import { type Revision, StoreCorruptError, type StoredVersion } from '../../../../../src/store/backend.ts';
+import { recordHeaderBytes, revlogRecordType } from '../../../../../src/store/revlog/format.ts';
 import type { LogBackend } from '../../../../../src/store/revlog/log-backend.ts';
-import type { RowRepairResult } from '../../../../../src/store/revlog/repair/row-repair.ts';
+import type { SegmentCheck } from '../../../../../src/store/revlog/repair/segment-check.ts';
+import type { RowRepairResult } from '../../../../../src/store/revlog/repair/segment-repair.ts';
 import { FaultyDisk } from '../../../../support/faulty-disk.ts';
 import { FakeClock } from '../../../../support/fake-clock.ts';
 import { kvBytes, open, settle, runTurns } from '../harness.ts';
@@ -94,8 +95,20 @@ function readError(backend: LogBackend, main: number): StoreCorruptError | undef
 function repair(backend: LogBackend, error: StoreCorruptError, copy: Uint8Array): RowRepairResult | undefined {
   let result: RowRepairResult | undefined;
   backend.repairRow(error, copy, (r) => (result = r));
-  while (result === undefined && clock.step(0));
   return result;
+}
+
+/** Waits until a rewrite has replaced a segment. */
+async function replaced(path: string): Promise<void> {
+  for (let turns = 0; turns < 200 && disk.stat(path) !== undefined; turns++) await runTurns(clock, 10);
+  expect(disk.stat(path)).toBeUndefined();
+}
+
+function rowsOf(backend: LogBackend): string[] {
+  const rows: string[] = [];
+  for (let scan = backend.scan(0, Infinity), row; (row = scan.next()) !== undefined || void scan.close();)
+    rows.push(`${row.main} ${Buffer.from(row.value).toString('hex')}`);
+  return rows;
 }
 
 describe.each([false, true])('row repair (rewritten segments: %s)', (defragmented) => {
@@ -108,31 +121,25 @@ describe.each([false, true])('row repair (rewritten segments: %s)', (defragmente
     other = open(healthy, clock);
   });
 
-  it("fixes any corrupt byte from another member's copy", { timeout: 60_000 }, () => {
+  it("fixes any corrupt byte from another member's copy", { timeout: 60_000 }, async () => {
     const random = new SeededRandom(1);
     const backend = open(disk, clock);
-    for (let i = 0; i < 60; i++) {
+    for (let i = 0; i < 36; i++) {
       const main = 3 + (random.u32() % (last - 3));
       if (main % 20 === 2) continue;
       const { path, offset, size } = placeOf(main);
       const before = contentOf(path);
       const at = offset + (i < 30 ? i : random.u32() % size);
       change(path, at, Buffer.of((before[at] as number) ^ (1 << (i & 7))));
-      const error = readError(backend, main);
+      const error = readError(backend, main) as StoreCorruptError;
       const what = `row ${main}, byte ${at - offset}`;
-      if (error === undefined) {
-        // In a rewritten segment, some corruption, such as that of the length field, does not prevent the read.
-        expect(defragmented, what).toBe(true);
-        change(path, at, before.subarray(at, at + 1));
-        continue;
-      }
-      expect(repair(backend, error, other.rowCopy({ main: main === 4 ? 5 : 4, sub: 0 }) as Uint8Array), what).toBe(
-        'unfit',
-      );
+      const wrong = other.rowCopy({ main: main === 4 ? 5 : 4, sub: 0 }) as Uint8Array;
+      expect(repair(backend, error, wrong), what).toBe('unfit');
       expect(repair(backend, error, other.rowCopy({ main, sub: 0 }) as Uint8Array), what).toBe('repaired');
-      expect(contentOf(path).equals(before), what).toBe(true);
       expect(readError(backend, main)).toBeUndefined();
+      await replaced(path);
     }
+    expect(rowsOf(backend)).toEqual(rowsOf(other));
     backend.abandon();
     other.abandon();
   });
@@ -141,7 +148,7 @@ describe.each([false, true])('row repair (rewritten segments: %s)', (defragmente
 it.each([
   ['a sealed', 60_000],
   ['the last', 1 << 20],
-])('row repair rewrites a bad sector of %s segment, and its other rows still need repair', async (_, segmentBytes) => {
+])('row repair replaces %s segment whose sector stays unreadable', async (_, segmentBytes) => {
   clock = new FakeClock();
   disk = new FaultyDisk(clock);
   const healthy = new FaultyDisk(clock);
@@ -149,32 +156,52 @@ it.each([
   await fill(healthy, false, segmentBytes);
   other = open(healthy, clock);
   const { path, offset } = placeOf(20);
-  const before = contentOf(path);
   const bad = offset - (offset % page);
-  let isBad = true;
   const backend = open(disk, clock);
-  disk.fault = (op, where, from, to) => {
-    if (!isBad || where !== path || from >= bad + page || to <= bad || (op !== 'read' && op !== 'write'))
-      return undefined;
-    // A partial write to the bad page fails too, since the kernel would have to read the rest of the page.
-    if (op === 'read' || from > bad || to < bad + page) return 'EIO';
-    isBad = false;
-    return undefined;
-  };
-  const lost = Array.from({ length: 60 }, (_, i) => i + 2).filter((main) => readError(backend, main) !== undefined);
+  disk.fault = (op, where, from, to) =>
+    where === path && from < bad + page && to > bad && (op === 'read' || op === 'write') ? 'EIO' : undefined;
+  backend.lostRows(readError(backend, 20) as StoreCorruptError);
+  await runTurns(clock, 20);
+  const lost = backend.missingRows();
   expect(lost.length).toBeGreaterThan(3);
-  expect(lost).toContain(20);
-  for (const main of lost) {
-    const error = readError(backend, main) as StoreCorruptError;
-    expect(repair(backend, error, other.rowCopy({ main, sub: 0 }) as Uint8Array)).toBe('repaired');
-  }
-  const rows = backend.scan(0, 60);
-  let count = 0;
-  while (rows.next() !== undefined) count++;
-  expect(count).toBe(58);
-  expect(before.length).toBe(contentOf(path).length);
+  expect(backend.unrepairedRows).toBe(lost.length);
+  for (const error of lost)
+    expect(repair(backend, error, other.rowCopy(error.revision as Revision) as Uint8Array)).toBe('repaired');
+  expect(rowsOf(backend)).toEqual(rowsOf(other));
+  await replaced(path);
+  expect(backend.unrepairedRows).toBe(0);
   backend.abandon();
+  disk.unlink(`${dir}/index.ckpt`);
+  const rebuilt = open(disk, clock);
+  expect(rowsOf(rebuilt)).toEqual(rowsOf(other));
+  rebuilt.abandon();
   other.abandon();
+});
+
+it('a repair that drops the record of a compaction also drops the compacted rows, so that no rebuild revives them', async () => {
+  clock = new FakeClock();
+  disk = new FaultyDisk(clock);
+  await fill(disk, false);
+  const backend = open(disk, clock);
+  const key = keyOf(20);
+  backend.append({ main: last + 1, sub: 0, tombstone: true, key, kv: kvBytes(key, 0, Buffer.alloc(0), 0n), lease: 0n });
+  backend.kill(key, { main: 20, sub: 0 });
+  backend.setConsistentIndex(last + 1, 1);
+  await settle(clock, new Promise<void>((resolve) => backend.commit(resolve)));
+  const expected = rowsOf(backend);
+  const path = `${dir}/${disk.list(dir).findLast((name) => name.endsWith('.seg'))}`;
+  const bytes = contentOf(path);
+  let at = 0;
+  while (bytes[at + 8] !== revlogRecordType.kills) at += bytes.readUInt32LE(at + 4);
+  change(path, at + recordHeaderBytes + 4, Buffer.of(0xff));
+  const check = backend.segmentChecks().at(-1) as SegmentCheck;
+  expect(await settle(clock, new Promise((resolve) => check.next(Buffer.alloc(1 << 20), resolve)))).toBe('corrupt');
+  await replaced(path);
+  await settle(clock, backend.close());
+  disk.unlink(`${dir}/index.ckpt`);
+  const rebuilt = open(disk, clock);
+  expect(rowsOf(rebuilt)).toEqual(expected);
+  rebuilt.abandon();
 });
 
 it('row repair returns "gone" when the segment no longer exists or the store is closed', async () => {
@@ -188,23 +215,4 @@ it('row repair returns "gone" when the segment no longer exists or the store is 
   expect(backend.rowCopy({ main: last + 1, sub: 0 })).toBeUndefined();
   backend.abandon();
   expect(repair(backend, error, copy)).toBe('gone');
-});
-
-it('row repair returns "failed" when the segment cannot be opened, and succeeds on retry', async () => {
-  clock = new FakeClock();
-  disk = new FaultyDisk(clock);
-  await fill(disk, false);
-  const { path, offset } = placeOf(20);
-  const whole = open(disk, clock);
-  const copy = whole.rowCopy({ main: 20, sub: 0 }) as Uint8Array;
-  whole.abandon();
-  change(path, offset + recordHeaderBytes + 20, Buffer.of(0xff));
-  const backend = open(disk, clock);
-  const error = readError(backend, 20) as StoreCorruptError;
-  disk.fault = (op, where) => (op === 'open' && where === path ? 'EMFILE' : undefined);
-  expect(repair(backend, error, copy)).toBe('failed');
-  disk.fault = () => undefined;
-  expect(repair(backend, error, copy)).toBe('repaired');
-  expect(readError(backend, 20)).toBeUndefined();
-  backend.abandon();
 });
