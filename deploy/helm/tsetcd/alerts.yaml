@@ -21,6 +21,9 @@ member:
   - alert: DiskStalled
     expr: tsetcd_disk_stalled{JOB} == 1
     for: 1m
+  - alert: CorruptRecords
+    expr: tsetcd_store_unrepaired_records{JOB} > 0
+    for: 5m
   - alert: SlowDisk
     expr: histogram_quantile(0.99, rate(etcd_disk_wal_fsync_duration_seconds_bucket{JOB}[5m])) > 0.1
     for: 10m

@@ -184,7 +184,8 @@ export async function collectFacts(options: CollectFactsOptions): Promise<Doctor
       ownCertificate: ownCertificate(options),
       latencies,
       hashes: read.hashes,
-      isCorrupt: members?.length === 1 && read.isCorrupt,
+      isCorrupt: members?.length === 1 && read.corrupt.length > 0,
+      corruptMembers: read.corrupt,
       unknownPeers: await unknownPeers(members ?? [], probeOptions, {
         unseen,
         isWorking: probes.some(canServeQuorumRequests),
@@ -408,14 +409,14 @@ function ownCertificate({ client }: CollectFactsOptions): DoctorFacts['ownCertif
 }
 
 /**
- * Fetches the data hash of each responding member at the same revision. `isCorrupt` says whether hashing ran into a
- * corrupt record on disk.
+ * Fetches the data hash of each responding member at the same revision. `corrupt` lists the members at which
+ * hashing ran into a corrupt record.
  */
 async function fetchDataHashes(
   probes: readonly EndpointProbe[],
   options: ProbeOptions & { readonly deep: boolean },
   unseen: string[],
-): Promise<{ readonly hashes: readonly MemberDataHash[]; readonly isCorrupt: boolean }> {
+): Promise<{ readonly hashes: readonly MemberDataHash[]; readonly corrupt: readonly bigint[] }> {
   const byMember = new Map(
     probes.flatMap((v) => (v.status?.header === undefined ? [] : [[v.status.header.memberId, v] as const])),
   );
@@ -427,10 +428,12 @@ async function fetchDataHashes(
     unseen.push(
       'whether the members hold the same data: the database is large, so pass --deep to read and compare all of it',
     );
-  if (isTooLarge) return { hashes: [], isCorrupt: false };
+  else if (isTooLarge)
+    unseen.push('whether all records are readable: the database is large, so pass --deep to read it');
+  if (isTooLarge) return { hashes: [], corrupt: [] };
   const revision = Math.min(...here.map(({ status }) => status.header?.revision ?? 0));
   const timeoutMs = options.deep ? deepHashTimeoutMs : options.probeTimeoutMs;
-  let isCorrupt = false;
+  const corrupt: bigint[] = [];
   const hashes = here.map(async ({ endpoint, status }): Promise<MemberDataHash[]> => {
     const client = new Client({ ...options.client, endpoints: [endpoint] });
     try {
@@ -439,7 +442,8 @@ async function fetchDataHashes(
       return [{ member: status.header?.memberId ?? 0n, comparable: `${status.version} ${compactRevision}`, hash }];
     } catch (error) {
       if (!(error instanceof RpcError)) throw error;
-      isCorrupt ||= etcdErrorName(error.status) === 'damagedRow';
+      if (['damagedRow', 'awaitedRow'].includes(etcdErrorName(error.status)))
+        corrupt.push(status.header?.memberId ?? 0n);
       // A missing hash does not matter in a single-member cluster, since there is nothing to compare it with.
       if (here.length > 1) unseen.push(`a hash of the data at ${endpoint}: ${formatRpcError(error)}`);
       return [];
@@ -447,7 +451,7 @@ async function fetchDataHashes(
       client.close();
     }
   });
-  return { hashes: (await Promise.all(hashes)).flat(), isCorrupt };
+  return { hashes: (await Promise.all(hashes)).flat(), corrupt };
 }
 
 /**

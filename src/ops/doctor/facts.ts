@@ -51,6 +51,8 @@ export interface DoctorFacts {
   readonly hashes: readonly MemberDataHash[];
   /** Whether a single-member cluster has a corrupt row on disk, so that it cannot read all its data. */
   readonly isCorrupt?: boolean | undefined;
+  /** The members that could not hash their data because of a corrupt record. */
+  readonly corruptMembers?: readonly bigint[] | undefined;
   /** Peer URLs whose host names do not resolve. */
   readonly unknownPeers: readonly { readonly member: bigint; readonly url: string }[];
   /** What could not be checked, and the reason. */

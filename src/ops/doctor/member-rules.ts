@@ -330,9 +330,23 @@ const corruptRowRemedy =
   "check the disk. The member's log names the key: write it again, or delete it; docs/runbooks/damaged-data.md shows how to copy the intact data to another disk";
 
 /** Reports a corrupt record on disk even if no CORRUPT alarm is raised, since disarming the alarm repairs nothing. */
-function* checkCorruptRows({ facts }: RuleContext): Generator<DoctorFinding, void> {
-  if (facts.isCorrupt === true && !facts.alarms.some(({ alarm }) => alarm !== AlarmType.NOSPACE))
-    yield { id: 'damaged-row', severity: 'warning', what: corruptRowText, remedy: corruptRowRemedy };
+function* checkCorruptRows({ facts, met }: RuleContext): Generator<DoctorFinding, void> {
+  if (facts.isCorrupt === true) {
+    if (!facts.alarms.some(({ alarm }) => alarm !== AlarmType.NOSPACE))
+      yield { id: 'damaged-row', severity: 'warning', what: corruptRowText, remedy: corruptRowRemedy };
+    return;
+  }
+  for (const { id, name, probe } of met) {
+    const count = metricsIfSameMember(probe)?.sum('tsetcd_store_unrepaired_records') ?? 0;
+    if (count === 0 && facts.corruptMembers?.includes(id) !== true) continue;
+    yield {
+      id: 'damaged-row',
+      severity: 'warning',
+      member: id.toString(16),
+      what: `${name} has ${pluralizeCount(Math.max(count, 1), 'corrupt record')} on its disk, still unrepaired`,
+      remedy: "check the disk. The member's log names the records; docs/runbooks/damaged-data.md has the next steps",
+    };
+  }
 }
 
 /**

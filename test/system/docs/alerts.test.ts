@@ -34,6 +34,7 @@ const troubles: Readonly<Record<string, readonly [series: string, value: number]
   PrefixNearlyFull: ['tsetcd_prefix_used_bytes', 9e5],
   DiskNearlyFull: ['tsetcd_disk_free_bytes', 3e6],
   DiskStalled: ['tsetcd_disk_stalled', 1],
+  CorruptRecords: ['tsetcd_store_unrepaired_records', 1],
   SlowDisk: ['etcd_disk_wal_fsync_duration_seconds_bucket', NaN],
   LeaderChanges: ['etcd_server_leader_changes_seen_total', 9],
   CertificateExpiring: ['tsetcd_certificate_expiry_timestamp_seconds', 600],

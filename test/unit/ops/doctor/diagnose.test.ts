@@ -672,6 +672,18 @@ describe('doctor on cluster members', () => {
     });
   });
 
+  it('warns of the corrupt records of a cluster member, from its counter or from its hash', () => {
+    const counting = (count: number) => [
+      visitOf(1, { metrics: new ScrapedMetrics(`tsetcd_store_unrepaired_records ${count}\n`) }),
+      visitOf(2),
+      visitOf(3),
+    ];
+    const warning = { id: 'damaged-row', severity: 'warning', member: '1' };
+    expect(findings({ probes: counting(0) })).toEqual([]);
+    expect(findings({ probes: counting(2) })).toMatchObject([{ ...warning, what: mentioning('2 corrupt records') }]);
+    expect(findings({ probes: counting(0), corruptMembers: [1n] })).toMatchObject([warning]);
+  });
+
   it('does not assume a single member when a gRPC proxy hides the member list', () => {
     for (const memberID of [0n, 2n]) {
       const [found] = findings({ probes: [visitOf(1)], members: undefined, alarms: [{ memberID, alarm: 2 }] });
