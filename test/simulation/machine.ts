@@ -194,8 +194,8 @@ export class Machine {
         random,
         log: this.#log,
         hasher: {
-          hash: (_p, _c, done) => done(undefined, ''),
-          compare: (_p, _h, done) => done(undefined, false),
+          hash: (password, _cost, done) => done(undefined, `hash of ${password}`),
+          compare: (password, hash, done) => done(undefined, hash === `hash of ${password}`),
           close() {},
         },
         tokens: new SimpleTokenProvider({

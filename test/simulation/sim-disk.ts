@@ -102,6 +102,8 @@ class SimInode {
   durable = new SparseBytes();
   pending: Pending[] = [];
   lockedBy: object | undefined;
+  /** The offset of a block that cannot be read, whatever is written to it, until it is truncated away. */
+  badSector: number | undefined;
   /** The allocated 4096-byte blocks, which count against `freeBytes`. */
   readonly blocks = new Set<number>();
 
@@ -262,6 +264,13 @@ export class SimDisk implements Disk {
     }
   }
 
+  /** Makes the 4 KiB of a file at `offset` unreadable. */
+  breakSector(path: string, offset: number): void {
+    const node = this.#find(path);
+    if (!(node instanceof SimInode)) throw new Error(`no file ${path}`);
+    node.badSector = offset;
+  }
+
   /** Returns a file's durable content, or undefined if its directory entry is not durable. */
   durableBytes(path: string): Uint8Array | undefined {
     let node: SimNode | undefined = this.#root;
@@ -407,6 +416,7 @@ export class SimDisk implements Disk {
   }
 
   resize(node: SimInode, bytes: number): void {
+    if (bytes <= (node.badSector ?? -1)) node.badSector = undefined;
     node.current.truncate(bytes);
     node.pending.push({ kind: 'size', bytes });
     this.count();
@@ -427,7 +437,8 @@ export class SimDisk implements Disk {
 
   read(node: SimInode, path: string, into: Uint8Array, position: number): number {
     this.#refuse('read', path);
-    if (this.failsRead?.(path) === true) {
+    const bad = node.badSector ?? Infinity;
+    if (this.failsRead?.(path) === true || (position < bad + 4096 && position + into.length > bad)) {
       this.faultCounts.readError++;
       throw new DiskError({ code: 'EIO', op: 'read', path });
     }
