@@ -164,7 +164,8 @@ async function runsBeside({ config, remote }: StartCheckOptions, original: Clust
     remote?.isStoppedAt?.(peerUrls, peerGraceMs),
   ]);
   if (there?.members.some(byId(original.id)) === true) return true;
-  // A load balancer also refuses connections until this process is ready, so the ports must differ too.
+  // A load balancer also refuses connections until this process is ready, so nothing else may match either.
+  if (clientUrls.some((url) => config.advertiseClientUrls.includes(url))) return false;
   const ports = new Set([...config.listenPeerUrls, ...config.listenClientUrls].map(parsePort));
   return isStopped === true && ![...peerUrls, ...clientUrls].some((url) => ports.has(parsePort(url)));
 }

@@ -105,13 +105,15 @@ describe('checkDataStart after a restore as a single member, while the cluster s
   it.each([
     { at: 'the original', peerPort: 12380, clientPort: 12379, isRefused: false },
     { at: 'the original', peerPort: 2380, clientPort: 2379, isRefused: false },
-    { at: 'a closed port', peerPort: 12380, clientPort: 12379, isRefused: false },
-    { at: 'a closed port', peerPort: 2380, clientPort: 12379, isRefused: true },
-    { at: 'a closed port', peerPort: 12380, clientPort: 2379, isRefused: true },
+    { at: 'a closed port', peerPort: 12380, clientPort: 12379, advertises: 'http://10.0.0.1:12379', isRefused: false },
+    // A load balancer in front of the member, which maps its ports.
+    { at: 'a closed port', peerPort: 12380, clientPort: 12379, isRefused: true },
+    { at: 'a closed port', peerPort: 2380, clientPort: 12379, advertises: 'http://10.0.0.1:12379', isRefused: true },
+    { at: 'a closed port', peerPort: 12380, clientPort: 2379, advertises: 'http://localhost:2379', isRefused: true },
     { at: 'this process', peerPort: 12380, clientPort: 12379, isRefused: true },
   ])(
     'with $at at the advertised URL, and ports $peerPort and $clientPort, refuses: $isRefused',
-    async ({ at, peerPort, clientPort, isRefused }) => {
+    async ({ at, peerPort, clientPort, advertises = original.clientUrls[0], isRefused }) => {
       const remote: Partial<RemoteClusterSource> = {
         members: async ([url]) =>
           url === two.peerUrls[0] || at === 'the original' ? { clusterId: 7n, members: [original, two] } : undefined,
@@ -120,7 +122,7 @@ describe('checkDataStart after a restore as a single member, while the cluster s
       };
       const config = configFromArgs([
         `--initial-advertise-peer-urls=${one.peerUrls[0]}`,
-        `--advertise-client-urls=${original.clientUrls[0]}`,
+        `--advertise-client-urls=${advertises}`,
         `--listen-peer-urls=http://0.0.0.0:${peerPort}`,
         `--listen-client-urls=http://0.0.0.0:${clientPort}`,
       ]);
