@@ -80,7 +80,8 @@ export class DeletionOperations {
     if (batch === undefined || run === undefined) return;
     this.#batch = undefined;
     const earlier =
-      this.#open.find((one) => isNextBatch(one, batch)) ?? this.#open.find((one) => keepsPrefix(one.deleted, batch));
+      this.#open.find((one, i) => isNextBatch(one, batch, i === 0)) ??
+      this.#open.find((one) => keepsPrefix(one.deleted, batch));
     const operation = addBatch(earlier?.deleted, batch);
     const last = earlier === undefined || isLarge(batch) ? batch : earlier.last;
     const others = this.#open.filter((one) => one !== earlier).slice(0, openOperationsMax - 1);
@@ -105,19 +106,28 @@ const isLarge = (batch: Batch): boolean => countChanges(batch) > listedChangesMa
 const movesKeys = ({ counts }: Batch): boolean => counts.puts === counts.deletions;
 /** A history of a rename's old prefix has only half of each batch. */
 const isFull = (batch: Batch): boolean => [batchOperationsMax, batchOperationsMax / 2].includes(countChanges(batch));
-const findFolder = (prefix: Uint8Array): Uint8Array => prefix.subarray(0, prefix.lastIndexOf(slash) + 1);
+const findParentPrefix = (prefix: Uint8Array): Uint8Array => prefix.subarray(0, prefix.lastIndexOf(slash) + 1);
 
-/** Whether a bulk change, which works in key order, would have written this batch next. */
-function isNextBatch({ deleted, last }: Operation, batch: Batch): boolean {
-  if (!isLarge(last) || compareBytes(batch.firstKey, last.firstKey) <= 0) return false;
+/**
+ * Whether a bulk change, which works in key order, would have written this batch next.
+ * @param isLatest  whether no other operation has deleted anything since this one's last deletion
+ */
+function isNextBatch({ deleted, last }: Operation, batch: Batch, isLatest: boolean): boolean {
+  if (countChanges(last) === 1 || compareBytes(batch.firstKey, last.firstKey) <= 0) return false;
   // After the deletion of a whole prefix, no other client can delete a key under it.
-  if (hasPrefix(batch.firstKey, findFolder(deleted.prefix)) && countChanges(batch) <= countChanges(last)) return true;
-  return isFull(last) && (countChanges(batch) === countChanges(last) || (movesKeys(last) && movesKeys(batch)));
+  if (hasPrefix(batch.firstKey, findParentPrefix(deleted.prefix)) && countChanges(batch) <= countChanges(last))
+    return true;
+  // Batches of large values are small, but alike.
+  if (batch.keys === last.keys && batch.keys > 1) return true;
+  if (!isFull(last)) return false;
+  return (
+    countChanges(batch) === countChanges(last) || (isLatest && isLarge(batch)) || (movesKeys(last) && movesKeys(batch))
+  );
 }
 
-/** Whether both are in one folder, or the one with fewer keys is under the other's folder. */
+/** Whether both have one parent prefix, or the one with fewer keys is under the other's. */
 function keepsPrefix(deleted: DeletionRun, batch: Batch): boolean {
-  const [earlier, later] = [findFolder(deleted.prefix), findFolder(batch.prefix)];
+  const [earlier, later] = [findParentPrefix(deleted.prefix), findParentPrefix(batch.prefix)];
   if (deleted.keys === batch.keys) return equalBytes(earlier, later);
   return deleted.keys > batch.keys ? hasPrefix(later, earlier) : hasPrefix(earlier, later);
 }

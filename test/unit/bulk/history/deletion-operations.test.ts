@@ -29,9 +29,9 @@ describe.each([
   it.each([
     ['a later key', [many(20, '-u/c/#'), '-u/j/1'], 20, 1],
     ['a later key, after as many keys as a batch has', [many(100, '-u/c/#'), '-u/j/1'], 100, 1],
-    ['a later folder', [many(20, '-u/c/#'), many(12, '-u/s/#')], 20, 12],
-    ['an earlier folder', [many(12, '-u/a/#'), many(20, '-u/c/#')], 20, 12],
-    ["a lease's keys in several folders", [many(5, '-u/c/#'), '-u/a/1 -u/s/1'], 5, 2],
+    ['a later prefix', [many(20, '-u/c/#'), many(12, '-u/s/#')], 20, 12],
+    ['an earlier prefix', [many(12, '-u/a/#'), many(20, '-u/c/#')], 20, 12],
+    ["a lease's keys under several prefixes", [many(5, '-u/c/#'), '-u/a/1 -u/s/1'], 5, 2],
     ['keys before and after a small deletion', ['-u/a/1', many(3, '-u/c/#'), '-u/j/1'], 3, 2],
     ['a key between two batches', [many(100, '-u/c/a#'), '-u/j/1', many(5, '-u/c/b#')], 105, 1],
     ['a key between single deletions', ['-u/c/1', '-u/j/1', '-u/c/2'], 2, 1],
@@ -41,9 +41,12 @@ describe.each([
   );
 
   it.each([
-    ['single keys of one folder', ['-u/a', '-u/b'], 2],
-    ['full batches in different folders', [many(100, '-u/a/#'), many(100, '-u/b/#'), '-u/c/1'], 201],
-    ['a last batch that begins in the same folder', [many(100, '-u/a/#'), '-u/a/z -u/b/1'], 102],
+    ['single keys of one prefix', ['-u/a', '-u/b'], 2],
+    ['full batches under different prefixes', [many(100, '-u/a/#'), many(100, '-u/b/#'), '-u/c/1'], 201],
+    ['a last batch that begins under the same prefix', [many(100, '-u/a/#'), '-u/a/z -u/b/1'], 102],
+    ['a last batch under another prefix', [many(100, '-u/a/#'), many(30, '-u/b/#')], 130],
+    ['batches of large values', [many(7, '-u/a/#'), `-u/a/z ${many(6, '-u/b/#')}`, many(7, '-u/c/#')], 21],
+    ['a loop over prefixes of one size', [many(20, '-u/a/#'), many(20, '-u/b/#'), many(20, '-u/c/#')], 60],
     ['batches of a lower limit', [many(25, '-u/a/#'), `-u/a/z ${many(24, '-u/b/#')}`], 50],
     ['a first batch that also writes', [`${many(70, '+u/a/n#')} ${many(30, '-u/a/#')}`, many(100, '-u/b/#')], 130],
     ['the batches of a rename', [many(50, '+u/n/a# -u/o/a/#'), '+u/n/b -u/p/1'], 51],
