@@ -8,10 +8,10 @@ import { sleep } from '../../base/sleep.ts';
 import type { LogBackend } from '../../store/revlog/log-backend.ts';
 import type { SegmentCheck, SegmentCheckResult } from '../../store/revlog/repair/segment-check.ts';
 
-/** Bytes that are read and verified at a time: about 0.3 ms on the event loop. */
+/** Bytes that are read and verified at a time: less than 1 ms on the event loop. */
 const chunkBytes = 256 * 1024;
-/** The longest pause between two chunks of a segment, ms. A full segment then takes five seconds. */
-const chunkPauseMsMax = 20;
+/** The longest pause between two chunks of a segment, ms. A full segment then takes four minutes. */
+const chunkPauseMsMax = 1000;
 /** The longest time before the first pass, ms. A member that has just started has more urgent work. */
 const firstPassMsMax = 60_000;
 
