@@ -107,6 +107,8 @@ export class Machine {
   refusesSnapshots = false;
   /** Whether a graceful shutdown writes an etcd database file. */
   leavesFile = false;
+  /** Whether a changed etcd database file is converted before the start, rather than judged by the server. */
+  adoptsFile = true;
   /** Additional flags for subsequent starts. */
   extraFlags: readonly string[] = [];
   /** Whether the member imitates etcd: it skips fencing, and serves only etcd's peer requests. */
@@ -222,16 +224,14 @@ export class Machine {
         onFatal: (error) => this.ended(process, error),
       });
     world.at(world.now, process, () => {
-      adoptDatabaseBeforeStart(process, disk, this.#log)
-        .then(begin)
-        .then(
-          (server) => {
-            if (!process.alive) return;
-            process.channel = server.channel();
-            world.trace?.(`${this.name} serves`);
-          },
-          (error: unknown) => this.ended(process, error),
-        );
+      (this.adoptsFile ? adoptDatabaseBeforeStart(process, disk, this.#log) : Promise.resolve()).then(begin).then(
+        (server) => {
+          if (!process.alive) return;
+          process.channel = server.channel();
+          world.trace?.(`${this.name} serves`);
+        },
+        (error: unknown) => this.ended(process, error),
+      );
     });
   }
 

@@ -2,13 +2,14 @@
  * Prepares a corrupt data directory for `migrate-to-etcd --skip-corrupt`. If the WAL can replace a truncated or missing
  * part of the store, that part is cut off, in memory, so that the member applies its entries again.
  */
-import type { Disk } from '../../base/disk.ts';
+import { type Disk, DiskError } from '../../base/disk.ts';
 import { StoreCorruptError } from '../../store/backend.ts';
 import { defaultBackendOptions, openBackend } from '../../store/revlog/log-backend.ts';
 import { type DataDirPaths, UnusableDataError } from '../bootstrap/data-dir.ts';
 import { findDatabaseFiles } from '../bootstrap/database-file.ts';
 import { inspectDataDir } from '../bootstrap/inspect-data-dir.ts';
 import { repairStoreFromWal } from '../bootstrap/rewind-store.ts';
+import { SnapshotFileError } from '../snap/snapshotter.ts';
 import { WalError } from '../wal/errors.ts';
 import { OfflineToolError, withOfflineToolErrors } from './errors.ts';
 import { openMemberDir } from './member-dir.ts';
@@ -56,7 +57,12 @@ function withRestoreHint(error: unknown, disk: Disk, { walDir, databaseFile }: D
   if (!(error instanceof OfflineToolError) || error.cause instanceof StoreCorruptError) return error;
   const { cause, hint } = error;
   const isWalMissing = error.message.startsWith(`stat ${walDir}:`) && disk.stat(databaseFile) !== undefined;
-  if (!(cause instanceof WalError || cause instanceof UnusableDataError || isWalMissing)) return error;
+  const isUnreadable =
+    cause instanceof DiskError &&
+    cause.code === 'EIO' &&
+    (cause.path.startsWith(walDir) || cause.path.endsWith('.snap'));
+  const isCorrupt = [WalError, SnapshotFileError, UnusableDataError].some((kind) => cause instanceof kind);
+  if (!isCorrupt && !isUnreadable && !isWalMissing) return error;
   const restore = `to save the data without the WAL, as a new cluster, run: tsetcd util snapshot restore ${databaseFile} --skip-hash-check --skip-corrupt --data-dir NEW`;
   return new OfflineToolError(error.message, {
     cause: error,

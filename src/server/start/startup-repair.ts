@@ -17,8 +17,6 @@ import { sleep } from '../../base/sleep.ts';
 
 /** Interval of checks whether all rows are repaired, ms. */
 const pollMs = 100;
-/** Longest wait for unresponsive members, ms: after a power failure, they all start at the same time. */
-const waitMsMax = 5 * 60_000;
 /** Time between two calls of `onLongStart`, and between two lines in the log, ms. */
 const reportIntervalMs = 20_000;
 /** The request timeout is this plus two election timeouts, ms. */
@@ -53,7 +51,11 @@ export interface StartupRepairOptions {
   readonly tls: PeerDialTls | undefined;
 }
 
-/** Returns false if no member has the rows. The store must not be open. @throws DiskError */
+/**
+ * Returns false if every member has answered without the rows. Waits for silent ones: after a power failure, all start
+ * at the same time. The store must not be open.
+ * @throws DiskError
+ */
 export async function repairStartupRowsFromPeers(
   { server, paths, tls }: StartupRepairOptions,
   { rows, members }: StartupRepairError,
@@ -84,12 +86,11 @@ export async function repairStartupRowsFromPeers(
   const store: RepairableStore = { repairRow: (...copy) => void copies.push(copy) };
   const repairer = new PeerRowRepairer({ clock, log, store: () => store });
   repairer.bind(source);
-  const until = clock.mono() + waitMsMax;
   let reportAt = clock.mono();
   try {
     while (missing.size > 0) {
       const isLost = (row: StoreCorruptError): boolean => repairer.fetch(row, row.revision as Revision) === 'lost';
-      if (clock.mono() >= until || [...missing].some(isLost)) return false;
+      if ([...missing].some(isLost)) return false;
       if (clock.mono() >= reportAt) {
         log.warn('records needed for startup are corrupt; waiting to fetch them from other members', {
           rows: missing.size,

@@ -87,6 +87,7 @@ export class Rig {
   async start(...machines: Machine[]): Promise<void> {
     for (const machine of machines) {
       this.exits.delete(machine);
+      machine.adoptsFile = false;
       machine.stopsFor = (_process, error) => void this.exits.set(machine, error as Error);
       machine.start();
     }
