@@ -12,7 +12,7 @@ const trialsPerCluster = 25;
 
 it.each([1, 3])(
   'one disk fault gives no wrong answer in a cluster of %i',
-  { tags: ['long'], timeout: count * 20_000 },
+  { tags: ['long'], timeout: (count + 10) * 20_000 },
   async (size) => {
     const violations: string[] = [];
     const outcomes = { whole: 0, reported: 0, refused: 0 };

@@ -367,7 +367,9 @@ function findEndWithoutTrailer(options: OpenLogOptions, f: LogSegmentFile): numb
   if (footer !== undefined) return footer;
   if (onTruncated === undefined) {
     const error = new StoreCorruptError({ path, offset: Math.max(0, size - 1), ...problem });
-    if (needsSegmentEnds || firstCorrupt === undefined || isCutOff(f, firstCorrupt)) throw error;
+    // Truncation leaves the header. If that is corrupt, the records that seem cut off may be another segment's.
+    const hasHeader = f.header.deadAsOf !== logStartPosition;
+    if (needsSegmentEnds || firstCorrupt === undefined || (hasHeader && isCutOff(f, firstCorrupt))) throw error;
     f.lostEnd = error;
     return size;
   }

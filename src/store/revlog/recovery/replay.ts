@@ -658,11 +658,10 @@ function widenRecountedFiles(files: readonly LogSegmentFile[], lastMain: number)
     if (!file.isRecounted) continue;
     const from = (files.slice(0, i).findLast((f) => f.rows > 0)?.lastMain ?? 0) + 1;
     const to = (files.slice(i + 1).find((f) => f.rows > 0)?.firstMain ?? lastMain + 1) - 1;
-    if (from > to) continue;
-    if (file.rows === 0 || from < file.firstMain) Object.assign(file, { firstMain: from, firstSub: 0 });
-    // A build may split a revision between two files. Any later row is another segment's, left by a misdirected write.
+    // A build may split a revision between two files. Any other row outside is another segment's.
+    if (file.rows === 0 || file.firstMain !== from - 1) Object.assign(file, { firstMain: from, firstSub: 0 });
     if (file.lastMain !== to + 1) Object.assign(file, { lastMain: to, lastSub: unknownSubRevision });
-    file.rows = Math.max(file.rows, 1);
+    file.rows = file.firstMain > file.lastMain ? 0 : Math.max(file.rows, 1);
   }
 }
 
