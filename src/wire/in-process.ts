@@ -30,7 +30,21 @@ export interface InProcessCallOptions extends Omit<CallOptions, 'metadata'> {
 
 const inProcessPeer: CallPeerInfo = { address: 'in-process', commonName: undefined, viaGateway: false };
 const ok: Status = { code: Code.OK, message: '' };
-const noBytes = new Uint8Array(0);
+
+/** A response that is passed on as its handler has encoded it, in any number of buffers. */
+const encodedResponse = {} as ProtoCodec<readonly Uint8Array[]>;
+
+/** Returns the same method for an `InProcessChannel`, which then neither joins nor decodes its responses. */
+export function withEncodedResponse<Req = object, Res = unknown>(
+  method: MethodDef<Req, Res>,
+): MethodDef<Req, readonly Uint8Array[]> {
+  return { ...method, response: encodedResponse };
+}
+
+function decodeResponse<Res>(codec: ProtoCodec<Res>, parts: readonly Uint8Array[]): Res {
+  if ((codec as unknown) === encodedResponse) return parts as Res;
+  return codec.decode(parts.length === 1 && parts[0] !== undefined ? parts[0] : Buffer.concat(parts));
+}
 
 export class InProcessChannel implements Channel {
   readonly endpoint = 'in-process';
@@ -127,7 +141,7 @@ abstract class ClientEnd implements CallTransport {
   #parts: Uint8Array[] = [];
 
   abstract setPaused(paused: boolean): void;
-  protected abstract received(body: Uint8Array): void;
+  protected abstract received(parts: readonly Uint8Array[]): void;
   protected abstract ended(status: Status): void;
 
   began(call: ServerCall, open: HandleList<ClientEnd>, load: ConnectionLoad | undefined): void {
@@ -152,19 +166,19 @@ abstract class ClientEnd implements CallTransport {
 
   sendMessage(codec: ProtoCodec<unknown>, message: unknown, last: boolean): number {
     const body = codec.encode(message as never);
-    this.#take(body, last);
+    this.#take([body], last);
     return body.length;
   }
 
   sendParts(parts: readonly Uint8Array[], _bytes: number, _compressed: boolean, last: boolean): void {
-    this.#take(parts.length === 1 && parts[0] !== undefined ? parts[0] : Buffer.concat(parts), last);
+    this.#take(parts, last);
   }
 
   sendBegin(): void {}
 
   sendMore(parts: readonly Uint8Array[], last: boolean): void {
     this.#parts.push(...parts);
-    if (last) this.#take(Buffer.concat(this.#parts), true);
+    if (last) this.#take(this.#parts, true);
   }
 
   abortMidMessage(status: Status): void {
@@ -180,8 +194,8 @@ abstract class ClientEnd implements CallTransport {
     this.ended(status);
   }
 
-  #take(body: Uint8Array, last: boolean): void {
-    this.received(body);
+  #take(parts: readonly Uint8Array[], last: boolean): void {
+    this.received(parts);
     if (last) this.sendStatus(ok);
   }
 }
@@ -190,7 +204,7 @@ class UnaryEnd<Res> extends ClientEnd {
   readonly #codec: ProtoCodec<Res>;
   readonly #resolve: (response: Res) => void;
   readonly #reject: (error: RpcError) => void;
-  #body: Uint8Array = noBytes;
+  #response: readonly Uint8Array[] = [];
 
   constructor(codec: ProtoCodec<Res>, resolve: (response: Res) => void, reject: (error: RpcError) => void) {
     super();
@@ -201,12 +215,12 @@ class UnaryEnd<Res> extends ClientEnd {
 
   setPaused(): void {}
 
-  protected received(body: Uint8Array): void {
-    this.#body = body;
+  protected received(parts: readonly Uint8Array[]): void {
+    this.#response = parts;
   }
 
   protected ended(status: Status): void {
-    if (status.code === Code.OK) this.#resolve(this.#codec.decode(this.#body));
+    if (status.code === Code.OK) this.#resolve(decodeResponse(this.#codec, this.#response));
     else this.#reject(new RpcError(status, { unsent: this.call === undefined }));
   }
 }
@@ -216,7 +230,7 @@ class StreamEnd<Req, Res> extends ClientEnd implements ClientStream<Req, Res> {
   onMessage: ((message: Res) => void) | undefined = undefined;
   readonly #method: MethodDef<Req, Res>;
   readonly #requests = new Queue<Uint8Array>();
-  readonly #responses = new Queue<Uint8Array>();
+  readonly #responses = new Queue<{ readonly parts: readonly Uint8Array[]; readonly bytes: number }>();
   #halfClosed = false;
   #handlerPaused = false;
   #paused = false;
@@ -277,9 +291,10 @@ class StreamEnd<Req, Res> extends ClientEnd implements ClientStream<Req, Res> {
     this.#schedule();
   }
 
-  protected received(body: Uint8Array): void {
-    this.#responses.push(body);
-    this.bufferedBytes += body.length;
+  protected received(parts: readonly Uint8Array[]): void {
+    const bytes = parts.reduce((sum, { length }) => sum + length, 0);
+    this.#responses.push({ parts, bytes });
+    this.bufferedBytes += bytes;
     this.#schedule();
   }
 
@@ -311,10 +326,10 @@ class StreamEnd<Req, Res> extends ClientEnd implements ClientStream<Req, Res> {
 
   #feedClient(): void {
     while (!this.#paused) {
-      const body = this.#responses.shift();
-      if (body === undefined) break;
-      this.bufferedBytes -= body.length;
-      this.onMessage?.(this.#method.response.decode(body));
+      const response = this.#responses.shift();
+      if (response === undefined) break;
+      this.bufferedBytes -= response.bytes;
+      this.onMessage?.(decodeResponse(this.#method.response, response.parts));
     }
     if (this.bufferedBytes < defaultWireLimits.streamHighWaterBytes) this.call?.drained();
     const status = this.#status;

@@ -6,10 +6,11 @@
  * stream, too, the body contains one JSON value after the other. Source: http.tsv; recordings
  * `gateway`; grpc-gateway's rules for status and metadata.
  */
-import type { DeleteRangeResponse, RangeResponse, TxnResponse } from '../../api/gen/etcdserverpb.ts';
 import { methods, type MethodDef } from '../../api/gen/methods.ts';
+import type { ProtoCodec } from '../../api/proto-io.ts';
 import { Code, errors, RpcError, type Status } from '../../api/status.ts';
 import { asBuffer } from '../../base/bytes.ts';
+import type { Clock } from '../../base/clock.ts';
 import { isLongLivedMethod } from '../../wire/call.ts';
 import type { CallOptions, ClientStream } from '../../wire/channel.ts';
 import {
@@ -19,14 +20,16 @@ import {
   type HttpRequest,
   type HttpResponse,
 } from '../../wire/http.ts';
-import { InProcessChannel, type InProcessCallOptions } from '../../wire/in-process.ts';
+import { InProcessChannel, type InProcessCallOptions, withEncodedResponse } from '../../wire/in-process.ts';
 import { forwardedForHeader } from '../../wire/metadata.ts';
 import type { GrpcServerOptions } from '../../wire/server-call.ts';
+import { encodedToJsonChunks, type JsonChunks } from './encoded-json.ts';
+import { countPartBytes, type MessageParts } from './field-reader.ts';
 import { IncompleteJsonError, JsonError, JsonReader, type JsonNode } from './json-reader.ts';
-import { ResponseMemoryBudget, ChunkedJsonResponse } from './json-response.ts';
+import { ResponseMemoryBudget, ChunkedJsonWriter } from './json-response.ts';
 import { KvExchange, type KvExchangeHost, type KvResult } from './kv-exchange.ts';
 import { kvPathPrefix, parseKvRequest } from './kv-request.ts';
-import { messageToJsonChunks, messageFromJson, messageToJson } from './proto-json.ts';
+import { messageFromJson } from './proto-json.ts';
 
 export interface JsonGatewayOptions extends Omit<GrpcServerOptions, 'limits'>, KvExchangeHost {
   /** The largest request as protobuf: --max-request-bytes plus overhead. */
@@ -169,14 +172,6 @@ export class JsonGateway {
     return this.#options.requestBytesMax * jsonInflation;
   }
 
-  open(method: MethodDef, options: InProcessCallOptions): ClientStream<object, object> {
-    return this.#channel.stream(method as MethodDef<object, object>, options);
-  }
-
-  call(method: MethodDef, message: object, options: InProcessCallOptions): Promise<object> {
-    return this.#channel.unary(method as MethodDef<object, object>, message, options);
-  }
-
   #unary(method: MethodDef, request: HttpRequest, response: HttpResponse, options: InProcessCallOptions): void {
     const abort = new AbortController();
     request.onAbort = () => abort.abort();
@@ -196,36 +191,31 @@ export class JsonGateway {
       } catch (e) {
         return refuse(response, thrownStatus(e));
       }
-      this.call(method, message, { ...options, signal: abort.signal, load: this.#held }).then(
-        (reply) => {
-          if (abort.signal.aborted) return;
-          this.#sendJson(
-            request,
-            response,
-            reply,
-            messageToJsonChunks(method.response.typeName, reply),
-            responseHeaders,
-          );
-        },
-        (e: unknown) => refuse(response, thrownStatus(e)),
-      );
+      this.#channel
+        .unary(withEncodedResponse(method), message, { ...options, signal: abort.signal, load: this.#held })
+        .then(
+          (parts) => {
+            if (abort.signal.aborted) return;
+            const json = encodedToJsonChunks(method.response as ProtoCodec<object>, parts);
+            this.#sendJson(request, response, countPartBytes(parts), json, responseHeaders);
+          },
+          (e: unknown) => refuse(response, thrownStatus(e)),
+        );
     });
   }
 
-  /** Sends the JSON form of `reply`, whose memory counts against the budget meanwhile. */
+  /** Sends a response. The `heldBytes` from which `json` reads count against the budget meanwhile. */
   #sendJson(
     request: HttpRequest,
     response: HttpResponse,
-    reply: object,
+    heldBytes: number,
     json: Iterator<string, void>,
     headers: HttpHeaders,
   ): void {
-    const bytes = heldBytes(reply);
-    this.#held.bytes += bytes;
-    const over = (): void => void (this.#held.bytes -= bytes);
-    const answer = new ChunkedJsonResponse(this.#options.clock, response, headers, json, over);
-    request.onAbort = () => answer.cancel();
-    answer.send();
+    this.#held.bytes += heldBytes;
+    const writer = new ChunkedJsonWriter(this.#options.clock, response, headers);
+    request.onAbort = () => writer.cancel();
+    writer.write(json, true, () => (this.#held.bytes -= heldBytes));
   }
 
   #handleKv(request: HttpRequest, response: HttpResponse): void {
@@ -248,8 +238,11 @@ export class JsonGateway {
       if (abort.signal.aborted) return;
       if ('error' in result) return refuse(response, result.error, result.status);
       const headers = result.etag === undefined ? {} : { ETag: `"${result.etag}"` };
-      if ('page' in result)
-        return this.#sendJson(request, response, result.page, result.json, { ...headers, 'Content-Type': jsonType });
+      if ('json' in result)
+        return this.#sendJson(request, response, result.heldBytes, result.json, {
+          ...headers,
+          'Content-Type': jsonType,
+        });
       response.head(result.status, result.value ? { ...headers, 'Content-Type': 'application/octet-stream' } : headers);
       response.end(result.value);
     };
@@ -261,9 +254,9 @@ export class JsonGateway {
   }
 
   #stream(method: MethodDef, request: HttpRequest, response: HttpResponse, options: InProcessCallOptions): void {
-    const stream = this.open(method, options);
-    const lines = new JsonLinesWriter(request, response, method, stream);
-    request.onAbort = () => stream.cancel();
+    const stream = this.#channel.stream(withEncodedResponse(method), options);
+    const codec = method.response as ProtoCodec<object>;
+    const lines = new JsonLinesWriter(this.#options.clock, request, response, codec, stream);
     const decoder = new TextDecoder('utf-8', utf8Strict);
     let text = '';
     let sent = 0;
@@ -319,15 +312,6 @@ export class JsonGateway {
   }
 }
 
-/** The memory used by the key-value pairs of a response. Other responses are small. */
-function heldBytes(reply: object): number {
-  const { kvs, prevKvs, responses = [] } = reply as Partial<RangeResponse & DeleteRangeResponse & TxnResponse>;
-  let bytes = 0;
-  for (const op of responses) bytes += heldBytes(op.responseRange ?? op.responseDeleteRange ?? op.responseTxn ?? {});
-  for (const { key, value } of kvs ?? prevKvs ?? []) bytes += key.length + value.length;
-  return bytes;
-}
-
 /** Strips leading whitespace, since positions in error messages count from the start of the value. */
 const trimLeadingWhitespace = (text: string): string => text.replace(/^[ \t\r\n]+/, '');
 
@@ -354,40 +338,63 @@ function refuse(response: HttpResponse, status: Status, httpCode = httpStatus[st
   response.end(statusJson(status));
 }
 
+function* formatResultLine(codec: ProtoCodec<object>, parts: MessageParts): JsonChunks {
+  yield '{"result":';
+  yield* encodedToJsonChunks(codec, parts);
+  yield '}\n';
+}
+
 /** Writes a stream's messages, one JSON object per line, no faster than the client reads them. */
 class JsonLinesWriter {
   readonly #response: HttpResponse;
   #over = false;
 
-  constructor(request: HttpRequest, response: HttpResponse, method: MethodDef, stream: ClientStream<object, object>) {
+  constructor(
+    clock: Clock,
+    request: HttpRequest,
+    response: HttpResponse,
+    codec: ProtoCodec<object>,
+    stream: ClientStream<object, MessageParts>,
+  ) {
     this.#response = response;
-    const { typeName } = method.response;
-    response.onDrain = () => {
+    const writer = new ChunkedJsonWriter(clock, response, responseHeaders);
+    /** The stream can end while its last message is being written. */
+    let endStatus: Status | undefined;
+    let isPaused = false;
+    const onWritten = (): void => {
+      if (endStatus !== undefined) this.#end(endStatus);
+      if (!isPaused) return;
+      isPaused = false;
       stream.resume();
       request.resume();
     };
-    stream.onMessage = (message) => {
+    stream.onMessage = (parts) => {
       if (this.#over) return;
-      // Only the first call of `head` has an effect.
-      response.head(200, responseHeaders);
-      if (response.write(`{"result":${messageToJson(typeName, message)}}\n`)) return;
+      writer.write(formatResultLine(codec, parts), false, onWritten);
+      if (!writer.isBusy) return;
+      isPaused = true;
       stream.pause();
       // Further requests would pile up in memory.
       request.pause();
     };
     stream.onEnd = (status) => {
       request.resume();
-      if (this.#over) return;
-      this.#over = true;
-      if (status.code !== Code.OK) {
-        // Report the error in a final JSON line. If the HTTP status was already sent, `head` has no effect.
-        response.head(httpStatus[status.code], { 'Content-Type': jsonType });
-        response.end(errorLine(status));
-        return;
-      }
-      response.head(200, {});
-      response.end();
+      if (writer.isBusy) endStatus = status;
+      else this.#end(status);
     };
+    request.onAbort = () => {
+      stream.cancel();
+      writer.cancel();
+    };
+  }
+
+  #end(status: Status): void {
+    if (this.#over) return;
+    this.#over = true;
+    // If the HTTP status was already sent, `head` has no effect, and only the final line reports an error.
+    const isOk = status.code === Code.OK;
+    this.#response.head(httpStatus[status.code], isOk ? {} : { 'Content-Type': jsonType });
+    this.#response.end(isOk ? undefined : errorLine(status));
   }
 
   /** Answers a request that could not be parsed at all. */

@@ -27,68 +27,89 @@ export class ResponseMemoryBudget implements ConnectionLoad {
   }
 }
 
-/**
- * Sends a response in chunks; a short response gets a Content-Length. Calls `over` once, when the response's data is no
- * longer needed.
- */
-export class ChunkedJsonResponse {
+/** Writes texts to one response, one after the other. A short text leaves at once. */
+export class ChunkedJsonWriter {
   readonly #clock: Clock;
   readonly #response: HttpResponse;
   readonly #headers: HttpHeaders;
-  readonly #chunks: Iterator<string, void>;
-  readonly #onDone: () => void;
-  #isDone = false;
+  #text: PendingText | undefined;
+  /** The time spent since this writer last let the event loop turn. Many short texts add up too. */
+  #spentMs = 0;
 
-  constructor(
-    clock: Clock,
-    response: HttpResponse,
-    headers: HttpHeaders,
-    chunks: Iterator<string, void>,
-    over: () => void,
-  ) {
+  constructor(clock: Clock, response: HttpResponse, headers: HttpHeaders) {
     this.#clock = clock;
     this.#response = response;
     this.#headers = headers;
-    this.#chunks = chunks;
-    this.#onDone = over;
   }
 
-  /** Sends until the client's buffer is full or the time slice is used up. */
-  readonly send = (): void => {
-    const response = this.#response;
-    const until = this.#clock.mono() + turnMs;
-    while (!this.#isDone) {
-      const { text, last } = this.#next();
-      response.head(200, this.#headers);
-      if (last) {
-        response.end(text);
-        this.cancel();
-        return;
-      }
-      response.onDrain = this.send;
-      if (!response.write(text)) return;
-      if (this.#clock.mono() < until) continue;
-      response.onDrain = undefined;
-      this.#clock.defer(this.send);
-      return;
+  /** Whether the latest text has not called `onDone` yet. */
+  get isBusy(): boolean {
+    return this.#text !== undefined;
+  }
+
+  /**
+   * @param chunks  an empty chunk only allows a pause
+   * @param isLast  ends the response. If that is all of it, and it is short, it gets a Content-Length
+   * @param onDone  called once: when the client can take the next text, or after `cancel`
+   */
+  write(chunks: Iterator<string, void>, isLast: boolean, onDone: () => void): void {
+    this.#text = { chunks, isLast, onDone, unsent: '', isRead: false };
+    this.#continue();
+  }
+
+  /** Stops, since the client has disconnected. */
+  cancel(): void {
+    const text = this.#text;
+    this.#text = undefined;
+    this.#response.onDrain = undefined;
+    text?.onDone();
+  }
+
+  /** Writes until the client's buffer is full or the time slice is used up. */
+  readonly #continue = (): void => {
+    const text = this.#text;
+    if (text === undefined) return;
+    while (!text.isRead) {
+      const startMs = this.#clock.mono();
+      const canWriteMore = this.#writeChunk(text);
+      this.#spentMs += this.#clock.mono() - startMs;
+      if (text.isRead && text.isLast) break;
+      if (!canWriteMore) return void (this.#response.onDrain = this.#continueInNextTurn);
+      if (this.#spentMs >= turnMs) return this.#continueInNextTurn();
     }
+    if (this.#text === text) this.cancel();
   };
 
-  /** Stops: the client has disconnected or has received everything. */
-  cancel(): void {
-    if (this.#isDone) return;
-    this.#isDone = true;
+  /** Also after a drain, which a fast client's socket reports before the event loop has turned. */
+  readonly #continueInNextTurn = (): void => {
     this.#response.onDrain = undefined;
-    this.#onDone();
-  }
+    this.#spentMs = 0;
+    this.#clock.defer(this.#continue);
+  };
 
-  #next(): { readonly text: string; readonly last: boolean } {
-    let text = '';
-    while (text.length < chunkChars) {
-      const chunk = this.#chunks.next();
-      if (chunk.done === true) return { text, last: true };
-      text += chunk.value;
+  /** Returns false if the client's buffer is full. */
+  #writeChunk(text: PendingText): boolean {
+    while (!text.isRead && text.unsent.length < chunkChars) {
+      const { done, value } = text.chunks.next();
+      if (done === true) text.isRead = true;
+      else if (value === '') return true;
+      else text.unsent += value;
     }
-    return { text, last: false };
+    const { unsent } = text;
+    text.unsent = '';
+    // Only the first call of `head` has an effect.
+    this.#response.head(200, this.#headers);
+    if (!text.isRead || !text.isLast) return unsent === '' || this.#response.write(unsent);
+    this.#response.end(unsent);
+    return true;
   }
+}
+
+interface PendingText {
+  readonly chunks: Iterator<string, void>;
+  readonly isLast: boolean;
+  readonly onDone: () => void;
+  unsent: string;
+  /** Whether `chunks` has ended. */
+  isRead: boolean;
 }

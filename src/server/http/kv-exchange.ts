@@ -5,18 +5,25 @@
 import {
   Compare_CompareResult as CompareResult,
   Compare_CompareTarget as CompareTarget,
-  type RangeResponse,
+  ResponseHeader,
   type RequestOp,
   type ResponseOp,
 } from '../../api/gen/etcdserverpb.ts';
+import { KeyValue } from '../../api/gen/mvccpb.ts';
 import { KV, Watch, type MethodDef } from '../../api/gen/methods.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
 import { Code, RpcError, type Status } from '../../api/status.ts';
 import { asBuffer, emptyBytes, keyAfter, prefixEnd } from '../../base/bytes.ts';
 import type { Clock } from '../../base/clock.ts';
 import { isValidUtf8 } from '../../base/text/quote.ts';
-import { type InProcessCallOptions, type InProcessChannel, toCallMetadata } from '../../wire/in-process.ts';
+import {
+  type InProcessCallOptions,
+  type InProcessChannel,
+  toCallMetadata,
+  withEncodedResponse,
+} from '../../wire/in-process.ts';
 import type { MemberFacade } from '../consensus/facade.ts';
+import { countPartBytes, FieldReader, joinParts, type MessageParts } from './field-reader.ts';
 import { kvPathPrefix, matchesTags, percentEncode, type KvRequest } from './kv-request.ts';
 
 /** Characters of a value that are escaped at a time, so that a large one does not block the event loop. */
@@ -24,7 +31,7 @@ const sliceChars = 64 * 1024;
 
 export type KvResult =
   | { readonly status: 200 | 204 | 304; readonly etag?: number | undefined; readonly value?: Uint8Array }
-  | { readonly status: 200; readonly etag: number; readonly page: RangeResponse; readonly json: Iterator<string, void> }
+  | { readonly status: 200; readonly etag: number; readonly heldBytes: number; readonly json: Iterator<string, void> }
   | { readonly status: number; readonly error: Status };
 
 const keyNotFound: KvResult = { status: 404, error: { code: Code.NotFound, message: 'key not found' } };
@@ -97,11 +104,19 @@ export class KvExchange {
       if (!mayDiffer && ifNoneMatch !== undefined) return { status: 304, etag: known };
     }
     const key = after === undefined ? range.key : keyAfter(Buffer.concat([prefix, after]));
-    const page = await this.#call(KV.range, { ...range, key, limit, revision });
-    const etag = revision > 0 ? revision : (page.header?.revision ?? 0);
-    const last = percentEncode(page.kvs.at(-1)?.key.subarray(prefix.length) ?? emptyBytes);
+    const parts = await this.#call(withEncodedResponse(KV.range), { ...range, key, limit, revision });
+    const page = splitPage(parts);
+    const etag = revision > 0 ? revision : page.revision;
+    const last = percentEncode(decodeRow(page.rows.at(-1) ?? []).key.subarray(prefix.length));
     const next = `${kvPathPrefix}${percentEncode(prefix)}?prefix&limit=${limit}&revision=${etag}&after=${last}`;
-    return this.#checkRead(etag) ?? { status: 200, etag, page, json: formatPage(page, etag, next) };
+    return (
+      this.#checkRead(etag) ?? {
+        status: 200,
+        etag,
+        heldBytes: countPartBytes(parts),
+        json: formatPage(page, etag, next),
+      }
+    );
   }
 
   /** Whether a range that now has `count` keys had as many at `revision`, and none of them is newer. */
@@ -189,9 +204,31 @@ export class KvExchange {
   }
 }
 
-function* formatPage({ kvs, more }: RangeResponse, revision: number, next: string): Generator<string, void> {
+/** A RangeResponse whose rows are still encoded, since together they may take a gigabyte. */
+interface Page {
+  revision: number;
+  more: boolean;
+  readonly rows: MessageParts[];
+}
+
+const rangeField = { header: 1, kvs: 2, more: 3 } as const;
+
+function splitPage(parts: MessageParts): Page {
+  const page: Page = { revision: 0, more: false, rows: [] };
+  for (const field = new FieldReader(parts); field.next();) {
+    if (field.number === rangeField.header) page.revision = ResponseHeader.decode(joinParts(field.value())).revision;
+    else if (field.number === rangeField.kvs) page.rows.push(field.value());
+    else if (field.number === rangeField.more) page.more = true;
+  }
+  return page;
+}
+
+const decodeRow = (parts: MessageParts): KeyValue => KeyValue.decode(joinParts(parts));
+
+function* formatPage({ rows, more }: Page, revision: number, next: string): Generator<string, void> {
   yield `{"revision":${revision},"kvs":[`;
-  for (const [i, { key, value, modRevision }] of kvs.entries()) {
+  for (const [i, row] of rows.entries()) {
+    const { key, value, modRevision } = decodeRow(row);
     yield i === 0 ? '{' : ',{';
     yield* formatBytesField('key', key);
     yield* formatBytesField('value', value);

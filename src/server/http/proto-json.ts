@@ -50,59 +50,19 @@ function findEnumName(typeName: string, value: number): string | undefined {
 export function messageToJson(typeName: string, message: object): string {
   let out = '{';
   for (const row of getMessageShape(typeName).rows) {
-    const value = (message as Message)[row[2]];
-    if (isOmitted(row, value)) continue;
-    const text =
-      row[5] === 1
-        ? `[${(value as readonly unknown[]).map((v) => valueToJson(row, v)).join(',')}]`
-        : valueToJson(row, value);
-    out += `${out.length === 1 ? '' : ','}"${row[1]}":${text}`;
+    const text = fieldToJson(row, message);
+    if (text !== undefined) out += `${out.length === 1 ? '' : ','}"${row[1]}":${text}`;
   }
   return `${out}}`;
 }
 
-/** Like `messageToJson`, but in chunks, so that a long list never becomes one string. */
-export function* messageToJsonChunks(typeName: string, message: object): Generator<string, void, undefined> {
-  let before = '{';
-  for (const row of getMessageShape(typeName).rows) {
-    const value = (message as Message)[row[2]];
-    if (isOmitted(row, value)) continue;
-    yield `${before}"${row[1]}":`;
-    before = ',';
-    if (row[5] !== 1) {
-      yield* valueToJsonChunks(row, value);
-      continue;
-    }
-    let separator = '[';
-    for (const v of value as readonly unknown[]) {
-      yield separator;
-      yield* valueToJsonChunks(row, v);
-      separator = ',';
-    }
-    yield ']';
-  }
-  yield before === '{' ? '{}' : '}';
-}
-
-function* valueToJsonChunks(row: FieldRow, value: unknown): Generator<string, void, undefined> {
-  if (row[3] === 'message' && hasRepeatedFields(row[4])) yield* messageToJsonChunks(row[4], value as object);
-  else yield valueToJson(row, value);
-}
-
-const listTypes = new Map<string, boolean>();
-
-/** Whether a message type contains a list, directly or in a nested message. */
-function hasRepeatedFields(typeName: string): boolean {
-  let known = listTypes.get(typeName);
-  if (known === undefined) {
-    // Cache a provisional result first, so that a recursive message type does not cause infinite recursion.
-    listTypes.set(typeName, false);
-    known = getMessageShape(typeName).rows.some(
-      (row) => row[5] === 1 || (row[3] === 'message' && hasRepeatedFields(row[4])),
-    );
-    listTypes.set(typeName, known);
-  }
-  return known;
+/** The value of one field as compact JSON; undefined if the field is omitted. */
+export function fieldToJson(row: FieldRow, message: object): string | undefined {
+  const value = (message as Message)[row[2]];
+  if (isOmitted(row, value)) return undefined;
+  return row[5] === 1
+    ? `[${(value as readonly unknown[]).map((v) => valueToJson(row, v)).join(',')}]`
+    : valueToJson(row, value);
 }
 
 function isOmitted(row: FieldRow, value: unknown): boolean {

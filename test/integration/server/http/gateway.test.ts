@@ -171,6 +171,7 @@ class WebSocketClient {
   readonly closed: Promise<void>;
   readonly #socket: net.Socket;
   readonly #messages: string[] = [];
+  readonly #fragments: string[] = [];
   readonly #pongs: string[] = [];
   #input: Buffer = Buffer.alloc(0);
 
@@ -236,7 +237,8 @@ class WebSocketClient {
       if (input.length < at + length) return;
       const payload = input.subarray(at, at + length).toString();
       const kind = input.readUInt8(0) & 15;
-      if (kind === 1) this.#messages.push(payload);
+      if (kind <= 1) this.#fragments.push(payload);
+      if (kind <= 1 && input.readUInt8(0) >= 128) this.#messages.push(this.#fragments.splice(0).join(''));
       if (kind === 10) this.#pongs.push(payload);
       this.#input = input.subarray(at + length);
     }

@@ -1,10 +1,11 @@
 // Tests sending large JSON gateway responses in chunks, with backpressure, and releasing them when the client
 // disconnects.
 import { expect, it } from 'vitest';
-import { RangeResponse, TxnResponse } from '../../../../src/api/gen/etcdserverpb.ts';
+import { RangeResponse } from '../../../../src/api/gen/etcdserverpb.ts';
 import type { HttpResponse } from '../../../../src/wire/http.ts';
-import { ResponseMemoryBudget, ChunkedJsonResponse } from '../../../../src/server/http/json-response.ts';
-import { messageToJsonChunks, messageToJson } from '../../../../src/server/http/proto-json.ts';
+import { encodedToJsonChunks } from '../../../../src/server/http/encoded-json.ts';
+import { ResponseMemoryBudget, ChunkedJsonWriter } from '../../../../src/server/http/json-response.ts';
+import { messageToJson } from '../../../../src/server/http/proto-json.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
 const list = (rows: number): RangeResponse =>
@@ -36,41 +37,28 @@ class Client {
   }
 }
 
-function answer(
-  client: Client,
-  clock: FakeClock,
-  reply: object,
-): { readonly sending: ChunkedJsonResponse; readonly isOver: () => boolean } {
+function answer(client: Client, clock: FakeClock, reply: RangeResponse) {
   let over = 0;
   const response = Object.assign(client, { end: (text: string) => client.close(text) }) as unknown as HttpResponse;
-  const sending = new ChunkedJsonResponse(
-    clock,
-    response,
-    {},
-    messageToJsonChunks('etcdserverpb.RangeResponse', reply),
-    () => over++,
-  );
+  const sending = new ChunkedJsonWriter(clock, response, {});
+  sending.write(encodedToJsonChunks(RangeResponse, [RangeResponse.encode(reply)]), true, () => over++);
   return { sending, isOver: () => over === 1 };
 }
 
-it.each([0, 1, 3])('messageToJsonChunks matches messageToJson for Range and Txn responses with %d keys', (rows) => {
-  const range = list(rows);
-  const txn = TxnResponse.decode(
-    TxnResponse.encode({ succeeded: true, responses: [{ responseRange: range }, { responseRange: range }] }),
-  );
-  for (const [type, message] of [
-    ['etcdserverpb.RangeResponse', range],
-    ['etcdserverpb.RangeResponse', {}],
-    ['etcdserverpb.TxnResponse', txn],
-  ] as const)
-    expect([...messageToJsonChunks(type, message)].join('')).toBe(messageToJson(type, message));
+it('ChunkedJsonWriter lets the event loop turn after a drain, which a fast client reports at once', () => {
+  const client = Object.assign(new Client(), { room: false });
+  const clock = new FakeClock();
+  answer(client, clock, list(500));
+  client.onDrain();
+  expect(client.written).toHaveLength(1);
+  clock.turn();
+  expect(client.written).toHaveLength(2);
 });
 
-it('ChunkedJsonResponse sends a short response in a single write', () => {
+it('ChunkedJsonWriter sends a short response in a single write', () => {
   const client = new Client();
   const reply = list(2);
-  const { sending, isOver } = answer(client, new FakeClock(), reply);
-  sending.send();
+  const { isOver } = answer(client, new FakeClock(), reply);
   expect([client.written, client.last, isOver()]).toEqual([
     [],
     messageToJson('etcdserverpb.RangeResponse', reply),
@@ -78,14 +66,13 @@ it('ChunkedJsonResponse sends a short response in a single write', () => {
   ]);
 });
 
-it('ChunkedJsonResponse waits for a slow client and stops if it disconnects', () => {
+it('ChunkedJsonWriter waits for a slow client and stops if it disconnects', () => {
   const reply = list(500);
   for (const leaves of [false, true]) {
     const client = new Client();
     const clock = new FakeClock();
     client.room = false;
     const { sending, isOver } = answer(client, clock, reply);
-    sending.send();
     while (clock.step());
     expect([client.written.length, isOver()]).toEqual([1, false]);
     if (leaves) sending.cancel();
