@@ -73,6 +73,9 @@ export interface NewestVersion extends StoredVersion {
   readonly createRevision: number;
 }
 
+/** A version with those fields of its row that the index knows. */
+export type CursorVersion = StoredVersion & Partial<NewestVersion>;
+
 /**
  * Keys in `[key, end)`. `end` undefined = only this key; an empty `end` = no upper bound (callers
  * convert etcd's `\0` to that).
@@ -95,7 +98,7 @@ export interface VersionCursor {
   readonly pausedAt?: Uint8Array | undefined;
   /** The current key, as a buffer view that is valid only until the next call. */
   readonly key: Uint8Array;
-  readonly version: StoredVersion;
+  readonly version: CursorVersion;
   /**
    * Replaces the list's content with the next versions: as many as fit, up to `max`. Yields fewer only at the end or on
    * a pause. Afterwards `key` is the last version's key, except at the end; `version` is not set.

@@ -5,6 +5,7 @@ import { RangeRowCollector } from '../../store/range-row-collector.ts';
 import type { Backend, KeyRange, VersionCursor } from '../../store/backend.ts';
 import { acquireVersionList, releaseVersionList, versionBatchMax } from '../../store/version-list.ts';
 import type { RangeCountCache } from './count-cache.ts';
+import { readKeyRow } from './key-row.ts';
 import { readRowKey } from './key-value.ts';
 import { CursorRowReader, type RowSizeTotals } from './row-reader.ts';
 import type { TimeSliceBudget } from './time-slices.ts';
@@ -23,7 +24,8 @@ export interface RangeScanOptions {
   /** Maximum number of rows; 0 for no limit. */
   readonly limit: number;
   readonly countOnly: boolean;
-  /** See `RangeQuery` for these two. */
+  /** See `RangeQuery` for these three. */
+  readonly keysOnly?: boolean | undefined;
   readonly bytesMax?: number | undefined;
   readonly select?: RowSelector | undefined;
   /** Whether rows go into `encoded`, ready to be sent, instead of `kvs`. */
@@ -81,7 +83,7 @@ export class RangeScan {
   advance(budget: TimeSliceBudget | undefined): boolean {
     if (this.#selection !== undefined) return this.#select(this.#selection, budget);
     if (this.#counting !== undefined) return this.#walk(this.#counting, budget);
-    const { key, end, rev, countOnly, counts, total } = this.#options;
+    const { key, end, rev, countOnly, keysOnly, counts, total } = this.#options;
     if (countOnly) {
       if (total !== undefined) {
         this.count = total;
@@ -89,7 +91,8 @@ export class RangeScan {
       }
       return this.#countFrom(key, budget);
     }
-    const found = this.encoded === undefined ? this.#collect(budget) : this.#gather(this.encoded, budget);
+    const { encoded } = this;
+    const found = encoded === undefined || keysOnly === true ? this.#collect(budget) : this.#gather(encoded, budget);
     if (found === 'paused') return false;
     if (found === 'all') {
       this.count = this.#rows;
@@ -123,16 +126,17 @@ export class RangeScan {
   }
 
   #collect(budget: TimeSliceBudget | undefined): CollectStopReason {
-    const { backend, limit, bytesMax = Infinity } = this.#options;
+    const { limit, bytesMax = Infinity } = this.#options;
     const cursor = this.#openCursor();
-    while (limit === 0 || (this.kvs.length < limit && this.#collectedBytes < bytesMax)) {
+    while (limit === 0 || (this.#rows < limit && this.#collectedBytes < bytesMax)) {
       if (!cursor.next()) {
         if (cursor.isPaused !== true) return 'all';
         if (budget?.isSpent() === true) return 'paused';
         continue;
       }
-      const row = backend.read(cursor.version);
-      this.kvs.push(row);
+      const row = readRow(this.#options, cursor);
+      if (this.encoded === undefined) this.kvs.push(row);
+      else this.encoded.add(row, 0, row.length);
       this.#collectedBytes += row.length;
       if (budget?.spend(row.length) === true) return 'paused';
     }
@@ -220,14 +224,19 @@ export class RangeScan {
   }
 }
 
-function* readRowPages({ backend, key, end, rev }: RangeScanOptions, from = key): Generator<Uint8Array[]> {
+function readRow({ backend, keysOnly }: RangeScanOptions, cursor: VersionCursor): Uint8Array {
+  return keysOnly === true ? readKeyRow(backend, cursor.key, cursor.version) : backend.read(cursor.version);
+}
+
+function* readRowPages(options: RangeScanOptions, from = options.key): Generator<Uint8Array[]> {
+  const { backend, end, rev } = options;
   const cursor = backend.cursor({ key: from, end }, rev, { pauses: true });
   let hasRow = true;
   while (hasRow || cursor.isPaused === true) {
     const page: Uint8Array[] = [];
     let bytes = 0;
     while (page.length < rowPageLimits.limit && bytes < rowPageLimits.bytesMax && (hasRow = cursor.next())) {
-      const row = backend.read(cursor.version);
+      const row = readRow(options, cursor);
       page.push(row);
       bytes += row.length;
     }

@@ -8,6 +8,7 @@ import { keyAfter } from '../../base/bytes.ts';
 import type { RangeRowCollector } from '../../store/range-row-collector.ts';
 import { acquireVersionList, releaseVersionList } from '../../store/version-list.ts';
 import { CompactedError } from './errors.ts';
+import { readKeyRow } from './key-row.ts';
 
 export interface RangeWalkStore {
   readonly backend: Backend;
@@ -39,14 +40,15 @@ export class ResumableRangeWalk {
   /**
    * Returns the next row as `mvccpb.KeyValue` bytes. Returns undefined at the end of the range, and also after skipping
    * many keys that are not visible at the revision; `isPaused` distinguishes the two.
+   * @param keysOnly  as in `RangeQuery`
    * @throws CompactedError, CorruptRowError
    */
-  next(): Uint8Array | undefined {
+  next(keysOnly = false): Uint8Array | undefined {
     const cursor = this.#checkedCursor();
     if (!cursor.next()) return undefined;
     this.#from = keyAfter(cursor.key);
     try {
-      return this.#backend.read(cursor.version);
+      return keysOnly ? readKeyRow(this.#backend, cursor.key, cursor.version) : this.#backend.read(cursor.version);
     } catch (error) {
       throw this.#store.refusal(error);
     }

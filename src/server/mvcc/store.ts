@@ -18,6 +18,7 @@ import { SnapshotExpiredError } from '../../store/revlog/recovery/log-scan.ts';
 import { BackendHashTask, CompactionHashCache, HashKvTask } from './hash.ts';
 import { isEmptyRange, RangeScan } from './range-scan.ts';
 import { ResumableRangeWalk } from './row-walk.ts';
+import { readKeyRow } from './key-row.ts';
 import { LazyRangeRows } from './lazy-range-rows.ts';
 import { ReadRevisionPins, type RevisionPin } from './revision-pins.ts';
 import { runInTimeSlices, TimeSliceBudget, type TimeSlicedTask } from './time-slices.ts';
@@ -445,7 +446,11 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
     if (end === undefined) {
       const version = backend.visible(key, rev);
       if (version === undefined) return { kvs: [], count: 0, rev: current };
-      return { kvs: countOnly ? [] : [backend.read(version)], count: 1, rev: current };
+      if (countOnly) return { kvs: [], count: 1, rev: current };
+      if (query.keysOnly !== true) return { kvs: [backend.read(version)], count: 1, rev: current };
+      const latest = backend.latest(key);
+      const isLatest = latest?.main === version.main && latest.sub === version.sub;
+      return { kvs: [readKeyRow(backend, key, isLatest ? latest : version)], count: 1, rev: current };
     }
     if (isEmptyRange(query)) return { kvs: [], count: 0, rev: current };
     if (countOnly && this.#isNewest(rev, current))
@@ -465,6 +470,7 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
       rev,
       limit: Math.max(limit, 0),
       countOnly,
+      keysOnly: query.keysOnly,
       bytesMax: query.bytesMax,
       select: query.select,
       gather: query.gather === true,

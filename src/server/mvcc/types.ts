@@ -9,6 +9,8 @@ export interface RangeQuery extends KeyRange {
   /** Maximum number of rows; 0 for no limit. */
   readonly limit: number;
   readonly countOnly: boolean;
+  /** Returns the rows without value and lease. A value is read only if the index lacks the other fields. */
+  readonly keysOnly?: boolean | undefined;
   /**
    * Allows the store to return the rows already encoded for the response, in the result's `encoded` instead of `kvs`.
    * Most rows of a large response are then read lazily, through `unread`. Use it only with `rangeSliced`, when the

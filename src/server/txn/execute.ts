@@ -203,7 +203,7 @@ function* selectRows(
   let rev = 0;
   const selection = select(function* (key = query.key) {
     for (;;) {
-      const page = view.range({ key, end: query.end, rev: query.rev, countOnly: false, ...rowPageLimits });
+      const page = view.range({ ...query, key, select: undefined, ...rowPageLimits });
       rev = page.rev;
       yield page.kvs;
       const last = page.kvs.at(-1);

@@ -10,13 +10,7 @@ import type { RangeQuery, RangeResult, RowSelector } from '../mvcc/types.ts';
 import { framedRowBytes } from '../../store/range-row-collector.ts';
 import { toStoreRangeEnd } from '../../store/key-ranges.ts';
 import { precedes, type RowOrder, selectFirstRows, selectLastRows, type SortKey } from './first-rows.ts';
-import {
-  stripValueAndLease,
-  decodeRowCounters,
-  decodeRowFields,
-  stripRowValue,
-  type RowCounters,
-} from './row-fields.ts';
+import { decodeRowCounters, decodeRowFields, stripRowValue, type RowCounters } from './row-fields.ts';
 import { unlimitedTimeSlice, runStepsToCompletion, type TimeSliceBudget, type PausableSteps } from './steps.ts';
 
 export interface RangeResponseBody {
@@ -40,6 +34,7 @@ export function toRangeQuery(r: RangeRequest): RangeQuery {
     rev: r.revision,
     limit: everything || r.limit <= 0 ? 0 : r.limit + 1,
     countOnly: r.countOnly,
+    keysOnly: r.keysOnly && r.sortTarget !== RangeRequest_SortTarget.VALUE,
     select: everything && r.limit > 0 && !r.countOnly ? toRowSelector(r) : undefined,
   };
 }
@@ -71,9 +66,9 @@ export function* buildRangeResponseSteps(
   let kvs: readonly Uint8Array[] = result.kvs;
   if (kvs.length !== 0 && result.isSelected !== true) kvs = yield* filterAndSortRows(r, kvs, budget);
   const answer = applyLimit(r, kvs, result.count);
-  if (!r.keysOnly) return answer;
-  const strip = r.sortTarget === RangeRequest_SortTarget.VALUE ? stripRowValue : stripValueAndLease;
-  return { ...answer, kvs: yield* mapRows(answer.kvs, strip, budget) };
+  // In any other order, the store has returned no values.
+  if (!r.keysOnly || r.sortTarget !== RangeRequest_SortTarget.VALUE) return answer;
+  return { ...answer, kvs: yield* mapRows(answer.kvs, stripRowValue, budget) };
 }
 
 function applyLimit(r: RangeRequest, kvs: readonly Uint8Array[], count: number): RangeResponseBody {
@@ -158,13 +153,10 @@ function* filterAndSortRows(
   return rows.map((row) => row.kv);
 }
 
-/** Whether the response contains the rows exactly as the store returns them: complete, and in key order. */
+/** Whether the response contains the rows exactly as the store returns them, in key order. */
 export function returnsRowsAsStored(r: RangeRequest): boolean {
   return (
-    !r.keysOnly &&
-    r.sortTarget === RangeRequest_SortTarget.KEY &&
-    r.sortOrder !== RangeRequest_SortOrder.DESCEND &&
-    !hasFilter(r)
+    r.sortTarget === RangeRequest_SortTarget.KEY && r.sortOrder !== RangeRequest_SortOrder.DESCEND && !hasFilter(r)
   );
 }
 

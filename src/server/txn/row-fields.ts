@@ -1,10 +1,6 @@
 /**
  * Reads single fields out of stored `mvccpb.KeyValue` bytes, so that compares, filters and sorts
  * need not build the message.
- *
- * etcd and tsetcd write the fields of a row in the order of their numbers: key 1, create_revision
- * 2, mod_revision 3, version 4, value 5, lease 6. So a row without value and lease is a prefix of
- * the whole one, and `stripValueAndLease` needs no copy.
  */
 import { ProtoReader, ProtoWriter } from '../../api/proto-io.ts';
 import { emptyBytes } from '../../base/bytes.ts';
@@ -89,47 +85,15 @@ export function decodeRowCounters(row: Uint8Array): RowCounters {
   return counters;
 }
 
-/** The row without value and lease. A view if the fields are in order, otherwise a copy. */
-export function stripValueAndLease(row: Uint8Array): Uint8Array {
-  const r = new ProtoReader(row);
-  let last = 0;
-  while (r.pos < row.length) {
-    const start = r.pos;
-    const tag = r.varint32();
-    if (tag === tagValue || tag === tagLease)
-      return onlyValueAndLeaseFollow(row, start) ? row.subarray(0, start) : copyWithoutValue(row, true);
-    if (tag < last) return copyWithoutValue(row, true);
-    last = tag;
-    r.skip(tag);
-  }
-  return row;
-}
-
 /** The row without its value, but with its lease, for a keys-only range that is sorted by value. */
 export function stripRowValue(row: Uint8Array): Uint8Array {
-  return copyWithoutValue(row, false);
-}
-
-/** Whether only value and lease follow after `start`. */
-function onlyValueAndLeaseFollow(row: Uint8Array, start: number): boolean {
-  const r = new ProtoReader(row);
-  r.pos = start;
-  while (r.pos < row.length) {
-    const tag = r.varint32();
-    if (tag !== tagValue && tag !== tagLease) return false;
-    r.skip(tag);
-  }
-  return true;
-}
-
-function copyWithoutValue(row: Uint8Array, lease: boolean): Uint8Array {
   const r = new ProtoReader(row);
   const w = new ProtoWriter(row.length + 1);
   while (r.pos < row.length) {
     const start = r.pos;
     const tag = r.varint32();
     r.skip(tag);
-    if (tag === tagValue || (lease && tag === tagLease)) continue;
+    if (tag === tagValue) continue;
     w.raw(row.subarray(start, r.pos));
   }
   return w.finish();

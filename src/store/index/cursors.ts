@@ -6,7 +6,7 @@ import type { IndexLeafReader } from './leaf-reader.ts';
 import type { KeyScanBudget, MergedCellCursor } from './merged-cells.ts';
 import { indexCellFlag, mainRevisionSentinel, subRevisionSentinel } from './page-format.ts';
 import type { IndexBTree } from './tree.ts';
-import { type IndexVersion, readCellVersion } from './version-cell.ts';
+import { type IndexVersion, readCellNewestVersion } from './version-cell.ts';
 
 /**
  * The number of versions of one key that a cursor steps over before it searches the tree instead. A search costs about
@@ -106,7 +106,7 @@ export class KeyRangeCursor implements VersionCursor {
       this.#endOrPause(this.#tree);
       return false;
     }
-    this.version = readCellVersion(this.#tree);
+    this.version = readCellNewestVersion(this.#tree);
     this.#leave();
     return true;
   }
@@ -184,7 +184,7 @@ export class KeyRangeCursor implements VersionCursor {
       this.#endOrPause(cells.current);
       return false;
     }
-    this.version = readCellVersion(cells.current);
+    this.version = readCellNewestVersion(cells.current);
     this.#leaveMerged(cells);
     return true;
   }

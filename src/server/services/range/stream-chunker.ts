@@ -6,7 +6,6 @@
  */
 import { RangeRowCollector } from '../../../store/range-row-collector.ts';
 import type { ResumableRangeWalk } from '../../mvcc/row-walk.ts';
-import { stripValueAndLease } from '../../txn/row-fields.ts';
 import type { ChunkCacheHandle, RangeStreamChunk } from './shared-chunks.ts';
 
 const firstChunkKeys = 10;
@@ -84,10 +83,7 @@ export class RangeStreamChunker {
 
 /** The rows of the store, in the order of keys. */
 export function storeRowSource(walk: ResumableRangeWalk, keysOnly: boolean, sharing: ChunkCacheHandle): RangeRowSource {
-  const nextKey = (): Uint8Array | undefined => {
-    const row = walk.next();
-    return row === undefined ? undefined : stripValueAndLease(row);
-  };
+  const nextKey = (): Uint8Array | undefined => walk.next(true);
   return {
     read: (into, rowsMax) =>
       keysOnly ? appendRows(nextKey, into, rowsMax) || walk.isPaused : walk.gather(into, rowsMax),

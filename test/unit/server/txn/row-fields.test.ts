@@ -1,13 +1,8 @@
 // Tests decoding and stripping the fields of stored rows, in any field order.
 import { expect, it } from 'vitest';
 import { KeyValue } from '../../../../src/api/gen/mvccpb.ts';
-import { bytesToLatin1, utf8Bytes } from '../../../../src/base/bytes.ts';
-import {
-  stripValueAndLease,
-  missingKeyFields,
-  decodeRowFields,
-  stripRowValue,
-} from '../../../../src/server/txn/row-fields.ts';
+import { utf8Bytes } from '../../../../src/base/bytes.ts';
+import { missingKeyFields, decodeRowFields, stripRowValue } from '../../../../src/server/txn/row-fields.ts';
 
 const full = {
   key: utf8Bytes('k'),
@@ -41,16 +36,7 @@ it.each([
   ['without a value', [rest, lease]],
   ['without either', [rest]],
   ['two values', [value, rest, value]],
-])('stripRowValue and stripValueAndLease remove only those fields: %s', (_, parts) => {
+])('stripRowValue removes only the value: %s', (_, parts) => {
   const row = Buffer.concat(parts);
-  expect(KeyValue.decode(stripValueAndLease(row))).toEqual(bare);
-  expect(bytesToLatin1(stripValueAndLease(row))).toBe(bytesToLatin1(rest));
   expect(KeyValue.decode(stripRowValue(row))).toEqual(parts.includes(lease) ? withoutValue : bare);
-});
-
-it('stripValueAndLease does not copy a canonical row, and keeps unknown trailing fields', () => {
-  expect(stripValueAndLease(stored).buffer).toBe(stored.buffer);
-  expect(bytesToLatin1(stripValueAndLease(Buffer.concat([stored, later])))).toBe(
-    bytesToLatin1(rest) + bytesToLatin1(later),
-  );
 });
