@@ -88,7 +88,7 @@ function findProblem(facts: DataDirFacts, database: DatabasePosition | Error): E
 /** Importing `db` replaces the store, so the file's identity must be checked first. */
 function findIdentityProblem({ db, raft, walDir }: DataDirFacts): Error | undefined {
   if (db === undefined || db instanceof Error || raft === undefined || raft instanceof Error) return undefined;
-  if (!isOfAnotherCluster(db.memberIds ?? [], db.index, raft.wal, raft.snapshot)) return undefined;
+  if (!isOfAnotherCluster(db.memberIds ?? [], db, raft.wal, raft.snapshot)) return undefined;
   return new UnusableDataError(
     `${db.path} belongs to another cluster than the WAL in ${walDir}: check --wal-dir. If the file was copied here, move it to another directory; a snapshot needs \`snapshot restore\``,
     { reason: 'walOfAnotherMember' },
@@ -98,13 +98,15 @@ function findIdentityProblem({ db, raft, walDir }: DataDirFacts): Error | undefi
 /** Whether a database at `index` does not know the WAL's member, although it has applied the entry that adds it. */
 export function isOfAnotherCluster(
   memberIds: readonly string[],
-  index: number,
+  { index, term }: Pick<DatabasePosition, 'index' | 'term'>,
   wal: LocalRaftLog['wal'],
   snapshot: Snapshot | undefined,
 ): boolean {
   const memberId = Metadata.decode(wal.metadata).NodeID;
   if (memberIds.length === 0 || memberIds.includes(formatIdAsHex(memberId))) return false;
   const { confState, index: snapshotIndex = 0 } = snapshot?.metadata ?? {};
+  // etcd 3.4, which stores no term, leaves the former members in a restored database. Its log has one entry per member.
+  if (term === 0 && index === snapshotIndex && index === confState?.voters.length) return false;
   if (confState && index >= snapshotIndex && [...confState.voters, ...confState.learners].includes(memberId))
     return true;
   const applied = wal.entries.filter((entry) => entry.Index <= index);

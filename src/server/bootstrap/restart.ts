@@ -157,7 +157,7 @@ function refuseMismatchedData({ config, paths, serverVersion }: BootstrapOptions
   if (mismatch !== undefined) throw mismatch;
   if (
     !config.forceNewCluster &&
-    isOfAnotherCluster(readKnownMemberIds(backend), position.index, recovered, recovered.snapshot)
+    isOfAnotherCluster(readKnownMemberIds(backend), position, recovered, recovered.snapshot)
   )
     throw new UnusableDataError(
       `the WAL in ${paths.walDir} belongs to member ${formatIdAsHex(memberId)}, which is not in the cluster of ${paths.backendDir}: check --wal-dir`,

@@ -27,7 +27,7 @@ export interface ConversionSource {
   readonly store: StoreContent;
   readonly raft: PersistedRaftState;
   readonly walDir: string;
-  /** `--force-new-cluster`, with which a database may belong to another cluster than the WAL. */
+  /** Whether the member may start with `--force-new-cluster`, with which a database may belong to another cluster than the WAL. */
   readonly forcesNewCluster: boolean;
   /** `--skip-corrupt`, with which malformed users, roles and alarms do not prevent the recovery of the keys. */
   readonly salvages: boolean;
@@ -54,7 +54,7 @@ const namesShownMax = 5;
 export function checkConversion(source: ConversionSource): ConversionPlan {
   const { store, raft, walDir, forcesNewCluster } = source;
   const position = readStorePosition(store, raft, walDir);
-  const isForeign = isOfAnotherCluster(readKnownMemberIds(store), position.index, raft.wal, raft.snapshot);
+  const isForeign = isOfAnotherCluster(readKnownMemberIds(store), readDatabasePosition(store), raft.wal, raft.snapshot);
   if (isForeign && !forcesNewCluster)
     throw new OfflineToolError(`${store.path} belongs to another cluster than the WAL in ${walDir}: check --wal-dir`, {
       reason: 'walOfAnotherMember',
@@ -73,7 +73,13 @@ export function checkConversion(source: ConversionSource): ConversionPlan {
     membership: applied,
     peersOfOldCluster: isOld ? latest.members.filter((m) => m.id !== memberId) : [],
     warnings: [
-      ...findWarnings({ v2Keys: findV2Keys(raft), roles, staleIds, isRemoved: applied.removed.includes(memberId) }),
+      ...findWarnings({
+        v2Keys: findV2Keys(raft),
+        roles,
+        staleIds,
+        isForeign,
+        isRemoved: applied.removed.includes(memberId),
+      }),
     ],
   };
 }
@@ -149,6 +155,7 @@ function* findWarnings(found: {
   readonly v2Keys: readonly string[];
   readonly roles: readonly Role[];
   readonly staleIds: readonly MemberId[];
+  readonly isForeign: boolean;
   readonly isRemoved: boolean;
 }): Generator<ConversionWarning> {
   if (found.v2Keys.length > 0)
@@ -166,6 +173,12 @@ function* findWarnings(found: {
     yield {
       event: 'staleMembersDropped',
       message: `the database lists former members, which are left out: ${formatNames(found.staleIds.map(formatIdAsHex))}`,
+    };
+  if (found.isForeign)
+    yield {
+      event: 'foreignDatabaseConverted',
+      message:
+        'the database belongs to another cluster than the WAL, so the member starts only with --force-new-cluster',
     };
   if (found.isRemoved)
     yield {

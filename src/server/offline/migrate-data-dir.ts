@@ -60,8 +60,10 @@ export function migrateFromEtcd(
   tool: OfflineToolContext,
   options: DataDirMigrationOptions,
 ): Promise<DataDirMigrationResult> {
+  // Beside the directory's own WAL, another cluster's database was copied there on purpose.
+  const forcesNewCluster = options.walDir === '';
   return migrateDataDir(tool, options, 'etcd', (old, raft, createTarget) =>
-    convertEtcdDatabase(tool, { paths: old, raft, forcesNewCluster: false }, ({ peersOfOldCluster }) => {
+    convertEtcdDatabase(tool, { paths: old, raft, forcesNewCluster }, ({ peersOfOldCluster }) => {
       // A 3.7 member's entries crash a 3.4 member at every start, and 3.7 cannot read those of a 3.5 member.
       if (peersOfOldCluster.length > 0 && options.wholeCluster !== true)
         throw new OfflineToolError(

@@ -104,6 +104,28 @@ describe('the members of etcd 3.5 and older', () => {
   });
 });
 
+describe('a database that does not list the member of its WAL', () => {
+  it('is refused with --wal-dir, and at a start', async () => {
+    await writeDir({ index: 1, members: [b] });
+    const refusal = withReason('walOfAnotherMember', '--wal-dir');
+    await expect(migrateFromEtcd(tool, { ...move, walDir: paths.walDir })).rejects.toThrow(refusal);
+    await expect(convertEtcdDatabaseInPlace(tool, paths)).rejects.toThrow(refusal);
+  });
+
+  it('is converted with a warning if it was copied in, for --force-new-cluster', async () => {
+    await writeDir({ index: 1, members: [b] });
+    await migrateFromEtcd(tool, move);
+    expect(events).toEqual(['foreignDatabaseConverted']);
+  });
+
+  it('gets the members of the raft snapshot if etcd 3.4 has just restored it', async () => {
+    const data = encodeV2StoreSnapshot({ members: [a], removed: [], version: '3.4.0' });
+    const snapshots = [{ index: 1, term: 2, data, confState: { ...emptyConfState(), voters: [a.id] } }];
+    await writeDir({ index: 1, term: 0, members: [b, c] }, [], { snapshots });
+    expect(await convertMembership()).toEqual({ members: [a], removed: [], voters: [a.id] });
+  });
+});
+
 describe.each([
   ['migrate-from-etcd', (): Promise<unknown> => migrateFromEtcd(tool, move)],
   ['the automatic conversion', (): Promise<unknown> => convertEtcdDatabaseInPlace(tool, paths)],
@@ -115,7 +137,6 @@ describe.each([
     ['a pending v2 write', { index: 1 }, [v2('PUT', '/1/key')], 'put any key with the v3 API'],
     ['a malformed entry', { index: 1 }, [{ Type: EntryType.EntryNormal, Data: truncated }], 'entry 2'],
     ['a malformed user', { index: 1, buckets: { authUsers: entry(truncated) } }, [], 'bucket authUsers'],
-    ["another cluster's WAL", { index: 1, members: [b] }, [], '--wal-dir'],
   ])('refuses %s, and changes nothing', async (_, stored, entries, advice) => {
     await writeDir(stored, entries);
     const before = { names: disk.list('/'), files: readTree(disk, '/') };
