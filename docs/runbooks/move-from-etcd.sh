@@ -54,6 +54,8 @@ visit() {
   mean "$1"
   WAL=
   [ "$1" != b ] || WAL=$work/b.wal
+  # The default location, written out.
+  [ "$1" != c ] || WAL=$work/c/member/wal/
 }
 
 step 'three etcd members, with users, leases and history'
