@@ -1,12 +1,14 @@
 /** The Lease service: grants, revokes, renews and lists leases, and reports their remaining TTL. */
-import type {
-  LeaseGrantRequest,
-  LeaseGrantResponse,
-  LeaseKeepAliveRequest,
-  LeaseKeepAliveResponse,
+import {
+  type LeaseGrantRequest,
+  type LeaseGrantResponse,
+  type LeaseKeepAliveRequest,
+  type LeaseKeepAliveResponse,
+  LeaseTimeToLiveResponse,
 } from '../../api/gen/etcdserverpb.ts';
 import { Lease } from '../../api/gen/methods.ts';
 import { errors, type Status } from '../../api/status.ts';
+import { CooperativeScheduler, type CooperativeTask } from '../../base/cooperative-scheduler.ts';
 import type { UnaryCall } from '../../wire/call.ts';
 import { leaseGrantCostBytes } from '../apply/quota.ts';
 import type { AuthInfo } from '../../api/proposal.ts';
@@ -26,6 +28,8 @@ const keepAliveQueueMax = 1024;
 const concurrentRenewalsMax = 128;
 /** A confirmation that has waited longer than this to be sent overstates the TTL, so it is repeated, ms. */
 const confirmationAgeMsMax = 1000;
+/** Number of a lease's keys that are encoded between yields, which takes about 0.2 ms. */
+const keysPerPart = 1024;
 const signBit = 1n << 63n;
 
 export function registerLeaseService(context: ServiceContext, quota: QuotaGuard, renewers: LeaseRenewers): void {
@@ -45,6 +49,7 @@ export function registerLeaseService(context: ServiceContext, quota: QuotaGuard,
     },
     { whileStalled: true },
   );
+  const encoding = new CooperativeScheduler(member.clock);
   context.unary(Lease.leaseTimeToLive, (call, info) => {
     const { ID, keys } = call.request;
     member.leaseTimeToLive(ID, keys, (error, lease) => {
@@ -52,18 +57,28 @@ export function registerLeaseService(context: ServiceContext, quota: QuotaGuard,
       // Check permissions again, since keys may have been attached to the lease during the request to the leader.
       const denied = keys ? (context.recheckAuth(info) ?? member.auth.checkLease(info, ID, false)) : undefined;
       if (denied !== undefined) call.fail(denied);
-      else if (lease !== undefined)
-        call.reply({
-          header: context.currentHeader(),
-          ID,
-          TTL: lease.ttl,
-          grantedTTL: lease.grantedTtl,
-          keys: [...lease.keys],
-        });
+      if (denied !== undefined || lease === undefined) return;
+      const head = { header: context.currentHeader(), ID, TTL: lease.ttl, grantedTTL: lease.grantedTtl };
+      if (lease.keys.length <= keysPerPart) call.reply({ ...head, keys: [...lease.keys] });
+      else encoding.run(replyWithManyKeys(call, LeaseTimeToLiveResponse.encode(head), lease.keys));
     });
   });
   const lists = new LeaseListResponder(context);
   context.unary(Lease.leaseLeases, (call, info) => lists.answer(call, info));
+}
+
+/** The keys are the response's last field, so their parts can follow its `head`. */
+function* replyWithManyKeys(
+  call: Pick<UnaryCall, 'cancelled' | 'replyEncoded'>,
+  head: Uint8Array,
+  keys: readonly Uint8Array[],
+): CooperativeTask {
+  const parts = [head];
+  for (let from = 0; from < keys.length && !call.cancelled; from += keysPerPart) {
+    parts.push(LeaseTimeToLiveResponse.encode({ keys: keys.slice(from, from + keysPerPart) }));
+    yield;
+  }
+  call.replyEncoded(parts);
 }
 
 function grant(

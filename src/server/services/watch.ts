@@ -26,6 +26,7 @@ import type { WatchEvent } from '../mvcc/types.ts';
 import { toWatchKeyRange } from '../../store/key-ranges.ts';
 import type { ServiceContext } from './context.ts';
 import { WatchEventBatcher, batchingWatchStreamsMax, parseWatchBatchDelayMs } from './watch-event-batcher.ts';
+import { RequestPacer } from './request-pacer.ts';
 import type { GuardedStreamRequest, StreamCallScope } from './stream-scope.ts';
 import {
   encodeWatchControlMessage,
@@ -54,6 +55,7 @@ export function registerWatchService(context: ServiceContext): void {
   const shared = {
     encoder: new WatchEventEncoder(),
     turns: new CooperativeScheduler(context.member.clock),
+    pacer: new RequestPacer(context.member.clock),
     gathering: 0,
     compacted: 0,
   };
@@ -66,6 +68,7 @@ export function registerWatchService(context: ServiceContext): void {
 interface SharedWatchState {
   readonly encoder: WatchEventEncoder;
   readonly turns: CooperativeScheduler;
+  readonly pacer: RequestPacer;
   /** Number of streams that batch their events with a `WatchEventBatcher`. */
   gathering: number;
   /** Number of watchers that were cancelled by a compaction and whose ids are still in use. */
@@ -97,6 +100,8 @@ class WatchSession {
   /** Undefined if the client wants each event at once. */
   readonly #batcher: WatchEventBatcher | undefined;
   #full = false;
+  /** Whether the stream's further requests wait for their turn. */
+  #isPaced = false;
   /** Messages held back by a failpoint. */
   readonly #held: (readonly Uint8Array[])[] = [];
   /** Messages that must wait until a large batch of events has been encoded; undefined while none is being encoded. */
@@ -141,8 +146,17 @@ class WatchSession {
     const start = clock.mono();
     this.#batcher?.flush();
     this.#serve(guarded);
-    this.#context.watchTimes.control.observe((clock.mono() - start) / 1000);
+    const ms = clock.mono() - start;
+    this.#context.watchTimes.control.observe(ms / 1000);
+    if (this.#shared.pacer.spend(ms, this.#resumeRequests)) return;
+    this.#isPaced = true;
+    this.#scope.call.pause();
   }
+
+  readonly #resumeRequests = (): void => {
+    this.#isPaced = false;
+    if (!this.#full) this.#scope.call.resume();
+  };
 
   #serve(guarded: GuardedStreamRequest<WatchRequest>): void {
     if (guarded.shape(({ createRequest: r }) => r !== undefined && r.startRevision < 0))
@@ -354,7 +368,7 @@ class WatchSession {
     if (this.#held.length > 0 || this.#behind !== undefined) return;
     this.#full = false;
     this.#stream.resume();
-    if (!this.#full) this.#scope.call.resume();
+    if (!this.#full && !this.#isPaced) this.#scope.call.resume();
   }
 
   /**
