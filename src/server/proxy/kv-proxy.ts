@@ -8,7 +8,6 @@ import {
   TxnResponse,
   type TxnRequest,
   type RequestOp,
-  type ResponseOp,
 } from '../../api/gen/etcdserverpb.ts';
 import { Auth, KV, type MethodDef } from '../../api/gen/methods.ts';
 import { History } from '../../api/gen/tsetcdpb.ts';
@@ -17,11 +16,14 @@ import { copyBytes, emptyBytes } from '../../base/bytes.ts';
 import { isWriteRequest, mayWriteHaveApplied } from '../../client/retry.ts';
 import { responseRevision } from '../../client/revision.ts';
 import type { GrpcHandlerTable, UnaryCall } from '../../wire/call.ts';
-import { credentialsCacheKey, identityFromMetadata } from './identity.ts';
+import { type CallerIdentity, credentialsCacheKey, identityFromMetadata } from './identity.ts';
 import type { ProxyMetrics } from './metrics.ts';
 import { RangeCache, type PendingRange } from './range-cache.ts';
 import { readResponseRevision } from './revision-layer.ts';
 import { upstreamErrorStatus, type ProxyUpstream } from './upstream.ts';
+
+/** The reads of a larger transaction are not cached, since decoding its response would block the event loop. */
+const cachedTxnBytesMax = 64 * 1024;
 
 export function registerKvProxy(
   table: GrpcHandlerTable,
@@ -138,17 +140,7 @@ class KvProxy {
     this.#upstream.bytes(call, request, identity).then(
       (body) => {
         forget();
-        const answer = TxnResponse.decode(body);
-        const branch = answer.succeeded ? request.success : request.failure;
-        branch.forEach((o, i) =>
-          this.#cacheTxnRead(
-            o,
-            answer.responses[i],
-            reads.get(o),
-            credentialsCacheKey(identity),
-            responseRevision(answer),
-          ),
-        );
+        if (body.length <= cachedTxnBytesMax) this.#cacheTxnReads(request, TxnResponse.decode(body), reads, identity);
         for (const pending of reads.values()) this.#cache.abandon(pending);
         call.replyEncoded([body]);
       },
@@ -166,18 +158,20 @@ class KvProxy {
     call.fail(upstreamErrorStatus(error));
   }
 
-  /** Caches the result of a range in a transaction, unless the transaction also wrote to that range. */
-  #cacheTxnRead(
-    op: RequestOp,
-    answer: ResponseOp | undefined,
-    pending: PendingRange | undefined,
-    who: string,
-    servedAt: number,
+  /** Caches the results of a transaction's ranges, unless the transaction also wrote to them. */
+  #cacheTxnReads(
+    request: TxnRequest,
+    answer: TxnResponse,
+    reads: ReadonlyMap<RequestOp, PendingRange>,
+    identity: CallerIdentity,
   ): void {
-    const { requestRange } = op;
-    if (requestRange === undefined || pending === undefined || answer?.responseRange === undefined) return;
-    const id = RangeCache.cacheKey(RangeRequest.encode({ ...requestRange, serializable: true }), who);
-    this.#cache.add(pending, id, requestRange.revision, RangeResponse.encode(answer.responseRange), servedAt);
+    for (const [i, op] of (answer.succeeded ? request.success : request.failure).entries()) {
+      const [{ requestRange }, pending, response] = [op, reads.get(op), answer.responses[i]?.responseRange];
+      if (requestRange === undefined || pending === undefined || response === undefined) continue;
+      const encoded = RangeRequest.encode({ ...requestRange, serializable: true });
+      const id = RangeCache.cacheKey(encoded, credentialsCacheKey(identity));
+      this.#cache.add(pending, id, requestRange.revision, RangeResponse.encode(response), responseRevision(answer));
+    }
   }
 }
 
