@@ -28,6 +28,11 @@ export interface InProcessCallOptions extends Omit<CallOptions, 'metadata'> {
   readonly load?: ConnectionLoad | undefined;
 }
 
+export interface InProcessStream<Req, Res> extends ClientStream<Req, Res> {
+  /** Calls `done` once the handler has taken all requests that were sent, or the call is over. */
+  whenRequestsTaken(done: () => void): void;
+}
+
 const inProcessPeer: CallPeerInfo = { address: 'in-process', commonName: undefined, viaGateway: false };
 const ok: Status = { code: Code.OK, message: '' };
 
@@ -79,7 +84,7 @@ export class InProcessChannel implements Channel {
     });
   }
 
-  stream<Req, Res>(method: MethodDef<Req, Res>, options?: InProcessCallOptions): ClientStream<Req, Res> {
+  stream<Req, Res>(method: MethodDef<Req, Res>, options?: InProcessCallOptions): InProcessStream<Req, Res> {
     const end = new StreamEnd(method);
     this.#begin(end, method.path, options);
     return end;
@@ -226,7 +231,7 @@ class UnaryEnd<Res> extends ClientEnd {
 }
 
 /** Each side is notified of the other's actions in a microtask, never re-entrantly. */
-class StreamEnd<Req, Res> extends ClientEnd implements ClientStream<Req, Res> {
+class StreamEnd<Req, Res> extends ClientEnd implements InProcessStream<Req, Res> {
   onMessage: ((message: Res) => void) | undefined = undefined;
   readonly #method: MethodDef<Req, Res>;
   readonly #requests = new Queue<Uint8Array>();
@@ -236,6 +241,7 @@ class StreamEnd<Req, Res> extends ClientEnd implements ClientStream<Req, Res> {
   #paused = false;
   #status: Status | undefined = undefined;
   #onEnd: ((status: Status) => void) | undefined = undefined;
+  #onRequestsTaken: (() => void) | undefined = undefined;
   #scheduled = false;
 
   constructor(method: MethodDef<Req, Res>) {
@@ -259,6 +265,11 @@ class StreamEnd<Req, Res> extends ClientEnd implements ClientStream<Req, Res> {
   send(request: MessageInit<Req>): void {
     if (this.over || this.#halfClosed) return;
     this.#requests.push(this.#method.request.encode(request));
+    this.#schedule();
+  }
+
+  whenRequestsTaken(done: () => void): void {
+    this.#onRequestsTaken = done;
     this.#schedule();
   }
 
@@ -310,6 +321,10 @@ class StreamEnd<Req, Res> extends ClientEnd implements ClientStream<Req, Res> {
       this.#scheduled = false;
       this.#feedHandler();
       this.#feedClient();
+      if (this.#requests.length > 0 && !this.over) return;
+      const done = this.#onRequestsTaken;
+      this.#onRequestsTaken = undefined;
+      done?.();
     });
   }
 

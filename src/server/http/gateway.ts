@@ -25,7 +25,8 @@ import { forwardedForHeader } from '../../wire/metadata.ts';
 import type { GrpcServerOptions } from '../../wire/server-call.ts';
 import { encodedToJsonChunks, type JsonChunks } from './encoded-json.ts';
 import { countPartBytes, type MessageParts } from './field-reader.ts';
-import { IncompleteJsonError, JsonError, JsonReader, type JsonNode } from './json-reader.ts';
+import { JsonError, JsonReader, type JsonNode } from './json-reader.ts';
+import { JsonRequestFeeder, trimLeadingWhitespace } from './json-request-feeder.ts';
 import { ResponseMemoryBudget, ChunkedJsonWriter } from './json-response.ts';
 import { KvExchange, type KvExchangeHost, type KvResult } from './kv-exchange.ts';
 import { kvPathPrefix, parseKvRequest } from './kv-request.ts';
@@ -257,63 +258,17 @@ export class JsonGateway {
     const stream = this.#channel.stream(withEncodedResponse(method), options);
     const codec = method.response as ProtoCodec<object>;
     const lines = new JsonLinesWriter(this.#options.clock, request, response, codec, stream);
-    const decoder = new TextDecoder('utf-8', utf8Strict);
-    let text = '';
-    let sent = 0;
-    request.awaitsBody = !method.requestStream;
-    const take = (last: boolean): void => {
-      for (;;) {
-        text = trimLeadingWhitespace(text);
-        if (text === '' || (!method.requestStream && sent > 0)) {
-          text = '';
-          return;
-        }
-        const reader = new JsonReader(text);
-        let node: JsonNode;
-        try {
-          node = reader.next();
-        } catch (e) {
-          if (!(e instanceof IncompleteJsonError) || last) throw e;
-          if (text.length > this.bodyBytesMax) throw new RpcError(errors.requestTooLarge);
-          return;
-        }
-        stream.send(this.message(method, node, text, reader));
-        text = text.slice(reader.position);
-        sent++;
-        request.awaitsBody = false;
-      }
-    };
-    const fed = (work: () => void): void => {
-      try {
-        work();
-      } catch (e) {
-        request.onData = request.onEnd = undefined;
-        // The rest of the body is invalid. Answer the earlier requests as if the body had ended
-        // here.
-        if (sent > 0) return stream.halfClose();
-        lines.fail(e instanceof TypeError ? invalidUtf8 : thrownStatus(e));
-        stream.cancel();
-      }
-    };
-    request.onData = (chunk) =>
-      fed(() => {
-        text += decoder.decode(chunk, { stream: true });
-        take(false);
-        request.incompleteBytes = text.length;
-      });
-    request.onEnd = () =>
-      fed(() => {
-        request.awaitsBody = false;
-        text += decoder.decode();
-        take(true);
-        if (sent === 0 && !method.requestStream) stream.send({});
-        stream.halfClose();
-      });
+    new JsonRequestFeeder({
+      clock: this.#options.clock,
+      request,
+      stream,
+      isSingle: !method.requestStream,
+      bytesMax: this.bodyBytesMax,
+      toMessage: (node, text, reader) => this.message(method, node, text, reader),
+      fail: (e) => lines.fail(e instanceof TypeError ? invalidUtf8 : thrownStatus(e)),
+    });
   }
 }
-
-/** Strips leading whitespace, since positions in error messages count from the start of the value. */
-const trimLeadingWhitespace = (text: string): string => text.replace(/^[ \t\r\n]+/, '');
 
 const invalidUtf8: Status = { code: Code.InvalidArgument, message: 'proto: syntax error: invalid UTF-8' };
 
