@@ -8,6 +8,8 @@ export interface StorageFileInfo {
   readonly changedMs: number;
   /** Why the file cannot be examined. */
   readonly fault?: string;
+  /** The file is in an archive storage class. It can be read only after it has been retrieved. */
+  readonly isArchived?: true;
 }
 
 /** A file that is being written. */

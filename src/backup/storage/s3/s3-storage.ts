@@ -28,6 +28,8 @@ const partTimeoutMs = 5 * 60_000;
  * upload.
  */
 const beginTimeoutMs = 30_000;
+/** Storage classes whose objects must be retrieved before they can be read. */
+const archiveClasses: ReadonlySet<string> = new Set(['GLACIER', 'DEEP_ARCHIVE']);
 
 export interface S3StorageOptions {
   /** Cancels requests to the bucket. */
@@ -53,16 +55,17 @@ export class S3Storage implements BackupStorage {
 
   async list(): Promise<StorageFileInfo[]> {
     const found: StorageFileInfo[] = [];
-    for await (const page of this.#pages({ 'list-type': '2' }, backupFilePrefix, {
+    for await (const { xml, isEncoded } of this.#pages({ 'list-type': '2' }, backupFilePrefix, {
       'continuation-token': 'NextContinuationToken',
     }))
-      for (const one of findXmlElements(page, 'Contents')) {
-        const name = this.#parseName(page, one);
+      for (const one of findXmlElements(xml, 'Contents')) {
+        const name = this.#parseName(one, isEncoded);
         if (name !== undefined)
           found.push({
             name,
             bytes: Number(xmlElementText(one, 'Size')),
             changedMs: this.#parseTime(xmlElementText(one, 'LastModified')),
+            ...(archiveClasses.has(xmlElementText(one, 'StorageClass')) && { isArchived: true }),
           });
       }
     const uploads = (await this.#uploads(backupFilePrefix)).map(({ name, begunMs }) => ({
@@ -81,7 +84,7 @@ export class S3Storage implements BackupStorage {
     query: Readonly<Record<string, string>>,
     begin: string,
     next: Readonly<Record<string, string>>,
-  ): AsyncGenerator<string> {
+  ): AsyncGenerator<{ readonly xml: string; readonly isEncoded: boolean }> {
     const kind = 'uploads' in query ? 'ListMultipartUploadsResult' : 'ListBucketResult';
     // Some services do not support multipart uploads, or do not let every user list them.
     const statuses = 'uploads' in query ? [200, 400, 403, 404, 405, 501] : [200];
@@ -100,10 +103,13 @@ export class S3Storage implements BackupStorage {
           "check the endpoint: the port may belong to the service's web console instead of its S3 API",
           { reason: 'notS3Compatible' },
         );
-      yield text;
+      const isEncoded = xmlElementText(text, 'EncodingType') === 'url';
+      yield { xml: text, isEncoded };
       if (xmlElementText(text, 'IsTruncated') !== 'true') return;
       const parseMarker = (from: string): string =>
-        from === 'NextKeyMarker' ? this.#decodeListedKey(text, xmlElementText(text, from)) : xmlElementText(text, from);
+        from === 'NextKeyMarker'
+          ? this.#decodeListedKey(xmlElementText(text, from), isEncoded)
+          : xmlElementText(text, from);
       const following = Object.fromEntries(Object.entries(next).map(([name, from]) => [name, parseMarker(from)]));
       if (Object.values(following)[0] === '')
         throw new BackupError(
@@ -118,8 +124,8 @@ export class S3Storage implements BackupStorage {
    * Returns the name of a listed object without the location's prefix. Returns undefined for unrelated objects, which
    * some services list because they match only part of the requested prefix.
    */
-  #parseName(page: string, xml: string): string | undefined {
-    const name = this.#decodeListedKey(page, xmlElementText(xml, 'Key'));
+  #parseName(xml: string, isEncoded: boolean): string | undefined {
+    const name = this.#decodeListedKey(xmlElementText(xml, 'Key'), isEncoded);
     return this.#isOurs(name) ? name.slice(this.#prefix.length) : undefined;
   }
 
@@ -127,11 +133,8 @@ export class S3Storage implements BackupStorage {
    * Decodes an object name from a listing. Tries the name both as given and URL-decoded, since some services ignore the
    * request to encode names, and others encode them without saying so.
    */
-  #decodeListedKey(page: string, given: string): string {
-    const names =
-      xmlElementText(page, 'EncodingType') === 'url'
-        ? [decodeListedName(given), given]
-        : [given, decodeListedName(given)];
+  #decodeListedKey(given: string, isEncoded: boolean): string {
+    const names = isEncoded ? [decodeListedName(given), given] : [given, decodeListedName(given)];
     return names.find((name) => this.#isOurs(name)) ?? given;
   }
 
@@ -154,9 +157,9 @@ export class S3Storage implements BackupStorage {
   async #uploads(begin: string): Promise<{ readonly name: string; readonly id: string; readonly begunMs: number }[]> {
     const next = { 'key-marker': 'NextKeyMarker', 'upload-id-marker': 'NextUploadIdMarker' };
     const found = [];
-    for await (const page of this.#pages({ uploads: '' }, begin, next))
-      for (const one of findXmlElements(page, 'Upload')) {
-        const name = this.#parseName(page, one);
+    for await (const { xml, isEncoded } of this.#pages({ uploads: '' }, begin, next))
+      for (const one of findXmlElements(xml, 'Upload')) {
+        const name = this.#parseName(one, isEncoded);
         if (name !== undefined)
           found.push({
             name,

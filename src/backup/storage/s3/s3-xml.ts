@@ -10,7 +10,9 @@ export function findXmlElements(xml: string, name: string): string[] {
 
 /** Returns the text of the first element with this name; empty if there is none. */
 export function xmlElementText(xml: string, name: string): string {
-  return unescapeXml(findXmlElements(xml, name)[0] ?? '');
+  const start = xml.indexOf(`<${name}>`);
+  const end = start < 0 ? -1 : xml.indexOf(`</${name}>`, start);
+  return end < 0 ? '' : unescapeXml(xml.slice(start + name.length + 2, end));
 }
 
 /** Name of the root element; empty if the text is not XML. */

@@ -431,3 +431,17 @@ describe('S3 storage: unavailable service', () => {
     expect([await failure(b.remove('a')), service.requests]).toEqual([`${place}, a: status 500`, ['DELETE deep er/a']]);
   });
 });
+
+it('S3 storage lists 100,000 files within 3 s of CPU time', { timeout: 240_000 }, async () => {
+  const entry = (n: number): string =>
+    `<Contents><Key>deep+er/etcd-20260102T030405Z-0a1b2c3d.${n}-${n}.changes</Key><LastModified>2026-01-02T03:04:05.000Z</LastModified><ETag>&quot;${'0'.repeat(32)}&quot;</ETag><Size>1</Size><StorageClass>STANDARD</StorageClass></Contents>`;
+  const pages = Array.from({ length: 100 }, (_, page) => {
+    const entries = Array.from({ length: 1000 }, (_, i) => entry(page * 1000 + i)).join('');
+    return `<ListBucketResult><IsTruncated>${page < 99}</IsTruncated><NextContinuationToken>${page + 1}</NextContinuationToken>${entries}<EncodingType>url</EncodingType></ListBucketResult>`;
+  });
+  service.interceptRequest = ({ query }) =>
+    query.has('list-type') ? { status: 200, body: pages[Number(query.get('continuation-token'))] ?? '' } : undefined;
+  const before = process.cpuUsage();
+  expect((await bucket().list()).length).toBe(100_000);
+  expect(process.cpuUsage(before).user / 1e6).toBeLessThan(3);
+});
