@@ -18,6 +18,7 @@ import type { BackupStorage, StorageFileInfo } from './storage/storage.ts';
 import type { ContainmentProofFields } from './lineage/containment-proof.ts';
 import { finishRunFile, isBackupRunComplete } from './run-file.ts';
 import { isFingerprint, type Fingerprint } from './lineage/fingerprint.ts';
+import { reasonOf } from '../base/error-with-reason.ts';
 
 const formatVersion = 2;
 export const backupFilePrefix = 'etcd-';
@@ -51,6 +52,8 @@ export interface Manifest extends ContainmentProofFields {
   readonly keyId?: string;
   /** The backup is from a member whose data differed from that of other members. */
   readonly corrupt?: boolean;
+  /** The backup is from a member that did not reach a leader, so it may lack writes from long before its time. */
+  readonly leaderless?: boolean;
   /** Public keys for which the backup is encrypted; absent with a passphrase. */
   readonly recipients?: readonly string[];
   /**
@@ -70,6 +73,10 @@ export interface Manifest extends ContainmentProofFields {
   /** The manifest was edited or is corrupt. */
   readonly isAltered?: true;
 }
+
+/** The time before which the backup has every acknowledged write; 0 if that is unknown. */
+export const backupCompleteUntilMs = ({ timeMs, leaderless }: Pick<Manifest, 'timeMs' | 'leaderless'>): number =>
+  leaderless === true ? 0 : timeMs;
 
 /** A new file name without extension, for all files of one backup. Sorts by time. */
 export function newBackupId(timeMs: number): string {
@@ -156,17 +163,32 @@ export interface BackupCatalog {
   readonly problems: readonly string[];
   /** Backups that were left out only because their full backup is missing or corrupt. */
   readonly incomplete?: readonly Manifest[];
+  /**
+   * By backup id, the errors for manifests that the storage did not deliver. They are among the problems too, but
+   * their backups may be intact.
+   */
+  readonly unread?: ReadonlyMap<string, BackupError>;
 }
 
-/** @param files  the result of `BackupStorage.list`, if the caller already has it */
+/** The storage did not answer, or refused access. */
+class ManifestUnreadError extends BackupError {}
+
+/**
+ * @param files  the result of `BackupStorage.list`, if the caller already has it
+ * @param only  the names of the manifests to read; by default all
+ */
 export async function readBackupCatalog(
   storage: BackupStorage,
   files?: readonly StorageFileInfo[],
+  only?: ReadonlySet<string>,
 ): Promise<BackupCatalog> {
   const all = files ?? (await storage.list());
   const stored = new Map(all.map((f) => [f.name, f]));
-  const names = all.map((f) => f.name).filter((name) => parseBackupFileName(name)?.kind === 'json');
+  const names = all
+    .map((f) => f.name)
+    .filter((name) => parseBackupFileName(name)?.kind === 'json' && (only?.has(name) ?? true));
   const found: Manifest[] = [];
+  const unread = new Map<string, BackupError>();
   /** Maps the name of each backup file that does not match its manifest to a description of the mismatch. */
   const wrong = new Map<string, string>();
   const problems = (await findBackupsWithoutManifest(storage, all)).map(
@@ -184,6 +206,7 @@ export async function readBackupCatalog(
     } catch (error) {
       if (!(error instanceof BackupError)) throw error;
       problems.push(error.message);
+      if (error instanceof ManifestUnreadError) unread.set(parseBackupFileName(name)?.backupId ?? '', error);
     }
   };
   for (let i = 0; i < names.length; i += concurrentReadsMax)
@@ -201,14 +224,15 @@ export async function readBackupCatalog(
     else if (lacking.has(lack)) lacking.get(lack)?.push(manifest);
     else lacking.set(lack, [manifest]);
   }
-  if (lacking.size === 0) return { entries: manifests, problems };
+  const catalogue = { entries: manifests, problems, ...(unread.size > 0 && { unread }) };
+  if (lacking.size === 0) return catalogue;
   for (const [lack, [newest, ...others]] of lacking)
     problems.push(
       others.length === 0
         ? `${newest?.name} needs ${lack}`
         : `${newest?.name} and ${others.length} earlier backups need ${lack}`,
     );
-  return { entries: manifests, problems, incomplete: [...lacking.values()].flat() };
+  return { ...catalogue, incomplete: [...lacking.values()].flat() };
 }
 
 /** Returns undefined if the backup file matches its manifest. */
@@ -243,7 +267,12 @@ async function readManifest(storage: BackupStorage, name: string): Promise<Manif
     bytes = await storage.read(name);
   } catch (error) {
     const why = describeStorageError(error);
-    throw new BackupError(why.includes(name) ? why : `${name} cannot be read: ${why}`, undefined, { cause: error });
+    const isCorrupt = reasonOf(error) === 'manifestTooLarge' || (error as NodeJS.ErrnoException).code === 'ELOOP';
+    throw new (isCorrupt ? BackupError : ManifestUnreadError)(
+      why.includes(name) ? why : `${name} cannot be read: ${why}`,
+      undefined,
+      { cause: error },
+    );
   }
   return bytes === undefined ? undefined : parseManifest(name, bytes);
 }

@@ -11,17 +11,17 @@ export interface BackupFreshness {
 
 /**
  * @param latestMs  later times are ignored: they come from a wrong clock and would hide a stopped job
- * @returns undefined if there is no backup with a plausible time
+ * @returns undefined if there is no backup with a plausible time from a member with a leader
  */
 export function assessBackupFreshness(
-  manifests: readonly Pick<Manifest, 'timeMs' | 'revision'>[],
+  manifests: readonly Pick<Manifest, 'timeMs' | 'revision' | 'leaderless'>[],
   spans: readonly Pick<RecoveryWindow, 'until' | 'to'>[],
   latestMs: number,
 ): BackupFreshness | undefined {
   // Chains are listed first and the sort is stable, so a chain without changes wins a tie with its own base backup.
   const states: BackupFreshness[] = [
     ...spans.map(({ until, to }) => ({ untilMs: Date.parse(until), revision: to })),
-    ...manifests.map(({ timeMs, revision }) => ({ untilMs: timeMs, revision })),
+    ...manifests.filter((e) => e.leaderless !== true).map(({ timeMs, revision }) => ({ untilMs: timeMs, revision })),
   ];
   return states.filter(({ untilMs }) => untilMs <= latestMs).sort((a, b) => b.untilMs - a.untilMs)[0];
 }

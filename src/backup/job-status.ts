@@ -1,7 +1,7 @@
 /** Health and metrics of `backup run` as a service. */
 import type { Clock } from '../base/clock.ts';
 import { MetricsRegistry } from '../base/metrics.ts';
-import { type Manifest, timeFromBackupId } from './catalog.ts';
+import { backupCompleteUntilMs, type Manifest, timeFromBackupId } from './catalog.ts';
 import type { RecorderEvent } from './continuous/recorder.ts';
 import type { RecorderState } from './continuous/recorder-state.ts';
 
@@ -20,6 +20,7 @@ export class BackupJobStatus {
   /** Undefined unless the job is continuous. */
   #recorder: RecorderState | undefined;
   #hasAttemptFailed = false;
+  #isLastBackupLeaderless = false;
   #failureCount = 0;
   #storedBytes = 0;
   #revision = 0;
@@ -28,6 +29,7 @@ export class BackupJobStatus {
   #storedUntilMs = 0;
   #changeMs = 0;
   #backupMs = 0;
+  #backupCompleteUntilMs = 0;
   #fullBackupMs = 0;
   #backupDurationMs = 0;
 
@@ -72,6 +74,7 @@ export class BackupJobStatus {
    */
   get problem(): string | undefined {
     const nowMs = this.#clock.wall();
+    if (this.#isLastBackupLeaderless) return 'the last backup is from a member without a leader';
     if (this.#backupMs === 0) return 'no backup has been made yet';
     if (this.#recorder === undefined && this.#hasAttemptFailed) return 'the last backup failed';
     if (this.#recorder !== undefined && this.#recorder !== 'following') return `the recorder is ${this.#recorder}`;
@@ -86,7 +89,9 @@ export class BackupJobStatus {
     this.#hasAttemptFailed = false;
     this.#storedBytes += manifest.bytes;
     this.#backupDurationMs = this.#clock.wall() - manifest.timeMs;
-    this.#noteBackup(manifest);
+    // A continuous backup shows by its changes whether it is up to date.
+    this.#isLastBackupLeaderless = this.#recorder === undefined && manifest.leaderless === true;
+    if (!this.#isLastBackupLeaderless) this.#noteBackup(manifest);
   }
 
   /**
@@ -107,16 +112,19 @@ export class BackupJobStatus {
       if (event.lacksBase === true) return;
       // A base backup can be ahead of a lagging chain.
       this.#revision = Math.max(event.revision, this.#backupRevision);
-      this.#storedUntilMs = Math.max(event.untilMs, this.#backupMs);
+      this.#storedUntilMs = Math.max(event.untilMs, this.#backupCompleteUntilMs);
     }
   }
 
-  #noteBackup({ timeMs, since, revision }: Manifest): void {
+  #noteBackup(manifest: Manifest): void {
+    const { timeMs, since, revision } = manifest;
+    const untilMs = backupCompleteUntilMs(manifest);
+    this.#backupCompleteUntilMs = untilMs;
     this.#backupMs = timeMs;
     this.#backupRevision = revision;
     this.#fullBackupMs = since === undefined ? timeMs : Date.parse(timeFromBackupId(since));
-    if (this.#recorder !== undefined && timeMs < this.#storedUntilMs) return;
-    this.#storedUntilMs = timeMs;
+    if (this.#recorder !== undefined && untilMs < this.#storedUntilMs) return;
+    this.#storedUntilMs = untilMs;
     this.#revision = revision;
   }
 }

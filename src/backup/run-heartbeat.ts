@@ -15,6 +15,7 @@ import {
 import { BackupError, describeStorageError } from './backup-error.ts';
 import { partialFileSuffix, type BackupStorage, type StorageFileInfo } from './storage/storage.ts';
 import { finishRunFile, isBackupRunComplete } from './run-file.ts';
+import { createOnce } from './storage/storage-errors.ts';
 
 /** After this many consecutive failures, assume that the storage forbids removing files. */
 const removalFailuresMax = 3;
@@ -48,7 +49,12 @@ export class BackupRunHeartbeat {
 
   /** Creates the file. Resolves with the current time of the storage's clock. */
   async begin(): Promise<number> {
-    await this.#writeRunFile();
+    await createOnce(
+      this.#storage,
+      this.#name,
+      () => this.#writeRunFile(),
+      () => true,
+    );
     const now = (await this.#storage.stat(this.#name))?.changedMs;
     if (now === undefined)
       throw new BackupError(`${this.#storage.name} does not list a file that was just written to it`, undefined, {

@@ -209,6 +209,8 @@ export async function fetchSnapshotFromBestMember(
           ...(status.dbSizeQuota > 0 ? { quotaBytes: status.dbSizeQuota } : {}),
           ...(marked ? {} : { unmarked: true }),
           ...(isCorrupt ? { corrupt: true } : {}),
+          // Learners and corrupt members serve no linearizable reads, so only their status can tell.
+          ...(status.leader === 0n || !(isSure || isCorrupt || status.isLearner) ? { leaderless: true } : {}),
           ...(isContinued ? { since: full } : {}),
         };
       } catch (error) {

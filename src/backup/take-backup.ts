@@ -23,6 +23,7 @@ import { markerToLeaseId, deriveMarkerId } from './lineage/containment-proof.ts'
 import { BackupRunHeartbeat, cleanUpKilledBackupRuns } from './run-heartbeat.ts';
 import type { Fingerprinter } from './lineage/fingerprint.ts';
 import { FileNotListedError, waitUntilFilesListed } from './wait-listed.ts';
+import { createFileOnce, createOnce } from './storage/storage-errors.ts';
 
 export { BaseMismatch };
 
@@ -36,6 +37,8 @@ export interface SnapshotInfo {
   readonly unmarked?: boolean;
   /** The member's data differs from that of other members. */
   readonly corrupt?: boolean;
+  /** The member did not reach a leader. */
+  readonly leaderless?: boolean;
   /** The endpoints that must have the snapshot's data: they have a leader, and no alarm says that their data differs. */
   readonly comparableEndpoints?: readonly string[];
   /** For a differential backup: the full backup it is based on. */
@@ -152,7 +155,15 @@ export async function makeBackup(options: MakeBackupOptions): Promise<BackupResu
       report,
     });
     const line = await options.line?.idAt(found.revision);
-    await stage.keep();
+    const staged = stage;
+    await createOnce(
+      storage,
+      backupDataFileName(backupId),
+      () => staged.keep(),
+      (stored) => stored.bytes === bytes,
+    );
+    // `keep` leaves the file open if it was refused.
+    staged.file.close();
     const text = encodeManifest({
       name: backupDataFileName(backupId),
       // Use the time when the snapshot's first bytes arrived, not when the command started. Otherwise `restore --at`
@@ -171,13 +182,14 @@ export async function makeBackup(options: MakeBackupOptions): Promise<BackupResu
       ...(line === undefined ? {} : { line }),
       ...(taken.unmarked === true ? { unmarked: true } : {}),
       ...(taken.corrupt === true ? { corrupt: true } : {}),
+      ...(taken.leaderless === true ? { leaderless: true } : {}),
       ...(taken.since === undefined ? {} : { since: taken.since.name }),
     });
     hold.check();
     if (taken.since !== undefined && (await storage.stat(taken.since.name)) === undefined)
       throw new BaseMismatch(taken.since);
     mayBeSeen = true;
-    await storage.write(manifestFileName(backupId), text);
+    await createFileOnce(storage, manifestFileName(backupId), text);
     await verifyBackupListed(storage, backupId, bytes);
     stage = undefined;
     const markersOfCleared = cleared.map((name) => markerToLeaseId(deriveMarkerId(name)));

@@ -1,10 +1,11 @@
 /** Groups change segments into backup chains, and finds those that lead from a base backup to a point in time. */
 import { describeStorageError } from '../backup-error.ts';
-import { type Manifest, parseBackupFileName } from '../catalog.ts';
+import { backupCompleteUntilMs, type Manifest, parseBackupFileName } from '../catalog.ts';
 import type { BackupStorage, StorageFileInfo } from '../storage/storage.ts';
 import { chainStateFileName, chainStateFilePattern, type BackupChainState, parseChainState } from './chain-state.ts';
 import { parseSegmentFile, parseSegmentName, type ParsedSegmentName } from './segment.ts';
 import { readWholeStorageFile } from '../restore/replayed-store.ts';
+import { isStorageUnavailable } from '../storage/storage-errors.ts';
 
 /** Cache of parsed segment names, since a directory listing may have a million files. */
 const parsedListings = new WeakMap<readonly StorageFileInfo[], ReadonlyMap<string, readonly ParsedSegmentName[]>>();
@@ -92,8 +93,9 @@ export async function readChainStates(
 }
 
 /**
- * The state from the chain state file or the last segment, whichever has the higher revision. Unreadable files are
- * ignored.
+ * The state from the chain state file or the last segment, whichever has the higher revision. Corrupt and refused
+ * files are ignored.
+ * @throws if the storage does not answer
  */
 export async function readChainState(
   storage: BackupStorage,
@@ -123,21 +125,22 @@ export async function readStoredUntilMs(
   { base, revision }: { readonly base: Manifest; readonly revision: number },
   state: BackupChainState,
 ): Promise<number> {
-  if (state.revision <= revision) return Math.max(base.timeMs, state.timeMs);
+  if (state.revision <= revision) return Math.max(backupCompleteUntilMs(base), state.timeMs);
   const segments = revision > base.revision ? groupSegmentsByChain(files).get(base.line ?? '') : undefined;
   const last = segments?.findLast(({ to }) => to === revision);
   const note = last && (await readSegmentState(storage, last));
-  return Math.max(base.timeMs, note?.timeMs ?? 0);
+  return Math.max(backupCompleteUntilMs(base), note?.timeMs ?? 0);
 }
 
 const readSegmentState = (storage: BackupStorage, { name }: ParsedSegmentName): Promise<BackupChainState | undefined> =>
   ignoreUnreadable(async () => parseSegmentFile(await readWholeStorageFile(storage, name), name).note);
 
-/** Returns undefined if a file cannot be read or parsed, so that other chains stay usable. */
+/** Returns undefined if a file is refused or corrupt, so that other chains stay usable. */
 async function ignoreUnreadable<T>(read: () => Promise<T>): Promise<T | undefined> {
   try {
     return await read();
   } catch (error) {
+    if (isStorageUnavailable(error)) throw error;
     // Called only because it rethrows anything that is not a storage error, such as a bug.
     describeStorageError(error);
     return undefined;

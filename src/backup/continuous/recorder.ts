@@ -31,7 +31,7 @@ import {
 } from './resume-chain.ts';
 import { EndpointMismatch } from './endpoint-check.ts';
 import { LeaseTtlCollector } from './lease-ttl-collector.ts';
-import { SegmentWriter, type StoredChanges } from './segment-writer.ts';
+import { ChainStateRefusedError, SegmentWriter, type StoredChanges } from './segment-writer.ts';
 import { backupRevision } from '../restore/chain-path.ts';
 import {
   classifyWatchProgress,
@@ -215,6 +215,11 @@ class ChainRecorder {
    */
   #lastHeartbeat: Pick<BackupChainState, 'fault' | 'compaction'> & { readonly atMs: number };
 
+  /** The periodic steps whose failure has been reported, and that have not succeeded since. */
+  readonly #failedSteps = new Set<string>();
+  /** Whether the storage was reported as failing, and has stored nothing since. */
+  #isOutageReported = false;
+
   /** Continues an existing chain of this cluster, or begins a new one. */
   static async resume(
     options: RecorderOptions,
@@ -290,7 +295,7 @@ class ChainRecorder {
           `merged change segments cannot be removed, so files pile up: ${why}; allow deletion, or run \`backup prune\` as a user who may delete`,
         ),
       failed: (error) => {
-        this.#reportError(error);
+        this.#reportOutage(error);
         // The storage is full. Old backups are pruned (`--keep`) only after a new backup, so start one now to free
         // space.
         if (isOutOfSpaceError(error)) this.#baseWanted.abort();
@@ -336,11 +341,15 @@ class ChainRecorder {
       this.#repeat(tickMs, () => this.#checkCompaction()),
       this.#repeat(probeMs, () => this.#probe()),
       this.#repeat(probeMs, () => this.#heartbeat()),
+      this.#repeat(heartbeatMs, () => this.#checkUnwatchedState()),
       this.#untilBaseIsDue(baseDueMs).then(() => this.#repeat(0, () => this.#makeBase())),
     ]);
     await this.#writer.end(stop);
-    await this.#writer.cover(this.#lag.coveredMs, this.#lag.fault);
     const errors = results.flatMap((result): unknown[] => (result.status === 'rejected' ? [result.reason] : []));
+    await this.#writer.cover(this.#lag.coveredMs, this.#lag.fault).catch((error: unknown) => {
+      if (error instanceof ChainStateRefusedError) this.#reportStateFailure(error);
+      else errors.push(error);
+    });
     // A mismatch comes first, since it also causes gaps in the watch.
     if (errors.length > 0) throw errors.find((error) => error instanceof EndpointMismatch) ?? errors[0];
     if (this.#base === undefined)
@@ -379,6 +388,7 @@ class ChainRecorder {
 
   #observeStored(stored: StoredChanges): void {
     this.#lastStored = stored;
+    this.#isOutageReported = false;
     this.#options.observe?.({ type: 'stored', ...stored, lacksBase: this.#base === undefined });
   }
 
@@ -529,7 +539,6 @@ class ChainRecorder {
    * This is a separate loop from `#probe`, because a probe delayed by slow storage would make the chain appear to lag.
    */
   async #heartbeat(): Promise<number> {
-    const { client, timeoutMs } = this.#session;
     const { facts } = this.#writer;
     const { fault, coveredMs } = this.#lag;
     const nowMs = this.#options.clock.mono();
@@ -541,15 +550,56 @@ class ChainRecorder {
     try {
       await this.#writer.cover(coveredMs, fault);
       this.#lastHeartbeat = { ...this.#lastHeartbeat, fault, compaction };
-      if (!isDue) return probeMs;
-      await this.#start.leases.collect();
-      facts.idle = await countNonRevisionEntries(client, timeoutMs, facts.idle);
-      // A watch does not report changes of users and roles.
-      if ((await fetchAuthRevision(client, timeoutMs)) !== facts.access) this.#baseWanted.abort();
-    } catch {
-      // Ignore errors: the recorder's other loops report an unresponsive cluster or storage.
+      for (const step of ['state refused', 'state failed']) this.#failedSteps.delete(step);
+    } catch (error) {
+      this.#reportStateFailure(error);
     }
     return probeMs;
+  }
+
+  #reportStateFailure(error: unknown): void {
+    const step = error instanceof ChainStateRefusedError ? 'state refused' : 'state failed';
+    if (this.#writer.isFailing || this.#failedSteps.has(step)) return;
+    this.#failedSteps.add(step);
+    if (step === 'state refused') this.#reportError(error);
+    else this.#reportOutage(error);
+  }
+
+  /** Reports a failing storage once, although both segments and the chain state file cannot be written. */
+  #reportOutage(error: unknown): void {
+    if (!this.#isOutageReported) this.#reportError(error);
+    this.#isOutageReported = true;
+  }
+
+  /** Checks what a watch does not report. Each check runs even if another one, or the storage, fails. */
+  async #checkUnwatchedState(): Promise<number> {
+    const { client, timeoutMs } = this.#session;
+    const { facts } = this.#writer;
+    await Promise.all([
+      this.#runCheck('users and roles', async () => {
+        if ((await fetchAuthRevision(client, timeoutMs)) !== facts.access) this.#baseWanted.abort();
+      }),
+      this.#runCheck('leases', () => this.#start.leases.collect()),
+      this.#runCheck('raft index', async () => {
+        facts.idle = await countNonRevisionEntries(client, timeoutMs, facts.idle);
+      }),
+    ]);
+    return heartbeatMs;
+  }
+
+  async #runCheck(subject: string, check: () => Promise<void>): Promise<void> {
+    try {
+      await check();
+      this.#failedSteps.delete(subject);
+    } catch (error) {
+      if (this.#failedSteps.has(subject) || this.#lag.fault !== undefined || this.#ended.signal.aborted) return;
+      // The other loops report a cluster that does not answer at all.
+      if ((await this.#fetchHeader().catch(() => undefined)) === undefined) return;
+      this.#failedSteps.add(subject);
+      this.#reportError(
+        recorderError(`the cluster's ${subject} cannot be checked: ${formatRpcError(error)}; the run keeps trying`),
+      );
+    }
   }
 
   /**
@@ -596,7 +646,7 @@ class ChainRecorder {
       this.#baseRetryMs = Math.min(baseRetryMsMax, this.#baseRetryMs * 2);
       return pauseMs;
     }
-    // Clear the request for a base backup. If users changed during this backup, `#heartbeat` will request another.
+    // Clear the request for a base backup. If users changed during this backup, the next check requests another.
     this.#baseWanted = new AbortController();
     this.#baseRetryMs = retryMsMax;
     // Without this pause, frequent changes of users would cause full backups all day.

@@ -8,7 +8,13 @@ import { type Manifest, readBackupCatalog } from '../catalog.ts';
 import type { BackupStorage } from '../storage/storage.ts';
 import { groupSegmentsByChain } from './chain.ts';
 import { chainStateFileName, type BackupChainState, parseChainState, buildChainState } from './chain-state.ts';
-import { compressSegmentRecords, encodeSegmentFile, formatSegmentName, type ParsedSegmentName } from './segment.ts';
+import {
+  compressSegmentRecords,
+  encodeSegmentFile,
+  formatSegmentName,
+  type ParsedSegmentName,
+  parseSegmentFile,
+} from './segment.ts';
 import {
   type ChangedRow,
   type LateChangesRecord,
@@ -20,6 +26,8 @@ import { backupRevision } from '../restore/chain-path.ts';
 import type { ReplicationLag } from './replication-lag.ts';
 import type { ChainTailChecksums } from './tail-checksums.ts';
 import { sleep } from '../../base/sleep.ts';
+import { readWholeStorageFile } from '../restore/replayed-store.ts';
+import { createOnce, StorageRefusedError } from '../storage/storage-errors.ts';
 
 /**
  * Time span of one segment, ms. If the backup job is killed, it loses at most the changes of this span, plus those in
@@ -65,6 +73,9 @@ const replacedMsMax = 300_000;
  * would leave a gap in this storage, and the original storage would lack the new changes.
  */
 class StorageReplaced extends BackupError {}
+
+/** The storage answers, but refuses to replace the chain state file. Segments may still be stored. */
+export class ChainStateRefusedError extends BackupError {}
 
 /** The parts of `BackupChainState` that the recorder keeps up to date. */
 export type ChainClusterState = { -readonly [K in 'idle' | 'access' | 'compaction']: BackupChainState[K] };
@@ -267,7 +278,16 @@ export class SegmentWriter {
     await this.checkStorage();
     // Override the compaction, since `state` may come from a segment that predates the newest one.
     const fields = { ...state, ...seal?.note, compaction: this.facts.compaction, bases, sums, fault: problem };
-    await storage.write(chainStateFileName(line), Buffer.from(`${JSON.stringify(fields)}\n`, 'utf8'));
+    try {
+      await storage.write(chainStateFileName(line), Buffer.from(`${JSON.stringify(fields)}\n`, 'utf8'));
+    } catch (error) {
+      if (!(error instanceof StorageRefusedError) || this.#newest === undefined) throw error;
+      throw new ChainStateRefusedError(
+        `the status of the continuous backup cannot be updated: ${error.message}`,
+        'until this file may be replaced, `verify --max-age` and /readyz fail while the cluster is idle',
+        { cause: error },
+      );
+    }
     this.#newest ??= chainStateFileName(line);
     this.#options.stored?.({ revision: state.revision, untilMs: state.timeMs, bytes: 0 });
   }
@@ -332,7 +352,7 @@ export class SegmentWriter {
     for (let pauseMs = retryMs; ; pauseMs = Math.min(retryMsMax, pauseMs * 2))
       try {
         await this.checkStorage();
-        await storage.write(name, bytes);
+        await this.#storeSegment(name, bytes);
         this.#written = to;
         if (this.#hasFailed) this.#options.recovered?.(to);
         this.#options.stored?.({ revision: to, untilMs: note.timeMs, bytes: bytes.length, arrivedMs: timeMs });
@@ -362,6 +382,17 @@ export class SegmentWriter {
     this.#merging.catch(() => undefined);
   }
 
+  /** An intact segment of that name is as good as this one: another backup job has stored the same changes. */
+  #storeSegment(name: string, bytes: Uint8Array): Promise<void> {
+    const { storage } = this.#options;
+    const isWritten = async (): Promise<boolean> => {
+      // Throws unless the checksum matches.
+      parseSegmentFile(await readWholeStorageFile(storage, name), name);
+      return true;
+    };
+    return createOnce(storage, name, () => storage.write(name, bytes), isWritten);
+  }
+
   /**
    * Writes the merged segment first, then removes the small ones. If the storage forbids removal, both remain, and a
    * restore still reads only the merged one.
@@ -377,7 +408,7 @@ export class SegmentWriter {
       await this.checkStorage();
       const records = segments.map((segment) => segment.packed);
       const merged = formatSegmentName({ ...last, line, from: first.from });
-      await storage.write(merged, encodeSegmentFile(records, last.note, seal));
+      await this.#storeSegment(merged, encodeSegmentFile(records, last.note, seal));
       isWritten = true;
       if (segments.some(({ name }) => name === this.#newest)) this.#newest = merged;
       for (let i = 0; i < segments.length; i += concurrentRemovalsMax)

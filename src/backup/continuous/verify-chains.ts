@@ -1,6 +1,6 @@
 /** Reads and checks all change segments in a backup location, for `backup verify`. */
 import { type BackupError, describeStorageError } from '../backup-error.ts';
-import type { Manifest } from '../catalog.ts';
+import { backupCompleteUntilMs, type Manifest } from '../catalog.ts';
 import type { BackupStorage, StorageFileInfo } from '../storage/storage.ts';
 import { type BackupChain, RestoreGraph } from '../restore/restore-planner.ts';
 import { lastChangeSegment, readChainStates } from './chain.ts';
@@ -56,7 +56,7 @@ export function findStalledChains(
     const older = new Set(manifests.filter((e) => e.timeMs <= timeMs).map((e) => e.clusterId));
     return !manifests.some((e) => {
       const chain = states.get(e.line ?? '');
-      if (e.line === id || Math.max(e.timeMs, chain?.timeMs ?? 0) <= timeMs) return false;
+      if (e.line === id || Math.max(backupCompleteUntilMs(e), chain?.timeMs ?? 0) <= timeMs) return false;
       const isAhead = chain?.fault === undefined || chain.timeMs > timeMs;
       if (e.clusterId === clusterId && e.line !== undefined && isAhead) return true;
       return hasEnded && (e.clusterId === clusterId || !older.has(e.clusterId));

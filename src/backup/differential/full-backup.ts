@@ -24,6 +24,7 @@ import type { BackupStorage, StorageFileInfo } from '../storage/storage.ts';
 import type { BackupRunHeartbeat } from '../run-heartbeat.ts';
 import { isBackupRunComplete } from '../run-file.ts';
 import { fingerprintRevision } from '../lineage/fingerprint.ts';
+import { isStorageUnavailable, StorageRefusedError } from '../storage/storage-errors.ts';
 
 /**
  * The next backup is a full one once a differential backup reaches both this fraction of its full backup's size and
@@ -83,7 +84,8 @@ export async function pinBaseFullBackup(
   options: ChooseFullBackupOptions,
   report: (line: string) => void,
 ): Promise<Manifest | undefined> {
-  const full = chooseBaseFullBackup(await readBackupCatalog(storage), options);
+  const files = await storage.list();
+  const full = chooseBaseFullBackup(await readBackupCatalog(storage, files), options);
   if (full === undefined) return undefined;
   try {
     await hold.need(full.name);
@@ -94,11 +96,30 @@ export async function pinBaseFullBackup(
     return undefined;
   }
   const backupId = parseBackupFileName(full.name)?.backupId ?? '';
-  const isGoing =
-    (await storage.read(heartbeatFileName(backupId))) !== undefined &&
-    !(await isBackupRunComplete(storage, heartbeatFileName(backupId)));
-  return isGoing || (await storage.stat(manifestFileName(backupId))) === undefined ? undefined : full;
+  const marker = heartbeatFileName(backupId);
+  const hasMarker = await storage.read(marker).then(
+    (bytes) => bytes !== undefined,
+    async (error: unknown) => {
+      // If a user may list only a prefix, some services refuse to read a missing object instead of reporting it.
+      if (!(error instanceof StorageRefusedError) || (await storage.list()).some(({ name }) => name === marker))
+        throw error;
+      return false;
+    },
+  );
+  const isGoing = hasMarker && !(await isBackupRunComplete(storage, marker));
+  if (isGoing || (await storage.stat(manifestFileName(backupId))) === undefined) return undefined;
+  for (const line of describeArchivedFiles(full, files)) report(line);
+  return full;
 }
+
+/** Returns a warning if a backup, or the full backup that it needs, cannot be read at once. */
+export const describeArchivedFiles = ({ name, since }: Manifest, files: readonly StorageFileInfo[]): string[] =>
+  files
+    .filter((file) => file.isArchived === true && (file.name === name || file.name === since))
+    .map(
+      (file) =>
+        `Warning: a restore needs ${file.name}, which is in an archive storage class and must be retrieved first`,
+    );
 
 /**
  * Returns the expired backups that can be removed: all except full backups that a retained backup depends on.
@@ -153,6 +174,7 @@ export async function findNewlyNeededFullBackups(
         kind === 'run' ? Buffer.from(text).toString('latin1').split('\n')[1] : parseManifest(file.name, text).since;
       if (name !== undefined) needed.add(name);
     } catch (error) {
+      if (isStorageUnavailable(error)) return undefined;
       // Ignore files that cannot be parsed. They were also ignored when the backup was selected for removal.
       if (!(error instanceof BackupError)) describeStorageError(error);
     }

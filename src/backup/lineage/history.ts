@@ -92,9 +92,13 @@ export async function identifyBackupHistory(snapshot: DiskFile, options: BackupH
   // Warn that the cluster seems restored or re-created, unless the mismatch may be due to a corrupt member.
   if (last !== undefined && !corrupt) {
     const unclear = !isLost && canPositionPrecede(last, { revision, trace });
-    const why = unclear
-      ? `there is no proof that this cluster continues the history of ${last.name}, revision ${last.revision}: its marker lease was not granted, has expired, or was lost with later writes`
-      : `this cluster does not continue the history of ${last.name}, revision ${last.revision}: it has since been recreated or restored`;
+    const unread = [...(catalogue.unread ?? [])].find(([backupId]) => backupId > last.name)?.[1];
+    const why =
+      unread !== undefined
+        ? `this backup cannot be compared with the previous one: ${unread.message}`
+        : unclear
+          ? `there is no proof that this cluster continues the history of ${last.name}, revision ${last.revision}: its marker lease was not granted, has expired, or was lost with later writes`
+          : `this cluster does not continue the history of ${last.name}, revision ${last.revision}: it has since been recreated or restored`;
     report(`${why}; the earlier backups form a separate history, whose newest backup is always kept`);
   }
   return { revision, history: randomBytes(8).toString('hex'), ...proof, trace };

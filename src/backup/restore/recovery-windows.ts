@@ -4,6 +4,7 @@ import type { BackupStorage, StorageFileInfo } from '../storage/storage.ts';
 import { RestoreGraph } from './restore-planner.ts';
 import { readChainStates, readStoredUntilMs } from '../continuous/chain.ts';
 import { backupRevision } from './chain-path.ts';
+import type { BackupChainState } from '../continuous/chain-state.ts';
 
 export interface RecoveryWindow {
   readonly clusterId: string;
@@ -21,14 +22,16 @@ export interface RecoveryWindow {
 /**
  * Sorted from oldest to newest.
  * @param manifests  the manifests in the catalog
+ * @param known  the result of `readChainStates`, if the caller already has it
  */
 export async function findRecoveryWindows(
   storage: BackupStorage,
   files: readonly StorageFileInfo[],
   manifests: readonly Manifest[],
+  known?: ReadonlyMap<string, BackupChainState>,
 ): Promise<RecoveryWindow[]> {
   const graph = new RestoreGraph(manifests, files);
-  const states = await readChainStates(storage, files);
+  const states = known ?? (await readChainStates(storage, files));
   const spans: RecoveryWindow[] = [];
   for (const chain of graph.chains) {
     const state = states.get(chain.id);

@@ -25,6 +25,7 @@ import {
 } from '../continuous/segment-records.ts';
 import { type RevisionStamp, selectRevisionAtTime, stampResolutionMs } from '../../store/times/select-revision.ts';
 import { readWholeDiskFile, type SegmentScratchFile } from './scratch-file.ts';
+import { isStorageUnavailable } from '../storage/storage-errors.ts';
 
 /** TTL for leases whose real TTL is unknown. */
 export const unknownLeaseTtlSeconds = 60;
@@ -279,7 +280,7 @@ async function openFurtherSegments({ storage, keys, scratch, further = [] }: Cha
     try {
       files.push(await decryptSegment(await readVerifiedSegment(storage, name), name, keys, scratch));
     } catch (error) {
-      if (!(error instanceof BackupError)) throw error;
+      if (!(error instanceof BackupError) || isStorageUnavailable(error)) throw error;
     }
   return files;
 }

@@ -1,5 +1,5 @@
 /** Produces advice about the restore plans that were not chosen. Pure. */
-import { type BackupCatalog, type Manifest, timeFromBackupId } from '../catalog.ts';
+import type { Manifest } from '../catalog.ts';
 import { backupRevision } from './chain-path.ts';
 import { manifestListsAsContained } from '../lineage/containment-proof.ts';
 import {
@@ -29,6 +29,8 @@ export function adviseOnRestorePlan(
       `${describeCorruptSource(base)}${sound ? `; the newest backup from another member is ${sound.name} of ${sound.time}, revision ${sound.revision}` : ''}`,
     );
   }
+  if (base.leaderless === true && revision === undefined && base.line === undefined)
+    lines.push('it comes from a member without a leader, so it may lack writes from before its time');
   if (revision !== undefined) {
     const other = others.find(
       (plan) => backupHistoryId(plan.base) !== backupHistoryId(base) && backupRevision(plan.base) <= revision,
@@ -39,7 +41,12 @@ export function adviseOnRestorePlan(
       );
     return lines;
   }
-  const next = others[0]?.base;
+  const outdated = others.find((plan) => plan.base.leaderless === true && plan.base.timeMs > base.timeMs)?.base;
+  if (outdated !== undefined)
+    lines.push(
+      `${outdated.name} of ${outdated.time} is newer, but comes from a member without a leader, and has fewer writes`,
+    );
+  const next = others.find((plan) => plan.base.leaderless !== true)?.base;
   const newest = next !== undefined && base.line !== undefined && next.timeMs > base.timeMs ? next : base;
   if (newest !== base)
     lines.push(
@@ -70,7 +77,7 @@ const describeCorruptSource = ({ memberId }: Manifest): string =>
   `it ${memberId === 'unknown' ? 'may come' : 'comes'} from a member whose data differed from that of other members`;
 
 function adviseOnClocks({ entries, nowMs }: RestoreGraph, base: Manifest, atMs: number | undefined): string[] {
-  const own = entries.filter((e) => e.clusterId === base.clusterId);
+  const own = entries.filter((e) => e.clusterId === base.clusterId && e.leaderless !== true);
   const later = own.find(
     (e) =>
       e.timeMs > base.timeMs && e.sha256 !== base.sha256 && (atMs === undefined || manifestListsAsContained(base, e)),
@@ -151,14 +158,4 @@ export function findFallbackBase(
     (e) => e.name !== failed.name && isSame(e) && !isCorruptVersusSound(e, failed) && isUsable(e),
   );
   return rankRestorePlansByRevision(graph, usable, revision)[0]?.base;
-}
-
-/**
- * Warns if newer backups were skipped, since the restore then uses an older backup than the user expects. This is a
- * separate warning because the messages about the individual problems are easy to overlook.
- */
-export function warnOfSkippedNewerBackups({ problems }: BackupCatalog, than: Manifest, atMs = Infinity): string[] {
-  const names = problems.flatMap((text) => /etcd-\d{8}T\d{6}Z-[0-9a-f]{8}/.exec(text)?.[0] ?? []);
-  const newer = names.filter((name) => name > than.name && Date.parse(timeFromBackupId(name)) <= atMs).sort();
-  return newer.length === 0 ? [] : [`a newer backup was skipped: ${newer.at(-1)}.db`];
 }

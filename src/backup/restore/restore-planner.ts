@@ -194,13 +194,24 @@ export function rankByTime(
 ): RestorePlan[] {
   const bases =
     atMs === undefined ? sortMisdatedBackupsLast(manifests, graph.nowMs) : manifests.filter((e) => e.timeMs <= atMs);
-  const plans = bases.map((base) => graph.pathFrom(base, atMs));
+  const plans = sortOutdatedPlansLast(bases.map((base) => graph.pathFrom(base, atMs)));
   const [newest] = plans;
   if (newest === undefined) return [];
   const best = plans.reduce((best, plan) =>
     supersedes(plan, best, newest.base, atMs ?? Infinity, graph.nowMs) ? plan : best,
   );
   return [best, ...plans.filter((plan) => plan !== best)];
+}
+
+/** A backup from a member without a leader may be newer than the last ordinary one, and yet have fewer writes. */
+function sortOutdatedPlansLast(plans: readonly RestorePlan[]): RestorePlan[] {
+  const isOutdated = ({ base, revision }: RestorePlan): boolean =>
+    base.leaderless === true &&
+    revision <
+      (plans.find(
+        (one) => one.base.clusterId === base.clusterId && one.base.leaderless !== true && one.base.corrupt !== true,
+      )?.revision ?? 0);
+  return [...plans.filter((plan) => !isOutdated(plan)), ...plans.filter(isOutdated)];
 }
 
 /** Whether `plan`, an older base backup plus its recorded changes, is better than `best`, the best plan so far. */

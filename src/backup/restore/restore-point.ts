@@ -13,11 +13,13 @@ import { SegmentScratchFile } from './scratch-file.ts';
 import { clockSkewWarnings, warnOfMissingChainEnd, describeRecorderStall } from './restore-warnings.ts';
 import type { DecryptionKeyRing } from '../crypto/key-ring.ts';
 import type { BackupStorage, StorageFileInfo } from '../storage/storage.ts';
-import { adviseOnRestorePlan, findFallbackBase, warnOfSkippedNewerBackups } from './restore-advice.ts';
+import { adviseOnRestorePlan, findFallbackBase } from './restore-advice.ts';
 import { planRestore, RestoreGraph, type RestorePlan, type RestoreTarget } from './restore-planner.ts';
 import type { StorageContext } from '../storage-context.ts';
 import { clockSkewWarningMs } from '../take-backup.ts';
 import { describeOrphanedChains } from '../continuous/verify-chains.ts';
+import { checkSkippedBackups, findBlockingReadError, type LocationContent } from './skipped-backups.ts';
+import { reasonOf } from '../../base/error-with-reason.ts';
 
 /** A base backup, and the changes from that backup up to the restore target. */
 export interface RestorePoint {
@@ -35,7 +37,7 @@ export interface RestoreSelection {
   /** The backup to start from; if empty, the planner chooses. */
   readonly backupName: string;
   readonly keys: DecryptionKeyRing;
-  /** Nobody reads the advice, so the newest state is not restored if it is that of a recreated cluster. */
+  /** Nobody reads the advice, so the restore fails instead of using a recreated cluster or skipping a newer backup. */
   readonly isUnattended?: boolean;
 }
 
@@ -56,16 +58,16 @@ export async function openRestorePoint(
   for (const problem of catalogue.problems) reporter.log(`left out: ${problem}`);
   if (named === undefined) for (const text of describeOrphanedChains(files, catalogue.entries)) reporter.log(text);
   const graph = new RestoreGraph(catalogue.entries, files, tool.clock.wall() + clockSkewWarningMs);
-  let [plan, ...others] = named === undefined ? planRestore(graph, target, storage.name) : [graph.pathFrom(named)];
+  let [plan, ...others] =
+    named === undefined ? planFromCatalog(graph, { catalogue, files }, target, storage.name) : [graph.pathFrom(named)];
   if (isUnattended && target.atMs === undefined && target.revision === undefined)
     refuseRecreatedCluster(graph, plan, others);
   const replayTarget = { atMs: target.atMs, revision: target.revision ?? (named && backupRevision(named)) };
   const scratch = new SegmentScratchFile(tool.disk);
   const read = (): ReturnType<typeof readChangesWithRelisting> =>
     readChangesWithRelisting(plan.base, { storage, files, keys, scratch, target: replayTarget });
-  const announce = (): void => {
+  const announce = (newer: readonly string[] = []): void => {
     const { base } = plan;
-    const newer = target.revision === undefined ? warnOfSkippedNewerBackups(catalogue, base, target.atMs) : [];
     quiet();
     for (const line of [
       `using ${base.name} of ${base.time}, revision ${base.revision}`,
@@ -79,7 +81,8 @@ export async function openRestorePoint(
     await prepare?.(graph.pathFrom(plan.base));
     let found = await read().catch((error: unknown) => {
       announce();
-      throw error;
+      // The error's advice would lead to an older state than the backup that was not read.
+      throw findBlockingReadError({ catalogue, files }, plan, target.atMs) ?? error;
     });
     const backdated = others.filter(({ base }) => isBackdated(base, plan.base, found.changes, target.atMs));
     for (const { base } of backdated)
@@ -97,7 +100,9 @@ export async function openRestorePoint(
       keys.check(plan.base);
       found = await read();
     }
-    announce();
+    announce(
+      checkSkippedBackups({ catalogue, files }, { ...plan, revision: found.changes.revision }, target, isUnattended),
+    );
     const { base: manifest } = plan;
     const { changes } = found;
     const state = manifest.line === undefined ? undefined : await readChainState(storage, found.files, manifest.line);
@@ -118,6 +123,21 @@ export async function openRestorePoint(
   } catch (error) {
     scratch.close();
     throw suggestOtherBase(error, graph, { target, keys }, [plan, ...others]);
+  }
+}
+
+/** Like `planRestore`, but does not claim that there is no suitable backup if one could not be read. */
+export function planFromCatalog(
+  graph: RestoreGraph,
+  content: LocationContent,
+  target: RestoreTarget,
+  location: string,
+): ReturnType<typeof planRestore> {
+  try {
+    return planRestore(graph, target, location);
+  } catch (error) {
+    const isMissing = ['noBackups', 'noBackupOldEnough', 'revisionNotBackedUp'].includes(reasonOf(error) ?? '');
+    throw (isMissing ? findBlockingReadError(content, undefined, target.atMs) : undefined) ?? error;
   }
 }
 

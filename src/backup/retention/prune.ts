@@ -1,6 +1,6 @@
 /** Removes the backups and change segments that the retention rules do not keep. */
 import { pluralizeCount } from '../../base/text/plural.ts';
-import type { Manifest } from '../catalog.ts';
+import { type Manifest, parseBackupFileName } from '../catalog.ts';
 import type { RetentionRule } from './retention.ts';
 import type { BackupStorage } from '../storage/storage.ts';
 import type * as backupsModule from '../backups.ts';
@@ -131,13 +131,18 @@ export async function pruneBackups(
   return removed + expired.segments.length;
 }
 
-/** Whether the backup that was just made still exists, or one with at least the same revision. */
+/**
+ * Whether the backup that was just made still exists, or one with at least the same revision.
+ * @throws BackupError if its manifest cannot be read
+ */
 export async function backupStillExists(
   backups: BackupsModule,
   storage: BackupStorage,
   made: Manifest,
 ): Promise<boolean> {
-  const { entries } = await backups.readBackupCatalog(storage);
+  const { entries, unread } = await backups.readBackupCatalog(storage);
+  const error = unread?.get(parseBackupFileName(made.name)?.backupId ?? '');
+  if (error !== undefined) throw error;
   // Another machine may have made a newer backup, and then pruned this one.
   return entries.some(
     (e) =>

@@ -15,7 +15,7 @@ import { FullBackupCache, openBackup } from '../../backup/differential/backup-fi
 import type { DecryptionKeyRing } from '../../backup/crypto/key-ring.ts';
 import { type BackupContext, withStorage, type StorageFlags } from './open-storage.ts';
 import { findDivergedBackup } from '../../backup/restore/restore-advice.ts';
-import { planRestore, RestoreGraph } from '../../backup/restore/restore-planner.ts';
+import { RestoreGraph } from '../../backup/restore/restore-planner.ts';
 import { backupHistoryId } from '../../backup/lineage/fingerprint.ts';
 import { groupSegmentsByChain, readChainStates } from '../../backup/continuous/chain.ts';
 import { findSegmentAfterGap, areSegmentsPruned, backupRevision } from '../../backup/restore/chain-path.ts';
@@ -27,6 +27,8 @@ import { warnOfMissingChainEnd } from '../../backup/restore/restore-warnings.ts'
 import { verifyBeforeRestore } from '../../backup/restore/verified-restore-point.ts';
 import { clockSkewWarningMs } from '../../backup/take-backup.ts';
 import type { HistoryEntry } from '../../bulk/history/entries.ts';
+import { planFromCatalog } from '../../backup/restore/restore-point.ts';
+import { findBlockingReadError } from '../../backup/restore/skipped-backups.ts';
 
 export interface BackupKeyHistory {
   /** The key's changes, from oldest to newest. */
@@ -78,12 +80,17 @@ export function forEachBackupChange(inv: BackupInvocation, query: BackupChangeQu
     const catalogue = await readBackupCatalog(storage, files);
     const graph = new RestoreGraph(catalogue.entries, files, Date.now() + clockSkewWarningMs);
     const name = inv.flags.string('backup');
-    const newest =
+    const content = { catalogue, files };
+    const [plan] =
       name === ''
-        ? planRestore(graph, { clusterId: inv.flags.string('cluster-id') }, storage.name)[0].base
-        : await readManifestByName(storage, name);
+        ? planFromCatalog(graph, content, { clusterId: inv.flags.string('cluster-id') }, storage.name)
+        : [graph.pathFrom(await readManifestByName(storage, name))];
+    const unread = name === '' ? findBlockingReadError(content, plan) : undefined;
+    if (unread !== undefined) throw unread;
+    const newest = plan.base;
     const keys = await loadDecryptionKeyRing(inv);
     const reader = new KeyHistoryReader(all, keys, query);
+    for (const { message } of catalogue.unread?.values() ?? []) reader.problems.push(`left out: ${message}`);
     const isOwn = (e: Manifest): boolean => backupHistoryId(e) === backupHistoryId(newest);
     // Also use all backups that share a continuous backup chain with the selected ones. A chain's first base backup may
     // have a different history id although it belongs to the same cluster; see `restore-planner.ts`.

@@ -25,12 +25,12 @@ export const backupListCommand = defineCommand({
     return withStorage(inv, 'from', async ({ storage }) => {
       const backups = await import('../../backup/backups.ts');
       const files = await storage.list();
-      const { entries, problems } = await backups.readBackupCatalog(storage, files);
+      const { entries, problems, unread } = await backups.readBackupCatalog(storage, files);
       const spans = await backups.findRecoveryWindows(storage, files, entries);
       for (const problem of problems) writeStderr(`left out: ${problem}\n`);
       if (format !== 'json') for (const span of spans) writeStderr(`${backups.formatRecoveryWindow(span)}\n`);
       if (format !== 'json') for (const note of describeDifferentialBackups(entries)) writeStderr(`${note}\n`);
-      if (entries.length === 0) writeStderr(`no backup in ${storage.name}\n`);
+      if (entries.length === 0) writeStderr(`no ${unread === undefined ? '' : 'readable '}backup in ${storage.name}\n`);
       inv.page(
         format === 'json'
           ? `${JSON.stringify({ backups: entries.map(manifestToJsonObject), ...(spans.length > 0 ? { continuous: spans } : {}) })}\n`

@@ -191,9 +191,15 @@ async function backUpPeriodically(
   let make = true;
   for (let failures = 0; !stop.aborted;) {
     const began = performance.now();
+    let isLeaderless = false;
+    const made = (manifest: Manifest): void => {
+      isLeaderless = manifest.leaderless === true;
+      status.backupMade(manifest);
+    };
     try {
-      await backUpOnce(inv, { ...options, make, made: (manifest) => status.backupMade(manifest) });
-      failures = 0;
+      await backUpOnce(inv, { ...options, make, made });
+      // Retry early, or a backup during an election would leave a whole interval without a fresh one.
+      failures = isLeaderless ? failures + 1 : 0;
       make = false;
     } catch (error) {
       if (stop.aborted) return;
@@ -203,7 +209,7 @@ async function backUpPeriodically(
       if (!isMade) writeStderr(`${new Date().toISOString()} no backup was made\n`);
       const { reportCommandError } = await import('../cli/errors/report-error.ts');
       reportCommandError(error, inv);
-      failures = isMade ? 0 : failures + 1;
+      failures = isMade && !isLeaderless ? 0 : failures + 1;
       make &&= !isMade;
     }
     const pauseMs =

@@ -12,12 +12,10 @@ import type { DecryptionKeyRing } from '../../backup/crypto/key-ring.ts';
 import { createStopSignal } from '../process/signals.ts';
 import { describeStorageError, BackupError } from '../../backup/backup-error.ts';
 import { Fingerprinter } from '../../backup/lineage/fingerprint.ts';
-import { clockSkewWarningMs, hashBackupFile } from '../../backup/take-backup.ts';
-import { findRecoveryWindows } from '../../backup/restore/recovery-windows.ts';
-import { findStalledChains, verifyBackupChains } from '../../backup/continuous/verify-chains.ts';
-import { readChainStates } from '../../backup/continuous/chain.ts';
+import { hashBackupFile } from '../../backup/take-backup.ts';
+import { verifyBackupChains } from '../../backup/continuous/verify-chains.ts';
 import { withDisplayPath } from '../../backup/file-overlay.ts';
-import { assessBackupFreshness, describeBackupFreshness } from '../../backup/freshness.ts';
+import { checkBackupFreshness } from '../../backup/check-freshness.ts';
 
 /** The result of one check: a line of the output, or an element of `checks` in JSON. */
 export interface CheckResult {
@@ -62,34 +60,17 @@ async function check(
   }
 }
 
-/**
- * Checks the age of the backups against `--max-age`. Reads only manifests and the state of continuous backups, not the
- * backed-up data.
- */
+/** Checks the age of the backups against `--max-age`. */
 export async function checkAge(
   inv: CommandInvocation<{ 'cluster-id': 'string'; 'max-age': 'duration' }>,
   { storage }: BackupContext,
 ): Promise<CheckResult> {
-  const clusterId = inv.flags.string('cluster-id');
-  const files = await storage.list();
-  const catalogue = await readBackupCatalog(storage, files);
-  for (const problem of catalogue.problems) writeStderr(`left out: ${problem}\n`);
-  const manifests = catalogue.entries.filter((e) => clusterId === '' || e.clusterId === clusterId);
-  if (manifests.length === 0)
-    throw new BackupError(`no backup${clusterId && ` of the cluster ${clusterId}`} in ${storage.name}`, undefined, {
-      reason: 'noBackups',
-    });
-  const spans = await findRecoveryWindows(storage, files, manifests);
-  const nowMs = Date.now();
-  const state = assessBackupFreshness(manifests, spans, nowMs + clockSkewWarningMs);
-  const states = await readChainStates(storage, files);
-  const [stalled] = findStalledChains(states, files, manifests, nowMs).values();
-  const limit = { nowMs, ageMsMax: inv.flags.duration('max-age') };
-  const { isOk, text } = describeBackupFreshness(
-    state,
-    limit,
-    stalled && `${stalled.fault} (cluster ${stalled.clusterId})`,
-  );
+  const query = {
+    clusterId: inv.flags.string('cluster-id'),
+    nowMs: Date.now(),
+    ageMsMax: inv.flags.duration('max-age'),
+  };
+  const { isOk, text } = await checkBackupFreshness(storage, query, (line) => writeStderr(`${line}\n`));
   return { check: 'age', ok: isOk, message: text };
 }
 
@@ -125,7 +106,10 @@ export async function checkFiles(
     manifests = catalogue.entries;
     for (const message of catalogue.problems) report({ check: 'manifest', ok: false, message });
     if (manifests.length === 0)
-      throw new BackupError(`no backup in ${storage.name}`, undefined, { reason: 'noBackups' });
+      throw (
+        catalogue.unread?.values().next().value ??
+        new BackupError(`no backup in ${storage.name}`, undefined, { reason: 'noBackups' })
+      );
     for await (const { isSound, text } of verifyBackupChains(storage, files, manifests, Date.now()))
       report({ check: 'changes', ok: isSound, message: text });
   }

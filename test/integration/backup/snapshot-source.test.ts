@@ -120,8 +120,17 @@ it('backup uses a leaderless member only as a last resort, with a warning', asyn
   const leader = await member(header(1, 4990), [whole]);
   expect((await take(alone, leader)).taken).toMatchObject({ memberId: '1' });
   expect(said.err).toBe('');
-  expect((await take(alone)).taken).toMatchObject({ memberId: '3' });
+  expect((await take(alone)).taken).toMatchObject({ memberId: '3', leaderless: true });
   expect(said.err).toBe(`${alone.endpoint}: it has no leader, so the newest writes may be missing from its snapshot\n`);
+});
+
+it('a backup from a learner that has a leader is not marked as leaderless', async () => {
+  const learner = (await member({ ...header(4), isLearner: true }, [whole])).on(KV.range, () => {
+    throw new RpcError(errors.notSupportedForLearner);
+  });
+  const { taken } = await take(learner);
+  expect(taken).toMatchObject({ memberId: '4' });
+  expect(taken).not.toHaveProperty('leaderless');
 });
 
 it.each([
@@ -133,7 +142,7 @@ it.each([
   });
   const leader = await member(header(1), [whole]);
   expect((await take(late, leader)).taken).toMatchObject({ memberId: '1' });
-  expect((await take(late)).taken).toMatchObject({ memberId: '2' });
+  expect((await take(late)).taken).toMatchObject({ memberId: '2', leaderless: true });
   expect(said.err).toContain('it does not reach the leader');
 });
 
@@ -152,6 +161,7 @@ it.each(['memberID:2 alarm:CORRUPT', 'memberID:2  alarm:CORRUPT ', 'alarm:CORRUP
         memberId: '3',
         version: '3.7.1',
         unmarked: true,
+        leaderless: true,
       });
       said.restore();
       said = captureOutput();

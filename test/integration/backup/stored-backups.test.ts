@@ -11,7 +11,7 @@ const data = join(import.meta.dirname, '../../data/backups');
 const temp = scratch();
 const at = (name: string): string => join(temp.dir, name);
 beforeAll(() => {
-  for (const archive of ['early', 'age', 'continuous', 'parts', 'compacted', 'difference'])
+  for (const archive of ['early', 'age', 'continuous', 'parts', 'compacted', 'difference', 'leaderless'])
     execFileSync('tar', ['-xzf', join(data, `${archive}.tar.gz`), '-C', temp.dir]);
 });
 
@@ -20,6 +20,7 @@ it.each([
   ['sealed', ['--encryption-key-file=key'], 706],
   ['age', ['--identity-file=identity'], 6],
   ['phrase', ['--passphrase-file=passphrase'], 6],
+  ['leaderless', [], 2],
   ['since', [], 7],
   ['since-sealed', ['--encryption-key-file=since.key'], 7],
 ])(
@@ -94,3 +95,10 @@ it(
     expect(await runCli(['backup', 'show', 'app/', from, '--revision=3'])).toMatchObject({ stdout: 'app/a\n2\n' });
   },
 );
+
+it('a stored backup from a member without a leader is never fresh', async () => {
+  expect(await runCli(['backup', 'verify', `--from=${at('leaderless')}`, '--max-age=876000h'])).toMatchObject({
+    code: 1,
+    stdout: expect.stringContaining('without a leader') as string,
+  });
+});

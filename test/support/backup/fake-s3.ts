@@ -37,6 +37,8 @@ const inXml = (text: string): string =>
 
 export class FakeS3Server {
   readonly files = new Map<string, Buffer>();
+  /** The keys that are listed with the storage class GLACIER. */
+  readonly archived = new Set<string>();
   readonly uploads = new Map<string, { readonly key: string; readonly parts: Buffer[] }>();
   /** One line per request: method, key, names of the query parameters. */
   requests: string[] = [];
@@ -175,7 +177,7 @@ export class FakeS3Server {
       .slice(from, from + 2)
       .map(
         (name) =>
-          `<Contents>${this.#key(name)}<LastModified>${iso}</LastModified><Size>${this.files.get(name)?.length}</Size></Contents>`,
+          `<Contents>${this.#key(name)}<LastModified>${iso}</LastModified><Size>${this.files.get(name)?.length}</Size><StorageClass>${this.archived.has(name) ? 'GLACIER' : 'STANDARD'}</StorageClass></Contents>`,
       );
     const more = from + 2 < names.length;
     const next = more ? `<NextContinuationToken>+/=${from + 2}</NextContinuationToken>` : '';

@@ -57,3 +57,17 @@ it('BackupJobStatus reports only what can be restored while a chain lags or has 
   for (const line of ['stored_revision 50', 'stored_until_timestamp_seconds 5', 'last_change_timestamp_seconds 7'])
     expect(status.metrics.text()).toContain(`tsetcd_backup_${line}\n`);
 });
+
+it.each([false, true])(
+  'a backup from a member without a leader does not advance the stored time (continuous: %s)',
+  (isContinuous) => {
+    const { status, time, backup } = job(isContinuous);
+    status.observe({ type: 'stored', revision: 7, untilMs: time.ms, bytes: 0 });
+    status.backupMade(backup());
+    const storedMs = time.ms;
+    time.ms += 3 * minute;
+    status.backupMade(backup({ leaderless: true }));
+    expect(metric(status, 'stored_until_timestamp_seconds')).toBe(storedMs / 1000);
+    expect(metric(status, 'ready')).toBe(0);
+  },
+);

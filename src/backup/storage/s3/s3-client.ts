@@ -13,6 +13,7 @@ import type { S3Credentials } from './s3-credentials.ts';
 import { S3HttpClient, type S3HttpResponse, type S3HttpRequest } from './s3-http.ts';
 import type { S3Settings } from './s3-settings.ts';
 import { xmlRootName, xmlElementText } from './s3-xml.ts';
+import { StorageRefusedError, StorageUnavailableError } from '../storage-errors.ts';
 
 /**
  * Number of attempts, and the pause after the first one, ms. The pause doubles after each attempt.
@@ -55,6 +56,8 @@ const transientErrorCodes = new Set([
   'TooManyRequestsException',
 ]);
 const transientStatuses: readonly number[] = [408, 429, 500, 502, 503, 504, 509];
+/** Cloudflare's statuses for a service that it cannot reach. */
+const gatewayStatuses: readonly number[] = [520, 521, 522, 523, 524];
 /** Services reject expired or revoked credentials with any of these statuses, and with vendor-specific error codes. */
 const authFailureStatuses: readonly number[] = [400, 401, 403];
 
@@ -243,7 +246,7 @@ export class S3Client {
   #isRetryable(answer: S3Response | undefined): boolean {
     if (answer === undefined) return true;
     const { status, headers, code } = answer;
-    if (transientStatuses.includes(status) || transientErrorCodes.has(code)) return true;
+    if (isTransient(status, code)) return true;
     const skewMs = Date.parse(headers.date ?? '') - this.#time.now();
     if ((status !== 403 && status !== 400) || !(Math.abs(skewMs - this.#skewMs) > skewMaxMs)) return false;
     this.#skewMs = skewMs;
@@ -251,8 +254,12 @@ export class S3Client {
   }
 
   #noResponseError(url: URL, error: unknown): BackupError {
+    if (error instanceof CredentialIssuerUnavailable)
+      return new StorageUnavailableError(error.message, undefined, { cause: error });
     if (error instanceof BackupError) return error;
-    return new BackupError(`${url.origin} does not answer: ${innermostMessage(error)}`, undefined, { cause: error });
+    return new StorageUnavailableError(`${url.origin} does not answer: ${innermostMessage(error)}`, undefined, {
+      cause: error,
+    });
   }
 
   /** Converts a response to an error. */
@@ -266,7 +273,8 @@ export class S3Client {
     const message = xmlElementText(text, 'Message');
     const what = `${this.#name}${name === '' ? '' : `, ${name}`}: ${code || `status ${status}`}${message === '' ? '' : ` (${message})`}`;
     const { remedy, reason } = explainRefusal(status, code, getResponseHeader(headers, 'location'));
-    return new BackupError(what, remedy, { reason });
+    const isUnavailable = isTransient(status, code) || gatewayStatuses.includes(status);
+    return new (isUnavailable ? StorageUnavailableError : StorageRefusedError)(what, remedy, { reason });
   }
 }
 
@@ -276,6 +284,9 @@ export class S3Client {
  */
 const isSuccess = ({ status, code }: S3Response, statuses: readonly number[]): boolean =>
   statuses.includes(status) && !(status === 200 && code !== '');
+
+const isTransient = (status: number, code: string): boolean =>
+  transientStatuses.includes(status) || transientErrorCodes.has(code);
 
 const isAuthRefusal = (result: AttemptResult): result is AuthRefusal =>
   result.credentials !== undefined && result.answer !== undefined && authFailureStatuses.includes(result.answer.status);

@@ -101,3 +101,10 @@ it('the restore planner prefers a chain that continued after a backup of unprove
   expect(taken([changes(a, 11, 40, 700)], undefined, hand, first)[0]).toBe('first');
   expect(taken([changes(a, 11, 40, 599)], undefined, hand, first)[0]).toBe('hand');
 });
+
+it('the restore planner uses a backup from a member without a leader, unless the one before has more writes', () => {
+  const before = entry('before', 20, 0);
+  expect(taken([], undefined, entry('alone', 20, 5, { leaderless: true }), before)[0]).toBe('alone');
+  expect(taken([], undefined, entry('alone', 19, 5, { leaderless: true }), before)[0]).toBe('before');
+  expect(taken([], undefined, entry('alone', 19, 5, { leaderless: true }))[0]).toBe('alone');
+});

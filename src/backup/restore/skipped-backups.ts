@@ -1,0 +1,99 @@
+/**
+ * Decides whether a restore may proceed although backups were left out of the catalog. Pure.
+ *
+ * | the backup that was left out      | a person's restore | an unattended restore |
+ * | has no later state                | proceeds           | proceeds              |
+ * | is corrupt or incomplete          | warns              | fails                 |
+ * | got no answer, or access refused  | fails              | fails                 |
+ */
+import { BackupError } from '../backup-error.ts';
+import { type BackupCatalog, parseBackupFileName, timeFromBackupId } from '../catalog.ts';
+import { groupSegmentsByChain } from '../continuous/chain.ts';
+import type { StorageFileInfo } from '../storage/storage.ts';
+import { RestoreGraph, type RestorePlan, type RestoreTarget } from './restore-planner.ts';
+
+/** What a backup location holds. */
+export interface LocationContent {
+  readonly catalogue: BackupCatalog;
+  readonly files: readonly StorageFileInfo[];
+}
+
+const parseStartMs = (backupId: string): number => Date.parse(timeFromBackupId(backupId));
+
+/** The ids of all backups that were left out, for any reason. */
+const listLeftOutBackups = ({ problems }: BackupCatalog): string[] =>
+  problems.flatMap((text) => /etcd-\d{8}T\d{6}Z-[0-9a-f]{8}/.exec(text)?.[0] ?? []);
+
+/** Returns the newest of the backups `ids` that may lead to a later state than `plan`, up to the target time. */
+function findLaterBackup(
+  ids: readonly string[],
+  { catalogue, files }: LocationContent,
+  plan: RestorePlan,
+  atMs = Infinity,
+): string | undefined {
+  const newest = ids
+    .filter((id) => parseStartMs(id) <= atMs)
+    .sort()
+    .at(-1);
+  if (newest === undefined) return undefined;
+  const baseId = parseBackupFileName(plan.base.name)?.backupId ?? '';
+  const writtenMs = (id: string): number => files.find(({ name }) => name.startsWith(id))?.changedMs ?? Infinity;
+  // Names have whole seconds, so the storage's clock decides a tie.
+  if ((parseStartMs(newest) - parseStartMs(baseId) || writtenMs(newest) - writtenMs(baseId)) >= 0) return newest;
+  // An older backup may be the base of later changes, to which no listed backup leads.
+  const graph = new RestoreGraph(catalogue.entries, files);
+  for (const [chainId, segments] of groupSegmentsByChain(files)) {
+    const reached = graph.entries
+      .filter((e) => e.line === chainId && e.timeMs <= atMs)
+      .reduce((revision, e) => Math.max(revision, graph.pathFrom(e).revision), 0);
+    const isLater = (timeMs: number, to: number): boolean =>
+      timeMs > plan.timeMs || (to > plan.revision && timeMs >= parseStartMs(baseId));
+    if (segments.some(({ to, timeMs }) => to > reached && timeMs <= atMs && isLater(timeMs, to))) return newest;
+  }
+  return undefined;
+}
+
+/**
+ * Returns the storage's error for a manifest that could not be read, if its backup may lead to a later state.
+ * @param plan  the best plan among the listed backups; undefined if there is none
+ */
+export function findBlockingReadError(
+  content: LocationContent,
+  plan: RestorePlan | undefined,
+  atMs = Infinity,
+): BackupError | undefined {
+  const { unread = new Map<string, BackupError>() } = content.catalogue;
+  const ids = [...unread.keys()].sort();
+  const id = plan ? findLaterBackup(ids, content, plan, atMs) : ids.findLast((one) => parseStartMs(one) <= atMs);
+  return unread.get(id ?? '');
+}
+
+/**
+ * @param plan  with the exact revision that would be restored
+ * @returns a warning if a later backup is skipped, since the messages about single files are easy to overlook
+ * @throws BackupError if it may not be skipped
+ */
+export function checkSkippedBackups(
+  content: LocationContent,
+  plan: RestorePlan,
+  { atMs, revision }: RestoreTarget,
+  isUnattended: boolean,
+): string[] {
+  const flags = `--backup=${plan.base.name} --revision=${plan.revision}${atMs === undefined ? '' : ' instead of --at'}`;
+  const override = `${isUnattended ? `add ${flags} to restore.args` : `pass ${flags}`} to restore from the backup of ${plan.base.time}`;
+  const cause = findBlockingReadError(content, plan, atMs);
+  if (cause !== undefined)
+    throw new BackupError(
+      `a backup that may have a later state cannot be read: ${cause.message}`,
+      `try again when it can be read, or ${override}`,
+      { cause, reason: 'newerBackupUnreadable' },
+    );
+  // Any backup that leads to the requested revision will do.
+  if (revision !== undefined) return [];
+  const skipped = findLaterBackup(listLeftOutBackups(content.catalogue), content, plan, atMs);
+  if (skipped === undefined) return [];
+  if (!isUnattended) return [`a newer backup was skipped: ${skipped}.db`];
+  throw new BackupError(`${skipped}.db may have a later state, but is corrupt or incomplete`, override, {
+    reason: 'newerBackupCorrupt',
+  });
+}
