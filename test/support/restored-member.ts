@@ -1,3 +1,4 @@
+import { Auth } from '../../src/api/gen/methods.ts';
 import { silentLog } from '../../src/base/log.ts';
 import { Client } from '../../src/client/client.ts';
 import { writeStoreAsSnapshot } from '../../src/backup/restore/store-snapshot.ts';
@@ -14,11 +15,11 @@ const peerUrl = 'http://127.0.0.1:2380';
 
 /**
  * Restores a store to a disk in memory, starts a member on it without sockets, and writes a key and reads it back.
- * @returns the revision before that write, and the keys in the form of `ModelStore.keysAt`
+ * @returns the revision before that write, and the keys, users and roles in the forms of `ModelStore`
  */
 export async function startAndWrite(
   content: StoreContent,
-): Promise<{ readonly revision: number; readonly keys: string[] }> {
+): Promise<{ readonly revision: number; readonly keys: string[]; readonly access: string[] }> {
   const clock = new RealClock();
   const flags = { 'initial-cluster': `m=${peerUrl}`, 'initial-advertise-peer-urls': peerUrl };
   const config = { ...buildEmbeddedConfig({ name: 'm', url: 'http://127.0.0.1:0', flags }), listenPeerUrls: [] };
@@ -69,7 +70,8 @@ export async function startAndWrite(
     const keys = kvs.map(
       (kv) => `${Buffer.from(kv.key).toString()}=${Buffer.from(kv.value).toString()}@${kv.modRevision}`,
     );
-    return { revision: header.revision - 1, keys: keys.sort() };
+    const [{ roles }, { users }] = await Promise.all([client.call(Auth.roleList, {}), client.call(Auth.userList, {})]);
+    return { revision: header.revision - 1, keys: keys.sort(), access: [...roles, ...users] };
   } finally {
     client.close();
     await member.stop();

@@ -8,6 +8,7 @@ import { groupSegmentsByChain } from '../../../src/backup/continuous/chain.ts';
 import { retainedBackupNames, sortNewestFirst } from '../../../src/backup/retention/retention.ts';
 import { backupHistoryId } from '../../../src/backup/lineage/fingerprint.ts';
 import { BackupSimulation, type InjectedBugs, BackupLostError } from '../../support/backup/backup-simulation.ts';
+import { bucketKinds, faultKinds, FaultSimulation, jobKinds } from '../../support/backup/fault-simulation.ts';
 
 const steps = process.env['TSETCD_FULL'] === '1' ? 100_000 : 1000;
 const stepsEach = 250;
@@ -48,6 +49,28 @@ it(`backups lose no restorable state in ${steps} random steps`, { timeout: 30_00
   // Even with skewed clocks, at most about 1% of restores may be refused because their `--at` time is ambiguous.
   expect(counts.ambiguousTimes).toBeLessThanOrEqual(1 + counts.restores / 100);
 });
+
+const variations = jobKinds.flatMap((job) => bucketKinds.map((bucket) => ({ job, bucket })));
+const faultSeeds = process.env['TSETCD_FULL'] === '1' ? 100 : 1;
+
+it.each(variations)(
+  'a backup job restores what it claims, despite storage faults and a cut-off source: $job, $bucket',
+  { timeout: 60_000 + faultSeeds * 20_000 },
+  async (variation) => {
+    let lostReplies = 0;
+    for (let world = seed; world < seed + faultSeeds; world++) {
+      const simulation = new FaultSimulation(world, variation);
+      await simulation.run(faultKinds).catch((error: unknown) => {
+        throw new Error(`TSETCD_SEED=${world}:\n${simulation.log.slice(-40).join('\n')}`, { cause: error });
+      });
+      const { counts } = simulation;
+      expect(counts.refusedRestores).toBeGreaterThan(0);
+      if (variation.job === 'periodic') expect(counts.leaderlessBackups).toBeGreaterThan(0);
+      lostReplies += counts.lostReplies;
+    }
+    expect(lostReplies).toBeGreaterThan(faultSeeds / 2);
+  },
+);
 
 it('continuous backup runs for a simulated year with credentials rotated weekly', { timeout: 120_000 }, async () => {
   const backups = new BackupSimulation(seed);

@@ -8,7 +8,7 @@ import { Auth, KV, Lease, Maintenance } from '../../../src/api/gen/methods.ts';
 import { Code, errors, RpcError, type Status } from '../../../src/api/status.ts';
 import { RealDisk } from '../../../src/host/disk/real-disk.ts';
 import type { Manifest } from '../../../src/backup/catalog.ts';
-import { record, type RecorderSession } from '../../../src/backup/continuous/recorder.ts';
+import { record, type RecorderEvent, type RecorderSession } from '../../../src/backup/continuous/recorder.ts';
 import type { RecorderState } from '../../../src/backup/continuous/recorder-state.ts';
 import type { ChainBaseOptions } from '../../../src/backup/take-backup.ts';
 import { markerLeaseTtlSeconds } from '../../../src/backup/lineage/containment-proof.ts';
@@ -46,6 +46,7 @@ export interface ModelRecorderOptions {
   delivered(revision: number): void;
   /** Called when the recorder has written a file. */
   written(name: string): void;
+  observe?(event: RecorderEvent): void;
   log(line: string): void;
 }
 
@@ -62,6 +63,9 @@ export class ModelRecorder {
   readonly key: RotatingSecret;
   /** The id of the chain that is being recorded, once it has a base backup. */
   chain: string | undefined;
+  /** Whether the member has no leader. Its watch then stays open, but silent. */
+  isCutOff = false;
+  refusesLeaseList = false;
   readonly #options: ModelRecorderOptions;
   readonly #bucket: ModelBucket;
   readonly #clock: FakeClock;
@@ -98,6 +102,7 @@ export class ModelRecorder {
         report: tell,
         log: options.log,
         observe: (event) => {
+          options.observe?.(event);
           if (event.type === 'state') this.states.push(event.state);
           if (event.type === 'base') this.chain = event.entry.line;
           if (event.type === 'stored') this.#storedUntilMs = event.untilMs - clock.wallOffsetMs;
@@ -111,6 +116,10 @@ export class ModelRecorder {
       (result) => (this.#result = result),
       (error: unknown) => (this.#failure = error),
     );
+  }
+
+  get wallMs(): number {
+    return this.#clock.wall();
   }
 
   /** Advances the clock by `seconds`, and further until no base backup is in progress. */
@@ -135,7 +144,7 @@ export class ModelRecorder {
   /** Sends the recorder's watch all changes that were written since the last call. */
   deliver(): void {
     const watch = this.#watch;
-    if (watch === undefined) return;
+    if (watch === undefined || this.isCutOff) return;
     const rows = this.#options.cluster.store.rowsAfter(watch.next - 1);
     for (const { main } of rows) this.#options.delivered(main);
     watch.next = this.#options.cluster.store.revision + 1;
@@ -212,7 +221,7 @@ export class ModelRecorder {
     view.list = () => authorize().then(() => storage.list.call(view));
     view.write = async (name, bytes) => {
       await authorize();
-      storage.files.set(name, this.#accepted(bytes));
+      storage.store(name, this.#accepted(bytes));
       written(name);
     };
     return view;
@@ -224,10 +233,12 @@ export class ModelRecorder {
   }
 
   #call(method: unknown, { revision = 0, ID }: { readonly revision?: number; readonly ID?: bigint }): object {
+    if (this.isCutOff) throw new RpcError(errors.noLeader);
+    if (this.refusesLeaseList && method === Lease.leaseLeases) throw new RpcError(errors.permissionDenied);
     const { id, store } = this.#options.cluster;
     const header = { revision: store.revision, clusterId: BigInt(`0x${id}`) };
     if (method === Maintenance.status) return { header, raftAppliedIndex: store.index };
-    if (method === Auth.authStatus) return { enabled: true, authRevision: this.password.version };
+    if (method === Auth.authStatus) return { enabled: true, authRevision: this.password.version + store.accessChanges };
     if (method === Lease.leaseLeases) return { leases: [keyLease, ...store.leases].map((one) => ({ ID: one })) };
     if (method === Lease.leaseTimeToLive)
       return { grantedTTL: ID === keyLease ? 3600 : store.leases.includes(ID ?? 0n) ? markerLeaseTtlSeconds : 0 };

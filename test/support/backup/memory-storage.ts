@@ -1,10 +1,11 @@
 /**
- * In-memory backup storage with its own clock. It can run out of space, reject deletions, and simulate a process being
+ * In-memory backup storage with its own clock. It can run out of space, reject deletions, fail like a bucket, and simulate a process being
  * killed in the middle of a change.
  */
 import { BackupError } from '../../../src/backup/backup-error.ts';
 import { partialFileSuffix, type BackupStorage, type StorageFileInfo } from '../../../src/backup/storage/storage.ts';
 import { readOnlyFile } from '../store/bytes-file.ts';
+import { StorageRefusedError, StorageUnavailableError } from '../../../src/backup/storage/storage-errors.ts';
 
 export class KilledError extends Error {}
 
@@ -32,6 +33,15 @@ export class MemoryStorage implements BackupStorage {
   silent = false;
   /** The number of further modifications that succeed before the storage simulates a kill of the writing process. */
   changesLeft = Infinity;
+  /** Whether files can be neither replaced nor deleted. */
+  isWriteOnce = false;
+  /** How often one file can be written. */
+  versionsMax = Infinity;
+  readonly versions = new Map<string, number>();
+  /** Reads and writes of the matching files fail. */
+  throttled: RegExp | undefined;
+  /** The next matching file is stored, but the reply is lost. `isRetried`: the S3 client has attempts left. */
+  lostReply: { readonly to: RegExp; readonly isRetried: boolean } | undefined;
 
   constructor(name: string, now: () => number) {
     this.name = name;
@@ -45,7 +55,22 @@ export class MemoryStorage implements BackupStorage {
   put(name: string, bytes: Uint8Array): void {
     this.#change();
     if (this.full) throw Object.assign(new Error('no space'), { code: 'ENOSPC' });
-    this.files.set(name, { bytes, changedMs: this.#now() });
+    this.store(name, { bytes, changedMs: this.#now() });
+  }
+
+  /** Writes a file, subject only to the faults of a bucket. */
+  store(name: string, file: Kept): void {
+    checkThrottling(this, name);
+    const versions = this.versions.get(name) ?? 0;
+    if (this.files.has(name) && (this.isWriteOnce || versions >= this.versionsMax))
+      throw new StorageRefusedError(`${name} cannot be replaced`);
+    this.files.set(name, file);
+    this.versions.set(name, versions + 1);
+    const { lostReply } = this;
+    if (lostReply?.to.test(name) !== true) return;
+    this.lostReply = undefined;
+    if (!lostReply.isRetried) throw new StorageUnavailableError(`${this.name} does not answer`);
+    this.store(name, file);
   }
 
   async list(): Promise<StorageFileInfo[]> {
@@ -60,6 +85,7 @@ export class MemoryStorage implements BackupStorage {
   }
 
   async read(name: string): Promise<Uint8Array | undefined> {
+    checkThrottling(this, name);
     if (this.unreadable.has(name)) throw new BackupError(`${name}: InvalidObjectState`);
     return this.files.get(name)?.bytes;
   }
@@ -75,7 +101,7 @@ export class MemoryStorage implements BackupStorage {
   async remove(name: string): Promise<void> {
     this.#change();
     if (!this.files.has(name)) return;
-    if (this.locked) throw new BackupError(`${name}: AccessDenied`);
+    if (this.locked || this.isWriteOnce) throw new StorageRefusedError(`${name}: AccessDenied`);
     this.files.delete(name);
   }
 
@@ -103,6 +129,7 @@ export class MemoryStorage implements BackupStorage {
   }
 
   async open(name: string): ReturnType<BackupStorage['open']> {
+    checkThrottling(this, name);
     const f = this.files.get(name);
     if (f === undefined) throw new BackupError(`${name} is not there`);
     return readOnlyFile(f.bytes, name);
@@ -114,4 +141,8 @@ export class MemoryStorage implements BackupStorage {
  */
 function answers({ name, silent }: MemoryStorage): void {
   if (silent) throw new BackupError(`${name} does not answer`);
+}
+
+function checkThrottling({ throttled }: MemoryStorage, name: string): void {
+  if (throttled?.test(name) === true) throw new StorageUnavailableError(`${name}: SlowDown`);
 }

@@ -10,6 +10,7 @@ import type { BucketName, RevisionRow } from '../../../src/store/backend.ts';
 import type { StoreContent } from '../../../src/store/bbolt/bolt-store.ts';
 import { markerLeaseTtlSeconds } from '../../../src/backup/lineage/containment-proof.ts';
 import type { Fingerprinter } from '../../../src/backup/lineage/fingerprint.ts';
+import { Role, User } from '../../../src/api/gen/authpb.ts';
 
 interface StoredRow {
   readonly main: number;
@@ -47,6 +48,18 @@ export class ModelStore {
   /** Members with a CORRUPT alarm. */
   alarms: readonly bigint[] = [];
   writes: Writes | undefined;
+  /** The users and roles, sorted, such as `role 1` and `user 2`. */
+  access: readonly string[] = [];
+  accessChanges = 0;
+
+  /** Adds a user or role, or deletes it if it exists. */
+  toggleAccess(name: string): void {
+    this.index++;
+    this.accessChanges++;
+    this.access = this.access.includes(name)
+      ? this.access.filter((one) => one !== name)
+      : [...this.access, name].sort();
+  }
 
   put(key: string, value: string, leased = false): void {
     this.index++;
@@ -154,8 +167,12 @@ export class ModelStore {
   content(): StoreContent {
     const leases = [keyLease, ...this.leases].sort((a, b) => Number(a - b));
     const compactions = this.compacted === 0 ? [] : ['finishedCompactRev', 'scheduledCompactRev'];
+    const names = (kind: string): Buffer[] =>
+      this.access.filter((name) => name.startsWith(kind)).map((name) => Buffer.from(name));
     const buckets: Partial<Record<BucketName, [Uint8Array, Uint8Array][]>> = {
       lease: leases.map((ID) => [u64(ID), Lease.encode({ ID, TTL: ID === keyLease ? 3600 : markerLeaseTtlSeconds })]),
+      authRoles: names('role').map((name) => [name, Role.encode({ name })]),
+      authUsers: names('user').map((name) => [name, User.encode({ name })]),
       meta: compactions.map((name) => [Buffer.from(name), encodeRevisionKey(this.compacted, 0)]),
     };
     const rows = (): ReturnType<StoreContent['rows']> => {
