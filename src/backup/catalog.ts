@@ -100,7 +100,8 @@ const partialChainFilePattern =
  * undefined for files that tsetcd did not write.
  */
 export function parseBackupFileName(name: string): { readonly backupId: string; readonly kind: string } | undefined {
-  const m = fileName.exec(name);
+  // Nearly all files of a large location are change segments.
+  const m = name.endsWith('.changes') ? null : fileName.exec(name);
   return m === null ? undefined : { backupId: m[1] as string, kind: `${m[2]}${m[3] ?? ''}` };
 }
 
@@ -182,7 +183,7 @@ export async function readBackupCatalog(
   files?: readonly StorageFileInfo[],
   only?: ReadonlySet<string>,
 ): Promise<BackupCatalog> {
-  const all = files ?? (await storage.list());
+  const all = (files ?? (await storage.list())).filter(({ name }) => parseBackupFileName(name) !== undefined);
   const stored = new Map(all.map((f) => [f.name, f]));
   const names = all
     .map((f) => f.name)

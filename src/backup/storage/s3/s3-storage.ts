@@ -294,6 +294,7 @@ function readPart(file: DiskFile, at: number, bytesMax: number): Uint8Array {
 
 /** Decodes a name from a listing. */
 function decodeListedName(name: string): string {
+  if (!name.includes('%') && !name.includes('+')) return name;
   try {
     return decodeURIComponent(name.replaceAll('+', ' '));
   } catch {

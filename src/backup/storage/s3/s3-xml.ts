@@ -23,6 +23,7 @@ export function xmlRootName(xml: string): string {
 const entities: Readonly<Partial<Record<string, string>>> = { amp: '&', lt: '<', gt: '>', quot: '"', apos: "'" };
 
 function unescapeXml(xml: string): string {
+  if (!xml.includes('&')) return xml;
   return xml.replace(/&(?:#(\d+)|#x([0-9a-f]+)|(\w+));/gi, (all: string, decimal?: string, hex?: string, name = '') => {
     if (decimal === undefined && hex === undefined) return entities[name] ?? all;
     const code = decimal === undefined ? parseInt(hex ?? '', 16) : parseInt(decimal, 10);
