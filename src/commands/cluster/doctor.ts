@@ -34,7 +34,7 @@ export const doctorCommand = defineCommand({
   permission: 'root',
   about: [
     'Checks the given endpoints and all members of their cluster: addresses, certificates, clocks, quorum, versions, space, disks, network, history and users. Each finding describes a problem and its remedy. The command is read-only, and finishes within seconds even if members are down.',
-    'The exit status follows the Nagios convention: 0 for OK, 1 for warnings, 2 for critical, and 3 if the members could not be checked. The first line is a summary. Checks that lacked a permission or metrics are skipped, and marked `unseen` in the output.',
+    'The exit status follows the Nagios convention: 0 for OK, 1 for warnings, 2 for critical, and 3 if the members could not be checked, or `--deep` could compare no two members of the same etcd version. The first line is a summary. Skipped checks are marked `unseen` in the output.',
     'Heartbeat and election timeouts and weak passwords cannot be checked remotely. Two etcd followers may report a connection for up to 15 minutes after a firewall starts to drop it.',
   ],
   examples: [

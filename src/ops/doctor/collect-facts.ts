@@ -41,7 +41,8 @@ import {
   probeHttp,
 } from '../../client/health/endpoint-probe.ts';
 import { canonicalEndpointAddress } from '../../wire/channel-options.ts';
-import type { MemberDataHash, DoctorFacts } from './facts.ts';
+import { fetchDataHashes } from './data-hashes.ts';
+import type { DoctorFacts } from './facts.ts';
 import { diskLatencyThresholds } from './metric-rules.ts';
 import { measureMemberLatencies } from './latency.ts';
 import { formatRpcError } from '../../client/rpc-error-text.ts';
@@ -53,13 +54,6 @@ import { fetchUsageReports } from './usage-facts.ts';
 const endpointsMax = 64;
 /** Number of retries for an endpoint that accepts connections without responding. */
 const probeRetriesMax = 2;
-/**
- * Largest database whose hash is computed without `--deep`, in bytes. More would noticeably load
- * the members.
- */
-const hashedBytesMax = 64 * 1024 * 1024;
-/** Timeout for the hash of a large database, ms. */
-const deepHashTimeoutMs = 600_000;
 
 /** Timeout for a request to an open peer port, ms. It is short, since a hung member has already delayed the report. */
 const schemeProbeMs = 1000;
@@ -159,13 +153,14 @@ export async function collectFacts(options: CollectFactsOptions): Promise<Doctor
     const raised = alarms?.alarms ?? parseStatusAlarms(probes);
     const [wrongSchemeUrls, read, usage] = await Promise.all([
       findWrongSchemeUrls(peerProbes, probeOptions),
-      fetchDataHashes(probes, probeOptions, unseen),
+      fetchDataHashes(probes, members?.length ?? 0, probeOptions),
       fetchUsageReports(
         probes,
         probeOptions,
         raised.some(({ alarm }) => alarm === AlarmType.NOSPACE),
       ),
     ]);
+    unseen.push(...read.unseen, ...usage.unseen);
     return {
       nowMs: options.clock.wall(),
       probes,
@@ -174,7 +169,7 @@ export async function collectFacts(options: CollectFactsOptions): Promise<Doctor
       called: options.called,
       members,
       alarms: raised,
-      usage,
+      usage: usage.reports,
       isStalled,
       ...access,
       loginRefused: login.refused,
@@ -184,6 +179,7 @@ export async function collectFacts(options: CollectFactsOptions): Promise<Doctor
       ownCertificate: ownCertificate(options),
       latencies,
       hashes: read.hashes,
+      isUncompared: read.isUncompared,
       isCorrupt: members?.length === 1 && read.corrupt.length > 0,
       corruptMembers: read.corrupt,
       unknownPeers: await unknownPeers(members ?? [], probeOptions, {
@@ -406,52 +402,6 @@ function describeSkippedChecks(
 
 function ownCertificate({ client }: CollectFactsOptions): DoctorFacts['ownCertificate'] {
   return client.tls?.cert === undefined ? undefined : certValidityPeriod(new X509Certificate(client.tls.cert));
-}
-
-/**
- * Fetches the data hash of each responding member at the same revision. `corrupt` lists the members at which
- * hashing ran into a corrupt record.
- */
-async function fetchDataHashes(
-  probes: readonly EndpointProbe[],
-  options: ProbeOptions & { readonly deep: boolean },
-  unseen: string[],
-): Promise<{ readonly hashes: readonly MemberDataHash[]; readonly corrupt: readonly bigint[] }> {
-  const byMember = new Map(
-    probes.flatMap((v) => (v.status?.header === undefined ? [] : [[v.status.header.memberId, v] as const])),
-  );
-  const here = [...byMember.values()].flatMap(({ endpoint, status }) =>
-    status === undefined ? [] : [{ endpoint, status }],
-  );
-  const isTooLarge = !options.deep && here.some(({ status }) => status.dbSizeInUse > hashedBytesMax);
-  if (isTooLarge && here.length > 1)
-    unseen.push(
-      'whether the members hold the same data: the database is large, so pass --deep to read and compare all of it',
-    );
-  else if (isTooLarge)
-    unseen.push('whether all records are readable: the database is large, so pass --deep to read it');
-  if (isTooLarge) return { hashes: [], corrupt: [] };
-  const revision = Math.min(...here.map(({ status }) => status.header?.revision ?? 0));
-  const timeoutMs = options.deep ? deepHashTimeoutMs : options.probeTimeoutMs;
-  const corrupt: bigint[] = [];
-  const hashes = here.map(async ({ endpoint, status }): Promise<MemberDataHash[]> => {
-    const client = new Client({ ...options.client, endpoints: [endpoint] });
-    try {
-      const { hash, compactRevision } = await client.call(Maintenance.hashKV, { revision }, { timeoutMs });
-      // Different releases compute the hash differently.
-      return [{ member: status.header?.memberId ?? 0n, comparable: `${status.version} ${compactRevision}`, hash }];
-    } catch (error) {
-      if (!(error instanceof RpcError)) throw error;
-      if (['damagedRow', 'awaitedRow'].includes(etcdErrorName(error.status)))
-        corrupt.push(status.header?.memberId ?? 0n);
-      // A missing hash does not matter in a single-member cluster, since there is nothing to compare it with.
-      if (here.length > 1) unseen.push(`a hash of the data at ${endpoint}: ${formatRpcError(error)}`);
-      return [];
-    } finally {
-      client.close();
-    }
-  });
-  return { hashes: (await Promise.all(hashes)).flat(), corrupt };
 }
 
 /**

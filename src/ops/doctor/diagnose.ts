@@ -13,7 +13,7 @@ import { findQuotaProblems, nameLargestPrefixes } from './usage-rules.ts';
 const busyScoreMin = 50;
 
 export interface DoctorReport {
-  /** `unknown`: the checks that ran found nothing, but the members could not be checked. */
+  /** `unknown`: nothing is critical, but the members could not be checked, or `--deep` could not compare their data. */
   readonly verdict: 'healthy' | 'warning' | 'critical' | 'unknown';
   /** Number of members; 0 if they could not be listed. */
   readonly members: number;
@@ -40,8 +40,9 @@ export function diagnoseCluster(facts: DoctorFacts, program: string): DoctorRepo
     ...found.filter((f) => f.severity === 'warning'),
   ];
   const { members, leader, faultTolerance } = c.health;
+  const verdict = findings[0]?.severity ?? (c.met.length === 0 || facts.members === undefined ? 'unknown' : 'healthy');
   return {
-    verdict: findings[0]?.severity ?? (c.met.length === 0 || facts.members === undefined ? 'unknown' : 'healthy'),
+    verdict: facts.isUncompared === true && verdict !== 'critical' ? 'unknown' : verdict,
     // The member list is unknown if only learners or proxies responded, since they do not report it.
     members: facts.members === undefined ? 0 : members.length,
     // Without a leader, report a fault tolerance of 0. With one, report at least 0: a leader proves that there is a

@@ -8,9 +8,7 @@ import type { UsageResponse } from '../../api/gen/tsetcdpb.ts';
 
 export interface MemberDataHash {
   readonly member: bigint;
-  /**
-   * The member's version and compaction revision. Hashes are comparable only between members with the same value here.
-   */
+  /** The member's version and the hashed revisions. Only hashes with the same value here are comparable. */
   readonly comparable: string;
   readonly hash: number;
 }
@@ -49,6 +47,8 @@ export interface DoctorFacts {
   /** The busiest clients and prefix quotas, by id of the members that report them. */
   readonly usage?: ReadonlyMap<bigint, UsageResponse> | undefined;
   readonly hashes: readonly MemberDataHash[];
+  /** Whether `--deep` compared no two members, although several of one version responded. */
+  readonly isUncompared?: boolean | undefined;
   /** Whether a single-member cluster has a corrupt row on disk, so that it cannot read all its data. */
   readonly isCorrupt?: boolean | undefined;
   /** The members that could not hash their data because of a corrupt record. */
