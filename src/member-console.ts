@@ -16,10 +16,10 @@ import { loadTlsFromFiles } from './wire/tls-from-files.ts';
 import type { HttpRequest } from './wire/http.ts';
 import { connectHttp2 } from './wire/http2-channel.ts';
 import type { ServerConfig } from './server/config/config.ts';
-import type { MemberConsoleOptions } from './server/server-types.ts';
+import type { MemberConsoleOptions, RemoteCaller } from './server/server-types.ts';
 
-/** Maximum number of client addresses that the audit log distinguishes while authentication is disabled. */
-const anonymousAddressesMax = 64;
+/** Maximum number of visitors that the audit log distinguishes while authentication is disabled. */
+const guestsMax = 1024;
 
 const noUsersMessage =
   "The cluster has no users, so the console is available only from the member's own machine or, with --client-cert-auth, with a client certificate, and never through a proxy. Add users and enable authentication.";
@@ -27,13 +27,14 @@ const noUsersMessage =
 type Credentials = Pick<ClientOptions, 'username' | 'password' | 'tokens'>;
 
 export function openMemberConsole({ config, clock, log, channel, metrics }: MemberConsoleOptions): WebConsole {
-  const open = (credentials: Credentials, from?: string): ClusterAccess =>
+  const open = (credentials: Credentials, from?: RemoteCaller): ClusterAccess =>
     createMemberClusterAccess(config, () => channel(from), metrics, credentials);
   const guest = open({});
   const guests = new Map<string, ClusterAccess>();
-  const guestFrom = (from: string): ClusterAccess => {
-    if (!guests.has(from) && guests.size < anonymousAddressesMax) guests.set(from, open({}, from));
-    return guests.get(from) ?? guest;
+  const guestFrom = (from: RemoteCaller): ClusterAccess => {
+    const key = `${from.address} ${from.holder ?? ''}`;
+    if (!guests.has(key) && guests.size < guestsMax) guests.set(key, open({}, from));
+    return guests.get(key) ?? guest;
   };
   const names = [...config.listenConsoleUrls, ...config.advertiseClientUrls].map((url) =>
     parseHostHeader(url.replace(/^[a-z]+:\/\//, '')),
@@ -48,14 +49,18 @@ export function openMemberConsole({ config, clock, log, channel, metrics }: Memb
     publicUrls: config.publicConsoleUrls,
     publicFlag: '--console-public-urls',
     client: guest.client,
-    open: (login, token, request) => open(loginClientOptions(login, token), clientAddress(request)),
+    open: (login, token, request) => open(loginClientOptions(login, token), identifyVisitor(request)),
+    openForLogin: (request) => open({}, identifyVisitor(request)),
     withoutUsers: noUsersMessage,
-    guest: (request) => (isTrusted(request, config) ? guestFrom(clientAddress(request)) : undefined),
+    guest: (request) => (isTrusted(request, config) ? guestFrom(identifyVisitor(request)) : undefined),
   });
 }
 
-/** The client's address without the port, which changes with each connection. */
-const clientAddress = ({ peer }: HttpRequest): string => peer.address.replace(/:\d+$/, '');
+/** The address lacks the port, which changes with each connection. */
+const identifyVisitor = ({ peer }: HttpRequest): RemoteCaller => ({
+  address: peer.address.replace(/:\d+$/, ''),
+  holder: peer.commonName,
+});
 
 /** Whether a visitor may use the console without a login while authentication is disabled. All others must log in. */
 function isTrusted({ peer, secure }: HttpRequest, config: ServerConfig): boolean {

@@ -90,6 +90,8 @@ export interface ConsoleOptions {
   readonly publicFlag: string;
   /** A client without credentials, to check names and passwords. */
   readonly client: Client;
+  /** Creates an access without credentials for one login, instead of `client`, so that the cluster sees who asks. */
+  openForLogin?(request: HttpRequest): ClusterAccess;
   /** Creates the cluster access for a user who has just logged in. */
   open(login: LoginCredentials, token: string, request: HttpRequest): ClusterAccess;
   /** The message shown to unauthorized visitors while authentication is disabled and logging in is impossible. */
@@ -388,13 +390,15 @@ export class WebConsole {
       throw new BadRequest('name and password are missing');
     if (this.#inFlight >= loginsMax)
       return fail(response, 429, { error: 'too many logins are in progress: try again in a moment' });
+    const visitor = this.#options.openForLogin?.(request);
     this.#inFlight++;
     try {
-      const token = await this.#logins.tokenFor({ name, password });
+      const token = await this.#logins.tokenFor({ name, password }, visitor?.client);
       if (token === undefined) fail(response, 401, { error: this.#options.withoutUsers, reason: 'closed' });
       else succeed(response, { token: this.#sessions.add(this.#options.open({ name, password }, token, request)) });
     } finally {
       this.#inFlight--;
+      visitor?.close();
     }
   }
 

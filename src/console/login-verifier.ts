@@ -36,9 +36,9 @@ export class LoginVerifier {
    * Returns the cluster's token for this user; undefined if authentication is disabled.
    * @throws RpcError if the cluster rejects the login
    */
-  async tokenFor(login: LoginCredentials): Promise<string | undefined> {
+  async tokenFor(login: LoginCredentials, client = this.#client): Promise<string | undefined> {
     try {
-      const { token } = await this.#client.call(Auth.authenticate, login, { timeoutMs: clusterCallTimeoutMs });
+      const { token } = await client.call(Auth.authenticate, login, { timeoutMs: clusterCallTimeoutMs });
       this.#cacheAuthEnabled(true);
       return token;
     } catch (error) {

@@ -48,7 +48,7 @@ export interface ServerOptions {
   /** Reads and changes the log level at run time. */
   readonly logLevel?: { level(): string; setLevel(level: string): boolean } | undefined;
   /** Receives the lines of the audit log, if `config.audit` is set. */
-  readonly auditSink?: { write(line: string): void } | undefined;
+  readonly auditSink?: { write(line: string): void; readonly droppedLines?: number | undefined } | undefined;
   /** Loads the web console. Required if the member listens on `config.listenConsoleUrls`. */
   readonly loadConsole?: (() => Promise<MemberConsoleModule>) | undefined;
   /** Whether to listen on network ports. False for a member that is only called in-process. */
@@ -99,11 +99,15 @@ export interface ServerOptions {
   readonly onFatal: (error: Error) => void;
 }
 
+/** On whose behalf in-process calls are made. The certificate's name is only logged, and grants nothing. */
+export interface RemoteCaller {
+  readonly address: string;
+  readonly holder?: string | undefined;
+}
+
 export interface MemberConsoleOptions extends Pick<ServerOptions, 'config' | 'clock' | 'log'> {
-  /**
-   * Opens an in-process channel to this member. The audit log attributes its calls to `from`, the visitor's address.
-   */
-  readonly channel: (from?: string) => Channel;
+  /** Opens an in-process channel to this member. The audit log attributes its calls to `from`, the visitor. */
+  readonly channel: (from?: RemoteCaller) => Channel;
   readonly metrics: () => string;
 }
 
@@ -149,8 +153,8 @@ export interface RunningServer {
   readonly clientUrls: readonly string[];
   readonly peerUrls: readonly string[];
   readonly metricsUrls: readonly string[];
-  /** Opens an in-process channel to this member. `address`: the caller's remote address. */
-  channel(address?: string): InProcessChannel;
+  /** Opens an in-process channel to this member. */
+  channel(from?: RemoteCaller): InProcessChannel;
   /** Drops all client connections on this member's ports. */
   dropConnections(): void;
   /**

@@ -192,7 +192,7 @@ async function startComponents(
   releaseRecoveredEntries(state);
 
   const table = new GrpcHandlerTable();
-  const audit = openAuditLog(options, member);
+  const audit = openAuditLog(options, member, metrics);
   if (peerNetwork !== undefined && audit !== undefined) peerNetwork.onPromoted = (id, peer) => audit.promoted(id, peer);
   if (audit !== undefined) member.duties.onExpired = (lease, revision) => audit.expired(lease, revision);
   const onHandlerError = createHandlerErrorCallback(log, fatalError.report);
@@ -491,9 +491,10 @@ function createRunningServer({ clock, log }: ServerOptions, parts: ServerCompone
     clientUrls: ports.client.map((p) => p.boundUrl),
     peerUrls: ports.peer.map((p) => p.boundUrl),
     metricsUrls: ports.metrics.map((p) => p.boundUrl),
-    channel(address) {
-      const peer = address === undefined ? undefined : { address, commonName: undefined, viaGateway: false };
-      const channel = new InProcessChannel({ table, clock, observer: observer(), onHandlerError, peer });
+    channel(from) {
+      const peer = from === undefined ? undefined : { ...from, commonName: undefined, viaGateway: false };
+      const onClosed = (): void => void channels.delete(channel);
+      const channel = new InProcessChannel({ table, clock, observer: observer(), onHandlerError, peer, onClosed });
       channels.add(channel);
       return channel;
     },
@@ -516,8 +517,18 @@ function createRunningServer({ clock, log }: ServerOptions, parts: ServerCompone
   };
 }
 
-function openAuditLog({ config, clock, auditSink }: ServerOptions, { auth }: Member): AuditLog | undefined {
+function openAuditLog(
+  { config, clock, auditSink }: ServerOptions,
+  { auth }: Member,
+  { registry }: ServerMetrics,
+): AuditLog | undefined {
   if (config.audit === undefined || auditSink === undefined) return undefined;
+  registry.read(
+    'tsetcd_audit_dropped_lines_total',
+    'counter',
+    'Audit log lines that could not be written.',
+    () => auditSink.droppedLines ?? 0,
+  );
   return new AuditLog({
     clock,
     prefixes: config.audit.prefixes,

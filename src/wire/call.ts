@@ -26,7 +26,7 @@ export interface CallPeerInfo {
   readonly commonName: string | undefined;
   /** True for calls from the JSON gateway. For these, a certificate's common name does not authenticate a user. */
   readonly viaGateway: boolean;
-  /** The client certificate's common name on a call from the JSON gateway; for logging only. */
+  /** The client certificate's common name on a call from the JSON gateway or the console; for logging only. */
   readonly holder?: string | undefined;
   /** The server's end of the connection, in the same format as `address`; absent without a connection. */
   readonly local?: string;

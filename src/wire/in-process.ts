@@ -18,6 +18,8 @@ import { type CallTransport, GrpcRequestHead, GrpcServer, type GrpcServerOptions
 export interface InProcessOptions extends Omit<GrpcServerOptions, 'limits'> {
   /** The caller as handlers see it. */
   readonly peer?: CallPeerInfo | undefined;
+  /** Called when the channel is closed. */
+  readonly onClosed?: (() => void) | undefined;
 }
 
 export interface InProcessCallOptions extends Omit<CallOptions, 'metadata'> {
@@ -56,6 +58,7 @@ export class InProcessChannel implements Channel {
   readonly ready = true;
   readonly #server: GrpcServer;
   readonly #peer: CallPeerInfo;
+  readonly #onClosed: (() => void) | undefined;
   /** Cached request headers for calls without metadata, by method path. */
   readonly #heads = new Map<string, GrpcRequestHead>();
   readonly #open = new HandleList<ClientEnd>();
@@ -65,6 +68,7 @@ export class InProcessChannel implements Channel {
   constructor(options: InProcessOptions) {
     this.#server = new GrpcServer({ ...options, limits: defaultWireLimits });
     this.#peer = options.peer ?? inProcessPeer;
+    this.#onClosed = options.onClosed;
   }
 
   connect(): Promise<void> {
@@ -93,6 +97,7 @@ export class InProcessChannel implements Channel {
   close(status: Status = channelClosedStatus): void {
     this.#closed = status;
     for (const end of this.#open.items()) end.leave(status);
+    this.#onClosed?.();
   }
 
   /**

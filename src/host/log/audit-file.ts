@@ -31,6 +31,9 @@ export function openAuditFile(
   const flush = (): void => sink.flush();
   process.once('exit', flush);
   return {
+    get droppedLines() {
+      return sink.droppedLines;
+    },
     write: (line) => sink.write(line),
     flush,
     close() {

@@ -45,6 +45,7 @@ export class FileLogSink implements LogSink {
   #dropCause: LogLossCause = { event: 'logWriteFailed', why: '' };
   /** Number of lines dropped since the last successful write. */
   #missing = 0;
+  droppedLines = 0;
   /** The unwritten remainder of the file's last line. */
   #rest: Buffer | undefined;
   #writing = false;
@@ -78,6 +79,7 @@ export class FileLogSink implements LogSink {
   #drop(count: number, cause: LogLossCause): void {
     if (this.#missing === 0) this.#options.losses?.began(cause.why);
     this.#missing += count;
+    this.droppedLines += count;
     this.#dropped += count;
     this.#dropCause = cause;
   }
@@ -90,9 +92,9 @@ export class FileLogSink implements LogSink {
 
   #pump(): void {
     if (this.#lines.length === 0) return;
-    const wasDeleted = this.#reopenIfDeleted();
-    if (wasDeleted !== undefined) {
-      this.#handleWriteFailure(Buffer.alloc(0), false, wasDeleted);
+    const failure = this.#followPath();
+    if (failure !== undefined) {
+      this.#handleWriteFailure(Buffer.alloc(0), false, failure);
       return;
     }
     const rest = this.#rest;
@@ -106,22 +108,27 @@ export class FileLogSink implements LogSink {
   }
 
   /**
-   * Creates a new file if this one was deleted, since further writes would be lost. Returns the reason if that fails. A
-   * file that was only renamed stays in use.
+   * Opens the path again if the file was deleted or renamed, as by logrotate. If that fails, a renamed file stays in
+   * use; for a deleted one, whose further lines would be lost, the reason is returned.
    */
-  #reopenIfDeleted(): string | undefined {
+  #followPath(): string | undefined {
     const { path, losses } = this.#options;
-    if (path === undefined || !isDeleted(this.#fd, path)) return undefined;
+    if (path === undefined) return undefined;
+    const { nlink, ino } = fstatSync(this.#fd);
+    if (inodeAt(path) === ino) return undefined;
+    const isDeleted = nlink === 0;
+    // A renamed file first gets the lines that were begun in it.
+    if (!isDeleted && (this.#writing || this.#rest !== undefined)) return undefined;
     try {
       mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
       const next = openSync(path, 'a', 0o600);
       closeSync(this.#fd);
       this.#fd = next;
     } catch (error) {
-      return (error as Error).message;
+      return isDeleted ? (error as Error).message : undefined;
     }
     this.#rest = undefined;
-    losses?.deleted();
+    if (isDeleted) losses?.deleted();
     return undefined;
   }
 
@@ -207,7 +214,7 @@ export class FileLogSink implements LogSink {
     const end = Date.now() + flushMs;
     while (this.#writing && fstatSync(this.#fd).size < this.#sizeAfter && Date.now() < end) sleepBlocking(1);
     this.#reportLoss();
-    if (this.#lines.length === 0 || this.#reopenIfDeleted() !== undefined) return;
+    if (this.#lines.length === 0 || this.#followPath() !== undefined) return;
     const bytes = Buffer.concat([this.#rest ?? Buffer.alloc(0), this.#takeAll()]);
     this.#rest = undefined;
     try {
@@ -230,17 +237,11 @@ export class FileLogSink implements LogSink {
   }
 }
 
-/**
- * Whether the open file was deleted. Some network file systems always report a link count of zero, so this also checks
- * the path.
- */
-function isDeleted(fd: number, path: string): boolean {
-  const { nlink, ino } = fstatSync(fd);
-  if (nlink > 0) return false;
+function inodeAt(path: string): number | undefined {
   try {
-    return statSync(path).ino !== ino;
+    return statSync(path).ino;
   } catch {
-    return true;
+    return undefined;
   }
 }
 

@@ -5,7 +5,7 @@
  * one write at a time.
  */
 import { closeSync, fstatSync, mkdirSync, openSync, writeSync } from 'node:fs';
-import { dirname } from 'node:path';
+import { dirname, resolve } from 'node:path';
 import type { Log, LogFields, LogRotation } from '../../base/log.ts';
 import { reopenNonBlocking } from '../platform/shared-streams.ts';
 import { needsConsoleApi } from '../platform/terminal.ts';
@@ -65,8 +65,10 @@ export function openLogSink(
   // Create the directory only for rotating files, as etcd does.
   if (rotation !== undefined) mkdirSync(dirname(output), { recursive: true, mode: 0o700 });
   const fd = openSync(output, 'a', 0o600);
-  const rotated = rotation === undefined ? undefined : new RotatingLogFile(output, rotation);
-  return new FileLogSink(fd, { path: output, rotated, heldBytesMax, losses });
+  // A program that embeds the server may change its working directory later.
+  const path = resolve(output);
+  const rotated = rotation === undefined ? undefined : new RotatingLogFile(path, rotation);
+  return new FileLogSink(fd, { path, rotated, heldBytesMax, losses });
 }
 
 function openStream(fd: 1 | 2): LogSink {
@@ -94,6 +96,7 @@ export class PipeLogSink implements LogSink {
   #backlog: Buffer[] = [];
   #backlogBytes = 0;
   #dropped = 0;
+  droppedLines = 0;
   #timer: NodeJS.Timeout | undefined;
   #isBroken = false;
 
@@ -103,13 +106,17 @@ export class PipeLogSink implements LogSink {
   }
 
   write(line: string): void {
-    if (this.#isBroken) return;
+    if (this.#isBroken) {
+      this.droppedLines++;
+      return;
+    }
     const bytes = Buffer.from(line, 'utf8');
     if (this.#backlog.length === 0) {
       const n = this.#try(bytes);
       if (n < bytes.length) this.#hold(bytes.subarray(n));
     } else if (this.#backlogBytes + bytes.length > backlogBytesMax) {
       this.#dropped++;
+      this.droppedLines++;
     } else {
       this.#hold(bytes);
     }
@@ -158,6 +165,7 @@ export class PipeLogSink implements LogSink {
         if (code === 'EAGAIN') return at;
         // EPIPE or EIO: the reader of the log has exited. The member keeps running without this output.
         this.#isBroken = true;
+        this.droppedLines += Math.max(1, this.#backlog.length);
         this.#backlog = [];
         this.#backlogBytes = 0;
         return bytes.length;
@@ -191,6 +199,7 @@ const ignoreBrokenPipe = (): void => undefined;
 export class SocketLogSink implements LogSink {
   readonly #stream: NodeJS.WriteStream;
   #dropped = 0;
+  droppedLines = 0;
 
   constructor(stream: NodeJS.WriteStream) {
     this.#stream = stream;
@@ -205,14 +214,19 @@ export class SocketLogSink implements LogSink {
   write(line: string): void {
     if (this.#stream.writableLength > backlogBytesMax) {
       this.#dropped++;
+      this.droppedLines++;
       return;
     }
     if (this.#dropped > 0) {
       this.#stream.write(formatDroppedLinesNotice(outputNotRead, this.#dropped));
       this.#dropped = 0;
     }
-    this.#stream.write(line);
+    this.#stream.write(line, this.#countFailure);
   }
+
+  readonly #countFailure = (error?: Error | null): void => {
+    if (error instanceof Error) this.droppedLines++;
+  };
 
   flush(): void {}
   close(): void {}

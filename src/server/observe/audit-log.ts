@@ -1,7 +1,7 @@
 /**
  * `--audit-log`: records who did what. Writes one JSON object per line for each call and watch,
  * with time, user, address, call, keys, revision and outcome, but never a value or password. Omits
- * calls whose keys are all outside the selected prefixes.
+ * calls whose keys are all outside the selected prefixes, but never a change of permissions.
  */
 import { ResponseHeader, type TxnRequest } from '../../api/gen/etcdserverpb.ts';
 import { Auth, Cluster, Election, KV, Lease, type MethodDef, Watch } from '../../api/gen/methods.ts';
@@ -49,6 +49,8 @@ const streams: ReadonlySet<string> = new Set([
   KV.rangeStream.path,
   Election.observe.path,
 ]);
+
+const permissionChanges: ReadonlySet<string> = new Set([Auth.roleGrantPermission.path, Auth.roleRevokePermission.path]);
 
 const noMetadata: CallMetadata = new Map();
 
@@ -111,7 +113,7 @@ export class AuditLog {
     if (within !== undefined && method.path === KV.range.path) return;
     const about = { method, request, response: code === Code.OK ? decodeResponse(call) : undefined };
     const touched = extractAuditedKeys(about);
-    if (touched.length > 0 && !this.#isWanted(touched)) return;
+    if (touched.length > 0 && !this.#isWanted(touched) && !permissionChanges.has(method.path)) return;
     const fields: Record<string, unknown> = {};
     Object.assign(fields, forwardedFields(call.metadata ?? noMetadata));
     if (within !== undefined) fields['within'] = shortMethodName(within);

@@ -1,6 +1,6 @@
 // Tests logging to a temporarily full disk. Lines must stay intact, and dropped lines must be counted and reported
 // promptly.
-import fs, { appendFileSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import fs, { appendFileSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
@@ -158,5 +158,26 @@ it('a deleted log file reports the lines dropped while it could not be recreated
   await put(sink, 3);
   expect(said).toEqual([expect.stringMatching(/EEXIST|ENOTDIR/), 'deleted', 2]);
   expect(rows(path)).toMatchObject([{ dropped: 2 }, { n: 3 }]);
+  sink.close();
+});
+
+it.each([true, false])('a log file follows a rename (new file created by the renamer: %s)', async (isCreated) => {
+  const path = join(temp.dir, `renamed-${isCreated}`);
+  const sink = openLogSink(path, undefined, undefined, losses);
+  await put(sink, 1);
+  renameSync(path, `${path}.1`);
+  if (isCreated) writeFileSync(path, '');
+  await put(sink, 2);
+  expect({ old: numbers(`${path}.1`), now: numbers(path), said }).toEqual({ old: [1], now: [2], said: [] });
+  sink.close();
+});
+
+it('a renamed log file stays in use while its path cannot be opened', async () => {
+  const path = join(temp.dir, 'blocked');
+  const sink = openLogSink(path, undefined, undefined, losses);
+  renameSync(path, `${path}.1`);
+  mkdirSync(path);
+  await put(sink, 1);
+  expect({ old: numbers(`${path}.1`), dropped: sink.droppedLines }).toEqual({ old: [1], dropped: 0 });
   sink.close();
 });

@@ -180,6 +180,14 @@ describe('AuditLog: requested keys', () => {
     expect(ended(audit('x'), Auth.roleGrantPermission, { name: 'r' })).toMatchObject({ name: 'r' });
   });
 
+  it('records changes of permissions outside the selected prefixes', () => {
+    const key = utf8Bytes('billing/');
+    const logged = { name: 'r', keys: [{ key: 'billing/' }] };
+    expect(ended(audit('x'), Auth.roleGrantPermission, { name: 'r', perm: { key } })).toMatchObject(logged);
+    expect(ended(audit('x'), Auth.roleRevokePermission, { role: 'r', key })).toMatchObject({ keys: logged.keys });
+    expect(ended(audit('x'), KV.put, { key })).toBeUndefined();
+  });
+
   it('encodes binary keys as base64 and truncates keys to 1 KiB', () => {
     expect(ended(audit(), KV.put, { key: Uint8Array.of(255, 0) })?.['keys']).toEqual([{ key_base64: '/wA=' }]);
     expect(ended(audit(), KV.put, { key: utf8Bytes('k'.repeat(1024)) })?.['keys']).toEqual([{ key: 'k'.repeat(1024) }]);
