@@ -1,7 +1,12 @@
 # The rules of docs/guides/alerts.md. {JOB} stands for the labels of this release's scrape job.
 member:
   - alert: MemberDown
-    expr: up{JOB} == 0
+    expr: >-
+      up{JOB} == 0 or absent(up{JOB})
+      or (max by (job, namespace, Remote) (etcd_network_known_peers{JOB} == 1)
+      unless on (Remote) label_replace(count by (Local) (etcd_network_known_peers{JOB}), "Remote", "$1", "Local", "(.*)")
+      and on (job) count by (job) (up{JOB})
+      < max by (job) (sum by (job, instance) (etcd_network_known_peers{JOB})))
     for: 3m
   - alert: NoLeader
     expr: etcd_server_has_leader{JOB} == 0
@@ -28,7 +33,11 @@ member:
     expr: histogram_quantile(0.99, rate(etcd_disk_wal_fsync_duration_seconds_bucket{JOB}[5m])) > 0.1
     for: 10m
   - alert: LeaderChanges
-    expr: increase(etcd_server_leader_changes_seen_total{JOB}[1h]) > 3
+    expr: >-
+      increase(etcd_server_leader_changes_seen_total{JOB}[1h]) > 3
+      and etcd_server_leader_changes_seen_total{JOB} > 3
+  - alert: AuditLinesDropped
+    expr: increase(tsetcd_audit_dropped_lines_total{JOB}[1h]) > 0
   - alert: CertificateExpiring
     expr: >-
       tsetcd_certificate_expiry_timestamp_seconds{JOB} - time() < 30 * 86400

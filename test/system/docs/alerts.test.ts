@@ -10,7 +10,7 @@ import { MirrorStatus, waitingForOtherMirror } from '../../../src/ops/mirror/sta
 import { MetricsRegistry } from '../../../src/base/metrics.ts';
 import { registerCertificateMetrics } from '../../../src/server/observe/certificate-metrics.ts';
 import { parseScrape } from '../../conformance/surface/scrape.ts';
-import { repoRoot } from '../../support/member.ts';
+import { repoRoot, scratch } from '../../support/member.ts';
 import { evaluate, SeriesTable } from '../../support/promql.ts';
 import { memberForAll } from '../../support/member-hooks.ts';
 import { rpc } from '../../../src/client/index.ts';
@@ -24,11 +24,11 @@ const blocks = [...readFileSync(join(repoRoot, 'docs/guides/alerts.md'), 'utf8')
 const rules = blocks.flatMap(([, block = '']) => (parse(block) as Rules).groups.flatMap((g) => g.rules));
 /** This rule is tested separately, because its metric exists only during an alarm. */
 const alarmRule = rules.find(({ alert }) => alert === 'AlarmActive')!;
-const otherRules = rules.filter((rule) => rule !== alarmRule);
+/** `MemberDown` needs several members: see alert-rules.test.ts. */
+const otherRules = rules.filter((rule) => rule !== alarmRule && rule.alert !== 'MemberDown');
 
 /** For each alert, the metric and the latest value that must make it fire. */
 const troubles: Readonly<Record<string, readonly [series: string, value: number]>> = {
-  MemberDown: ['up', 0],
   NoLeader: ['etcd_server_has_leader', 0],
   StoreNearlyFull: ['etcd_mvcc_db_total_size_in_bytes', 1.9e9],
   PrefixNearlyFull: ['tsetcd_prefix_used_bytes', 9e5],
@@ -37,6 +37,7 @@ const troubles: Readonly<Record<string, readonly [series: string, value: number]
   CorruptRecords: ['tsetcd_store_unrepaired_records', 1],
   SlowDisk: ['etcd_disk_wal_fsync_duration_seconds_bucket', NaN],
   LeaderChanges: ['etcd_server_leader_changes_seen_total', 9],
+  AuditLinesDropped: ['tsetcd_audit_dropped_lines_total', 1],
   CertificateExpiring: ['tsetcd_certificate_expiry_timestamp_seconds', 600],
   BackupJobDown: ['up', 0],
   BackupStalled: ['tsetcd_backup_ready', 0],
@@ -75,7 +76,7 @@ memberForAll(
       table.scrape(at, { job: 'etcd-backup', instance: 'b' }, parseScrape(job.metrics.text()).samples);
     }
   },
-  { flags: { 'quota-prefix-bytes': 'a=1000000' } },
+  { flags: { 'quota-prefix-bytes': 'a=1000000', 'audit-log': join(scratch().dir, 'audit.jsonl') } },
 );
 
 it.each(['NOSPACE', 'CORRUPT'] as const)(
