@@ -46,7 +46,8 @@ function buildAuditConfig(
   try {
     return {
       file,
-      prefixes: list('audit-log-prefixes'),
+      // A space after a comma is probably not part of the prefix, but may be, so both forms are audited.
+      prefixes: [...new Set(list('audit-log-prefixes').flatMap((prefix) => [prefix, prefix.trim() || prefix]))],
       rotation: parseLogRotation([file], text('audit-log-rotation-config-json')),
     };
   } catch (error) {
@@ -97,6 +98,10 @@ export function buildServerConfig(
   const memberSettings = buildMemberSettings(flags, join, remarks, defaultHost);
   const compaction = buildCompactionSettings(flags);
   warnOfUnadvisedSettings(flags, gate, remarks);
+  if (compaction.autoFreeSpace && compaction.autoCompactionMode === '') {
+    const message = '--auto-free-space never compacts without --auto-compaction-retention: it only defragments';
+    remarks.push({ level: 'warn', message, fields: { event: 'autoFreeSpaceWithoutRetention' } });
+  }
   if (flags.bool('socket-reuse-port')) {
     const message = '--socket-reuse-port has no effect: this member cannot share its ports with another process';
     remarks.push({ level: 'warn', message, fields: { event: 'reusePortIgnored' } });

@@ -237,7 +237,7 @@ section('Clustering', (flag) => {
     'auto-free-space',
     'bool',
     'false',
-    'When the database exceeds 80 % of the quota, compact early, defragment, and clear the NOSPACE alarm.',
+    'When the database exceeds 80 % of the quota, compact as far as --auto-compaction-retention allows, defragment, and clear the NOSPACE alarm.',
   );
   flag(
     'scrub-interval',

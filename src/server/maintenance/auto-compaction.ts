@@ -33,7 +33,8 @@ function startPeriodic(member: MemberFacade, log: Log, periodMs: number): AutoCo
   const { clock } = member;
   const intervalMs = Math.min(periodMs, hourMs);
   const sampleMs = intervalMs / samplesPerInterval;
-  const samplesMax = Math.floor(periodMs / sampleMs);
+  // Round up, so that the oldest sample is at least one period old.
+  const samplesMax = Math.ceil((periodMs * samplesPerInterval) / intervalMs);
   const samples: number[] = [];
   let lastSuccess = clock.mono();
   let waitMs = periodMs;

@@ -78,7 +78,7 @@ export class AutoSpaceReclaimer {
       if (!isSure) return;
       if (!this.#logged)
         this.#log.warn(
-          'the store is nearly full, and nothing can be freed now: raise the quota, delete keys, or shorten the compaction retention',
+          'the store is nearly full, and nothing can be freed now: raise the quota, delete keys and compact, or set a short --auto-compaction-retention',
           {
             'current-db-size-bytes': backend.sizeBytes,
             'current-db-size-in-use-bytes': backend.sizeInUseBytes,

@@ -379,3 +379,17 @@ it('a config file with k3s’s socket options is accepted with a warning about r
   const { remarks } = buildServerConfig(read({ argv: ['--config-file=f'], file }));
   expect(remarks).toContainEqual(expect.objectContaining({ level: 'warn', fields: { event: 'reusePortIgnored' } }));
 });
+
+it.each([
+  [['--auto-free-space'], true],
+  [['--auto-free-space', '--auto-compaction-retention=1h'], false],
+  [[], false],
+])('%j warns that nothing is compacted: %s', (argv, isWarned) => {
+  const { remarks } = buildServerConfig(read({ argv }));
+  expect(remarks.some(({ fields }) => fields['event'] === 'autoFreeSpaceWithoutRetention')).toBe(isWarned);
+});
+
+it('--audit-log-prefixes audits a prefix after a comma and a space', () => {
+  const { config } = buildServerConfig(read({ argv: ['--audit-log=a', '--audit-log-prefixes=app/, secrets/'] }));
+  expect(config.audit?.prefixes).toEqual(['app/', ' secrets/', 'secrets/']);
+});

@@ -137,3 +137,14 @@ describe('revision auto-compaction', () => {
     expect(after(350)).toEqual([250, [1]]);
   });
 });
+
+it.each([10, 61, 100, 125])('a periodic retention of %i minutes keeps at least that period', (minutes) => {
+  const t = run('periodic', minutes * minute);
+  for (let now = 1; now <= 400; now++) {
+    // The revision is the number of the minute.
+    t.member.kv.currentRev = now;
+    t.clock.advance(minute);
+    expect(Math.max(t.allowed(), ...t.compacted)).toBeLessThanOrEqual(Math.max(1, now - minutes));
+  }
+  expect(t.compacted.length).toBeGreaterThan(2);
+});
