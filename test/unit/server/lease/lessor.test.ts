@@ -224,6 +224,21 @@ describe('listing 20,000 leases', () => {
   });
 });
 
+it('a new leader does not shorten a lease that was renewed between two slices of its promotion', () => {
+  const b = new Bench({ follower: true });
+  for (let id = 1n; id <= 1000n; id++) b.store.grant(id, 10);
+  b.msPerRead = 3;
+  b.store.promote(0);
+  b.msPerRead = 0;
+  b.pass(4);
+  expect(b.store.renew(1000n)).toBe(10);
+  expect(b.turns()).toBeGreaterThan(0);
+  b.pass(9);
+  const expired = [...b.store.due(1000)];
+  expect(expired).toContain(999n);
+  expect(expired).not.toContain(1000n);
+});
+
 describe('Lessor.whenRevokedOrDemoted', () => {
   it('calls back when the expired lease is revoked or leadership is lost', () => {
     const b = new Bench();

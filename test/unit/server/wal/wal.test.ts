@@ -357,6 +357,17 @@ describe('WAL ordering and group commit', () => {
     expect(WAL.open(m.options, noSnapshot).hardState).toEqual({ term: 5, vote: 9n, commit: 0 });
   });
 
+  test('a vote within the same term is synced even when the caller does not ask for it', async () => {
+    const m = createMachine({ faults: { crashKeeps: 'nothing' } });
+    const wal = WAL.create(m.options, metadata);
+    await saveAndWait(m, wal, [], { term: 5, vote: 0n, commit: 0 });
+    let done = false;
+    wal.save([], { term: 5, vote: 9n, commit: 0 }, false, () => (done = true));
+    await m.clock.run(() => done);
+    m.disk.crash();
+    expect(WAL.open(m.options, noSnapshot).hardState).toEqual({ term: 5, vote: 9n, commit: 0 });
+  });
+
   test('writes buffered hard states once too many accumulate', async () => {
     const m = createMachine();
     const wal = WAL.create(m.options, metadata);
