@@ -2,8 +2,8 @@ name: test
 
 on:
   push:
-    # For a tag, the release workflow calls this one.
-    branches: ['**']
+    # Other branches are tested through their pull requests. For a tag, the release workflow calls this one.
+    branches: [main]
   pull_request:
   workflow_call:
 
