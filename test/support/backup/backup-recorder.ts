@@ -233,7 +233,8 @@ export class ModelRecorder {
   }
 
   #call(method: unknown, { revision = 0, ID }: { readonly revision?: number; readonly ID?: bigint }): object {
-    if (this.isCutOff) throw new RpcError(errors.noLeader);
+    // The client would retry "no leader" after pauses in real time, which the fake clock does not wait for.
+    if (this.isCutOff) throw new RpcError(errors.contextDeadlineExceeded);
     if (this.refusesLeaseList && method === Lease.leaseLeases) throw new RpcError(errors.permissionDenied);
     const { id, store } = this.#options.cluster;
     const header = { revision: store.revision, clusterId: BigInt(`0x${id}`) };
