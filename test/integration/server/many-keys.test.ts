@@ -6,7 +6,7 @@ import * as rpc from '../../../src/api/gen/methods.ts';
 import * as own from '../../../src/api/gen/tsetcdpb.ts';
 import { messageToJson } from '../../../src/server/http/proto-json.ts';
 import { until } from '../../support/wait.mjs';
-import { WorkCounter } from '../../support/work-counter.ts';
+import { WorkCounter } from '../../support/store/work-counter.ts';
 import { metricValue, startMember, startProxyFor } from './proxy/support.ts';
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });

@@ -2,14 +2,14 @@
  * Counts the work that this process does for keys in each turn of the event loop, and its largest buffer. Each unit of
  * work also advances the clocks, so that time slices end after the same work on any machine.
  */
-import { ProtoReader, ProtoWriter } from '../../src/api/proto-io.ts';
-import { RealClock } from '../../src/host/real-clock.ts';
-import { WatchStream } from '../../src/server/mvcc/watcher.ts';
-import { KeyRangeCursor } from '../../src/store/index/cursors.ts';
-import { IndexBTree } from '../../src/store/index/tree.ts';
-import { RangeRowCollector } from '../../src/store/range-row-collector.ts';
-import { LogBackend } from '../../src/store/revlog/log-backend.ts';
-import { LogSegmentFile } from '../../src/store/revlog/log-file.ts';
+import { ProtoReader, ProtoWriter } from '../../../src/api/proto-io.ts';
+import { RealClock } from '../../../src/host/real-clock.ts';
+import { WatchStream } from '../../../src/server/mvcc/watcher.ts';
+import { KeyRangeCursor } from '../../../src/store/index/cursors.ts';
+import { IndexBTree } from '../../../src/store/index/tree.ts';
+import { RangeRowCollector } from '../../../src/store/range-row-collector.ts';
+import { LogBackend } from '../../../src/store/revlog/log-backend.ts';
+import { LogSegmentFile } from '../../../src/store/revlog/log-file.ts';
 
 const unitMs = 0.005;
 
