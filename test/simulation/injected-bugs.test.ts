@@ -43,7 +43,7 @@ const found: Readonly<Record<string, number>> = {
   'bad-sector-under-the-index': 2,
   'snapshot-above-the-log': 17,
   'log-kept-for-a-refusing-member': 2,
-  'unreadable-row-stays-alive': 21,
+  'unreadable-row-stays-alive': 2,
   'proposed-twice': 1,
 };
 const seedsMax = 400;
