@@ -1,7 +1,7 @@
 /** `defrag`: frees the space of deleted data, in the data directory of a stopped member. */
 import { DiskError } from '../../base/disk.ts';
 import { formatDuration } from '../../base/duration.ts';
-import { StoreCorruptError } from '../../store/backend.ts';
+import { type Backend, StoreCorruptError } from '../../store/backend.ts';
 import { BoltReader } from '../../store/bbolt/bolt-reader.ts';
 import { BoltStore } from '../../store/bbolt/bolt-store.ts';
 import { defaultBackendOptions, openBackend } from '../../store/revlog/log-backend.ts';
@@ -57,7 +57,7 @@ async function defragBesideBolt(tool: OfflineToolContext, paths: DataDirPaths): 
   if (kind !== 'store' || storeDir === undefined) return defragBolt(tool, paths.databaseFile);
   const lock = await acquireDataDirLock(tool, `${paths.memberDir}/lock`, paths.databaseFile);
   try {
-    return await defragRevisionLog(tool, storeDir);
+    return await defragRevisionLog(tool, storeDir, readAllRows);
   } catch (error) {
     if (!(error instanceof StoreCorruptError)) throw error;
     tool.storageLog.warn('db.store is corrupt; the next start imports the bbolt file', { error: error.message });
@@ -67,11 +67,26 @@ async function defragBesideBolt(tool: OfflineToolContext, paths: DataDirPaths): 
   }
 }
 
-async function defragRevisionLog(tool: OfflineToolContext, dir: string): Promise<OfflineDefragResult> {
+/** A defragmentation reads only the segments with dead rows. @throws StoreCorruptError */
+function readAllRows(backend: Backend): void {
+  const scan = backend.scan(0, Number.MAX_SAFE_INTEGER, { lent: true });
+  try {
+    while (scan.next() !== undefined);
+  } finally {
+    scan.close();
+  }
+}
+
+async function defragRevisionLog(
+  tool: OfflineToolContext,
+  dir: string,
+  check?: (backend: Backend) => void,
+): Promise<OfflineDefragResult> {
   const { disk, clock, storageLog: log } = tool;
   const backend = openBackend({ ...defaultBackendOptions, disk, clock, log, dir });
   const bytesBefore = backend.diskBytes;
   try {
+    check?.(backend);
     await backend.defragment();
   } catch (error) {
     backend.abandon();
