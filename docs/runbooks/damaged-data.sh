@@ -27,7 +27,7 @@ typed 'mv '
 step 'start the member, and write the lost key again'
 start a
 healthy a
-[ "$(etcdctl get config/ --prefix --keys-only | grep -c config/)" = 19 ] || fail 'other keys are missing'
+[ "$(etcdctl get config/ --prefix | grep -c config/)" = 19 ] || fail 'other keys are missing'
 etcdctl put config/7 'value number 7.'
 want config/7 'value number 7.'
 want config/20 'value number 20.'

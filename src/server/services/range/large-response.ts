@@ -1,5 +1,5 @@
 /**
- * Builds responses with very many rows that must first be sorted, filtered or stripped of their values. Works over
+ * Builds responses with very many rows that must first be sorted or filtered. Works over
  * several event-loop turns, and sends the response as one message.
  */
 import type { RangeRequest, RangeResponse } from '../../../api/gen/etcdserverpb.ts';

@@ -6,7 +6,7 @@
  *   more than a megabyte of such rows                         one message whose length is measured first, and
  *                                                             whose rows are read while it is sent
  *                                                             (`chunked-range-sender.ts`)
- *   more than 1024 rows to be sorted, filtered or stripped    one message, built over several turns
+ *   more than 1024 rows to be sorted or filtered              one message, built over several turns
  *                                                             (`large-response.ts`)
  *   RangeStream                                               many messages, each of a size that its client
  *                                                             accepts (`stream.ts`)

@@ -100,8 +100,13 @@ function compare(index: KeyIndex, model: Model, random: SeededRandom, lastMain: 
       return v === undefined ? [] : [[k, v] as const];
     });
     const cursor = index.cursor(range, rev);
-    for (const [key, version] of seen)
-      assert.deepEqual([cursor.next(), Buffer.from(cursor.key).toString(), cursor.version], [true, key, version]);
+    for (const [key, place] of seen) {
+      const known = model.keys.get(key).find((v) => v.place === place);
+      assert.deepEqual([cursor.next(), Buffer.from(cursor.key).toString()], [true, key]);
+      const { version, createRevision } =
+        index.hasRuns && cursor.version.version !== known.version ? known.written : known;
+      assert.deepEqual(cursor.version, { ...place, version, createRevision });
+    }
     assert.deepEqual([cursor.next(), cursor.next()], [false, false]);
     const list = new VersionList();
     const many = index.cursor(range, rev);

@@ -88,7 +88,7 @@ describe('a large Range', () => {
   it.each([
     ['sorts', { sortTarget: Target.VALUE, sortOrder: Order.DESCEND }, rows, 4],
     ['filters', { minModRevision: 3 }, 0, 1],
-    ['strips', { keysOnly: true }, rows, 2],
+    ['strips', { keysOnly: true, sortTarget: Target.VALUE }, rows, 2],
   ])('%s its results over several event loop turns', async (_, request, count, turns) => {
     const call = range(request);
     await until(() => call.answer !== undefined);
