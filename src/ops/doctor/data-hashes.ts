@@ -95,9 +95,11 @@ const countCompared = (all: readonly HashAnswer[]): number => all.filter((a) => 
 const showsProblem = (all: readonly HashAnswer[]): boolean =>
   all.some((a) => isCorrupt(a) || counterparts(a, all).some(({ hash }) => hash !== a.hash?.hash));
 
-/** Whether a member was not compared, although another one runs the same version. */
+/** Whether a member was not compared, although another one runs the same version. Learners never give a hash. */
 const isMissed = (answer: HashAnswer, all: readonly HashAnswer[]): boolean =>
-  counterparts(answer, all).length === 0 && all.some((a) => a !== answer && a.status.version === answer.status.version);
+  !answer.status.isLearner &&
+  counterparts(answer, all).length === 0 &&
+  all.some((a) => a !== answer && !a.status.isLearner && a.status.version === answer.status.version);
 
 function describeSkipped(answer: HashAnswer, all: readonly HashAnswer[]): string[] {
   const { endpoint, status, error } = answer;
@@ -110,7 +112,7 @@ function describeSkipped(answer: HashAnswer, all: readonly HashAnswer[]): string
   if (counterparts(answer, all).length > 0) return [];
   const why = isMissed(answer, all)
     ? 'no other member gave a hash of the same revisions'
-    : `no other member that answers runs etcd version ${status.version}`;
+    : `no other voting member that answers runs etcd version ${status.version}`;
   return [`whether ${endpoint} holds the same data as the others: ${why}`];
 }
 

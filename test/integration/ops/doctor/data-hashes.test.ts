@@ -20,17 +20,18 @@ interface Fake {
   readonly version?: string;
   /** The replies to successive hash requests; the last one is repeated. */
   readonly replies: readonly HashReply[];
+  readonly isLearner?: boolean;
   readonly usageError?: Status;
 }
 
 async function examine(fakes: readonly Fake[], deep: boolean): Promise<DoctorReport> {
   const members: { ID: bigint; name: string; clientURLs: string[] }[] = [];
-  for (const [i, { version = '3.7.1', replies, usageError }] of fakes.entries()) {
+  for (const [i, { version = '3.7.1', replies, usageError, isLearner }] of fakes.entries()) {
     const header = { memberId: BigInt(i + 1), clusterId: 1n, revision: 9 };
     const table = new GrpcHandlerTable();
     let asked = 0;
     table.addUnary(Maintenance.status, (call) =>
-      call.replyEncoded([Maintenance.status.response.encode({ header, version, leader: 1n })]),
+      call.replyEncoded([Maintenance.status.response.encode({ header, version, leader: 1n, isLearner })]),
     );
     table.addUnary(Cluster.memberList, (call) =>
       call.replyEncoded([Cluster.memberList.response.encode({ header, members })]),
@@ -61,12 +62,19 @@ const same: Fake = { replies: [{ hash: 1 }] };
 const denied: Fake = { replies: [errors.permissionDenied] };
 const late = (hash: number): Fake => ({ replies: [errors.compacted, { hash }] });
 const compacted: Fake = { replies: [{ hash: 2, compactRevision: 5 }] };
+const learner: Fake = { isLearner: true, replies: [errors.notSupportedForLearner] };
 const older: Fake = { version: '3.6.9', replies: [{ hash: 2 }] };
 
 it.each([
   { when: 'all members refuse', fakes: [denied, denied, denied], outcome: 'unknown', unseen: 'permission denied' },
   { when: 'compactions differ', fakes: [same, compacted], outcome: 'unknown', unseen: 'the same revisions' },
   { when: 'versions differ', fakes: [same, older], outcome: 'passed', unseen: 'runs etcd version 3.6.9' },
+  {
+    when: 'the other member is a learner',
+    fakes: [same, learner],
+    outcome: 'passed',
+    unseen: 'no other voting member',
+  },
   { when: 'two of three are compared', fakes: [same, same, denied], outcome: 'passed', unseen: 'permission denied' },
   { when: 'the only member refuses', fakes: [denied], outcome: 'passed', unseen: 'records are readable' },
   { when: 'the retry finds equal data', fakes: [late(1), late(1)], outcome: 'passed' },
