@@ -203,13 +203,19 @@ export function rankByTime(
   return [best, ...plans.filter((plan) => plan !== best)];
 }
 
-/** A backup from a member without a leader may be newer than the last ordinary one, and yet have fewer writes. */
+/**
+ * A backup from a member without a leader may be newer than the last ordinary one, and yet have fewer writes. In another
+ * history, a lower revision proves nothing: the cluster may have been restored.
+ */
 function sortOutdatedPlansLast(plans: readonly RestorePlan[]): RestorePlan[] {
   const isOutdated = ({ base, revision }: RestorePlan): boolean =>
     base.leaderless === true &&
     revision <
       (plans.find(
-        (one) => one.base.clusterId === base.clusterId && one.base.leaderless !== true && one.base.corrupt !== true,
+        (one) =>
+          backupHistoryId(one.base) === backupHistoryId(base) &&
+          one.base.leaderless !== true &&
+          one.base.corrupt !== true,
       )?.revision ?? 0);
   return [...plans.filter((plan) => !isOutdated(plan)), ...plans.filter(isOutdated)];
 }

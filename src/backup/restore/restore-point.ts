@@ -12,6 +12,7 @@ import { backupRevision } from './chain-path.ts';
 import { SegmentScratchFile } from './scratch-file.ts';
 import { clockSkewWarnings, warnOfMissingChainEnd, describeRecorderStall } from './restore-warnings.ts';
 import type { DecryptionKeyRing } from '../crypto/key-ring.ts';
+import { isStorageUnavailable } from '../storage/storage-errors.ts';
 import type { BackupStorage, StorageFileInfo } from '../storage/storage.ts';
 import { adviseOnRestorePlan, findFallbackBase } from './restore-advice.ts';
 import { planRestore, RestoreGraph, type RestorePlan, type RestoreTarget } from './restore-planner.ts';
@@ -105,19 +106,25 @@ export async function openRestorePoint(
     );
     const { base: manifest } = plan;
     const { changes } = found;
-    const state = manifest.line === undefined ? undefined : await readChainState(storage, found.files, manifest.line);
+    // A backup that is named without `--revision` is restored as it is, and needs nothing from its chain.
+    const isExact = named !== undefined && target.revision === undefined;
+    const state =
+      manifest.line === undefined
+        ? undefined
+        : await readChainState(storage, found.files, manifest.line).catch((error: unknown) => {
+            if (!isExact || !isStorageUnavailable(error)) throw error;
+            return undefined;
+          });
     for (const line of await describeChanges(storage, { entry: manifest, state, ...found }, replayTarget))
       reporter.log(line);
-    if (named !== undefined && target.revision === undefined && plan.revision > changes.revision)
+    if (isExact && plan.revision > changes.revision)
       reporter.log(
         `changes recorded after this backup reach revision ${plan.revision}: --revision=${plan.revision} includes them`,
       );
-    // A compaction creates no revision, so one may apply even if no change follows the base backup. Skip it only if the
-    // user named a backup without `--revision`, which asks for exactly that backup.
-    const compacted =
-      named !== undefined && target.revision === undefined
-        ? 0
-        : Math.max(changes.compacted, compactRevisionForRestore(state?.compaction, changes.revision));
+    // A compaction creates no revision, so one may apply even if no change follows the base backup.
+    const compacted = isExact
+      ? 0
+      : Math.max(changes.compacted, compactRevisionForRestore(state?.compaction, changes.revision));
     const seenRevision = highestSeenRevision(graph, manifest, state, changes.revision);
     return { entry: manifest, changes, compacted, seenRevision, close: () => scratch.close() };
   } catch (error) {

@@ -43,6 +43,8 @@ function findLaterBackup(
   // An older backup may be the base of later changes, to which no listed backup leads.
   const graph = new RestoreGraph(catalogue.entries, files);
   for (const [chainId, segments] of groupSegmentsByChain(files)) {
+    // A chain that began after the plan's backup has a later base.
+    if (segments.every(({ from, timeMs }) => from > plan.base.revision && timeMs > plan.base.timeMs)) continue;
     const reached = graph.entries
       .filter((e) => e.line === chainId && e.timeMs <= atMs)
       .reduce((revision, e) => Math.max(revision, graph.pathFrom(e).revision), 0);

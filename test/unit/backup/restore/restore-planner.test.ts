@@ -107,4 +107,6 @@ it('the restore planner uses a backup from a member without a leader, unless the
   expect(taken([], undefined, entry('alone', 20, 5, { leaderless: true }), before)[0]).toBe('alone');
   expect(taken([], undefined, entry('alone', 19, 5, { leaderless: true }), before)[0]).toBe('before');
   expect(taken([], undefined, entry('alone', 19, 5, { leaderless: true }))[0]).toBe('alone');
+  const restored = entry('restored', 19, 5, { leaderless: true, history: 'another' });
+  expect(taken([], undefined, restored, before)[0]).toBe('restored');
 });

@@ -13,6 +13,7 @@ it.each([
   { what: 'is older', hour: 3, isBlocking: false },
   { what: 'is older, like the changes that follow it', hour: 1, segment: `${id(2)}.11-15.changes`, isBlocking: false },
   { what: 'is older, but later changes follow it', hour: 1, segment: `${id(6)}.11-30.changes`, isBlocking: true },
+  { what: 'is older than a chain without a base', hour: 1, segment: `${id(6)}.21-30.changes`, isBlocking: false },
 ])('a manifest that was not read and $what blocks a restore: $isBlocking', ({ hour, atMs, segment, isBlocking }) => {
   const error = new BackupError('SlowDown');
   const catalogue = { entries: [base], problems: [], unread: new Map([[id(hour), error]]) };
