@@ -228,6 +228,7 @@ export const noAuth: AuthStore = {
   checkLease: () => undefined,
   rootInfo: () => undefined,
   tokenIndex: () => 0,
+  hashLoggedPassword: (request) => ({ request }),
   apply: () => ({ error: errors.authNotEnabled, rev: 0, body: [], whenCompacted: undefined }),
   prepare: (request, done) => done(undefined, request),
   restore() {},
