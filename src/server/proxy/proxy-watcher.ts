@@ -92,6 +92,8 @@ export class ProxyWatcher implements ParkableWatcher {
       this.nextRevision = missed;
       return broadcastForReceiver(this)?.remove(this);
     }
+    // The usual case, which runs for every watcher.
+    if (batch.firstRevision === batch.lastRevision) return this.#sendWanted(batch, from);
     for (const part of batch.split(this.#createdRevision)) this.#sendWanted(part, from);
   }
 
