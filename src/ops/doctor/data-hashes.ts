@@ -103,7 +103,7 @@ const isMissed = (answer: HashAnswer, all: readonly HashAnswer[]): boolean =>
 
 function describeSkipped(answer: HashAnswer, all: readonly HashAnswer[]): string[] {
   const { endpoint, status, error } = answer;
-  // A single member's corrupt record is a finding, and a compaction only got in the way of a comparison.
+  // A single member's corrupt record is a finding, and a compaction only prevented a comparison.
   if (all.length === 1)
     return error === undefined || isCorrupt(answer) || errorName(answer) === 'compacted'
       ? []
