@@ -10,6 +10,7 @@
  * A million elements take a second, so the algorithm is a generator that can be spread over several turns of the event
  * loop.
  */
+import { runStepsToCompletion, type PausableSteps } from './slicing/time-slices.ts';
 
 /** Runs up to this length are sorted by insertion. */
 const insertionMax = 12;
@@ -24,12 +25,11 @@ const repairMin = 50;
 /** Comparisons between two yields; this many take about 0.1 ms. */
 const comparisonsPerStep = 4096;
 
-type Steps<T = void> = Generator<undefined, T, undefined>;
+type Steps<T = void> = PausableSteps<T>;
 
 /** Sorts the list synchronously. */
 export function pdqsort<T>(list: T[], less: (a: T, b: T) => boolean): void {
-  const steps = pdqsortIncrementally(list, less);
-  while (steps.next().done !== true);
+  runStepsToCompletion(pdqsortIncrementally(list, less));
 }
 
 /** Sorts the list, and yields where a pause is possible. The list must not be changed meanwhile. */

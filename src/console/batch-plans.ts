@@ -5,6 +5,7 @@
 import { createHash } from 'node:crypto';
 import type { KeyValue } from '../api/gen/mvccpb.ts';
 import { bytesToLatin1, compareBytes, emptyBytes, hasPrefix, prefixEnd, utf8Bytes } from '../base/bytes.ts';
+import { yieldToEventLoop } from '../base/slicing/time-slices.ts';
 import type { SortedKeyValues } from '../bulk/key-value-diff.ts';
 import { addLeases } from '../bulk/key-leases.ts';
 import { isLockKey, classifyLockKey, hasLockLikeName } from '../bulk/lock-key.ts';
@@ -275,7 +276,7 @@ async function* readKeyValues(
     const needsLeases = keysOnly && kvs.some(({ key }) => hasLockLikeName(key));
     yield* needsLeases ? await addLeases(createCaller(context), kvs, undefined, revision) : kvs;
     // Yield between pages: the console may run inside a member that must keep serving other clients.
-    await new Promise<void>((resolve) => clock.defer(resolve));
+    await yieldToEventLoop(clock);
   }
   return undefined;
 }

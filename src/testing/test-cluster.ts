@@ -5,6 +5,7 @@
 import { type AddressInfo, createServer } from 'node:net';
 import type { RaftRequest } from '../api/proposal.ts';
 import { RpcError } from '../api/status.ts';
+import { yieldToEventLoop } from '../base/slicing/time-slices.ts';
 import { Client } from '../client/client.ts';
 import { validateOptions, type OptionSchema } from '../client/known-options.ts';
 import type { ClientOptions } from '../client/options.ts';
@@ -361,7 +362,7 @@ export class TestCluster {
   }
 
   async #turns(): Promise<void> {
-    for (let i = 0; i < turnsPerTick; i++) await new Promise<void>((resolve) => this.#clock.defer(resolve));
+    for (let i = 0; i < turnsPerTick; i++) await yieldToEventLoop(this.#clock);
   }
 
   #dropUnreachable(): void {

@@ -3,6 +3,7 @@ import { isUnboundedRangeEnd, prefixEnd, utf8Bytes, utf8Text } from '../../base/
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { mergeOverlappingRanges, toKeyMetadata, parseWireRange, type WireRange } from '../bytes.ts';
 import { globLiteralPrefix, matchesGlob, parseGlob } from '../../base/text/glob.ts';
+import { yieldToEventLoop } from '../../base/slicing/time-slices.ts';
 import type { KeyMetadata, SearchQuery } from '../protocol.ts';
 import { readRangePages } from '../reads.ts';
 import { maskSecrets } from '../secrets.ts';
@@ -99,7 +100,7 @@ export async function handleSearch({
       shown += found.length;
       await send({ found, scanned, total: before + total });
       // Yield between pages: the console may run inside a member that must keep serving other clients.
-      await new Promise<void>((resolve) => clock.defer(resolve));
+      await yieldToEventLoop(clock);
     }
     before += known;
   }

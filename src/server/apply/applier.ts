@@ -52,9 +52,10 @@ import {
   type TxnCheckContext,
 } from '../txn/execute.ts';
 import { encodeRangeResponseParts, buildRangeResponse, toRangeQuery } from '../txn/range.ts';
-import { keysPerStep, unlimitedTimeSlice, type TimeSliceBudget, type PausableSteps } from '../txn/steps.ts';
+import { keysPerStep } from '../txn/steps.ts';
 import { leaseGrantCostBytes, putQuotaCost, txnQuotaCost, type BackendQuota } from './quota.ts';
 import type { ApplyResult, AuthInfo } from '../../api/proposal.ts';
+import { unlimitedTimeSlice, type PausableSteps, type TimeSliceBudget } from '../../base/slicing/time-slices.ts';
 import type { MvccStore } from '../mvcc/mvcc-store.ts';
 import { RowRepairPendingError } from '../mvcc/errors.ts';
 

@@ -5,7 +5,7 @@
 import { errors, type Status } from '../../api/status.ts';
 import { emptyBytes, keyAfter } from '../../base/bytes.ts';
 import { failpointWithCallback } from '../../base/failpoint.ts';
-import { CooperativeScheduler, type CooperativeTask } from '../../base/cooperative-scheduler.ts';
+import { CooperativeScheduler, type CooperativeTask } from '../../base/slicing/cooperative-scheduler.ts';
 import { type MemberId, noMemberId } from '../../raft/types.ts';
 import type { Lessor } from '../lease/lessor.ts';
 import { keysPerStep } from '../txn/steps.ts';

@@ -4,13 +4,12 @@
  * the previous ones.
  */
 import type { Clock } from '../../base/clock.ts';
+import { timeSliceMs } from '../../base/slicing/time-slices.ts';
 import type { HttpHeaders, HttpResponse } from '../../wire/http.ts';
 import type { ConnectionLoad } from '../../wire/call.ts';
 
 /** Characters written at a time, which takes about 0.1 ms. */
 const chunkChars = 64 * 1024;
-/** Longest time spent on one response per event loop turn, ms. */
-const turnMs = 2;
 
 /** The memory used by all gateway responses. While it is above the limit, new large reads wait. */
 export class ResponseMemoryBudget implements ConnectionLoad {
@@ -75,7 +74,7 @@ export class ChunkedJsonWriter {
       this.#spentMs += this.#clock.mono() - startMs;
       if (text.isRead && text.isLast) break;
       if (!canWriteMore) return void (this.#response.onDrain = this.#continueInNextTurn);
-      if (this.#spentMs >= turnMs) return this.#continueInNextTurn();
+      if (this.#spentMs >= timeSliceMs) return this.#continueInNextTurn();
     }
     if (this.#text === text) this.cancel();
   };

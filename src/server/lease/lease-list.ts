@@ -5,7 +5,7 @@
  * It uses a merge sort that begins with short runs. Leases that are already in order, such as those
  * granted one after the other with the same TTL, are only copied.
  */
-import type { CooperativeTask } from '../../base/cooperative-scheduler.ts';
+import type { CooperativeTask } from '../../base/slicing/cooperative-scheduler.ts';
 
 export interface ListedLease {
   /** The lease's sequence number, which increases with each grant, and so follows the order of the lease map. */

@@ -18,7 +18,8 @@ import { Lease as LeaseCodec } from '../../api/gen/leasepb.ts';
 import { ProtoReader } from '../../api/proto-io.ts';
 import { emptyBytes } from '../../base/bytes.ts';
 import type { Clock } from '../../base/clock.ts';
-import { CooperativeScheduler, type CooperativeTask } from '../../base/cooperative-scheduler.ts';
+import { CooperativeScheduler, type CooperativeTask } from '../../base/slicing/cooperative-scheduler.ts';
+import { runInTimeSlices, runStepsToCompletion } from '../../base/slicing/time-slices.ts';
 import type { Backend } from '../../store/backend.ts';
 import { LeaseHeap, type LeaseHeapItem } from './lease-heap.ts';
 import { SortedLeaseLister } from './lease-list.ts';
@@ -28,8 +29,7 @@ import { LeaseExpiryScheduler } from './expiry-scheduler.ts';
 export const leaseTtlMax = 9_000_000_000;
 /** If an expired lease still exists this long after `due` returned it, `due` returns it again. */
 export const leaseRevokeRetryMs = 3000;
-/** Time per event-loop turn that a new leader spends assigning expiry times to leases, in ms. */
-const takeOverSliceMs = 2;
+/** Number of leases that a new leader assigns an expiry time to between clock checks. */
 const takeOverStep = 256;
 /** Number of leases read from the store between clock checks. */
 const readStep = 512;
@@ -138,8 +138,7 @@ export class Lessor {
     this.#turns = new CooperativeScheduler(options.clock);
     this.#leases = new Map();
     // At startup, this runs without yielding, since nothing else is running yet.
-    const work = this.#read(this.#leases);
-    while (work.next().done !== true);
+    runStepsToCompletion(this.#read(this.#leases));
   }
 
   /** Cancels work that spans several event-loop turns. */
@@ -286,17 +285,14 @@ export class Lessor {
       this.#refresh(lease, ms, this.#promotedMs);
       this.#scheduleCheckpoint(lease, this.#promotedMs);
     });
-    this.#takeOver(takeOver, this.#leaderEpoch);
-  }
-
-  #takeOver(work: LeaseExpiryScheduler<LeaseState>, reign: number): void {
-    if (reign !== this.#leaderEpoch) return;
-    const until = this.#clock.mono() + takeOverSliceMs;
-    while (!work.advance(takeOverStep)) {
-      if (this.#clock.mono() < until) continue;
-      this.#clock.defer(() => this.#takeOver(work, reign));
-      return;
-    }
+    const epoch = this.#leaderEpoch;
+    runInTimeSlices(this.#clock, {
+      slice: (budget) => {
+        if (epoch !== this.#leaderEpoch) return true;
+        while (!takeOver.advance(takeOverStep)) if (budget.isOver()) return false;
+        return true;
+      },
+    });
   }
 
   demote(): void {

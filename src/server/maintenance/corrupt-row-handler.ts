@@ -12,10 +12,10 @@ import { AlarmRequest_AlarmAction, AlarmType } from '../../api/gen/etcdserverpb.
 import { utf8Bytes, utf8Text } from '../../base/bytes.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
+import { runInTimeSlices } from '../../base/slicing/time-slices.ts';
 import type { PeerTransport } from '../consensus/peer-transport.ts';
 import type { MemberFacade } from '../consensus/facade.ts';
 import { completionFromCallback } from '../consensus/proposals.ts';
-import { runInTimeSlices, TimeSliceBudget } from '../mvcc/time-slices.ts';
 import { type Backend, StoreCorruptError, corruptRowsMetaKey } from '../../store/backend.ts';
 import type { LogBackend } from '../../store/revlog/log-backend.ts';
 import { PeerRowRepairer } from './row-repairer.ts';
@@ -231,8 +231,7 @@ export class CorruptRowHandler {
     };
     const rows = this.#options.backend().scan(0, Infinity, { onCorrupt, pauses: true });
     runInTimeSlices(clock, {
-      slice: (until) => {
-        const budget = new TimeSliceBudget(clock, until);
+      slice: (budget) => {
         try {
           for (;;) {
             const row = rows.next();

@@ -15,11 +15,11 @@
  */
 import type { Clock } from '../../base/clock.ts';
 import { bytesToLatin1 } from '../../base/bytes.ts';
+import { TimeSlice } from '../../base/slicing/time-slices.ts';
 import type { RevisionRow, RowScan, Backend, StoreCorruptError } from '../../store/backend.ts';
 import { readKeyValueFields } from '../../store/revlog/format.ts';
 import { SnapshotExpiredError } from '../../store/revlog/recovery/log-scan.ts';
 import { encodeDeleteEvent, readRowKey, readRowKeyAsLatin1 } from './key-value.ts';
-import { TimeSliceBudget, timeSliceMs } from './time-slices.ts';
 import type { WatchEvent } from './types.ts';
 import { watcherBucketRevisions, UnsyncedWatcherQueue } from './unsynced-watcher-queue.ts';
 import { WatchMatcher } from './watch-matcher.ts';
@@ -134,15 +134,15 @@ export class UnsyncedWatcherCatchUp {
   readonly #run = (): void => {
     this.#scheduled = false;
     if (this.#closed) return;
-    const until = this.#clock.mono() + timeSliceMs;
+    const budget = new TimeSlice(this.#clock);
     for (const pass of this.#passes) pass.exclusiveTurns--;
     do {
       this.#beginPasses();
       // Take the catch-up scans in round-robin order: run the first for one time slice, then move it to the end.
       const pass = this.#passes.shift();
       if (pass === undefined) break;
-      if (!this.#work(pass, until)) this.#passes.push(pass);
-    } while (!this.#awaitsRow && this.#clock.mono() < until);
+      if (!this.#work(pass, budget)) this.#passes.push(pass);
+    } while (!this.#awaitsRow && !budget.isOver());
     if (this.#passes.length > 0 || this.#waiting.size > 0) this.#schedule();
   };
 
@@ -150,9 +150,9 @@ export class UnsyncedWatcherCatchUp {
    * Runs one time slice of a pass. @returns true when the pass is over. A pass also ends when it hits a corrupt row
    * that is being fetched, or when its scan was closed for being idle too long; its watchers then wait for another pass
    */
-  #work(pass: WatcherCatchUpPass, until: number): boolean {
+  #work(pass: WatcherCatchUpPass, budget: TimeSlice): boolean {
     try {
-      return pass.slice(until);
+      return pass.slice(budget);
     } catch (error) {
       this.#awaitsRow = error instanceof RowRepairPendingError;
       if (!this.#awaitsRow && !(error instanceof SnapshotExpiredError)) throw error;
@@ -175,7 +175,7 @@ export class UnsyncedWatcherCatchUp {
       if (queue.size > 0 && this.#waiting.delete(owner)) this.#waiting.set(owner, queue);
       // None of the watchers just taken from the queue needs a scan. Check the rest in the next event-loop turn.
       if (members.length === 0) return;
-      const pass = new WatcherCatchUpPass({ clock: this.#clock, hub: this.#hub, store: this.#store, members });
+      const pass = new WatcherCatchUpPass({ hub: this.#hub, store: this.#store, members });
       // A series of such scans must not prolong the others' wait.
       if (isExclusive) pass.exclusiveTurns = 0;
       this.#passes.push(pass);
@@ -220,7 +220,6 @@ export class WatcherCatchUpPass {
   readonly owner: unknown;
   /** The number of event-loop turns for which no further pass starts while this one runs. */
   exclusiveTurns: number;
-  readonly #clock: Clock;
   readonly #hub: CatchUpHub;
   readonly #matcher = new WatchMatcher<Watcher>();
   readonly #members: Set<Watcher>;
@@ -234,8 +233,7 @@ export class WatcherCatchUpPass {
   /** The latest watcher of each stream whose batch was refused. */
   readonly #refused = new Map<WatchStream, Watcher>();
 
-  constructor(options: { clock: Clock; hub: CatchUpHub; store: WatchHistorySource; members: readonly Watcher[] }) {
-    this.#clock = options.clock;
+  constructor(options: { hub: CatchUpHub; store: WatchHistorySource; members: readonly Watcher[] }) {
     this.#hub = options.hub;
     this.owner = options.members[0]?.stream.owner;
     // If a uniform stream cannot take all batches, those of the watchers that are furthest behind come first.
@@ -279,16 +277,15 @@ export class WatcherCatchUpPass {
    * Runs the scan until the deadline `until`. @returns true when the scan is finished and its watchers have been
    * returned to the hub
    */
-  slice(until: number): boolean {
+  slice(budget: TimeSlice): boolean {
     const [first] = this.#members;
     this.#rowsInSlice = 0;
-    const isFinished = this.#scanUntil(until);
+    const isFinished = this.#scanSlice(budget);
     first?.stream.onScanned?.(this.#rowsInSlice);
     return isFinished;
   }
 
-  #scanUntil(until: number): boolean {
-    const budget = new TimeSliceBudget(this.#clock, until);
+  #scanSlice(budget: TimeSlice): boolean {
     while (this.#members.size > 0) {
       const row = this.#scan.next();
       if (row === undefined && this.#scan.isPaused === true) {

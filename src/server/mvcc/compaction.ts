@@ -24,6 +24,7 @@ import { formatDuration } from '../../base/duration.ts';
 import { failpointWithCallback } from '../../base/failpoint.ts';
 import { mustExist } from '../../base/invariant.ts';
 import type { Log } from '../../base/log.ts';
+import { TimeSlice, timeSliceMs } from '../../base/slicing/time-slices.ts';
 import type { Backend, StoreCorruptError, Revision, RevisionRow, RowScan } from '../../store/backend.ts';
 import { databaseSizeLogFields } from '../../store/logged-defragment.ts';
 import { encodeRevisionKey } from '../../store/bbolt/revision-key.ts';
@@ -33,7 +34,6 @@ import { CompactionIndexSweep, indexSweepVersionsPerStep } from './index-sweep.t
 import { isKeyCreationRow, readRowKeyAsLatin1 } from './key-value.ts';
 import type { ReadRevisionPins } from './revision-pins.ts';
 import { type CompactionRow, CompactionRowSorter } from './compaction-row-sorter.ts';
-import { TimeSliceBudget, timeSliceMs } from './time-slices.ts';
 import type { HashResult } from './types.ts';
 import type { WatchHub } from './watch-hub.ts';
 import { RowRepairPendingError, rowRepairRetryMs, type ReportCorruptRow } from './errors.ts';
@@ -249,7 +249,7 @@ export class Compaction {
     const { clock, paused } = this.#options;
     const start = clock.mono();
     try {
-      return this.#visit(new TimeSliceBudget(clock, start + (this.#isCleaning ? deleteSliceMs : timeSliceMs)));
+      return this.#visit(new TimeSlice(clock, this.#isCleaning ? deleteSliceMs : timeSliceMs, start));
     } catch (error) {
       if (error instanceof RowRepairPendingError) return 'awaits a row';
       throw error;
@@ -258,7 +258,7 @@ export class Compaction {
     }
   }
 
-  #visit(budget: TimeSliceBudget): SliceEnd {
+  #visit(budget: TimeSlice): SliceEnd {
     while (this.#rows < this.#options.batchRows) {
       const end = this.#isCleaning ? this.#clean(budget) : this.#read(budget);
       if (end !== undefined) return end;
@@ -267,7 +267,7 @@ export class Compaction {
   }
 
   /** Reads the next row. If the compaction computes a hash, it also decides at once whether to keep the row. */
-  #read(budget: TimeSliceBudget): SliceEnd | undefined {
+  #read(budget: TimeSlice): SliceEnd | undefined {
     const { scan, row } = this.#next();
     if (row === undefined && scan.isPaused !== true) {
       this.#isCleaning = this.#hasReadAll = true;
@@ -300,7 +300,7 @@ export class Compaction {
     }
   }
 
-  #clean(budget: TimeSliceBudget): SliceEnd | undefined {
+  #clean(budget: TimeSlice): SliceEnd | undefined {
     const row = this.#changed.first;
     if (row === undefined) {
       if (this.#hasReadAll) return this.#hasSkippedCorruptRow ? this.#sweepIndex(budget) : 'all rows';
@@ -311,16 +311,16 @@ export class Compaction {
     this.#changed.shift();
     this.#rows++;
     // Check the clock after every key, since each one may need an index page from the disk.
-    return budget.isSpent() ? 'out of time' : undefined;
+    return budget.isOver() ? 'out of time' : undefined;
   }
 
-  #sweepIndex(budget: TimeSliceBudget): SliceEnd | undefined {
+  #sweepIndex(budget: TimeSlice): SliceEnd | undefined {
     this.#sweep ??= new CompactionIndexSweep(this.#options.backend, this.rev, (key, revision) =>
       this.#deleteRow(key, revision),
     );
     if (!this.#sweep.step()) return 'all rows';
     this.#rows += indexSweepVersionsPerStep * passedRowShare;
-    return budget.isSpent() ? 'out of time' : undefined;
+    return budget.isOver() ? 'out of time' : undefined;
   }
 
   /**

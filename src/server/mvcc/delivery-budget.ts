@@ -1,21 +1,19 @@
 /** Limits the time that one event-loop turn spends on notifying watchers. */
 import type { Clock } from '../../base/clock.ts';
-import { timeSliceMs } from './time-slices.ts';
+import { TimeSlice } from '../../base/slicing/time-slices.ts';
 
 /** Number of events, and of deliveries, between clock checks; they take up to 0.5 ms. */
 const eventsPerClockCheck = 1000;
 const deliveriesPerClockCheck = 64;
 
 export class WatchDeliveryTimeBudget {
-  readonly #clock: Clock;
-  readonly #untilMs: number;
+  readonly #slice: TimeSlice;
   #deliveries = 0;
   #events = 0;
   #isSpent = false;
 
   constructor(clock: Clock) {
-    this.#clock = clock;
-    this.#untilMs = clock.mono() + timeSliceMs;
+    this.#slice = new TimeSlice(clock);
   }
 
   get isSpent(): boolean {
@@ -28,6 +26,6 @@ export class WatchDeliveryTimeBudget {
     if (++this.#deliveries < deliveriesPerClockCheck && this.#events < eventsPerClockCheck) return;
     this.#deliveries = 0;
     this.#events = 0;
-    this.#isSpent = this.#clock.mono() >= this.#untilMs;
+    this.#isSpent = this.#slice.isOver();
   }
 }

@@ -27,12 +27,11 @@
  */
 import { emptyBytes, utf8Bytes } from '../../base/bytes.ts';
 import { crc32c } from '../../base/crc32c.ts';
+import type { TimeSlice, TimeSlicedTask } from '../../base/slicing/time-slices.ts';
 import type { Backend, BackendView, BucketName, RevisionRow, RowScan } from '../../store/backend.ts';
 import { bucketNames } from '../../store/backend.ts';
-import type { Clock } from '../../base/clock.ts';
 import { revisionKeyBytes, tombstoneKeyBytes, writeRevisionKey } from '../../store/bbolt/revision-key.ts';
 import { readRowKey } from './key-value.ts';
-import { TimeSliceBudget, type TimeSlicedTask } from './time-slices.ts';
 import type { HashResult } from './types.ts';
 import type { ReportCorruptRow } from './errors.ts';
 
@@ -119,22 +118,14 @@ export function isRowVisibleAtRevision(backend: Backend, row: RevisionRow, rev: 
 /** Computes HashKV at a revision, in slices. */
 export class HashKvTask implements TimeSlicedTask {
   readonly #backend: Backend;
-  readonly #clock: Clock;
   readonly #rev: number;
   readonly #compactRev: number;
   readonly #hasher: KvHasher;
   readonly #done: (hash: HashResult) => void;
   readonly #scan: RowScan;
 
-  constructor(options: {
-    backend: Backend;
-    clock: Clock;
-    rev: number;
-    compactRev: number;
-    done: (hash: HashResult) => void;
-  }) {
+  constructor(options: { backend: Backend; rev: number; compactRev: number; done: (hash: HashResult) => void }) {
     this.#backend = options.backend;
-    this.#clock = options.clock;
     this.#rev = options.rev;
     this.#compactRev = options.compactRev;
     this.#hasher = new KvHasher(options);
@@ -142,8 +133,7 @@ export class HashKvTask implements TimeSlicedTask {
     this.#scan = this.#backend.scan(0, Math.max(options.rev + 1, 0), { pauses: true, lent: true });
   }
 
-  slice(until: number): boolean {
-    const budget = new TimeSliceBudget(this.#clock, until);
+  slice(budget: TimeSlice): boolean {
     for (;;) {
       const row = this.#scan.next();
       if (row === undefined && this.#scan.isPaused !== true) break;
@@ -184,7 +174,6 @@ const perMemberMetaKeys = new Set(['consistent_index', 'term', 'storageVersion']
  * value in order.
  */
 export class BackendHashTask implements TimeSlicedTask {
-  readonly #clock: Clock;
   readonly #view: BackendView;
   readonly #reportCorruption: ReportCorruptRow;
   readonly #done: (hash: number) => void;
@@ -194,24 +183,18 @@ export class BackendHashTask implements TimeSlicedTask {
   #entries: { readonly bucket: BucketName; readonly from: Uint8Array } | undefined;
   #rows: RowScan | undefined;
 
-  constructor(options: {
-    backend: Backend;
-    clock: Clock;
-    reportCorruptRow: ReportCorruptRow;
-    done: (hash: number) => void;
-  }) {
-    this.#clock = options.clock;
+  constructor(options: { backend: Backend; reportCorruptRow: ReportCorruptRow; done: (hash: number) => void }) {
     this.#done = options.done;
     this.#view = options.backend.view();
     this.#reportCorruption = options.reportCorruptRow;
   }
 
-  slice(until: number): boolean {
+  slice(budget: TimeSlice): boolean {
     for (;;) {
-      if (this.#rows !== undefined && !this.#hashRows(this.#rows, until)) return false;
+      if (this.#rows !== undefined && !this.#hashRows(this.#rows, budget)) return false;
       while (this.#entries !== undefined) {
         this.#hashEntries(this.#entries);
-        if (this.#clock.mono() >= until) return false;
+        if (budget.isOver()) return false;
       }
       const bucket = this.#buckets.shift();
       if (bucket === undefined) break;
@@ -241,8 +224,7 @@ export class BackendHashTask implements TimeSlicedTask {
     this.#entries = next === undefined ? undefined : { bucket, from: next };
   }
 
-  #hashRows(rows: RowScan, until: number): boolean {
-    const budget = new TimeSliceBudget(this.#clock, until);
+  #hashRows(rows: RowScan, budget: TimeSlice): boolean {
     for (;;) {
       const row = rows.next();
       if (row === undefined && rows.isPaused !== true) break;

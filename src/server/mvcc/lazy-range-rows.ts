@@ -2,8 +2,8 @@
  * The unread rows of a large range. They are read while the response is being sent, so that only a small part of it is
  * in memory.
  */
-import type { Clock } from '../../base/clock.ts';
 import { invariant } from '../../base/invariant.ts';
+import type { TimeSliceBudget } from '../../base/slicing/time-slices.ts';
 import { type Backend, StoreCorruptError } from '../../store/backend.ts';
 import { RangeRowCollector } from '../../store/range-row-collector.ts';
 import type { RevisionPin, ReadRevisionPins } from './revision-pins.ts';
@@ -12,7 +12,6 @@ import type { ReportCorruptRow } from './errors.ts';
 
 export interface LazyRangeRowsOptions {
   readonly backend: Backend;
-  readonly clock: Clock;
   readonly pins: ReadRevisionPins;
   readonly key: Uint8Array;
   /** Exclusive; an empty key means no upper bound. */
@@ -78,10 +77,9 @@ export class LazyRangeRows {
     this.#bytes -= this.#options.measured.lastBytes;
   }
 
-  /** Reads rows until the deadline `until`. @returns undefined if the store was replaced or a row is corrupt */
-  read(until: number): Uint8Array[] | undefined {
+  /** Reads rows until the budget is over. @returns undefined if the store was replaced or a row is corrupt */
+  read(budget: TimeSliceBudget): Uint8Array[] | undefined {
     if (this.isReplaced) return undefined;
-    const { clock } = this.#options;
     const gather = this.#gather;
     while (!this.finished) {
       let found: boolean;
@@ -93,7 +91,7 @@ export class LazyRangeRows {
         return undefined;
       }
       invariant(found, 'rows that were measured are there', { left: this.#rows - gather.count });
-      if (clock.mono() >= until) break;
+      if (budget.isOver()) break;
     }
     invariant(!this.finished || gather.bytes === this.#bytes, 'rows are as long as they were measured', {
       bytes: gather.bytes,

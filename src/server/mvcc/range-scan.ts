@@ -1,6 +1,7 @@
 /** Reads one range at one revision, in as many steps as the caller wants. */
 import { compareBytes } from '../../base/bytes.ts';
 import { mustExist } from '../../base/invariant.ts';
+import type { TimeSlice } from '../../base/slicing/time-slices.ts';
 import { RangeRowCollector } from '../../store/range-row-collector.ts';
 import type { Backend, KeyRange, VersionCursor } from '../../store/backend.ts';
 import { acquireVersionList, releaseVersionList, versionBatchMax } from '../../store/version-list.ts';
@@ -8,7 +9,6 @@ import type { RangeCountCache } from './count-cache.ts';
 import { readKeyRow } from './key-row.ts';
 import { readRowKey } from './key-value.ts';
 import { CursorRowReader, type RowSizeTotals } from './row-reader.ts';
-import type { TimeSliceBudget } from './time-slices.ts';
 import { type RowSelector, rowPageLimits } from './types.ts';
 
 export interface RangeScanOptions {
@@ -80,7 +80,7 @@ export class RangeScan {
    * Continues the scan. @returns true when `kvs` and `count` are final. Without a budget, it runs
    * to the end.
    */
-  advance(budget: TimeSliceBudget | undefined): boolean {
+  advance(budget: TimeSlice | undefined): boolean {
     if (this.#selection !== undefined) return this.#select(this.#selection, budget);
     if (this.#counting !== undefined) return this.#walk(this.#counting, budget);
     const { key, end, rev, countOnly, keysOnly, counts, total } = this.#options;
@@ -112,9 +112,9 @@ export class RangeScan {
     return this.#countFrom(this.#after(), budget);
   }
 
-  #select(selection: ReturnType<RowSelector>, budget: TimeSliceBudget | undefined): boolean {
+  #select(selection: ReturnType<RowSelector>, budget: TimeSlice | undefined): boolean {
     let step = selection.next();
-    for (; step.done !== true; step = selection.next()) if (budget?.isSpent() === true) return false;
+    for (; step.done !== true; step = selection.next()) if (budget?.isOver() === true) return false;
     this.kvs = step.value.kvs;
     this.count = step.value.count;
     return true;
@@ -125,13 +125,13 @@ export class RangeScan {
     return (this.#cursor ??= backend.cursor({ key, end }, rev, { pauses: true }));
   }
 
-  #collect(budget: TimeSliceBudget | undefined): CollectStopReason {
+  #collect(budget: TimeSlice | undefined): CollectStopReason {
     const { limit, bytesMax = Infinity } = this.#options;
     const cursor = this.#openCursor();
     while (limit === 0 || (this.#rows < limit && this.#collectedBytes < bytesMax)) {
       if (!cursor.next()) {
         if (cursor.isPaused !== true) return 'all';
-        if (budget?.isSpent() === true) return 'paused';
+        if (budget?.isOver() === true) return 'paused';
         continue;
       }
       const row = readRow(this.#options, cursor);
@@ -143,7 +143,7 @@ export class RangeScan {
     return 'limit';
   }
 
-  #gather(gathered: RangeRowCollector, budget: TimeSliceBudget | undefined): CollectStopReason {
+  #gather(gathered: RangeRowCollector, budget: TimeSlice | undefined): CollectStopReason {
     const { backend, limit, gatherBytesMax } = this.#options;
     const reader = (this.#reader ??= new CursorRowReader(backend, this.#openCursor()));
     for (;;) {
@@ -154,7 +154,7 @@ export class RangeScan {
       const left = limit === 0 ? versionBatchMax : limit - this.#rows;
       const more = this.unread === undefined ? reader.read(gathered, left) : reader.measure(this.unread.measured, left);
       if (!more) return this.#gatherEnds(reader, 'all');
-      if (budget?.isSpent() === true) return 'paused';
+      if (budget?.isOver() === true) return 'paused';
     }
   }
 
@@ -183,7 +183,7 @@ export class RangeScan {
     return after;
   }
 
-  #countFrom(start: Uint8Array, budget: TimeSliceBudget | undefined): boolean {
+  #countFrom(start: Uint8Array, budget: TimeSlice | undefined): boolean {
     const { backend, end, rev, counts } = this.#options;
     const near = counts?.find(rev, start, end);
     let range: KeyRange = { key: start, end };
@@ -208,13 +208,13 @@ export class RangeScan {
     return this.#walk(this.#counting, budget);
   }
 
-  #walk(c: CountState, budget: TimeSliceBudget | undefined): boolean {
+  #walk(c: CountState, budget: TimeSlice | undefined): boolean {
     const list = acquireVersionList();
     let paused = false;
     do {
       c.cursor.fill(list, versionBatchMax);
       c.walked += list.count;
-    } while ((list.count === versionBatchMax || c.cursor.isPaused === true) && !(paused = budget?.isSpent() === true));
+    } while ((list.count === versionBatchMax || c.cursor.isPaused === true) && !(paused = budget?.isOver() === true));
     releaseVersionList(list);
     if (paused) return false;
     const rest = c.base + c.sign * c.walked;

@@ -8,11 +8,11 @@
 import { emptyBytes } from '../../base/bytes.ts';
 import type { Clock } from '../../base/clock.ts';
 import { writeVarint } from '../../base/varint.ts';
+import { TimeSlice, yieldToEventLoop } from '../../base/slicing/time-slices.ts';
 import type { Backend, OldRevisionScan } from '../../store/backend.ts';
 import { parseRevisionKey } from '../../store/bbolt/revision-key.ts';
 import { acquireVersionList, releaseVersionList, type VersionList, versionBatchMax } from '../../store/version-list.ts';
 import { finishedCompactKey } from './compaction.ts';
-import { timeSliceMs } from './time-slices.ts';
 
 /** Size in bytes at which a chunk of the list is emitted. */
 const listBytes = 64 * 1024;
@@ -94,17 +94,17 @@ async function* listByIndexWalk(store: CompactedStore, below: number, clock: Clo
   const list = acquireVersionList();
   try {
     for (let isMore = true; isMore;) {
-      const until = clock.mono() + timeSliceMs;
+      const budget = new TimeSlice(clock);
       const bytes = Buffer.allocUnsafe(listBytes);
       let used = 0;
-      while (isMore && used + versionBatchMax * versionBytesMax <= listBytes && clock.mono() < until) {
+      while (isMore && used + versionBatchMax * versionBytesMax <= listBytes && !budget.isOver()) {
         list.count = 0;
         cursor.fill(list, versionBatchMax);
         isMore = list.count === versionBatchMax || cursor.isPaused === true;
         used = write(list, below, bytes, used);
       }
       if (used > 0) yield bytes.subarray(0, used);
-      await new Promise<void>((resolve) => clock.defer(resolve));
+      await yieldToEventLoop(clock);
       if (isMore && (store.compactRev !== compactRev || store.backend !== backend))
         throw new RetainedRowsChangedError();
     }

@@ -10,6 +10,7 @@ import type { Clock } from '../../base/clock.ts';
 import { invariant } from '../../base/invariant.ts';
 import { exponentialBuckets, Histogram } from '../../base/metrics.ts';
 import type { Log } from '../../base/log.ts';
+import { runInTimeSlices, type TimeSlice, type TimeSlicedTask } from '../../base/slicing/time-slices.ts';
 import { type Backend, StoreCorruptError, type KeyRange } from '../../store/backend.ts';
 import { Compaction, finishedCompactKey, scheduledCompactKey } from './compaction.ts';
 import { RangeCountCache } from './count-cache.ts';
@@ -21,7 +22,6 @@ import { ResumableRangeWalk } from './row-walk.ts';
 import { readKeyRow } from './key-row.ts';
 import { LazyRangeRows } from './lazy-range-rows.ts';
 import { ReadRevisionPins, type RevisionPin } from './revision-pins.ts';
-import { runInTimeSlices, TimeSliceBudget, type TimeSlicedTask } from './time-slices.ts';
 import type { HashResult, MvccStats, RangeQuery, RangeResult } from './types.ts';
 import { WatchHub } from './watch-hub.ts';
 import { WriteTxn, type WrittenKeyChange, type WriteTxnStore } from './write-txn.ts';
@@ -194,7 +194,6 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
     }
     const scan = this.#rangeScan(query, rev, current, true);
     const reader = new SlicedRange(
-      this.#clock,
       signal,
       scan,
       () => {
@@ -281,7 +280,6 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
     }
     const hash = new HashKvTask({
       backend: this.#backend,
-      clock: this.#clock,
       rev: at,
       compactRev: this.#compactRev,
       done: (result) => {
@@ -289,7 +287,7 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
       },
     });
     this.#runPinned(at < 0 ? undefined : Math.min(at, this.#compactRev), {
-      slice: (until) => hash.slice(until),
+      slice: (budget) => hash.slice(budget),
       abandon: () => {
         hash.abandon();
       },
@@ -309,12 +307,11 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
   hash(done: (hash: number) => void): void {
     const hash = new BackendHashTask({
       backend: this.#backend,
-      clock: this.#clock,
       reportCorruptRow: this.reportCorruptRow,
       done,
     });
     this.#runPinned(undefined, {
-      slice: (until) => hash.slice(until),
+      slice: (budget) => hash.slice(budget),
       abandon: () => {
         hash.abandon();
       },
@@ -485,7 +482,6 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
     const epoch = this.#epoch;
     const unread = new LazyRangeRows({
       backend: this.#backend,
-      clock: this.#clock,
       pins: this.#pins,
       key: scan.unread.from,
       end: query.end ?? query.key,
@@ -515,11 +511,11 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
       return true;
     };
     runInTimeSlices(this.#clock, {
-      slice: (until) => {
+      slice: (budget) => {
         if (this.#epoch !== epoch) return anew();
         let finished: boolean;
         try {
-          finished = reader.slice(until);
+          finished = reader.slice(budget);
         } catch (error) {
           if (pin !== undefined) this.#pins.release(pin);
           // The scan was closed because it had been idle for too long.
@@ -548,7 +544,6 @@ interface RestartableReader extends TimeSlicedTask {
 }
 
 class SlicedRange implements RestartableReader {
-  readonly #clock: Clock;
   readonly #signal: { readonly cancelled: boolean };
   readonly #scan: RangeScan;
   readonly #done: () => void;
@@ -556,14 +551,12 @@ class SlicedRange implements RestartableReader {
   readonly fail: (error: MvccReadError) => void;
 
   constructor(
-    clock: Clock,
     signal: { readonly cancelled: boolean },
     scan: RangeScan,
     done: () => void,
     restart: () => void,
     fail: (error: MvccReadError) => void,
   ) {
-    this.#clock = clock;
     this.#signal = signal;
     this.#scan = scan;
     this.#done = done;
@@ -575,8 +568,8 @@ class SlicedRange implements RestartableReader {
     // Nothing to release: a range cursor holds no resources.
   }
 
-  slice(until: number): boolean {
-    if (!this.#signal.cancelled && !this.#scan.advance(new TimeSliceBudget(this.#clock, until))) return false;
+  slice(budget: TimeSlice): boolean {
+    if (!this.#signal.cancelled && !this.#scan.advance(budget)) return false;
     this.#done();
     return true;
   }

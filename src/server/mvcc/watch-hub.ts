@@ -8,7 +8,7 @@
  * no CPU time.
  */
 import type { Clock, Timer } from '../../base/clock.ts';
-import { CooperativeScheduler, type CooperativeTask } from '../../base/cooperative-scheduler.ts';
+import { CooperativeScheduler, type CooperativeTask } from '../../base/slicing/cooperative-scheduler.ts';
 import { StoreCorruptError } from '../../store/backend.ts';
 import { SyncedWatcherNotifier } from './watch-notifier.ts';
 import { UnsyncedWatcherCatchUp, type WatchHistorySource } from './catch-up.ts';

@@ -8,7 +8,7 @@
  */
 import { bytesToLatin1 } from '../../base/bytes.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
-import { CooperativeScheduler, type CooperativeTask } from '../../base/cooperative-scheduler.ts';
+import { CooperativeScheduler, type CooperativeTask } from '../../base/slicing/cooperative-scheduler.ts';
 import { SharedWatchEvents } from './change-events.ts';
 import type { WatchEvent } from './types.ts';
 import type { WatchMatcher } from './watch-matcher.ts';

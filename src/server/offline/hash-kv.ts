@@ -9,8 +9,9 @@ import type { HashResult } from '../mvcc/types.ts';
 import { parseRevisionKey } from '../../store/bbolt/revision-key.ts';
 import { withOfflineToolErrors, OfflineToolError } from './errors.ts';
 import { openReadOnlyStore, type ReadOnlyStore } from './store.ts';
-import { yieldToEventLoop, type OfflineToolContext } from './tool-context.ts';
+import type { OfflineToolContext } from './tool-context.ts';
 import { bareErrorText, errors } from '../../api/status.ts';
+import { yieldToEventLoop } from '../../base/slicing/time-slices.ts';
 
 /** Rows handled between two turns of the event loop. */
 const rowsPerTurn = 10_000;
@@ -46,7 +47,7 @@ async function hashStore(tool: OfflineToolContext, store: ReadOnlyStore, request
   for (let row = rows.next(); row !== undefined && row.main <= rev; row = rows.next()) {
     const kept = isNewestRowAt(first, 0, row);
     if (kept || !hasher.lax || row.main > compactRev || isNewestRowAt(first, 1, row)) hasher.add(row, kept);
-    if (++count % rowsPerTurn === 0) await yieldToEventLoop(tool);
+    if (++count % rowsPerTurn === 0) await yieldToEventLoop(tool.clock);
   }
   rows.close();
   return hasher.result();

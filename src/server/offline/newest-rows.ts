@@ -1,9 +1,10 @@
 /** Finds the newest row of each key at given revisions, for stores without an index. */
+import { yieldToEventLoop } from '../../base/slicing/time-slices.ts';
 import type { RevisionRow } from '../../store/backend.ts';
 import type { StoreContent } from '../../store/bbolt/bolt-store.ts';
 import { readKeyValueFields } from '../../store/revlog/format.ts';
 import { PerKeyNumberArray, KeyInternTable } from './key-table.ts';
-import { yieldToEventLoop, type OfflineToolContext } from './tool-context.ts';
+import type { OfflineToolContext } from './tool-context.ts';
 
 const rowsPerTurn = 10_000;
 
@@ -34,7 +35,7 @@ export async function indexNewestRowsAt(
       at[i]?.main.set(n, row.main);
       at[i]?.sub.set(n, row.sub);
     }
-    if (++count % rowsPerTurn === 0) await yieldToEventLoop(tool);
+    if (++count % rowsPerTurn === 0) await yieldToEventLoop(tool.clock);
   }
   rows.close();
   return { lastMain, keys, at };

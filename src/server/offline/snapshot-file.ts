@@ -5,9 +5,10 @@
 import { createHash } from 'node:crypto';
 import { equalBytes } from '../../base/bytes.ts';
 import type { DiskFile } from '../../base/disk.ts';
+import { yieldToEventLoop } from '../../base/slicing/time-slices.ts';
 import { isPlaceholderFile } from '../bootstrap/database-placeholder.ts';
 import { OfflineToolError } from './errors.ts';
-import { yieldToEventLoop, type OfflineToolContext } from './tool-context.ts';
+import type { OfflineToolContext } from './tool-context.ts';
 
 export const snapshotDigestBytes = 32;
 const sectorBytes = 512;
@@ -73,7 +74,7 @@ export async function verifySnapshotDigest(
     hash.update(chunk.subarray(0, n));
     at += n;
     tool.progress?.({ what: 'verify', bytes: at, totalBytes: databaseBytes });
-    await yieldToEventLoop(tool);
+    await yieldToEventLoop(tool.clock);
   }
   const found = hash.digest();
   if (equalBytes(found, digest)) return;

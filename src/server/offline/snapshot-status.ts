@@ -1,12 +1,13 @@
 /** `snapshot status`: statistics about a snapshot file. */
 import { utf8Text } from '../../base/bytes.ts';
 import { crc32c } from '../../base/crc32c.ts';
+import { yieldToEventLoop } from '../../base/slicing/time-slices.ts';
 import { readKeyValueFields } from '../../store/revlog/format.ts';
 import { hashRow } from '../mvcc/hash.ts';
 import { withOfflineToolErrors } from './errors.ts';
 import { PerKeyNumberArray, KeyInternTable } from './key-table.ts';
 import { openReadOnlyStore } from './store.ts';
-import { yieldToEventLoop, type OfflineToolContext } from './tool-context.ts';
+import type { OfflineToolContext } from './tool-context.ts';
 
 export interface SnapshotStatus {
   /** CRC-32C over bucket names, keys and values. */
@@ -49,7 +50,7 @@ export function readSnapshotStatus(tool: OfflineToolContext, path: string): Prom
           const now = row.tombstone ? 0 : 1;
           totalKey += now - live.get(n);
           live.set(n, now);
-          if (++count % rowsPerTurn === 0) await yieldToEventLoop(tool);
+          if (++count % rowsPerTurn === 0) await yieldToEventLoop(tool.clock);
         }
         rows.close();
       }

@@ -33,8 +33,3 @@ export interface OfflineToolProgress {
   readonly bytes: number;
   readonly totalBytes: number;
 }
-
-/** Lets other work on this event loop run. */
-export function yieldToEventLoop(tool: OfflineToolContext): Promise<void> {
-  return new Promise((resolve) => tool.clock.defer(resolve));
-}

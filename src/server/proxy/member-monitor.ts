@@ -3,7 +3,7 @@
  * members for all calls and streams that wait. An idle proxy neither dials nor probes.
  */
 import type { Clock, Timer } from '../../base/clock.ts';
-import { CooperativeScheduler, type CooperativeTask } from '../../base/cooperative-scheduler.ts';
+import { CooperativeScheduler, type CooperativeTask } from '../../base/slicing/cooperative-scheduler.ts';
 import { HandleList } from '../../base/handle-list.ts';
 import type { Log } from '../../base/log.ts';
 import { probeEndpointLiveness } from '../../client/hang-detection.ts';

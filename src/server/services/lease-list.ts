@@ -6,7 +6,7 @@
  */
 import { writeBigVarint } from '../../base/varint.ts';
 import type { LeaseLeasesRequest, LeaseLeasesResponse } from '../../api/gen/etcdserverpb.ts';
-import { CooperativeScheduler, type CooperativeTask } from '../../base/cooperative-scheduler.ts';
+import { CooperativeScheduler, type CooperativeTask } from '../../base/slicing/cooperative-scheduler.ts';
 import type { UnaryCall } from '../../wire/call.ts';
 import type { AuthInfo } from '../../api/proposal.ts';
 import type { Lease } from '../lease/lessor.ts';

@@ -4,8 +4,7 @@
  */
 import type { Clock } from '../../base/clock.ts';
 import { Queue } from '../../base/queue.ts';
-
-const turnMs = 2;
+import { timeSliceMs } from '../../base/slicing/time-slices.ts';
 
 export class RequestPacer {
   readonly #clock: Pick<Clock, 'defer'>;
@@ -21,7 +20,7 @@ export class RequestPacer {
   /** Records a request's time. Returns false if its stream must pause; `resume` is then called in a later turn. */
   spend(ms: number, resume: () => void): boolean {
     this.#spentMs += ms;
-    if (this.#spentMs < turnMs) return true;
+    if (this.#spentMs < timeSliceMs) return true;
     this.#waiting.push(resume);
     if (!this.#isScheduled) this.#clock.defer(this.#beginTurn);
     this.#isScheduled = true;
@@ -30,7 +29,7 @@ export class RequestPacer {
 
   readonly #beginTurn = (): void => {
     this.#spentMs = 0;
-    while (this.#spentMs < turnMs && this.#waiting.length > 0) this.#waiting.shift()?.();
+    while (this.#spentMs < timeSliceMs && this.#waiting.length > 0) this.#waiting.shift()?.();
     this.#isScheduled = this.#waiting.length > 0;
     if (this.#isScheduled) this.#clock.defer(this.#beginTurn);
   };

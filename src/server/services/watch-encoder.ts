@@ -9,7 +9,7 @@
  */
 import { WatchResponse } from '../../api/gen/etcdserverpb.ts';
 import { varintSize, writeBigVarint, writeVarint } from '../../base/varint.ts';
-import type { CooperativeTask } from '../../base/cooperative-scheduler.ts';
+import type { CooperativeTask } from '../../base/slicing/cooperative-scheduler.ts';
 import type { WatchEvent } from '../mvcc/types.ts';
 
 const noBytes = new Uint8Array(0);

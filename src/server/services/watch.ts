@@ -21,7 +21,7 @@ import { errors, formatGrpcStatus } from '../../api/status.ts';
 import type { Timer } from '../../base/clock.ts';
 import { compareBytes } from '../../base/bytes.ts';
 import { areFailpointsEnabled, failpointWithCallback } from '../../base/failpoint.ts';
-import { CooperativeScheduler, type CooperativeTask } from '../../base/cooperative-scheduler.ts';
+import { CooperativeScheduler, type CooperativeTask } from '../../base/slicing/cooperative-scheduler.ts';
 import type { WatchEvent } from '../mvcc/types.ts';
 import { toWatchKeyRange } from '../../store/key-ranges.ts';
 import type { ServiceContext } from './context.ts';

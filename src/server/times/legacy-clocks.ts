@@ -6,6 +6,7 @@
  */
 import { type Disk, DiskError } from '../../base/disk.ts';
 import type { Log } from '../../base/log.ts';
+import { runStepsToCompletion } from '../../base/slicing/time-slices.ts';
 import { clearTimes } from '../../store/times/rebuild.ts';
 import type { RevisionTimesTable } from '../../store/times/times-table.ts';
 import { clockSkewToleranceMs } from '../../store/times/select-revision.ts';
@@ -35,9 +36,7 @@ export function clearDoubtfulTimes(
   for (const [i, stretch] of stretches.entries()) {
     if (!isDoubtful(stretch, stretches)) continue;
     const steps = clearTimes(result, { first: stretch.first, last: (stretches[i + 1]?.first ?? Infinity) - 1 });
-    let step = steps.next();
-    while (step.done !== true) step = steps.next();
-    result = step.value;
+    result = runStepsToCompletion(steps);
   }
   return result;
 }

@@ -4,6 +4,7 @@
  * revisions. Both tasks run in the background, in short time slices.
  */
 import type { Clock, Timer } from '../../base/clock.ts';
+import { runSteps, TimeSlice } from '../../base/slicing/time-slices.ts';
 import type { MemberId } from '../../raft/types.ts';
 import type { Member } from '../consensus/member.ts';
 import type { PeerTransport } from '../consensus/peer-transport.ts';
@@ -148,17 +149,13 @@ export class RevisionTimesSync {
         this.#isBusy = false;
         return;
       }
-      const until = this.#clock.mono() + sliceMs;
       try {
-        for (;;) {
-          const step = steps.next();
-          if (step.done === true) {
-            times.table = step.value;
-            this.#isBusy = false;
-            done?.(step.value);
-            return;
-          }
-          if (this.#clock.mono() >= until) break;
+        const step = runSteps(steps, new TimeSlice(this.#clock, sliceMs));
+        if (step.done === true) {
+          times.table = step.value;
+          this.#isBusy = false;
+          done?.(step.value);
+          return;
         }
       } catch {
         // The store was replaced during the scan, or the other member sent invalid data. Keep the

@@ -6,10 +6,11 @@ import {
   type TxnRequest,
 } from '../../api/gen/etcdserverpb.ts';
 import { compareBytes, emptyBytes, keyAfter } from '../../base/bytes.ts';
+import type { PausableSteps, TimeSliceBudget } from '../../base/slicing/time-slices.ts';
 import { type KeyVersionInfo, latestKeyQuery, type RangeQuery, type RangeResult } from '../mvcc/types.ts';
 import { toStoreRangeEnd } from '../../store/key-ranges.ts';
 import { missingKeyFields, decodeRowFields, type DecodedRowFields } from './row-fields.ts';
-import { keysPerStep, txnOpsPerStep, type TimeSliceBudget, type PausableSteps } from './steps.ts';
+import { keysPerStep, txnOpsPerStep } from './steps.ts';
 
 /** A source for reads: the store, or the open write transaction of one entry. */
 export interface TxnReadView {

@@ -14,20 +14,19 @@ import { ProtoWriter } from '../../api/proto-io.ts';
 import { errors, type Status } from '../../api/status.ts';
 import { emptyBytes, keyAfter } from '../../base/bytes.ts';
 import { mustExist } from '../../base/invariant.ts';
+import {
+  runStepsToCompletion,
+  unlimitedTimeSlice,
+  type PausableSteps,
+  type TimeSliceBudget,
+} from '../../base/slicing/time-slices.ts';
 import { latestKeyQuery, type RangeQuery, type RangeResult, rowPageLimits, type RowSelector } from '../mvcc/types.ts';
 import type { WriteTxn } from '../mvcc/write-txn.ts';
 import { chooseTxnBranches, type TxnReadView, type StoreReadCounter } from './compare.ts';
 import { singleKeyRange, toStoreKeyRange } from '../../store/key-ranges.ts';
 import { buildRangeResponse, buildRangeResponseSteps, toRangeQuery, writeRangeResponse } from './range.ts';
 import { decodeRowFields } from './row-fields.ts';
-import {
-  keysPerStep,
-  unlimitedTimeSlice,
-  txnOpsPerStep,
-  runStepsToCompletion,
-  type TimeSliceBudget,
-  type PausableSteps,
-} from './steps.ts';
+import { keysPerStep, txnOpsPerStep } from './steps.ts';
 import { TxnDeletedKeys } from './txn-deletes.ts';
 
 /** The state against which a transaction is checked. */

@@ -8,9 +8,9 @@
 import { bytesToLatin1, compareBytes, copyBytes, equalBytes, latin1ToBytes } from '../../base/bytes.ts';
 import { crc32c } from '../../base/crc32c.ts';
 import { pdqsortIncrementally } from '../../base/pdqsort.ts';
+import type { PausableSteps } from '../../base/slicing/time-slices.ts';
 import { readRowKey } from '../mvcc/key-value.ts';
 import type { RowPageSource, SelectedRows } from '../mvcc/types.ts';
-import type { PausableSteps } from './steps.ts';
 
 /** A range of at most this many bytes is sorted as a whole. */
 const smallRangeBytesMax = 64 * 1024;

@@ -6,12 +6,17 @@ import { writeVarint } from '../../base/varint.ts';
 import { RangeRequest_SortOrder, RangeRequest_SortTarget, type RangeRequest } from '../../api/gen/etcdserverpb.ts';
 import type { ProtoWriter } from '../../api/proto-io.ts';
 import { pdqsortIncrementally } from '../../base/pdqsort.ts';
+import {
+  runStepsToCompletion,
+  unlimitedTimeSlice,
+  type PausableSteps,
+  type TimeSliceBudget,
+} from '../../base/slicing/time-slices.ts';
 import type { RangeQuery, RangeResult, RowSelector } from '../mvcc/types.ts';
 import { framedRowBytes } from '../../store/range-row-collector.ts';
 import { toStoreRangeEnd } from '../../store/key-ranges.ts';
 import { precedes, type RowOrder, selectFirstRows, selectLastRows, type SortKey } from './first-rows.ts';
 import { decodeRowCounters, decodeRowFields, stripRowValue, type RowCounters } from './row-fields.ts';
-import { unlimitedTimeSlice, runStepsToCompletion, type TimeSliceBudget, type PausableSteps } from './steps.ts';
 
 export interface RangeResponseBody {
   /** `mvccpb.KeyValue` bytes, sorted and limited as requested. */

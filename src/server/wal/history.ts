@@ -6,6 +6,7 @@
  */
 import type { Clock } from '../../base/clock.ts';
 import type { Disk, DiskFile, DiskThread } from '../../base/disk.ts';
+import { yieldToEventLoop } from '../../base/slicing/time-slices.ts';
 import type { Entry } from '../../raft/types.ts';
 import { WalRecordType, type WalSegmentName } from './format.ts';
 import { decodeWalEntry, decodeWalSnapshot, decodeWalHardState, listWalSegments } from './replay.ts';
@@ -112,8 +113,7 @@ export class WalHistoryReader {
   async #readAhead(segment: OpenSegment): Promise<void> {
     const { file, bytes, reader } = segment;
     const { thread, clock } = this.#options;
-    if (segment.readTo >= Math.min(bytes, reader.offset + bytesPerTurn))
-      return new Promise((resolve) => void clock.defer(resolve));
+    if (segment.readTo >= Math.min(bytes, reader.offset + bytesPerTurn)) return yieldToEventLoop(clock);
     const into = this.#scratch.subarray(0, Math.min(readAheadBytes, bytes - segment.readTo));
     const position = segment.readTo;
     segment.readTo += into.length;

@@ -6,6 +6,7 @@
 import { emptyBytes, utf8Bytes } from '../../base/bytes.ts';
 import type { Clock } from '../../base/clock.ts';
 import { invariant } from '../../base/invariant.ts';
+import { runSteps, timeSliceMs } from '../../base/slicing/time-slices.ts';
 import {
   bucketNames,
   type BackendView,
@@ -21,11 +22,10 @@ import { BoltTreeWriter, type BoltBucketRoot, type BoltPageSink } from './tree-w
 
 /**
  * The length of a time slice, as a fraction of the time that other work took on the event loop since the previous
- * slice, clamped to the limits below. The snapshot therefore slows requests by at most 50%.
+ * slice, from `sliceMinMs` up to `timeSliceMs`. The snapshot therefore slows requests by at most 50%.
  */
 const sliceShare = 0.5;
 const sliceMinMs = 0.25;
-const sliceMaxMs = 2;
 /** Bytes processed between two clock checks: about 0.05 ms of work. */
 const bytesPerClockCheck = 16 * 1024;
 /** Rows counted between two clock checks: about 0.05 ms of work, or one block read from disk. */
@@ -203,13 +203,12 @@ export class BoltSnapshot {
   /** Runs one time slice. @returns the result when the work is done */
   #step(work: Generator<void, Layout>, enough: () => boolean): Layout | undefined {
     const start = this.#clock.mono();
-    const until = start + Math.min(sliceMaxMs, Math.max(sliceMinMs, (start - this.#lastSliceEnd) * sliceShare));
-    let now: number;
-    do {
-      const r = work.next();
-      if (r.done === true) return r.value;
-      now = this.#clock.mono();
-    } while (!enough() && now < until && !this.#awaitsRepair);
+    const until = start + Math.min(timeSliceMs, Math.max(sliceMinMs, (start - this.#lastSliceEnd) * sliceShare));
+    let now = start;
+    const step = runSteps(work, {
+      isOver: () => (now = this.#clock.mono()) >= until || enough() || this.#awaitsRepair,
+    });
+    if (step.done === true) return step.value;
     this.#lastSliceEnd = now;
     return undefined;
   }

@@ -4,12 +4,11 @@
  * from the beginning.
  */
 import type { Clock } from '../../base/clock.ts';
+import { runSteps, TimeSlice, yieldToEventLoop } from '../../base/slicing/time-slices.ts';
 import { bucketNames, type BackendBuilder, type BucketName, type RevisionRow } from '../backend.ts';
 import { BoltFormatError } from './bolt-reader.ts';
 import type { StoreContent } from './bolt-store.ts';
 
-/** How long the import runs by default before it yields to the event loop, ms. */
-const sliceMs = 2;
 /** Rows between two checks of the clock: about 0.2 ms. */
 const rowsPerClockCheck = 32;
 /** For scheduling clock checks, a large row counts as one row per this many bytes. */
@@ -52,11 +51,9 @@ export async function importBolt(
   const result = { rows: 0, bytes: 0, last: undefined as BoltImportResult['last'] };
   const work = copyStoreContent(store, builder, options, result);
   for (;;) {
-    const until = clock.mono() + (options.sliceMs ?? sliceMs);
-    do if (work.next().done === true) return result;
-    while (clock.mono() < until);
+    if (runSteps(work, new TimeSlice(clock, options.sliceMs)).done === true) return result;
     options.progress?.(result.bytes);
-    await new Promise<void>((resolve) => clock.defer(resolve));
+    await yieldToEventLoop(clock);
     if (options.cancelled?.() === true) throw new ImportCancelledError('the import was cancelled');
   }
 }

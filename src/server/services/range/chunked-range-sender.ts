@@ -5,8 +5,8 @@
 import type { RangeRequest, RangeResponse } from '../../../api/gen/etcdserverpb.ts';
 import { Code, errors, type Status } from '../../../api/status.ts';
 import { Queue } from '../../../base/queue.ts';
+import { TimeSlice, timeSliceMs } from '../../../base/slicing/time-slices.ts';
 import type { UnaryCall } from '../../../wire/call.ts';
-import { timeSliceMs } from '../../mvcc/time-slices.ts';
 import type { LazyRangeRows } from '../../mvcc/lazy-range-rows.ts';
 import type { ServiceContext } from '../context.ts';
 
@@ -63,7 +63,7 @@ export class ChunkedRangeSender {
     while (this.#ready.length > 0) {
       const now = clock.mono();
       if (now >= endsMs) break;
-      this.#ready.shift()?.slice(Math.min(now + timeSliceMs, endsMs));
+      this.#ready.shift()?.slice(new TimeSlice(clock, Math.min(timeSliceMs, endsMs - now), now));
     }
     if (this.#ready.length > 0) this.#pumpSoon();
   };
@@ -98,10 +98,10 @@ class ChunkedResponse {
     this.#send(known);
   }
 
-  /** Reads and sends rows until the deadline `until`. */
-  slice(until: number): void {
+  /** Reads and sends rows until the time slice is over. */
+  slice(budget: TimeSlice): void {
     if (this.#call.cancelled) return;
-    const parts = this.#unread.read(until);
+    const parts = this.#unread.read(budget);
     if (parts === undefined) {
       this.#end();
       this.#call.fail(this.#unread.isReplaced ? storeReplacedStatus : errors.damagedRow);

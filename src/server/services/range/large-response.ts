@@ -3,11 +3,11 @@
  * several event-loop turns, and sends the response as one message.
  */
 import type { RangeRequest, RangeResponse } from '../../../api/gen/etcdserverpb.ts';
-import type { CooperativeTask } from '../../../base/cooperative-scheduler.ts';
+import type { CooperativeTask } from '../../../base/slicing/cooperative-scheduler.ts';
+import type { PausableSteps, TimeSliceBudget } from '../../../base/slicing/time-slices.ts';
 import type { UnaryCall } from '../../../wire/call.ts';
 import type { RangeResult } from '../../mvcc/types.ts';
 import { encodeRangeResponseParts, buildRangeResponseSteps } from '../../txn/range.ts';
-import type { TimeSliceBudget, PausableSteps } from '../../txn/steps.ts';
 import type { ServiceContext } from '../context.ts';
 
 /** Maximum number of rows that are sorted and encoded without yielding to the event loop. That takes about 2 ms. */

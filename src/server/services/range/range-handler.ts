@@ -17,7 +17,7 @@ import type { RangeRequest, RangeResponse, TxnRequest, TxnResponse } from '../..
 import type { AuthInfo } from '../../../api/proposal.ts';
 import type { Status } from '../../../api/status.ts';
 import { mustExist } from '../../../base/invariant.ts';
-import { CooperativeScheduler, type CooperativeTask } from '../../../base/cooperative-scheduler.ts';
+import { CooperativeScheduler, type CooperativeTask } from '../../../base/slicing/cooperative-scheduler.ts';
 import type { UnaryCall } from '../../../wire/call.ts';
 import type { RangeResult } from '../../mvcc/types.ts';
 import type { RangeRowCollector } from '../../../store/range-row-collector.ts';

@@ -7,6 +7,7 @@
  * chunks in memory.
  */
 import type { Clock, Timer } from '../../../base/clock.ts';
+import { TimeSlice } from '../../../base/slicing/time-slices.ts';
 
 /** Time for all streams together in one turn of the event loop, ms. */
 const turnMs = 4;
@@ -77,14 +78,14 @@ export class RangeStreamScheduler {
     // Connections that are already sending a chunk. Further chunks would only compete with it for the connection.
     const taken = new Set<object | undefined>();
     let isAnyParked = false;
-    let untilMs: number | undefined;
+    let turn: TimeSlice | undefined;
     for (const { stream } of ranked.sort((a, b) => a.rank - b.rank)) {
       if (stream.state === 'ready' && taken.has(stream.connection)) isAnyParked = true;
       else
         while (stream.state === 'ready') {
-          untilMs ??= clock.mono() + turnMs;
+          turn ??= new TimeSlice(clock, turnMs);
           stream.step();
-          if (clock.mono() >= untilMs) return this.wake();
+          if (turn.isOver()) return this.wake();
         }
       if (stream.state === 'sending') taken.add(stream.connection);
     }

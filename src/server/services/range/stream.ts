@@ -16,7 +16,7 @@ import {
 import { KV } from '../../../api/gen/methods.ts';
 import { errors, type Status } from '../../../api/status.ts';
 import { failpointWithCallback } from '../../../base/failpoint.ts';
-import type { CooperativeScheduler, CooperativeTask } from '../../../base/cooperative-scheduler.ts';
+import type { CooperativeScheduler, CooperativeTask } from '../../../base/slicing/cooperative-scheduler.ts';
 import type { AuthInfo } from '../../../api/proposal.ts';
 import { checkRangeRequest } from '../../txn/checks.ts';
 import type { RangeResult } from '../../mvcc/types.ts';

@@ -6,12 +6,17 @@ import type { TxnRequest, TxnResponse } from '../../../api/gen/etcdserverpb.ts';
 import type { AuthInfo } from '../../../api/proposal.ts';
 import { emptyBytes } from '../../../base/bytes.ts';
 import { mustExist } from '../../../base/invariant.ts';
-import type { CooperativeScheduler, CooperativeTask } from '../../../base/cooperative-scheduler.ts';
+import type { CooperativeScheduler, CooperativeTask } from '../../../base/slicing/cooperative-scheduler.ts';
+import {
+  runStepsToCompletion,
+  unlimitedTimeSlice,
+  type PausableSteps,
+  type TimeSliceBudget,
+} from '../../../base/slicing/time-slices.ts';
 import type { UnaryCall } from '../../../wire/call.ts';
 import type { RangeQuery, RangeResult } from '../../mvcc/types.ts';
 import { countsInTxnMetric, executeReadTxnSteps, type TxnOutcome } from '../../txn/execute.ts';
 import { readErrorStatusOrThrow } from '../../txn/revision-status.ts';
-import { unlimitedTimeSlice, runStepsToCompletion, type TimeSliceBudget, type PausableSteps } from '../../txn/steps.ts';
 import type { ServiceContext } from '../context.ts';
 import { mayHaveLargeResponse } from '../sharing/scan-cost.ts';
 import { pauseEveryStep, runStepsUntilCancelled } from './large-response.ts';

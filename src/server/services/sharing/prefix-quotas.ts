@@ -6,7 +6,7 @@ import type { PutRequest, RequestOp, TxnRequest } from '../../../api/gen/etcdser
 import type { PrefixUsage } from '../../../api/gen/tsetcdpb.ts';
 import { Code, type Status } from '../../../api/status.ts';
 import { hasPrefix, utf8Bytes, utf8Text } from '../../../base/bytes.ts';
-import { CooperativeScheduler, type CooperativeTask } from '../../../base/cooperative-scheduler.ts';
+import { CooperativeScheduler, type CooperativeTask } from '../../../base/slicing/cooperative-scheduler.ts';
 import type { MetricsRegistry } from '../../../base/metrics.ts';
 import type { Backend } from '../../../store/backend.ts';
 import type { IndexVersion } from '../../../store/index/version-cell.ts';

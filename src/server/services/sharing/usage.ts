@@ -2,11 +2,11 @@
 import { type PrefixUsage, Usage, type UsageRequest, type UsageResponse } from '../../../api/gen/tsetcdpb.ts';
 import { errors } from '../../../api/status.ts';
 import { equalBytes } from '../../../base/bytes.ts';
-import { CooperativeScheduler, type CooperativeTask } from '../../../base/cooperative-scheduler.ts';
+import { CooperativeScheduler, type CooperativeTask } from '../../../base/slicing/cooperative-scheduler.ts';
+import type { PausableSteps } from '../../../base/slicing/time-slices.ts';
 import type { Backend, KeyIndexPosition } from '../../../store/backend.ts';
 import { scanRowSizes } from '../../../store/prefix-counter.ts';
 import type { UnaryCall } from '../../../wire/call.ts';
-import type { PausableSteps } from '../../txn/steps.ts';
 import type { ServiceContext } from '../context.ts';
 import { runStepsUntilCancelled } from '../range/large-response.ts';
 import type { LeaseRenewers } from './lease-renewers.ts';

@@ -5,6 +5,7 @@
  */
 import type { Clock } from '../../../base/clock.ts';
 import { type Disk, DiskError, type DiskFile } from '../../../base/disk.ts';
+import { runStepsToCompletion, yieldToEventLoop } from '../../../base/slicing/time-slices.ts';
 import { StoreClosedError, type StoreFile } from '../../backend.ts';
 import { indexPageBytes } from '../../index/page-format.ts';
 import type { IndexPageStore } from '../../index/page-store.ts';
@@ -58,10 +59,7 @@ export function pinIndexFiles(disk: Disk, dir: string, pages: IndexPageStore): r
 export function removeCorruptIndex(disk: Disk, dir: string): void {
   const { loaded } = loadCheckpoint(disk, dir);
   if (loaded === undefined) return;
-  const check = checkIndex(disk, dir, loaded);
-  let step = check.next();
-  while (step.done !== true) step = check.next();
-  if (!step.value) tryUnlink(disk, `${dir}/${checkpointFileName}`);
+  if (!runStepsToCompletion(checkIndex(disk, dir, loaded))) tryUnlink(disk, `${dir}/${checkpointFileName}`);
 }
 
 /**
@@ -90,7 +88,7 @@ export async function isIndexNearlyComplete(disk: Disk, dir: string, clock: Pick
   const check = checkIndex(disk, dir, loaded);
   for (let step = check.next(); ; step = check.next()) {
     if (step.done === true) return step.value;
-    await new Promise<void>((resolve) => clock.defer(resolve));
+    await yieldToEventLoop(clock);
   }
 }
 

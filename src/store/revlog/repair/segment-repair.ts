@@ -8,6 +8,7 @@
  * A range without live rows skips step 2. Nothing is written to the old file, whose sectors may stay unreadable.
  */
 import { DiskError } from '../../../base/disk.ts';
+import { runSteps, TimeSlice } from '../../../base/slicing/time-slices.ts';
 import type { StoreCorruptError } from '../../backend.ts';
 import { IndexRebuildNeededError } from '../../index/page-format.ts';
 import { isRowRecordOf } from '../format.ts';
@@ -122,10 +123,8 @@ export class SegmentRepair {
   /** @returns true when the examination has ended */
   #runSlice(file: LogSegmentFile, damage: SegmentDamage, steps: Generator<void, DamagedRange[]>): boolean {
     const { clock, options } = this.#parts;
-    const until = clock.mono() + sliceMs;
     try {
-      let step = steps.next();
-      while (step.done !== true && clock.mono() < until) step = steps.next();
+      const step = runSteps(steps, new TimeSlice(clock, sliceMs));
       if (step.done !== true) return false;
       this.#record(file, damage, step.value);
     } catch (error) {

@@ -6,6 +6,7 @@
 import { DiskError } from '../../../base/disk.ts';
 import { invariant } from '../../../base/invariant.ts';
 import { sleep } from '../../../base/sleep.ts';
+import { yieldToEventLoop } from '../../../base/slicing/time-slices.ts';
 import { StoreCorruptError } from '../../backend.ts';
 import { IndexRebuildNeededError } from '../../index/page-format.ts';
 import type { LogSegmentFile } from '../log-file.ts';
@@ -204,7 +205,7 @@ export class SegmentRewriteScheduler {
 
   async #examined(file: LogSegmentFile): Promise<void> {
     const { clock, repairs } = this.#parts;
-    while (repairs.isExamining(file)) await new Promise<void>((resolve) => clock.defer(resolve));
+    while (repairs.isExamining(file)) await yieldToEventLoop(clock);
   }
 
   async #isRepairedSoon(file: LogSegmentFile): Promise<boolean> {

@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { InternalRaftRequest, TxnRequest, TxnResponse } from '../../../../src/api/gen/etcdserverpb.ts';
 import { emptyBytes, bytesToLatin1 } from '../../../../src/base/bytes.ts';
 import type { ApplyResult, RaftRequest } from '../../../../src/api/proposal.ts';
-import type { TimeSliceBudget } from '../../../../src/server/txn/steps.ts';
+import type { TimeSliceBudget } from '../../../../src/base/slicing/time-slices.ts';
 import { ModelBackend } from '../mvcc/model-backend.ts';
 import { MiniMember } from './mini-member.ts';
 

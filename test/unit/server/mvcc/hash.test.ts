@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
-import type { Clock } from '../../../../src/base/clock.ts';
+import { TimeSlice } from '../../../../src/base/slicing/time-slices.ts';
 import { BackendHashTask } from '../../../../src/server/mvcc/hash.ts';
 import type { Backend } from '../../../../src/store/backend.ts';
 import type { HashResult } from '../../../../src/server/mvcc/types.ts';
@@ -125,12 +125,11 @@ test('BackendHashTask hashes a large bucket in several time slices with the same
     const backend = { view: () => view } as unknown as Backend;
     const work = new BackendHashTask({
       backend,
-      clock: clock as unknown as Clock,
       reportCorruptRow: () => undefined,
       done: (value) => (hash = value),
     });
     let slices = 0;
-    while (!work.slice(clock.looks)) slices++;
+    while (!work.slice(new TimeSlice(clock, 0, clock.looks))) slices++;
     return { hash, slices };
   };
   const [whole, parts] = [hashOfAll(0), hashOfAll(2)];

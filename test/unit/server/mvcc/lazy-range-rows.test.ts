@@ -3,6 +3,7 @@
 import { describe, expect, test } from 'vitest';
 import { RangeResponse } from '../../../../src/api/gen/etcdserverpb.ts';
 import { bytesToLatin1 } from '../../../../src/base/bytes.ts';
+import { TimeSlice, unlimitedTimeSlice } from '../../../../src/base/slicing/time-slices.ts';
 import type { RangeResult } from '../../../../src/server/mvcc/types.ts';
 import type { LazyRangeRows } from '../../../../src/server/mvcc/lazy-range-rows.ts';
 import { StoreCorruptError } from '../../../../src/store/backend.ts';
@@ -30,7 +31,7 @@ function rest(h: Harness, unread: LazyRangeRows): Uint8Array[] {
   const parts: Uint8Array[] = [];
   for (let calls = 0; !unread.finished; calls++) {
     expect(calls).toBeLessThan(keys);
-    parts.push(...(unread.read(h.clock.mono()) ?? []));
+    parts.push(...(unread.read(new TimeSlice(h.clock, 0)) ?? []));
   }
   return parts;
 }
@@ -108,11 +109,11 @@ test('LazyRangeRows stops reading on a corrupt row or after a store restore', ()
   h.backend.read = () => {
     throw new StoreCorruptError({ path: 'x.seg', offset: 7, what: 'a wrong checksum' });
   };
-  expect([unread.read(Infinity), reported.length]).toEqual([undefined, 1]);
+  expect([unread.read(unlimitedTimeSlice), reported.length]).toEqual([undefined, 1]);
   unread.close();
   h.backend.read = read;
   const other = ask(h).unread;
   h.store.restore();
-  expect(other.read(Infinity)).toBeUndefined();
+  expect(other.read(unlimitedTimeSlice)).toBeUndefined();
   other.close();
 });

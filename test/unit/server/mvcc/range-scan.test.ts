@@ -5,10 +5,10 @@ import { SeededRandom } from '../../../support/seeded-random.ts';
 import { RangeCountCache, countCacheGroupsMax } from '../../../../src/server/mvcc/count-cache.ts';
 import { RangeResponse } from '../../../../src/api/gen/etcdserverpb.ts';
 import { KeyValue } from '../../../../src/api/gen/mvccpb.ts';
+import { TimeSlice } from '../../../../src/base/slicing/time-slices.ts';
 import { LazyRangeRows } from '../../../../src/server/mvcc/lazy-range-rows.ts';
 import { RangeScan } from '../../../../src/server/mvcc/range-scan.ts';
 import { ReadRevisionPins } from '../../../../src/server/mvcc/revision-pins.ts';
-import { TimeSliceBudget } from '../../../../src/server/mvcc/time-slices.ts';
 import type { RangeRowCollector } from '../../../../src/store/range-row-collector.ts';
 import { bytes, decodeKv, Harness, keyRange } from './harness.ts';
 import { ListModel } from './list-model.ts';
@@ -58,7 +58,7 @@ test.each([1, 2, 3])('RangeScan with cached counts matches a reference model (se
       total: current && limit > 0 ? h.backend.countLatest(keyRange(key, end)) : undefined,
     });
     h.clock.msPerRead = pick(2);
-    while (!scan.advance(new TimeSliceBudget(h.clock, h.clock.mono()))) h.clock.msPerRead = pick(2);
+    while (!scan.advance(new TimeSlice(h.clock, 0))) h.clock.msPerRead = pick(2);
     const expected = model.at(rev, key, end);
     assert.equal(scan.count, expected.length);
     const kvs =
@@ -86,7 +86,6 @@ function gatheredRows(
     const { from: key, measured } = rest;
     const reader = new LazyRangeRows({
       backend: h.backend,
-      clock: h.clock,
       pins,
       key,
       ...range,
@@ -99,7 +98,7 @@ function gatheredRows(
     expect(reader.finished).toBe(false);
     let bytes = 0;
     while (!reader.finished)
-      for (const part of reader.read(h.clock.mono()) ?? []) {
+      for (const part of reader.read(new TimeSlice(h.clock, 0)) ?? []) {
         bytes += part.length;
         parts.push(part);
       }

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { KV } from '../../../../src/api/gen/methods.ts';
+import { runStepsToCompletion } from '../../../../src/base/slicing/time-slices.ts';
 import { ClientTable } from '../../../../src/server/observe/client-table.ts';
-import { runStepsToCompletion } from '../../../../src/server/txn/steps.ts';
 import { noopCallObserver } from '../../../../src/wire/observer.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 

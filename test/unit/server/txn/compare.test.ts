@@ -4,9 +4,10 @@ import { type Compare, TxnRequest } from '../../../../src/api/gen/etcdserverpb.t
 import { KeyValue } from '../../../../src/api/gen/mvccpb.ts';
 import type { MessageInit } from '../../../../src/api/proto-io.ts';
 import { bytesToLatin1, utf8Bytes } from '../../../../src/base/bytes.ts';
+import { runStepsToCompletion, unlimitedTimeSlice } from '../../../../src/base/slicing/time-slices.ts';
 import type { RangeQuery, RangeResult } from '../../../../src/server/mvcc/types.ts';
 import { chooseTxnBranches } from '../../../../src/server/txn/compare.ts';
-import { keysPerStep, unlimitedTimeSlice, runStepsToCompletion } from '../../../../src/server/txn/steps.ts';
+import { keysPerStep } from '../../../../src/server/txn/steps.ts';
 
 type Row = Partial<KeyValue> & { readonly name: string };
 

@@ -6,9 +6,9 @@ import type { MessageInit } from '../../../../src/api/proto-io.ts';
 import { errors, type Status } from '../../../../src/api/status.ts';
 import { bytesToLatin1, utf8Bytes } from '../../../../src/base/bytes.ts';
 import { silentLog } from '../../../../src/base/log.ts';
+import { runStepsToCompletion, unlimitedTimeSlice } from '../../../../src/base/slicing/time-slices.ts';
 import { WatchableStore } from '../../../../src/server/mvcc/store.ts';
 import { executeReadTxn, executeWriteTxn } from '../../../../src/server/txn/execute.ts';
-import { unlimitedTimeSlice, runStepsToCompletion } from '../../../../src/server/txn/steps.ts';
 import { ModelBackend } from '../mvcc/model-backend.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 

@@ -9,11 +9,11 @@ import {
 } from '../../../../src/api/gen/etcdserverpb.ts';
 import { KeyValue } from '../../../../src/api/gen/mvccpb.ts';
 import { bytesToLatin1 } from '../../../../src/base/bytes.ts';
+import { runStepsToCompletion } from '../../../../src/base/slicing/time-slices.ts';
 import { rowPageLimits } from '../../../../src/server/mvcc/types.ts';
 import { executeReadTxn } from '../../../../src/server/txn/execute.ts';
 import { selectFirstRows } from '../../../../src/server/txn/first-rows.ts';
 import { buildRangeResponse, toRangeQuery } from '../../../../src/server/txn/range.ts';
-import { runStepsToCompletion } from '../../../../src/server/txn/steps.ts';
 import { bytes, everything, Harness } from '../mvcc/harness.ts';
 
 const listKeys = (kvs: readonly KeyValue[]): string[] => kvs.map((kv) => `${bytesToLatin1(kv.key)}@${kv.modRevision}`);

@@ -1,6 +1,7 @@
 // Tests the scheduling of chunked range responses. Each gets 2 ms at a time, all share 4 ms per event loop turn, and a
 // response to a slow client waits for that client.
 import { beforeEach, expect, it } from 'vitest';
+import type { TimeSliceBudget } from '../../../../../src/base/slicing/time-slices.ts';
 import type { LazyRangeRows } from '../../../../../src/server/mvcc/lazy-range-rows.ts';
 import type { ServiceContext } from '../../../../../src/server/services/context.ts';
 import { ChunkedRangeSender } from '../../../../../src/server/services/range/chunked-range-sender.ts';
@@ -49,9 +50,11 @@ class Answer {
     this.sent++;
     return this.flows;
   }
-  read(until: number): readonly Uint8Array[] {
-    reads.push(`${this.name} ${until - clock.now}`);
-    clock.now += this.#readMs;
+  read(budget: TimeSliceBudget): readonly Uint8Array[] {
+    const startMs = clock.now;
+    while (!budget.isOver()) clock.now += 0.25;
+    reads.push(`${this.name} ${clock.now - startMs}`);
+    clock.now = startMs + this.#readMs;
     this.left--;
     return [new Uint8Array(1)];
   }

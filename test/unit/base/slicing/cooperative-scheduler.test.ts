@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { CooperativeScheduler, type CooperativeTask } from '../../../src/base/cooperative-scheduler.ts';
+import { CooperativeScheduler, type CooperativeTask } from '../../../../src/base/slicing/cooperative-scheduler.ts';
 
 describe('CooperativeScheduler', () => {
   let now = 0;
