@@ -66,7 +66,12 @@ function section(
 section('Member', (flag) => {
   flag('name', 'string', 'default', 'Human-readable name of this member.');
   flag('data-dir', 'string', '', 'Data directory; ${name}.etcd when empty.');
-  flag('wal-dir', 'string', '', 'Separate directory for the write-ahead log.');
+  flag(
+    'wal-dir',
+    'string',
+    '',
+    'Separate directory for the write-ahead log, on a persistent disk. For an existing member, first move member/wal there.',
+  );
   flag('snapshot-count', 'uint', '10000', 'Number of applied entries between raft snapshots.');
   flag('heartbeat-interval', 'uint', '100', 'Milliseconds between heartbeats.');
   flag(
@@ -261,7 +266,13 @@ const peer = 'peer-transport-security';
 section('Security', (flag) => {
   const tls = (name: string, kind: ServerFlagKind, value: string, help: string, key: string): void =>
     flag(name, kind, value, help, { key });
-  tls('cert-file', 'string', '', 'Server certificate for client connections.', `${client}.cert-file`);
+  tls(
+    'cert-file',
+    'string',
+    '',
+    'Server certificate for client connections, followed by any intermediate certificates.',
+    `${client}.cert-file`,
+  );
   tls('key-file', 'string', '', 'Private key of that certificate.', `${client}.key-file`);
   tls(
     'client-cert-auth',
@@ -292,9 +303,21 @@ section('Security', (flag) => {
     'Host names allowed in client certificates.',
     `${client}.allowed-hostname`,
   );
-  tls('trusted-ca-file', 'string', '', 'CA certificates with which to verify clients.', `${client}.trusted-ca-file`);
+  tls(
+    'trusted-ca-file',
+    'string',
+    '',
+    'CA certificates with which to verify clients. If set, clients need a certificate, even with --client-cert-auth=false.',
+    `${client}.trusted-ca-file`,
+  );
   tls('auto-tls', 'bool', 'false', 'Generate a self-signed certificate for client connections.', `${client}.auto-tls`);
-  tls('peer-cert-file', 'string', '', 'Server certificate for peer connections.', `${peer}.cert-file`);
+  tls(
+    'peer-cert-file',
+    'string',
+    '',
+    'Server certificate for peer connections, followed by any intermediate certificates.',
+    `${peer}.cert-file`,
+  );
   tls('peer-key-file', 'string', '', 'Private key of that certificate.', `${peer}.key-file`);
   tls(
     'peer-client-cert-auth',
@@ -311,7 +334,13 @@ section('Security', (flag) => {
     `${peer}.client-cert-file`,
   );
   tls('peer-client-key-file', 'string', '', 'Private key of that certificate.', `${peer}.client-key-file`);
-  tls('peer-trusted-ca-file', 'string', '', 'CA certificates with which to verify peers.', `${peer}.trusted-ca-file`);
+  tls(
+    'peer-trusted-ca-file',
+    'string',
+    '',
+    'CA certificates with which to verify peers. If set, peers need a certificate, even with --peer-client-cert-auth=false.',
+    `${peer}.trusted-ca-file`,
+  );
   tls('peer-cert-allowed-cn', 'strings', '', 'Common names allowed in peer certificates.', `${peer}.allowed-cn`);
   tls(
     'peer-cert-allowed-hostname',

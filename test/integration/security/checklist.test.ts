@@ -1,4 +1,4 @@
-// Checks that each rule of the security checklist is named in a test title, or has an exemption in SECURITY.md.
+// Checks that each rule of the security checklist is named in a test title, or has an exemption below.
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -19,14 +19,21 @@ for (const file of readdirSync(join(top, 'test'), { recursive: true, encoding: '
   for (const m of source.matchAll(/\(\s*(?:\n\s*)?['"`]((?:S-\d{3}(?:, )?)+):/g))
     for (const id of (m[1] ?? '').split(', ')) tested.add(id);
 }
-/** Maps each exempted rule to the reason that it has no test, from SECURITY.md table rows like `| S-018 | why |`. */
-const reasons = new Map([...text.matchAll(/^\| (S-\d{3}) \| (.+) \|$/gm)].map((m) => [m[1] ?? '', m[2] ?? '']));
+/** The rules without a test, each with its reason. */
+const reasons = new Map([
+  [
+    'S-019',
+    "CVE-2020-15136: etcd's TCP gateway checked TLS only for endpoints from SRV records. tsetcd's gateway does not " +
+      'terminate TLS, so it does not authenticate servers. At start-up, it resolves and checks endpoints from flags ' +
+      'and from SRV records in the same way.',
+  ],
+]);
 
 describe('security checklist', () => {
   it('S-125: has a test or an exemption for each rule, and a threat model in SECURITY.md', () => {
     expect(rows.length).toBe(92);
     expect(rows.filter((id) => !tested.has(id) && !reasons.has(id))).toEqual([]);
-    for (const heading of ['## Threat model', '## Unauthenticated clients', '## Limits', '## Rows without a test'])
+    for (const heading of ['## Threat model', '## Unauthenticated clients', '## Limits'])
       expect(text).toContain(heading);
   });
 

@@ -89,6 +89,11 @@ export const settings: Readonly<Record<string, PageSettings>> = {
     },
   },
   'docs/guides/scripting.md': { substitutions: { '/etc/app': 'app.yaml' } },
+  'docs/guides/users.md': {
+    before: ['tsetcd server'],
+    // The page restarts its member with JWTs, so the shell first stops its own job.
+    substitutions: { 'openssl genpkey': 'kill $(jobs -p); wait; openssl genpkey' },
+  },
   'docs/guides/contexts.md': { substitutions: { 'https://10.1.0.1:2379': 'http://127.0.0.1:2379' } },
   'docs/reference/configuration.md': {
     testedElsewhere: {
