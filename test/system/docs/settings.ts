@@ -23,7 +23,8 @@ const discovery = 'test/system/processes/discovery.test.ts';
 
 export const settings: Readonly<Record<string, PageSettings>> = {
   'README.md': {
-    substitutions: { 'tsetcd dev': 'tsetcd dev --port 0' },
+    before: ['tsetcd server'],
+    substitutions: { './bin/tsetcd': 'tsetcd', 'tsetcd dev': 'tsetcd dev --port 0' },
     testedElsewhere: {
       'npm pack': [packages, "'pack'"],
       'npm start': [packages, "['start'"],

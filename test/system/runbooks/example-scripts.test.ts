@@ -1,4 +1,4 @@
-// Runs the README's script and those of examples/runbooks on three members, also when a step fails.
+// Runs the scripting guide's script and those of examples/runbooks on three members, also when a step fails.
 import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,7 +11,7 @@ import { until } from '../../support/wait.mjs';
 import { readCodeBlocks } from '../docs/page.ts';
 
 const examples = join(repoRoot, 'examples/runbooks');
-const readmeScript = readCodeBlocks('README.md')
+const guideScript = readCodeBlocks('docs/guides/scripting.md')
   .find(({ language }) => language === 'bash')
   .lines.join('\n');
 const { dir } = scratch();
@@ -43,26 +43,26 @@ async function stopDuringTest(member): Promise<void> {
 it.skipIf(spawnSync('shellcheck', ['--version']).status !== 0)('shellcheck accepts the scripts', async () => {
   const result = await run('shellcheck', ['--shell=bash', '-', ...readdirSync(examples)], {
     cwd: examples,
-    stdin: readmeScript,
+    stdin: guideScript,
   });
   expect(result).toMatchObject({ code: 0, stdout: '' });
 });
 
-it("the README's script writes both keys, or fails and writes neither", async () => {
+it("the scripting guide's script writes both keys, or fails and writes neither", async () => {
   await bash('tsetcd put app/version 1.0; tsetcd put app/frozen yes');
-  expect(await bash(readmeScript)).toMatchObject({ code: 1, stdout: '' });
+  expect(await bash(guideScript)).toMatchObject({ code: 1, stdout: '' });
   await bash('tsetcd del app/frozen');
-  expect(await bash(readmeScript)).toMatchObject({ code: 0, stdout: 'SUCCESS\napp/previous\n1.0\napp/version\n2.0\n' });
+  expect(await bash(guideScript)).toMatchObject({ code: 0, stdout: 'SUCCESS\napp/previous\n1.0\napp/version\n2.0\n' });
 });
 
-it("the README's script saves any value exactly, also when it is run twice", async () => {
+it("the scripting guide's script saves any value exactly, also when it is run twice", async () => {
   const value = Buffer.from('{"tag":"1.0"} \\ $x\0\xff\n\n', 'latin1');
   const client = cluster.client(cluster.member(0));
   await client.put('app/version', value);
-  for (const _ of [1, 2]) expect(await bash(readmeScript)).toMatchObject({ code: 0 });
+  for (const _ of [1, 2]) expect(await bash(guideScript)).toMatchObject({ code: 0 });
   expect(Buffer.from((await client.getOne('app/previous')).value)).toEqual(value);
   await client.delete('app/version');
-  expect(await bash(readmeScript)).toMatchObject({ code: 0, stdout: expect.stringContaining('SUCCESS') });
+  expect(await bash(guideScript)).toMatchObject({ code: 0, stdout: expect.stringContaining('SUCCESS') });
 });
 
 describe('deploy.sh', () => {
