@@ -36,6 +36,12 @@ export function cpuSeconds(pid) {
   return (Number(f[11]) + Number(f[12])) / ticksPerSecond;
 }
 
+/** A memory field of a process's status, such as `RssAnon`, in MB. */
+export function memoryMB(pid, field) {
+  const status = readFileSync(`/proc/${pid}/status`, 'utf8');
+  return Math.round(Number(new RegExp(`${field}:\\s+(\\d+)`).exec(status)?.[1] ?? 0) / 1024);
+}
+
 export class Member extends ServerProcess {
   constructor(kind, name, dir, scheme, nodeFlags, program) {
     super();
@@ -198,13 +204,7 @@ export class Cluster {
   }
   /** Returns the highest memory use among the members, in MB. */
   memory() {
-    const of = (field) =>
-      Math.max(
-        ...this.members.map((m) => {
-          const status = readFileSync(`/proc/${m.pid}/status`, 'utf8');
-          return Math.round(Number(new RegExp(`${field}:\\s+(\\d+)`).exec(status)?.[1] ?? 0) / 1024);
-        }),
-      );
+    const of = (field) => Math.max(...this.members.map((m) => memoryMB(m.pid, field)));
     return { rssAnonMB: of('RssAnon'), vmRssMB: of('VmRSS') };
   }
   /**

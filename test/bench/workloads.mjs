@@ -5,6 +5,7 @@ import { dirname, join } from 'node:path';
 import { sleep } from '../support/wait.mjs';
 import { catchUp } from './catch-up.mjs';
 import { controlPlane } from './control-plane.mjs';
+import { largeStore } from './large-store.mjs';
 import { libraryGets } from './library-gets.mjs';
 import { bench, etcdctl, last, median, ours, put, tool } from './loads.mjs';
 import { bin, commandFor, node, top } from './members.mjs';
@@ -197,6 +198,7 @@ export function workloadsFor(count) {
     ...catchUp(count),
     ...peers(count),
     ...scale,
+    'large-store': largeStore(count),
     // Measures puts from 1,000 concurrent callers inside the member's own process, without a network.
     'in-process': {
       bare: true,

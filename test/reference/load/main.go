@@ -11,6 +11,7 @@
 //	load -endpoints E calls -op create|put|get|get-latest -total N -clients C -conns K -keys N    the same calls to etcd, tsetcd and, with -zookeeper, ZooKeeper
 //	load -endpoints E watchers-behind -total N            N watchers on one stream, each of which has missed one event, until all have it
 //	load -endpoints E watch-latency -total N -rate R      one client's puts, from the call to the event at a watcher on another connection
+//	load -endpoints E large-store -keys N -step S         one step of the benchmark workload of that name
 //
 // Pass -cacert FILE to connect over TLS.
 package main
@@ -96,6 +97,7 @@ func main() {
 	pause := fs.Duration("pause", 500*time.Millisecond, "")
 	rate := fs.Int("rate", 500, "calls a second")
 	op := fs.String("op", "put", "create, put, get or get-latest")
+	step := fs.String("step", "", "fill, churn, keys-only, list, resume, rewrite or count")
 	toZooKeeper := fs.Bool("zookeeper", false, "the endpoints are ZooKeeper's")
 	_ = fs.Parse(args[1:])
 	start := time.Now()
@@ -124,6 +126,8 @@ func main() {
 		start = watchersBehind(*total)
 	case "watch-latency":
 		watchLatency(*total, *rate)
+	case "large-store":
+		runLargeStore(*step, *keys)
 	default:
 		fatal(fmt.Errorf("unknown load %q", args[0]))
 	}
