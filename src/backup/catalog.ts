@@ -61,7 +61,7 @@ export interface Manifest extends ContainmentProofFields {
    * in manifests from early releases, and in later backups of the same history.
    */
   readonly history?: string;
-  /** For the base of a continuous backup: the id of its backup chain (`continuous/`). */
+  /** For the base of a continuous backup: the id of its backup chain. Read it with `backupChainId`. */
   readonly line?: string;
   /** For a differential backup: the full backup it is based on (`differential/`). Absent for full backups. */
   readonly since?: string;
@@ -386,3 +386,6 @@ export async function removeBackup(
   await storage.remove(heartbeatFileName(backupId));
   return true;
 }
+
+/** The id of the backup chain whose base this backup is; undefined if it is not part of a continuous backup. */
+export const backupChainId = (manifest: Pick<Manifest, 'line'>): string | undefined => manifest.line;

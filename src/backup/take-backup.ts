@@ -64,7 +64,7 @@ export interface MakeBackupOptions {
   /** A backup job is considered dead after this long without a heartbeat, ms; see `BackupRunHeartbeat`. */
   readonly silenceMs: number;
   /** Set if this backup is the base of a continuous backup. */
-  readonly line?: ChainBaseOptions | undefined;
+  readonly chain?: ChainBaseOptions | undefined;
   /** Make a differential backup if there is a full backup younger than this, ms. By default, every backup is full. */
   readonly fullEveryMs?: number;
   /**
@@ -151,10 +151,10 @@ export async function makeBackup(options: MakeBackupOptions): Promise<BackupResu
       ...options,
       ...taken,
       check: (file, tracer) => options.check(file, tracer, file === newest ? taken : undefined),
-      lostChains: options.line?.lostChains,
+      lostChains: options.chain?.lostChains,
       report,
     });
-    const line = await options.line?.idAt(found.revision);
+    const chainId = await options.chain?.idAt(found.revision);
     const staged = stage;
     await createOnce(
       storage,
@@ -179,7 +179,7 @@ export async function makeBackup(options: MakeBackupOptions): Promise<BackupResu
       ...seal?.note,
       ...found,
       mark: marker,
-      ...(line === undefined ? {} : { line }),
+      ...(chainId === undefined ? {} : { line: chainId }),
       ...(taken.unmarked === true ? { unmarked: true } : {}),
       ...(taken.corrupt === true ? { corrupt: true } : {}),
       ...(taken.leaderless === true ? { leaderless: true } : {}),

@@ -11,6 +11,12 @@ import type { ObservedCompaction } from './compactions.ts';
 import type { ChainTailChecksums } from './tail-checksums.ts';
 
 const formatVersion = 1;
+/** The fields that are stored under another name. */
+const storedNames = new Map<string, string>([
+  ['nonRevisionEntries', 'idle'],
+  ['authRevision', 'access'],
+] satisfies [keyof BackupChainState, string][]);
+const namesInCode = new Map([...storedNames].map(([name, stored]) => [stored, name]));
 
 export interface BackupChainState {
   readonly format: typeof formatVersion;
@@ -27,12 +33,12 @@ export interface BackupChainState {
    * Number of raft entries that did not change the store's revision. Only a restore makes this count decrease, so it is
    * used to detect restores.
    */
-  readonly idle: number;
+  readonly nonRevisionEntries: number;
   /**
    * The auth revision (`fetchAuthRevision`) at the last base backup. Absent if the cluster does not report it (etcd
    * 3.4).
    */
-  readonly access?: number | undefined;
+  readonly authRevision?: number | undefined;
   /**
    * The last known compaction. It is kept here because a segment records a compaction only when a change follows it.
    */
@@ -53,7 +59,7 @@ export interface BackupChainState {
 export function buildChainState(
   tail: ChainTailChecksums,
   sealed: boolean,
-  rest: Pick<BackupChainState, 'clusterId' | 'idle' | 'timeMs' | 'access' | 'compaction'>,
+  rest: Pick<BackupChainState, 'clusterId' | 'nonRevisionEntries' | 'timeMs' | 'authRevision' | 'compaction'>,
 ): BackupChainState {
   return { format: formatVersion, host: hostname(), revision: tail.last, tail: tail.sums(sealed), ...rest };
 }
@@ -61,11 +67,14 @@ export function buildChainState(
 export const chainStateFilePattern = /^etcd-([0-9a-f]{8})\.line$/;
 export const chainStateFileName = (chainId: string): string => `etcd-${chainId}.line`;
 
+/** Returns the JSON that is stored in a segment or in the chain state file. */
+export const formatChainState = (state: BackupChainState): string => JSON.stringify(renameFields(state, storedNames));
+
 /** @throws BackupError */
 export function parseChainState(text: Uint8Array, name: string): BackupChainState {
   let state: Partial<BackupChainState>;
   try {
-    state = Object(JSON.parse(Buffer.from(text).toString('utf8'))) as typeof state;
+    state = renameFields(Object(JSON.parse(Buffer.from(text).toString('utf8'))) as object, namesInCode);
   } catch {
     throw new BackupError(`${name} is not a valid state file of a continuous backup`);
   }
@@ -75,7 +84,7 @@ export function parseChainState(text: Uint8Array, name: string): BackupChainStat
     });
   const isSound =
     typeof state.clusterId === 'string' &&
-    [state.revision, state.timeMs, state.idle].every(Number.isSafeInteger) &&
+    [state.revision, state.timeMs, state.nonRevisionEntries].every(Number.isSafeInteger) &&
     Array.isArray(state.tail) &&
     state.tail.every((sum) => typeof sum === 'string') &&
     (state.compaction === undefined ||
@@ -83,4 +92,9 @@ export function parseChainState(text: Uint8Array, name: string): BackupChainStat
     (state.bases === undefined || Array.isArray(state.bases));
   if (!isSound) throw new BackupError(`${name} is not a valid state file of a continuous backup`);
   return state as BackupChainState;
+}
+
+/** Keeps the order of the fields. */
+function renameFields(fields: object, names: ReadonlyMap<string, string>): object {
+  return Object.fromEntries(Object.entries(fields).map(([name, value]) => [names.get(name) ?? name, value]));
 }

@@ -1,6 +1,6 @@
 /** Groups change segments into backup chains, and finds those that lead from a base backup to a point in time. */
 import { describeStorageError } from '../backup-error.ts';
-import { backupCompleteUntilMs, type Manifest, parseBackupFileName } from '../catalog.ts';
+import { backupChainId, backupCompleteUntilMs, type Manifest, parseBackupFileName } from '../catalog.ts';
 import type { BackupStorage, StorageFileInfo } from '../storage/storage.ts';
 import { chainStateFileName, chainStateFilePattern, type BackupChainState, parseChainState } from './chain-state.ts';
 import { parseSegmentFile, parseSegmentName, type ParsedSegmentName } from './segment.ts';
@@ -20,9 +20,9 @@ export function groupSegmentsByChain(
   for (const { name } of files) {
     const segment = parseSegmentName(name);
     if (segment === undefined) continue;
-    const chainId = chains.get(segment.line);
-    if (chainId === undefined) chains.set(segment.line, [segment]);
-    else chainId.push(segment);
+    const segments = chains.get(segment.chainId);
+    if (segments === undefined) chains.set(segment.chainId, [segment]);
+    else segments.push(segment);
   }
   for (const chainId of chains.values()) chainId.sort((a, b) => a.from - b.from || a.to - b.to);
   parsedListings.set(files, chains);
@@ -126,7 +126,7 @@ export async function readStoredUntilMs(
   state: BackupChainState,
 ): Promise<number> {
   if (state.revision <= revision) return Math.max(backupCompleteUntilMs(base), state.timeMs);
-  const segments = revision > base.revision ? groupSegmentsByChain(files).get(base.line ?? '') : undefined;
+  const segments = revision > base.revision ? groupSegmentsByChain(files).get(backupChainId(base) ?? '') : undefined;
   const last = segments?.findLast(({ to }) => to === revision);
   const note = last && (await readSegmentState(storage, last));
   return Math.max(backupCompleteUntilMs(base), note?.timeMs ?? 0);

@@ -9,7 +9,7 @@ import type { ChainTailChecksums } from './tail-checksums.ts';
 
 /** The backup chain cannot be continued: a new base backup is needed. */
 export class BackupChainEnded extends Error {
-  readonly code = 'line-ended';
+  readonly code = 'chain-ended';
   /** The cluster's compaction revision, if a compaction ended the chain; otherwise 0. */
   readonly compacted: number;
 

@@ -173,7 +173,7 @@ interface ChainStart {
   readonly clusterId: string;
   readonly tail: ChainTailChecksums;
   readonly coveredMs: number;
-  readonly idle: number;
+  readonly nonRevisionEntries: number;
   readonly seal: BackupEncryptor | undefined;
   readonly leases: LeaseTtlCollector;
   readonly joined: ResumableChain | undefined;
@@ -235,8 +235,8 @@ class ChainRecorder {
     if (lost !== undefined) earlier.lost.add(lost);
     const leases = new LeaseTtlCollector(session.leaseClient, timeoutMs, clock);
     // Run these concurrently: on a busy machine each takes seconds, and no changes are recorded until the watch starts.
-    const [idle, seal] = await Promise.all([
-      countNonRevisionEntries(client, timeoutMs, joined?.state.idle),
+    const [nonRevisionEntries, seal] = await Promise.all([
+      countNonRevisionEntries(client, timeoutMs, joined?.state.nonRevisionEntries),
       key?.begin(),
       leases.collect(joined === undefined),
       joined !== undefined && !canWatchDetectFilter(joined) ? session.checkEndpoints?.() : undefined,
@@ -252,7 +252,7 @@ class ChainRecorder {
       clusterId,
       tail,
       coveredMs,
-      idle,
+      nonRevisionEntries,
       seal,
       leases,
       joined,
@@ -267,7 +267,7 @@ class ChainRecorder {
     this.#session = session;
     this.#earlier = earlier;
     this.#start = start;
-    this.#id = joined?.line ?? randomBytes(4).toString('hex');
+    this.#id = joined?.chainId ?? randomBytes(4).toString('hex');
     this.#tail = tail;
     this.#base = start.base;
     // Until there is a first base, nothing can be restored. So try again soon.
@@ -281,10 +281,10 @@ class ChainRecorder {
       ...start,
       clock,
       storage: session.storage,
-      line: this.#id,
+      chainId: this.#id,
       lag: this.#lag,
       newest: joined?.last?.name,
-      facts: { idle: start.idle, access: joined?.state.access, compaction },
+      facts: { nonRevisionEntries: start.nonRevisionEntries, authRevision: joined?.state.authRevision, compaction },
       bases: joined?.bases ?? [],
       beside: async () => [
         ...(await leases.take()),
@@ -459,11 +459,14 @@ class ChainRecorder {
     const beganMs = this.#options.clock.mono();
     let failing: RecorderProblemSource = 'cluster';
     try {
-      const [{ revision, clusterId }, idle] = await Promise.all([
+      const [{ revision, clusterId }, nonRevisionEntries] = await Promise.all([
         this.#fetchHeader(),
-        countNonRevisionEntries(client, timeoutMs, facts.idle),
+        countNonRevisionEntries(client, timeoutMs, facts.nonRevisionEntries),
       ]);
-      if (clusterId.toString(16) !== this.#start.clusterId || hasFewerNonRevisionEntries(idle, facts.idle))
+      if (
+        clusterId.toString(16) !== this.#start.clusterId ||
+        hasFewerNonRevisionEntries(nonRevisionEntries, facts.nonRevisionEntries)
+      )
         throw new HistoryDiverged('the cluster was restored or recreated');
       // The watch normally recognizes the cluster by comparing the last recorded changes. If there are none, it would
       // accept any cluster with the same id, so check that the cluster still has the data of the base backup.
@@ -577,11 +580,11 @@ class ChainRecorder {
     const { facts } = this.#writer;
     await Promise.all([
       this.#runCheck('users and roles', async () => {
-        if ((await fetchAuthRevision(client, timeoutMs)) !== facts.access) this.#baseWanted.abort();
+        if ((await fetchAuthRevision(client, timeoutMs)) !== facts.authRevision) this.#baseWanted.abort();
       }),
       this.#runCheck('leases', () => this.#start.leases.collect()),
       this.#runCheck('raft index', async () => {
-        facts.idle = await countNonRevisionEntries(client, timeoutMs, facts.idle);
+        facts.nonRevisionEntries = await countNonRevisionEntries(client, timeoutMs, facts.nonRevisionEntries);
       }),
     ]);
     return heartbeatMs;
@@ -613,7 +616,7 @@ class ChainRecorder {
       // Check that the storage's disk is still mounted. Otherwise the base backup would be written elsewhere, and the
       // disk would lack the latest changes to users and roles, which only base backups record.
       await this.#writer.checkStorage();
-      const access = await fetchAuthRevision(this.#session.client, this.#session.timeoutMs);
+      const authRevision = await fetchAuthRevision(this.#session.client, this.#session.timeoutMs);
       const base = await this.#options.makeBase({
         lostChains: this.#earlier.lost,
         idAt: (revision) => this.#awaitRevision(revision),
@@ -627,7 +630,7 @@ class ChainRecorder {
       if (this.#base === undefined || this.#base === joined?.base)
         this.#options.log(`following every change from revision ${revision + 1} on`);
       this.#base = base;
-      this.#writer.facts.access = access;
+      this.#writer.facts.authRevision = authRevision;
       this.#writer.addBase(base);
       this.#options.observe?.({ type: 'base', entry: base });
       // The changes that were stored during a first backup have just become restorable.

@@ -4,7 +4,7 @@ import { Code, RpcError } from '../../api/status.ts';
 import type { Client } from '../../client/client.ts';
 import type { Disk } from '../../base/disk.ts';
 import { BackupError } from '../backup-error.ts';
-import { type Manifest, readBackupCatalog } from '../catalog.ts';
+import { backupChainId, type Manifest, readBackupCatalog } from '../catalog.ts';
 import type { BackupEncryption, BackupEncryptor } from '../crypto/encryption.ts';
 import type { BackupStorage } from '../storage/storage.ts';
 import { markerToLeaseId, markerLeaseTtlSeconds } from '../lineage/containment-proof.ts';
@@ -24,7 +24,7 @@ import { SegmentScratchFile } from '../restore/scratch-file.ts';
 const skewMax = 100;
 
 export interface ResumableChain {
-  readonly line: string;
+  readonly chainId: string;
   readonly state: BackupChainState;
   /** The chain's last base backup. Undefined if it was never completed, or if changes after it are missing. */
   readonly base: Manifest | undefined;
@@ -41,22 +41,22 @@ export interface ResumableChain {
  * queried and the highest count is returned
  */
 export async function countNonRevisionEntries(client: Client, timeoutMs: number, before = 0): Promise<number> {
-  const fetchRevision = async (): Promise<number> => {
+  const fetchCount = async (): Promise<number> => {
     const { header, raftAppliedIndex, raftIndex } = await client.call(Maintenance.status, {}, { timeoutMs });
     return (raftAppliedIndex || raftIndex) - Math.max(1, header?.revision ?? 1);
   };
-  const idle = await fetchRevision();
-  if (!hasFewerNonRevisionEntries(idle, before)) return idle;
+  const count = await fetchCount();
+  if (!hasFewerNonRevisionEntries(count, before)) return count;
   // Concurrent calls go to different members.
-  const all = await Promise.allSettled(client.endpoints.map(fetchRevision));
-  return Math.max(idle, ...all.map((one) => (one.status === 'fulfilled' ? one.value : idle)));
+  const all = await Promise.allSettled(client.endpoints.map(fetchCount));
+  return Math.max(count, ...all.map((one) => (one.status === 'fulfilled' ? one.value : count)));
 }
 
 /**
  * Whether the cluster has fewer raft entries without a revision than before, which means that it was restored or
  * re-created.
  */
-export const hasFewerNonRevisionEntries = (idle: number, before: number): boolean => idle + skewMax < before;
+export const hasFewerNonRevisionEntries = (count: number, before: number): boolean => count + skewMax < before;
 
 /**
  * The auth revision, which increases with each change to users and roles. It is negated while authentication is
@@ -147,17 +147,17 @@ export async function findResumableChain({
     .sort(([, a], [, b]) => b.timeMs - a.timeMs);
   const [newest] = states;
   if (newest === undefined) return {};
-  const [{ entries }, idle] = await Promise.all([
+  const [{ entries }, nonRevisionEntries] = await Promise.all([
     readBackupCatalog(storage, files),
-    countNonRevisionEntries(client, timeoutMs, Math.max(...states.map(([, state]) => state.idle))),
+    countNonRevisionEntries(client, timeoutMs, Math.max(...states.map(([, state]) => state.nonRevisionEntries))),
   ]);
   const graph = new RestoreGraph(entries, files);
   const goesFurther = (state: BackupChainState): boolean =>
-    state.revision > revision || hasFewerNonRevisionEntries(idle, state.idle);
+    state.revision > revision || hasFewerNonRevisionEntries(nonRevisionEntries, state.nonRevisionEntries);
   /** History ids (`backupHistoryId`) of the chains seen so far that have changes which the cluster has lost. */
   const lostHistories = new Set<string>();
   for (const [chainId, state] of states) {
-    const chainBases = entries.filter((e) => e.line === chainId);
+    const chainBases = entries.filter((e) => backupChainId(e) === chainId);
     if (goesFurther(state)) for (const one of chainBases) lostHistories.add(backupHistoryId(one));
     if (ended.has(chainId) || goesFurther(state) || state.revision < compacted) continue;
     // Skip a chain if a newer chain of the same history has changes that the cluster has lost. Resuming it would record
@@ -172,7 +172,7 @@ export async function findResumableChain({
     if (state.tail.length === 0 && lacksProof) continue;
     if (!(await hasMarkerLease(client, timeoutMs, entries, base))) continue;
     const joined = {
-      line: chainId,
+      chainId,
       state,
       bases: [...new Set([...(state.bases ?? []), ...chainBases.map(({ name }) => name)])].sort(),
       last: chains.get(chainId)?.at(-1),

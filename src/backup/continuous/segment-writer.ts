@@ -4,10 +4,16 @@
 import type { Clock, Timer } from '../../base/clock.ts';
 import { BackupError, describeStorageError } from '../backup-error.ts';
 import type { BackupEncryptor } from '../crypto/encryption.ts';
-import { type Manifest, readBackupCatalog } from '../catalog.ts';
+import { backupChainId, type Manifest, readBackupCatalog } from '../catalog.ts';
 import type { BackupStorage } from '../storage/storage.ts';
 import { groupSegmentsByChain } from './chain.ts';
-import { chainStateFileName, type BackupChainState, parseChainState, buildChainState } from './chain-state.ts';
+import {
+  chainStateFileName,
+  type BackupChainState,
+  formatChainState,
+  parseChainState,
+  buildChainState,
+} from './chain-state.ts';
 import {
   compressSegmentRecords,
   encodeSegmentFile,
@@ -78,7 +84,9 @@ class StorageReplaced extends BackupError {}
 export class ChainStateRefusedError extends BackupError {}
 
 /** The parts of `BackupChainState` that the recorder keeps up to date. */
-export type ChainClusterState = { -readonly [K in 'idle' | 'access' | 'compaction']: BackupChainState[K] };
+export type ChainClusterState = {
+  -readonly [K in 'nonRevisionEntries' | 'authRevision' | 'compaction']: BackupChainState[K];
+};
 
 /** The storage has all changes up to this revision and time. */
 export interface StoredChanges {
@@ -98,7 +106,7 @@ export interface SegmentWriterOptions {
    * deriving a key from a passphrase takes a second. Each segment has its own nonce.
    */
   readonly seal: BackupEncryptor | undefined;
-  readonly line: string;
+  readonly chainId: string;
   readonly clusterId: string;
   readonly tail: ChainTailChecksums;
   readonly lag: Pick<ReplicationLag, 'coveredMs'>;
@@ -270,7 +278,7 @@ export class SegmentWriter {
    * @throws storage errors
    */
   async cover(timeMs: number, problem?: string): Promise<void> {
-    const { storage, line, tail, seal } = this.#options;
+    const { storage, chainId, tail, seal } = this.#options;
     const { bases, sums } = await this.#allBases();
     // Use the time of the last stored segment if it is later than `timeMs`, the time of the cluster's last response.
     const state = this.#written === tail.last ? this.#state(Math.max(timeMs, this.#note?.timeMs ?? 0)) : this.#note;
@@ -279,7 +287,7 @@ export class SegmentWriter {
     // Override the compaction, since `state` may come from a segment that predates the newest one.
     const fields = { ...state, ...seal?.note, compaction: this.facts.compaction, bases, sums, fault: problem };
     try {
-      await storage.write(chainStateFileName(line), Buffer.from(`${JSON.stringify(fields)}\n`, 'utf8'));
+      await storage.write(chainStateFileName(chainId), Buffer.from(`${formatChainState(fields)}\n`, 'utf8'));
     } catch (error) {
       if (!(error instanceof StorageRefusedError) || this.#newest === undefined) throw error;
       throw new ChainStateRefusedError(
@@ -288,7 +296,7 @@ export class SegmentWriter {
         { cause: error },
       );
     }
-    this.#newest ??= chainStateFileName(line);
+    this.#newest ??= chainStateFileName(chainId);
     this.#options.stored?.({ revision: state.revision, untilMs: state.timeMs, bytes: 0 });
   }
 
@@ -297,16 +305,16 @@ export class SegmentWriter {
    * @throws StorageReplaced; storage errors
    */
   async checkStorage(): Promise<void> {
-    const { storage, line } = this.#options;
+    const { storage, chainId } = this.#options;
     if (this.#newest === undefined || (await storage.stat(this.#newest)) !== undefined) return;
     // Throws if the directory itself is missing.
     const files = await storage.list();
     // Another backup job may have pruned the file (`--keep`) after a later backup. That is fine if another segment or a
     // base backup of this chain reaches the last written revision.
     const covering =
-      (groupSegmentsByChain(files).get(line) ?? []).find(({ to }) => to >= this.#written) ??
+      (groupSegmentsByChain(files).get(chainId) ?? []).find(({ to }) => to >= this.#written) ??
       (await readBackupCatalog(storage, files)).entries.find(
-        (e) => e.line === line && backupRevision(e) >= this.#written,
+        (e) => backupChainId(e) === chainId && backupRevision(e) >= this.#written,
       );
     if (covering !== undefined) {
       // Check for this file from now on. Otherwise, on an idle cluster, each check would read the whole catalog again.
@@ -325,11 +333,11 @@ export class SegmentWriter {
    * to the chain state file.
    */
   async #allBases(): Promise<Required<Pick<BackupChainState, 'bases' | 'sums'>>> {
-    const { storage, line, bases } = this.#options;
+    const { storage, chainId, bases } = this.#options;
     let others: Pick<BackupChainState, 'bases' | 'sums'> = {};
     try {
-      const there = await storage.read(chainStateFileName(line));
-      if (there !== undefined) others = parseChainState(there, chainStateFileName(line));
+      const there = await storage.read(chainStateFileName(chainId));
+      if (there !== undefined) others = parseChainState(there, chainStateFileName(chainId));
     } catch (error) {
       // Ignore an unreadable or corrupt state file, which will be overwritten. This call rethrows other errors.
       describeStorageError(error);
@@ -341,10 +349,10 @@ export class SegmentWriter {
 
   /** Writes a segment to the storage, retrying until it succeeds. Stops retrying once `#hurry` is aborted. */
   async #write({ from, to, timeMs, records }: PendingSegment, note: BackupChainState): Promise<void> {
-    const { clock, storage, line, seal, beside, failed } = this.#options;
+    const { clock, storage, chainId, seal, beside, failed } = this.#options;
     for (const record of await beside()) records.add(record);
     const content = records.take();
-    const name = formatSegmentName({ line, from, to, timeMs });
+    const name = formatSegmentName({ chainId, from, to, timeMs });
     const contentBytes = content.length;
     const packed = await compressSegmentRecords(content);
     const bytes = encodeSegmentFile([packed], note, seal);
@@ -372,7 +380,7 @@ export class SegmentWriter {
         }
         await sleep(clock, pauseMs, this.#hurry.signal);
       }
-    this.#together.push({ name, line, from, to, timeMs, packed, contentBytes, note });
+    this.#together.push({ name, chainId, from, to, timeMs, packed, contentBytes, note });
     const togetherBytes = this.#together.reduce((sum, segment) => sum + segment.contentBytes, 0);
     if (this.#together.length < mergeSegmentsMax && togetherBytes < mergeBytesMax) return;
     await this.#merging;
@@ -398,7 +406,7 @@ export class SegmentWriter {
    * restore still reads only the merged one.
    */
   async #mergeSegments(): Promise<void> {
-    const { storage, line, seal } = this.#options;
+    const { storage, chainId, seal } = this.#options;
     const segments = this.#together;
     this.#together = [];
     const [first, last] = [segments[0], segments.at(-1)];
@@ -407,7 +415,7 @@ export class SegmentWriter {
     try {
       await this.checkStorage();
       const records = segments.map((segment) => segment.packed);
-      const merged = formatSegmentName({ ...last, line, from: first.from });
+      const merged = formatSegmentName({ ...last, chainId, from: first.from });
       await this.#storeSegment(merged, encodeSegmentFile(records, last.note, seal));
       isWritten = true;
       if (segments.some(({ name }) => name === this.#newest)) this.#newest = merged;

@@ -26,7 +26,7 @@ import type { DiskFile } from '../../base/disk.ts';
 import { BackupError } from '../backup-error.ts';
 import type { BackupEncryptor } from '../crypto/encryption.ts';
 import type { DecryptionKeyRing } from '../crypto/key-ring.ts';
-import { type BackupChainState, parseChainState } from './chain-state.ts';
+import { type BackupChainState, formatChainState, parseChainState } from './chain-state.ts';
 import { type SegmentScratchFile, readWholeDiskFile } from '../restore/scratch-file.ts';
 
 const magic = Buffer.from('tsetcdCH', 'latin1');
@@ -56,7 +56,7 @@ export interface ParsedSegmentName {
   /** Name of the file. */
   readonly name: string;
   /** The chain id: eight hex digits, the same for all segments of a chain. */
-  readonly line: string;
+  readonly chainId: string;
   /** First and last revision, both included. */
   readonly from: number;
   readonly to: number;
@@ -67,8 +67,8 @@ export interface ParsedSegmentName {
 const segmentNamePattern =
   /^etcd-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z-([0-9a-f]{8})\.(\d{1,16})-(\d{1,16})\.changes$/;
 
-export function formatSegmentName({ line, from, to, timeMs }: Omit<ParsedSegmentName, 'name'>): string {
-  return `etcd-${new Date(timeMs).toISOString().replace(/[-:]|\.\d+/g, '')}-${line}.${from}-${to}.changes`;
+export function formatSegmentName({ chainId, from, to, timeMs }: Omit<ParsedSegmentName, 'name'>): string {
+  return `etcd-${new Date(timeMs).toISOString().replace(/[-:]|\.\d+/g, '')}-${chainId}.${from}-${to}.changes`;
 }
 
 /** Returns undefined for other files. */
@@ -76,7 +76,7 @@ export function parseSegmentName(name: string): ParsedSegmentName | undefined {
   const [, y, mo, d, h, mi, s, chainId = '', from, to] = segmentNamePattern.exec(name) ?? [];
   const segment = {
     name,
-    line: chainId,
+    chainId,
     from: Number(from),
     to: Number(to),
     timeMs: Date.parse(`${y}-${mo}-${d}T${h}:${mi}:${s}Z`),
@@ -107,7 +107,7 @@ export function encodeSegmentFile(
   note: BackupChainState,
   seal: BackupEncryptor | undefined,
 ): Buffer {
-  const text = Buffer.from(JSON.stringify({ ...note, ...seal?.note }), 'utf8');
+  const text = Buffer.from(formatChainState({ ...note, ...seal?.note }), 'utf8');
   const header = Buffer.alloc(headerBytes);
   magic.copy(header);
   header[8] = formatVersion;

@@ -1,6 +1,6 @@
 /** Reads and checks all change segments in a backup location, for `backup verify`. */
 import { type BackupError, describeStorageError } from '../backup-error.ts';
-import { backupCompleteUntilMs, type Manifest } from '../catalog.ts';
+import { backupChainId, backupCompleteUntilMs, type Manifest } from '../catalog.ts';
 import type { BackupStorage, StorageFileInfo } from '../storage/storage.ts';
 import { type BackupChain, RestoreGraph } from '../restore/restore-planner.ts';
 import { lastChangeSegment, readChainStates } from './chain.ts';
@@ -50,15 +50,15 @@ export function findStalledChains(
   nowMs: number,
 ): Map<string, BackupChainState> {
   const isStalled = ([id, { clusterId, timeMs, fault }]: readonly [string, BackupChainState]): boolean => {
-    if (fault === undefined || !manifests.some((e) => e.line === id)) return false;
+    if (fault === undefined || !manifests.some((e) => backupChainId(e) === id)) return false;
     const reportedMs = files.find(({ name }) => name === chainStateFileName(id))?.changedMs ?? 0;
     const hasEnded = nowMs > reportedMs + jobSilenceMsMax;
     const older = new Set(manifests.filter((e) => e.timeMs <= timeMs).map((e) => e.clusterId));
     return !manifests.some((e) => {
-      const chain = states.get(e.line ?? '');
-      if (e.line === id || Math.max(backupCompleteUntilMs(e), chain?.timeMs ?? 0) <= timeMs) return false;
+      const chain = states.get(backupChainId(e) ?? '');
+      if (backupChainId(e) === id || Math.max(backupCompleteUntilMs(e), chain?.timeMs ?? 0) <= timeMs) return false;
       const isAhead = chain?.fault === undefined || chain.timeMs > timeMs;
-      if (e.clusterId === clusterId && e.line !== undefined && isAhead) return true;
+      if (e.clusterId === clusterId && backupChainId(e) !== undefined && isAhead) return true;
       return hasEnded && (e.clusterId === clusterId || !older.has(e.clusterId));
     });
   };

@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import type { DiskFile } from '../../base/disk.ts';
 import { BackupError, describeStorageError } from '../backup-error.ts';
-import { type Manifest, readBackupCatalog } from '../catalog.ts';
+import { backupChainId, type Manifest, readBackupCatalog } from '../catalog.ts';
 import type { BackupEncryption } from '../crypto/encryption.ts';
 import type { BackupStorage } from '../storage/storage.ts';
 import { ContainedBackupSet, buildContainmentFields } from './containment-proof.ts';
@@ -72,8 +72,7 @@ export async function identifyBackupHistory(snapshot: DiskFile, options: BackupH
   const nearest = tracer.findPredecessor(revision);
   const isLost = manifests.some(
     (e) =>
-      e.line !== undefined &&
-      lostChains?.has(e.line) === true &&
+      lostChains?.has(backupChainId(e) ?? '') === true &&
       nearest !== undefined &&
       backupHistoryId(e) === backupHistoryId(nearest),
   );

@@ -3,7 +3,7 @@
  * the same changes.
  */
 import { BackupError } from '../backup-error.ts';
-import { type Manifest, readBackupCatalog } from '../catalog.ts';
+import { backupChainId, type Manifest, readBackupCatalog } from '../catalog.ts';
 import type { DecryptionKeyRing } from '../crypto/key-ring.ts';
 import type { BackupStorage, StorageFileInfo } from '../storage/storage.ts';
 import { backupContainsRevision } from './restore-planner.ts';
@@ -137,7 +137,7 @@ export async function readChangesToTarget(
       'use --revision without --backup to search the other backups',
       { reason: 'revisionCompactedInBackup' },
     );
-  const segments = manifest.line === undefined ? [] : (groupSegmentsByChain(files).get(manifest.line) ?? []);
+  const segments = groupSegmentsByChain(files).get(backupChainId(manifest) ?? '') ?? [];
   const corrupt = new Map<string, SegmentCorruptError>();
   let inexact: ReadonlySet<string> = new Set();
   const wayNow = (): ParsedSegmentName[] =>
@@ -180,7 +180,9 @@ export async function readChangesToTarget(
         ? new BackupError(`${manifest.name} and the changes after it lead to revision ${changes.revision} only`)
         : new BrokenChainError(problem.message, manifest, reached, problem.reason);
     if (segments.every((segment) => segment.to <= reached)) return changes;
-    const others = (await readBackupCatalog(rest.storage, files)).entries.filter((e) => e.line === manifest.line);
+    const others = (await readBackupCatalog(rest.storage, files)).entries.filter(
+      (e) => backupChainId(e) === backupChainId(manifest),
+    );
     const beyond = findUnreachableSegment(manifest, segments, reached, others, target);
     if (beyond === undefined) return changes;
     if (problem !== undefined) throw new BrokenChainError(problem.message, manifest, reached, problem.reason);

@@ -8,6 +8,7 @@ import type { BackupChainState } from '../continuous/chain-state.ts';
 
 export interface RecoveryWindow {
   readonly clusterId: string;
+  /** The chain id, under the name that `backup list` prints in JSON. */
   readonly line: string;
   /** First and last revision, both included, and their times. */
   readonly from: number;

@@ -1,5 +1,5 @@
 /** Produces advice about the restore plans that were not chosen. Pure. */
-import type { Manifest } from '../catalog.ts';
+import { backupChainId, type Manifest } from '../catalog.ts';
 import { backupRevision } from './chain-path.ts';
 import { manifestListsAsContained } from '../lineage/containment-proof.ts';
 import {
@@ -29,7 +29,7 @@ export function adviseOnRestorePlan(
       `${describeCorruptSource(base)}${sound ? `; the newest backup from another member is ${sound.name} of ${sound.time}, revision ${sound.revision}` : ''}`,
     );
   }
-  if (base.leaderless === true && revision === undefined && base.line === undefined)
+  if (base.leaderless === true && revision === undefined && backupChainId(base) === undefined)
     lines.push('it comes from a member without a leader, so it may lack writes from before its time');
   if (revision !== undefined) {
     const other = others.find(
@@ -47,7 +47,7 @@ export function adviseOnRestorePlan(
       `${outdated.name} of ${outdated.time} is newer, but comes from a member without a leader, and has fewer writes`,
     );
   const next = others.find((plan) => plan.base.leaderless !== true)?.base;
-  const newest = next !== undefined && base.line !== undefined && next.timeMs > base.timeMs ? next : base;
+  const newest = next !== undefined && backupChainId(base) !== undefined && next.timeMs > base.timeMs ? next : base;
   if (newest !== base)
     lines.push(
       `${newest.name} of ${newest.time} is newer, but ${isCorruptVersusSound(newest, base) ? describeCorruptSource(newest) : 'the changes recorded after the selected backup reach a later revision'}`,
@@ -153,7 +153,8 @@ export function findFallbackBase(
   isUsable: (base: Manifest) => boolean,
 ): Manifest | undefined {
   const isSame = (e: Manifest): boolean =>
-    backupHistoryId(e) === backupHistoryId(failed) || (e.line !== undefined && e.line === failed.line);
+    backupHistoryId(e) === backupHistoryId(failed) ||
+    (backupChainId(e) !== undefined && backupChainId(e) === backupChainId(failed));
   const usable = graph.entries.filter(
     (e) => e.name !== failed.name && isSame(e) && !isCorruptVersusSound(e, failed) && isUsable(e),
   );

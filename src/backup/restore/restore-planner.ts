@@ -7,7 +7,7 @@
  */
 import { clockSkewToleranceMs } from '../../store/times/select-revision.ts';
 import { BackupError } from '../backup-error.ts';
-import type { Manifest } from '../catalog.ts';
+import { backupChainId, type Manifest } from '../catalog.ts';
 import { groupSegmentsByChain } from '../continuous/chain.ts';
 import type { ParsedSegmentName } from '../continuous/segment.ts';
 import { indexOfSegmentAfterTime, backupRevision, segmentsAfter } from './chain-path.ts';
@@ -57,16 +57,18 @@ export class RestoreGraph {
 
   /** The chains that have a base. */
   get chains(): BackupChain[] {
-    return [...new Set(this.entries.flatMap((e) => e.line ?? []))].map((id) => ({
+    return [...new Set(this.entries.flatMap((e) => backupChainId(e) ?? []))].map((id) => ({
       id,
-      bases: this.entries.filter((e) => e.line === id).sort((a, b) => a.revision - b.revision || a.timeMs - b.timeMs),
+      bases: this.entries
+        .filter((e) => backupChainId(e) === id)
+        .sort((a, b) => a.revision - b.revision || a.timeMs - b.timeMs),
       segments: this.#segments.get(id) ?? [],
     }));
   }
 
   /** The plan that restores `base` and its consecutive segments, up to the first one that ends after `atMs`. */
   pathFrom(base: Manifest, atMs = Infinity): RestorePlan {
-    const segments = segmentsAfter(base, this.#segments.get(base.line ?? '') ?? []);
+    const segments = segmentsAfter(base, this.#segments.get(backupChainId(base) ?? '') ?? []);
     const path = segments.slice(0, indexOfSegmentAfterTime(segments, base, atMs) + 1 || undefined);
     const timeMs = path.reduce(
       (latest, one) => (one.timeMs <= this.nowMs ? Math.max(latest, one.timeMs) : latest),
@@ -89,11 +91,11 @@ export class RestoreGraph {
    */
   get orphanedChains(): BackupChain[] {
     return [...this.#segments]
-      .filter(([id]) => !this.entries.some((e) => e.line === id))
+      .filter(([id]) => !this.entries.some((e) => backupChainId(e) === id))
       .map(([id, segments]) => ({
         id,
         bases: this.entries
-          .filter((e) => e.line === undefined && segmentsAfter(e, segments).length > 0)
+          .filter((e) => backupChainId(e) === undefined && segmentsAfter(e, segments).length > 0)
           .sort((a, b) => a.revision - b.revision),
         segments,
       }));
@@ -223,7 +225,7 @@ function sortOutdatedPlansLast(plans: readonly RestorePlan[]): RestorePlan[] {
 /** Whether `plan`, an older base backup plus its recorded changes, is better than `best`, the best plan so far. */
 function supersedes(plan: RestorePlan, best: RestorePlan, newest: Manifest, atMs: number, nowMs: number): boolean {
   const { base } = plan;
-  if (base.line === undefined || base.clusterId !== newest.clusterId || isCorruptVersusSound(base, best.base))
+  if (backupChainId(base) === undefined || base.clusterId !== newest.clusterId || isCorruptVersusSound(base, best.base))
     return false;
   // Reject a chain whose history id differs from the newest backup's, with one exception. A backup gets a new history
   // id whenever it cannot be proven to continue earlier ones, even if the cluster is the same. So accept the chain if
@@ -238,7 +240,7 @@ function supersedes(plan: RestorePlan, best: RestorePlan, newest: Manifest, atMs
   if (plan.revision <= best.base.revision && plan.timeMs > Math.max(atMs, best.base.timeMs + clockSkewToleranceMs))
     return true;
   // After `--force-new-cluster`, the changes of an earlier chain may have higher revisions although they are older.
-  const slackMs = best.base.line === undefined ? clockSkewWarningMs : 0;
+  const slackMs = backupChainId(best.base) === undefined ? clockSkewWarningMs : 0;
   return (
     best.timeMs <= atMs && plan.revision > best.revision && (plan.timeMs + slackMs > best.timeMs || best.timeMs > nowMs)
   );

@@ -1,6 +1,6 @@
 /** Opens what `--at`, `--revision` and `--backup` select: gathers the catalog, asks the planner, and reads the changes. */
 import { BackupError } from '../backup-error.ts';
-import { type Manifest, readBackupCatalog, readManifestByName } from '../catalog.ts';
+import { backupChainId, type Manifest, readBackupCatalog, readManifestByName } from '../catalog.ts';
 import { compactRevisionForRestore } from '../continuous/compactions.ts';
 import { readChainState, readStoredUntilMs } from '../continuous/chain.ts';
 import type { BackupChainState } from '../continuous/chain-state.ts';
@@ -54,7 +54,7 @@ export async function openRestorePoint(
 ): Promise<RestorePoint> {
   const named = name === '' ? undefined : await readManifestByName(storage, name);
   // A backup without a chain needs no other files, so skip the listing, which may be large.
-  const files = named !== undefined && named.line === undefined ? [] : await storage.list();
+  const files = named !== undefined && backupChainId(named) === undefined ? [] : await storage.list();
   const catalogue = named === undefined ? await readBackupCatalog(storage, files) : { entries: [named], problems: [] };
   for (const problem of catalogue.problems) reporter.log(`left out: ${problem}`);
   if (named === undefined) for (const text of describeOrphanedChains(files, catalogue.entries)) reporter.log(text);
@@ -96,8 +96,8 @@ export async function openRestorePoint(
     const [newer] = others;
     if (target.atMs !== undefined && isLaterState(newer, plan, found.changes)) {
       // Drop the plans of the original chain: its changes beyond the newly chosen backup were made after the target.
-      const { line } = plan.base;
-      [plan, others] = [newer, others.slice(1).filter(({ base }) => base.line !== line)];
+      const chainId = backupChainId(plan.base);
+      [plan, others] = [newer, others.slice(1).filter(({ base }) => backupChainId(base) !== chainId)];
       keys.check(plan.base);
       found = await read();
     }
@@ -108,10 +108,11 @@ export async function openRestorePoint(
     const { changes } = found;
     // A backup that is named without `--revision` is restored as it is, and needs nothing from its chain.
     const isExact = named !== undefined && target.revision === undefined;
+    const chainId = backupChainId(manifest);
     const state =
-      manifest.line === undefined
+      chainId === undefined
         ? undefined
-        : await readChainState(storage, found.files, manifest.line).catch((error: unknown) => {
+        : await readChainState(storage, found.files, chainId).catch((error: unknown) => {
             if (!isExact || !isStorageUnavailable(error)) throw error;
             return undefined;
           });
@@ -259,8 +260,9 @@ async function describeChanges(
   if (atMs !== undefined) lines.push(...clockSkewWarnings(entry, files, changes, atMs));
   const stall = state !== undefined && changes.revision >= state.revision ? describeRecorderStall(state) : undefined;
   if (stall !== undefined) lines.push(`warning: ${stall}`);
-  if (entry.line === undefined || next !== undefined || revision !== undefined) return lines;
-  const missing = await warnOfMissingChainEnd(storage, files, entry.line, state);
+  const chainId = backupChainId(entry);
+  if (chainId === undefined || next !== undefined || revision !== undefined) return lines;
+  const missing = await warnOfMissingChainEnd(storage, files, chainId, state);
   if (missing !== undefined || state === undefined) return [...lines, missing ?? ''];
   if (atMs === undefined ? wasLagging : atMs > untilMs)
     lines.push(`the backup covers changes up to ${time(untilMs)}: later changes are not in it`);

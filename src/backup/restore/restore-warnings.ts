@@ -1,5 +1,5 @@
 /** Finds reasons why the restored state may not be exactly the one that the user wants. */
-import { type Manifest, readBackupCatalog } from '../catalog.ts';
+import { backupChainId, type Manifest, readBackupCatalog } from '../catalog.ts';
 import type { BackupStorage, StorageFileInfo } from '../storage/storage.ts';
 import { lastChangeSegment, groupSegmentsByChain } from '../continuous/chain.ts';
 import { chainStateFileName, type BackupChainState } from '../continuous/chain-state.ts';
@@ -19,7 +19,7 @@ export function clockSkewWarnings(
 ): string[] {
   const { revision } = changes;
   const base = backupRevision(manifest);
-  const segments = groupSegmentsByChain(files).get(manifest.line ?? '') ?? [];
+  const segments = groupSegmentsByChain(files).get(backupChainId(manifest) ?? '') ?? [];
   const way = new Set(segmentsAfter(manifest, segments, changes.inexact));
   const nowMs = Date.now();
   const others = segments.filter(
@@ -64,7 +64,9 @@ export async function warnOfMissingChainEnd(
   if (lastIn(listed) >= revision) return undefined;
   // List the files again, since a backup job may have written more before it updated the state.
   const files = await storage.list();
-  const bases = (await readBackupCatalog(storage, files)).entries.filter((e) => e.line === chainId).map(backupRevision);
+  const bases = (await readBackupCatalog(storage, files)).entries
+    .filter((e) => backupChainId(e) === chainId)
+    .map(backupRevision);
   const last = bases.reduce((a, b) => Math.max(a, b), lastIn(files));
   if (last >= revision) return undefined;
   return `changes from revision ${last + 1} to ${revision} were written, but are missing in ${storage.name}: the location was not copied completely, or files were deleted`;

@@ -7,7 +7,7 @@
  * | got no answer, or access refused  | fails              | fails                 |
  */
 import { BackupError } from '../backup-error.ts';
-import { type BackupCatalog, parseBackupFileName, timeFromBackupId } from '../catalog.ts';
+import { backupChainId, type BackupCatalog, parseBackupFileName, timeFromBackupId } from '../catalog.ts';
 import { groupSegmentsByChain } from '../continuous/chain.ts';
 import type { StorageFileInfo } from '../storage/storage.ts';
 import { RestoreGraph, type RestorePlan, type RestoreTarget } from './restore-planner.ts';
@@ -46,7 +46,7 @@ function findLaterBackup(
     // A chain that began after the plan's backup has a later base.
     if (segments.every(({ from, timeMs }) => from > plan.base.revision && timeMs > plan.base.timeMs)) continue;
     const reached = graph.entries
-      .filter((e) => e.line === chainId && e.timeMs <= atMs)
+      .filter((e) => backupChainId(e) === chainId && e.timeMs <= atMs)
       .reduce((revision, e) => Math.max(revision, graph.pathFrom(e).revision), 0);
     const isLater = (timeMs: number, to: number): boolean =>
       timeMs > plan.timeMs || (to > plan.revision && timeMs >= parseStartMs(baseId));

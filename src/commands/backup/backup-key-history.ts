@@ -8,7 +8,7 @@ import type { RevisionTimeAndUser } from '../../client/revision-metadata.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStderr } from '../process/output.ts';
 import { BackupError } from '../../backup/backup-error.ts';
-import { type Manifest, readBackupCatalog, readManifestByName } from '../../backup/catalog.ts';
+import { backupChainId, type Manifest, readBackupCatalog, readManifestByName } from '../../backup/catalog.ts';
 import type { DecryptFlags } from './key-flags.ts';
 import { loadDecryptionKeyRing } from './load-keys.ts';
 import { FullBackupCache, openBackup } from '../../backup/differential/backup-file.ts';
@@ -94,8 +94,8 @@ export function forEachBackupChange(inv: BackupInvocation, query: BackupChangeQu
     const isOwn = (e: Manifest): boolean => backupHistoryId(e) === backupHistoryId(newest);
     // Also use all backups that share a continuous backup chain with the selected ones. A chain's first base backup may
     // have a different history id although it belongs to the same cluster; see `restore-planner.ts`.
-    const chains = new Set(catalogue.entries.filter(isOwn).flatMap((e) => e.line ?? []));
-    const same = catalogue.entries.filter((e) => isOwn(e) || chains.has(e.line ?? ''));
+    const chains = new Set(catalogue.entries.filter(isOwn).flatMap((e) => backupChainId(e) ?? []));
+    const same = catalogue.entries.filter((e) => isOwn(e) || chains.has(backupChainId(e) ?? ''));
     const sound = same.filter((e) => e.corrupt !== true);
     let hasRead = false;
     let first: unknown;
@@ -113,7 +113,7 @@ export function forEachBackupChange(inv: BackupInvocation, query: BackupChangeQu
     reader.close();
     if (!hasRead) throw first;
     const states = await readChainStates(storage, files);
-    for (const chainId of new Set(used.flatMap((e) => e.line ?? []))) {
+    for (const chainId of new Set(used.flatMap((e) => backupChainId(e) ?? []))) {
       const state = states.get(chainId);
       const isUnread = state === undefined || state.revision > reader.reached;
       const missing = isUnread ? await warnOfMissingChainEnd(storage, files, chainId, state) : undefined;
@@ -172,11 +172,11 @@ class KeyHistoryReader {
     const revision = backupRevision(backup);
     if (revision > this.#reached) await this.#readRows(backup, all);
     // The backup's chain may have later changes, even if the backup itself has nothing new.
-    const { line } = backup;
-    if (line === undefined || this.#chainEnds.get(line) === this.#reached) return;
+    const chainId = backupChainId(backup);
+    if (chainId === undefined || this.#chainEnds.get(chainId) === this.#reached) return;
     let after: number | undefined = this.#reached;
     while (after !== undefined) after = await this.#readChanges({ ...backup, revision: after }, all);
-    this.#chainEnds.set(line, this.#reached);
+    this.#chainEnds.set(chainId, this.#reached);
   }
 
   /**
@@ -208,8 +208,12 @@ class KeyHistoryReader {
         }
       }
       this.#reached = changes.revision;
-      const bases = all.filter((e) => e.line === from.line);
-      const next = findSegmentAfterGap(groupSegmentsByChain(files).get(from.line ?? '') ?? [], this.#reached, bases);
+      const bases = all.filter((e) => backupChainId(e) === backupChainId(from));
+      const next = findSegmentAfterGap(
+        groupSegmentsByChain(files).get(backupChainId(from) ?? '') ?? [],
+        this.#reached,
+        bases,
+      );
       if (next !== undefined) {
         if (!areSegmentsPruned(from, this.#reached, bases, next))
           problem ??= `changes from revision ${this.#reached + 1} to ${next.from - 1} are missing in ${storage.name}, or corrupt`;
@@ -242,7 +246,7 @@ class KeyHistoryReader {
       const { differential } = file;
       // For a differential backup, skip the records of its full backup if they were already read. Read them anyway if
       // this may be the last backup, since only the complete set of records can show that the key no longer exists.
-      const isLast = backup.line !== undefined || all.every((e) => e.revision <= backup.revision);
+      const isLast = backupChainId(backup) !== undefined || all.every((e) => e.revision <= backup.revision);
       const hasOlder = differential !== undefined && differential.since.revision <= this.#reached && !isLast;
       const rows = openSnapshotAsStore(hasOlder ? differential.snapshot : file).rows();
       const isRecent = Date.parse(backup.time) >= (this.#query.sinceMs ?? 0);

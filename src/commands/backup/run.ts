@@ -49,7 +49,7 @@ interface RunOptions {
   /** Creates the backup directory if it does not exist. */
   readonly make: boolean;
   /** Both are set if this backup is the base of a continuous backup. */
-  readonly line?: ChainBaseOptions;
+  readonly chain?: ChainBaseOptions;
   readonly endpointCheck?: EndpointCheck;
   /** Called once the manifest is written, before old backups are removed. */
   readonly made?: (manifest: Manifest) => void;
@@ -61,7 +61,7 @@ interface RunOptions {
  */
 async function backUpOnce(
   inv: CommandInvocation<RunFlags>,
-  { key, rules, stop, fullEveryMs, make, line, endpointCheck, made }: RunOptions,
+  { key, rules, stop, fullEveryMs, make, chain, endpointCheck, made }: RunOptions,
 ): Promise<void> {
   const { format } = await inv.printer();
   const cluster = clusterAccess(inv);
@@ -78,7 +78,7 @@ async function backUpOnce(
           key,
           timeMs: Date.now(),
           silenceMs: inv.flags.duration('silence'),
-          line,
+          chain,
           fullEveryMs: everyMs,
           take: async (write, restart, marker, findFullBackup) => {
             const taken = await fetchSnapshotFromBestMember(
@@ -245,13 +245,13 @@ async function backUpContinuously(
     report,
     clock: new RealClock(),
     observe: (event) => status.observe(event),
-    makeBase: async (line) => {
+    makeBase: async (chain) => {
       let base: Manifest | undefined;
       // Do not create the backup directory here: it can only be missing if its disk was unmounted.
       await backUpOnce(inv, {
         ...options,
         make: false,
-        line,
+        chain,
         endpointCheck,
         made: (manifest) => (base = manifest),
       }).catch((error: unknown) => {

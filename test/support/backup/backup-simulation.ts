@@ -313,7 +313,7 @@ export class BackupSimulation {
         this.log.push(`${storage.name}: ${name}`);
         this.counts.segments++;
         this.#endOf.set(name, state);
-        const chain = parseSegmentName(name)?.line ?? '';
+        const chain = parseSegmentName(name)?.chainId ?? '';
         this.#recordedIn.set(chain, new Set([...(this.#recordedIn.get(chain) ?? []), storage]));
         if (this.#endsIn(storage).includes(state)) this.#mustHave(storage, state);
       },
@@ -499,18 +499,18 @@ export class BackupSimulation {
 
   /**
    * Takes one backup, with random faults and retention rules.
-   * @param line  the backup chain, if the backup is the base of a continuous backup
+   * @param chain  the backup chain, if the backup is the base of a continuous backup
    * @param everyMs  the maximum age of the full backup on which a differential backup may be based
    */
   async #run(
     storage: MemoryStorage,
     cluster: Cluster,
-    line?: ChainBaseOptions,
+    chain?: ChainBaseOptions,
     everyMs = this.#one([0, 12 * hourMs, 7 * 24 * hourMs]),
   ): Promise<Manifest | undefined> {
-    // Sometimes back up a lagging member. Never do so for the base of a backup chain (`line`), since the chain would
+    // Sometimes back up a lagging member. Never do so for the base of a backup chain, since the chain would
     // get a revision gap.
-    const state = line === undefined && this.#below(10) === 0 ? cluster.behind : cluster.state();
+    const state = chain === undefined && this.#below(10) === 0 ? cluster.behind : cluster.state();
     const number = this.#states.push(state) - 1;
     if (this.#below(6) === 0) storage.changesLeft = this.#below(8);
     const rules = this.#below(4) === 0 ? [] : this.#one(ruleSets);
@@ -527,7 +527,7 @@ export class BackupSimulation {
           key: undefined,
           timeMs,
           silenceMs,
-          line,
+          chain,
           fullEveryMs: everyMs,
           take: async (write, _restart, mark, wholeOf) => {
             const since = await wholeOf(cluster.id);
@@ -563,7 +563,7 @@ export class BackupSimulation {
         throw new BackupLostError(`${entry.name} was made, and is gone`);
     } catch (error) {
       if (error instanceof BackupLostError) throw error;
-      if (error instanceof backups.BaseMismatch) return this.#run(storage, cluster, line, 0);
+      if (error instanceof backups.BaseMismatch) return this.#run(storage, cluster, chain, 0);
       how =
         error instanceof KilledError || error instanceof OperationError ? error.message : describeStorageError(error);
     }
@@ -613,7 +613,7 @@ export class BackupSimulation {
     const large = this.#below(2) === 0;
     // Skip backup chains that were continued in both locations, since the manual forbids merging those.
     const isForked = (name: string): boolean =>
-      (this.#recordedIn.get(parseSegmentName(name)?.line ?? '')?.size ?? 0) > 1;
+      (this.#recordedIn.get(parseSegmentName(name)?.chainId ?? '')?.size ?? 0) > 1;
     const names = [...from.files.keys()].sort().filter((name) => (large ? name.endsWith('.db') : !isForked(name)));
     const copied = names.slice(0, this.#below(2) === 0 ? names.length : this.#below(names.length + 1));
     this.log.push(

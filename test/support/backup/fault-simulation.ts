@@ -180,7 +180,7 @@ export class FaultSimulation {
     }
   }
 
-  async #backUp(line?: ChainBaseOptions): Promise<Manifest | undefined> {
+  async #backUp(chain?: ChainBaseOptions): Promise<Manifest | undefined> {
     const leaderless = this.#cutOff !== undefined;
     const snapshot = (this.#cutOff ?? this.#cluster.store).copy();
     try {
@@ -189,7 +189,7 @@ export class FaultSimulation {
         key: undefined,
         timeMs: this.#nowMs,
         silenceMs: 600_000,
-        line,
+        chain,
         take: async (write, _restart, marker) => {
           write(Buffer.from(String(this.#snapshots.push(snapshot) - 1)));
           if (!leaderless) this.#cluster.store.grant(marker);

@@ -17,6 +17,7 @@ import {
 } from '../../../../src/backup/continuous/resume-chain.ts';
 import {
   chainStateFileName,
+  formatChainState,
   type BackupChainState,
   buildChainState,
 } from '../../../../src/backup/continuous/chain-state.ts';
@@ -45,8 +46,8 @@ it('findResumableChain resumes a chain without a backup only if it has recorded 
   const storage = new DirectoryStorage(there.dir, createOfflineToolContext(0).disk, false);
   const client = { call: async () => ({ header: { revision: 9 }, raftAppliedIndex: 12 }) } as unknown as Client;
   const join = async (tail: ChainTailChecksums): Promise<string | undefined> => {
-    const state = buildChainState(tail, false, { clusterId: 'c', timeMs: 1, idle: 3 });
-    await storage.write(chainStateFileName('0a1b2c3d'), Buffer.from(JSON.stringify(state)));
+    const state = buildChainState(tail, false, { clusterId: 'c', timeMs: 1, nonRevisionEntries: 3 });
+    await storage.write(chainStateFileName('0a1b2c3d'), Buffer.from(formatChainState(state)));
     return (
       await findResumableChain({
         storage,
@@ -57,7 +58,7 @@ it('findResumableChain resumes a chain without a backup only if it has recorded 
         ended: new Set(),
         compacted: 0,
       })
-    ).joined?.line;
+    ).joined?.chainId;
   };
   expect(await join(new ChainTailChecksums(5))).toBeUndefined();
   expect(await join(new ChainTailChecksums(5, ['0a0b0c0d']))).toBe('0a1b2c3d');
@@ -68,9 +69,9 @@ it('findResumableChain resumes a chain even if the first member queried is parti
   const state = buildChainState(new ChainTailChecksums(5, ['0a0b0c0d']), false, {
     clusterId: 'c',
     timeMs: 1,
-    idle: 1000,
+    nonRevisionEntries: 1000,
   });
-  storage.put(chainStateFileName('0a1b2c3d'), Buffer.from(JSON.stringify(state)));
+  storage.put(chainStateFileName('0a1b2c3d'), Buffer.from(formatChainState(state)));
   const lineWith = async (...idle: number[]): Promise<string | undefined> => {
     let calls = 0;
     const call = async () => ({ header: { revision: 9 }, raftAppliedIndex: 9 + (idle[calls++ % idle.length] ?? 0) });
@@ -85,7 +86,7 @@ it('findResumableChain resumes a chain even if the first member queried is parti
         ended: new Set(),
         compacted: 0,
       })
-    ).joined?.line;
+    ).joined?.chainId;
   };
   expect(await lineWith(3, 1001, 1001)).toBe('0a1b2c3d');
   expect(await lineWith(3, 3, 3)).toBeUndefined();
@@ -111,9 +112,9 @@ it("findResumableChain resumes no older chain if the cluster lost a newer chain'
     const state = buildChainState(new ChainTailChecksums(revision, ['0a0b0c0d']), false, {
       clusterId: 'c',
       timeMs,
-      idle: 3,
+      nonRevisionEntries: 3,
     });
-    storage.put(chainStateFileName(line), Buffer.from(JSON.stringify(state)));
+    storage.put(chainStateFileName(line), Buffer.from(formatChainState(state)));
   };
   const found = async (): Promise<(string | undefined)[]> => {
     const { joined, lost } = await findResumableChain({
@@ -125,7 +126,7 @@ it("findResumableChain resumes no older chain if the cluster lost a newer chain'
       ended: new Set(),
       compacted: 0,
     });
-    return [joined?.line, lost];
+    return [joined?.chainId, lost];
   };
   add('0000000a', 5, 1000, 'one');
   expect(await found()).toEqual(['0000000a', undefined]);
@@ -155,8 +156,12 @@ it.each([
     const [baseMarker, laterMarker] = [deriveMarkerId('base'), deriveMarkerId('later')];
     add(5, { line: '0000000a', history: 'one', mark: baseMarker, ...base });
     if (later !== undefined) add(8, { mark: laterMarker, ...later });
-    const state = buildChainState(new ChainTailChecksums(5), false, { clusterId: 'c', timeMs: 5000, idle: 3 });
-    storage.put(chainStateFileName('0000000a'), Buffer.from(JSON.stringify(state)));
+    const state = buildChainState(new ChainTailChecksums(5), false, {
+      clusterId: 'c',
+      timeMs: 5000,
+      nonRevisionEntries: 3,
+    });
+    storage.put(chainStateFileName('0000000a'), Buffer.from(formatChainState(state)));
     const call = async (_method: unknown, { ID }: { ID?: bigint }) => ({
       header: { revision: 9 },
       raftAppliedIndex: 12,
@@ -171,7 +176,7 @@ it.each([
       ended: new Set(),
       compacted: 0,
     });
-    expect(joined?.line).toBe(resumed);
+    expect(joined?.chainId).toBe(resumed);
   },
 );
 
@@ -183,14 +188,14 @@ it('findResumableChain skips a chain whose next revisions were compacted', async
     const state = buildChainState(new ChainTailChecksums(revision, ['0a0b0c0d']), false, {
       clusterId: 'c',
       timeMs: revision,
-      idle: 3,
+      nonRevisionEntries: 3,
     });
-    storage.put(chainStateFileName(line), Buffer.from(JSON.stringify(state)));
+    storage.put(chainStateFileName(line), Buffer.from(formatChainState(state)));
   }
   const ended = new Set(['0000000c']);
   const joined = async (compacted: number): Promise<string | undefined> =>
     (await findResumableChain({ storage, client, timeoutMs: 1, clusterId: 'c', revision: 9, ended, compacted })).joined
-      ?.line;
+      ?.chainId;
   expect([await joined(7), await joined(8)]).toEqual(['0000000b', undefined]);
 });
 
@@ -200,15 +205,15 @@ it('resuming a backup chain detects a changed passphrase or encryption key', asy
   const withPhrase = (passphrase: string): AgeEncryption => new AgeEncryption({ passphrase, workFactor: 2 });
   const seal = await withPhrase('one').begin();
   const state = {
-    ...buildChainState(new ChainTailChecksums(5), true, { clusterId: 'c', timeMs: 1, idle: 3 }),
+    ...buildChainState(new ChainTailChecksums(5), true, { clusterId: 'c', timeMs: 1, nonRevisionEntries: 3 }),
     ...seal.note,
   };
-  const last = parseSegmentName(formatSegmentName({ line: '0a1b2c3d', from: 5, to: 5, timeMs: 1000 }));
+  const last = parseSegmentName(formatSegmentName({ chainId: '0a1b2c3d', from: 5, to: 5, timeMs: 1000 }));
   await storage.write(
     last?.name ?? '',
     encodeSegmentFile([await compressSegmentRecords(Buffer.from('x'))], state, seal),
   );
-  const joined = { line: '0a1b2c3d', state, base: seal.note as unknown as Manifest, bases: [], last };
+  const joined = { chainId: '0a1b2c3d', state, base: seal.note as unknown as Manifest, bases: [], last };
   const isSame = async (key: BackupEncryption | undefined, of: ResumableChain = joined): Promise<boolean> =>
     usesSameEncryptionKey(of, { storage, disk, key, note: (await key?.begin())?.note });
   expect(await isSame(withPhrase('one'))).toBe(true);

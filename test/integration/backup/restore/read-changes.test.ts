@@ -73,11 +73,11 @@ async function pieceAfter(
   for (const [i, at] of minutes.entries())
     writer.add({ type: SegmentRecordType.revision, main: from + i, timeMs: start + at * minute, rows });
   const timeMs = start + (minutes.at(-1) ?? 0) * minute;
-  const name = formatSegmentName({ line, from, to: from + minutes.length - 1, timeMs });
+  const name = formatSegmentName({ chainId: line, from, to: from + minutes.length - 1, timeMs });
   const note = buildChainState(new ChainTailChecksums(from + minutes.length - 1), false, {
     clusterId: 'c',
     timeMs,
-    idle: 0,
+    nonRevisionEntries: 0,
   });
   await storage.write(name, encodeSegmentFile([await compressSegmentRecords(writer.take())], note, undefined));
   return join(there.dir, name);
@@ -109,9 +109,9 @@ it("restore finds a compaction at a segment's last revision recorded two segment
   const rows = [{ tombstone: false, value: KeyValue.encode({ key: Buffer.from('k') }) }];
   writer.add({ type: SegmentRecordType.revision, main: 14, timeMs, rows });
   writer.add({ type: SegmentRecordType.compaction, compacted: 11, revision: 12 });
-  const note = buildChainState(new ChainTailChecksums(14), false, { clusterId: 'c', timeMs, idle: 0 });
+  const note = buildChainState(new ChainTailChecksums(14), false, { clusterId: 'c', timeMs, nonRevisionEntries: 0 });
   const bytes = encodeSegmentFile([await compressSegmentRecords(writer.take())], note, undefined);
-  await storage.write(formatSegmentName({ line, from: 14, to: 14, timeMs }), bytes);
+  await storage.write(formatSegmentName({ chainId: line, from: 14, to: 14, timeMs }), bytes);
   const options = { storage, files: await storage.list(), keys, scratch: new SegmentScratchFile(disk) };
   const compactedAt = async (revision: number): Promise<number> =>
     (await readChangesToTarget(base, { ...options, target: { revision } })).compacted;
@@ -150,9 +150,13 @@ it('restore needs no key for encrypted segments after the target time', async ()
   await piece(11, 1, 2);
   await piece(13, 3, 4);
   const seal = await new BackupSecretKey(Buffer.alloc(32, 'k')).begin();
-  const note = buildChainState(new ChainTailChecksums(15), true, { clusterId: 'c', timeMs: start, idle: 0 });
+  const note = buildChainState(new ChainTailChecksums(15), true, {
+    clusterId: 'c',
+    timeMs: start,
+    nonRevisionEntries: 0,
+  });
   await storage.write(
-    formatSegmentName({ line, from: 15, to: 15, timeMs: start + 9 * minute }),
+    formatSegmentName({ chainId: line, from: 15, to: 15, timeMs: start + 9 * minute }),
     encodeSegmentFile([await compressSegmentRecords(Buffer.alloc(0))], note, seal),
   );
   expect([await at(1), await at(3), await at(8)]).toEqual([11, 13, 14]);
@@ -167,9 +171,13 @@ it('restore gives a 60 s TTL to a lease whose TTL was never recorded', async () 
   }));
   writer.add({ type: SegmentRecordType.revision, main: 11, timeMs: start, rows });
   writer.add({ type: SegmentRecordType.lease, id: 2n, ttlSeconds: 200 });
-  const note = buildChainState(new ChainTailChecksums(11), false, { clusterId: 'c', timeMs: start, idle: 0 });
+  const note = buildChainState(new ChainTailChecksums(11), false, {
+    clusterId: 'c',
+    timeMs: start,
+    nonRevisionEntries: 0,
+  });
   await storage.write(
-    formatSegmentName({ line, from: 11, to: 11, timeMs: start }),
+    formatSegmentName({ chainId: line, from: 11, to: 11, timeMs: start }),
     encodeSegmentFile([await compressSegmentRecords(writer.take())], note, undefined),
   );
   const known: [Uint8Array, Uint8Array] = [Buffer.from('0000000000000001', 'hex'), Lease.encode({ ID: 1n, TTL: 100 })];
@@ -204,9 +212,13 @@ it('restore uses a lease TTL that was recorded after the target revision', async
     const rows = [{ tombstone: false, value: KeyValue.encode({ key: Buffer.from('k'), lease: 7n }) }];
     writer.add({ type: SegmentRecordType.revision, main, timeMs: start, rows });
     if (ttlSeconds !== undefined) writer.add({ type: SegmentRecordType.lease, id: 7n, ttlSeconds });
-    const note = buildChainState(new ChainTailChecksums(main), false, { clusterId: 'c', timeMs: start, idle: 0 });
+    const note = buildChainState(new ChainTailChecksums(main), false, {
+      clusterId: 'c',
+      timeMs: start,
+      nonRevisionEntries: 0,
+    });
     await storage.write(
-      formatSegmentName({ line, from: main, to: main, timeMs: start }),
+      formatSegmentName({ chainId: line, from: main, to: main, timeMs: start }),
       encodeSegmentFile([await compressSegmentRecords(writer.take())], note, undefined),
     );
   };
@@ -287,9 +299,13 @@ it('hasTimeOf is false for changes made while continuous backup was not running'
     if (main === 17) late(start + minute - 5000, 18);
     writer.add({ type: SegmentRecordType.revision, main, timeMs: start + minute, rows });
   }
-  const note = buildChainState(new ChainTailChecksums(19), false, { clusterId: 'c', timeMs: start, idle: 0 });
+  const note = buildChainState(new ChainTailChecksums(19), false, {
+    clusterId: 'c',
+    timeMs: start,
+    nonRevisionEntries: 0,
+  });
   await storage.write(
-    formatSegmentName({ line, from: 11, to: 19, timeMs: start + minute }),
+    formatSegmentName({ chainId: line, from: 11, to: 19, timeMs: start + minute }),
     encodeSegmentFile([await compressSegmentRecords(writer.take())], note, undefined),
   );
   const files = new SegmentScratchFile(disk);

@@ -1,7 +1,11 @@
 // Tests that pruning follows `--keep`, and removes a backup only if a later one provably contains its history.
 import { beforeEach, expect, it } from 'vitest';
 import * as backups from '../../../../src/backup/backups.ts';
-import { chainStateFileName, buildChainState } from '../../../../src/backup/continuous/chain-state.ts';
+import {
+  chainStateFileName,
+  formatChainState,
+  buildChainState,
+} from '../../../../src/backup/continuous/chain-state.ts';
 import { ChainTailChecksums } from '../../../../src/backup/continuous/tail-checksums.ts';
 import type { MakeBackupOptions } from '../../../../src/backup/take-backup.ts';
 import { MemoryStorage } from '../../../support/backup/memory-storage.ts';
@@ -209,12 +213,17 @@ it("rebuildManifest does not attach a substituted backup file to the original's 
   const name = await run(store, '1y');
   const entry = (await backups.readBackupCatalog(storage)).entries.find((e) => e.name === name);
   const state = {
-    ...buildChainState(new ChainTailChecksums(99), false, { clusterId, idle: 0, timeMs: nowMs, access: 0 }),
+    ...buildChainState(new ChainTailChecksums(99), false, {
+      clusterId,
+      nonRevisionEntries: 0,
+      timeMs: nowMs,
+      authRevision: 0,
+    }),
     bases: [name],
   };
   storage.put(
     chainStateFileName('0a1b2c3d'),
-    Buffer.from(JSON.stringify({ ...state, sums: { [name]: entry?.sha256 } })),
+    Buffer.from(formatChainState({ ...state, sums: { [name]: entry?.sha256 } })),
   );
   const relist = async (): Promise<string | undefined> => {
     storage.files.delete(name.replace(/db$/, 'json'));

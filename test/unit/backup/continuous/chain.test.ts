@@ -8,7 +8,11 @@ import {
   groupSegmentsByChain,
   contiguousSegmentsAfter,
 } from '../../../../src/backup/continuous/chain.ts';
-import { chainStateFileName, buildChainState } from '../../../../src/backup/continuous/chain-state.ts';
+import {
+  chainStateFileName,
+  formatChainState,
+  buildChainState,
+} from '../../../../src/backup/continuous/chain-state.ts';
 import { formatSegmentName } from '../../../../src/backup/continuous/segment.ts';
 import { ChainTailChecksums } from '../../../../src/backup/continuous/tail-checksums.ts';
 import {
@@ -27,7 +31,7 @@ const day = 86_400_000;
 const now = Date.UTC(2026, 5, 1);
 const line = '0a1b2c3d';
 const file = (from: number, to: number, timeMs = now, of = line): StorageFileInfo => ({
-  name: formatSegmentName({ line: of, from, to, timeMs }),
+  name: formatSegmentName({ chainId: of, from, to, timeMs }),
   bytes: 1,
   changedMs: 0,
 });
@@ -167,10 +171,10 @@ it('chain retention keeps the segments that follow a backup without a manifest',
   const lone = 'etcd-20260102T030405Z-0000000a.db';
   const storage = new MemoryStorage('place', () => 0);
   const state = {
-    ...buildChainState(new ChainTailChecksums(20), false, { clusterId: 'c', timeMs: now, idle: 0 }),
+    ...buildChainState(new ChainTailChecksums(20), false, { clusterId: 'c', timeMs: now, nonRevisionEntries: 0 }),
     bases: [lone],
   };
-  storage.put(chainStateFileName(line), Buffer.from(JSON.stringify(state)));
+  storage.put(chainStateFileName(line), Buffer.from(formatChainState(state)));
   const entries = [base('next', 20, now)];
   const needs = async (): Promise<number> => {
     const incomplete = await findChainsMissingManifest(storage, await storage.list(), entries);

@@ -215,7 +215,7 @@ it('ChangeStream resumes at the compacted revision if it has read all earlier ch
 
 it.each([
   ['continues if the compacted revision matches the recorded one', 'k', 'over'],
-  ['ends the chain if the compacted revision, the only one left to compare, differs', 'other', 'line-ended'],
+  ['ends the chain if the compacted revision, the only one left to compare, differs', 'other', 'chain-ended'],
 ])('ChangeStream %s', async (_what, key, result) => {
   const first = await follow();
   answer({ created: true });

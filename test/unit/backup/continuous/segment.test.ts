@@ -66,7 +66,11 @@ it('decodeSegmentRecords rejects truncated records', () => {
 });
 
 it('parseSegmentFile rejects a file in which any byte was changed', async () => {
-  const state = buildChainState(new ChainTailChecksums(7, ['00000001']), false, { clusterId: 'c', idle: 3, timeMs: 5 });
+  const state = buildChainState(new ChainTailChecksums(7, ['00000001']), false, {
+    clusterId: 'c',
+    nonRevisionEntries: 3,
+    timeMs: 5,
+  });
   const file = encodeSegmentFile([await compressSegmentRecords(written())], state, undefined);
   expect(parseSegmentFile(file, 'x').note).toEqual(state);
   for (const at of [0, 8, 12, 20, file.length - 40, file.length - 1]) {
@@ -78,7 +82,7 @@ it('parseSegmentFile rejects a file in which any byte was changed', async () => 
 });
 
 it("a segment's file name encodes its chain ID, revision range and time", () => {
-  const piece = { line: '0a1b2c3d', from: 5, to: 1234567, timeMs: Date.UTC(2026, 0, 2, 3, 4, 5) };
+  const piece = { chainId: '0a1b2c3d', from: 5, to: 1234567, timeMs: Date.UTC(2026, 0, 2, 3, 4, 5) };
   const name = formatSegmentName(piece);
   expect(name).toBe('etcd-20260102T030405Z-0a1b2c3d.5-1234567.changes');
   expect(parseSegmentName(name)).toEqual({ name, ...piece });

@@ -2,7 +2,11 @@
 import { expect, it } from 'vitest';
 import type { Manifest } from '../../../../src/backup/catalog.ts';
 import { verifyBackupChains } from '../../../../src/backup/continuous/verify-chains.ts';
-import { buildChainState, chainStateFileName } from '../../../../src/backup/continuous/chain-state.ts';
+import {
+  buildChainState,
+  chainStateFileName,
+  formatChainState,
+} from '../../../../src/backup/continuous/chain-state.ts';
 import {
   compressSegmentRecords,
   encodeSegmentFile,
@@ -20,8 +24,15 @@ async function said(pieces: readonly (readonly [number, number])[], bases: reado
   const storage = new MemoryStorage('place', () => 0);
   const packed = await compressSegmentRecords(Buffer.alloc(0));
   for (const [from, to] of pieces) {
-    const note = buildChainState(new ChainTailChecksums(to), false, { clusterId: 'c', timeMs: to, idle: 0 });
-    storage.put(formatSegmentName({ line, from, to, timeMs: to * 1000 }), encodeSegmentFile([packed], note, undefined));
+    const note = buildChainState(new ChainTailChecksums(to), false, {
+      clusterId: 'c',
+      timeMs: to,
+      nonRevisionEntries: 0,
+    });
+    storage.put(
+      formatSegmentName({ chainId: line, from, to, timeMs: to * 1000 }),
+      encodeSegmentFile([packed], note, undefined),
+    );
   }
   const texts: string[] = [];
   for await (const { isSound, text } of verifyBackupChains(storage, await storage.list(), bases, 0))
@@ -79,8 +90,12 @@ it.each([
     let nowMs = 0;
     const storage = new MemoryStorage('place', () => nowMs);
     const putState = (id: string, fields: object): void => {
-      const state = buildChainState(new ChainTailChecksums(1), false, { clusterId: 'c', timeMs: 5, idle: 0 });
-      storage.put(chainStateFileName(id), Buffer.from(JSON.stringify({ ...state, ...fields })));
+      const state = buildChainState(new ChainTailChecksums(1), false, {
+        clusterId: 'c',
+        timeMs: 5,
+        nonRevisionEntries: 0,
+      });
+      storage.put(chainStateFileName(id), Buffer.from(formatChainState({ ...state, ...fields })));
     };
     putState(line, { fault: 'refused' });
     const later = { name: 'later', revision: 9, timeMs: 9, clusterId, ...(isContinuous && { line: '0000000b' }) };

@@ -7,7 +7,7 @@ const older = { name: 'older', sha256: 'a', history: 'lost', timeMs: 1000, revis
 const newest = { name: 'newest', sha256: 'b', history: 'new', timeMs: 9000, revision: 5, trace: { index: 7 } };
 /** A continuous backup that began with an empty store, and reaches revision 50. */
 const chain = { ...older, revision: 1, line: '0000000a', trace: { index: 4 } };
-const segment = { name: formatSegmentName({ line: chain.line, from: 2, to: 50, timeMs: 2000 }) };
+const segment = { name: formatSegmentName({ chainId: chain.line, from: 2, to: 50, timeMs: 2000 }) };
 
 function check(backups) {
   const graph = new RestoreGraph(backups, [segment]);

@@ -15,7 +15,7 @@ const changes = (
   to: number,
   at: number,
 ): { name: string; bytes: number; changedMs: number } => ({
-  name: formatSegmentName({ line, from, to, timeMs: start + at * minute }),
+  name: formatSegmentName({ chainId: line, from, to, timeMs: start + at * minute }),
   bytes: 1,
   changedMs: 0,
 });
