@@ -7,6 +7,7 @@ import { readBackupCatalog } from '../../../src/backup/catalog.ts';
 import { DirectoryStorage } from '../../../src/backup/storage/directory-storage.ts';
 import { hashBackupFile, makeBackup, type MakeBackupOptions } from '../../../src/backup/take-backup.ts';
 import type { BackupStorage } from '../../../src/backup/storage/storage.ts';
+import { StorageRefusedError } from '../../../src/backup/storage/storage-errors.ts';
 import { BackupSecretKey } from '../../../src/backup/crypto/encrypted-file.ts';
 import { RealDisk } from '../../../src/host/disk/real-disk.ts';
 import { stubModule } from '../../support/stub-module.ts';
@@ -76,6 +77,27 @@ it('DirectoryStorage allows two concurrent writes of the same file', async () =>
   await storage.write('etcd-1.changes', Buffer.from('the same'));
   await other;
   expect(readdirSync(dir)).toEqual(['etcd-1.changes']);
+});
+
+it('makeBackup succeeds and closes the staged file when the storage has the backup but refuses a retry', async () => {
+  const { dir, storage } = newFolder();
+  const stage = storage.stage.bind(storage);
+  let isClosed = false;
+  storage.stage = async (name) => {
+    const staged = await stage(name);
+    const close = staged.file.close.bind(staged.file);
+    staged.file.close = () => {
+      isClosed = true;
+      close();
+    };
+    const keep = async (): Promise<void> => {
+      fs.writeFileSync(join(dir, name), text);
+      throw new StorageRefusedError('the file exists');
+    };
+    return { ...staged, keep };
+  };
+  const { entry } = await makeBackup(options(storage));
+  expect({ bytes: entry.bytes, isClosed }).toEqual({ bytes: text.length, isClosed: true });
 });
 
 class Killed extends Error {}

@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import type { Manifest } from '../../../../src/backup/catalog.ts';
 import { formatSegmentName } from '../../../../src/backup/continuous/segment.ts';
+import { adviseOnRestorePlan } from '../../../../src/backup/restore/restore-advice.ts';
 import { planRestore, RestoreGraph } from '../../../../src/backup/restore/restore-planner.ts';
 import { chooseBase } from '../../../support/backup/restore-plans.ts';
 
@@ -109,4 +110,14 @@ it('the restore planner uses a backup from a member without a leader, unless the
   expect(taken([], undefined, entry('alone', 19, 5, { leaderless: true }))[0]).toBe('alone');
   const restored = entry('restored', 19, 5, { leaderless: true, history: 'another' });
   expect(taken([], undefined, restored, before)[0]).toBe('restored');
+});
+
+it('the restore advice blames a clock for a later backup that is ignored, unless its member had no leader', () => {
+  const base = entry('base', 20, 0, { sha256: 'a' });
+  const advise = (leaderless: boolean): string[] => {
+    const graph = new RestoreGraph([entry('later', 19, 5, { sha256: 'b', leaderless }), base], [], start + minute);
+    return adviseOnRestorePlan(graph, { clusterId: '' }, base, []);
+  };
+  expect(advise(false)).toEqual([expect.stringContaining('later is ignored: it is dated in the future')]);
+  expect(advise(true)).toEqual([]);
 });

@@ -163,3 +163,14 @@ describe('CorruptRowHandler on a single member', () => {
     expect([found.length, closed]).toEqual([0, 1]);
   });
 });
+
+it.each([
+  { lostUpTo: 1, areServed: false, firstIntactRev: 0 },
+  { lostUpTo: 2, areServed: true, firstIntactRev: 3 },
+])(
+  'records a loss at startup only after revision 1, which has no rows: up to $lostUpTo',
+  ({ lostUpTo, ...expected }) => {
+    rows.startedWith([], lostUpTo);
+    expect({ areServed: rows.areServed, firstIntactRev: rows.firstIntactRev }).toEqual(expected);
+  },
+);

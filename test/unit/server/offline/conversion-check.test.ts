@@ -104,6 +104,17 @@ describe('the members of etcd 3.5 and older', () => {
   });
 });
 
+it.each([
+  [5, '"/k4". If'],
+  [6, '"/k4" and 1 more. If'],
+])('the warning about %i v2 keys names five, and counts any others', async (count, ending) => {
+  const messages: string[] = [];
+  const puts = Array.from({ length: count }, (_, i) => v2('PUT', `/1/k${i}`));
+  await writeDir({ index: 1 + count }, puts);
+  await migrateFromEtcd({ ...tool, log: { ...tool.log, warn: (message) => void messages.push(message) } }, move);
+  expect(messages).toEqual([expect.stringContaining(ending)]);
+});
+
 describe('a database that does not list the member of its WAL', () => {
   it('is refused with --wal-dir, and at a start', async () => {
     await writeDir({ index: 1, members: [b] });

@@ -82,6 +82,22 @@ describe('opening a store with a corrupt segment end', () => {
     expect(warnings).toEqual(['segmentRecounted']);
   });
 
+  it('keeps the recounted rows when the next segment has none', async () => {
+    const last = segments().at(-1) as string;
+    const backend = open(disk, clock);
+    const key = Buffer.from('key150');
+    backend.append({ main: 150, sub: 0, tombstone: false, key, kv: kvBytes(key, 150, Buffer.alloc(1), 0n), lease: 0n });
+    while (segments().at(-1) === last) {
+      backend.put('meta', Buffer.from('filler'), Buffer.alloc(1000));
+      await settle(clock, new Promise<void>((resolve) => backend.commit(resolve)));
+    }
+    await settle(clock, backend.close());
+    const expected = reopened();
+    patch(last, (b) => void (b[b.length - 5] = 0x77));
+    expect(reopened()).toEqual(expected);
+    expect(warnings).toEqual(['segmentRecounted']);
+  });
+
   it('fails when the segment is truncated', () => {
     patch(segments()[1] as string, (b) => b.subarray(0, 5000));
     expect(() => open(disk, clock)).toThrow(withReason('segmentTruncated'));
