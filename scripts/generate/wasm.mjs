@@ -1,5 +1,5 @@
 // Assembles the WebAssembly text files under src/ into TypeScript modules: NAME.wat → NAME-wasm.ts in the same
-// directory.
+// directory. A line `;; include PATH` stands for the text of another file.
 // `node scripts/generate/wasm.mjs --check` writes nothing and fails if the files on disk differ.
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
@@ -11,9 +11,12 @@ const top = join(fileURLToPath(import.meta.url), '../../..');
 const src = join(top, 'src');
 const wabt = await wabtOf();
 
+const sourceOf = (file) =>
+  readFileSync(file, 'utf8').replace(/^ *;; include (\S+)$/gm, (_, path) => sourceOf(join(file, '..', path)));
+
 /** Returns the TypeScript module for one .wat file. */
 async function moduleOf(file) {
-  const text = wabt.parseWat(basename(file), readFileSync(file, 'utf8'));
+  const text = wabt.parseWat(basename(file), sourceOf(file));
   const { buffer } = text.toBinary({});
   text.destroy();
   const name = basename(file, '.wat').replace(/-(.)/g, (_, c) => c.toUpperCase());

@@ -1,51 +1,43 @@
 /**
- * CRC-32C (Castagnoli, reflected polynomial 0x82f63b78), eight bytes per step. Node's `zlib.crc32` uses a different
+ * CRC-32C (Castagnoli, reflected polynomial 0x82f63b78). Node's `zlib.crc32` uses a different
  * polynomial.
  *
  * Example: `crc32c(0, utf8('123456789'))` is 0xe3069283. Checksums can be chained: that of `a` followed by `b` is
  * `crc32c(crc32c(0, a), b)`. etcd's WAL chains one checksum through all records this way.
  */
-import { type Crc32cFolder, createCrc32cFolder, foldBytesMax, foldBytesMin } from './wasm/crc32c-fold.ts';
+import { makeCrc32cTables } from './crc32c-math.ts';
+import { type Crc32cExports, crc32cFreeMemoryAt, instantiateCrc32cModule } from './wasm/crc32c-module.ts';
+import { crc32cWasm } from './wasm/crc32c-wasm.ts';
+
+/** Shorter inputs are not worth the copy into WebAssembly's memory. */
+const wasmBytesMin = 192;
+/** Bytes that are copied at a time. They stay in the CPU's first-level cache. */
+const wasmBytesMax = 16 * 1024;
 
 const tables = makeCrc32cTables(8);
 /** Created for the first long input. */
-let folder: { readonly fold: Crc32cFolder | undefined } | undefined;
-
-/**
- * Makes `count` tables of 256 numbers in one array. Table k has the effect of a byte that is
- * followed by k zero bytes.
- */
-export function makeCrc32cTables(count: number): Int32Array {
-  const t = new Int32Array(count * 256);
-  for (let n = 0; n < 256; n++) {
-    let c = n;
-    for (let bit = 0; bit < 8; bit++) c = c & 1 ? (c >>> 1) ^ 0x82f63b78 : c >>> 1;
-    t[n] = c;
-  }
-  for (let i = 256; i < count * 256; i++) {
-    const before = t[i - 256] as number;
-    t[i] = (before >>> 8) ^ (t[before & 255] as number);
-  }
-  return t;
-}
+let byWasm: typeof crcByTables | undefined;
 
 /** Continues `seed` (0 at the start) over `bytes[start, end)`. Returns an unsigned 32-bit value. */
 export function crc32c(seed: number, bytes: Uint8Array, start = 0, end = bytes.length): number {
-  return end - start < foldBytesMin ? crcByTables(seed, bytes, start, end) : crcByFolding(seed, bytes, start, end);
+  if (end - start < wasmBytesMin || end > bytes.length) return crcByTables(seed, bytes, start, end);
+  return (byWasm ??= createCrcByWasm() ?? crcByTables)(seed, bytes, start, end);
 }
 
-function crcByFolding(seed: number, bytes: Uint8Array, start: number, end: number): number {
-  const { fold } = (folder ??= { fold: createCrc32cFolder() });
-  if (fold === undefined || end > bytes.length) return crcByTables(seed, bytes, start, end);
-  let crc = seed;
-  let at = start;
-  while (end - at >= foldBytesMin) {
-    const part = bytes.subarray(at, Math.min(end, at + foldBytesMax));
-    const remainder = fold(~crc, part);
-    crc = crcByTables(~0, remainder, 0, remainder.length);
-    at += part.length;
-  }
-  return crcByTables(crc, bytes, at, end);
+function createCrcByWasm(): typeof crcByTables | undefined {
+  const wasm = instantiateCrc32cModule<Crc32cExports>(crc32cWasm);
+  if (wasm === undefined) return undefined;
+  const input = new Uint8Array(wasm.memory.buffer, crc32cFreeMemoryAt);
+  const { crc } = wasm;
+  return (seed, bytes, start, end) => {
+    let result = seed;
+    for (let at = start; at < end; at += wasmBytesMax) {
+      const length = Math.min(end - at, wasmBytesMax);
+      input.set(length === bytes.length ? bytes : new Uint8Array(bytes.buffer, bytes.byteOffset + at, length));
+      result = crc(crc32cFreeMemoryAt, crc32cFreeMemoryAt + length, result | 0);
+    }
+    return result >>> 0;
+  };
 }
 
 function crcByTables(seed: number, bytes: Uint8Array, start: number, end: number): number {

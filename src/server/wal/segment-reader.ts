@@ -18,18 +18,11 @@
 import { equalBytes } from '../../base/bytes.ts';
 import { crc32c } from '../../base/crc32c.ts';
 import type { DiskFile } from '../../base/disk.ts';
-import { sharedChecksumCopier } from '../../store/revlog/row-copier.ts';
 import { WalError } from './errors.ts';
 import { walFrameHeaderBytes, walRecordPadding, WalRecordType, sectorBytes } from './format.ts';
 
 /** Number of bytes read at a time. Kept small, since entries are views of this buffer and keep it alive. */
 const windowBytes = 1 << 20;
-
-/**
- * From this record size on, computing the checksum in WebAssembly is faster, even though the record must be copied for
- * it.
- */
-const copiedBytesMin = 256;
 
 let zeros: Uint8Array | undefined;
 
@@ -148,9 +141,7 @@ export class WalSegmentReader {
     // A crc record has no data and must repeat the running checksum. In the first segment that is read, the running
     // checksum is still 0, and any value is accepted as the starting point.
     if (type === WalRecordType.crc) return from === to && (this.crc === 0 || this.crc === crc);
-    // For a short log, initializing WebAssembly is not worth the cost.
-    const copier = to - from >= copiedBytesMin && this.offset >= windowBytes ? sharedChecksumCopier() : undefined;
-    return (copier?.computeCrc(this.crc, body, from, to) ?? crc32c(this.crc, body, from, to)) === crc;
+    return crc32c(this.crc, body, from, to) === crc;
   }
 
   /** Decides whether a record with a wrong length or checksum is a torn write or corruption. */

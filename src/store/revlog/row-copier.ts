@@ -3,31 +3,24 @@
  * time that JavaScript needs, since it creates no object per row, and tables and data are in the
  * same memory.
  */
-import { makeCrc32cTables } from '../../base/crc32c.ts';
-import { type WebAssemblyApi, webAssemblyIfEnabled } from '../../base/wasm/web-assembly.ts';
+import { type Crc32cExports, crc32cFreeMemoryAt, instantiateCrc32cModule } from '../../base/wasm/crc32c-module.ts';
 import type { RangeRowCollector } from '../range-row-collector.ts';
 import { rowCopyWasm } from './row-copy-wasm.ts';
 
 /** Number of bytes of a file that are read into the input at a time. */
 export const rowCopierInputBytes = 64 * 1024;
-/** The number of CRC tables and the memory layout. These must match row-copy.wat. */
-const tableCount = 16;
-const inputAt = tableCount * 1024;
+const inputAt = crc32cFreeMemoryAt;
 const outputAt = inputAt + rowCopierInputBytes;
+/** As in crc32c.wat. */
 const memoryBytes = 256 * 1024;
 /** The output is flushed when it reaches this offset, which leaves space for the largest row. */
 const outputMark = memoryBytes - outputAt - rowCopierInputBytes - 16;
 
-interface RowCopyExports {
-  readonly memory: { readonly buffer: ArrayBuffer };
-  crc(from: number, end: number, seed: number): number;
+interface RowCopyExports extends Crc32cExports {
   copyRow(at: number, size: number, mainHigh: number, mainLow: number, sub: number, to: number): number;
 }
 
 const two32 = 4294967296;
-
-/** The compiled module and its CRC tables, shared by all copiers of a thread. */
-let compiled: { readonly module: object; readonly tables: Int32Array } | undefined;
 
 export class WasmRowCopier {
   /** The caller fills this with bytes of a file, and then copies rows from it. */
@@ -40,28 +33,18 @@ export class WasmRowCopier {
   #lastAt = outputAt;
   #rows = 0;
 
-  /**
-   * Creates a copier. Returns undefined if WebAssembly is unavailable, or if V8 cannot reserve the 10 GiB of address
-   * space that it needs for a WebAssembly memory (as under `ulimit -v`).
-   */
+  /** Creates a copier. Returns undefined if WebAssembly is unavailable; see `instantiateCrc32cModule`. */
   static make(): WasmRowCopier | undefined {
-    const assembly = webAssemblyIfEnabled() as WebAssemblyApi | undefined;
-    try {
-      return assembly === undefined ? undefined : new WasmRowCopier(assembly);
-    } catch {
-      return undefined;
-    }
+    const wasm = instantiateCrc32cModule<RowCopyExports>(rowCopyWasm);
+    return wasm && new WasmRowCopier(wasm);
   }
 
-  private constructor({ Module, Instance }: WebAssemblyApi) {
-    compiled ??= { module: new Module(Buffer.from(rowCopyWasm, 'base64')), tables: makeCrc32cTables(tableCount) };
-    const { memory, copyRow, crc } = new Instance(compiled.module).exports as RowCopyExports;
+  private constructor({ memory, copyRow, crc }: RowCopyExports) {
     this.#copyRow = copyRow;
     this.#crc = crc;
     this.#memory = Buffer.from(memory.buffer);
     this.input = this.#memory.subarray(inputAt, outputAt);
     this.inputView = new DataView(memory.buffer, inputAt, rowCopierInputBytes);
-    new Int32Array(memory.buffer, 0, tableCount * 256).set(compiled.tables);
   }
 
   /**
@@ -78,20 +61,9 @@ export class WasmRowCopier {
     return true;
   }
 
-  /** Like `crc32c` in `src/base`, for bytes of the input buffer, and faster for short ones. */
+  /** Like `crc32c` in `src/base`, for bytes of the input buffer, which it need not copy. */
   inputCrc(from: number, to: number, seed = 0): number {
     return this.#crc(inputAt + from, inputAt + to, seed) >>> 0;
-  }
-
-  /** Like `crc32c` in `src/base`. Overwrites the input buffer. */
-  computeCrc(seed: number, bytes: Uint8Array, from: number, to: number): number {
-    let crc = seed;
-    for (let at = from; at < to; at += rowCopierInputBytes) {
-      const part = bytes.subarray(at, Math.min(to, at + rowCopierInputBytes));
-      this.input.set(part);
-      crc = this.inputCrc(0, part.length, crc);
-    }
-    return crc;
   }
 
   /** Number of output bytes not yet flushed. */

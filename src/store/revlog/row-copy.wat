@@ -1,64 +1,6 @@
 ;; Checks a row of the revision log and copies what an answer holds of it (format.ts describes the record).
-;; Memory: 16 CRC-32C tables of 1 KiB from 0 on; table k gives the effect of a byte followed by k zero bytes. The rest belongs to the caller.
 (module
-  (memory (export "memory") 4 4)
-
-  ;; Continues the CRC-32C `seed` (0 at the start) over [p, end), sixteen bytes a step.
-  (func $crc (export "crc") (param $p i32) (param $end i32) (param $seed i32) (result i32)
-    (local $c i32) (local $whole i32) (local $w1 i32) (local $w2 i32) (local $w3 i32)
-    (local.set $c (i32.xor (local.get $seed) (i32.const -1)))
-    (local.set $whole (i32.sub (local.get $end) (i32.const 15)))
-    (block $rest
-      (loop $step
-        (br_if $rest (i32.ge_s (local.get $p) (local.get $whole)))
-        (local.set $c (i32.xor (local.get $c) (i32.load (local.get $p))))
-        (local.set $w1 (i32.load offset=4 (local.get $p)))
-        (local.set $w2 (i32.load offset=8 (local.get $p)))
-        (local.set $w3 (i32.load offset=12 (local.get $p)))
-        (local.set $c
-          (i32.xor
-            (i32.xor
-              (i32.xor
-                (i32.xor
-                  (i32.load offset=15360 (i32.shl (i32.and (local.get $c) (i32.const 255)) (i32.const 2)))
-                  (i32.load offset=14336 (i32.and (i32.shr_u (local.get $c) (i32.const 6)) (i32.const 1020))))
-                (i32.xor
-                  (i32.load offset=13312 (i32.and (i32.shr_u (local.get $c) (i32.const 14)) (i32.const 1020)))
-                  (i32.load offset=12288 (i32.shl (i32.shr_u (local.get $c) (i32.const 24)) (i32.const 2)))))
-              (i32.xor
-                (i32.xor
-                  (i32.load offset=11264 (i32.shl (i32.and (local.get $w1) (i32.const 255)) (i32.const 2)))
-                  (i32.load offset=10240 (i32.and (i32.shr_u (local.get $w1) (i32.const 6)) (i32.const 1020))))
-                (i32.xor
-                  (i32.load offset=9216 (i32.and (i32.shr_u (local.get $w1) (i32.const 14)) (i32.const 1020)))
-                  (i32.load offset=8192 (i32.shl (i32.shr_u (local.get $w1) (i32.const 24)) (i32.const 2))))))
-            (i32.xor
-              (i32.xor
-                (i32.xor
-                  (i32.load offset=7168 (i32.shl (i32.and (local.get $w2) (i32.const 255)) (i32.const 2)))
-                  (i32.load offset=6144 (i32.and (i32.shr_u (local.get $w2) (i32.const 6)) (i32.const 1020))))
-                (i32.xor
-                  (i32.load offset=5120 (i32.and (i32.shr_u (local.get $w2) (i32.const 14)) (i32.const 1020)))
-                  (i32.load offset=4096 (i32.shl (i32.shr_u (local.get $w2) (i32.const 24)) (i32.const 2)))))
-              (i32.xor
-                (i32.xor
-                  (i32.load offset=3072 (i32.shl (i32.and (local.get $w3) (i32.const 255)) (i32.const 2)))
-                  (i32.load offset=2048 (i32.and (i32.shr_u (local.get $w3) (i32.const 6)) (i32.const 1020))))
-                (i32.xor
-                  (i32.load offset=1024 (i32.and (i32.shr_u (local.get $w3) (i32.const 14)) (i32.const 1020)))
-                  (i32.load (i32.shl (i32.shr_u (local.get $w3) (i32.const 24)) (i32.const 2))))))))
-        (local.set $p (i32.add (local.get $p) (i32.const 16)))
-        (br $step)))
-    (block $done
-      (loop $byte
-        (br_if $done (i32.ge_s (local.get $p) (local.get $end)))
-        (local.set $c
-          (i32.xor
-            (i32.shr_u (local.get $c) (i32.const 8))
-            (i32.load (i32.shl (i32.and (i32.xor (local.get $c) (i32.load8_u (local.get $p))) (i32.const 255)) (i32.const 2)))))
-        (local.set $p (i32.add (local.get $p) (i32.const 1)))
-        (br $byte)))
-    (i32.xor (local.get $c) (i32.const -1)))
+  ;; include ../../base/wasm/crc32c.wat
 
   ;; The bytes of a number in the other order.
   (func $swap (param $x i32) (result i32)

@@ -1,3 +1,0 @@
-/** Made by scripts/generate/wasm.mjs from crc32c-fold.wat: do not edit. */
-export const crc32cFoldWasm =
-  'AGFzbQEAAAABCAFgBH9/f38AAwIBAAUEAQEBAQcRAgZtZW1vcnkCAARmb2xkAAAKWAFWAANAIAMgAP0ABAAgAv0ABAD9USAC/QAEDiAC/QAEJ/1R/VEgAv0ABDYgAv0ABJAB/VH9Uf0LBAAgAEEQaiEAIAJBEGohAiADQRBqIQMgACABSQ0ACws=';
