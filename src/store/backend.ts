@@ -140,6 +140,11 @@ export interface RowScan {
    */
   next(): RevisionRow | undefined;
   /**
+   * Continues a CRC-32C over the row that `next` has just returned: its key and its value, as in etcd's database file.
+   * The result is derived from the row's verified checksum, so the bytes are not read again.
+   */
+  hashLastRow?(seed: number): number;
+  /**
    * Skips the next row and stores its size in `into`; returns false at the end. Does not verify the
    * checksum, since the caller reads the row later.
    */
@@ -265,6 +270,11 @@ export interface Backend {
    * allowed for a key's newest version, unless that is a tombstone.
    */
   kill(key: Uint8Array, revision: Revision): void;
+  /**
+   * Like `kill` for each version that precedes this one, back to the key's previous tombstone, which stays.
+   * @returns the number of removed versions
+   */
+  killOlder(key: Uint8Array, revision: Revision): number;
   /**
    * Lists the revisions of the rows that survived a finished compaction and are older than revision `below`. The list
    * reflects the store at the time when the promise resolves, or slightly earlier. Resolves with undefined if the list

@@ -6,11 +6,14 @@
 import type { Revision, RevisionRow } from '../../store/backend.ts';
 import { readRowKeyAsLatin1 } from './key-value.ts';
 
-/** Maximum number of buffered rows, and of bytes in their keys: about 16 MB in total. */
-const rowsMax = 128 * 1024;
-const keyBytesMax = 8 * 1024 * 1024;
-/** Number of rows sorted at a time, which takes less than 1 ms. */
-const runRows = 1024;
+/** Maximum number of buffered rows, and of their bytes. Each time they are reached costs a pass over the index. */
+const rowsMax = 512 * 1024;
+const bytesMax = 32 * 1024 * 1024;
+/** Maximum number of rows that are sorted at a time, and of their bytes. That takes less than 1 ms. */
+const runRowsMax = 1024;
+const runBytesMax = 256 * 1024;
+/** An encoded row: f64 main, u32 sub, u32 key bytes, u8 tombstone, and then the key. */
+const rowHeaderBytes = 17;
 
 export interface CompactionRow extends Revision {
   /** A latin1 string, which sorts in byte order. */
@@ -18,68 +21,115 @@ export interface CompactionRow extends Revision {
   readonly tombstone: boolean;
 }
 
-/** A sorted run of rows. The rows before index `at` have been consumed. */
-interface Run {
-  readonly rows: readonly CompactionRow[];
-  at: number;
+/** Sorted rows. They are encoded, since the garbage collector would have to visit so many objects again and again. */
+class Run {
+  readonly #bytes: Buffer;
+  readonly #view: DataView;
+  #at = 0;
+  /** The lowest row that has not been consumed. */
+  head: CompactionRow;
+
+  constructor(rows: CompactionRow[], bytes: number) {
+    this.#bytes = Buffer.allocUnsafeSlow(bytes);
+    this.#view = new DataView(this.#bytes.buffer, this.#bytes.byteOffset, bytes);
+    let at = 0;
+    for (const { main, sub, key, tombstone } of rows.sort(compareRows)) {
+      this.#view.setFloat64(at, main, true);
+      this.#view.setUint32(at + 8, sub, true);
+      this.#view.setUint32(at + 12, key.length, true);
+      this.#bytes[at + 16] = Number(tombstone);
+      at += rowHeaderBytes + this.#bytes.latin1Write(key, at + rowHeaderBytes);
+    }
+    this.head = this.#decode();
+  }
+
+  /** Consumes the head. Returns false if it was the last row. */
+  advance(): boolean {
+    if (this.#at === this.#bytes.length) return false;
+    this.head = this.#decode();
+    return true;
+  }
+
+  #decode(): CompactionRow {
+    const at = this.#at;
+    this.#at += rowHeaderBytes + this.#view.getUint32(at + 12, true);
+    return {
+      main: this.#view.getFloat64(at, true),
+      sub: this.#view.getUint32(at + 8, true),
+      tombstone: this.#bytes[at + 16] === 1,
+      key: this.#bytes.latin1Slice(at + rowHeaderBytes, this.#at),
+    };
+  }
 }
 
 export class CompactionRowSorter {
-  /** Rows that were added but are not sorted yet. */
+  /** Rows that were added but are not sorted yet, and their encoded size. */
   #added: CompactionRow[] = [];
-  /** The sorted runs, ordered by each run's next row. */
+  #addedBytes = 0;
+  /** The runs, as a binary heap with the lowest head first. */
   readonly #runs: Run[] = [];
   #rows = 0;
-  #keyBytes = 0;
+  #bytes = 0;
 
   get isFull(): boolean {
-    return this.#rows >= rowsMax || this.#keyBytes >= keyBytesMax;
+    return this.#rows >= rowsMax || this.#bytes >= bytesMax;
   }
 
   add({ main, sub, tombstone, value }: RevisionRow): void {
     const key = readRowKeyAsLatin1(value);
     this.#added.push({ main, sub, tombstone, key });
+    this.#addedBytes += rowHeaderBytes + key.length;
     this.#rows++;
-    this.#keyBytes += key.length;
-    if (this.#added.length === runRows) this.#sort();
+    this.#bytes += rowHeaderBytes + key.length;
+    if (this.#added.length === runRowsMax || this.#addedBytes >= runBytesMax) this.#sort();
   }
 
   /** The row with the lowest key; the oldest one if the key has several. It is not removed until `shift`. */
   get first(): CompactionRow | undefined {
     if (this.#added.length > 0) this.#sort();
-    const [run] = this.#runs;
-    return run?.rows[run.at];
+    return this.#runs[0]?.head;
   }
 
   shift(): void {
-    const run = this.#runs.shift();
+    const run = this.#runs[0];
     if (run === undefined) return;
     this.#rows--;
-    this.#keyBytes -= headOf(run).key.length;
-    run.at++;
-    if (run.at < run.rows.length) this.#insert(run);
+    this.#bytes -= rowHeaderBytes + run.head.key.length;
+    const next = run.advance() ? run : (this.#runs.pop() as Run);
+    if (this.#runs.length > 0) this.#replaceFirst(next);
   }
 
   #sort(): void {
-    this.#insert({ rows: this.#added.sort(compareRows), at: 0 });
+    this.#siftUp(new Run(this.#added, this.#addedBytes), this.#runs.length);
     this.#added = [];
+    this.#addedBytes = 0;
   }
 
-  #insert(run: Run): void {
-    const head = headOf(run);
-    let [low, high] = [0, this.#runs.length];
-    while (low < high) {
-      const middle = (low + high) >> 1;
-      if (compareRows(headOf(this.#runs[middle] as Run), head) < 0) low = middle + 1;
-      else high = middle;
+  /** Replaces the first run of the heap. Its new head usually belongs near the bottom, so the search begins there. */
+  #replaceFirst(run: Run): void {
+    const runs = this.#runs;
+    let at = 0;
+    for (let child = 1; child < runs.length; at = child, child = 2 * at + 1) {
+      if (child + 1 < runs.length && isLower(runs[child + 1] as Run, runs[child] as Run)) child++;
+      runs[at] = runs[child] as Run;
     }
-    this.#runs.splice(low, 0, run);
+    this.#siftUp(run, at);
+  }
+
+  /** Puts a run into the free position `from` of the heap, or above it. */
+  #siftUp(run: Run, from: number): void {
+    const runs = this.#runs;
+    let at = from;
+    for (; at > 0 && isLower(run, runs[(at - 1) >> 1] as Run); at = (at - 1) >> 1)
+      runs[at] = runs[(at - 1) >> 1] as Run;
+    runs[at] = run;
   }
 }
 
-const headOf = ({ rows, at }: Run): CompactionRow => rows[at] as CompactionRow;
+const isLower = (a: Run, b: Run): boolean => compareRows(a.head, b.head) < 0;
 
 function compareRows(a: CompactionRow, b: CompactionRow): number {
-  if (a.key !== b.key) return a.key < b.key ? -1 : 1;
+  if (a.key < b.key) return -1;
+  if (a.key !== b.key) return 1;
   return a.main - b.main || a.sub - b.sub;
 }

@@ -5,8 +5,8 @@
  *
  * The scheduled marker (`scheduledCompactRev`) is durable before the first row is deleted, and the finished marker
  * (`finishedCompactRev`) is set after the last one (rule G-KV-13). After a restart in between, the markers differ, and
- * the compaction runs again for the remaining rows. It reads rows in revision order, and deletes them in key order
- * (`compaction-row-sorter.ts`), except
+ * the compaction runs again for the remaining rows. It reads rows in revision order, and visits their keys in key
+ * order (`compaction-row-sorter.ts`). It deletes all rows up to the compacted revision, except
  * - the version of each key that is visible at the compacted revision, and
  * - a tombstone exactly at that revision, since a watch may still start there. Older versions of a key are deleted
  *   before its tombstone, so the state visible at the revision does not change meanwhile.
@@ -29,9 +29,9 @@ import type { Backend, StoreCorruptError, Revision, RevisionRow, RowScan } from 
 import { databaseSizeLogFields } from '../../store/logged-defragment.ts';
 import { encodeRevisionKey } from '../../store/bbolt/revision-key.ts';
 import { SnapshotExpiredError } from '../../store/revlog/recovery/log-scan.ts';
-import { KvHasher } from './hash.ts';
+import { isRowVisibleAtRevision, KvHasher } from './hash.ts';
 import { CompactionIndexSweep, indexSweepVersionsPerStep } from './index-sweep.ts';
-import { isKeyCreationRow, readRowKeyAsLatin1 } from './key-value.ts';
+import { isKeyCreationRow, readRowKey } from './key-value.ts';
 import type { ReadRevisionPins } from './revision-pins.ts';
 import { type CompactionRow, CompactionRowSorter } from './compaction-row-sorter.ts';
 import type { HashResult } from './types.ts';
@@ -111,10 +111,8 @@ export class Compaction {
   readonly #steps = this.#run();
   #scan: RowScan | undefined;
   #scanOpenedMs = 0;
-  /** Rows that were read and may have to be deleted. */
+  /** Rows that were read, and that have overwritten or deleted a key. */
   readonly #changed = new CompactionRowSorter();
-  /** Rows of the revision being scanned that created their key (version 1). They are not queued for deletion. */
-  readonly #created: RevisionRow[] = [];
   /** True while the rows in `#changed` are being processed; false while more rows are being read. */
   #isCleaning = false;
   #hasReadAll = false;
@@ -124,8 +122,6 @@ export class Compaction {
   #sweep: CompactionIndexSweep | undefined;
   /** The main revision of the last row that was read. */
   #main: number;
-  /** Up to this revision, each key has at most one version. */
-  readonly #singleUpTo: number;
   #sub = -1;
   #timer: Timer | undefined;
   #stopped = false;
@@ -136,8 +132,9 @@ export class Compaction {
     this.rev = options.rev;
     this.#options = options;
     this.#hasher = options.hashed ? new KvHasher({ rev: options.rev, compactRev: options.prevRev }) : undefined;
-    this.#singleUpTo = Math.min(options.rev, Math.max(options.prevRev, options.backend.singleUpTo, 0));
-    this.#main = options.hashed ? 0 : this.#singleUpTo;
+    // Up to this revision, each key has at most one version.
+    const singleUpTo = Math.min(options.rev, Math.max(options.prevRev, options.backend.singleUpTo, 0));
+    this.#main = options.hashed ? 0 : singleUpTo;
   }
 
   /** Starts the compaction. `scheduledCompactRev` must already be set. */
@@ -241,7 +238,7 @@ export class Compaction {
       // unless it is still visible to readers.
       this.#hasSkippedCorruptRow = true;
     };
-    return (this.#scan = backend.scan(this.#main, this.rev + 1, { onCorrupt, pauses: true }));
+    return (this.#scan = backend.scan(this.#main, this.rev + 1, { onCorrupt, pauses: true, lent: true }));
   }
 
   /** Visits rows for one slice of time. */
@@ -275,25 +272,20 @@ export class Compaction {
     }
     const isNew = row !== undefined && (row.main !== this.#main || row.sub > this.#sub);
     if (isNew) {
-      if (row.main !== this.#main) this.#created.length = 0;
       this.#main = row.main;
       this.#sub = row.sub;
-      this.#take(row);
+      this.#take(row, scan);
     }
     return budget.spend(row?.value.length) ? 'out of time' : undefined;
   }
 
-  #take(row: RevisionRow): void {
+  #take(row: RevisionRow, scan: RowScan): void {
     if (this.#hasher !== undefined) {
-      this.#hasher.add(row, this.#keeps({ ...row, key: readRowKeyAsLatin1(row.value) }));
+      this.#hasher.add(row, this.#keeps(row), scan);
       this.#rows++;
     } else if (isKeyCreationRow(row.value)) {
-      this.#created.push(row);
       this.#rows += passedRowShare;
     } else {
-      // This row overwrites or deletes a key, and the same transaction may have created that key. The index lookup for
-      // older versions finds only earlier revisions, so also queue this revision's rows that created keys.
-      for (const created of this.#created.splice(0)) this.#changed.add(created);
       this.#changed.add(row);
       this.#isCleaning = this.#changed.isFull;
       this.#rows++;
@@ -307,7 +299,7 @@ export class Compaction {
       this.#isCleaning = false;
       return undefined;
     }
-    this.#keeps(row);
+    this.#deleteSuperseded(row);
     this.#changed.shift();
     this.#rows++;
     // Check the clock after every key, since each one may need an index page from the disk.
@@ -324,27 +316,25 @@ export class Compaction {
   }
 
   /**
-   * Deletes a row unless the compaction must keep it, and deletes any older versions of its key that remain. An older
-   * version remains if it precedes the scanned revisions, or if it created the key. All these deletions happen in one
-   * event-loop turn, so that they are committed together.
+   * Deletes the version that a row has superseded, and then the row if it is an obsolete tombstone. A put is left to
+   * the row that supersedes it. Both deletions happen in one event-loop turn, so that they are committed together.
+   */
+  #deleteSuperseded(row: CompactionRow): void {
+    const key = latin1ToBytes(row.key);
+    this.#deletesInBatch += this.#options.backend.killOlder(key, row);
+    if (row.tombstone && row.main !== this.rev) this.#deleteRow(key, row);
+  }
+
+  /**
+   * For a compaction that visits every row: deletes this one unless it must stay.
    * @returns whether the row is kept
    */
-  #keeps(row: CompactionRow): boolean {
+  #keeps(row: RevisionRow): boolean {
     const { backend } = this.#options;
-    const key = latin1ToBytes(row.key);
-    // A compaction that computes a hash scans the whole store, so it has already visited every older row, except for
-    // corrupt ones.
-    const mayHaveOlder = this.#hasher === undefined ? row.main > this.#singleUpTo : this.#hasSkippedCorruptRow;
-    if (mayHaveOlder)
-      // Delete the key's older versions. There is at most one, unless the scan has skipped a corrupt row.
-      for (
-        let older = backend.visible(key, row.main - 1);
-        older !== undefined;
-        older = backend.visible(key, older.main - 1)
-      )
-        this.#deleteRow(key, older);
-    const newest = row.tombstone ? undefined : backend.visible(key, this.rev);
-    const keeps = row.tombstone ? row.main === this.rev : newest?.main === row.main && newest.sub === row.sub;
+    const key = readRowKey(row.value);
+    // All older rows have been visited, except for corrupt ones.
+    if (this.#hasSkippedCorruptRow) this.#deletesInBatch += backend.killOlder(key, row);
+    const keeps = row.tombstone ? row.main === this.rev : isRowVisibleAtRevision(backend, row, this.rev);
     if (!keeps) this.#deleteRow(key, row);
     return keeps;
   }

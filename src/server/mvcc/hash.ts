@@ -43,8 +43,12 @@ const entriesBytesMax = 32 * 1024;
 
 const scratchKey = Buffer.alloc(tombstoneKeyBytes);
 
-/** Adds a row to a running hash, with its key and value encoded as in etcd's database file. */
-export function hashRow(crc: number, row: RevisionRow): number {
+/**
+ * Adds a row to a running hash, with its key and value encoded as in etcd's database file.
+ * @param scan  the scan that has just returned the row
+ */
+export function hashRow(crc: number, row: RevisionRow, scan?: RowScan): number {
+  if (scan?.hashLastRow !== undefined) return scan.hashLastRow(crc);
   writeRevisionKey(scratchKey, row.main, row.sub);
   return crc32c(crc32c(crc, scratchKey, 0, row.tombstone ? tombstoneKeyBytes : revisionKeyBytes), row.value);
 }
@@ -84,18 +88,18 @@ export class KvHasher {
 
   /**
    * Adds a row to the hash; call this in revision order. `kept`: whether a compaction would keep the row; ignored when
-   * `needsKeep` returns false.
+   * `needsKeep` returns false. `scan`: as in `hashRow`.
    */
-  add(row: RevisionRow, kept: boolean): void {
+  add(row: RevisionRow, kept: boolean, scan?: RowScan): void {
     if (row.main > this.#rev) return;
     const droppable = row.main <= this.#compactRev;
     const out = row.tombstone && row.main === this.#compactRev;
     if (!this.#keepSeen) {
-      if (!out) this.#lax = hashRow(this.#lax, row);
+      if (!out) this.#lax = hashRow(this.#lax, row, scan);
       this.#keepSeen = kept;
     }
     if (kept && !row.tombstone) this.#bare = false;
-    if (!out && (!droppable || kept)) this.#strict = hashRow(this.#strict, row);
+    if (!out && (!droppable || kept)) this.#strict = hashRow(this.#strict, row, scan);
   }
 
   result(): HashResult {
@@ -157,7 +161,7 @@ export class HashKvTask implements TimeSlicedTask {
       !isRowVisibleAtRevision(this.#backend, row, this.#compactRev)
     )
       return;
-    hasher.add(row, kept);
+    hasher.add(row, kept, this.#scan);
   }
 
   /** Closes the scan without a result. */
@@ -228,7 +232,7 @@ export class BackendHashTask implements TimeSlicedTask {
     for (;;) {
       const row = rows.next();
       if (row === undefined && rows.isPaused !== true) break;
-      if (row !== undefined) this.#crc = hashRow(this.#crc, row);
+      if (row !== undefined) this.#crc = hashRow(this.#crc, row, rows);
       if (budget.spend(row?.value.length)) return false;
     }
     rows.close();

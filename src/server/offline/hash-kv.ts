@@ -46,7 +46,7 @@ async function hashStore(tool: OfflineToolContext, store: ReadOnlyStore, request
   let count = 0;
   for (let row = rows.next(); row !== undefined && row.main <= rev; row = rows.next()) {
     const kept = isNewestRowAt(first, 0, row);
-    if (kept || !hasher.lax || row.main > compactRev || isNewestRowAt(first, 1, row)) hasher.add(row, kept);
+    if (kept || !hasher.lax || row.main > compactRev || isNewestRowAt(first, 1, row)) hasher.add(row, kept, rows);
     if (++count % rowsPerTurn === 0) await yieldToEventLoop(tool.clock);
   }
   rows.close();

@@ -44,7 +44,7 @@ export function readSnapshotStatus(tool: OfflineToolContext, path: string): Prom
         const rows = store.rows();
         let count = 0;
         for (let row = rows.next(); row !== undefined; row = rows.next()) {
-          hash = hashRow(hash, row);
+          hash = hashRow(hash, row, rows);
           revision = row.main;
           const n = keys.add(readKeyValueFields(row.value).key);
           const now = row.tombstone ? 0 : 1;

@@ -32,6 +32,7 @@ import {
 } from './page-format.ts';
 import type { IndexPageStore } from './page-store.ts';
 import type { IndexRunState } from './run.ts';
+import { removeSupersededVersions } from './superseded-versions.ts';
 import { IndexBTree } from './tree.ts';
 import { liveKeyDelta } from './cell-codec.ts';
 import { verifyIndexLevels } from './verify-levels.ts';
@@ -424,6 +425,13 @@ export class KeyIndex {
     }
     if (this.hasRuns) this.#levels.dropEmpty();
     return killed;
+  }
+
+  /** See `removeSupersededVersions`. */
+  killOlder(key: Uint8Array, revision: Revision): IndexVersion[] {
+    this.#changes++;
+    this.#levels.former.forget();
+    return removeSupersededVersions(this.#levels, key, revision);
   }
 
   /**

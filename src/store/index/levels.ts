@@ -43,6 +43,7 @@ const versionBytes = cellSlotBytes + leafCellHeaderBytes + 12;
 const mergePace = 0.6;
 /** Maximum bytes of cells moved in one merge step, which takes about 0.1 ms. */
 const sliceBytesMax = 16 * 1024;
+const onlyCandidate = [1];
 
 export class KeyIndexLevels {
   readonly #store: IndexPageStore;
@@ -114,14 +115,24 @@ export class KeyIndexLevels {
     }));
   }
 
+  /** For each tree, 0 if it certainly does not have the key. Valid until the next call. */
+  candidatesFor(key: Uint8Array): readonly number[] {
+    return this.isSingle ? onlyCandidate : this.#filters.mayContain(this.runs, key);
+  }
+
   /**
    * Searches the trees, starting at index `from`, for the newest version of a key at or before a revision.
    * @returns the tree that contains it, positioned at that version
    */
-  search(key: Uint8Array, main: number, sub: number, from: number): IndexBTree | undefined {
-    const mayHave = this.#filters.mayContain(this.runs, key);
+  search(
+    key: Uint8Array,
+    main: number,
+    sub: number,
+    from: number,
+    candidates = this.candidatesFor(key),
+  ): IndexBTree | undefined {
     for (let i = from; i < this.runs.length; i++) {
-      if (mayHave[i] === 0) continue;
+      if (candidates[i] === 0) continue;
       const { tree } = this.runs[i] as IndexRun;
       if (tree.seek(key, main, sub) && tree.compareKey(key) === 0) return tree;
     }

@@ -47,10 +47,17 @@ export function updateVersionFlags(runs: readonly IndexRun[], key: Uint8Array, l
   let isLive = live;
   for (const run of runs.toReversed()) {
     if (!seekKeyInRun(run, key, hash)) continue;
-    const { tree } = run;
-    const { flags } = tree;
-    const now = (flags & ~indexCellFlag.olderLive) | indexCellFlag.newest | (isLive ? indexCellFlag.olderLive : 0);
-    if (now !== flags) tree.setFlags(now, liveKeyDelta(now) - liveKeyDelta(flags));
-    isLive = (now & indexCellFlag.tombstone) === 0;
+    setNewestVersionFlags(run.tree, isLive);
+    isLive = (run.tree.flags & indexCellFlag.tombstone) === 0;
   }
+}
+
+/**
+ * Marks the current cell as the first of its key in the tree.
+ * @param live  whether the key exists in the older runs
+ */
+export function setNewestVersionFlags(tree: IndexBTree, live: boolean): void {
+  const { flags } = tree;
+  const now = (flags & ~indexCellFlag.olderLive) | indexCellFlag.newest | (live ? indexCellFlag.olderLive : 0);
+  if (now !== flags) tree.setFlags(now, liveKeyDelta(now) - liveKeyDelta(flags));
 }

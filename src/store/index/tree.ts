@@ -275,6 +275,12 @@ export class IndexBTree extends LeafCellView {
     return compareCellKey(this.#store, bytes, view, cell, leafCellHeaderBytes, key);
   }
 
+  /** False if the current cell is certainly the oldest version of its key. Reads no other page. */
+  get mayHaveOlderVersion(): boolean {
+    if (this.index + 1 >= this.#count) return true;
+    return ((this.bytes[cellAt(this.view, this.#base, this.index + 1)] as number) & indexCellFlag.newest) === 0;
+  }
+
   /** Whether all keys of the current leaf are less than `key`. */
   leafIsBefore(key: Uint8Array): boolean {
     const last = cellAt(this.view, this.#base, this.#count - 1);

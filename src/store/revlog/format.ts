@@ -61,6 +61,7 @@
  * first one that writes it, so that users can go back by one release.
  */
 import { crc32c } from '../../base/crc32c.ts';
+import { reseedCrc32c } from '../../base/crc32c-math.ts';
 import type { ConfState } from '../../raft/types.ts';
 import { ConfStateCodec } from '../../api/gen/raftpb.ts';
 
@@ -215,6 +216,16 @@ export function rowValueStart(b: Buffer, at: number): number {
 
 export function rowValueEnd(b: Buffer, at: number): number {
   return at + b.readUInt32LE(at + 4) - (b[at + 9] as number);
+}
+
+/** Continues a CRC-32C over the revision key and value of a row. Its record must be known to be intact. */
+export function hashRowRecord(seed: number, b: Buffer, at: number): number {
+  const from = at + recordHeaderBytes;
+  const to = rowValueEnd(b, at);
+  const isPadded = b[at + 9] !== 0;
+  if (isPadded) return crc32c(seed, b, from, to);
+  // The record's checksum covers the same bytes, with the checksum of its header as the seed.
+  return reseedCrc32c(seed, crc32c(0, b, at + 4, from), b.readUInt32LE(at), to - from);
 }
 
 export function encodeCommitRecord(state: CommitRecord): Buffer {

@@ -308,7 +308,17 @@ export class LogBackend implements Backend {
   }
 
   kill(key: Uint8Array, revision: Revision): void {
-    for (const v of this.#index.kill(key, revision)) {
+    this.#markKilled(key, this.#index.kill(key, revision));
+  }
+
+  killOlder(key: Uint8Array, revision: Revision): number {
+    const versions = this.#index.killOlder(key, revision);
+    this.#markKilled(key, versions);
+    return versions.length;
+  }
+
+  #markKilled(key: Uint8Array, versions: readonly IndexVersion[]): void {
+    for (const v of versions) {
       this.#commits.addKill(v.main, v.sub);
       this.#state.liveRows--;
       this.#state.size.removeRow(boltRowElementBytes(v.size));

@@ -7,6 +7,7 @@ import type { RevisionRow, RowScan, RowSize, RowScanOptions } from '../../backen
 import { StoreCorruptError } from '../../backend.ts';
 import { bitsPerBitmapPage } from '../../index/page-format.ts';
 import {
+  hashRowRecord,
   isRowRecordType,
   recordHeaderBytes,
   isRecordIntact,
@@ -21,6 +22,7 @@ import {
 import { damagedRowError, type LogSegmentFile, type RowDirectory } from '../log-file.ts';
 import { identifyCorruptRow, scanCorruptRange } from '../repair/salvage.ts';
 import type { DamagedRow } from '../repair/segment-damage.ts';
+import { findIntactRecordsEnd } from './record-verifier.ts';
 
 /** Bytes that a scan reads at a time. Kept small, since a single row can keep the whole block in memory. */
 const blockBytes = 128 * 1024;
@@ -164,6 +166,10 @@ export class LogScan implements RowScan {
   #block: Buffer | undefined;
   #blockStart = 0;
   #at = 0;
+  /** The offset in the block up to which the records have been found intact. */
+  #intactEnd = 0;
+  /** The offset in the block of the row that `next` has returned last. */
+  #lastRowAt = 0;
   #blockBytes = firstBlockBytes;
   #closed = false;
   /** The revision of the last row that the scan has passed. */
@@ -210,12 +216,17 @@ export class LogScan implements RowScan {
     const at = this.#advance(true);
     if (at < 0) return undefined;
     const b = this.#block as Buffer;
+    this.#lastRowAt = at;
     return {
       main: rowMainRevision(b, at),
       sub: rowSubRevision(b, at),
       tombstone: b[at + 8] === revlogRecordType.tombstone,
       value: rowValue(b, at),
     };
+  }
+
+  hashLastRow(seed: number): number {
+    return hashRowRecord(seed, this.#block as Buffer, this.#lastRowAt);
   }
 
   measure(into: RowSize): boolean {
@@ -256,8 +267,9 @@ export class LogScan implements RowScan {
       const isWanted = !isSkipped && main < this.#to;
       // Verify the checksum of every record that is skipped, since a corrupt length or type could hide other rows.
       const isChecked = check || !isWanted || file.damage !== undefined;
+      if (check && at >= this.#intactEnd) this.#intactEnd = findIntactRecordsEnd(b, at);
       if (
-        (isChecked && !isRecordIntact(b, at, b.length)) ||
+        (isChecked && at >= this.#intactEnd && !isRecordIntact(b, at, b.length)) ||
         (main !== undefined && !this.#pass(file, main, isChecked))
       ) {
         this.#corrupt(at);
@@ -367,7 +379,7 @@ export class LogScan implements RowScan {
     this.#block = this.#store.readByteRange(file, this.#offset, this.#offset + bytes, this.#reusedBuffer);
     this.#blockStart = this.#offset;
     this.#offset += bytes;
-    this.#at = 0;
+    this.#at = this.#intactEnd = 0;
     return true;
   }
 

@@ -1,7 +1,7 @@
-/** Checks the records of a segment that arrives in chunks of any length. */
+/** Checks many consecutive records at once. */
 import { crc32c } from '../../../base/crc32c.ts';
 import { recordHeaderBytes, revlogRecordTypeMax } from '../format.ts';
-import { sharedChecksumCopier, rowCopierInputBytes } from '../row-copier.ts';
+import { sharedChecksumCopier, rowCopierInputBytes, type WasmRowCopier } from '../row-copier.ts';
 
 /** Number of leading bytes that a record's checksum does not cover: the checksum itself. */
 const crcBytes = 4;
@@ -10,6 +10,36 @@ const typeAt = 8;
 const isPlausibleHeader = (length: number, type: number): boolean =>
   length >= recordHeaderBytes && type > 0 && type <= revlogRecordTypeMax;
 
+/**
+ * Skips the intact records that lie completely within [from, to) of a copier's input buffer.
+ * @returns the offset after the last of them
+ */
+function skipIntactRecords(copier: WasmRowCopier, from: number, to: number): number {
+  const { inputView } = copier;
+  let at = from;
+  while (at + recordHeaderBytes <= to) {
+    const length = inputView.getUint32(at + crcBytes, true);
+    if (at + length > to || !isPlausibleHeader(length, inputView.getUint8(at + typeAt))) break;
+    if (copier.inputCrc(at + crcBytes, at + length) !== inputView.getUint32(at, true)) break;
+    at += length;
+  }
+  return at;
+}
+
+/**
+ * Checks some records from `b[at]` on, which is faster than checking each on its own. The first record's header must be
+ * in the buffer.
+ * @returns the offset up to which the records are known to be intact. The record there may be intact, too
+ */
+export function findIntactRecordsEnd(b: Buffer, at: number): number {
+  const copier = sharedChecksumCopier();
+  if (copier === undefined || b.readUInt32LE(at + crcBytes) > rowCopierInputBytes) return at;
+  const part = b.subarray(at, at + rowCopierInputBytes);
+  copier.input.set(part);
+  return at + skipIntactRecords(copier, 0, part.length);
+}
+
+/** Checks the records of a segment that arrives in chunks of any length. */
 export class SegmentRecordVerifier {
   readonly #copier = sharedChecksumCopier();
   readonly #head = Buffer.alloc(recordHeaderBytes);
@@ -40,7 +70,11 @@ export class SegmentRecordVerifier {
    */
   #check(part: Uint8Array): void {
     for (let at = 0; at < part.length && !this.#isCorrupt;) {
-      if (this.#headBytes === 0) at = this.#skipIntact(at, part.length);
+      if (this.#headBytes === 0 && this.#copier !== undefined) {
+        const end = skipIntactRecords(this.#copier, at, part.length);
+        this.offset += end - at;
+        at = end;
+      }
       if (this.#headBytes < recordHeaderBytes) {
         while (this.#headBytes < recordHeaderBytes && at < part.length)
           this.#head[this.#headBytes++] = part[at++] as number;
@@ -54,25 +88,6 @@ export class SegmentRecordVerifier {
       }
       if (this.#missing === 0 && !this.#isCorrupt) this.#end();
     }
-  }
-
-  /**
-   * Skips the intact records that lie completely within [from, to) of the WebAssembly copier's input buffer.
-   * @returns the offset after the last of them
-   */
-  #skipIntact(from: number, to: number): number {
-    const copier = this.#copier;
-    if (copier === undefined) return from;
-    const { inputView } = copier;
-    let at = from;
-    while (at + recordHeaderBytes <= to) {
-      const length = inputView.getUint32(at + crcBytes, true);
-      if (at + length > to || !isPlausibleHeader(length, inputView.getUint8(at + typeAt))) break;
-      if (copier.inputCrc(at + crcBytes, at + length) !== inputView.getUint32(at, true)) break;
-      at += length;
-    }
-    this.offset += at - from;
-    return at;
   }
 
   #begin(): void {

@@ -36,6 +36,7 @@ import {
 } from '../format.ts';
 import { damagedRowError, LogSegmentFile, RowDirectory } from '../log-file.ts';
 import { type LogSnapshot, SnapshotExpiredError } from '../recovery/log-scan.ts';
+import { findIntactRecordsEnd } from '../recovery/record-verifier.ts';
 import type { DamagedRow } from '../repair/segment-damage.ts';
 import type { StoreContext } from '../store-context.ts';
 
@@ -169,12 +170,15 @@ class SegmentRewrite {
       (b.length <= sliceBytes ? this.#free.pop() : undefined) ?? Buffer.allocUnsafeSlow(Math.max(b.length, sliceBytes));
     let used = 0;
     let at = 0;
+    let intactEnd = 0;
     const start = this.#offset;
     while (at === 0 || at + recordHeaderBytes <= b.length) {
       const size = at + recordHeaderBytes <= b.length ? b.readUInt32LE(at + 4) : 0;
       if (size >= recordHeaderBytes && at + size > b.length && start + at + size <= file.end && at > 0) break;
       const type = b[at + 8] as number;
-      if (!isRecordIntact(b, at, b.length) || (isRowRecordType(type) && !this.#isInPlace(file, b, at))) {
+      if (at >= intactEnd && size > 0) intactEnd = findIntactRecordsEnd(b, at);
+      const isIntact = at < intactEnd || isRecordIntact(b, at, b.length);
+      if (!isIntact || (isRowRecordType(type) && !this.#isInPlace(file, b, at))) {
         at = this.#enterDamage(file, start + at) - start;
         break;
       }

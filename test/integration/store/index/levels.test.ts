@@ -186,6 +186,15 @@ class Trial {
       const lease = tombstone ? 0n : BigInt(random.u32() % 4);
       index.append(key, main, sub, tombstone, 1, main, 40, lease, 1 + (random.u32() % 3), main - 1);
       model.set(name, [...versions, { main, sub, tombstone, lease }]);
+    } else if (dice < 77) {
+      const newer = random.u32() % 2 === 0 ? versions.length - 1 : random.u32() % versions.length;
+      const from = versions.slice(0, newer).findLastIndex((v) => v.tombstone) + 1;
+      const killed = index.killOlder(key, versions[newer] as ModelVersion);
+      const revisions = (list: readonly { main: number; sub: number }[]) => list.map((v) => [v.main, v.sub]);
+      expect(revisions(killed)).toEqual(revisions(versions.slice(from, newer)).reverse());
+      expect(index.killOlder(key, { main: this.main, sub: 999 })).toEqual([]);
+      model.set(name, versions.toSpliced(from, newer - from));
+      this.#held = [];
     } else if (dice < 88 && versions.length > 1) {
       const victim = random.u32() % (versions.length - 1);
       expect(index.kill(key, versions[victim] as ModelVersion)).toHaveLength(1);

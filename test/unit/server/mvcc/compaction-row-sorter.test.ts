@@ -28,13 +28,31 @@ it('CompactionRowSorter returns rows sorted by key, then by revision', () => {
   expect(found).toEqual(wanted.sort((a, b) => (a < b ? -1 : 1)));
 });
 
-it('CompactionRowSorter is full at 131,072 rows or 8 MiB of keys until a row is removed', () => {
+it('CompactionRowSorter keeps every field, with binary keys of any length', () => {
+  const rows = new CompactionRowSorter();
+  const wanted = ['', '\0', 'a'.repeat(300_000), 'b', '\x80\xff'].map((key, i) => ({
+    key,
+    main: 2 ** 47 - i,
+    sub: 2 ** 32 - 1 - i,
+    tombstone: i % 2 === 0,
+  }));
+  for (const { key, ...fields } of wanted.toReversed())
+    rows.add({ ...fields, value: KeyValue.encode({ key: Buffer.from(key, 'latin1') }) });
+  for (const expected of wanted) {
+    expect(rows.first).toEqual(expected);
+    rows.shift();
+  }
+  expect(rows.first).toBeUndefined();
+});
+
+it('CompactionRowSorter is full at 524,288 rows or 32 MiB until a row is removed', () => {
   const [many, long] = [new CompactionRowSorter(), new CompactionRowSorter()];
-  for (let main = 1; main < 131_072; main++) many.add(row('k', main));
-  for (let main = 1; main < 8; main++) long.add(row('k'.repeat(1 << 20), main));
+  const [shortRow, longRow] = [row('k', 0), row('k'.repeat(1 << 20), 0)];
+  for (let main = 1; main < 524_288; main++) many.add({ ...shortRow, main });
+  for (let main = 1; main < 32; main++) long.add({ ...longRow, main });
   expect([many.isFull, long.isFull]).toEqual([false, false]);
-  many.add(row('k', 131_072));
-  long.add(row('k'.repeat(1 << 20), 8));
+  many.add({ ...shortRow, main: 524_288 });
+  long.add({ ...longRow, main: 32 });
   expect([many.isFull, long.isFull]).toEqual([true, true]);
   for (const rows of [many, long]) {
     expect(rows.first?.main).toBe(1);

@@ -329,6 +329,16 @@ export class ModelBackend implements Backend {
     this.#generation++;
   }
 
+  killOlder(key: Uint8Array, { main, sub }: Revision): number {
+    const versions = this.#byText.get(bytesToLatin1(key))?.versions ?? [];
+    const at = versions.findIndex((v) => v.main === main && v.sub === sub);
+    invariant(at >= 0, 'the superseding version is known', { main, sub });
+    const older = versions.slice(0, at);
+    const killed = older.slice(older.findLastIndex((v) => v.tombstone) + 1);
+    for (const version of killed) this.kill(key, version);
+    return killed.length;
+  }
+
   get(bucket: BucketName, key: Uint8Array): Uint8Array | undefined {
     return this.#buckets.get(bucket)?.get(bytesToLatin1(key));
   }
