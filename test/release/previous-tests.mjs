@@ -2,10 +2,12 @@
 // copy of the old source tree.
 import { spawnSync } from 'node:child_process';
 import {
+  closeSync,
   cpSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
+  openSync,
   readdirSync,
   readFileSync,
   realpathSync,
@@ -37,6 +39,8 @@ const product = [
   'package.json',
   'package-lock.json',
 ];
+/** The reference programs and the runbooks' Debian host, which take minutes to install. */
+const sharedCaches = ['.cache/reference', '.cache/hosts'];
 
 export function runPreviousTests({ previous, candidate, only }) {
   return compareRuns('tests', findTests(previous, publicTests, only), {
@@ -79,7 +83,10 @@ function compareRuns(label, files, { tests, client, server }) {
     forwardMovedSources(dir, { tests, client });
     symlinkSync(join(client, 'node_modules'), join(dir, 'node_modules'));
     mkdirSync(join(dir, '.cache'));
-    symlinkSync(join(top, '.cache/reference'), join(dir, '.cache/reference'));
+    for (const cache of sharedCaches) {
+      mkdirSync(join(top, cache), { recursive: true });
+      symlinkSync(join(top, cache), join(dir, cache));
+    }
     if (client !== server) writeDispatcher(join(dir, 'bin/tsetcd'), { client, server });
     const { passed, failures } = runVitest(label, dir, files);
     return { unchanged: passed, differences: failures.map((test) => ({ ...test, name: `${label}: ${test.name}` })) };
@@ -111,25 +118,26 @@ function writeDispatcher(file, { client, server }) {
 }
 
 /**
- * Runs the test files, and saves the output to a log file. Files that fail to load and errors outside any test also
- * count as failures.
+ * Runs the test files, and writes their output to a log file as it arrives. Files that fail to load and errors outside
+ * any test also count as failures.
  */
 function runVitest(label, cwd, files, env = {}) {
   if (files.length === 0) return { passed: 0, failures: [] };
   const [report, log] = ['json', 'log'].map((extension) => join(releasesDir, `${label}.${extension}`));
   rmSync(report, { force: true });
   const args = ['run', '--maxWorkers=3', '--reporter=default', '--reporter=json', `--outputFile=${report}`, ...files];
+  console.log(`${label}: ${files.length} files; see ${log}`);
+  const output = openSync(log, 'w');
   const options = {
     cwd,
     env: { ...process.env, TSETCD_REQUIRE_REFERENCE: '1', NO_COLOR: '1', ...env },
-    encoding: 'utf8',
-    maxBuffer: 2 ** 28,
+    stdio: ['ignore', output, output],
   };
-  const { status, stdout, stderr } = spawnSync(process.execPath, ['node_modules/vitest/vitest.mjs', ...args], options);
-  writeFileSync(log, stdout + stderr);
+  const { status } = spawnSync(process.execPath, ['node_modules/vitest/vitest.mjs', ...args], options);
+  closeSync(output);
   if (!existsSync(report)) throw new Error(`vitest did not finish; see ${log}`);
   const { numPassedTests, numPendingTests, testResults } = JSON.parse(readFileSync(report, 'utf8'));
-  console.log(`${label}: ${files.length} files, ${numPendingTests} tests skipped; see ${log}`);
+  console.log(`${label}: ${numPendingTests} tests skipped`);
   const failures = new Map();
   const fail = (name, error) => failures.set(name, { name, error, detail: error.split('\n')[0] });
   for (const file of testResults.filter((result) => result.status === 'failed')) {
@@ -138,7 +146,8 @@ function runVitest(label, cwd, files, env = {}) {
     for (const test of tests) fail(`${path} > ${test.fullName}`, test.failureMessages.join('\n'));
     if (tests.length === 0) fail(`${path} > outside its tests`, file.message);
   }
-  for (const text of stderr.split(/⎯ (?:Unhandled Rejection|Unhandled Error|Uncaught Exception) ⎯+\n/).slice(1))
+  const unhandledHeading = /⎯ (?:Unhandled Rejection|Unhandled Error|Uncaught Exception) ⎯+\n/;
+  for (const text of readFileSync(log, 'utf8').split(unhandledHeading).slice(1))
     fail(`${/originated in "(.*?)"/.exec(text)?.[1] ?? 'vitest'} > unhandled ${text.split('\n')[0]}`, text);
   if (status !== 0 && failures.size === 0) fail('vitest', `exited with status ${status}`);
   return { passed: numPassedTests, failures: [...failures.values()] };
