@@ -1,7 +1,8 @@
 /**
  * Preallocates the next segment. Once the current segment is half full, a spare file is filled with zeros in proportion
  * to further growth. So the next segment is ready in time, and its syncs need not allocate space. Small and short-lived
- * logs never pay this cost.
+ * logs never pay this cost. Nor do logs with large writes, for which the zeros would double the amount written, and
+ * save little.
  *
  * The zeros are written and synced in chunks, and not on the WAL's own disk thread, since one large sync would delay
  * the WAL's syncs. They use the thread of the raft snapshot files, which is nearly idle; an additional thread would
@@ -12,10 +13,16 @@ import type { Log } from '../../base/log.ts';
 
 /** Bytes of zeros that are written and synced at a time. A slow disk (50 MB/s) needs 20 ms for them. */
 const sliceBytesMax = 1 << 20;
+/** From this average size of a segment's writes on, the next segment is not preallocated. */
+const largeWriteBytes = 128 * 1024;
+/** With less free disk space than this, a segment is always preallocated, since that also reserves its space. */
+const freeBytesMin = 2 ** 30;
 
 export interface PreallocatedWalSegment {
   readonly path: string;
   readonly file: DiskFile;
+  /** Whether the file was not filled, because the writes were large. */
+  readonly isSkipped?: boolean;
 }
 
 export class WalSegmentPreallocator {
@@ -23,6 +30,7 @@ export class WalSegmentPreallocator {
   readonly #dir: string;
   readonly #log: Log;
   readonly #segmentBytes: number;
+  readonly #freeBytes: () => number;
   #thread: DiskThread | undefined;
   #spare: PreallocatedWalSegment | undefined;
   /** Bytes of zeros written so far. */
@@ -31,23 +39,33 @@ export class WalSegmentPreallocator {
   /** Set if the spare segment could not be filled; it is not retried until the next segment. */
   #gaveUp = false;
   #closed = false;
+  /** The number of writes to the current segment, and the position after the first one. */
+  #writes = 0;
+  #firstPosition = 0;
+  #isSkipped = false;
 
   constructor(options: {
     readonly disk: Disk;
     readonly dir: string;
     readonly log: Log;
     readonly segmentBytes: number;
+    readonly freeBytes: () => number;
   }) {
     this.#disk = options.disk;
     this.#dir = options.dir;
     this.#log = options.log;
     this.#segmentBytes = options.segmentBytes;
+    this.#freeBytes = options.freeBytes;
   }
 
-  /** Call this when the current segment has grown to `position`. */
+  /** Call this after each write, when the current segment has grown to `position`. */
   advance(position: number): void {
+    if (this.#writes++ === 0) this.#firstPosition = position;
     const half = this.#segmentBytes / 2;
     if (position < half || this.#filling || this.#gaveUp || this.#closed) return;
+    const hasLargeWrites = position - this.#firstPosition >= this.#writes * largeWriteBytes;
+    this.#isSkipped = hasLargeWrites && this.#freeBytes() >= freeBytesMin;
+    if (this.#isSkipped) return;
     // Fill two bytes for each byte that the segment has grown since it was half full, plus one chunk in advance.
     const wanted = Math.min(this.#segmentBytes, (position - half) * 2 + sliceBytesMax);
     if (this.#filled < wanted) this.#fill();
@@ -58,17 +76,13 @@ export class WalSegmentPreallocator {
    * locked. The caller must extend it to the full segment size.
    */
   take(): PreallocatedWalSegment {
-    this.#gaveUp = false;
-    const spare = this.#spare;
     // Do not use a file that is still being filled: the zeros could overwrite records.
-    if (spare === undefined || this.#filling) {
-      this.#spare = undefined;
-      this.#filled = 0;
-      return this.#create();
-    }
+    const spare = this.#filling ? undefined : this.#spare;
+    const isSkipped = this.#isSkipped;
     this.#spare = undefined;
-    this.#filled = 0;
-    return spare;
+    this.#filled = this.#writes = 0;
+    this.#gaveUp = this.#isSkipped = false;
+    return { ...(spare ?? this.#create()), isSkipped };
   }
 
   /** The disk thread for preallocation, which is also used for other WAL work that is not urgent. */

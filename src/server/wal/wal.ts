@@ -37,7 +37,7 @@ import {
   type WalReplayResult,
   type WalSnapshot,
 } from './replay.ts';
-import { WalSegmentPreallocator } from './segment-preallocator.ts';
+import { type PreallocatedWalSegment, WalSegmentPreallocator } from './segment-preallocator.ts';
 import { WalZeroFiller } from './zero-fill.ts';
 
 /**
@@ -113,8 +113,8 @@ export class WAL {
   readonly #metadata: Uint8Array;
   readonly #thread: DiskThread;
   readonly #spares: WalSegmentPreallocator;
-  /** Zero-fills the segment that is the last one at startup. Later segments are preallocated. */
-  readonly #zeros: WalZeroFiller;
+  /** Zero-fills a segment that was not preallocated, such as the last one at startup. */
+  #zeros: WalZeroFiller;
   /** Oldest first; records are appended to the last one. The others stay open to hold their locks. */
   readonly #segments: WalSegmentHandle[];
   /** Where the next batch goes in the last segment. */
@@ -166,19 +166,20 @@ export class WAL {
     this.#lastIndex = from.lastIndex;
     this.#filling.writer.crc = from.crc;
     const { file } = from.segments.at(-1) as WalSegmentHandle;
-    this.#zeros = new WalZeroFiller({
-      file,
-      position: from.position,
-      segmentBytes: this.#segmentBytes,
-      freeBytes: () => this.freeBytes,
-    });
+    this.#zeros = this.#zeroFiller(file, from.position, file.hasHoles?.() === true);
     this.#thread = options.disk.thread('wal', true);
     this.#spares = new WalSegmentPreallocator({
       disk: options.disk,
       dir: options.dir,
       log: options.log,
       segmentBytes: this.#segmentBytes,
+      freeBytes: () => this.freeBytes,
     });
+  }
+
+  #zeroFiller(file: DiskFile, position: number, isSparse: boolean): WalZeroFiller {
+    const freeBytes = (): number => this.freeBytes;
+    return new WalZeroFiller({ file, position, isSparse, segmentBytes: this.#segmentBytes, freeBytes });
   }
 
   /**
@@ -565,7 +566,7 @@ export class WAL {
   #addCut(ops: DiskOp[], full: WalSegmentHandle): boolean {
     const name = formatWalSegmentName(full.sequence + 1, this.#lastIndex + 1);
     const path = `${this.#dir}/${name}`;
-    let spare: { readonly path: string; readonly file: DiskFile };
+    let spare: PreallocatedWalSegment;
     try {
       spare = this.#spares.take();
     } catch (error) {
@@ -589,6 +590,7 @@ export class WAL {
     );
     this.#segments.push({ name, sequence: full.sequence + 1, index: this.#lastIndex + 1, path, file: spare.file });
     this.#position = header.length;
+    if (spare.isSkipped === true) this.#zeros = this.#zeroFiller(spare.file, header.length, true);
     this.#filling.writer.crc = header.crc;
     return true;
   }

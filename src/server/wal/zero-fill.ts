@@ -23,6 +23,7 @@ export interface WalZeroFillerOptions {
   readonly file: DiskFile;
   /** Where the records end. Only zeros follow, up to `segmentBytes`. */
   readonly position: number;
+  readonly isSparse: boolean;
   readonly segmentBytes: number;
   readonly freeBytes: () => number;
 }
@@ -34,7 +35,7 @@ export class WalZeroFiller {
 
   constructor(options: WalZeroFillerOptions) {
     this.#options = options;
-    this.#upTo = options.file.hasHoles?.() === true ? options.position + firstBytes : Infinity;
+    this.#upTo = options.isSparse ? options.position + firstBytes : Infinity;
   }
 
   /** Returns the bytes to write for these records: the records, occasionally followed by zeros. */

@@ -20,7 +20,11 @@ function make(): { m: Machine; spares: WalSegmentPreallocator; open: Set<DiskFil
     open.add(file);
     return file;
   };
-  return { m, spares: new WalSegmentPreallocator({ disk: m.disk, dir, log: m.options.log, segmentBytes }), open };
+  return {
+    m,
+    spares: new WalSegmentPreallocator({ disk: m.disk, dir, log: m.options.log, segmentBytes, freeBytes: () => 0 }),
+    open,
+  };
 }
 const bytesOf = (m: Machine, name = '0.tmp'): number | undefined => m.disk.stat(`${dir}/${name}`)?.bytes;
 

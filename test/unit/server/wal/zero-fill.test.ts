@@ -19,8 +19,8 @@ const kibibyte = 1024;
 /**
  * Creates a machine with sparse files. `longEnds` collects the end offsets of writes that are longer than any record.
  */
-function sparse(freeBytes = 2 ** 30): { m: Machine; longEnds: number[] } {
-  const m = createMachine({ segmentBytes: 400 * kibibyte });
+function sparse(freeBytes = 2 ** 30, segmentBytes = 400 * kibibyte): { m: Machine; longEnds: number[] } {
+  const m = createMachine({ segmentBytes });
   const longEnds: number[] = [];
   const open = m.disk.open.bind(m.disk);
   m.disk.open = (path, options) => Object.assign(open(path, options), { hasHoles: () => true });
@@ -77,4 +77,28 @@ it.each([
   const { m, longEnds } = sparse(freeBytes);
   await write(m, WAL.create(m.options, metadata), 70, dataBytes);
   expect(longEnds).toEqual([]);
+});
+
+it.each([
+  ['large writes do not preallocate the next segment', 200_000, 2 ** 30, false],
+  ['large writes preallocate the next segment if the disk is nearly full', 200_000, 2 ** 30 - 1, true],
+  ['smaller writes preallocate the next segment', 100_000, 2 ** 30, true],
+])('%s', async (_title, entryBytes, freeBytes, isPreallocated) => {
+  const { m, longEnds } = sparse(freeBytes, 2048 * kibibyte);
+  const wal = WAL.create(m.options, metadata);
+  let [index, hadSpare] = [0, false];
+  while (listLockedSegments(m.disk, m.options.dir).length === 1) {
+    hadSpare ||= m.disk.list(m.options.dir).includes('0.tmp');
+    await saveAndWait(m, wal, entries(++index, index, 1, entryBytes), state(1, 0));
+    await m.clock.run();
+  }
+  expect(hadSpare).toBe(isPreallocated);
+  // If small writes follow, they are padded with zeros instead.
+  longEnds.length = 0;
+  for (let i = 0; i < 40; i++) await saveAndWait(m, wal, entries(++index, index, 1, 1000), state(1, 0));
+  expect(longEnds).toHaveLength(isPreallocated ? 0 : 1);
+  await closeAndWait(m, wal);
+  const opened = WAL.open(m.options, noSnapshot);
+  expect(opened.entries).toHaveLength(index);
+  await closeAndWait(m, opened.wal);
 });
