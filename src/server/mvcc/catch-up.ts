@@ -274,7 +274,7 @@ export class WatcherCatchUpPass {
   }
 
   /**
-   * Runs the scan until the deadline `until`. @returns true when the scan is finished and its watchers have been
+   * Runs the scan for one time slice. @returns true when the scan is finished and its watchers have been
    * returned to the hub
    */
   slice(budget: TimeSlice): boolean {

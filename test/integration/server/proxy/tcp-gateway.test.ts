@@ -178,6 +178,19 @@ describe('TcpGateway', () => {
     await until('the gateway to forget them', () => gateway.connections === 0);
   });
 
+  it('keeps a member active that resets an established connection', async () => {
+    const a = await member('a');
+    const warnings: string[] = [];
+    const log = { ...silentLog, warn: (message: string) => void warnings.push(message) };
+    const gateway = await gatewayTo([{ port: a.port }], 50, log);
+    const client = connect(gateway.port, '127.0.0.1').on('error', () => undefined);
+    ends.push(() => client.destroy());
+    await once(client, 'data');
+    for (const socket of a.open) socket.resetAndDestroy();
+    await until('the gateway to forget the connection', () => gateway.connections === 0);
+    expect(warnings).toEqual([]);
+  });
+
   it('closes open connections and cancels its retry timer on close', async () => {
     const [away = 0] = await freePorts(1);
     const a = await member('a');

@@ -22,6 +22,8 @@ interface Damage {
   readonly reported: StoreCorruptError[];
   /** Rows with this value cannot be read. */
   value: string;
+  /** What the store knows about the corrupt row. */
+  row?: Pick<StoreCorruptError, 'key' | 'revision'>;
 }
 
 function setUp({
@@ -34,7 +36,8 @@ function setUp({
     goesOn === false ? options : { ...options, reportCorruptRow: (error) => (reported.push(error), isFetched) },
   );
   const damage: Damage = { h, reported, value: 'bad' };
-  const error = (): StoreCorruptError => new StoreCorruptError({ path: 'x.seg', offset: 7, what: 'a wrong checksum' });
+  const error = (): StoreCorruptError =>
+    Object.assign(new StoreCorruptError({ path: 'x.seg', offset: 7, what: 'a wrong checksum' }), damage.row);
   const read = h.backend.read.bind(h.backend);
   h.backend.read = (version) => {
     const row = read(version);
@@ -221,6 +224,29 @@ test.each([1, 2])('a watcher waits for a corrupt prevKv to be repaired, in a rev
   damage.value = 'repaired';
   h.clock.settle();
   expect(events!.slice(2)).toEqual([...(changes === 2 ? ['-a@4(kept)'] : []), '-b@4(bad)', 'c=1@5']);
+});
+
+test.each([
+  { what: 'only the watchers of its key', key: bytes('a'), ofB: ['b=1@3'] },
+  { what: 'all watchers if its key is unknown', key: undefined, ofB: ['compacted at 3'] },
+])('a lost row in the history ends $what', ({ key, ofB }) => {
+  const damage = setUp();
+  const { h } = damage;
+  damage.row = { key, revision: { main: 2, sub: 0 } };
+  h.put('a', 'bad');
+  h.put('b', '1');
+  const watch = (name: string): string[] => {
+    const seen: string[] = [];
+    const stream = h.store.watchers.open((d) => {
+      seen.push(...(d.compactRev === 0 ? d.events.map(eventText) : [`compacted at ${d.compactRev}`]));
+      return true;
+    });
+    stream.watch(watchOptions(keyRange(name), { startRev: 2 }), 0);
+    return seen;
+  };
+  const seen = { ofA: watch('a'), ofB: watch('b') };
+  h.clock.settle();
+  expect(seen).toEqual({ ofA: ['compacted at 3'], ofB });
 });
 
 test('hashByRev reads no rows after the store is closed', () => {
