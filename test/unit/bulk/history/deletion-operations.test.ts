@@ -46,6 +46,7 @@ describe.each([
     ['a last batch that begins under the same prefix', [many(100, '-u/a/#'), '-u/a/z -u/b/1'], 102],
     ['a last batch under another prefix', [many(100, '-u/a/#'), many(30, '-u/b/#')], 130],
     ['batches of large values', [many(7, '-u/a/#'), `-u/a/z ${many(6, '-u/b/#')}`, many(7, '-u/c/#')], 21],
+    ['batches of two large values', [many(2, '-u/a/#'), many(2, '-u/b/#'), many(2, '-u/c/#')], 6],
     ['a loop over prefixes of one size', [many(20, '-u/a/#'), many(20, '-u/b/#'), many(20, '-u/c/#')], 60],
     ['batches of a lower limit', [many(25, '-u/a/#'), `-u/a/z ${many(24, '-u/b/#')}`], 50],
     ['a first batch that also writes', [`${many(70, '+u/a/n#')} ${many(30, '-u/a/#')}`, many(100, '-u/b/#')], 130],

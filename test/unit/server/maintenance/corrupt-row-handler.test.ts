@@ -9,6 +9,7 @@ import {
   CorruptRowHandler,
   type CorruptRowHandlerOptions,
 } from '../../../../src/server/maintenance/corrupt-row-handler.ts';
+import { RowRepairPendingError } from '../../../../src/server/mvcc/errors.ts';
 import type { StoreCorruptError } from '../../../../src/store/backend.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
@@ -174,3 +175,10 @@ it.each([
     expect({ areServed: rows.areServed, firstIntactRev: rows.firstIntactRev }).toEqual(expected);
   },
 );
+
+it('throws for a row that is being examined only if the caller cannot continue without it', () => {
+  const error = damaged(5, { isUnexamined: true });
+  expect(rows.met(error)).toBe(true);
+  expect(rows.met(error, 'briefly')).toBe(true);
+  expect(() => rows.met(error, true)).toThrow(RowRepairPendingError);
+});
