@@ -24,7 +24,7 @@ export function groupSegmentsByChain(
     if (segments === undefined) chains.set(segment.chainId, [segment]);
     else segments.push(segment);
   }
-  for (const chainId of chains.values()) chainId.sort((a, b) => a.from - b.from || a.to - b.to);
+  for (const segments of chains.values()) segments.sort((a, b) => a.from - b.from || a.to - b.to);
   parsedListings.set(files, chains);
   return chains;
 }

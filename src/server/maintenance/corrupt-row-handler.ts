@@ -2,9 +2,9 @@
  * Handles stored rows that have become unreadable, because of a bad sector or a flipped bit.
  *
  * In a cluster, the member repairs the row with a peer's copy (`row-repairer.ts`). It exits only if it needs the row
- * and every peer has answered without a copy. A single member cannot get the row from elsewhere, and exiting would make all other rows
- * unavailable, too. So it keeps running: reads of the corrupt row fail, all others are served, the CORRUPT alarm is
- * raised, and each corrupt row is logged once, so that its key can be rewritten or deleted.
+ * and every peer has answered without a copy. A single member cannot get the row from elsewhere, and exiting would make
+ * all other rows unavailable, too. So it keeps running: reads of the corrupt row fail, all others are served, the
+ * CORRUPT alarm is raised, and each corrupt row is logged once, so that its key can be rewritten or deleted.
  *
  * Rows that only the scrub or a rewrite has found are repaired or logged, and nothing else.
  */

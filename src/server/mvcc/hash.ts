@@ -34,6 +34,7 @@ import { revisionKeyBytes, tombstoneKeyBytes, writeRevisionKey } from '../../sto
 import { readRowKey } from './key-value.ts';
 import type { HashResult } from './types.ts';
 import type { ReportCorruptRow } from './errors.ts';
+import { VisibleRevisions } from './visible-revisions.ts';
 
 /** Number of hashes of past compactions that are kept for comparison with peers, as in etcd. */
 export const compactionHashesMax = 10;
@@ -127,6 +128,8 @@ export class HashKvTask implements TimeSlicedTask {
   readonly #hasher: KvHasher;
   readonly #done: (hash: HashResult) => void;
   readonly #scan: RowScan;
+  /** For the rows that a compaction has kept, which are most of an old store. */
+  readonly #visible: VisibleRevisions | undefined;
 
   constructor(options: { backend: Backend; rev: number; compactRev: number; done: (hash: HashResult) => void }) {
     this.#backend = options.backend;
@@ -135,9 +138,12 @@ export class HashKvTask implements TimeSlicedTask {
     this.#hasher = new KvHasher(options);
     this.#done = options.done;
     this.#scan = this.#backend.scan(0, Math.max(options.rev + 1, 0), { pauses: true, lent: true });
+    if (options.compactRev > 0 && options.rev > 0)
+      this.#visible = new VisibleRevisions(options.backend, options.rev, options.compactRev);
   }
 
   slice(budget: TimeSlice): boolean {
+    if (this.#visible?.collect(budget) === false) return false;
     for (;;) {
       const row = this.#scan.next();
       if (row === undefined && this.#scan.isPaused !== true) break;
@@ -151,7 +157,8 @@ export class HashKvTask implements TimeSlicedTask {
 
   #add(row: RevisionRow): void {
     const hasher = this.#hasher;
-    const kept = hasher.needsKeep(row.main) && isRowVisibleAtRevision(this.#backend, row, this.#rev);
+    const kept =
+      hasher.needsKeep(row.main) && (this.#visible?.has(row) ?? isRowVisibleAtRevision(this.#backend, row, this.#rev));
     // Leave out rows that the running compaction is about to delete. Otherwise the hash would
     // depend on the compaction's progress.
     if (

@@ -3,7 +3,7 @@ import { afterEach, expect, it, vi } from 'vitest';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
-import { hashRow } from '../../../../src/server/mvcc/hash.ts';
+import { hashRow, isRowVisibleAtRevision, KvHasher } from '../../../../src/server/mvcc/hash.ts';
 import { WatchableStore } from '../../../../src/server/mvcc/store.ts';
 import { IndexBTree } from '../../../../src/store/index/tree.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
@@ -41,6 +41,30 @@ it.each([
   const mains: number[] = [];
   for (let row = scan.next(); row !== undefined; row = scan.next()) mains.push(row.main);
   expect(mains).toEqual(Array.from({ length: keys }, (_, i) => keys + 2 + i));
+});
+
+it('a hash of a compacted store walks the index once, instead of searching it for each row', async () => {
+  const { clock, backend, store, write } = makeStore();
+  for (let i = 0; i < 3000; i++) write(`key/${(i * 7919) % 2000}`, utf8Bytes('v'));
+  await settle(clock, new Promise<void>((resolve) => store.compact(2500, () => resolve())));
+  const hashAt = (rev: number) =>
+    settle(clock, new Promise((resolve) => store.hashByRev(rev, (_error, result) => resolve(result?.hash))));
+  const hashBySearching = (rev: number): number => {
+    const hasher = new KvHasher({ rev, compactRev: 2500 });
+    const scan = backend.scan(0, rev + 1);
+    for (let row = scan.next(); row !== undefined; row = scan.next())
+      hasher.add(row, isRowVisibleAtRevision(backend, row, rev));
+    return hasher.result().hash;
+  };
+  const wanted = hashBySearching(3001);
+  const visible = vi.spyOn(backend, 'visible');
+  expect(await hashAt(0)).toBe(wanted);
+  expect(visible.mock.calls.length).toBeLessThan(600);
+
+  // The table is sized for the current keys. Those of an earlier revision that do not fit are searched for.
+  for (let i = 0; i < 1990; i++) write(`key/${i}`);
+  expect(await hashAt(3001)).toBe(wanted);
+  expect(await hashAt(0)).toBe(hashBySearching(store.currentRev));
 });
 
 it("a scan derives a row's hash from its checksum, without reading the value", () => {
