@@ -258,7 +258,7 @@ export class JsonGateway {
     const stream = this.#channel.stream(withEncodedResponse(method), options);
     const codec = method.response as ProtoCodec<object>;
     const lines = new JsonLinesWriter(this.#options.clock, request, response, codec, stream);
-    new JsonRequestFeeder({
+    const feeder = new JsonRequestFeeder({
       clock: this.#options.clock,
       request,
       stream,
@@ -267,6 +267,7 @@ export class JsonGateway {
       toMessage: (node, text, reader) => this.message(method, node, text, reader),
       fail: (e) => lines.fail(e instanceof TypeError ? invalidUtf8 : thrownStatus(e)),
     });
+    lines.onBlocked = (isBlocked) => feeder.setHeld(isBlocked);
   }
 }
 
@@ -301,6 +302,8 @@ function* formatResultLine(codec: ProtoCodec<object>, parts: MessageParts): Json
 
 /** Writes a stream's messages, one JSON object per line, no faster than the client reads them. */
 class JsonLinesWriter {
+  /** Called when a message has to wait for the client, and when none does any more. */
+  onBlocked: (isBlocked: boolean) => void = () => undefined;
   readonly #response: HttpResponse;
   #over = false;
 
@@ -321,7 +324,7 @@ class JsonLinesWriter {
       if (!isPaused) return;
       isPaused = false;
       stream.resume();
-      request.resume();
+      this.onBlocked(false);
     };
     stream.onMessage = (parts) => {
       if (this.#over) return;
@@ -329,11 +332,10 @@ class JsonLinesWriter {
       if (!writer.isBusy) return;
       isPaused = true;
       stream.pause();
-      // Further requests would pile up in memory.
-      request.pause();
+      this.onBlocked(true);
     };
     stream.onEnd = (status) => {
-      request.resume();
+      this.onBlocked(false);
       if (writer.isBusy) endStatus = status;
       else this.#end(status);
     };

@@ -30,6 +30,7 @@ export class JsonRequestFeeder {
   #text = '';
   #sent = 0;
   #isWaiting = false;
+  #isHeld = false;
   #hasEnded = false;
 
   constructor(options: JsonRequestFeederOptions) {
@@ -40,6 +41,18 @@ export class JsonRequestFeeder {
     request.onEnd = () => this.#receive(undefined);
   }
 
+  /** Stops reading the body while the client takes no responses, since they would pile up in memory. */
+  setHeld(isHeld: boolean): void {
+    this.#isHeld = isHeld;
+    this.#updateFlow();
+  }
+
+  #updateFlow(): void {
+    const { request } = this.#options;
+    if (this.#isWaiting || this.#isHeld) request.pause();
+    else request.resume();
+  }
+
   /** @param chunk  undefined at the end of the body */
   #receive(chunk: Uint8Array | undefined): void {
     const { request } = this.#options;
@@ -48,10 +61,12 @@ export class JsonRequestFeeder {
     try {
       this.#text += this.#decoder.decode(chunk, { stream: !this.#hasEnded });
     } catch (error) {
-      return this.#stop(error);
+      if (!this.#isWaiting) return this.#stop(error);
+      // Serve the waiting requests, as if the body had ended after them.
+      request.onData = request.onEnd = undefined;
+      this.#hasEnded = true;
     }
-    if (this.#isWaiting) request.pause();
-    else this.#feed();
+    if (!this.#isWaiting) this.#feed();
   }
 
   #feed(): void {
@@ -92,12 +107,12 @@ export class JsonRequestFeeder {
     const { clock, request, stream } = this.#options;
     this.#isWaiting = true;
     request.incompleteBytes = 0;
-    request.pause();
+    this.#updateFlow();
     stream.whenRequestsTaken(() =>
       clock.defer(() => {
         this.#isWaiting = false;
         this.#feed();
-        if (!this.#isWaiting) request.resume();
+        this.#updateFlow();
       }),
     );
   }
