@@ -27,7 +27,7 @@ class Run {
   readonly #view: DataView;
   #at = 0;
   /** The lowest row that has not been consumed. */
-  head: CompactionRow;
+  readonly head = { main: 0, sub: 0, tombstone: false, key: '' };
 
   constructor(rows: CompactionRow[], bytes: number) {
     this.#bytes = Buffer.allocUnsafeSlow(bytes);
@@ -40,25 +40,20 @@ class Run {
       this.#bytes[at + 16] = Number(tombstone);
       at += rowHeaderBytes + this.#bytes.latin1Write(key, at + rowHeaderBytes);
     }
-    this.head = this.#decode();
+    this.advance();
   }
 
   /** Consumes the head. Returns false if it was the last row. */
   advance(): boolean {
     if (this.#at === this.#bytes.length) return false;
-    this.head = this.#decode();
-    return true;
-  }
-
-  #decode(): CompactionRow {
+    const { head } = this;
     const at = this.#at;
     this.#at += rowHeaderBytes + this.#view.getUint32(at + 12, true);
-    return {
-      main: this.#view.getFloat64(at, true),
-      sub: this.#view.getUint32(at + 8, true),
-      tombstone: this.#bytes[at + 16] === 1,
-      key: this.#bytes.latin1Slice(at + rowHeaderBytes, this.#at),
-    };
+    head.main = this.#view.getFloat64(at, true);
+    head.sub = this.#view.getUint32(at + 8, true);
+    head.tombstone = this.#bytes[at + 16] === 1;
+    head.key = this.#bytes.latin1Slice(at + rowHeaderBytes, this.#at);
+    return true;
   }
 }
 
@@ -84,7 +79,7 @@ export class CompactionRowSorter {
     if (this.#added.length === runRowsMax || this.#addedBytes >= runBytesMax) this.#sort();
   }
 
-  /** The row with the lowest key; the oldest one if the key has several. It is not removed until `shift`. */
+  /** The row with the lowest key; the oldest one if the key has several. It is valid until `shift`. */
   get first(): CompactionRow | undefined {
     if (this.#added.length > 0) this.#sort();
     return this.#runs[0]?.head;

@@ -124,15 +124,10 @@ export class KeyIndexLevels {
    * Searches the trees, starting at index `from`, for the newest version of a key at or before a revision.
    * @returns the tree that contains it, positioned at that version
    */
-  search(
-    key: Uint8Array,
-    main: number,
-    sub: number,
-    from: number,
-    candidates = this.candidatesFor(key),
-  ): IndexBTree | undefined {
+  search(key: Uint8Array, main: number, sub: number, from: number): IndexBTree | undefined {
+    const mayHave = this.candidatesFor(key);
     for (let i = from; i < this.runs.length; i++) {
-      if (candidates[i] === 0) continue;
+      if (mayHave[i] === 0) continue;
       const { tree } = this.runs[i] as IndexRun;
       if (tree.seek(key, main, sub) && tree.compareKey(key) === 0) return tree;
     }

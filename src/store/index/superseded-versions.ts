@@ -1,13 +1,15 @@
 /**
  * Removes the versions that a newer one has superseded. A compaction does this for every write, so the usual case, a
- * single version, takes one descent in each tree that has the key. `run.ts` describes the flags.
+ * single version, takes one search in each tree that has the key. `run.ts` describes the flags.
  */
 import type { Revision } from '../backend.ts';
 import type { KeyIndexLevels } from './levels.ts';
 import { indexCellFlag, mainRevisionSentinel, subRevisionSentinel } from './page-format.ts';
-import { setNewestVersionFlags } from './run.ts';
+import { type IndexRun, setNewestVersionFlags } from './run.ts';
 import type { IndexBTree } from './tree.ts';
 import { type IndexVersion, readCellVersion } from './version-cell.ts';
+
+const newest: Revision = { main: mainRevisionSentinel, sub: subRevisionSentinel };
 
 /**
  * Removes the versions of a key that precede the given one, back to the key's previous tombstone, which stays.
@@ -17,7 +19,7 @@ export function removeSupersededVersions(levels: KeyIndexLevels, key: Uint8Array
   const removed: IndexVersion[] = [];
   const { main, sub } = revision;
   const candidates = levels.candidatesFor(key);
-  const tree = levels.search(key, main, sub, 0, candidates);
+  const tree = searchNear(levels, candidates, key, revision, 0);
   if (tree === undefined || tree.main !== main || tree.sub !== sub) return removed;
   const { flags, leaf, index, mayHaveOlderVersion } = tree;
   if (mayHaveOlderVersion && !removeOlderInTree(tree, key, revision, removed)) return removed;
@@ -29,7 +31,7 @@ export function removeSupersededVersions(levels: KeyIndexLevels, key: Uint8Array
   let isAtFirstCell = isFirstInTree && !mayHaveOlderVersion;
   let hasEmptiedTree = false;
   while (mayBeLive) {
-    const older = levels.search(key, mainRevisionSentinel, subRevisionSentinel, olderTreesAt, candidates);
+    const older = searchNear(levels, candidates, key, newest, olderTreesAt);
     if (older === undefined || older.flags & indexCellFlag.tombstone) break;
     const isLiveBefore = (older.flags & indexCellFlag.olderLive) !== 0;
     mayBeLive = isLiveBefore || older.mayHaveOlderVersion;
@@ -44,6 +46,21 @@ export function removeSupersededVersions(levels: KeyIndexLevels, key: Uint8Array
   }
   if (hasEmptiedTree) levels.dropEmpty();
   return removed;
+}
+
+/** Like `KeyIndexLevels.search`, for keys that come in order. */
+function searchNear(
+  { runs }: KeyIndexLevels,
+  candidates: readonly number[],
+  key: Uint8Array,
+  { main, sub }: Revision,
+  from: number,
+): IndexBTree | undefined {
+  for (let i = from; i < runs.length; i++) {
+    const { tree } = runs[i] as IndexRun;
+    if (candidates[i] !== 0 && tree.seekNear(key, main, sub) && tree.compareKey(key) === 0) return tree;
+  }
+  return undefined;
 }
 
 /**

@@ -102,6 +102,8 @@ export class IndexBTree extends LeafCellView {
    * position cannot be reused to insert a newer version: that version may belong at the end of the previous page.
    */
   #fromNewest = false;
+  /** Whether the path still leads from the root to `leaf`. */
+  #hasPath = false;
 
   /**
    * Caches the last comparison with a long key: the key's first overflow page, and the result. All versions of a key
@@ -132,9 +134,19 @@ export class IndexBTree extends LeafCellView {
     return this.index < this.#count ? true : this.#nextLeaf();
   }
 
+  /** Like `seek`, but first tries the current leaf. That is faster if the keys come in order. */
+  seekNear(key: Uint8Array, main: number, sub: number): boolean {
+    if (this.#hasPath) {
+      this.#descend(key, main, sub, this.leaf, this.#depth);
+      // At either end of the leaf, the target may belong to another one.
+      if (this.index > 0 && this.index < this.#count) return true;
+    }
+    return this.seek(key, main, sub);
+  }
+
   /** Goes to the position after the last cell of the tree. */
   seekLast(): void {
-    this.#fromNewest = false;
+    this.#fromNewest = this.#hasPath = false;
     const store = this.#store;
     store.beginOp();
     let id = this.#root;
@@ -179,6 +191,7 @@ export class IndexBTree extends LeafCellView {
    * changed since the position was found.
    */
   resume(leaf: number, index: number): void {
+    this.#hasPath &&= leaf === this.leaf;
     this.#positionMutations = -1;
     this.#store.beginOp();
     this.#enterLeaf(leaf);
@@ -199,6 +212,7 @@ export class IndexBTree extends LeafCellView {
   }
 
   restorePath(from: Int32Array, depth: number): void {
+    this.#hasPath = false;
     for (let i = 0; i < depth; i++) {
       this.#pathPage[i] = from[2 * i] as number;
       this.#pathIndex[i] = from[2 * i + 1] as number;
@@ -565,14 +579,16 @@ export class IndexBTree extends LeafCellView {
    *
    * If both bounds of a subtree share a prefix with the target key, all keys in the subtree have that prefix.
    * Comparisons skip it, so keys with long common prefixes cost no more than others.
+   * @param from, fromDepth  the page of the current path at which to begin
    */
-  #descend(key: Uint8Array, main: number, sub: number): void {
+  #descend(key: Uint8Array, main: number, sub: number, from = this.#root, fromDepth = 0): void {
+    this.#hasPath = false;
     const store = this.#store;
     store.beginOp();
     const n = key.length;
     this.#comparedChain = 0;
-    let id = this.#root;
-    let depth = 0;
+    let id = from;
+    let depth = fromDepth;
     let same = 0;
     let sameLo = 0;
     let sameHi = 0;
@@ -627,6 +643,7 @@ export class IndexBTree extends LeafCellView {
       }
       if (leaf) {
         this.#positionMutations = this.mutations;
+        this.#hasPath = true;
         this.#fromNewest = main === mainRevisionSentinel;
         this.leaf = id;
         this.index = lo;
@@ -704,7 +721,7 @@ export class IndexBTree extends LeafCellView {
   }
 
   #nextLeaf(): boolean {
-    this.#fromNewest = false;
+    this.#fromNewest = this.#hasPath = false;
     const store = this.#store;
     let level = this.#depth - 1;
     for (; level >= 0; level--) {
@@ -731,6 +748,7 @@ export class IndexBTree extends LeafCellView {
   }
 
   #previousLeaf(): boolean {
+    this.#hasPath = false;
     let level = this.#depth - 1;
     while (level >= 0 && this.#pathIndex[level] === 0) level--;
     if (level < 0) return false;
@@ -804,6 +822,7 @@ export class IndexBTree extends LeafCellView {
 
   /** Splits the current leaf and inserts the cell from the scratch buffer. */
   #splitLeaf(size: number, key: Uint8Array): void {
+    this.#hasPath = false;
     const store = this.#store;
     const cell = Buffer.from(this.#scratch.subarray(0, size));
     const left = this.leaf;
@@ -1039,6 +1058,7 @@ export class IndexBTree extends LeafCellView {
    * them over
    */
   #removeBranch(page: number, index: number, freeKey: boolean): void {
+    this.#hasPath = false;
     const f = this.#store.touch(page);
     const b = this.#store.chunks[cacheFrameChunk(f)] as Buffer;
     const v = this.#store.views[cacheFrameChunk(f)] as DataView;

@@ -34,9 +34,11 @@ it.each([
   const { clock, backend, store, write } = makeStore(indexRunBytes);
   const keys = 2000;
   for (let i = 0; i < 2 * keys; i++) write(`/registry/pods/${(i * 7919) % keys}`, utf8Bytes('v'));
-  const seek = vi.spyOn(IndexBTree.prototype, 'seek');
+  const [seek, seekNear] = ['seek', 'seekNear'].map((name) => vi.spyOn(IndexBTree.prototype, name));
   await settle(clock, new Promise<void>((resolve) => store.compact(store.currentRev, () => resolve())));
-  expect(seek.mock.calls.length / keys).toBeLessThan(searchesPerKeyMax);
+  expect(seekNear.mock.calls.length / keys).toBeLessThan(searchesPerKeyMax);
+  // Most searches begin in the leaf of the previous one.
+  expect(seek.mock.calls.length / keys).toBeLessThan(0.5);
   const scan = backend.scan(0, Infinity);
   const mains: number[] = [];
   for (let row = scan.next(); row !== undefined; row = scan.next()) mains.push(row.main);
