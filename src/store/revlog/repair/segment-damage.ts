@@ -29,7 +29,7 @@ export class SegmentDamage {
   ranges: readonly DamagedRange[] | undefined;
   /** The file's `kills` when `ranges` was found. The ranges do not list rows that had died by then. */
   killsAtSearch = 0;
-  /** Whether the last examination failed, because the file could not be opened. */
+  /** Whether the last examination failed, because the file could not be opened or read. */
   isUnreadable = false;
   readonly #rows = new Map<string, DamagedRow>();
 

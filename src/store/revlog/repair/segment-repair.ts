@@ -7,6 +7,7 @@
  *
  * A range without live rows skips step 2. Nothing is written to the old file, whose sectors may stay unreadable.
  */
+import type { Timer } from '../../../base/clock.ts';
 import { DiskError } from '../../../base/disk.ts';
 import { runSteps, TimeSlice } from '../../../base/slicing/time-slices.ts';
 import type { StoreCorruptError } from '../../backend.ts';
@@ -23,6 +24,8 @@ const sliceMs = 1;
 const copiesBytesMax = 256 * 1024 * 1024;
 /** Maximum number of rows that one call lists. */
 const listedRowsMax = 1000;
+/** Delay before a file that could not be read is examined again, ms. */
+const retryMs = 30 * 1000;
 
 /**
  * The outcome of a row repair. `unfit`: the copy is not the corrupt row. `gone`: the row's file no longer exists.
@@ -35,6 +38,7 @@ export class SegmentRepair {
   /** The files to examine, in order; the first one is being examined. */
   readonly #queue: LogSegmentFile[] = [];
   readonly #copiedBytes = new WeakMap<LogSegmentFile, number>();
+  #retry: Timer | undefined;
 
   constructor(parts: StoreContext) {
     this.#parts = parts;
@@ -133,8 +137,16 @@ export class SegmentRepair {
       if (!(error instanceof DiskError)) throw error;
       if (!damage.isUnreadable) options.log.error('a log segment cannot be read', { path: file.path, error });
       damage.isUnreadable = true;
+      this.#retry ??= clock.after(retryMs, () => this.#examineUnreadable());
     }
     return true;
+  }
+
+  /** Repeats the examinations that failed. No read would, once the corrupt rows have their copies. */
+  #examineUnreadable(): void {
+    this.#retry = undefined;
+    if (this.#parts.isClosed || this.#parts.isRetired) return;
+    for (const file of this.#parts.log.files) if (file.damage?.isUnreadable === true) this.examine(file);
   }
 
   #record(file: LogSegmentFile, damage: SegmentDamage, ranges: readonly DamagedRange[]): void {

@@ -216,3 +216,28 @@ it('row repair returns "gone" when the segment no longer exists or the store is 
   backend.abandon();
   expect(repair(backend, error, copy)).toBe('gone');
 });
+
+it('a repair that a disk error interrupts serves the copy, and resumes when the error has passed', async () => {
+  clock = new FakeClock();
+  disk = new FaultyDisk(clock);
+  await fill(disk, false);
+  const { path, offset } = placeOf(20);
+  const intact = open(disk, clock);
+  const copy = intact.rowCopy({ main: 20, sub: 0 }) as Uint8Array;
+  intact.abandon();
+  change(path, offset + recordHeaderBytes + 20, Buffer.of(0xff));
+  const backend = open(disk, clock);
+  const error = readError(backend, 20) as StoreCorruptError;
+  disk.fault = (op, where) => (where === path && (op === 'open' || op === 'read') ? 'EMFILE' : undefined);
+  expect(repair(backend, error, copy)).toBe('repaired');
+  await runTurns(clock, 20);
+  clock.advance(30_000);
+  await runTurns(clock, 20);
+  expect(backend.unrepairedRows).toBe(1);
+  disk.fault = () => undefined;
+  expect(readError(backend, 20)).toBeUndefined();
+  clock.advance(30_000);
+  await replaced(path);
+  expect(backend.unrepairedRows).toBe(0);
+  backend.abandon();
+});
