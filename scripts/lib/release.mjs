@@ -4,8 +4,8 @@ import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path';
 import { top } from './project.mjs';
 
-/** The commit of version 0.6.0. */
-export const lastRelease = 'a55cb37c';
+/** The commit of version 0.7.0. */
+export const lastRelease = '384de74e';
 export const releasesDir = join(top, '.cache/releases');
 
 const run = (cwd, program, ...args) => execFileSync(program, args, { cwd, stdio: ['ignore', 2, 2] });
