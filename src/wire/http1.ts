@@ -360,6 +360,8 @@ class Http1Response implements HttpResponse {
   onDrain: (() => void) | undefined;
   readonly #res: ServerResponse;
   #isLast = false;
+  /** The bytes that are missing from the chunk that `beginLine` has opened. */
+  #lineBytesLeft = 0;
   readonly request: Http1Request;
   headSent = false;
 
@@ -409,7 +411,27 @@ class Http1Response implements HttpResponse {
   write(chunk: Uint8Array | string): boolean {
     if (this.ended) return false;
     this.headSent = true;
-    return this.#writeDirect(chunk) || this.#res.write(chunk);
+    if (this.#lineBytesLeft === 0) return this.#writeDirect(chunk) || this.#res.write(chunk);
+    this.#lineBytesLeft -= Buffer.byteLength(chunk);
+    const canWriteMore = this.#writeUnframed(chunk);
+    return this.#lineBytesLeft === 0 ? this.#writeUnframed(lineEnd) : canWriteMore;
+  }
+
+  beginLine(bytes: number): void {
+    const res = this.#res;
+    if (!res.headersSent) res.flushHeaders();
+    // A response to HTTP/1.0 has no chunks.
+    if (!res.chunkedEncoding) return;
+    this.#lineBytesLeft = bytes;
+    this.#writeUnframed(`${bytes.toString(16)}\r\n`);
+  }
+
+  /** Node would make a chunk of each write. Unlike a write to the socket, this keeps Node's order and `drain` events. */
+  #writeUnframed(bytes: Uint8Array | string): boolean {
+    this.#res.chunkedEncoding = false;
+    const canWriteMore = this.#res.write(bytes);
+    this.#res.chunkedEncoding = true;
+    return canWriteMore;
   }
 
   /**

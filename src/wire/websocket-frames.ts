@@ -50,3 +50,14 @@ export function createFrameReader(messageBytesMax: number, listener: FrameListen
 export function encodeFrame(opcode: number, payload: Uint8Array, isFinal: boolean): readonly Uint8Array[] {
   return Sender.frame(payload, { fin: isFinal, opcode, mask: false });
 }
+
+/** Encodes the header of a frame that is a whole message, for a payload that is written afterwards (RFC 6455 §5.2). */
+export function encodeFrameHeader(opcode: number, payloadBytes: number): Uint8Array {
+  const first = 0x80 | opcode;
+  if (payloadBytes < 126) return Uint8Array.of(first, payloadBytes);
+  if (payloadBytes < 65_536) return Uint8Array.of(first, 126, payloadBytes >> 8, payloadBytes & 255);
+  const header = Buffer.alloc(10);
+  header.set([first, 127]);
+  header.writeBigUInt64BE(BigInt(payloadBytes), 2);
+  return header;
+}

@@ -75,8 +75,12 @@ class WebSocketCall {
   readonly #single: boolean;
   readonly #frames: typeof Frames;
   readonly #read: (chunk: Buffer) => void;
-  /** The latest ping received while the client was not reading; earlier ones need no pong (RFC 6455 §5.5.3). */
+  /** The latest ping that could not be answered at once; earlier ones need no pong (RFC 6455 §5.5.3). */
   #ping: Uint8Array | undefined;
+  /** The payload bytes that are missing from the frame being sent. No other frame can be sent until it is complete. */
+  #frameBytesLeft = 0;
+  /** Why the client's side has ended, while the frame being sent delays our close frame. */
+  #closeReason: keyof typeof closeCode | undefined;
   #open = true;
 
   constructor(
@@ -90,27 +94,25 @@ class WebSocketCall {
     this.#read = frames.createFrameReader(bytesMax, {
       message: (payload) => this.#takeMessage(payload),
       ping: (payload) => {
-        if (socket.writableNeedDrain) this.#ping = payload;
-        else this.#frame(opcode.pong, payload);
+        this.#ping = payload;
+        if (!socket.writableNeedDrain) this.#answerPing();
       },
-      close: (reason) => {
-        if (this.#open && reason === 'normal') this.#request.onAbort?.();
-        this.#close(closeCode[reason]);
-      },
+      close: (reason) => this.#takeClose(reason),
     });
     this.#single = single;
     const headers = new Map(request.headers).set('content-type', 'application/json');
     const token = /^Bearer\s*,\s*(\S+)/.exec(protocols)?.[1];
     if (token !== undefined) headers.set('authorization', `Bearer ${token}`);
     this.#request = new SocketRequest(request, headers, socket);
-    this.#response = new SocketResponse(
-      (kind, payload, isFinal) => this.#frame(kind, payload, isFinal),
-      () => this.#close(closeCode.normal),
-    );
+    this.#response = new SocketResponse({
+      send: (kind, payload, isFinal) => this.#frame(kind, payload, isFinal),
+      begin: (payloadBytes) => this.#beginFrame(payloadBytes),
+      append: (payload) => this.#appendToFrame(payload),
+      close: () => this.#close(closeCode.normal),
+    });
     socket.on('data', (chunk: Buffer) => this.feed(chunk));
     socket.on('drain', () => {
-      if (this.#ping !== undefined) this.#frame(opcode.pong, this.#ping);
-      this.#ping = undefined;
+      this.#answerPing();
       this.#response.onDrain?.();
     });
     const onClosed = (): void => {
@@ -128,7 +130,20 @@ class WebSocketCall {
   }
 
   feed(chunk: Buffer): void {
-    if (this.#open) this.#read(chunk);
+    if (this.#open && this.#closeReason === undefined) this.#read(chunk);
+  }
+
+  #answerPing(): void {
+    if (this.#ping === undefined || this.#frameBytesLeft > 0) return;
+    this.#frame(opcode.pong, this.#ping);
+    this.#ping = undefined;
+  }
+
+  #takeClose(reason: keyof typeof closeCode): void {
+    this.#closeReason = reason;
+    if (this.#frameBytesLeft > 0) return;
+    if (this.#open && reason === 'normal') this.#request.onAbort?.();
+    this.#close(closeCode[reason]);
   }
 
   #takeMessage(payload: Buffer): void {
@@ -152,11 +167,26 @@ class WebSocketCall {
     return more;
   }
 
+  #beginFrame(payloadBytes: number): void {
+    if (!this.#open) return;
+    this.#frameBytesLeft = payloadBytes;
+    this.#socket.write(this.#frames.encodeFrameHeader(opcode.text, payloadBytes));
+  }
+
+  #appendToFrame(payload: Uint8Array): boolean {
+    if (!this.#open || payload.length === 0) return true;
+    this.#frameBytesLeft -= payload.length;
+    const more = this.#socket.write(payload);
+    this.#answerPing();
+    if (this.#closeReason !== undefined) this.#takeClose(this.#closeReason);
+    return more;
+  }
+
   #close(code: number): void {
     if (!this.#open) return;
     const reason = Buffer.alloc(2);
     reason.writeUInt16BE(code);
-    this.#frame(opcode.close, reason);
+    if (this.#frameBytesLeft === 0) this.#frame(opcode.close, reason);
     this.#open = false;
     if (code !== closeCode.normal) this.#request.onAbort?.();
     this.#socket.end();
@@ -195,24 +225,29 @@ class SocketRequest implements HttpRequest {
   }
 }
 
-type FrameSender = (kind: number, payload: Uint8Array, isFinal: boolean) => boolean;
+/** `send` and `append` return false when the caller should wait for a drain. */
+interface FrameWriter {
+  send(kind: number, payload: Uint8Array, isFinal: boolean): boolean;
+  /** Starts a frame that is a whole message. `append` sends its payload. */
+  begin(payloadBytes: number): void;
+  append(payload: Uint8Array): boolean;
+  close(): void;
+}
 
 /**
  * Sends each line of the response as a message; drops status and headers. A line that is written in several chunks
- * becomes several frames, so nothing is held back.
+ * becomes several frames unless `beginLine` has announced it, so nothing is held back.
  */
 class SocketResponse implements HttpResponse {
   onDrain: (() => void) | undefined = undefined;
   headSent = false;
   ended = false;
   readonly bufferedBytes = 0;
-  readonly #send: FrameSender;
-  readonly #close: () => void;
-  #isInMessage = false;
+  readonly #frames: FrameWriter;
+  #state: 'betweenLines' | 'inFragments' | 'inOneFrame' = 'betweenLines';
 
-  constructor(send: FrameSender, close: () => void) {
-    this.#send = send;
-    this.#close = close;
+  constructor(frames: FrameWriter) {
+    this.#frames = frames;
   }
 
   head(_status: number, _headers: HttpHeaders): void {
@@ -223,16 +258,22 @@ class SocketResponse implements HttpResponse {
     return this.#sendLines(chunk, false);
   }
 
+  beginLine(bytes: number): void {
+    this.#state = 'inOneFrame';
+    // The line feed is not sent.
+    this.#frames.begin(bytes - 1);
+  }
+
   abort(): void {
     this.ended = true;
-    this.#close();
+    this.#frames.close();
   }
 
   end(chunk?: Uint8Array | string): void {
     if (this.ended) return;
     this.#sendLines(chunk ?? '', true);
     this.ended = true;
-    this.#close();
+    this.#frames.close();
   }
 
   /** @param isLast  whether the chunk ends the response, and so its last line */
@@ -243,12 +284,14 @@ class SocketResponse implements HttpResponse {
       more = this.#sendFragment(rest.subarray(0, end), true);
       rest = rest.subarray(end + 1);
     }
-    return rest.length > 0 || (isLast && this.#isInMessage) ? this.#sendFragment(rest, isLast) : more;
+    return rest.length > 0 || (isLast && this.#state !== 'betweenLines') ? this.#sendFragment(rest, isLast) : more;
   }
 
   #sendFragment(payload: Uint8Array, isFinal: boolean): boolean {
-    const kind = this.#isInMessage ? opcode.continuation : opcode.text;
-    this.#isInMessage = !isFinal;
-    return this.#send(kind, payload, isFinal);
+    const state = this.#state;
+    if (isFinal) this.#state = 'betweenLines';
+    else if (state === 'betweenLines') this.#state = 'inFragments';
+    if (state === 'inOneFrame') return this.#frames.append(payload);
+    return this.#frames.send(state === 'inFragments' ? opcode.continuation : opcode.text, payload, isFinal);
   }
 }

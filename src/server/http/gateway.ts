@@ -11,6 +11,7 @@ import type { ProtoCodec } from '../../api/proto-io.ts';
 import { Code, errors, RpcError, type Status } from '../../api/status.ts';
 import { asBuffer } from '../../base/bytes.ts';
 import type { Clock } from '../../base/clock.ts';
+import { CooperativeScheduler } from '../../base/slicing/cooperative-scheduler.ts';
 import { isLongLivedMethod } from '../../wire/call.ts';
 import type { CallOptions, ClientStream } from '../../wire/channel.ts';
 import {
@@ -93,10 +94,12 @@ export class JsonGateway {
   readonly #channel: InProcessChannel;
   readonly #routes = new Map<string, MethodDef>();
   readonly #held: ResponseMemoryBudget;
+  readonly #turns: CooperativeScheduler;
 
   constructor(options: JsonGatewayOptions) {
     this.#options = options;
     this.#held = new ResponseMemoryBudget(options.heldBytesMax ?? Infinity);
+    this.#turns = new CooperativeScheduler(options.clock);
     this.#channel = new InProcessChannel({
       table: options.table,
       clock: options.clock,
@@ -257,7 +260,7 @@ export class JsonGateway {
   #stream(method: MethodDef, request: HttpRequest, response: HttpResponse, options: InProcessCallOptions): void {
     const stream = this.#channel.stream(withEncodedResponse(method), options);
     const codec = method.response as ProtoCodec<object>;
-    const lines = new JsonLinesWriter(this.#options.clock, request, response, codec, stream);
+    const lines = new JsonLinesWriter(this.#options.clock, this.#turns, request, response, codec, stream);
     const feeder = new JsonRequestFeeder({
       clock: this.#options.clock,
       request,
@@ -309,6 +312,7 @@ class JsonLinesWriter {
 
   constructor(
     clock: Clock,
+    turns: CooperativeScheduler,
     request: HttpRequest,
     response: HttpResponse,
     codec: ProtoCodec<object>,
@@ -328,7 +332,7 @@ class JsonLinesWriter {
     };
     stream.onMessage = (parts) => {
       if (this.#over) return;
-      writer.write(formatResultLine(codec, parts), false, onWritten);
+      writer.writeLine({ format: () => formatResultLine(codec, parts), turns }, onWritten);
       if (!writer.isBusy) return;
       isPaused = true;
       stream.pause();

@@ -2,14 +2,21 @@
  * Sends JSON responses in chunks. As one string, a list takes more memory than its values, and V8 aborts the process
  * when its heap is full. Other work runs between chunks, and the next chunk is created only when the client has read
  * the previous ones.
+ *
+ * Published clients, such as Python's etcd3gw, decode each HTTP chunk or WebSocket frame of a stream as one message,
+ * since etcd sends them so. Both begin with their length. A long message is therefore converted twice: first only to
+ * measure it, and then to send it.
  */
 import type { Clock } from '../../base/clock.ts';
+import type { CooperativeScheduler, CooperativeTask } from '../../base/slicing/cooperative-scheduler.ts';
 import { timeSliceMs } from '../../base/slicing/time-slices.ts';
 import type { HttpHeaders, HttpResponse } from '../../wire/http.ts';
 import type { ConnectionLoad } from '../../wire/call.ts';
 
 /** Characters written at a time, which takes about 0.1 ms. */
 const chunkChars = 64 * 1024;
+/** After this many bytes, a line that is being measured lets the lines of other streams go first. */
+const measuredBytesPerTask = 2 * 1024 * 1024;
 
 /** The memory used by all gateway responses. While it is above the limit, new large reads wait. */
 export class ResponseMemoryBudget implements ConnectionLoad {
@@ -24,6 +31,14 @@ export class ResponseMemoryBudget implements ConnectionLoad {
   get isFull(): boolean {
     return this.bytes > this.#bytesMax;
   }
+}
+
+/** One message of a stream. */
+export interface JsonLine {
+  /** Returns the same chunks at each call. They end with the line feed. */
+  format(): Iterator<string, void>;
+  /** Shared by all streams, since one event may reach thousands of them in the same turn. */
+  readonly turns: CooperativeScheduler;
 }
 
 /** Writes texts to one response, one after the other. A short text leaves at once. */
@@ -52,7 +67,14 @@ export class ChunkedJsonWriter {
    * @param onDone  called once: when the client can take the next text, or after `cancel`
    */
   write(chunks: Iterator<string, void>, isLast: boolean, onDone: () => void): void {
-    this.#text = { chunks, isLast, onDone, unsent: '', isRead: false };
+    this.#text = { chunks, isLast, onDone, unsent: '', isRead: false, line: undefined };
+    this.#continue();
+  }
+
+  /** Like `write`, for a line of a stream, which is sent as one HTTP chunk or WebSocket frame however long it is. */
+  writeLine(line: JsonLine, onDone: () => void): void {
+    const framed = this.#response.beginLine === undefined ? undefined : line;
+    this.#text = { chunks: line.format(), isLast: false, onDone, unsent: '', isRead: false, line: framed };
     this.#continue();
   }
 
@@ -70,7 +92,10 @@ export class ChunkedJsonWriter {
     if (text === undefined) return;
     while (!text.isRead) {
       const startMs = this.#clock.mono();
-      const canWriteMore = this.#writeChunk(text);
+      const isChunkReady = readChunk(text);
+      if (isChunkReady && !text.isRead && text.line !== undefined)
+        return text.line.turns.run(this.#measureLine(text, text.line.turns, text.line.format(), 0));
+      const canWriteMore = !isChunkReady || this.#writeChunk(text);
       this.#spentMs += this.#clock.mono() - startMs;
       if (text.isRead && text.isLast) break;
       if (!canWriteMore) return void (this.#response.onDrain = this.#continueInNextTurn);
@@ -86,14 +111,31 @@ export class ChunkedJsonWriter {
     this.#clock.defer(this.#continue);
   };
 
+  /** Adds the size of `chunks` to `bytesBefore`, announces a line of that size, and resumes writing. */
+  *#measureLine(
+    text: PendingText,
+    turns: CooperativeScheduler,
+    chunks: Iterator<string, void>,
+    bytesBefore: number,
+  ): CooperativeTask {
+    const rest = { chunks, unsent: '', isRead: false };
+    let bytes = bytesBefore;
+    while (!rest.isRead) {
+      if (bytes - bytesBefore >= measuredBytesPerTask) return turns.run(this.#measureLine(text, turns, chunks, bytes));
+      readChunk(rest);
+      bytes += Buffer.byteLength(rest.unsent);
+      rest.unsent = '';
+      yield;
+      if (this.#text !== text) return;
+    }
+    text.line = undefined;
+    this.#response.head(200, this.#headers);
+    this.#response.beginLine?.(bytes);
+    this.#continueInNextTurn();
+  }
+
   /** Returns false if the client's buffer is full. */
   #writeChunk(text: PendingText): boolean {
-    while (!text.isRead && text.unsent.length < chunkChars) {
-      const { done, value } = text.chunks.next();
-      if (done === true) text.isRead = true;
-      else if (value === '') return true;
-      else text.unsent += value;
-    }
     const { unsent } = text;
     text.unsent = '';
     // Only the first call of `head` has an effect.
@@ -104,11 +146,27 @@ export class ChunkedJsonWriter {
   }
 }
 
-interface PendingText {
+interface ChunkSource {
   readonly chunks: Iterator<string, void>;
-  readonly isLast: boolean;
-  readonly onDone: () => void;
   unsent: string;
   /** Whether `chunks` has ended. */
   isRead: boolean;
+}
+
+interface PendingText extends ChunkSource {
+  readonly isLast: boolean;
+  readonly onDone: () => void;
+  /** Set while the text must be measured before a part of it may be written. */
+  line: JsonLine | undefined;
+}
+
+/** Fills `unsent`. Returns false if the source has paused before it was full. */
+function readChunk(source: ChunkSource): boolean {
+  while (!source.isRead && source.unsent.length < chunkChars) {
+    const { done, value } = source.chunks.next();
+    if (done === true) source.isRead = true;
+    else if (value === '') return false;
+    else source.unsent += value;
+  }
+  return true;
 }

@@ -330,6 +330,7 @@ function withHeaders(response: HttpResponse, extra: Readonly<Record<string, stri
       if (!response.headSent) response.head(200, extra);
       response.end(chunk);
     },
+    beginLine: response.beginLine?.bind(response),
     abort: () => response.abort(),
     get onDrain() {
       return response.onDrain;

@@ -303,6 +303,42 @@ describe('a WebSocket response', () => {
   });
 });
 
+describe('a WebSocket line whose length was announced', () => {
+  async function beginLine(bytes: number): Promise<{ wire: Wire; response: HttpResponse }> {
+    const wire = new Wire();
+    const response = await new Promise<HttpResponse>((resolve) =>
+      acceptWebSocket(new FakeRequest('/', { headers: upgrade }), wire, Buffer.alloc(0), {
+        handler: (_request, one) => resolve(one),
+        bytesMax: messageBytesMax,
+        single: false,
+      }),
+    );
+    wire.written = Buffer.alloc(0);
+    response.beginLine(bytes);
+    return { wire, response };
+  }
+
+  it.each([125, 126, 65_535, 65_536])('is one frame of %i bytes', async (bytes) => {
+    const { wire, response } = await beginLine(bytes + 1);
+    const rest = 'x'.repeat(bytes - 3);
+    for (const chunk of ['€', rest, '\n', '{}\n']) response.write(chunk);
+    expect(await say(wire)).toEqual([`${text} €${rest}`, `${text} {}`]);
+  });
+
+  it.each([
+    ['a pong', frame(ping, 'p'), `${pong} p`],
+    ['the answer to a close frame', frame(close, Buffer.of(3, 232)), `${close} 1000`],
+    ['the answer to an invalid frame', frame(3, ''), `${close} 1002`],
+  ])('is completed before %s', async (_what, bytes, answer) => {
+    const { wire, response } = await beginLine(3);
+    response.write('{');
+    wire.push(Buffer.from(bytes));
+    await settled();
+    response.write('}\n');
+    expect(await say(wire)).toEqual([`${text} {}`, answer]);
+  });
+});
+
 describe('a WebSocket connection', () => {
   it.each<[string, Buffer, number]>([
     ['a frame without a mask', frame(text, '{}', { masked: false }), 1002],

@@ -1,7 +1,8 @@
 // Tests sending large JSON gateway responses in chunks, with backpressure, and releasing them when the client
 // disconnects.
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { RangeResponse } from '../../../../src/api/gen/etcdserverpb.ts';
+import { CooperativeScheduler } from '../../../../src/base/slicing/cooperative-scheduler.ts';
 import type { HttpResponse } from '../../../../src/wire/http.ts';
 import { encodedToJsonChunks } from '../../../../src/server/http/encoded-json.ts';
 import { ResponseMemoryBudget, ChunkedJsonWriter } from '../../../../src/server/http/json-response.ts';
@@ -83,6 +84,66 @@ it('ChunkedJsonWriter waits for a slow client and stops if it disconnects', () =
     if (leaves) expect([client.written.length, client.last]).toEqual([1, undefined]);
     else expect(client.written.join('') + String(client.last)).toBe(messageToJson('etcdserverpb.RangeResponse', reply));
   }
+});
+
+describe('ChunkedJsonWriter.writeLine', () => {
+  const piece = 'é'.repeat(64 * 1024);
+  /** Converting each piece takes a millisecond. */
+  function startLines(...pieceCounts: number[]) {
+    const clock = new FakeClock();
+    let spentMs = 0;
+    const costly = { mono: () => spentMs, defer: (run: () => void) => clock.defer(run) };
+    const turns = new CooperativeScheduler(costly);
+    const lines = pieceCounts.map((count) => {
+      const client = Object.assign(new Client(), {
+        room: false,
+        announced: [] as number[],
+        beginLine: (bytes: number) => client.announced.push(bytes),
+      });
+      function* format(): Generator<string> {
+        for (let i = 0; i < count; i++, spentMs++) yield piece;
+        yield '\n';
+      }
+      const writer = new ChunkedJsonWriter(costly, client, {});
+      writer.writeLine({ format, turns }, () => undefined);
+      return { client, writer };
+    });
+    return { clock, lines, spentMs: () => spentMs };
+  }
+
+  it('announces the bytes of a long line, and sends it no faster than the client reads', () => {
+    const { clock, lines } = startLines(100);
+    const [{ client, writer }] = lines;
+    while (clock.step());
+    expect(client).toMatchObject({ announced: [100 * Buffer.byteLength(piece) + 1], written: { length: 1 } });
+    client.room = true;
+    client.onDrain();
+    while (clock.step());
+    expect(client.written.join('') === `${piece.repeat(100)}\n`).toBe(true);
+    expect(writer.isBusy).toBe(false);
+  });
+
+  it('sends a short line at once', () => {
+    expect(startLines(0).lines[0].client).toMatchObject({ announced: [], written: ['\n'] });
+  });
+
+  it("measures in time slices, and a huge line does not hold up another stream's", () => {
+    const { clock, lines, spentMs } = startLines(1000, 2);
+    while (lines[1].client.written.length === 0) {
+      const beforeMs = spentMs();
+      clock.turn();
+      expect(spentMs() - beforeMs).toBeLessThan(5);
+    }
+    expect(lines[0].client.announced).toEqual([]);
+  });
+
+  it('stops measuring when the client disconnects', () => {
+    const { clock, lines, spentMs } = startLines(1000);
+    lines[0].writer.cancel();
+    while (clock.step());
+    expect(spentMs()).toBeLessThan(5);
+    expect(lines[0].client).toMatchObject({ announced: [], written: [] });
+  });
 });
 
 it('ResponseMemoryBudget is full only above its byte limit', () => {
