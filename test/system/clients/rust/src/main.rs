@@ -2,7 +2,8 @@
 //! restart of the member under load, it prints "restart" and waits for a line on standard input.
 
 use etcd_client::{
-    Client, Compare, CompareOp, ConnectOptions, DeleteOptions, Error, GetOptions, PutOptions, Txn, TxnOp, WatchOptions,
+    Client, Compare, CompareOp, ConnectOptions, DeleteOptions, Error, EventType, GetOptions, PutOptions, Txn, TxnOp,
+    WatchOptions,
 };
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -217,11 +218,39 @@ async fn goaway(c: Client) -> Outcome {
     want(count.load(Ordering::Relaxed) > then + 200, "no calls after the restart")
 }
 
+/// The reader that large-data.test.ts describes.
+async fn print_large_data(mut c: Client, revision: i64) -> Outcome {
+    for kv in c.get("range/", prefix()).await?.kvs() {
+        println!("GET {} {}", kv.key_str()?, kv.value().len());
+    }
+    let mut tasks = Vec::new();
+    for (name, start) in [("value/", 0), ("deletion/", 0), ("resumed/", revision)] {
+        let mut watch = c.watch(name, Some(WatchOptions::new().with_prefix().with_start_revision(start))).await?;
+        tasks.push(tokio::spawn(async move {
+            while let Some(message) = watch.message().await.expect("watch") {
+                for event in message.events() {
+                    let kind = if event.event_type() == EventType::Delete { "DELETE" } else { "PUT" };
+                    let kv = event.kv().expect("kv");
+                    println!("{kind} {} {}", kv.key_str().expect("key"), kv.value().len());
+                }
+            }
+        }));
+    }
+    for task in tasks {
+        task.await?;
+    }
+    Ok(())
+}
+
 #[tokio::main]
 async fn main() {
     let endpoint = std::env::args().nth(1).expect("endpoint");
     let only = std::env::args().nth(2).unwrap_or_default();
     let c = Client::connect([endpoint], None).await.expect("connect");
+    if only == "large-data" {
+        let revision = std::env::args().nth(3).expect("revision").parse().expect("revision");
+        return print_large_data(c, revision).await.expect("large data");
+    }
     let mut failed = 0;
     macro_rules! check {
         ($($name:ident),*) => {$(
