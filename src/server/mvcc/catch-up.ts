@@ -400,8 +400,8 @@ export class WatcherCatchUpPass {
     w.nextRev = Math.max(w.nextRev, next);
     if (batch === undefined) return true;
     this.#bytes -= bytes;
-    // Clients such as npm's etcd3 resume after this revision.
-    const rev = next > w.createdRev ? next - 1 : this.#hub.rev;
+    // Clients such as npm's etcd3 resume after this revision. It must not be below the one that confirmed the watcher.
+    const rev = Math.max(next - 1, w.createdRev);
     const taken = this.#hub.deliver(w, batch, rev);
     // The receiver may have cancelled the watcher.
     if (w.pass !== this) return false;

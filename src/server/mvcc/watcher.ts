@@ -90,7 +90,7 @@ export interface WatchDelivery {
   readonly events: readonly WatchEvent[];
   /**
    * For `header.revision`: the watcher has now had all events up to it. Only while some of its history remains, it is
-   * the store's revision, as in etcd.
+   * ahead: the store's revision at the watcher's creation. It never decreases.
    */
   readonly rev: number;
   /** If not 0, the compacted revision: the watcher is cancelled because its next revision was compacted. */

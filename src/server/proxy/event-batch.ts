@@ -70,9 +70,9 @@ export class EncodedEventBatch {
     return starts.map((from, i) => new EncodedEventBatch(events.slice(from, starts[i + 1]), this.#header));
   }
 
-  /** Encodes the header for a watcher. The member's revision may be ahead of the events, but only within history. */
+  /** Encodes the header for a watcher. Within history, it has the revision that confirmed the watcher. */
   encodeHeader(createdRevision: number): Uint8Array {
-    const revision = Math.max(this.lastRevision, Math.min(this.#header?.revision ?? 0, createdRevision));
+    const revision = Math.max(this.lastRevision, createdRevision);
     if (this.#encodedHeader?.revision !== revision)
       this.#encodedHeader = { revision, bytes: encodeWatchHeader(this.#header, revision) };
     return this.#encodedHeader.bytes;

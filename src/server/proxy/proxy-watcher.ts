@@ -31,6 +31,8 @@ export interface WatcherStream {
 export class ProxyWatcher implements ParkableWatcher {
   nextRevision: number;
   resumeRevision = 0;
+  /** The revision in the latest header that its client got. A lagging member's progress must not undercut it. */
+  headerRevision = 0;
   readonly wantsProgress: boolean;
   /** The store's revision when the watcher was created. Events up to it are history. */
   readonly #createdRevision: number;
@@ -105,6 +107,7 @@ export class ProxyWatcher implements ParkableWatcher {
     if (first < this.resumeRevision)
       throw new InvariantError('the revisions delivered to a watcher increase', { first, next: this.resumeRevision });
     this.resumeRevision = last + 1;
+    this.headerRevision = Math.max(this.headerRevision, batch.lastRevision);
     const header = batch.encodeHeader(this.#createdRevision);
     if (wantsAll && (!this.#fragment || batch.whole.length < fragmentBytes))
       return this.#session.send([header, this.#idField, batch.whole]);
@@ -137,9 +140,14 @@ export class ProxyWatcher implements ParkableWatcher {
   }
 
   progress(header: Uint8Array, revision: number): void {
-    // A watcher that starts at a future revision gets no progress notifications yet.
-    if (this.wantsProgress && !this.#session.isLagging && revision >= this.nextRevision - 1)
-      this.#session.send([header, this.#idField]);
+    if (!this.wantsProgress || this.#session.isLagging || !this.acceptsProgress(revision)) return;
+    this.headerRevision = revision;
+    this.#session.send([header, this.#idField]);
+  }
+
+  /** A watcher that starts at a future revision gets no progress notifications yet. */
+  acceptsProgress(revision: number): boolean {
+    return revision >= this.nextRevision - 1 && revision >= this.headerRevision;
   }
 
   canceled(header: Uint8Array, compactRevision: number, reason: string): void {

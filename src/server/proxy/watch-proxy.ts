@@ -339,6 +339,7 @@ class WatchSession {
     const reported = fromNow ? watcher.nextRevision - 1 : revision;
     // etcd's Go client resumes at the revision of the confirmation.
     watcher.resumeRevision = fromNow ? reported : request.startRevision;
+    watcher.headerRevision = reported;
     this.send(encodeWatchControlMessage(encodeWatchHeader(admission.header, reported), id, { created: true }));
     this.#proxy.log.debug('create watcher', {
       key: Buffer.from(request.key).toString(),
@@ -361,7 +362,8 @@ class WatchSession {
     if (watcher === undefined) return;
     broadcastForReceiver(watcher)?.remove(watcher);
     this.forget(id);
-    this.send(encodeWatchControlMessage(encodeWatchHeader(this.#lastHeader ?? {}), id, { canceled: true }));
+    const revision = Math.max(this.#lastHeader?.revision ?? 0, watcher.headerRevision);
+    this.send(encodeWatchControlMessage(encodeWatchHeader(this.#lastHeader, revision), id, { canceled: true }));
   }
 
   forget(id: WireWatchId): void {
@@ -377,7 +379,8 @@ class WatchSession {
     if (this.over) return true;
     if (this.#lagging) return false;
     for (const w of this.#watchers.values())
-      if ((broadcastForReceiver(w)?.nextRevision ?? 0) <= revision || w.nextRevision > revision + 1) return false;
+      if ((broadcastForReceiver(w)?.nextRevision ?? 0) <= revision || !w.acceptsProgress(revision)) return false;
+    for (const w of this.#watchers.values()) w.headerRevision = revision;
     this.send(encodeWatchControlMessage(encodeWatchHeader(header, revision), invalidWatchId, {}));
     return true;
   }

@@ -67,6 +67,23 @@ describe('a watcher that starts in the past', () => {
     ]);
   });
 
+  test('gets header revisions that never decrease, although the store is written meanwhile', () => {
+    for (let i = 0; i < 2500; i++) write(0);
+    watch({ startRev: 2 });
+    whileFull(() => {
+      write(0);
+      h.clock.drain();
+      for (let i = 0; i < 1500; i++) write(0);
+    });
+    expect(deliveries.map(({ revisions, header }) => ({ last: revisions.at(-1), header }))).toEqual([
+      { last: 1001, header: 2501 },
+      { last: 2001, header: 2501 },
+      { last: 3001, header: 3001 },
+      { last: 4001, header: 4001 },
+      { last: 4002, header: 4002 },
+    ]);
+  });
+
   test("gets the store's revision in the header while history remains, as from etcd", () => {
     for (let i = 0; i < 1500; i++) write(0);
     watch({ startRev: 2 });

@@ -682,3 +682,29 @@ describe('watch proxy cancellation', () => {
     expect([a.take(), members.streams]).toEqual([[], []]);
   });
 });
+
+describe("the header revision of a proxy's watcher", () => {
+  const revisions = (call: ClientCall): number[] => call.take().map((m) => m['header'].revision);
+
+  it('does not fall below its confirmation when a lagging member serves its history and progress', async () => {
+    const a = client();
+    await create(a, { startRevision: 5, progressNotify: true }, 20);
+    confirm(0, 8);
+    events(0, put(6));
+    mark(0, 9);
+    await a.send({ progressRequest: {} });
+    mark(-1, 10);
+    events(0, put(21));
+    mark(0, 22);
+    expect(revisions(a)).toEqual([20, 21, 22]);
+  });
+
+  it('does not fall below its last event when it is cancelled', async () => {
+    const a = client();
+    await create(a);
+    confirm(0);
+    events(0, put(15));
+    await a.send({ cancelRequest: { watchId: 0 } });
+    expect(revisions(a)).toEqual([15, 15]);
+  });
+});
