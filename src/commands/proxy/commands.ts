@@ -93,6 +93,13 @@ const grpcProxyFlags = [
     usage: `load balancing policy: ${balancerPolicies.join(', ')}`,
   },
   {
+    name: 'stream-outage-limit',
+    type: 'duration',
+    tsetcdOnly: true,
+    usage:
+      'time without a member after which streams end instead of waiting, for clients that reopen them at another proxy; 0 = no limit',
+  },
+  {
     name: 'endpoints-auto-sync-interval',
     type: 'duration',
     usage: 'time between updates of the endpoints from the member list; 0 = never',

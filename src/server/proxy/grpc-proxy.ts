@@ -39,6 +39,8 @@ export interface GrpcProxyOptions extends Omit<ClusterProxyOptions, 'upstream' |
   readonly serializableOrdering: boolean;
   /** Interval at which endpoints are updated from the member list; 0: never. */
   readonly autoSyncMs: number;
+  /** The outage after which streams end that would otherwise wait forever, ms; by default none. */
+  readonly streamOutageLimitMs?: number | undefined;
 }
 
 /** The proxy's connection to the members, below its namespace and leasing. */
@@ -81,7 +83,8 @@ export class GrpcProxy {
       layer = this.#leasing = new ProxyLeasingLayer(layer, { prefix: leasingPrefix, cache, clock, log });
     // Without an optional layer, nothing reads or changes a response, so it need not be decoded.
     const isRaw = layer === revisions;
-    const upstream = new ProxyUpstream(new SlicedWatchLayer(layer, clock, namespace), clock, isRaw, members);
+    const sliced = new SlicedWatchLayer(layer, clock, namespace);
+    const upstream = new ProxyUpstream(sliced, clock, isRaw, members, options.streamOutageLimitMs);
     this.acceptDelayMs = () => upstream.acceptsFromMs - clock.mono();
     this.client = new Client(layer);
     this.#cluster = new ClusterProxy({ ...options, upstream, client: this.client });

@@ -64,9 +64,12 @@ export function decideCallPatience(
  */
 export type StreamKind = 'watch' | 'quietWatch' | 'keepAlive' | 'observe';
 
-/** Returns the outage after which a client's stream ends, ms. Most clients never reopen a stream, so theirs waits. */
-export function decideStreamPatienceMs(metadata: CallMetadata, kind: StreamKind): number {
-  if (kind === 'observe') return requiresLeader(metadata) || metadata.has(failoverHeader) ? longWaitMs : Infinity;
+/**
+ * Returns the outage after which a client's stream ends, ms. Most clients never reopen a stream, so theirs waits.
+ * @param limitMs  replaces only that endless wait. The operator sets it if all clients reopen their streams
+ */
+export function decideStreamPatienceMs(metadata: CallMetadata, kind: StreamKind, limitMs = Infinity): number {
+  if (kind === 'observe') return requiresLeader(metadata) || metadata.has(failoverHeader) ? longWaitMs : limitMs;
   if (isGoClient(metadata)) return reopenedStreamMs[kind];
-  return requiresLeader(metadata) ? reopenedStreamMs.watch : Infinity;
+  return requiresLeader(metadata) ? reopenedStreamMs.watch : limitMs;
 }

@@ -37,9 +37,11 @@ export class ProxyUpstream {
   readonly #idleAborts: AbortController[] = [];
   readonly #methods = new Map<string, MethodDef<never, Uint8Array>>();
   readonly #members: MemberMonitor | undefined;
+  readonly #streamOutageLimitMs: number;
 
-  constructor(layer: CallLayer, clock: Clock, raw: boolean, members?: MemberMonitor) {
+  constructor(layer: CallLayer, clock: Clock, raw: boolean, members?: MemberMonitor, streamOutageLimitMs = Infinity) {
     this.#members = members;
+    this.#streamOutageLimitMs = streamOutageLimitMs;
     this.layer = layer;
     this.clock = clock;
     this.raw = raw;
@@ -112,9 +114,10 @@ export class ProxyUpstream {
       }
       fail(noConnectionStatus);
     };
+    const limitMs = this.#streamOutageLimitMs;
     return this.#members?.add({
       get outageMs() {
-        return decideStreamPatienceMs(call.metadata, kind());
+        return decideStreamPatienceMs(call.metadata, kind(), limitMs);
       },
       waitMs: streamWaitMsMin,
       onOutage,
@@ -164,7 +167,9 @@ export class ProxyUpstream {
         options,
       );
       if (abort.signal.aborted) return stream.cancel();
-      const outageMs = isLongLivedMethod(call.method) ? decideStreamPatienceMs(call.metadata, 'observe') : Infinity;
+      const outageMs = isLongLivedMethod(call.method)
+        ? decideStreamPatienceMs(call.metadata, 'observe', this.#streamOutageLimitMs)
+        : Infinity;
       const stopMonitor = this.#failAfterOutage(call, outageMs, abort);
       call.onCancel = () => stream.cancel();
       call.onDrain = () => stream.resume();

@@ -47,4 +47,7 @@ it.each([
   [{}, 'keepAlive', Infinity],
 ] as const)('with the metadata %j, a %s stream survives an outage of %d ms', (fields, kind, ms) => {
   expect(decideStreamPatienceMs(toMetadata(fields), kind)).toBe(ms);
+  // The operator's limit replaces only an endless wait, whether it is shorter or longer than the other rows.
+  for (const limitMs of [500, 600_000])
+    expect(decideStreamPatienceMs(toMetadata(fields), kind, limitMs)).toBe(ms === Infinity ? limitMs : ms);
 });
