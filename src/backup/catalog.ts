@@ -105,6 +105,8 @@ export function parseBackupFileName(name: string): { readonly backupId: string; 
   return m === null ? undefined : { backupId: m[1] as string, kind: `${m[2]}${m[3] ?? ''}` };
 }
 
+const parseBackupId = (name: string): string => parseBackupFileName(name)?.backupId ?? '';
+
 export const isPartialChainFile = (name: string): boolean => partialChainFilePattern.test(name);
 
 export const backupDataFileName = (backupId: string): string => `${backupId}.db`;
@@ -157,11 +159,20 @@ export function parseManifest(file: string, bytes: Uint8Array): Manifest {
   return { ...rest, ...(isFingerprint(trace) ? { trace } : {}), ...(isAltered ? { isAltered } : {}), timeMs };
 }
 
+/** Why a backup was left out of the catalog. */
+export interface BackupProblem {
+  /** If several differential backups lack the same full backup, the newest of them. */
+  readonly backupId: string;
+  /** Absent if it is missing or cannot be read. */
+  readonly manifest?: Manifest;
+  /** One line. */
+  readonly message: string;
+}
+
 export interface BackupCatalog {
   /** Sorted from newest to oldest. */
   readonly entries: readonly Manifest[];
-  /** Why backups were left out, one line for each. */
-  readonly problems: readonly string[];
+  readonly problems: readonly BackupProblem[];
   /** Backups that were left out only because their full backup is missing or corrupt. */
   readonly incomplete?: readonly Manifest[];
   /**
@@ -190,24 +201,25 @@ export async function readBackupCatalog(
     .filter((name) => parseBackupFileName(name)?.kind === 'json' && (only?.has(name) ?? true));
   const found: Manifest[] = [];
   const unread = new Map<string, BackupError>();
-  /** Maps the name of each backup file that does not match its manifest to a description of the mismatch. */
-  const wrong = new Map<string, string>();
-  const problems = (await findBackupsWithoutManifest(storage, all)).map(
-    (name) =>
-      `${name} has no ${manifestFileName(parseBackupFileName(name)?.backupId ?? '')}; \`backup relist\` rebuilds it`,
-  );
+  /** By name, the backup files that do not match their manifests. */
+  const wrong = new Map<string, BackupProblem>();
+  const problems = (await findBackupsWithoutManifest(storage, all)).map((name): BackupProblem => {
+    const backupId = parseBackupId(name);
+    return { backupId, message: `${name} has no ${manifestFileName(backupId)}; \`backup relist\` rebuilds it` };
+  });
   const read = async (name: string): Promise<void> => {
+    const backupId = parseBackupId(name);
     try {
       const manifest = await readManifest(storage, name);
       // The manifest was removed after the files were listed.
       if (manifest === undefined) return;
       const what = describeFileMismatch(manifest, stored.get(manifest.name));
       if (what === undefined) found.push(manifest);
-      else wrong.set(manifest.name, what);
+      else wrong.set(manifest.name, { backupId, manifest, message: what });
     } catch (error) {
       if (!(error instanceof BackupError)) throw error;
-      problems.push(error.message);
-      if (error instanceof ManifestUnreadError) unread.set(parseBackupFileName(name)?.backupId ?? '', error);
+      problems.push({ backupId, message: error.message });
+      if (error instanceof ManifestUnreadError) unread.set(backupId, error);
     }
   };
   for (let i = 0; i < names.length; i += concurrentReadsMax)
@@ -215,12 +227,12 @@ export async function readBackupCatalog(
   for (const problem of wrong.values()) problems.push(problem);
   const manifests: Manifest[] = [];
   /** Differential backups whose full backup is unusable, grouped by the reason. */
-  const lacking = new Map<string, Manifest[]>();
+  const lacking = new Map<string, [Manifest, ...Manifest[]]>();
   for (const manifest of sortNewestFirst(found)) {
     const lack =
       manifest.since === undefined
         ? undefined
-        : describeMissingFullBackup(manifest.since, stored.get(manifest.since), wrong.get(manifest.since));
+        : describeMissingFullBackup(manifest.since, stored.get(manifest.since), wrong.get(manifest.since)?.message);
     if (lack === undefined) manifests.push(manifest);
     else if (lacking.has(lack)) lacking.get(lack)?.push(manifest);
     else lacking.set(lack, [manifest]);
@@ -228,11 +240,14 @@ export async function readBackupCatalog(
   const catalogue = { entries: manifests, problems, ...(unread.size > 0 && { unread }) };
   if (lacking.size === 0) return catalogue;
   for (const [lack, [newest, ...others]] of lacking)
-    problems.push(
-      others.length === 0
-        ? `${newest?.name} needs ${lack}`
-        : `${newest?.name} and ${others.length} earlier backups need ${lack}`,
-    );
+    problems.push({
+      backupId: parseBackupId(newest.name),
+      manifest: newest,
+      message:
+        others.length === 0
+          ? `${newest.name} needs ${lack}`
+          : `${newest.name} and ${others.length} earlier backups need ${lack}`,
+    });
   return { ...catalogue, incomplete: [...lacking.values()].flat() };
 }
 

@@ -47,9 +47,9 @@ export async function checkBackupFreshness(
     describeBackupFreshness(recent.state, query).isOk &&
     chains.every(({ fault, timeMs }) => fault === undefined && timeMs <= (recent.state?.untilMs ?? 0));
   const { catalogue, manifests, state } = isDecided ? recent : await assess(await readBackupCatalog(storage, files));
-  for (const problem of catalogue.problems) warn(`left out: ${problem}`);
+  for (const { message } of catalogue.problems) warn(`left out: ${message}`);
   const [plan] = rankByTime(new RestoreGraph(manifests, files, latestMs), manifests, undefined);
-  const unread = findBlockingReadError({ catalogue, files }, plan);
+  const unread = findBlockingReadError({ catalogue, files, clusterId }, plan);
   if (unread !== undefined) throw unread;
   if (plan === undefined)
     throw new BackupError(`no backup${clusterId && ` of the cluster ${clusterId}`} in ${storage.name}`, undefined, {

@@ -56,11 +56,12 @@ export async function openRestorePoint(
   // A backup without a chain needs no other files, so skip the listing, which may be large.
   const files = named !== undefined && backupChainId(named) === undefined ? [] : await storage.list();
   const catalogue = named === undefined ? await readBackupCatalog(storage, files) : { entries: [named], problems: [] };
-  for (const problem of catalogue.problems) reporter.log(`left out: ${problem}`);
+  for (const { message } of catalogue.problems) reporter.log(`left out: ${message}`);
   if (named === undefined) for (const text of describeOrphanedChains(files, catalogue.entries)) reporter.log(text);
   const graph = new RestoreGraph(catalogue.entries, files, tool.clock.wall() + clockSkewWarningMs);
+  const content = { catalogue, files, clusterId: target.clusterId };
   let [plan, ...others] =
-    named === undefined ? planFromCatalog(graph, { catalogue, files }, target, storage.name) : [graph.pathFrom(named)];
+    named === undefined ? planFromCatalog(graph, content, target, storage.name) : [graph.pathFrom(named)];
   if (isUnattended && target.atMs === undefined && target.revision === undefined)
     refuseRecreatedCluster(graph, plan, others);
   const replayTarget = { atMs: target.atMs, revision: target.revision ?? (named && backupRevision(named)) };
@@ -83,7 +84,7 @@ export async function openRestorePoint(
     let found = await read().catch((error: unknown) => {
       announce();
       // The error's advice would lead to an older state than the backup that was not read.
-      throw findBlockingReadError({ catalogue, files }, plan, target.atMs) ?? error;
+      throw findBlockingReadError(content, plan, target.atMs) ?? error;
     });
     const backdated = others.filter(({ base }) => isBackdated(base, plan.base, found.changes, target.atMs));
     for (const { base } of backdated)
@@ -101,9 +102,7 @@ export async function openRestorePoint(
       keys.check(plan.base);
       found = await read();
     }
-    announce(
-      checkSkippedBackups({ catalogue, files }, { ...plan, revision: found.changes.revision }, target, isUnattended),
-    );
+    announce(checkSkippedBackups(content, { ...plan, revision: found.changes.revision }, target, isUnattended));
     const { base: manifest } = plan;
     const { changes } = found;
     // A backup that is named without `--revision` is restored as it is, and needs nothing from its chain.

@@ -3,11 +3,12 @@
  *
  * | the backup that was left out      | a person's restore | an unattended restore |
  * | has no later state                | proceeds           | proceeds              |
+ * | names a cluster not selected      | proceeds           | proceeds              |
  * | is corrupt or incomplete          | warns              | fails                 |
  * | got no answer, or access refused  | fails              | fails                 |
  */
 import { BackupError } from '../backup-error.ts';
-import { backupChainId, type BackupCatalog, parseBackupFileName, timeFromBackupId } from '../catalog.ts';
+import { backupChainId, type BackupCatalog, type Manifest, parseBackupFileName, timeFromBackupId } from '../catalog.ts';
 import { groupSegmentsByChain } from '../continuous/chain.ts';
 import type { StorageFileInfo } from '../storage/storage.ts';
 import { RestoreGraph, type RestorePlan, type RestoreTarget } from './restore-planner.ts';
@@ -16,21 +17,34 @@ import { RestoreGraph, type RestorePlan, type RestoreTarget } from './restore-pl
 export interface LocationContent {
   readonly catalogue: BackupCatalog;
   readonly files: readonly StorageFileInfo[];
+  /** The cluster that the user selected. If there is none, any backup may be of the wanted one. */
+  readonly clusterId?: string;
 }
 
 const parseStartMs = (backupId: string): number => Date.parse(timeFromBackupId(backupId));
 
-/** The ids of all backups that were left out, for any reason. */
-const listLeftOutBackups = ({ problems }: BackupCatalog): string[] =>
-  problems.flatMap((text) => /etcd-\d{8}T\d{6}Z-[0-9a-f]{8}/.exec(text)?.[0] ?? []);
+/** In a manifest with a wrong checksum, the cluster id itself may be corrupt. */
+const namesOtherCluster = (manifest: Manifest | undefined, { clusterId = '' }: LocationContent): manifest is Manifest =>
+  clusterId !== '' && manifest !== undefined && manifest.isAltered !== true && manifest.clusterId !== clusterId;
+
+/** The ids of the backups that were left out, for any reason, and that may be of the wanted cluster. */
+const listLeftOutBackups = (content: LocationContent): string[] =>
+  content.catalogue.problems.filter(({ manifest }) => !namesOtherCluster(manifest, content)).map((one) => one.backupId);
+
+function findOtherClustersChains(content: LocationContent): Set<string> {
+  const { entries, problems } = content.catalogue;
+  const manifests = [...entries, ...problems.map(({ manifest }) => manifest)];
+  return new Set(manifests.flatMap((one) => (namesOtherCluster(one, content) ? (backupChainId(one) ?? []) : [])));
+}
 
 /** Returns the newest of the backups `ids` that may lead to a later state than `plan`, up to the target time. */
 function findLaterBackup(
   ids: readonly string[],
-  { catalogue, files }: LocationContent,
+  content: LocationContent,
   plan: RestorePlan,
   atMs = Infinity,
 ): string | undefined {
+  const { catalogue, files } = content;
   const newest = ids
     .filter((id) => parseStartMs(id) <= atMs)
     .sort()
@@ -42,7 +56,9 @@ function findLaterBackup(
   if ((parseStartMs(newest) - parseStartMs(baseId) || writtenMs(newest) - writtenMs(baseId)) >= 0) return newest;
   // An older backup may be the base of later changes, to which no listed backup leads.
   const graph = new RestoreGraph(catalogue.entries, files);
+  const foreign = findOtherClustersChains(content);
   for (const [chainId, segments] of groupSegmentsByChain(files)) {
+    if (foreign.has(chainId)) continue;
     // A chain that began after the plan's backup has a later base.
     if (segments.every(({ from, timeMs }) => from > plan.base.revision && timeMs > plan.base.timeMs)) continue;
     const reached = graph.entries
@@ -92,7 +108,7 @@ export function checkSkippedBackups(
     );
   // Any backup that leads to the requested revision will do.
   if (revision !== undefined) return [];
-  const skipped = findLaterBackup(listLeftOutBackups(content.catalogue), content, plan, atMs);
+  const skipped = findLaterBackup(listLeftOutBackups(content), content, plan, atMs);
   if (skipped === undefined) return [];
   if (!isUnattended) return [`a newer backup was skipped: ${skipped}.db`];
   throw new BackupError(`${skipped}.db may have a later state, but is corrupt or incomplete`, override, {

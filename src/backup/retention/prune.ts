@@ -39,7 +39,7 @@ export async function findExpiredFiles(
 ): Promise<ExpiredFiles> {
   const files = await storage.list();
   const { entries, problems, incomplete = [] } = await backups.readBackupCatalog(storage, files);
-  for (const problem of problems) report(`not pruned: ${problem}\n`);
+  for (const { message } of problems) report(`not pruned: ${message}\n`);
   const candidates = clusterId === '' ? entries : entries.filter((e) => e.clusterId === clusterId);
   const { bases, expired: segments } = backups.planChainRetention(
     candidates,

@@ -25,6 +25,8 @@ export interface DatedBackup {
 export interface PositionedBackup extends DatedBackup {
   readonly revision?: number;
   readonly trace?: Fingerprint;
+  /** See `Manifest.leaderless`. */
+  readonly leaderless?: boolean;
 }
 
 const hourMs = 3_600_000;
@@ -68,14 +70,18 @@ export function sortMostAdvancedFirst<T extends PositionedBackup>(backups: reado
 
 /**
  * Returns the names of the backups to keep out of one history. Always keeps the most advanced one and the one with the
- * latest time.
+ * latest time. A leaderless backup never counts as fresh, so the same two are also kept among the other backups.
  */
 export function retainedBackupNames(
   backups: readonly PositionedBackup[],
   rules: readonly RetentionRule[],
 ): Set<string> {
   const sorted = sortMostAdvancedFirst(backups);
-  const names = new Set([...sorted.slice(0, 1), ...sortNewestFirst(backups).slice(0, 1)].map((b) => b.name));
+  const names = new Set(
+    [sorted, sortNewestFirst(backups)].flatMap((order) =>
+      [order[0], order.find((b) => b.leaderless !== true)].flatMap((b) => b?.name ?? []),
+    ),
+  );
   for (const { unit, count } of rules) {
     const seen = new Set<number>();
     for (const { name, timeMs } of sorted) {

@@ -80,10 +80,11 @@ export function forEachBackupChange(inv: BackupInvocation, query: BackupChangeQu
     const catalogue = await readBackupCatalog(storage, files);
     const graph = new RestoreGraph(catalogue.entries, files, Date.now() + clockSkewWarningMs);
     const name = inv.flags.string('backup');
-    const content = { catalogue, files };
+    const clusterId = inv.flags.string('cluster-id');
+    const content = { catalogue, files, clusterId };
     const [plan] =
       name === ''
-        ? planFromCatalog(graph, content, { clusterId: inv.flags.string('cluster-id') }, storage.name)
+        ? planFromCatalog(graph, content, { clusterId }, storage.name)
         : [graph.pathFrom(await readManifestByName(storage, name))];
     const unread = name === '' ? findBlockingReadError(content, plan) : undefined;
     if (unread !== undefined) throw unread;

@@ -27,7 +27,7 @@ export const backupListCommand = defineCommand({
       const files = await storage.list();
       const { entries, problems, unread } = await backups.readBackupCatalog(storage, files);
       const spans = await backups.findRecoveryWindows(storage, files, entries);
-      for (const problem of problems) writeStderr(`left out: ${problem}\n`);
+      for (const { message } of problems) writeStderr(`left out: ${message}\n`);
       if (format !== 'json') for (const span of spans) writeStderr(`${backups.formatRecoveryWindow(span)}\n`);
       if (format !== 'json') for (const note of describeDifferentialBackups(entries)) writeStderr(`${note}\n`);
       if (entries.length === 0) writeStderr(`no ${unread === undefined ? '' : 'readable '}backup in ${storage.name}\n`);

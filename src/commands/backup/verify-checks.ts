@@ -104,7 +104,7 @@ export async function checkFiles(
     const files = await storage.list();
     const catalogue = await readBackupCatalog(storage, files);
     manifests = catalogue.entries;
-    for (const message of catalogue.problems) report({ check: 'manifest', ok: false, message });
+    for (const { message } of catalogue.problems) report({ check: 'manifest', ok: false, message });
     if (manifests.length === 0)
       throw (
         catalogue.unread?.values().next().value ??

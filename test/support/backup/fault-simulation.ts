@@ -1,15 +1,17 @@
 /**
  * Simulates one backup job whose bucket and source member fail, while keys, users and roles change. It checks by
  * restoring that the job claims no more than it has stored, that it recovers by itself, and that a restore never
- * returns an older state because a file could not be read.
+ * returns an older state because a file could not be read. Neither pruning nor another cluster's files may spoil that.
  */
 import assert from 'node:assert/strict';
 import { BackupError, describeStorageError } from '../../../src/backup/backup-error.ts';
+import * as backups from '../../../src/backup/backups.ts';
 import { DecryptionKeyRing, makeBackup, type Manifest } from '../../../src/backup/backups.ts';
 import { checkBackupFreshness } from '../../../src/backup/check-freshness.ts';
 import { BackupJobStatus } from '../../../src/backup/job-status.ts';
 import { ReplayedStore } from '../../../src/backup/restore/replayed-store.ts';
 import { openRestorePoint, type RestoreSelection } from '../../../src/backup/restore/restore-point.ts';
+import { pruneBackups } from '../../../src/backup/retention/prune.ts';
 import type { StorageContext } from '../../../src/backup/storage-context.ts';
 import type { ChainBaseOptions } from '../../../src/backup/take-backup.ts';
 import { RealDisk } from '../../../src/host/disk/real-disk.ts';
@@ -112,7 +114,8 @@ export class FaultSimulation {
     while (left.length > 0) await this.#round(left.splice(this.#below(left.length), 1)[0] as FaultKind);
     await this.#checkUnreadableFiles();
     await this.#checkCorruptManifest();
-    if (this.#recorder === undefined) return;
+    await this.#checkOtherCluster();
+    if (this.#recorder === undefined) return this.#checkPruning();
     assert.ok(await this.#recorder.stop(), 'the job stops with all changes stored');
     const isRefused = this.#variation.bucket !== 'plain';
     assert.equal(this.#countLines('status of the continuous backup'), Number(isRefused), 'a refusal is logged once');
@@ -303,5 +306,55 @@ export class FaultSimulation {
     const message = `--backup=${skipping.base.name} --revision=${skipping.revision} to restore.args`;
     await assert.rejects(this.#select({ isUnattended: true }), { message: new RegExp(message) });
     if (intact !== undefined) this.#storage.files.set(newest, intact);
+  }
+
+  /** Another cluster's newer backup is truncated or missing. Only a restore that names its cluster may ignore that. */
+  async #checkOtherCluster(): Promise<void> {
+    const own = { target: { clusterId: 'c1' }, isUnattended: true };
+    const { base, revision } = await this.#select(own);
+    const store = new ModelStore();
+    const { entry } = await makeBackup({
+      storage: this.#storage,
+      key: undefined,
+      timeMs: this.#nowMs + 1000,
+      silenceMs: 600_000,
+      take: async (write) => {
+        write(Buffer.from('another cluster'));
+        return { clusterId: 'c2', memberId: 'm', version: '3.7.1' };
+      },
+      check: async (_file, tracer) => {
+        store.show(tracer);
+        return { revision: store.revision };
+      },
+    });
+    const { files } = this.#storage;
+    if (this.#below(2) === 0) files.delete(entry.name);
+    else files.set(entry.name, { bytes: Buffer.from('an'), changedMs: this.#nowMs });
+    const state = await this.#select(own);
+    assert.deepEqual({ base: state.base, revision: state.revision }, { base, revision });
+    assert.doesNotMatch(state.messages, /a newer backup was skipped/);
+    await assert.rejects(this.#select({ isUnattended: true }), { reason: 'newerBackupCorrupt' });
+    for (const name of [...files.keys()]) if (name.startsWith(entry.name.slice(0, -'db'.length))) files.delete(name);
+  }
+
+  /** Pruning after leaderless backups leaves the age that `verify` reports. After a good one, it removes them. */
+  async #checkPruning(): Promise<void> {
+    if (this.#variation.bucket !== 'plain') return;
+    const backUpAndPrune = async (): Promise<void> => {
+      await this.#work(everySeconds);
+      const { text } = await this.#verify();
+      const options = { clusterId: 'c1', report: (line: string) => this.log.push(line) };
+      await pruneBackups(backups, this.#storage, [{ unit: 'd', count: 7 }], options);
+      assert.equal((await this.#verify()).text, text, 'pruning does not change the freshness');
+    };
+    for (let left = 1 + this.#below(3); left > 0; left--) {
+      // The member loses its leader only after the last write before the backup.
+      this.#cutOff = this.#cluster.store;
+      await backUpAndPrune();
+    }
+    this.#cutOff = undefined;
+    const [last] = this.#listManifests().slice(-1);
+    await backUpAndPrune();
+    assert.ok(!this.#listManifests().includes(last ?? ''), 'a leaderless backup is pruned after a good one');
   }
 }

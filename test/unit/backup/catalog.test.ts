@@ -144,6 +144,8 @@ describe('parseManifest', () => {
   });
 });
 
+const listMessages = (problems: readonly { message: string }[]): string[] => problems.map(({ message }) => message);
+
 it('readBackupCatalog lists complete backups newest first, and reports incomplete ones', async () => {
   const held = new Listed();
   for (const stem of [a, c, b])
@@ -154,7 +156,7 @@ it('readBackupCatalog lists complete backups newest first, and reports incomplet
   held.files.delete(backupDataFileName(c));
   const { entries, problems } = await readBackupCatalog(held.storage);
   expect(entries).toEqual([]);
-  expect([...problems].sort()).toEqual([
+  expect(listMessages(problems).sort()).toEqual([
     `${a}.db is 99 bytes long instead of 100`,
     `${b}.json is not a valid backup manifest`,
     `${c}.db is missing`,
@@ -177,16 +179,16 @@ it('readBackupCatalog omits a differential backup whose full backup is corrupt',
     [backupDataFileName(a)],
     [backupDataFileName(c)],
   ]);
-  expect(problems).toEqual([
-    `${b}.db is 99 bytes long instead of 100`,
-    `${c}.db needs ${b}.db, which is 99 bytes long instead of 100`,
+  expect(problems).toMatchObject([
+    { backupId: b, manifest: entry(b), message: `${b}.db is 99 bytes long instead of 100` },
+    { backupId: c, manifest: entry(c), message: `${c}.db needs ${b}.db, which is 99 bytes long instead of 100` },
   ]);
   // If several differential backups need the corrupt full backup, the message names only the newest of them.
   const d = 'etcd-20260104T030405Z-0000000d';
   held
     .add(manifestFileName(d), encodeManifest(entry(d, { since: backupDataFileName(b) })))
     .add(backupDataFileName(d), 100);
-  expect((await readBackupCatalog(held.storage)).problems[1]).toMatch(
+  expect((await readBackupCatalog(held.storage)).problems[1].message).toMatch(
     `${d}.db and 1 earlier backups need ${b}.db, which is 99 bytes long`,
   );
   for (const name of [manifestFileName(d), backupDataFileName(d)]) held.files.delete(name);
@@ -195,7 +197,7 @@ it('readBackupCatalog omits a differential backup whose full backup is corrupt',
   expect((await readBackupCatalog(held.storage)).entries).toHaveLength(2);
   const slow = { name: backupDataFileName(b), bytes: 100, changedMs: 0, fault: 'it was archived' };
   held.files.set(backupDataFileName(b), { stored: slow, text: Buffer.alloc(0) });
-  expect((await readBackupCatalog(held.storage)).problems).toContain(
+  expect(listMessages((await readBackupCatalog(held.storage)).problems)).toContain(
     `${c}.db needs ${b}.db, which cannot be read: it was archived`,
   );
 });
@@ -215,7 +217,7 @@ it('readBackupCatalog still lists other backups when a manifest is unreadable', 
   const storage = { ...held.storage, read } as BackupStorage;
   const { entries, problems } = await readBackupCatalog(storage);
   expect(entries.map((e) => e.name)).toEqual([backupDataFileName(c)]);
-  expect([...problems].sort()).toEqual([
+  expect(listMessages(problems).sort()).toEqual([
     `${manifestFileName(b)} cannot be read: EIO: i/o error, read`,
     `s3://b, ${manifestFileName(a)}: InvalidObjectState`,
   ]);
@@ -230,7 +232,7 @@ it('readBackupCatalog still lists other backups when a manifest is unreadable', 
 it('readBackupCatalog reports a backup without a manifest, unless it is in progress', async () => {
   const held = new Listed().add(backupDataFileName(a), 100).add(backupDataFileName(b), 100).add(`${b}.run`, 1);
   const why = `${backupDataFileName(a)} has no ${manifestFileName(a)}; \`backup relist\` rebuilds it`;
-  expect(await readBackupCatalog(held.storage)).toEqual({ entries: [], problems: [why] });
+  expect(await readBackupCatalog(held.storage)).toEqual({ entries: [], problems: [{ backupId: a, message: why }] });
   await expect(readManifestByName(held.storage, backupDataFileName(a))).rejects.toThrow(
     withReason('manifestMissing', 'the place', 'backup relist'),
   );
@@ -447,7 +449,9 @@ it('a backup whose removal was interrupted is cleaned up later', async () => {
   await expect(removeBackup({ ...held.storage, remove }, { ...entry(a), format: 1, timeMs: 0 })).rejects.toThrow(
     'killed',
   );
-  expect((await readBackupCatalog(held.storage)).problems).toEqual([expect.stringContaining(backupDataFileName(b))]);
+  expect(listMessages((await readBackupCatalog(held.storage)).problems)).toEqual([
+    expect.stringContaining(backupDataFileName(b)),
+  ]);
   expect(await cleanUpKilledBackupRuns(held.storage, await held.storage.list(), 5000, 1000)).toHaveLength(1);
   expect([...held.files.keys()]).toEqual([backupDataFileName(b)]);
 });

@@ -340,7 +340,7 @@ it('cleanup keeps a backup that lost its manifest in storage that had refused de
   await run(store, '1y');
   storage.files.delete(first.replace(/db$/, 'json'));
   const problem = `${first} has no ${first.replace(/db$/, 'json')}; \`backup relist\` rebuilds it`;
-  expect((await backups.readBackupCatalog(storage)).problems).toEqual([problem]);
+  expect((await backups.readBackupCatalog(storage)).problems).toMatchObject([{ message: problem }]);
   storage.locked = false;
   await run(new ModelStore(), '1y');
   expect(names()).toContain(first);

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { BackupError } from '../../../../src/backup/backup-error.ts';
 import type { Manifest } from '../../../../src/backup/catalog.ts';
-import { findBlockingReadError } from '../../../../src/backup/restore/skipped-backups.ts';
+import { checkSkippedBackups, findBlockingReadError } from '../../../../src/backup/restore/skipped-backups.ts';
 
 const id = (hour: number): string => `etcd-20260101T0${hour}0000Z-0000000a`;
 const hourMs = (hour: number): number => Date.UTC(2026, 0, 1, hour);
@@ -19,4 +19,36 @@ it.each([
   const catalogue = { entries: [base], problems: [], unread: new Map([[id(hour), error]]) };
   const files = segment === undefined ? [] : [{ name: segment, bytes: 1, changedMs: 0 }];
   expect(findBlockingReadError({ catalogue, files }, { ...base, base }, atMs)).toBe(isBlocking ? error : undefined);
+});
+
+it.each([
+  { what: 'another cluster', selected: 'a', manifest: { clusterId: 'b' }, isBlocking: false },
+  { what: 'the selected cluster', selected: 'a', manifest: { clusterId: 'a' }, isBlocking: true },
+  { what: 'an unknown cluster', selected: 'a', manifest: undefined, isBlocking: true },
+  {
+    what: 'another cluster, if altered',
+    selected: 'a',
+    manifest: { clusterId: 'b', isAltered: true },
+    isBlocking: true,
+  },
+  { what: 'another cluster, if none is selected', selected: '', manifest: { clusterId: 'b' }, isBlocking: true },
+])(
+  'a newer corrupt backup of $what blocks an unattended restore: $isBlocking',
+  ({ selected, manifest, isBlocking }) => {
+    const catalogue = { entries: [base], problems: [{ backupId: id(5), manifest, message: '' }] };
+    const check = () => checkSkippedBackups({ catalogue, files: [], clusterId: selected }, { ...base, base }, {}, true);
+    if (isBlocking) expect(check).toThrow(expect.objectContaining({ reason: 'newerBackupCorrupt' }));
+    else expect(check()).toEqual([]);
+  },
+);
+
+it("the changes after another cluster's corrupt backup do not make an old corrupt backup matter", () => {
+  const problems = [
+    { backupId: id(1), message: '' },
+    { backupId: id(2), manifest: { clusterId: 'b', line: '0000000a' }, message: '' },
+  ];
+  const files = [{ name: `${id(6)}.11-30.changes`, bytes: 1, changedMs: 0 }];
+  const check = (clusterId: string) =>
+    checkSkippedBackups({ catalogue: { entries: [base], problems }, files, clusterId }, { ...base, base }, {}, false);
+  expect({ selected: check('a'), unselected: check('') }).toEqual({ selected: [], unselected: [expect.any(String)] });
 });

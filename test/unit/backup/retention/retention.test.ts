@@ -14,6 +14,18 @@ const names = (times: readonly string[], rules: string): string[] =>
   [...retainedBackupNames(times.map(at), parseRetentionRules(rules.split(',')))].sort();
 
 describe('backup retention', () => {
+  it('keeps the newest backup that is not leaderless, until another one follows', () => {
+    const backups = [false, false, true, true, false].map((leaderless, i) => ({
+      ...at(`2026-01-05T0${i}:00Z`),
+      name: `${i}`,
+      revision: 10 + i,
+      leaderless,
+    }));
+    const keep = (count: number) =>
+      [...retainedBackupNames(backups.slice(0, count), parseRetentionRules(['7d']))].sort();
+    expect({ inOutage: keep(4), afterwards: keep(5) }).toEqual({ inOutage: ['1', '3'], afterwards: ['4'] });
+  });
+
   it('keeps the newest backup of each period', () => {
     const times = [
       '2026-01-05T00:10Z',
