@@ -44,6 +44,16 @@ describe.skipIf(!hasImages)("the chart's templates", () => {
     expect(withoutLabels(groups)).toEqual(withoutLabels(blocks.flatMap((block) => (parse(block) as Rules).groups)));
   });
 
+  it('alert on missing scrape targets, unless the cluster is stopped', async () => {
+    const renderRules = async (replicas: number): Promise<string> => {
+      const manifests = await renderChart({ replicas, backup: on, prometheusRule: on });
+      return JSON.stringify(manifests.find(({ kind }) => kind === 'PrometheusRule')!.spec);
+    };
+    const [running, stopped] = [await renderRules(1), await renderRules(0)];
+    expect(running.match(/absent/g)).toHaveLength(2);
+    expect(stopped).toBe(running.replace(/ or absent\(.*?\)/g, ''));
+  });
+
   it("apply pod labels and the hook's settings, and omit user IDs that are null", async () => {
     const resources = { requests: { cpu: '1m' } };
     const manifests = await renderChart({

@@ -35,9 +35,14 @@ metadata:
   labels: {{ merge (dict) $labels (.Values.prometheusRule.labels | default dict) | toJson }}
 spec:
   groups:
+    {{- $alerts := .Files.Get "alerts.yaml" }}
+    {{- /* A stopped cluster has no pods, and so no scrape targets. */}}
+    {{- if eq (int .Values.replicas) 0 }}
+    {{- $alerts = replace " or absent(up{JOB})" "" $alerts }}
+    {{- end }}
     {{- range $component, $job := $jobs }}
     {{- $selector := printf "{job=%q,namespace=%q}" $job $.Release.Namespace }}
     - name: {{ $job }}
-      rules: {{ get ($.Files.Get "alerts.yaml" | replace "{JOB}" $selector | fromYaml) $component | toJson }}
+      rules: {{ get ($alerts | replace "{JOB}" $selector | fromYaml) $component | toJson }}
     {{- end }}
 {{- end }}
