@@ -216,3 +216,18 @@ it.each([
   expect(outside.stderr).toContain('rollback');
   expect(stderr + outside.stderr).not.toContain('s3cret');
 });
+
+it('a history after a loop of deletions prints an undo for all of them, and then one for the last', async () => {
+  const keys = Array.from({ length: 9 }, (_, i) => `app/t${i + 1}/config`);
+  for (const key of keys) await other.client.put(key, 'v');
+  const before = await readStore(other.client);
+  for (const key of keys) await other.client.delete(key);
+  const terminal = other.open("PS1='tsetcd> ' exec bash --norc --noediting");
+  atTestEnd(() => terminal.end());
+  await terminal.waitForOutput('> ');
+  const output = await enter(terminal, 'tsetcd history app/ --prefix');
+  const undos = output.match(/tsetcd rollback [^\r\n]*/g);
+  expect(undos, output).toEqual([expect.not.stringContaining('--one'), expect.stringContaining('app/t9/config')]);
+  await enter(terminal, undos[0]);
+  expect(await readStore(other.client)).toEqual(before);
+});
