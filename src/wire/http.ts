@@ -55,9 +55,9 @@ export interface HttpResponse {
    */
   write(chunk: Uint8Array | string): boolean;
   /**
-   * After `head`, announces that the next writes form one line of exactly `bytes` bytes, including its line feed. They are sent inside
-   * one HTTP/1.1 chunk or WebSocket frame, and the response must not end before the last of them. Absent in HTTP/2,
-   * where no client can rely on frames.
+   * After `head`, announces that the next writes form one line of exactly `bytes` bytes, including its line feed. They
+   * are sent as one HTTP/1.1 chunk or WebSocket frame, and the response must not end before the last of them. Announce
+   * all lines of a response, or none. Absent in HTTP/2, where no client can rely on frames.
    */
   readonly beginLine?: ((bytes: number) => void) | undefined;
   end(chunk?: Uint8Array | string): void;

@@ -419,14 +419,17 @@ class Http1Response implements HttpResponse {
 
   beginLine(bytes: number): void {
     const res = this.#res;
-    if (!res.headersSent) res.flushHeaders();
+    if (!res.headersSent) res.writeHead(res.statusCode);
     // A response to HTTP/1.0 has no chunks.
     if (!res.chunkedEncoding) return;
     this.#lineBytesLeft = bytes;
     this.#writeUnframed(`${bytes.toString(16)}\r\n`);
   }
 
-  /** Node would make a chunk of each write. Unlike a write to the socket, this keeps Node's order and `drain` events. */
+  /**
+   * Node 20 makes a chunk of each write, and Node 26 one of all writes in a tick. Unlike a write to the socket, this
+   * keeps Node's `drain` events.
+   */
   #writeUnframed(bytes: Uint8Array | string): boolean {
     this.#res.chunkedEncoding = false;
     const canWriteMore = this.#res.write(bytes);

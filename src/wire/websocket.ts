@@ -79,6 +79,8 @@ class WebSocketCall {
   #ping: Uint8Array | undefined;
   /** The payload bytes that are missing from the frame being sent. No other frame can be sent until it is complete. */
   #frameBytesLeft = 0;
+  /** That frame's header, until it can share a packet with the payload. */
+  #frameHeader: Uint8Array | undefined;
   /** Why the client's side has ended, while the frame being sent delays our close frame. */
   #closeReason: keyof typeof closeCode | undefined;
   #open = true;
@@ -170,13 +172,17 @@ class WebSocketCall {
   #beginFrame(payloadBytes: number): void {
     if (!this.#open) return;
     this.#frameBytesLeft = payloadBytes;
-    this.#socket.write(this.#frames.encodeFrameHeader(opcode.text, payloadBytes));
+    this.#frameHeader = this.#frames.encodeFrameHeader(opcode.text, payloadBytes);
   }
 
   #appendToFrame(payload: Uint8Array): boolean {
     if (!this.#open || payload.length === 0) return true;
     this.#frameBytesLeft -= payload.length;
+    this.#socket.cork();
+    if (this.#frameHeader !== undefined) this.#socket.write(this.#frameHeader);
+    this.#frameHeader = undefined;
     const more = this.#socket.write(payload);
+    this.#socket.uncork();
     this.#answerPing();
     if (this.#closeReason !== undefined) this.#takeClose(this.#closeReason);
     return more;

@@ -140,6 +140,7 @@ export class ChunkedJsonWriter {
     text.unsent = '';
     // Only the first call of `head` has an effect.
     this.#response.head(200, this.#headers);
+    if (text.line !== undefined) this.#response.beginLine?.(Buffer.byteLength(unsent));
     if (!text.isRead || !text.isLast) return unsent === '' || this.#response.write(unsent);
     this.#response.end(unsent);
     return true;
@@ -156,7 +157,7 @@ interface ChunkSource {
 interface PendingText extends ChunkSource {
   readonly isLast: boolean;
   readonly onDone: () => void;
-  /** Set while the text must be measured before a part of it may be written. */
+  /** Set for a line whose length has not been announced yet. */
   line: JsonLine | undefined;
 }
 

@@ -113,6 +113,15 @@ describe.each(['tsetcd', ...(referenceProgram('etcd') ? ['etcd'] : [])] as const
       expect(listKeys(await next())).toEqual(keys.slice(1000));
     });
 
+    it('only one message of a burst', async () => {
+      const next = await watch(framing, 'burst');
+      const keys = Array.from({ length: 200 }, (_, i) => `burst/${i}`);
+      await Promise.all(keys.map((key) => writer.put(key, 'x')));
+      const seen: string[] = [];
+      while (seen.length < keys.length) seen.push(...listKeys(await next()));
+      expect(seen.sort()).toEqual(keys.sort());
+    });
+
     // Over a WebSocket, etcd never answers a stream that has a single request.
     const itUnlessUnanswered = it.skipIf(kind === 'etcd' && framing.name === 'WebSocket frame');
 

@@ -124,7 +124,7 @@ describe('ChunkedJsonWriter.writeLine', () => {
   });
 
   it('sends a short line at once', () => {
-    expect(startLines(0).lines[0].client).toMatchObject({ announced: [], written: ['\n'] });
+    expect(startLines(0).lines[0].client).toMatchObject({ announced: [1], written: ['\n'] });
   });
 
   it("measures in time slices, and a huge line does not hold up another stream's", () => {
