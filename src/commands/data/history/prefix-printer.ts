@@ -1,6 +1,6 @@
 /** Prints the history of a prefix as it is read, with the commands that undo its large changes. */
 import { pluralizeCount } from '../../../base/text/plural.ts';
-import { argumentToBytes, quoteIfUnprintable } from '../../../base/text/quote.ts';
+import { argumentToBytes, quote, quoteIfUnprintable } from '../../../base/text/quote.ts';
 import { quoteShellWord } from '../../../base/text/shell-word.ts';
 import { DeletionOperations, type LargestDeletion } from '../../../bulk/history/deletion-operations.ts';
 import type { HistoryEntry } from '../../../bulk/history/entries.ts';
@@ -98,16 +98,22 @@ class TextPrinter implements EntryPrinter {
   }
 
   #printLargest({ operation: { from, to, keys, prefix, isMove }, run }: LargestDeletion): void {
-    // The narrow undo comes last, where people and scripts look, since it revives no other client's keys.
-    if (run.keys > keys)
+    // If one operation deleted most of the keys, the rest are probably another client's, so only its undo is a command.
+    const isLoop = run.keys >= 2 * keys;
+    if (isLoop)
       writeStderr(
         `hint: ${run.keys} keys were deleted at about the same time (${formatRevisions(run.from, run.to)}), by one client or several. ` +
           `To restore them all:\n  ${this.#formatUndo('deletedKeys', run.prefix, run.from)}\n`,
       );
     const kind = keys === 1 ? 'deletedKey' : isMove && !this.#inv.flags.given('from') ? 'writes' : 'deletedKeys';
-    const count = run.keys > keys ? `only ${keys} of those keys` : pluralizeCount(keys, 'key');
+    const count = isLoop ? `only ${keys} of those keys` : pluralizeCount(keys, 'key');
     writeStderr(
       `hint: to undo the largest deletion shown (${count}, ${formatRevisions(from, to)}):\n  ${this.#formatUndo(kind, prefix, from)}\n`,
+    );
+    if (isLoop || run.keys === keys) return;
+    writeStderr(
+      `hint: that leaves out ${pluralizeCount(run.keys - keys, 'key')} that another client may have deleted at about the same time. ` +
+        `To restore all, use the prefix ${quote(this.#limitPrefix(run.prefix))} and --to=${run.from - 1}\n`,
     );
   }
 
