@@ -8,7 +8,7 @@ import { finishSteps, runStep } from './steps.mjs';
 const setupSeconds = Number(process.argv[2] ?? 0);
 const containers = 'node scripts/test/containers.mjs';
 const runtimeTests =
-  'test/smoke/ test/unit/base/ test/unit/host/ test/unit/wire/ cli/shared-streams reproducible-cache';
+  'test/smoke/ test/unit/base/ test/unit/host/ test/unit/wire/ cli/shared-streams reproducible-cache gateway-framing';
 
 async function testPackages() {
   const install = await runStep('node scripts/test/install.mjs', { buffered: true });
