@@ -2,11 +2,17 @@
  * `tsetcd server --check-config`: shows the configuration that results from a command line, the
  * environment or a config file, without starting anything.
  */
+import { formatDuration } from '../../base/duration.ts';
 import { findDefaultRouteAddress } from '../../host/default-host.ts';
 import { readMemoryLimitBytes } from '../../host/memory-limit.ts';
 import { buildServerConfig } from '../../server/config/build-config.ts';
-import { flagEnvVarName, configFileOnlySettings, serverFlagTable } from '../../server/config/flag-table.ts';
-import { formatServerFlagValue } from '../../server/config/flag-values.ts';
+import {
+  flagEnvVarName,
+  configFileOnlySettings,
+  type ServerFlagDef,
+  serverFlagTable,
+} from '../../server/config/flag-table.ts';
+import { formatServerFlagValue, type ServerFlagValue } from '../../server/config/flag-values.ts';
 import type { RawServerOptions } from '../../server/config/options.ts';
 
 /** Explains the configuration as text. @throws ConfigError when a member would not start */
@@ -29,7 +35,7 @@ export function explainConfig(options: RawServerOptions, given: { readonly argv:
   lines.push('', set.length === 0 ? 'All settings have their default values.' : 'Set:');
   for (const flag of set) {
     const value = options.values.get(flag.name);
-    const shown = flag.name.endsWith('password') ? '***' : value === undefined ? '' : formatServerFlagValue(value);
+    const shown = flag.name.endsWith('password') ? '***' : value === undefined ? '' : formatSetting(flag, value);
     const from =
       options.configFile !== undefined ? flag.key : flags.includes(flag) ? `--${flag.name}` : flagEnvVarName(flag.name);
     lines.push(`  ${flag.name} = ${shown}  (${from}; default ${JSON.stringify(flag.value)})`);
@@ -45,4 +51,11 @@ export function explainConfig(options: RawServerOptions, given: { readonly argv:
     );
   lines.push('', 'The configuration is valid.', '');
   return lines.join('\n');
+}
+
+/** A duration begins with its milliseconds, which scripts may read. */
+function formatSetting({ kind }: ServerFlagDef, value: ServerFlagValue): string {
+  if (kind !== 'duration' || typeof value !== 'number') return formatServerFlagValue(value);
+  const usual = formatDuration(value);
+  return value === 0 || usual === `${value}ms` ? `${value} ms` : `${value} ms, or ${usual}`;
 }

@@ -21,6 +21,8 @@ const quotaBytesDefault = 2 * 1024 * 1024 * 1024;
 const peerTimeoutMsMin = 5000;
 /** With shorter intervals, progress notifications would crowd out events. */
 const progressMsMin = 100;
+/** A shorter scrub interval is probably a number that lacks its unit, ms. */
+const scrubMsAdvisedMin = 1000;
 
 export interface ServerConfigResult {
   readonly config: ServerConfig;
@@ -190,6 +192,11 @@ function warnOfUnadvisedSettings(
       message: 'adjusting watch progress notify interval to minimum period',
       fields: { 'min-watch-progress-notify-interval': formatDuration(progressMsMin) },
     });
+  }
+  const scrubMs = number('scrub-interval');
+  if (scrubMs > 0 && scrubMs < scrubMsAdvisedMin) {
+    const message = `scrub-interval is only ${formatDuration(scrubMs)}, so the member reads its store almost without a pause; write a unit, such as 24h, since a number in the configuration file means nanoseconds`;
+    remarks.push({ level: 'warn', message, fields: { event: 'scrubIntervalShort' } });
   }
   if (gate('LeaseCheckpoint') && !gate('LeaseCheckpointPersist')) {
     const message =

@@ -1,6 +1,7 @@
 /**
  * Reads the file of `--config-file`: etcd's keys, with the rules and messages of Go's JSON decoder.
  */
+import { parseDuration } from '../../base/duration.ts';
 import { ConfigError } from './config-error.ts';
 import { type ServerFlagDef, configFileOnlySettings, serverFlagTable } from './flag-table.ts';
 import { clampToSafeInteger } from '../../base/text/strconv.ts';
@@ -146,6 +147,10 @@ const listSettings = new Set([
   'peer-cert-allowed-cn',
   'peer-cert-allowed-hostname',
 ]);
+/** Lists of tsetcd's own that may also be one string with commas. */
+const optionalListSettings = new Set(['audit-log-prefixes']);
+/** Durations of tsetcd's own, which may also be written as on the command line. etcd refuses that for its keys. */
+const ownDurationSettings = new Set(['scrub-interval']);
 /**
  * String settings that etcd's config file reader parses itself. For these, the error for a value of the wrong type
  * differs.
@@ -164,6 +169,15 @@ const specialStringSettings = new Set([
   'console-public-urls',
 ]);
 
+function parseDurationText({ key }: ServerFlagDef, text: string): number {
+  const ms = parseDuration(text);
+  if (ms !== undefined) return ms;
+  throw new ConfigError(
+    'verify',
+    `invalid duration ${JSON.stringify(text)} for ${key}: write a number with a unit, such as 24h`,
+  );
+}
+
 function parseFileValue(setting: ServerFlagDef, raw: unknown): ServerFlagValue {
   const wrong = (type: string, shown = jsonType(raw)): ConfigError =>
     typeMismatchError(setting.key as string, type, shown);
@@ -177,6 +191,7 @@ function parseFileValue(setting: ServerFlagDef, raw: unknown): ServerFlagValue {
       if (typeof raw !== 'boolean') throw wrong('bool');
       return raw;
     case 'duration':
+      if (typeof raw === 'string' && ownDurationSettings.has(setting.name)) return parseDurationText(setting, raw);
       if (typeof raw !== 'number' || !Number.isInteger(raw))
         throw wrong('time.Duration', typeof raw === 'number' ? `number ${raw}` : jsonType(raw));
       return raw / 1e6;
@@ -196,7 +211,7 @@ function parseFileValue(setting: ServerFlagDef, raw: unknown): ServerFlagValue {
       return clampToSafeInteger(raw);
     }
     case 'strings':
-      if (listSettings.has(setting.name)) {
+      if (listSettings.has(setting.name) || (optionalListSettings.has(setting.name) && Array.isArray(raw))) {
         if (!Array.isArray(raw)) throw wrong('[]string');
         return raw.map((item) => {
           if (typeof item !== 'string') throw wrong('string', jsonType(item));

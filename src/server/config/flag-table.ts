@@ -10,7 +10,7 @@ export type ServerFlagKind =
   | 'uint'
   | 'uint32'
   | 'int'
-  /** A Go duration string on the command line; an integer number of nanoseconds in a config file. */
+  /** A Go duration string on the command line; nanoseconds in a config file, or for tsetcd's own flags either. */
   | 'duration'
   | 'urls'
   | 'strings'
@@ -248,7 +248,7 @@ section('Clustering', (flag) => {
     'scrub-interval',
     'duration',
     '24h0m0s',
-    'Time in which the member reads its whole store once, to find and repair corruption; 0 disables that.',
+    'Time in which the member reads all segments of its store once, to find and repair corruption; 0 disables that.',
   );
   flag(
     'quota-prefix-bytes',

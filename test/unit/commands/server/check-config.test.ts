@@ -42,6 +42,32 @@ describe('--check-config', () => {
     expect(text).toContain('unrecognized key in the configuration file: client-transport-security.allowed-cns');
   });
 
+  const explainFile = (file: string): string => explain(['--config-file=x.yml'], {}, file);
+
+  it.each(['24h', '"1440m"', '86400000000000'])('shows scrub-interval: %s as a day, with its unit', (value) => {
+    const text = explainFile(`scrub-interval: ${value}`);
+    expect(text).toContain('  scrub-interval = 86400000 ms, or 24h0m0s  (scrub-interval; default "24h0m0s")');
+    expect(text).not.toContain('Warnings');
+  });
+
+  it.each([
+    ['86400', true],
+    ['999ms', true],
+    ['1s', false],
+    ['0', false],
+  ])('warns of scrub-interval: %s only below a second', (value, isWarned) => {
+    expect(explainFile(`scrub-interval: ${value}`).includes('almost without a pause')).toBe(isWarned);
+  });
+
+  it("rejects a duration without a unit, and a unit for one of etcd's keys", () => {
+    expect(() => explainFile('scrub-interval: "86400"')).toThrow('such as 24h');
+    expect(() => explainFile('corrupt-check-time: 24h')).toThrow('of type time.Duration');
+  });
+
+  it.each(['[a/, b/]', 'a/,b/'])('accepts audit-log-prefixes: %s', (value) => {
+    expect(explainFile(`audit-log-path: audit.log\naudit-log-prefixes: ${value}`)).toContain('prefixes = a/,b/  (');
+  });
+
   it('rejects a configuration that would fail at startup', () => {
     expect(() => explain(['--heartbeat-interval=900'])).toThrow('at least as 5 times');
   });
