@@ -31,6 +31,7 @@ export class WalSegmentPreallocator {
   readonly #log: Log;
   readonly #segmentBytes: number;
   readonly #freeBytes: () => number;
+  readonly #reservedBytes: number | undefined;
   #thread: DiskThread | undefined;
   #spare: PreallocatedWalSegment | undefined;
   /** Bytes of zeros written so far. */
@@ -50,12 +51,15 @@ export class WalSegmentPreallocator {
     readonly log: Log;
     readonly segmentBytes: number;
     readonly freeBytes: () => number;
+    /** If given, a segment is preallocated only if all of it fits, and leaves this much space. */
+    readonly reservedBytes?: number;
   }) {
     this.#disk = options.disk;
     this.#dir = options.dir;
     this.#log = options.log;
     this.#segmentBytes = options.segmentBytes;
     this.#freeBytes = options.freeBytes;
+    this.#reservedBytes = options.reservedBytes;
   }
 
   /** Call this after each write, when the current segment has grown to `position`. */
@@ -68,7 +72,15 @@ export class WalSegmentPreallocator {
     if (this.#isSkipped) return;
     // Fill two bytes for each byte that the segment has grown since it was half full, plus one chunk in advance.
     const wanted = Math.min(this.#segmentBytes, (position - half) * 2 + sliceBytesMax);
-    if (this.#filled < wanted) this.#fill();
+    if (this.#filled >= wanted) return;
+    if (this.#hasSpace()) this.#fill();
+    else this.#giveUp(`too little free space in ${this.#dir}`);
+  }
+
+  /** On a nearly full disk, the store needs the last bytes: for its commits, and for the rewrites that free more. */
+  #hasSpace(): boolean {
+    if (this.#reservedBytes === undefined) return true;
+    return this.#freeBytes() >= this.#segmentBytes - this.#filled + this.#reservedBytes;
   }
 
   /**
@@ -137,17 +149,21 @@ export class WalSegmentPreallocator {
           return;
         }
         if (error !== undefined) {
-          // This is not fatal: the next segment then starts as an empty file. Only a failed write of records is fatal.
-          this.#log.warn('failed to preallocate space when creating a new WAL', { error: error.message });
-          this.#gaveUp = true;
-          this.#spare = undefined;
-          this.#filled = 0;
-          this.#drop(spare);
+          this.#giveUp(error.message);
           return;
         }
         this.#filled = upTo;
       },
     );
+  }
+
+  /** This is not fatal: the next segment then starts as an empty file. Only a failed write of records is fatal. */
+  #giveUp(error: string): void {
+    this.#log.warn('failed to preallocate space when creating a new WAL', { error });
+    if (this.#spare !== undefined) this.#drop(this.#spare);
+    this.#gaveUp = true;
+    this.#spare = undefined;
+    this.#filled = 0;
   }
 
   #drop(spare: PreallocatedWalSegment): void {

@@ -174,6 +174,7 @@ export class WAL {
       log: options.log,
       segmentBytes: this.#segmentBytes,
       freeBytes: () => this.freeBytes,
+      reservedBytes: this.#segmentBytes / 4,
     });
   }
 

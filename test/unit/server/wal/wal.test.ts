@@ -491,6 +491,16 @@ describe('WAL segments', () => {
     await closeAndWait(m, wal);
   });
 
+  test('a segment that would not fit is not begun, so that it leaves the last free space alone', async () => {
+    const m = createMachine({ segmentBytes: 4 << 20 });
+    const wal = WAL.create(m.options, metadata);
+    m.disk.faults.freeBytes = 5_000_000;
+    await saveAndWait(m, wal, entries(1, 2200, 1, 1000), state(1, 0));
+    await m.clock.run();
+    expect(m.disk.list(dir)).toHaveLength(1);
+    await closeAndWait(m, wal);
+  });
+
   test('releaseTo keeps the segment containing the index, and purge removes released ones', async () => {
     const m = createMachine({ segmentBytes: 2048 });
     const wal = WAL.create(m.options, metadata);
