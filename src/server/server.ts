@@ -132,6 +132,7 @@ async function startComponents(
   const times = new RevisionTimes({ clock, disk, log, dir: paths.memberDir, isNew: !initialized });
   undo.push(() => times.flush().finally(() => times.close()));
   const store = await openStore(options, { paths, metrics, fatalError, times, peerTls });
+  if (prepared.wasRewound) store.repairedRows++;
   let isAccepted = false;
   undo.push(async () => {
     if (fatalError.happened) return;
@@ -334,7 +335,7 @@ function createSnapshotSource(member: Member, clock: Clock): DbSnapshotSource {
       return new BoltSnapshot({
         view: after === 0 ? view : viewAfterRevision(view, after),
         clock,
-        reportCorruptRow: (error) => member.kv.reportCorruptRow(error, 'briefly'),
+        reportCorruptRow: (error) => member.kv.reportCorruptRow(error, 'stream') === 'repairing',
       });
     },
   };
@@ -402,6 +403,7 @@ async function openStore(
     ))
       throw error;
     store = open();
+    store.repairedRows += error.rows.length;
   }
   log.info('opened backend db', { path: paths.backendDir, took: formatDuration(clock.mono() - began) });
   log.info('restore consistentIndex', { index: store.backend.consistentIndex });

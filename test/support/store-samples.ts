@@ -38,6 +38,7 @@ export function readSampleFiles(
     | StoreSample
     | 'layout-2-killed'
     | 'stamped-entries-killed'
+    | 'corrupt-note-1'
     | `index-${3 | 4 | 5 | 6}-long-keys`
     | 'index-4-versions'
     | 'index-3-unplaced-dead',

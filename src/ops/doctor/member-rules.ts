@@ -344,7 +344,8 @@ function* checkCorruptRows({ facts, met }: RuleContext): Generator<DoctorFinding
       severity: 'warning',
       member: id.toString(16),
       what: `${name} has ${pluralizeCount(Math.max(count, 1), 'corrupt record')} on its disk, still unrepaired`,
-      remedy: "check the disk. The member's log names the records; docs/runbooks/damaged-data.md has the next steps",
+      remedy:
+        "check the disk. The member's log names the records. On a single member, write or delete their keys, and then compact; see docs/runbooks/damaged-data.md",
     };
   }
 }

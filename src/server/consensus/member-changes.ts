@@ -34,7 +34,7 @@ export interface SingleMemberCorruption {
   /** Whether the member continues to serve despite corrupt rows. */
   readonly areServed: boolean;
   /** Scans for corrupt rows. `done` runs when all rows were read, or earlier if the scan takes too long. */
-  inspect(done: () => void): void;
+  inspect(done: (hasLostRows: boolean) => void): void;
 }
 
 export interface MembershipChangerOptions extends MemberComponentOptions {
@@ -62,7 +62,9 @@ export class MembershipChanger {
     // Before adding a second member, scan the store for corrupt rows. The new member copies its data from this one, so
     // a corrupt row would keep it from ever joining. As a voter, it could then not be removed either.
     if (corruptRows !== undefined && cluster.members().length === 1)
-      corruptRows.inspect(() => this.#add(peerUrls, isLearner, done));
+      corruptRows.inspect((hasLostRows) =>
+        hasLostRows ? done(errors.memberWasDamaged, undefined) : this.#add(peerUrls, isLearner, done),
+      );
     else this.#add(peerUrls, isLearner, done);
   }
 

@@ -387,7 +387,7 @@ export class Member implements MemberFacade, ReadyLoopHooks {
    * @returns true while the transfer should wait for its repair. Otherwise it fails, and another leader may succeed
    */
   reportCorruptTransfer(error: StoreCorruptError): boolean {
-    if (this.kv.reportCorruptRow(error, 'briefly') === true) return true;
+    if (this.kv.reportCorruptRow(error, 'stream') === 'repairing') return true;
     const now = this.clock.mono();
     if (now >= this.#corruptHandoverMs && handOverForCorruption(this.#componentOptions, this.changes))
       this.#corruptHandoverMs = now + corruptHandoverIntervalMs;

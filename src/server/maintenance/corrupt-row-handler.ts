@@ -6,7 +6,8 @@
  * all other rows unavailable, too. So it keeps running: reads of the corrupt row fail, all others are served, the
  * CORRUPT alarm is raised, and each corrupt row is logged once, so that its key can be rewritten or deleted.
  *
- * Rows that only the scrub or a rewrite has found are repaired or logged, and nothing else.
+ * Rows that no client has needed are repaired or logged, and nothing else: those that the scrub, a rewrite, a hash, a
+ * compaction or the check before adding a member has found.
  */
 import { AlarmRequest_AlarmAction, AlarmType } from '../../api/gen/etcdserverpb.ts';
 import { utf8Bytes, utf8Text } from '../../base/bytes.ts';
@@ -18,8 +19,10 @@ import type { MemberFacade } from '../consensus/facade.ts';
 import { completionFromCallback } from '../consensus/proposals.ts';
 import { type Backend, StoreCorruptError, corruptRowsMetaKey } from '../../store/backend.ts';
 import type { LogBackend } from '../../store/revlog/log-backend.ts';
+import { parseRevisionKey } from '../../store/bbolt/revision-key.ts';
+import { scheduledCompactKey } from '../mvcc/compaction.ts';
 import { PeerRowRepairer } from './row-repairer.ts';
-import { RowRepairPendingError, rowRepairRetryMs, type ReportCorruptRow } from '../mvcc/errors.ts';
+import { type CorruptRowReporter, rowRepairRetryMs } from '../mvcc/errors.ts';
 
 const markKey = utf8Bytes(corruptRowsMetaKey);
 
@@ -50,7 +53,7 @@ export interface CorruptRowHandlerOptions {
   /** Returns the current store. */
   readonly backend: () => Backend;
   /** Returns the same store, with the functions that repair rows. */
-  readonly store: () => Pick<LogBackend, 'repairRow' | 'lostRows' | 'missingRows'>;
+  readonly store: () => Pick<LogBackend, 'repairRow' | 'lostRows' | 'missingRows' | 'isObsoleteRow'>;
   readonly hasPeers: () => boolean;
   /** Tells the operator how to replace this member. */
   readonly adviseReplacement: () => string;
@@ -69,7 +72,11 @@ export class CorruptRowHandler {
 
   constructor(options: CorruptRowHandlerOptions) {
     this.#options = options;
-    this.#repairer = new PeerRowRepairer({ ...options, onIdle: () => this.repairKnownRows() });
+    this.#repairer = new PeerRowRepairer({
+      ...options,
+      isObsolete: (error) => this.#isObsolete(error),
+      onIdle: () => this.repairKnownRows(),
+    });
   }
 
   /** Sets the member that proposes the alarm, and the connection to the other members. */
@@ -112,30 +119,29 @@ export class CorruptRowHandler {
     for (const error of errors) this.#continueWithoutRow(error);
   }
 
-  readonly met: ReportCorruptRow = (error, need) => {
+  readonly met: CorruptRowReporter = (error, reader = 'read') => {
     const { store, hasPeers, adviseReplacement } = this.#options;
     const { revision } = error;
     if (error.isUnexamined || revision === undefined) {
-      if (this.#awaitsExamination(error)) return this.#pending(error, need);
+      if (this.#awaitsExamination(error)) return 'repairing';
     } else {
       // This makes the store examine the segment, and repair its other rows too.
       store().lostRows(error);
       const state = hasPeers() ? this.#repairer.fetch(error, revision) : 'lost';
-      if (state === 'overdue' && need === 'briefly') return false;
-      if (state !== 'lost') return this.#pending(error, need);
+      if (state === 'overdue' && (reader === 'stream' || reader === 'compaction')) return 'unavailable';
+      if (state !== 'lost') return 'repairing';
     }
-    if (!hasPeers()) this.#continueWithoutRow(error);
-    else if (need === true) {
+    if (hasPeers()) {
+      if (reader !== 'apply') return 'unavailable';
       const what = `${error.what}, and no other member has a copy. ${adviseReplacement()}`;
-      throw new StoreCorruptError({ path: error.path, offset: error.offset, what, reason: 'recordLost' });
+      const { path, offset } = error;
+      return { fatal: new StoreCorruptError({ path, offset, what, reason: 'recordLost' }) };
     }
-    return false;
+    if (reader === 'hash') this.#logRow(error);
+    else if (reader === 'compaction') this.#logUnlessObsolete(error);
+    else this.#continueWithoutRow(error);
+    return 'unavailable';
   };
-
-  #pending(error: StoreCorruptError, need: Parameters<ReportCorruptRow>[1]): true {
-    if (need === true) throw new RowRepairPendingError(error.message, { cause: error });
-    return true;
-  }
 
   /** Whether a failed scan should be repeated. Once the store has examined the bytes, scans report their rows instead. */
   #awaitsExamination(error: StoreCorruptError): boolean {
@@ -158,8 +164,18 @@ export class CorruptRowHandler {
     const rows = store().missingRows();
     for (const row of rows)
       if (hasPeers() && row.revision !== undefined) this.#repairer.fetch(row, row.revision);
-      else this.#logRow(row);
+      else this.#logUnlessObsolete(row);
     if (rows.length > 0) this.#sweep = clock.after(sweepIntervalMs, () => this.repairKnownRows());
+  }
+
+  /** Whether a row needs no repair, for example because the current compaction removes it. */
+  #isObsolete(error: StoreCorruptError): boolean {
+    const scheduled = this.#options.backend().get('meta', scheduledCompactKey);
+    return this.#options.store().isObsoleteRow(error, (scheduled && parseRevisionKey(scheduled)?.main) ?? 0);
+  }
+
+  #logUnlessObsolete(error: StoreCorruptError): void {
+    if (!this.#isObsolete(error)) this.#logRow(error);
   }
 
   #logRow(error: StoreCorruptError): void {
@@ -170,7 +186,7 @@ export class CorruptRowHandler {
     if (this.#logged.has(location) || this.#logged.size >= loggedRowsMax) return;
     this.#logged.add(location);
     const message =
-      'a record is corrupt; the member continues without it: write or delete its key, or restore a backup';
+      'a record is corrupt; the member continues without it: write or delete its key and then compact, or restore a backup';
     this.#options.log.error(message, {
       path,
       offset,
@@ -189,7 +205,11 @@ export class CorruptRowHandler {
     clock.defer(() => {
       this.#raiseAlarm(triesMax);
       // One corrupt row suggests that there are others, so scan the whole store.
-      if (!this.#closed) this.#inspect(() => undefined);
+      if (!this.#closed)
+        this.#inspect(
+          (row) => void this.met(row),
+          () => undefined,
+        );
     });
   }
 
@@ -213,20 +233,27 @@ export class CorruptRowHandler {
    * Scans for corrupt rows before a single member accepts a second one, which copies its data. Calls `done` when all
    * rows were read, or on timeout. A timeout ends the scan, since the new member verifies all rows that it receives.
    */
-  inspect(done: () => void): void {
-    const { clock } = this.#options;
-    this.#inspect(done, clock.mono() + inspectMsMax);
+  inspect(done: (hasLostRows: boolean) => void): void {
+    const { clock, store } = this.#options;
+    let isFound = false;
+    const found = (row: StoreCorruptError): void => {
+      isFound = true;
+      this.met(row, 'hash');
+    };
+    // A scan that has timed out may not have reached the rows that are already known.
+    const ended = (): void => done(isFound || (!this.#closed && store().missingRows().length > 0));
+    this.#inspect(found, ended, clock.mono() + inspectMsMax);
   }
 
   /**
-   * Reads all rows, to log the corrupt ones that no request has touched yet.
+   * Reads all rows, to find the corrupt ones that no request has touched yet.
    * @param endMs  when to give up, monotonic ms
    */
-  #inspect(done: () => void, endMs = Infinity): void {
+  #inspect(found: (row: StoreCorruptError) => void, done: () => void, endMs = Infinity): void {
     const { clock } = this.#options;
     const unexamined: StoreCorruptError[] = [];
     const onCorrupt = (error: StoreCorruptError): void => {
-      if (!error.isUnexamined) this.met(error);
+      if (!error.isUnexamined) found(error);
       else if (unexamined.length < loggedRowsMax) unexamined.push(error);
     };
     const rows = this.#options.backend().scan(0, Infinity, { onCorrupt, pauses: true });
@@ -247,21 +274,25 @@ export class CorruptRowHandler {
           });
         }
         rows.close();
-        this.#reportExamined(unexamined, done);
+        this.#reportExamined(unexamined, found, done);
         return true;
       },
     });
   }
 
   /** Waits until the store has examined corrupt ranges, and reports their lost rows. */
-  #reportExamined(errors: readonly StoreCorruptError[], done: () => void): void {
+  #reportExamined(
+    errors: readonly StoreCorruptError[],
+    found: (row: StoreCorruptError) => void,
+    done: () => void,
+  ): void {
     const { clock, store } = this.#options;
     const left = errors.filter((error) => {
       const rows = this.#closed ? [] : store().lostRows(error);
-      for (const row of rows ?? []) this.met(row);
+      for (const row of rows ?? []) found(row);
       return rows === undefined;
     });
     if (left.length === 0) done();
-    else clock.after(rowRepairRetryMs, () => this.#reportExamined(left, done));
+    else clock.after(rowRepairRetryMs, () => this.#reportExamined(left, found, done));
   }
 }

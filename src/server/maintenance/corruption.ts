@@ -1,7 +1,7 @@
 /**
  * Checks that all members have the same data, by comparing hashes of revisions (F-10): before raft starts (gate
  * InitialCorruptCheck), periodically (`--corrupt-check-time`) and after compactions (gate CompactHashCheck). A single
- * member has nothing to compare.
+ * member has nothing to compare, but raises the alarm if its own hash meets a corrupt row.
  *
  * When the key space is empty, the hash reflects only which compactions a member has applied
  * (`emptyKeyspaceCompactRev`), so it is not compared. All members must agree on whether the key space is empty.
@@ -283,10 +283,12 @@ export class CorruptionMonitor {
 
   #ownHash(): Promise<HashResult | undefined> {
     return new Promise((resolve) => {
-      this.#member.kv.hashByRev(0, (error, result) => {
+      const done = (error: Error | undefined, result: HashResult | undefined): void => {
         if (error !== undefined) this.#log.warn('cannot fetch hash', { error });
         resolve(result);
-      });
+      };
+      // These checks exist to raise the alarm, so a corrupt row counts as it does for a client's read.
+      this.#member.kv.hashByRev(0, done, 'read');
     });
   }
 

@@ -12,6 +12,8 @@ import type { LogBackend } from '../../store/revlog/log-backend.ts';
 const fetchedRowsMax = 100;
 /** Maximum number of rows whose repair is tracked. */
 const rowsMax = 10_000;
+/** The number of rows of one segment whose repair is logged. A few zeroed megabytes hold 100,000 rows. */
+const loggedRowsMax = 100;
 /** Pause before a row that no member has sent is requested again, ms. */
 const retryMs = 500;
 /**
@@ -36,6 +38,8 @@ export interface PeerRowRepairerOptions {
   readonly log: Log;
   /** Returns the current store. */
   readonly store: () => RepairableStore;
+  /** Whether the store no longer needs a row, so that its loss does no harm. */
+  readonly isObsolete?: (error: StoreCorruptError) => boolean;
   /** Called when the last row that was being fetched has arrived. */
   readonly onIdle?: () => void;
 }
@@ -46,6 +50,7 @@ interface PendingRowRepair {
   readonly revision: Revision;
   readonly store: RepairableStore;
   readonly fields: LogFields;
+  readonly isLogged: boolean;
   readonly sinceMs: number;
   /** The number of requests that every peer has answered without a usable copy. */
   refusals: number;
@@ -57,6 +62,8 @@ export class PeerRowRepairer {
   readonly #options: PeerRowRepairerOptions;
   readonly #rows = new Map<string, PendingRowRepair>();
   readonly #fetched = new Set<PendingRowRepair>();
+  /** The number of rows that have been tracked, by the path of their segment. */
+  readonly #counts = new Map<string, number>();
   #transport: Pick<PeerTransport, 'row'> | undefined;
   #closed = false;
 
@@ -98,12 +105,17 @@ export class PeerRowRepairer {
     if (this.#rows.size >= rowsMax)
       for (const row of this.#rows.values()) if (!this.#fetched.has(row)) this.#forget(row);
     const fields = { path, offset, revision: revision.main };
-    log.warn('a record is corrupt; fetching it from another member', {
-      event: 'fetchingCorruptRecord',
-      ...fields,
-      error: error.message,
-    });
-    const row = { id, error, revision, store, fields, sinceMs: clock.mono(), refusals: 0, restsUntilMs: 0 };
+    if (this.#counts.size >= rowsMax) this.#counts.clear();
+    const count = (this.#counts.get(path) ?? 0) + 1;
+    this.#counts.set(path, count);
+    const isLogged = count <= loggedRowsMax;
+    if (isLogged)
+      log.warn('a record is corrupt; fetching it from another member', {
+        event: 'fetchingCorruptRecord',
+        ...fields,
+        error: error.message,
+      });
+    const row = { id, error, revision, store, fields, isLogged, sinceMs: clock.mono(), refusals: 0, restsUntilMs: 0 };
     this.#rows.set(id, row);
     return row;
   }
@@ -130,7 +142,7 @@ export class PeerRowRepairer {
   #rest(row: PendingRowRepair): void {
     const { clock, log } = this.#options;
     const isLost = row.refusals >= triesMax;
-    if (isLost)
+    if (isLost && this.#options.isObsolete?.(row.error) !== true)
       log.error('no other member has the corrupt record; write or delete the key, or run "tsetcd cluster replace"', {
         event: 'recordLost',
         ...row.fields,
@@ -146,7 +158,7 @@ export class PeerRowRepairer {
       if (result === 'unfit') return refused();
       if (result === 'failed' || this.#rows.get(row.id) !== row) return;
       this.#forget(row);
-      if (result === 'repaired')
+      if (result === 'repaired' && row.isLogged)
         this.#options.log.info('repaired a corrupt record with a copy from another member', {
           event: 'recordRepaired',
           ...row.fields,

@@ -36,7 +36,7 @@ import type { ReadRevisionPins } from './revision-pins.ts';
 import { type CompactionRow, CompactionRowSorter } from './compaction-row-sorter.ts';
 import type { HashResult } from './types.ts';
 import type { WatchHub } from './watch-hub.ts';
-import { RowRepairPendingError, rowRepairRetryMs, type ReportCorruptRow } from './errors.ts';
+import { RowRepairPendingError, rowRepairRetryMs, type CorruptRowReporter } from './errors.ts';
 
 /**
  * Time after which the compaction's scan is closed and reopened. An open scan pins every segment file that existed when
@@ -79,8 +79,8 @@ export interface CompactionOptions {
   readonly hashed: boolean;
   /** Number of rows read or processed between two pauses. */
   readonly batchRows: number;
-  /** Reports a corrupt row. If this returns, the compaction skips the row. */
-  readonly reportCorruptRow: ReportCorruptRow;
+  /** Reports a corrupt row. Unless it is being repaired, the compaction skips it. */
+  readonly reportCorruptRow: CorruptRowReporter;
   readonly sleepMs: number;
   /** Reports how long each slice of work held the event loop, in ms. */
   readonly paused: (ms: number) => void;
@@ -233,7 +233,8 @@ export class Compaction {
     this.#scanOpenedMs = this.#options.clock.mono();
     const { backend, reportCorruptRow } = this.#options;
     const onCorrupt = (error: StoreCorruptError): void => {
-      if (reportCorruptRow(error, 'briefly') === true) throw new RowRepairPendingError(error.message, { cause: error });
+      if (reportCorruptRow(error, 'compaction') === 'repairing')
+        throw new RowRepairPendingError(error.message, { cause: error });
       // No member has sent this row, so skip it. A later pass over the index (`CompactionIndexSweep`) deletes it,
       // unless it is still visible to readers.
       this.#hasSkippedCorruptRow = true;

@@ -18,14 +18,22 @@ export class RowRepairPendingError extends CorruptRowError {
 /** Delay before retrying work that waits for a corrupt row to be repaired, ms. */
 export const rowRepairRetryMs = 20;
 /**
- * Reports a corrupt row that a read has encountered.
- *
- * @param need  `true` if the caller cannot continue without the row, because its result would differ from that of other
- * members. `briefly` if the caller waits for a repair, but only for as long as one normally takes
- * @returns true if the row is being repaired, so that a retry may succeed
- * @throws RowRepairPendingError if `need` is true and the row is being fetched
- * @throws StoreCorruptError if the member must stop, because no peer has a needed row
+ * What has run into a corrupt row.
+ * - `read`: a request that needs the row. It fails, and may be retried while the row is being fetched.
+ * - `stream`: a watch, snapshot or transfer. It waits for a repair, but only for as long as one normally takes.
+ * - `apply`: a raft entry. It cannot continue without the row, since its result would differ from the other members'.
+ * - `hash`, `compaction`: like `read` and `stream`, but no client needs the row, so a single member raises no alarm.
  */
-export type ReportCorruptRow = (error: StoreCorruptError, need?: boolean | 'briefly') => boolean | undefined;
+export type CorruptRowReader = 'read' | 'stream' | 'apply' | 'hash' | 'compaction';
+/**
+ * - `repairing`: the row is being examined or fetched, so a retry may succeed;
+ * - `unavailable`: the reader must do without the row;
+ * - `fatal`: the member must stop, because no peer has a row that a raft entry needs.
+ */
+export type CorruptRowOutcome = 'repairing' | 'unavailable' | { readonly fatal: StoreCorruptError };
+/** Reports a corrupt row. The reader is `read` by default. */
+export type CorruptRowReporter = (error: StoreCorruptError, reader?: CorruptRowReader) => CorruptRowOutcome;
+/** A reporter that also answers, for `briefly`, whether a `stream` should wait. */
+export type ReportCorruptRow = CorruptRowReporter & ((error: StoreCorruptError, need: 'briefly') => boolean);
 /** Why a range or hash could not be read. */
 export type MvccReadError = CompactedError | FutureRevisionError | CorruptRowError;

@@ -33,7 +33,6 @@ import { bucketNames } from '../../store/backend.ts';
 import { revisionKeyBytes, tombstoneKeyBytes, writeRevisionKey } from '../../store/bbolt/revision-key.ts';
 import { readRowKey } from './key-value.ts';
 import type { HashResult } from './types.ts';
-import type { ReportCorruptRow } from './errors.ts';
 import { VisibleRevisions } from './visible-revisions.ts';
 
 /** Number of hashes of past compactions that are kept for comparison with peers, as in etcd. */
@@ -186,7 +185,6 @@ const perMemberMetaKeys = new Set(['consistent_index', 'term', 'storageVersion']
  */
 export class BackendHashTask implements TimeSlicedTask {
   readonly #view: BackendView;
-  readonly #reportCorruption: ReportCorruptRow;
   readonly #done: (hash: number) => void;
   readonly #buckets: ((typeof bucketNames)[number] | 'key')[] = [...bucketNames, 'key' as const].sort();
   #crc = 0;
@@ -194,10 +192,9 @@ export class BackendHashTask implements TimeSlicedTask {
   #entries: { readonly bucket: BucketName; readonly from: Uint8Array } | undefined;
   #rows: RowScan | undefined;
 
-  constructor(options: { backend: Backend; reportCorruptRow: ReportCorruptRow; done: (hash: number) => void }) {
+  constructor(options: { backend: Backend; done: (hash: number) => void }) {
     this.#done = options.done;
     this.#view = options.backend.view();
-    this.#reportCorruption = options.reportCorruptRow;
   }
 
   slice(budget: TimeSlice): boolean {
@@ -210,8 +207,7 @@ export class BackendHashTask implements TimeSlicedTask {
       const bucket = this.#buckets.shift();
       if (bucket === undefined) break;
       this.#crc = crc32c(this.#crc, utf8Bytes(bucket));
-      if (bucket === 'key')
-        this.#rows = this.#view.rows({ onCorrupt: (error) => void this.#reportCorruption(error), pauses: true });
+      if (bucket === 'key') this.#rows = this.#view.rows({ pauses: true });
       else this.#entries = { bucket, from: emptyBytes };
     }
     this.#view.release();

@@ -5,7 +5,7 @@ import type { Histogram } from '../../base/metrics.ts';
 import type { ResumableRangeWalk } from './row-walk.ts';
 import type { Backend, KeyRange } from '../../store/backend.ts';
 import type { RangeQuery, RangeResult, HashResult, MvccStats } from './types.ts';
-import type { MvccReadError, ReportCorruptRow } from './errors.ts';
+import type { CorruptRowReporter, MvccReadError } from './errors.ts';
 
 export interface MvccStore {
   readonly currentRev: number;
@@ -39,16 +39,23 @@ export interface MvccStore {
    * when rev > current
    */
   compact(rev: number, done: (hash: HashResult | undefined) => void): void;
-  /** Computes HashKV in slices; rev 0 = current. */
-  hashByRev(rev: number, done: (error: MvccReadError | undefined, result: HashResult | undefined) => void): void;
+  /**
+   * Computes HashKV in slices; rev 0 = current.
+   * @param reader  how a corrupt row is reported; `hash` by default
+   */
+  hashByRev(
+    rev: number,
+    done: (error: MvccReadError | undefined, result: HashResult | undefined) => void,
+    reader?: 'hash' | 'read',
+  ): void;
   /** The hashes of the last compactions, at most 10, for comparison with peers. */
   compactionHashes(): readonly HashResult[];
-  /** Computes the hash of the whole backend (Maintenance.Hash), in slices. */
-  hash(done: (hash: number) => void): void;
+  /** Computes the hash of the whole backend (Maintenance.Hash), in slices. It fails at a corrupt row. */
+  hash(done: (hash: number) => void, fail: (error: MvccReadError) => void): void;
   readonly watchers: WatchHub;
   readonly compactionPauses: { readonly rows: Histogram; readonly index: Histogram };
   readonly stats: MvccStats;
-  readonly reportCorruptRow: ReportCorruptRow;
+  readonly reportCorruptRow: CorruptRowReporter;
   /**
    * Call this after a received snapshot has replaced the backend's content. Watchers become unsynced, and resume at
    * their own revisions. With very many watchers, this takes several event-loop turns; nothing may be written until

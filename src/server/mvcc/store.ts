@@ -31,7 +31,10 @@ import {
   CompactedError,
   CorruptRowError,
   FutureRevisionError,
+  type CorruptRowReader,
+  type CorruptRowReporter,
   type MvccReadError,
+  rowRepairRetryMs,
   type ReportCorruptRow,
 } from './errors.ts';
 
@@ -68,7 +71,7 @@ export interface MvccStoreOptions {
   /** See `mvccStoreDefaults.hashedKeysMax`. */
   readonly hashedKeysMax?: number | undefined;
   /** By default, any corrupt row stops the member. */
-  readonly reportCorruptRow?: ReportCorruptRow;
+  readonly reportCorruptRow?: CorruptRowReporter;
   /** The revision from which on no event was lost to corruption without a trace. Watches cannot begin before it. */
   readonly firstIntactRev?: () => number;
 }
@@ -113,11 +116,13 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
     this.#clock = options.clock;
     this.#log = options.log;
     this.#batchRows = options.compactionBatchRows ?? compactionBatchRowsDefault;
-    this.reportCorruptRow =
+    const report: CorruptRowReporter =
       options.reportCorruptRow ??
       ((error) => {
         throw error;
       });
+    this.reportCorruptRow = ((error: StoreCorruptError, reader?: CorruptRowReader | 'briefly') =>
+      reader === 'briefly' ? report(error, 'stream') === 'repairing' : report(error, reader)) as ReportCorruptRow;
     this.firstIntactRev = options.firstIntactRev;
     this.#sleepMs = options.compactionSleepMs ?? compactionSleepMsDefault;
     this.#hashedKeysMax = options.hashedKeysMax ?? mvccStoreDefaults.hashedKeysMax;
@@ -217,12 +222,11 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
   }
 
   /**
-   * Converts a `StoreCorruptError` to the error that the reader gets. Rethrows any other error, and also throws if the
-   * member cannot continue without the corrupt row.
+   * Converts a `StoreCorruptError` to the error that the reader gets. Rethrows any other error.
    */
-  refusal(error: unknown): CorruptRowError {
+  refusal(error: unknown, reader: CorruptRowReader = 'read'): CorruptRowError {
     if (!(error instanceof StoreCorruptError)) throw error;
-    const Refusal = this.reportCorruptRow(error) === true ? RowRepairPendingError : CorruptRowError;
+    const Refusal = this.reportCorruptRow(error, reader) === 'repairing' ? RowRepairPendingError : CorruptRowError;
     return new Refusal(error.message, { cause: error });
   }
 
@@ -259,7 +263,11 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
     this.#schedule(rev, done);
   }
 
-  hashByRev(rev: number, done: (error: MvccReadError | undefined, result: HashResult | undefined) => void): void {
+  hashByRev(
+    rev: number,
+    done: (error: MvccReadError | undefined, result: HashResult | undefined) => void,
+    reader: 'hash' | 'read' = 'hash',
+  ): void {
     // The store is closed. A peer may still request a hash during shutdown; like any cancelled read, it gets no
     // response.
     if (this.#epoch === Infinity) return;
@@ -287,12 +295,13 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
       },
     });
     this.#runPinned(at < 0 ? undefined : Math.min(at, this.#compactRev), {
+      kind: reader,
       slice: (budget) => hash.slice(budget),
       abandon: () => {
         hash.abandon();
       },
       restart: () => {
-        this.hashByRev(rev, done);
+        this.hashByRev(rev, done, reader);
       },
       fail: (error) => {
         done(error, undefined);
@@ -304,23 +313,23 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
     return this.#hashes.all;
   }
 
-  hash(done: (hash: number) => void): void {
-    const hash = new BackendHashTask({
-      backend: this.#backend,
-      reportCorruptRow: this.reportCorruptRow,
-      done,
-    });
+  hash(done: (hash: number) => void, fail: (error: MvccReadError) => void): void {
+    const hash = new BackendHashTask({ backend: this.#backend, done });
+    const restart = (): void => {
+      if (this.#epoch !== Infinity) this.hash(done, fail);
+    };
     this.#runPinned(undefined, {
+      kind: 'hash',
       slice: (budget) => hash.slice(budget),
       abandon: () => {
         hash.abandon();
       },
-      restart: () => {
-        this.hash(done);
-      },
-      // The hash skips corrupt rows, so any error here is unexpected.
+      restart,
       fail: (error) => {
-        throw error;
+        // Corrupt bytes that are still being examined may turn out to hold no row.
+        const isUnexamined = error instanceof RowRepairPendingError && (error.cause as StoreCorruptError).isUnexamined;
+        if (isUnexamined) this.#clock.after(rowRepairRetryMs, restart);
+        else fail(error);
       },
     });
   }
@@ -520,7 +529,7 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
           if (pin !== undefined) this.#pins.release(pin);
           // The scan was closed because it had been idle for too long.
           if (error instanceof SnapshotExpiredError) return anew();
-          const refusal = this.refusal(error);
+          const refusal = this.refusal(error, reader.kind);
           reader.abandon();
           reader.fail(refusal);
           return true;
@@ -536,6 +545,8 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
 
 /** A time-sliced read that starts over if the store's content or its index is replaced meanwhile. */
 interface RestartableReader extends TimeSlicedTask {
+  /** How a corrupt row is reported; `read` by default. */
+  readonly kind?: CorruptRowReader;
   /** Releases the resources that the reader holds in the replaced store. */
   abandon(): void;
   restart(): void;

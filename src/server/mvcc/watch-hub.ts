@@ -193,7 +193,7 @@ export class WatchHub {
       return backend.read(version);
     } catch (error) {
       if (!(error instanceof StoreCorruptError)) throw error;
-      if (this.#store.reportCorruptRow(error, 'briefly') === true)
+      if (this.#store.reportCorruptRow(error, 'stream') === 'repairing')
         throw new RowRepairPendingError(error.message, { cause: error });
       return undefined;
     }

@@ -9,7 +9,7 @@ import { type KeyValueFields, readKeyValueFields } from '../../store/revlog/form
 import { encodeKeyValue, encodeTombstone, readRowKey } from './key-value.ts';
 import { isEmptyRange } from './range-scan.ts';
 import type { DeleteRangeResult, KeyVersionInfo, MvccStats, RangeQuery, RangeResult } from './types.ts';
-import { CorruptRowError, type ReportCorruptRow } from './errors.ts';
+import { CorruptRowError, type CorruptRowReporter, RowRepairPendingError } from './errors.ts';
 
 /** One written row, as watchers need it. */
 export interface WrittenKeyChange {
@@ -25,7 +25,7 @@ export interface WriteTxnStore {
   readonly stats: MvccStats;
   /** Reads a range with `rev` as the newest revision. `final` is true if nothing more will be written at `rev`. */
   rangeAt(query: RangeQuery, rev: number, final: boolean): RangeResult;
-  readonly reportCorruptRow: ReportCorruptRow;
+  readonly reportCorruptRow: CorruptRowReporter;
   /**
    * Receives a batch of changes while the transaction is still being written, and keeps only those of watched keys,
    * since a transaction may have millions.
@@ -83,7 +83,7 @@ export class WriteTxn {
       if (!(error instanceof CorruptRowError)) throw error;
       if (!changed) {
         // Report that the transaction cannot continue without the corrupt row, since its writes may depend on that row.
-        this.#owner.reportCorruptRow(error.cause as StoreCorruptError, true);
+        this.#requireRow(error.cause as StoreCorruptError);
         throw error;
       }
       this.corruptRow = new CorruptRowError(error.message, { cause: error.cause });
@@ -142,9 +142,20 @@ export class WriteTxn {
       return readKeyValueFields(this.#backend.read(version));
     } catch (error) {
       if (!(error instanceof StoreCorruptError)) throw error;
-      if (this.#owner.reportCorruptRow(error, this.#sub === 0) === true) throw error;
+      if (this.#sub === 0) this.#requireRow(error);
+      else if (this.#owner.reportCorruptRow(error) === 'repairing') throw error;
       return undefined;
     }
+  }
+
+  /**
+   * Reports a corrupt row that this transaction depends on. Returns only on a single member.
+   * @throws RowRepairPendingError while the row is being fetched; StoreCorruptError if no peer has it
+   */
+  #requireRow(error: StoreCorruptError): void {
+    const outcome = this.#owner.reportCorruptRow(error, 'apply');
+    if (typeof outcome === 'object') throw outcome.fatal;
+    if (outcome === 'repairing') throw new RowRepairPendingError(error.message, { cause: error });
   }
 
   /**

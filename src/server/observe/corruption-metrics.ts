@@ -15,13 +15,13 @@ export function registerCorruptionMetrics(
   registry.read(
     'tsetcd_store_repaired_records_total',
     'counter',
-    'Corrupt records that were replaced by intact copies.',
+    'Corrupt records that were replaced by intact copies. A replay from the WAL at the start counts as one.',
     () => store.repairedRows,
   );
   registry.read(
     'tsetcd_store_scrub_completed_timestamp_seconds',
     'gauge',
-    'When the scrub last finished reading the whole store; 0 if it has not since the start.',
+    'When the scrub last finished reading all segments of the store; 0 if it has not since the start.',
     () => Math.floor(scrub.completedAtMs / 1000),
   );
 }

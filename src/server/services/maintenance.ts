@@ -35,7 +35,10 @@ export function registerMaintenanceService(context: ServiceContext): void {
   context.unary(Maintenance.status, (call) => call.reply(buildStatusResponse(context)), { learner: () => true });
   context.unary(Maintenance.defragment, (call) => defragment(context, call));
   context.unary(Maintenance.hash, (call) => {
-    member.kv.hash((hash) => call.reply({ header: context.currentHeader(), hash }));
+    member.kv.hash(
+      (hash) => call.reply({ header: context.currentHeader(), hash }),
+      (error) => call.fail(revisionErrorStatus(error)),
+    );
   });
   context.unary(Maintenance.hashKV, (call) => {
     const { revision } = call.request;

@@ -61,8 +61,8 @@ export class CurrentStore {
   readonly #disk: Disk;
   #store: LogBackend;
   #isClosing = false;
-  /** The number of corrupt rows that rewrites have replaced. */
-  repairedRows = 0;
+  /** The number of corrupt records that have been replaced. A replay from the WAL counts as one. */
+  repairedRows: number;
   /** See `LogBackendOptions.onExamined`. */
   onExamined: () => void = () => undefined;
 
@@ -72,6 +72,7 @@ export class CurrentStore {
     this.#disk = new MeteredDisk(options.server.disk, options.server.clock, options.metrics.committed);
     const store = this.#open();
     this.corruptAtOpen = store.corruptAtOpen;
+    this.repairedRows = Number(store.tornAtOpen?.wasDurable === true);
     this.#store = store;
     this.slot = new SwappableBackend(store);
   }
@@ -99,6 +100,7 @@ export class CurrentStore {
       onError: onFatal,
       onIndexLost: onFatal,
       toleratesCorruption: true,
+      notesCorruption: true,
       onCommit: () => times?.save(),
       onExamined: () => this.onExamined(),
       onRepaired: (rows) => (this.repairedRows += rows),

@@ -31,6 +31,8 @@ export interface PreparedDataDir {
   readonly initialized: boolean;
   /** See `BootstrapOptions.usesEtcdTools`. */
   readonly usesEtcdTools: boolean;
+  /** Whether a corrupt end of the store was cut off, to be replayed from the WAL. */
+  readonly wasRewound: boolean;
   /** Holds all entries since the last snapshot, so it must not be kept after the start. */
   readonly inspectedWal: WalReplay | undefined;
   /** Replaces the bbolt file by the placeholder. Call this when the start is accepted, before entries are applied. */
@@ -63,8 +65,8 @@ export async function prepareDataDir(
     throw new UnusableDataError(foreignDatabase(paths), { reason: 'etcdDataDir' });
   if (initialized && !config.skipFencing) throwIfWalLostEntries(disk, paths.walDir);
   let facts = inspectDataDir(disk, paths, files);
-  if (files.storeDir === paths.backendDir && repairStoreFromWal({ disk, log, paths }, facts))
-    facts = inspectDataDir(disk, paths, files);
+  const wasRewound = files.storeDir === paths.backendDir && repairStoreFromWal({ disk, log, paths }, facts);
+  if (wasRewound) facts = inspectDataDir(disk, paths, files);
   const corruptDb = await prepareStore({ ...options, remote }, paths, facts);
   const retireBoltFile = (): void => {
     if (corruptDb !== undefined)
@@ -77,7 +79,7 @@ export async function prepareDataDir(
   };
   const inspectedWal = facts.raft instanceof Error ? undefined : facts.raft?.replay;
   const usesEtcdTools = options.upgradesEtcd === true || files.boltFile !== undefined;
-  return { paths, initialized, usesEtcdTools, inspectedWal, retireBoltFile };
+  return { paths, initialized, usesEtcdTools, wasRewound, inspectedWal, retireBoltFile };
 }
 
 /** Carries out the choice of `chooseDatabase`. Returns the error of a corrupt bbolt file that is not needed. */

@@ -77,6 +77,7 @@ export function openReplicatedState(
   store.onExamined = () => corruptRows.repairKnownRows();
   undo.push(() => corruptRows.close());
   corruptRows.startedWith(store.corruptAtOpen, store.backend.revisionLostAtOpen);
+  store.backend.resumeRepairs();
   const kv = new WatchableStore({
     backend,
     clock: server.runtimeMetrics?.turns.measured(clock, 'mvcc') ?? clock,

@@ -23,8 +23,7 @@ export class DeadRowTracker {
     const file = this.#log.fileOf(v.segment);
     invariant(file !== undefined, 'the segment of a row is there', { segment: v.segment });
     file.kills++;
-    const damaged = file.damage?.find(v);
-    if (damaged !== undefined) damaged.killedAt = file.kills;
+    file.damage?.markKilled(v, file.kills);
     let offset: number | undefined = v.position;
     if (!file.original) {
       try {

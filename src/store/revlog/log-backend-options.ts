@@ -34,6 +34,8 @@ export interface LogBackendOptions extends BackendOptions {
    * that error. There is no way to tell which rows were lost.
    */
   readonly onTruncated?: ((error: StoreCorruptError) => void) | undefined;
+  /** Notes corrupt segments in the directory, so that `LogBackend.resumeRepairs` finds them after a restart. */
+  readonly notesCorruption?: boolean;
   /** Called when a corrupt segment has been examined, so that `LogBackend.missingRows` may list new rows. */
   readonly onExamined?: () => void;
   /** Whether other members may supply copies of corrupt rows. A defragmentation then waits briefly for them. */

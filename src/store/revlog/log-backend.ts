@@ -52,6 +52,7 @@ import {
   rowRecordBytesMin,
   rowRecordBytes,
 } from './format.ts';
+import { damagedRowError } from './log-file.ts';
 import { LogBackendView, withCommitMetaKeys } from './log-view.ts';
 import { IndexBulkLoader } from './checkpoint/index-bulk-loader.ts';
 import { LogScan, type LogSnapshot } from './recovery/log-scan.ts';
@@ -338,8 +339,13 @@ export class LogBackend implements Backend {
    */
   rowCopy(revision: Revision): Uint8Array | undefined {
     const { main, sub } = revision;
-    const copy = this.#log.fileOfRevision(main, sub)?.damage?.find(revision)?.copy;
-    if (copy !== undefined) return copy;
+    const file = this.#log.fileOfRevision(main, sub);
+    const damaged = file?.damage?.find(revision);
+    if (file !== undefined && damaged !== undefined) {
+      const copy = this.#log.copyOf(file, damaged);
+      if (copy === undefined) throw damagedRowError(file, damaged);
+      return copy;
+    }
     const found = this.#log.findRevision(main, sub)?.row;
     return found && Uint8Array.from(found.bytes.subarray(found.at, found.at + found.size));
   }
@@ -352,6 +358,16 @@ export class LogBackend implements Backend {
   /** See `SegmentRepair.lostRows`. */
   lostRows(error: StoreCorruptError): readonly StoreCorruptError[] | undefined {
     return this.#parts.repairs.lostRows(error);
+  }
+
+  /** See `SegmentRepair.isObsolete`. */
+  isObsoleteRow(error: StoreCorruptError, compactRev: number): boolean {
+    return this.#parts.repairs.isObsolete(error, compactRev);
+  }
+
+  /** Examines, in the background, the segments that were corrupt when the store was last open. */
+  resumeRepairs(): void {
+    this.#parts.repairs.resume();
   }
 
   /** Lists live rows that are known to be corrupt, and have no copy yet. */

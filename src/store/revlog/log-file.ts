@@ -94,6 +94,15 @@ export class RowDirectory {
     return lo;
   }
 
+  /** Whether a row with this revision can begin at an offset, judged by the entries on either side. */
+  allows(main: number, sub: number, offset: number): boolean {
+    const next = this.behind(offset);
+    if (next < this.count && (main - this.main(next) || sub - this.sub(next)) >= 0) return false;
+    if (next === 0) return true;
+    const order = main - this.main(next - 1) || sub - this.sub(next - 1);
+    return this.#offsets[next - 1] === offset ? order === 0 : order > 0;
+  }
+
   /** Index of the last entry at or before a revision; −1 if all are later. */
   find(main: number, sub: number): number {
     const mains = this.#mains;
@@ -421,7 +430,7 @@ export function damagedRowError(file: LogSegmentFile, row: DamagedRow): StoreCor
   const { main, sub, key, size } = row;
   return new StoreCorruptError({
     path: file.path,
-    offset: file.original ? row.position : (file.damage?.ranges?.find((r) => r.rows.includes(row))?.from ?? 0),
+    offset: file.original ? row.position : (row.range?.from ?? 0),
     what: `row ${main}.${sub} with a wrong checksum`,
     reason: 'rowChecksumMismatch',
     revision: { main, sub },

@@ -21,9 +21,10 @@ import {
   rowValueEnd,
   rowValueStart,
 } from './format.ts';
-import type { LogSegmentFile } from './log-file.ts';
+import { damagedRowError, type LogSegmentFile } from './log-file.ts';
 import { LogSnapshot } from './recovery/log-scan.ts';
 import { rowCopierInputBytes, WasmRowCopier } from './row-copier.ts';
+import { digestRow, digestVersion } from './repair/row-inventory.ts';
 import type { DamagedRow } from './repair/segment-damage.ts';
 import { identifyCorruptRow, findCorruptionAtRevision, findIntactRow } from './repair/salvage.ts';
 import type { SegmentReaderPool } from './segment-readers.ts';
@@ -343,24 +344,45 @@ export class SegmentStore {
     }
     const file = this.fileOf(segment);
     invariant(file !== undefined, 'the segment of a row is there', { segment });
-    const copy = file.damage?.find({ main, sub })?.copy;
-    if (copy === undefined) return this.#readRecord(file, offset, size, main, sub);
+    const row = file.damage?.find({ main, sub });
+    if (row === undefined) return this.#readRecord(file, offset, size, main, sub);
+    const copy = this.copyOf(file, row);
+    if (copy === undefined) throw damagedRowError(file, row);
     this.#recordAt = 0;
+    this.#recordLent = false;
     return copy;
   }
 
   /** The intact record of a row in a corrupt range. It may still be in memory, or be readable again. */
   copyOf(file: LogSegmentFile, row: DamagedRow): Buffer | undefined {
-    if (row.copy !== undefined) return row.copy;
-    try {
-      const m = file.original ? this.fromMemory(file.first, row.position) : undefined;
-      const b = m?.chunk.bytes ?? this.#readRecord(file, row.position, row.size, row.main, row.sub);
-      const at = m?.at ?? this.#recordAt;
-      row.copy = Buffer.from(b.subarray(at, at + row.size));
-    } catch (error) {
-      if (!(error instanceof StoreCorruptError)) throw error;
-    }
+    this.copyFromMemory(file, row);
+    const record = row.copy === undefined ? this.readListedRow(file, row) : undefined;
+    if (record !== undefined) file.damage?.setCopy(row, record, 'own');
     return row.copy;
+  }
+
+  /** Gives a row of a corrupt range its copy, if the record is still in memory. */
+  copyFromMemory(file: LogSegmentFile, row: DamagedRow): void {
+    const m = file.original && row.copy === undefined ? this.fromMemory(file.first, row.position) : undefined;
+    if (m !== undefined) file.damage?.setCopy(row, Buffer.from(m.chunk.bytes.subarray(m.at, m.at + row.size)), 'own');
+  }
+
+  /**
+   * Reads a row of a corrupt range from the disk. A misplaced block may have left another store's row with the same
+   * revision there, so its size and key must match too.
+   */
+  readListedRow(file: LogSegmentFile, row: Omit<DamagedRow, 'copy' | 'killedAt' | 'range'>): Buffer | undefined {
+    const { main, sub, size, position, key } = row;
+    const directory = file.original ? undefined : this.#loadDirectory(file);
+    const i = directory?.find(main, sub) ?? 0;
+    if (i < 0) return undefined;
+    const from = directory?.offset(i, file.end) ?? position;
+    const b = Buffer.allocUnsafe(Math.max(0, (directory?.offset(i + 1, file.end) ?? position + size) - from));
+    b.fill(0, file.read(b, from));
+    const isListed = (at: number): boolean =>
+      b.readUInt32LE(at + 4) === size && (key === undefined || digestRow(b, at) === digestVersion(size, key));
+    const at = findIntactRow(b, main, sub, isListed);
+    return at < 0 ? undefined : Buffer.from(b.subarray(at, at + size));
   }
 
   /** Like `#record`, from the file. */
@@ -393,7 +415,11 @@ export class SegmentStore {
       });
     }
     const found = this.findIn(file, main, sub);
-    if (found === undefined) {
+    if (found?.size !== size) {
+      // A misplaced block may have ended the search, with a later row or another store's, before the row itself.
+      const behind = this.readListedRow(file, { main, sub, size, position: offset, key: undefined });
+      this.#recordAt = 0;
+      if (behind !== undefined) return behind;
       const what = `row ${main}.${sub} is missing`;
       this.#searched = undefined;
       throw new StoreCorruptError({

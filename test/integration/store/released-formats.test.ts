@@ -20,7 +20,7 @@ import {
   type StoreSample,
   storeSamples,
 } from '../../support/store-samples.ts';
-import { open, settle } from '../../unit/store/revlog/harness.ts';
+import { open, runTurns, settle } from '../../unit/store/revlog/harness.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 
 const dir = '/data/snap/db';
@@ -33,7 +33,7 @@ function show(b: Uint8Array): string {
 }
 
 /** Copies only the sample's store files to an in-memory disk. */
-function place(name: StoreSample, clock: FakeClock): FaultyDisk {
+function place(name: StoreSample | 'corrupt-note-1', clock: FakeClock): FaultyDisk {
   const disk = new FaultyDisk(clock);
   disk.mkdir(dir, 0o700);
   for (const [path, content] of readSampleFiles(name)) {
@@ -202,6 +202,16 @@ describe.each(storeSamples)('the store fixture %s from a released version', (nam
       rmSync(top, { recursive: true, force: true });
     }
   });
+});
+
+it('a data directory with the note of a corrupt segment opens, and its corrupt record is found again', async () => {
+  const clock = new FakeClock();
+  const backend = open(place('corrupt-note-1', clock), clock, { notesCorruption: true });
+  backend.resumeRepairs();
+  await runTurns(clock, 50);
+  expect(backend.missingRows().map(({ key }) => Buffer.from(key ?? []).toString())).toEqual(['key/7']);
+  expect(backend.countLatest(all)).toBe(20);
+  backend.abandon();
 });
 
 describe('a data directory fixture with timestamped entries', () => {

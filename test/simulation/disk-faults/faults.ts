@@ -6,7 +6,7 @@ import { storeDir } from './rig.ts';
 export const faultKinds = ['flip', 'zero', 'foreign', 'unreadable', 'truncate', 'missing'] as const;
 export type FaultKind = (typeof faultKinds)[number];
 
-const blockBytes = 4096;
+export const blockBytes = 4096;
 
 export interface FaultPlace {
   readonly path: string;
@@ -49,6 +49,18 @@ export function findInSegments(disk: SimDisk, text: string): FaultPlace {
     if (offset >= 0) return { path, offset };
   }
   throw new Error(`${text} is in no segment`);
+}
+
+export function listSegments(disk: SimDisk): string[] {
+  return listFiles(disk, storeDir).filter((path) => path.endsWith('.seg'));
+}
+
+/** Writes bytes over a part of a file, without extending it. */
+export function overwrite(disk: SimDisk, { path, offset }: FaultPlace, bytes: Buffer): void {
+  const file = disk.open(path, { write: true });
+  file.write(bytes.subarray(0, file.size() - offset), offset);
+  file.sync();
+  file.close();
 }
 
 export function injectFault(disk: SimDisk, kind: FaultKind, { path, offset }: FaultPlace, dice = 0): void {

@@ -50,10 +50,8 @@ export class History {
       const [key, dice, lease] = [`k/${below(keyCount)}`, below(100), [...this.leases][below(12)] ?? 0n];
       const [name, user] = [...this.users][below(names.length)] ?? [];
       if (dice < 74) await this.put(rig, via, key, 'x'.repeat(below(20) === 0 ? 5000 : below(400)), lease);
-      else if (dice < 86) {
-        await rig.call(via, KV.deleteRange, { key: Buffer.from(key) });
-        this.#delete(this.keys.has(key) ? [key] : []);
-      } else if (dice < 90) this.leases.add((await rig.call(via, Lease.leaseGrant, { TTL: 100_000 })).ID);
+      else if (dice < 86) await this.delete(rig, via, key);
+      else if (dice < 90) this.leases.add((await rig.call(via, Lease.leaseGrant, { TTL: 100_000 })).ID);
       else if (dice < 93 && this.leases.delete(lease)) {
         await rig.call(via, Lease.leaseRevoke, { ID: lease });
         this.#delete([...this.keys].flatMap(([leased, kv]) => (kv.lease === lease ? leased : [])));
@@ -74,6 +72,29 @@ export class History {
     const shown = show({ modRevision: ++this.revision, lease, value });
     this.keys.set(key, { shown, lease });
     this.events.push({ revision: this.revision, shown: `${key} ${shown}` });
+  }
+
+  /** Deletes a key, or the keys in [key, end). */
+  async delete(rig: Rig, via: Machine, key: string, end = ''): Promise<void> {
+    await rig.call(via, KV.deleteRange, { key: Buffer.from(key), rangeEnd: Buffer.from(end) });
+    this.#delete([...this.keys.keys()].filter((other) => other === key || (other > key && other < end)));
+  }
+
+  /** Returns the keys that a member answers wrongly, and those that it cannot read. Includes deleted keys. */
+  async readEveryKey(rig: Rig, machine: Machine): Promise<Findings> {
+    const found: Findings = { wrong: [], failed: [] };
+    for (const key of new Set(this.events.map(({ shown }) => shown.split(' ', 1)[0] as string)))
+      await rig.call(machine, KV.range, { key: Buffer.from(key), serializable: true }).then(
+        ({ kvs: [kv] }) => (kv && show(kv)) === this.keys.get(key)?.shown || found.wrong.push(key),
+        () => found.failed.push(key),
+      );
+    return found;
+  }
+
+  /** Whether the compactions so far have kept the row of a key's change at a revision. */
+  isLiveRow(key: string, revision: number): boolean {
+    const kept = this.events.findLast((e) => e.revision <= this.compacted && e.shown.startsWith(`${key} `));
+    return revision >= this.compacted || (kept?.revision === revision && !kept.shown.endsWith(' 0 '));
   }
 
   #delete(keys: string[]): void {

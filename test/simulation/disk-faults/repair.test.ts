@@ -1,6 +1,6 @@
 /** Tests the scrub, and what members do when the repair of a corrupt record needs more than one healthy peer. */
 import { describe, expect, it } from 'vitest';
-import { Auth, KV, Maintenance } from '../../../src/api/gen/methods.ts';
+import { Auth, Cluster, KV, Maintenance } from '../../../src/api/gen/methods.ts';
 import { silentLog } from '../../../src/base/log.ts';
 import { migrateToEtcd } from '../../../src/server/offline/migrate-data-dir.ts';
 import { SkippedCorruptionReporter } from '../../../src/server/offline/salvage.ts';
@@ -73,6 +73,18 @@ describe('the scrub', { timeout: 60_000 }, () => {
     expect(await history.compare(rig, a)).toEqual(nothing);
   });
 
+  it.each(['restart', 'crash'])('has its count kept by a %s, without another pass', async (end) => {
+    const { rig, a } = await setUp(1, flags);
+    damage(a, 'flip', 'value 7.');
+    await rig.pass(2 * scrubMs);
+    if (end === 'crash') a.die('process');
+    else await rig.stop(a);
+    a.extraFlags = ['--scrub-interval=0'];
+    await rig.start(a);
+    await rig.pass(1000);
+    expect({ count: rig.metric(a, unrepaired), alarms: await alarmsOf(rig, a) }).toEqual({ count: 1, alarms: [] });
+  });
+
   it('ends no member when every copy of a record is corrupt', async () => {
     const { rig, history, a } = await setUp(3, flags);
     for (const machine of rig.machines) damage(machine, 'flip', 'value 7.');
@@ -136,7 +148,74 @@ describe('a record that no peer can supply', { timeout: 60_000 }, () => {
   });
 });
 
+it('a member that compacts away a corrupt row, which its peers no longer have, does not advise its replacement', async () => {
+  const { rig, history, a, b, c } = await setUp(3);
+  await rig.lead(b);
+  await history.put(rig, b, 'key/7', 'again');
+  await rig.stop(a);
+  damage(a, 'flip', 'value 7.');
+  await history.compact(rig, b, 0);
+  await rig.pass(1000);
+  for (const machine of [b, c]) await rig.call(machine, Maintenance.defragment, {});
+  await rig.start(a);
+  await rig.pass(90_000);
+  await history.put(rig, a, 'last', 'x');
+  expect({ isRepaired: logged(rig, 'segmentRepaired'), advises: logged(rig, 'recordLost') }).toEqual({
+    isRepaired: true,
+    advises: false,
+  });
+  expect(await history.compare(rig, a)).toEqual(nothing);
+}, 60_000);
+
 describe('a single member', { timeout: 60_000 }, () => {
+  it.each([Maintenance.hashKV, Maintenance.hash])(
+    'fails $path at a corrupt row, and logs it without an alarm',
+    async (method) => {
+      const { rig, a } = await setUp(1);
+      damage(a, 'flip', 'value 7.');
+      for (let i = 0; i < 2; i++) {
+        await expect(rig.call(a, method, {})).rejects.toThrow('damaged on disk');
+        await rig.pass(3000);
+      }
+      expect({ isLogged: logged(rig, '"key":"key/7"'), alarms: await alarmsOf(rig, a) }).toEqual({
+        isLogged: true,
+        alarms: [],
+      });
+    },
+  );
+
+  it('raises the alarm for a corrupt row if --corrupt-check-time is set', async () => {
+    const { rig, a } = await setUp(1, ['--corrupt-check-time=1s']);
+    damage(a, 'flip', 'value 7.');
+    await rig.pass(5000);
+    expect(await alarmsOf(rig, a)).toHaveLength(1);
+  });
+
+  it.each(['written', 'deleted'])('accepts a member once its corrupt key was %s and compacted', async (cure) => {
+    const { rig, history, a } = await setUp(1);
+    damage(a, 'flip', 'value 7.');
+    // A compaction that keeps the row, and a refused member, leave no mark either.
+    await history.compact(rig, a, 1);
+    await expect(rig.call(a, Cluster.memberAdd, { peerURLs: ['http://other:2380'] })).rejects.toThrow('damaged rows');
+    if (cure === 'written') await history.put(rig, a, 'key/7', 'again');
+    else await history.delete(rig, a, 'key/7');
+    await history.compact(rig, a, 0);
+    await history.put(rig, a, 'last', 'x');
+    await rig.pass(1000);
+    expect({ count: rig.metric(a, unrepaired), alarms: await alarmsOf(rig, a) }).toEqual({ count: 0, alarms: [] });
+    const joiner = await rig.addLearner(a);
+    expect(await history.readEveryKey(rig, joiner)).toEqual(nothing);
+  });
+
+  it('still raises the alarm when a client reads a row that a hash has found', async () => {
+    const { rig, a } = await setUp(1);
+    damage(a, 'flip', 'value 7.');
+    await rig.call(a, Maintenance.hashKV, {}).catch(() => undefined);
+    await expect(rig.call(a, KV.range, { key: Buffer.from('key/7') })).rejects.toThrow('damaged on disk');
+    await rig.pass(1000);
+    expect(await alarmsOf(rig, a)).toHaveLength(1);
+  });
+
   it('serves snapshots and watches, without an alarm, despite a corrupt commit record', async () => {
     const { rig, history, a } = await setUp(1);
     await history.put(rig, a, 'first', 'x');
@@ -180,6 +259,7 @@ describe('a single member', { timeout: 60_000 }, () => {
       const snapshots = disk.list('data/member/snap').filter((name) => name.endsWith('.snap'));
       for (const name of snapshots.slice(0, -1)) disk.unlink(`data/member/snap/${name}`);
     });
+    expect(rig.metric(a, repaired)).toBe(1);
     expect(await history.compare(rig, a)).toEqual(nothing);
   });
 

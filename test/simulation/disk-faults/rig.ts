@@ -33,11 +33,11 @@ export class Rig {
   hasAuth = false;
 
   /** Creates the machines, but starts none. */
-  constructor(seed: number, size: number) {
+  constructor(seed: number, size: number, segmentBytes = 24 * 1024) {
     this.world = new World(seed);
     this.world.trace = (line) => void this.log.push(`${Math.round(this.world.now)} ${line}`);
     const { knobs } = generatePlan(1);
-    const store = { segmentBytes: 24 * 1024, cacheBytes: 4 << 20, checkpointBytes: 64 * 1024 };
+    const store = { segmentBytes, cacheBytes: 4 << 20, checkpointBytes: 64 * 1024 };
     const sizes = { walSegmentBytes: 64 * 1024, store, logCutEntries: 5, raftMessageBytes: 1 << 20, prefersLog: false };
     const network = { ...knobs.network, loss: 0, duplicate: 0 };
     const settings = { ...knobs, flags, sizes, network, disk: {}, lookMs: 0, fencing: true };

@@ -79,4 +79,6 @@ it('a member whose WAL does not help fetches a corrupt record at startup, or log
   await victim.start();
   await cluster.converged();
   expect(victim.log).toContain('repaired a corrupt record with a copy from another member');
+  const metrics = await (await fetch(`${victim.url}/metrics`)).text();
+  expect(metrics).toMatch(/^tsetcd_store_repaired_records_total 1$/m);
 }, 180_000);

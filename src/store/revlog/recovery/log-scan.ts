@@ -269,6 +269,7 @@ export class LogScan implements RowScan {
       const isChecked = check || !isWanted || file.damage !== undefined;
       if (check && at >= this.#intactEnd) this.#intactEnd = findIntactRecordsEnd(b, at);
       if (
+        file.damage?.rangeAt(this.#blockStart + at) !== undefined ||
         (isChecked && at >= this.#intactEnd && !isRecordIntact(b, at, b.length)) ||
         (main !== undefined && !this.#pass(file, main, isChecked))
       ) {
@@ -404,7 +405,8 @@ export class LogScan implements RowScan {
     const main = row.revision?.main ?? this.#from;
     const read = (from: number, to: number): Buffer => this.#store.readByteRange(file, from, to);
     const directory = (): RowDirectory => this.#store.directoryOf(file);
-    const { next, isSingleRecord } = scanCorruptRange(read, directory, { offset: corrupt, end: this.#end });
+    const mains = { from: this.#lastMain, to: file.lastMain };
+    const { next, isSingleRecord } = scanCorruptRange(read, directory, { offset: corrupt, end: this.#end, mains });
     const isUnwanted = main < this.#from || this.#snapshot.isDead(file, corrupt);
     // A corrupt range can be skipped silently only if it hides no wanted row. Even if its first row is unwanted, it may
     // contain further rows.

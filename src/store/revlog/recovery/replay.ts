@@ -387,7 +387,7 @@ export class LogReplay {
       this.#applyCorrupt(file, b, at, offset, to, countRows);
     const take = (b: Buffer, at: number, offset: number): void => {
       const isRow = isRowRecordType(b[at + 8] as number);
-      if (isRow && !this.#isInPlace(file, rowMainRevision(b, at), countRows)) this.#skipForeignRow(file, offset);
+      if (isRow && !this.#isInPlace(file, rowMainRevision(b, at), countRows)) this.#skipForeignRecord(file, offset);
       else if (isRow || !rowsOnly) this.#apply(file, b, at, offset, countRows);
     };
     walkSegmentRecords(file, from, to, verifyChecksums, take, onCorruptRecord, this.#building?.copier);
@@ -398,7 +398,7 @@ export class LogReplay {
     return main >= this.#last.main && (isTail ? main <= this.#mainMax : file.mayHold(main));
   }
 
-  #skipForeignRow(file: LogSegmentFile, offset: number): void {
+  #skipForeignRecord(file: LogSegmentFile, offset: number): void {
     const error = new StoreCorruptError({ path: file.path, offset, what: 'record out of place' });
     if (this.#parts.options.toleratesCorruption !== true) throw error;
     if (this.#lostUpTo !== file.last) this.corruptions.push(error);
@@ -503,6 +503,7 @@ export class LogReplay {
     const c = decodeCommitRecord(b, at);
     if (c === undefined)
       throw new StoreCorruptError({ path: file.path, offset, what: 'commit record that cannot be decoded' });
+    if (c.at.segment !== file.last || c.at.offset !== offset) return this.#skipForeignRecord(file, offset);
     const end = { segment: file.last, offset: offset + b.readUInt32LE(at + 4) };
     this.losses.commit(state, c);
     state.take(c, end);

@@ -22,6 +22,9 @@ import type { LogSegmentFile, RowDirectory } from '../log-file.ts';
 import { compareRevisions } from './segment-damage.ts';
 import { correctSingleByteError } from './single-byte-error.ts';
 
+/** Intact records between two faults that are at most this far apart may be the inside of one misplaced write. */
+export const misplacedBytesMax = 64 * 1024;
+
 /** Reads bytes [from, to) of a segment. */
 export type SegmentRangeReader = (from: number, to: number) => Buffer;
 
@@ -39,16 +42,64 @@ export interface CorruptRange {
   readonly isSingleRecord: boolean;
 }
 
-/** Measures the corrupt range that begins with the record at `offset` of a file whose data ends at `end`. */
+/** The main revisions that the rows after a corrupt record can have. */
+interface MainRevisions {
+  readonly from: number;
+  readonly to: number;
+}
+
+/**
+ * Measures the corrupt range that begins with the record at `offset` of a file whose data ends at `end`. With `mains`,
+ * the range includes the intact records of a misplaced block.
+ */
 export function scanCorruptRange(
   read: SegmentRangeReader,
   directory: () => RowDirectory,
-  { offset, end }: { readonly offset: number; readonly end: number },
+  { offset, end, mains }: { readonly offset: number; readonly end: number; readonly mains?: MainRevisions },
   isOwn?: LogRecordPredicate,
 ): CorruptRange {
-  const next = findNextIntactRecord(read, directory(), offset, end, isOwn);
+  let next = findNextIntactRecord(read, directory(), offset, end, isOwn);
+  if (mains !== undefined) next = skipMisplacedRecords(read, directory(), { offset: next, end, mains });
   const bytes = read(offset, next);
   return { next, bytes, isSingleRecord: isSingleCorruptRecord(bytes) };
+}
+
+/**
+ * Skips the intact records at `offset`, which follow corrupt bytes, if they end at a second fault nearby and cannot
+ * belong there. The records between two independent faults are kept.
+ */
+function skipMisplacedRecords(
+  read: SegmentRangeReader,
+  directory: RowDirectory,
+  { offset, end, mains }: { readonly offset: number; readonly end: number; readonly mains: MainRevisions },
+): number {
+  let isMisplaced = false;
+  let last: Revision | undefined;
+  let at = offset;
+  for (let b; (b = readIntactRecord(read, at, end)) !== undefined; at += b.length) {
+    if (at - offset > misplacedBytesMax) return offset;
+    // The directory has only offsets at which a row begins.
+    isMisplaced ||= directory.offsetAfter(at, end) < at + b.length;
+    if (b[8] === revlogRecordType.commit) isMisplaced ||= decodeCommitRecord(b, 0)?.at.offset !== at;
+    if (!isRowRecordType(b[8] as number)) continue;
+    const row = { main: rowMainRevision(b, 0), sub: rowSubRevision(b, 0) };
+    if (last !== undefined && compareRevisions(row, last) <= 0) return row.main < mains.from ? offset : at;
+    isMisplaced ||= row.main < mains.from || row.main > mains.to || !directory.allows(row.main, row.sub, at);
+    last = row;
+  }
+  if (at === offset || at >= end) return offset;
+  if (isMisplaced) return at;
+  // The records may also be later than the rows that follow them.
+  const following = last && findFirstRow(read, findNextIntactRecord(read, directory, at, end), end);
+  const isEarly = last !== undefined && following !== undefined && compareRevisions(following, last) <= 0;
+  return isEarly && following.main >= mains.from ? at : offset;
+}
+
+/** The first row among the intact records from `offset` on, if one is near. */
+function findFirstRow(read: SegmentRangeReader, offset: number, end: number): Revision | undefined {
+  for (let at = offset, b; at - offset <= misplacedBytesMax && (b = readIntactRecord(read, at, end)); at += b.length)
+    if (isRowRecordType(b[8] as number)) return { main: rowMainRevision(b, 0), sub: rowSubRevision(b, 0) };
+  return undefined;
 }
 
 /**
@@ -119,7 +170,7 @@ export function scanCorruptRangeAtOpen(
   f: LogSegmentFile,
   corrupt: number,
   end: number,
-  mains: { readonly from: number; readonly to: number },
+  mains: MainRevisions,
 ): CorruptRange {
   const read = (from: number, to: number): Buffer => {
     const b = Buffer.alloc(to - from);
@@ -135,7 +186,7 @@ export function scanCorruptRangeAtOpen(
       rowMainRevision(b, 0) <= mains.to
     );
   };
-  return scanCorruptRange(read, () => f.directory(), { offset: corrupt, end }, isOwn);
+  return scanCorruptRange(read, () => f.directory(), { offset: corrupt, end, mains }, isOwn);
 }
 
 /**
@@ -227,24 +278,30 @@ function mayStartRecord(b: Buffer, at: number, bytes: number): boolean {
 }
 
 function isIntactAt(read: SegmentRangeReader, offset: number, end: number, isOwn?: LogRecordPredicate): boolean {
-  if (offset + recordHeaderBytes > end) return false;
+  const b = readIntactRecord(read, offset, end);
+  return b !== undefined && isOwn?.(b, offset) !== false;
+}
+
+function readIntactRecord(read: SegmentRangeReader, offset: number, end: number): Buffer | undefined {
+  if (offset + recordHeaderBytes > end) return undefined;
   const length = read(offset, offset + recordHeaderBytes).readUInt32LE(4);
-  if (length < recordHeaderBytes || offset + length > end) return false;
+  if (length < recordHeaderBytes || offset + length > end) return undefined;
   const b = read(offset, offset + length);
-  return isRecordIntact(b, 0, length) && isOwn?.(b, offset) !== false;
+  return isRecordIntact(b, 0, length) ? b : undefined;
 }
 
 /**
  * Offset of the complete row with this revision in a buffer, whatever precedes it; −1 if it does
  * not exist.
  */
-export function findIntactRow(b: Buffer, main: number, sub: number): number {
+export function findIntactRow(b: Buffer, main: number, sub: number, accepts?: (at: number) => boolean): number {
   const revision = Buffer.alloc(revisionKeyBytes, '_');
   revision.writeBigUInt64BE(BigInt(main), 0);
   revision.writeBigUInt64BE(BigInt(sub), 9);
   for (let found = b.indexOf(revision); found >= 0; found = b.indexOf(revision, found + 1)) {
     const at = found - recordHeaderBytes;
-    if (at >= 0 && isRowRecordType(b[at + 8] as number) && isRecordIntact(b, at, b.length)) return at;
+    if (at < 0 || !isRowRecordType(b[at + 8] as number) || !isRecordIntact(b, at, b.length)) continue;
+    if (accepts?.(at) !== false) return at;
   }
   return -1;
 }

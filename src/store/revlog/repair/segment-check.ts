@@ -1,8 +1,9 @@
-/** Verifies the checksums of one segment as it is on the disk, a chunk at a time, for the background scrub. */
+/** Verifies the checksums and the order of one segment's records on the disk, a chunk at a time, for the scrub. */
 import { DiskError, type DiskFile } from '../../../base/disk.ts';
 import type { LogSegmentFile } from '../log-file.ts';
 import { SegmentRecordVerifier } from '../recovery/record-verifier.ts';
 import type { StoreContext } from '../store-context.ts';
+import { RowOrderCheck } from './row-order-check.ts';
 
 /** `gone`: a rewrite has replaced the segment, or the store is closed. `skipped`: it cannot be opened now. */
 export type SegmentCheckResult = 'more' | 'intact' | 'corrupt' | 'gone' | 'skipped';
@@ -11,6 +12,7 @@ export class SegmentCheck {
   readonly #parts: StoreContext;
   readonly #file: LogSegmentFile;
   #verifier: SegmentRecordVerifier | undefined;
+  #order: RowOrderCheck | undefined;
   #position = 0;
   #end: number | undefined;
 
@@ -50,9 +52,11 @@ export class SegmentCheck {
       if (this.#isGone) return done('gone');
       if (error !== undefined) return done(error.code === 'EIO' ? this.#conclude(false) : 'skipped');
       const verifier = (this.#verifier ??= new SegmentRecordVerifier());
+      const order = (this.#order ??= new RowOrderCheck(segment));
       verifier.push(into);
+      order.push(into);
       this.#position += into.length;
-      done(this.#position < end ? 'more' : this.#conclude(verifier.isWhole));
+      done(this.#position < end ? 'more' : this.#conclude(verifier.isWhole && order.isOrdered));
     });
   }
 

@@ -4,8 +4,10 @@
  *   1. The segment is examined, which lists its corrupt ranges and their live rows (`examine-segment.ts`).
  *   2. The member supplies copies of those rows, from its peers. Readers use them at once (`segment-damage.ts`).
  *   3. When no live row lacks a copy, the segment is rewritten into a new file (`rewrite/rewrite.ts`).
+ *   4. That file replaces the old one only if it has exactly the live rows (`rewrite/verify-rewrite.ts`).
  *
- * A range without live rows skips step 2. Nothing is written to the old file, whose sectors may stay unreadable.
+ * A range without live rows skips step 2. Nothing is written to the old file, whose sectors may stay unreadable. A
+ * note beside it makes the next start continue the repair (`corruption-notes.ts`).
  */
 import type { Timer } from '../../../base/clock.ts';
 import { DiskError } from '../../../base/disk.ts';
@@ -15,8 +17,9 @@ import { IndexRebuildNeededError } from '../../index/page-format.ts';
 import { isRowRecordOf } from '../format.ts';
 import { damagedRowError, type LogSegmentFile } from '../log-file.ts';
 import type { StoreContext } from '../store-context.ts';
+import { readCorruptionNotes, removeCorruptionNote, writeCorruptionNote } from './corruption-notes.ts';
 import { examineSegment } from './examine-segment.ts';
-import { type DamagedRange, type DamagedRow, SegmentDamage } from './segment-damage.ts';
+import { compareRevisions, type DamagedRange, type DamagedRow, SegmentDamage } from './segment-damage.ts';
 
 /** Maximum time for which an examination blocks the event loop, ms. */
 const sliceMs = 1;
@@ -37,7 +40,6 @@ export class SegmentRepair {
   readonly #parts: StoreContext;
   /** The files to examine, in order; the first one is being examined. */
   readonly #queue: LogSegmentFile[] = [];
-  readonly #copiedBytes = new WeakMap<LogSegmentFile, number>();
   #retry: Timer | undefined;
 
   constructor(parts: StoreContext) {
@@ -48,17 +50,37 @@ export class SegmentRepair {
     return this.#queue.includes(file);
   }
 
-  /** The number of live rows that are corrupt on the disk. A file that cannot be examined counts as one. */
+  /** See `SegmentDamage.unrepairedRows`. */
   get unrepairedRows(): number {
-    let count = 0;
-    for (const { damage } of this.#parts.log.files)
-      if (damage !== undefined) count += Math.max(Number(damage.isUnreadable), [...damage.liveRows()].length);
-    return count;
+    return this.#parts.log.files.reduce((sum, { damage }) => sum + (damage?.unrepairedRows ?? 0), 0);
+  }
+
+  /** Examines the segments that an earlier run has noted as corrupt. */
+  resume(): void {
+    for (const file of readCorruptionNotes(this.#parts)) {
+      file.damage ??= new SegmentDamage('noted');
+      this.examine(file);
+    }
+  }
+
+  /**
+   * Whether the row of a read error is known to need no repair: its file is gone or intact, or a compaction has removed
+   * the row, or the one at `compactRev` will.
+   */
+  isObsolete({ path, revision }: StoreCorruptError, compactRev: number): boolean {
+    const file = this.#fileAt(path);
+    if (file?.damage === undefined) return true;
+    const row = revision && file.damage.find(revision);
+    if (row?.key === undefined) return revision !== undefined && !this.isExamining(file) && file.damage.hasRanges;
+    if (row.killedAt !== Infinity) return true;
+    if (row.main >= compactRev) return false;
+    const kept = this.#parts.index.visible(row.key, compactRev);
+    return kept === undefined || compareRevisions(kept, row) !== 0;
   }
 
   /** Lists live rows that have no copy, in all segments. */
   missingRows(): StoreCorruptError[] {
-    return this.#parts.log.files.flatMap((file) => this.#missing(file, file.damage?.liveRows() ?? []));
+    return this.#parts.log.files.flatMap((file) => this.#missing(file, file.damage?.missingRows ?? []));
   }
 
   /**
@@ -89,14 +111,13 @@ export class SegmentRepair {
     if (file === undefined) return 'gone';
     if (revision === undefined || !isRowRecordOf(copy, revision) || (size ?? copy.length) !== copy.length)
       return 'unfit';
-    if (log.files.reduce((sum, f) => sum + (this.#copiedBytes.get(f) ?? 0), 0) > copiesBytesMax) return 'failed';
+    if (log.files.reduce((sum, f) => sum + (f.damage?.copiedBytes ?? 0), 0) > copiesBytesMax) return 'failed';
     const damage = (file.damage ??= new SegmentDamage());
     const row = damage.find(revision) ?? damage.add({ ...revision, size: copy.length, position: offset });
     if (row.size !== copy.length) return 'unfit';
-    if (row.copy === undefined) this.#copiedBytes.set(file, (this.#copiedBytes.get(file) ?? 0) + copy.length);
-    row.copy = Buffer.from(copy);
-    if (damage.ranges === undefined) this.examine(file);
-    rewrites.maybeBegin();
+    damage.setCopy(row, Buffer.from(copy), 'peer');
+    if (!damage.hasRanges) this.examine(file);
+    if (damage.isRepairable) rewrites.maybeBegin();
     return 'repaired';
   }
 
@@ -104,6 +125,7 @@ export class SegmentRepair {
   examine(file: LogSegmentFile): void {
     if (this.isExamining(file)) return;
     file.damage ??= new SegmentDamage();
+    writeCorruptionNote(this.#parts, file);
     if (this.#queue.push(file) === 1) this.#examineNext();
   }
 
@@ -135,8 +157,8 @@ export class SegmentRepair {
       // The store has already reported a lost index.
       if (error instanceof IndexRebuildNeededError) return true;
       if (!(error instanceof DiskError)) throw error;
-      if (!damage.isUnreadable) options.log.error('a log segment cannot be read', { path: file.path, error });
-      damage.isUnreadable = true;
+      if (damage.state !== 'unreadable') options.log.error('a log segment cannot be read', { path: file.path, error });
+      damage.markUnreadable();
       this.#retry ??= clock.after(retryMs, () => this.#examineUnreadable());
     }
     return true;
@@ -146,15 +168,18 @@ export class SegmentRepair {
   #examineUnreadable(): void {
     this.#retry = undefined;
     if (this.#parts.isClosed || this.#parts.isRetired) return;
-    for (const file of this.#parts.log.files) if (file.damage?.isUnreadable === true) this.examine(file);
+    for (const file of this.#parts.log.files) if (file.damage?.state === 'unreadable') this.examine(file);
   }
 
   #record(file: LogSegmentFile, damage: SegmentDamage, ranges: readonly DamagedRange[]): void {
     const { log, options } = this.#parts;
     const added = ranges.filter(({ from, to }) => (damage.rangeAt(from)?.to ?? 0) < to);
-    Object.assign(damage, { ranges, killsAtSearch: file.kills, isUnreadable: false });
+    damage.setRanges(ranges, file.kills);
     if (ranges.length > 0) file.isRewriteDue = true;
-    else file.damage = undefined;
+    else if (damage.unrepairedRows === 0) {
+      file.damage = undefined;
+      removeCorruptionNote(this.#parts, file);
+    }
     const [first] = added;
     if (first === undefined) return;
     options.log.warn('a log segment is corrupt: check the disk', {
@@ -162,7 +187,7 @@ export class SegmentRepair {
       path: file.path,
       offset: first.from,
       bytes: added.reduce((sum, { from, to }) => sum + to - from, 0),
-      'live-records': added.reduce((sum, { rows }) => sum + rows.length, 0),
+      'live-records': damage.corruptRows,
     });
     // Bytes that were not live rows may have recorded the compaction of rows in earlier files. An index rebuild would
     // revive those rows, so drop them too.

@@ -2,6 +2,7 @@
  * Chooses which log segments to rewrite without their compacted (dead) rows, and in which order when the disk is nearly
  * full. All functions are pure.
  */
+import { DiskError } from '../../../base/disk.ts';
 
 /** The properties of a segment file that matter here. */
 export interface RewriteCandidate {
@@ -38,8 +39,11 @@ const deadSegments = 16;
 const minShare = 1 / 64;
 /** This many adjacent small files are merged into one, even if none of them alone is worth a rewrite. */
 const smallFiles = 8;
-/** Space that a rewrite must leave free for concurrent commits, as a fraction of the segment size. */
-const reservedShare = 1 / 4;
+/**
+ * The space that a rewrite must leave free for concurrent writes. A longer copy sees more of them, so the margin is a
+ * fraction of the copy, with a minimum in bytes, and a maximum as a fraction of the segment size.
+ */
+const margin = { shareOfCopy: 1 / 2, bytesMin: 1024 * 1024, segmentShareMax: 1 / 4 };
 
 /**
  * Groups of neighbouring files that should be rewritten together. `excluded` files stay as they
@@ -110,17 +114,34 @@ export function chooseNextRewrite<F extends RewriteCandidate>(
   segmentBytes: number,
   freeBytes: number,
 ): { readonly files: readonly F[] | undefined; readonly needed: number } {
-  const spare = segmentBytes * reservedShare;
   const first = groups[0] ?? [];
-  const needed = first.reduce((sum, f) => sum + copiedBytes(f), 0) + spare;
+  const needed = rewriteSpaceBytes(first, segmentBytes);
   if (needed <= freeBytes) return { files: first, needed };
   const smallest = groups
     .flat()
     .filter((f) => f.deadBytes > 0)
     .sort((a, b) => copiedBytes(a) - copiedBytes(b))[0];
   if (smallest === undefined) return { files: undefined, needed };
-  const alone = copiedBytes(smallest) + spare;
+  const alone = rewriteSpaceBytes([smallest], segmentBytes);
   return { files: alone <= freeBytes ? [smallest] : undefined, needed: alone };
+}
+
+/** The free space that the rewrite of some files needs: their copy, and the margin. */
+export function rewriteSpaceBytes(files: readonly RewriteCandidate[], segmentBytes: number): number {
+  const copy = files.reduce((sum, f) => sum + copiedBytes(f), 0);
+  return copy + rewriteMarginBytes(copy, segmentBytes);
+}
+
+export function rewriteMarginBytes(copyBytes: number, segmentBytes: number): number {
+  const scaled = Math.max(Math.ceil(copyBytes * margin.shareOfCopy), margin.bytesMin);
+  return Math.min(scaled, segmentBytes * margin.segmentShareMax);
+}
+
+/** The error for a rewrite that lacks space. It says how much more to free. */
+export function rewriteSpaceError(dir: string, neededBytes: number, freeBytes: number): DiskError {
+  const moreMb = Math.max(1, Math.ceil((neededBytes - freeBytes) / 1e6));
+  const op = `find ${neededBytes} bytes (free ${moreMb} MB more) for a rewrite in`;
+  return new DiskError({ code: 'ENOSPC', op, path: dir });
 }
 
 function liveBytes(f: RewriteCandidate): number {

@@ -11,7 +11,15 @@ import { StoreCorruptError } from '../../backend.ts';
 import { IndexRebuildNeededError } from '../../index/page-format.ts';
 import type { LogSegmentFile } from '../log-file.ts';
 import { SnapshotExpiredError } from '../recovery/log-scan.ts';
-import { rewriteDeadShareThreshold, chooseNextRewrite, planRewriteGroups } from './rewrite-groups.ts';
+import { removeCorruptionNote } from '../repair/corruption-notes.ts';
+import { SegmentDamage } from '../repair/segment-damage.ts';
+import {
+  rewriteDeadShareThreshold,
+  chooseNextRewrite,
+  planRewriteGroups,
+  rewriteSpaceBytes,
+  rewriteSpaceError,
+} from './rewrite-groups.ts';
 import { rewriteSegments } from './rewrite.ts';
 import type { StoreContext } from '../store-context.ts';
 
@@ -66,9 +74,15 @@ export class SegmentRewriteScheduler {
     if (this.isInProgress || this.isHeld || this.#parts.isClosed || this.#parts.failure !== undefined) return;
     this.#expireSnapshots();
     if (this.#isOver || this.#parts.housekeeping.isBackingOff) return;
-    this.#releaseDueSegments();
+    let shortage: unknown;
+    try {
+      this.#releaseDueSegments();
+    } catch (error) {
+      shortage = error;
+    }
     const groups = this.#groups('background', Infinity);
-    if (groups.length === 0) return;
+    // Other rewrites may free the space that the repair lacks.
+    if (groups.length === 0) return shortage === undefined ? undefined : this.#failed(shortage);
     try {
       // Check for enough free disk space now: a rewrite begins with an index checkpoint, which also takes space.
       this.#next(groups);
@@ -95,10 +109,18 @@ export class SegmentRewriteScheduler {
     return file.damage?.isRepairable === false || file.failedRewrites >= failedRewritesMax;
   }
 
-  /** Starts a new segment if a repair is due for the newest ones, which hold the image of the small buckets. */
+  /**
+   * Starts a new segment if a repair is due for the newest ones, which hold the image of the small buckets.
+   * @throws DiskError if there is not enough disk space for that repair
+   */
   #releaseDueSegments(): void {
-    const { log, state, commits } = this.#parts;
-    if (commits.isImageInProgress || !log.files.some((f) => f.last >= state.imageSegment && this.#isDue(f))) return;
+    const { log, state, commits, disk, dir, options } = this.#parts;
+    const due = log.files.find((f) => f.last >= state.imageSegment && this.#isDue(f));
+    if (commits.isImageInProgress || due === undefined) return;
+    // A commit that finds no space stops the member, so write nothing unless the whole repair fits.
+    const needed = rewriteSpaceBytes([due], options.segmentBytes) + state.size.buckets.reduce((a, b) => a + b, 0);
+    const free = disk.freeBytes(dir);
+    if (free < needed) throw rewriteSpaceError(dir, needed, free);
     commits.leaveTail = true;
     commits.defer();
   }
@@ -112,8 +134,10 @@ export class SegmentRewriteScheduler {
       const file = log.files.find((f) => f.path === error.path);
       if (file === undefined || ++file.failedRewrites === failedRewritesMax)
         report.error('a log segment cannot be rewritten', { path: error.path, error: error.message });
-      if (file !== undefined && error.isUnexamined && file.damage?.rangeAt(error.offset) === undefined)
-        repairs.examine(file);
+      if (file === undefined) return;
+      const isRefused = error.reason === 'rewriteMismatch';
+      if (isRefused) (file.damage ??= new SegmentDamage()).markRefused();
+      if (isRefused || (error.isUnexamined && file.damage?.rangeAt(error.offset) === undefined)) repairs.examine(file);
     } else if (error instanceof SnapshotExpiredError) {
       report.warn('a rewrite was aborted', { path: dir, error: error.message });
     } else
@@ -132,9 +156,9 @@ export class SegmentRewriteScheduler {
     const limit = Math.min(before, state.imageDurable);
     const isExcluded = (f: LogSegmentFile): boolean => this.#isBlocked(f) || done?.has(f) === true;
     const due = log.files.filter((f) => this.#isDue(f) && f.sealed && f.last < limit);
-    if (due.length > 0) return due.map((file) => [file]);
     const share = reason === 'background' ? rewriteDeadShareThreshold(log.files, segmentBytes, isExcluded) : 0;
-    return planRewriteGroups(log.files, { segmentBytes, share, before: limit }, isExcluded);
+    const others = planRewriteGroups(log.files, { segmentBytes, share, before: limit }, isExcluded);
+    return [...due.map((file) => [file]), ...others];
   }
 
   /**
@@ -143,9 +167,9 @@ export class SegmentRewriteScheduler {
    */
   #next(groups: readonly (readonly LogSegmentFile[])[]): readonly LogSegmentFile[] {
     const { disk, dir, options } = this.#parts;
-    const { files, needed } = chooseNextRewrite(groups, options.segmentBytes, disk.freeBytes(dir));
-    if (files === undefined)
-      throw new DiskError({ code: 'ENOSPC', op: `find ${needed} bytes for a rewrite in`, path: dir });
+    const free = disk.freeBytes(dir);
+    const { files, needed } = chooseNextRewrite(groups, options.segmentBytes, free);
+    if (files === undefined) throw rewriteSpaceError(dir, needed, free);
     return files;
   }
 
@@ -172,10 +196,12 @@ export class SegmentRewriteScheduler {
     }
   }
 
-  #reportRepair({ path, damage }: LogSegmentFile): void {
+  #reportRepair(file: LogSegmentFile): void {
+    const { path, damage } = file;
     if (damage === undefined) return;
+    removeCorruptionNote(this.#parts, file);
     const { log, onRepaired } = this.#parts.options;
-    const records = [...damage.liveRows()].length;
+    const records = damage.corruptRows;
     log.info('replaced a corrupt log segment', { event: 'segmentRepaired', path, records });
     onRepaired?.(records);
   }

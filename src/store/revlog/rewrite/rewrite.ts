@@ -1,7 +1,7 @@
 /**
  * A rewrite merges one or more adjacent segments into one file, omitting the rows that were dead (removed by a
  * compaction) at an index checkpoint. The log records such removals, called kills, in kill records. A corrupt range is
- * replaced by the copies of its live rows (`repair/segment-repair.ts`).
+ * replaced by the copies of its live rows (`repair/segment-repair.ts`), and the result is then compared with the index.
  *
  * The order of steps, and what a crash leaves:
  *   1. The index checkpoint that records the dead rows is durable. So no replay encounters the kill
@@ -17,7 +17,8 @@
  */
 import { failpoint } from '../../../base/failpoint.ts';
 import type { DiskOp } from '../../../base/disk.ts';
-import { StoreCorruptError } from '../../backend.ts';
+import { runSteps, TimeSlice } from '../../../base/slicing/time-slices.ts';
+import { type Revision, StoreCorruptError } from '../../backend.ts';
 import { syncEveryBytes } from '../../files.ts';
 import {
   type LogPosition,
@@ -37,8 +38,11 @@ import {
 import { damagedRowError, LogSegmentFile, RowDirectory } from '../log-file.ts';
 import { type LogSnapshot, SnapshotExpiredError } from '../recovery/log-scan.ts';
 import { findIntactRecordsEnd } from '../recovery/record-verifier.ts';
+import { RowInventory } from '../repair/row-inventory.ts';
 import type { DamagedRow } from '../repair/segment-damage.ts';
 import type { StoreContext } from '../store-context.ts';
+import { rewriteMarginBytes, rewriteSpaceBytes, rewriteSpaceError } from './rewrite-groups.ts';
+import { findRewriteMismatch } from './verify-rewrite.ts';
 
 /** Bytes read and copied in one slice: less than 1 ms with checksums. */
 const sliceBytes = 256 * 1024;
@@ -47,6 +51,8 @@ const sliceBytes = 256 * 1024;
  * loop: about 1 ms of work.
  */
 const sliceKills = 250;
+/** Maximum time for which the check of a repair blocks the event loop, ms. */
+const verifySliceMs = 1;
 /** Maximum number of bytes that wait to be written. */
 const inFlightBytesMax = 4 * 1024 * 1024;
 
@@ -80,8 +86,13 @@ class SegmentRewrite {
   #offset = 0;
   /** The remaining rows of the corrupt range that is being replaced, last first. */
   #damaged: DamagedRow[] = [];
+  /** Set for a repair: the rows of the new file, and their comparison with the index once it has begun. */
+  readonly #copied: RowInventory | undefined;
+  #verification: Generator<void, Revision | undefined> | undefined;
   #inFlight = 0;
   #unsyncedBytes = 0;
+  /** The size of the new file when the free space was last checked. */
+  #spaceCheckedAt = 0;
   #scheduled = false;
   #ended = false;
   /** How many of the revisions compacted during the rewrite are already marked as dead in the new file. */
@@ -100,6 +111,7 @@ class SegmentRewrite {
     this.#reject = reject;
     const { dir, disk } = parts;
     const { files, deadAsOf } = job;
+    if (files.some((f) => f.damage !== undefined)) this.#copied = new RowInventory();
     const first = files[0] as LogSegmentFile;
     const last = files[files.length - 1] as LogSegmentFile;
     const generation = files.reduce((g, f) => Math.max(g, f.header.generation), 0) + 1;
@@ -139,9 +151,12 @@ class SegmentRewrite {
       throw new SnapshotExpiredError('the read view of the store expired while a log segment was being rewritten');
     const file = this.#job.files[this.#source];
     if (file === undefined) {
-      if (this.#inFlight === 0) this.#finish();
+      if (this.#inFlight > 0) return;
+      if (this.#verify()) this.#finish();
+      else this.#schedule();
       return;
     }
+    this.#checkSpace();
     if (this.#damaged.length > 0) this.#copyDamaged(file);
     else if (this.#offset >= file.end) {
       this.#source++;
@@ -153,6 +168,35 @@ class SegmentRewrite {
       this.#copy(file, b);
     }
     this.#schedule();
+  }
+
+  /** @throws DiskError if concurrent writes have used up the margin, so that the copy would fill the disk */
+  #checkSpace(): void {
+    const { disk, dir, options } = this.#parts;
+    if (this.#out.end - this.#spaceCheckedAt < sliceBytes) return;
+    this.#spaceCheckedAt = this.#out.end;
+    const free = disk.freeBytes(dir) - this.#inFlight;
+    if (free >= rewriteMarginBytes(0, options.segmentBytes) / 2) return;
+    throw rewriteSpaceError(dir, rewriteSpaceBytes(this.#job.files, options.segmentBytes), free + this.#out.end);
+  }
+
+  /**
+   * Continues the check of a repair for one time slice.
+   * @returns true if the new file may replace the old ones
+   * @throws StoreCorruptError if it may not
+   */
+  #verify(): boolean {
+    if (this.#copied === undefined) return true;
+    const { files } = this.#job;
+    this.#verification ??= findRewriteMismatch(this.#parts, files, this.#copied);
+    const { done, value } = runSteps(this.#verification, new TimeSlice(this.#parts.clock, verifySliceMs));
+    if (done !== true || value === undefined) return done === true;
+    throw new StoreCorruptError({
+      path: (files.find((f) => f.mayHold(value.main)) ?? (files[0] as LogSegmentFile)).path,
+      offset: 0,
+      what: `the rewritten segment differs from the index at row ${value.main}.${value.sub}; the old file was kept`,
+      reason: 'rewriteMismatch',
+    });
   }
 
   /** Bytes that a truncated file has lost read as zeros. */
@@ -178,14 +222,15 @@ class SegmentRewrite {
       const type = b[at + 8] as number;
       if (at >= intactEnd && size > 0) intactEnd = findIntactRecordsEnd(b, at);
       const isIntact = at < intactEnd || isRecordIntact(b, at, b.length);
-      if (!isIntact || (isRowRecordType(type) && !this.#isInPlace(file, b, at))) {
+      const isTrusted = isIntact && file.damage?.rangeAt(start + at) === undefined;
+      if (!isTrusted || (isRowRecordType(type) && !this.#isInPlace(file, b, at))) {
         at = this.#enterDamage(file, start + at) - start;
         break;
       }
       if (isRowRecordType(type)) {
         if (!this.#job.snapshot.isDeadRow(file, start + at, b, at)) {
           b.copy(out, used, at, at + size);
-          this.#out.noteRow(rowMainRevision(b, at), rowSubRevision(b, at), this.#out.end + used, size);
+          this.#noteRow(b, at, this.#out.end + used);
           used += size;
         }
       } else if (type === revlogRecordType.kills) {
@@ -202,6 +247,11 @@ class SegmentRewrite {
     failpoint('rewriteBeforeBatch');
     if (used > 0) this.#write(out.subarray(0, used), out);
     else this.#free.push(out);
+  }
+
+  #noteRow(b: Buffer, at: number, offset: number): void {
+    this.#out.noteRow(rowMainRevision(b, at), rowSubRevision(b, at), offset, b.readUInt32LE(at + 4));
+    this.#copied?.add(b, at, offset);
   }
 
   /** Whether an intact row belongs where it is, and was not left by a misdirected write. */
@@ -222,7 +272,8 @@ class SegmentRewrite {
    */
   #enterDamage(file: LogSegmentFile, offset: number): number {
     const known = this.#job.snapshot.damageAt(file, offset);
-    if (known === undefined)
+    // Without the check of a repair, corruption that was found after the rewrite began cannot be replaced.
+    if (known === undefined || this.#copied === undefined)
       throw new StoreCorruptError({
         path: file.path,
         offset,
@@ -240,7 +291,7 @@ class SegmentRewrite {
       const row = this.#damaged.pop() as DamagedRow;
       const copy = this.#parts.log.copyOf(file, row);
       if (copy === undefined) throw damagedRowError(file, row);
-      this.#out.noteRow(row.main, row.sub, this.#out.end + used, copy.length);
+      this.#noteRow(copy, 0, this.#out.end + used);
       copies.push(copy);
       used += copy.length;
     }

@@ -9,7 +9,6 @@ import {
   CorruptRowHandler,
   type CorruptRowHandlerOptions,
 } from '../../../../src/server/maintenance/corrupt-row-handler.ts';
-import { RowRepairPendingError } from '../../../../src/server/mvcc/errors.ts';
 import type { StoreCorruptError } from '../../../../src/store/backend.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
@@ -50,7 +49,7 @@ beforeEach(() => {
     clock,
     log: { ...silentLog, error: note, warn: note },
     hasPeers: () => hasPeers,
-    store: () => ({ lostRows: () => [] }),
+    store: () => ({ lostRows: () => [], isObsoleteRow: () => false }),
     backend: () => ({
       get: (bucket: string, key: Uint8Array) => (bucket === 'meta' ? meta.get(utf8Text(key)) : undefined),
       put: (bucket: string, key: Uint8Array, value: Uint8Array) => {
@@ -176,9 +175,23 @@ it.each([
   },
 );
 
-it('throws for a row that is being examined only if the caller cannot continue without it', () => {
-  const error = damaged(5, { isUnexamined: true });
-  expect(rows.met(error)).toBe(true);
-  expect(rows.met(error, 'briefly')).toBe(true);
-  expect(() => rows.met(error, true)).toThrow(RowRepairPendingError);
-});
+it.each(['read', 'stream', 'apply', 'hash', 'compaction'] as const)(
+  'a %s waits for a row that is being examined',
+  (reader) => {
+    expect(rows.met(damaged(5, { isUnexamined: true }), reader)).toBe('repairing');
+  },
+);
+
+it.each(['hash', 'compaction'] as const)(
+  'a %s on a single member logs a corrupt row, and raises no alarm',
+  (reader) => {
+    rows.bind(member, nullPeerTransport);
+    expect(rows.met(damaged(5), reader)).toBe('unavailable');
+    run();
+    expect({ logged: lines.length, proposed, areServed: rows.areServed }).toEqual({
+      logged: 1,
+      proposed: [],
+      areServed: false,
+    });
+  },
+);

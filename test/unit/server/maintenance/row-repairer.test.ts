@@ -98,6 +98,11 @@ it('PeerRowRepairer abandons a repair when the store is replaced or it is closed
   expect(asked).toHaveLength(1);
 });
 
+it('PeerRowRepairer logs the repair of at most 100 rows of a segment', () => {
+  for (let i = 0; i < 150; i++) keepAsking(damage(i), [copy], 100);
+  expect(lines).toHaveLength(200);
+});
+
 it('PeerRowRepairer fetches at most 100 rows at a time', () => {
   for (let i = 0; i < 150; i++) expect(fetch(damage(i))).toBe('fetching');
   clock.step(0);

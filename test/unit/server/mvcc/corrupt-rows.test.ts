@@ -33,7 +33,9 @@ function setUp({
 }: { readonly goesOn?: boolean; readonly isFetched?: boolean; readonly hashedKeysMax?: number } = {}): Damage {
   const reported: StoreCorruptError[] = [];
   const h = new Harness(
-    goesOn === false ? options : { ...options, reportCorruptRow: (error) => (reported.push(error), isFetched) },
+    goesOn === false
+      ? options
+      : { ...options, reportCorruptRow: (error) => (reported.push(error), isFetched ? 'repairing' : 'unavailable') },
   );
   const damage: Damage = { h, reported, value: 'bad' };
   const error = (): StoreCorruptError =>

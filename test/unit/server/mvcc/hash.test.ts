@@ -125,7 +125,6 @@ test('BackendHashTask hashes a large bucket in several time slices with the same
     const backend = { view: () => view } as unknown as Backend;
     const work = new BackendHashTask({
       backend,
-      reportCorruptRow: () => undefined,
       done: (value) => (hash = value),
     });
     let slices = 0;

@@ -19,7 +19,6 @@ import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { StoreCorruptError } from '../../../../src/store/backend.ts';
 import { configFromArgs } from '../bootstrap/harness.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
-import { RowRepairPendingError } from '../../../../src/server/mvcc/errors.ts';
 import type { ServerOptions } from '../../../../src/server/server-types.ts';
 
 const undo: CleanupStack = [];
@@ -118,9 +117,9 @@ it('a corrupt row is skipped by a single member, but awaits repair in a larger c
     }).state;
   const [alone, member] = [withMembers(1n).corruptRows, withMembers(1n, 3n).corruptRows];
   const known = new StoreCorruptError({ path: '/db', offset: 1, what: 'x', revision: { main: 5, sub: 0 } });
-  expect([alone.met(known), alone.met(known, true)]).toEqual([false, false]);
+  expect([alone.met(known), alone.met(known, 'apply')]).toEqual(['unavailable', 'unavailable']);
   for (const met of [error, known]) {
-    expect(member.met(met)).toBe(true);
-    expect(() => member.met(met, true)).toThrow(RowRepairPendingError);
+    expect(member.met(met)).toBe('repairing');
+    expect(member.met(met, 'apply')).toBe('repairing');
   }
 });

@@ -69,6 +69,14 @@ describe('chooseNextRewrite', () => {
     expect(chooseNextRewrite(groups, segmentBytes, 200 + spare).files).toEqual(groups[1]);
     expect(chooseNextRewrite(groups.slice(0, 1), segmentBytes, 1000 + spare).files).toEqual([groups[0]![1]]);
   });
+  it.each([
+    { copyMib: 0.5, neededMib: 1.5 },
+    { copyMib: 8, neededMib: 12 },
+    { copyMib: 60, neededMib: 76 },
+  ])('needs $neededMib MiB to copy $copyMib MiB of a full segment', ({ copyMib, neededMib }) => {
+    const full = 64 * 2 ** 20;
+    expect(chooseNextRewrite([[file(full, full - copyMib * 2 ** 20)]], full, 0).needed).toBe(neededMib * 2 ** 20);
+  });
   it('picks nothing if it would use the space reserved for commits', () => {
     expect(chooseNextRewrite(groups, segmentBytes, 199 + spare)).toEqual({ files: undefined, needed: 200 + spare });
   });
