@@ -22,7 +22,7 @@ step 'save everything else into a new directory, with the raft log'
 mean a
 typed 'migrate-to-etcd' 2>&1 | tee "$work/left-out"
 [ "$(grep -c '^left out: ' "$work/left-out")" = 1 ] || fail 'expected exactly one skipped record'
-typed 'mv '
+typed 'DIR.damaged'
 
 step 'start the member, and write the lost key again'
 start a
@@ -36,8 +36,14 @@ typed 'alarm disarm'
 step 'restore the data into a new member, which others can join'
 stop a KILL
 typed 'snapshot restore'
-mv "$DIR" "$DIR.restored" && mv "$DIR.new" "$DIR"
+typed 'before-restore'
 start a
 healthy a
 want config/20 'value number 20.'
+
+step 'add a member'
+place b
+start b --join "${client[a]}"
+healthy b
+at b want config/20 'value number 20.'
 echo 'saved'
