@@ -59,6 +59,8 @@ export async function stripeCluster(seed: number, size: number): Promise<Striped
 interface Block extends FaultPlace {
   /** The keys of all rows that have a byte in the block. */
   readonly keys: ReadonlySet<string>;
+  /** The key, revision and size of each of those rows. */
+  readonly rows: ReadonlySet<string>;
   readonly hasLiveRows: boolean;
 }
 
@@ -67,6 +69,7 @@ function listBlocks(path: string, b: Buffer, history: History): Block[] {
     path,
     offset: i * blockBytes,
     keys: new Set<string>(),
+    rows: new Set<string>(),
     hasLiveRows: false,
   }));
   for (let at = 0, end; at < b.length; at = end) {
@@ -75,11 +78,11 @@ function listBlocks(path: string, b: Buffer, history: History): Block[] {
     const key = Buffer.from(readKeyValueFields(rowValue(b, at)).key).toString();
     for (const block of blocks.slice(Math.floor(at / blockBytes), Math.ceil(end / blockBytes))) {
       block.keys.add(key);
+      block.rows.add(`${key} ${rowMainRevision(b, at)} ${end - at}`);
       block.hasLiveRows ||= history.isLiveRow(key, rowMainRevision(b, at));
     }
   }
-  // The other fault trials cover a segment's header and its end.
-  return blocks.slice(1, -2);
+  return blocks;
 }
 
 export interface MisplacedTrialResult {
@@ -106,11 +109,14 @@ export async function runMisplacedTrial(
   }
   const [isForeign, hitsLiveRows, isRunning] = [seed % 2 === 1, seed % 4 >= 2, random.u32() % 2 === 0];
   const paths = listSegments(victim.disk);
-  const blocks = paths.flatMap((path) => listBlocks(path, readFile(victim.disk, path), history));
+  // The other fault trials cover a segment's header and its end.
+  const blocks = paths.flatMap((path) => listBlocks(path, readFile(victim.disk, path), history).slice(1, -2));
   const target = pick(blocks.filter(({ hasLiveRows }) => hasLiveRows === hitsLiveRows));
   const donor = (isForeign ? other : own).segments[paths.indexOf(target.path)] ?? pick(other.segments);
-  const offsets = Array.from({ length: Math.floor(donor.length / blockBytes) }, (_, i) => i * blockBytes);
-  const from = pick(offsets.filter((offset) => isForeign || offset !== target.offset));
+  // Nothing tells another cluster's row from the original if it has the same key, revision and size.
+  const isOther = ({ offset, rows }: Block): boolean =>
+    isForeign ? !hitsLiveRows || ![...rows].some((row) => target.rows.has(row)) : offset !== target.offset;
+  const { offset: from } = pick(listBlocks('', donor, history).slice(0, -1).filter(isOther));
   if (isRunning) await rig.start(...rig.machines);
   overwrite(victim.disk, target, donor.subarray(from, from + blockBytes));
   if (!isRunning) await rig.start(...rig.machines);

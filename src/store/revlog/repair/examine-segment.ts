@@ -112,6 +112,8 @@ const sizeAt = (b: Buffer, at: number): number => (at + recordHeaderBytes <= b.l
 function* listRows(examination: SegmentExamination, { trusted, gaps }: Walk, doubted: Span): Generator<void, boolean> {
   const { log, index, file, damage, end } = examination;
   let isAgreed = true;
+  // An index that was rebuilt from a corrupt file may have a revision twice.
+  const listed = new Set<DamagedRow | undefined>();
   const doubt = (i: number): void => {
     isAgreed = false;
     doubted.from = Math.min(doubted.from, i > 0 ? trusted.offset(i - 1) : 0);
@@ -132,7 +134,11 @@ function* listRows(examination: SegmentExamination, { trusted, gaps }: Walk, dou
     const rank = trusted.rank(version);
     const gap = gaps.get(rank);
     if (gap === undefined) doubt(rank);
-    else gap.rows.push(damage.add(version, key));
+    else if (!listed.has(damage.find(version))) {
+      const entry = damage.add(version, key);
+      listed.add(entry);
+      gap.rows.push(entry);
+    }
   });
   for (let i = 0; i < trusted.count; i++) {
     if (!trusted.isConfirmed(i) && !isDead(i)) doubt(i);

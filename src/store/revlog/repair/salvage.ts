@@ -88,11 +88,13 @@ function skipMisplacedRecords(
     last = row;
   }
   if (at === offset || at >= end) return offset;
-  if (isMisplaced) return at;
+  // The block's last record ends in the original bytes, so neither its length nor its revision means anything.
+  const next = searchIntactRecord(read, { corrupt: at, bound: directory.offsetAfter(at, end), end, head: 0 });
+  if (isMisplaced) return next;
   // The records may also be later than the rows that follow them.
-  const following = last && findFirstRow(read, findNextIntactRecord(read, directory, at, end), end);
+  const following = findFirstRow(read, next, end);
   const isEarly = last !== undefined && following !== undefined && compareRevisions(following, last) <= 0;
-  return isEarly && following.main >= mains.from ? at : offset;
+  return isEarly && following.main >= mains.from ? next : offset;
 }
 
 /** The first row among the intact records from `offset` on, if one is near. */
@@ -123,6 +125,15 @@ function findNextIntactRecord(
     (next === end || looksLikeRow(read, next, end) || isIntactAt(read, next, end))
   )
     return corrupt + inferCorruptRecordLength(read(corrupt, next));
+  return searchIntactRecord(read, { corrupt, bound, end, head }, isOwn);
+}
+
+/** Tries every offset in (corrupt, bound). `head` is the corrupt record's length field. */
+function searchIntactRecord(
+  read: SegmentRangeReader,
+  { corrupt, bound, end, head }: Readonly<Record<'corrupt' | 'bound' | 'end' | 'head', number>>,
+  isOwn?: LogRecordPredicate,
+): number {
   const b = read(corrupt, bound);
   for (let at = 1; at + recordHeaderBytes <= b.length; at++) {
     if (!mayStartRecord(b, at, end - corrupt)) continue;

@@ -110,13 +110,14 @@ export class SegmentRewriteScheduler {
   }
 
   /**
-   * Starts a new segment if a repair is due for the newest ones, which hold the image of the small buckets.
-   * @throws DiskError if there is not enough disk space for that repair
+   * Starts a new segment if one of the newest, which hold the image of the small buckets, is corrupt. That lets it be
+   * rewritten. If it cannot be yet, the new image replaces one that the fault may have hit.
+   * @throws DiskError if there is not enough disk space for that
    */
   #releaseDueSegments(): void {
     const { log, state, commits, disk, dir, options } = this.#parts;
-    const due = log.files.find((f) => f.last >= state.imageSegment && this.#isDue(f));
-    if (commits.isImageInProgress || due === undefined) return;
+    const due = log.files.find((f) => f.last >= state.imageSegment && f.isRewriteDue);
+    if (commits.isImageInProgress || this.isStopping || due === undefined) return;
     // A commit that finds no space stops the member, so write nothing unless the whole repair fits.
     const needed = rewriteSpaceBytes([due], options.segmentBytes) + state.size.buckets.reduce((a, b) => a + b, 0);
     const free = disk.freeBytes(dir);
