@@ -44,6 +44,6 @@ want config/20 'value number 20.'
 step 'add a member'
 place b
 start b --join "${client[a]}"
-healthy b
-at b want config/20 'value number 20.'
+has_data() { [ "$(at b etcdctl get config/20 --consistency s --print-value-only)" = 'value number 20.' ]; }
+retry 'b to have the data' has_data
 echo 'saved'
