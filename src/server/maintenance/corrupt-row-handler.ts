@@ -22,7 +22,7 @@ import type { LogBackend } from '../../store/revlog/log-backend.ts';
 import { parseRevisionKey } from '../../store/bbolt/revision-key.ts';
 import { scheduledCompactKey } from '../mvcc/compaction.ts';
 import { PeerRowRepairer } from './row-repairer.ts';
-import { type CorruptRowReporter, rowRepairRetryMs } from '../mvcc/errors.ts';
+import { type ReportCorruptRow, rowRepairRetryMs } from '../mvcc/errors.ts';
 
 const markKey = utf8Bytes(corruptRowsMetaKey);
 
@@ -119,7 +119,7 @@ export class CorruptRowHandler {
     for (const error of errors) this.#continueWithoutRow(error);
   }
 
-  readonly met: CorruptRowReporter = (error, reader = 'read') => {
+  readonly met: ReportCorruptRow = (error, reader = 'read') => {
     const { store, hasPeers, adviseReplacement } = this.#options;
     const { revision } = error;
     if (error.isUnexamined || revision === undefined) {

@@ -248,7 +248,7 @@ export class WatcherCatchUpPass {
     }
     this.exclusiveTurns = this.#end - from <= shortPassRevisionsMax ? shortPassTurnsMax : 0;
     this.#scan = options.store.backend.scan(Math.max(from, 0), this.#end, {
-      onCorrupt: (error) => this.#onCorrupt(error, options.store.reportCorruptRow(error, 'briefly') === true),
+      onCorrupt: (error) => this.#onCorrupt(error, options.store.reportCorruptRow(error, 'stream') === 'repairing'),
       pauses: true,
     });
   }

@@ -36,7 +36,7 @@ import type { ReadRevisionPins } from './revision-pins.ts';
 import { type CompactionRow, CompactionRowSorter } from './compaction-row-sorter.ts';
 import type { HashResult } from './types.ts';
 import type { WatchHub } from './watch-hub.ts';
-import { RowRepairPendingError, rowRepairRetryMs, type CorruptRowReporter } from './errors.ts';
+import { RowRepairPendingError, rowRepairRetryMs, type ReportCorruptRow } from './errors.ts';
 
 /**
  * Time after which the compaction's scan is closed and reopened. An open scan pins every segment file that existed when
@@ -80,7 +80,7 @@ export interface CompactionOptions {
   /** Number of rows read or processed between two pauses. */
   readonly batchRows: number;
   /** Reports a corrupt row. Unless it is being repaired, the compaction skips it. */
-  readonly reportCorruptRow: CorruptRowReporter;
+  readonly reportCorruptRow: ReportCorruptRow;
   readonly sleepMs: number;
   /** Reports how long each slice of work held the event loop, in ms. */
   readonly paused: (ms: number) => void;

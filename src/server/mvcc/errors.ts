@@ -32,8 +32,6 @@ export type CorruptRowReader = 'read' | 'stream' | 'apply' | 'hash' | 'compactio
  */
 export type CorruptRowOutcome = 'repairing' | 'unavailable' | { readonly fatal: StoreCorruptError };
 /** Reports a corrupt row. The reader is `read` by default. */
-export type CorruptRowReporter = (error: StoreCorruptError, reader?: CorruptRowReader) => CorruptRowOutcome;
-/** A reporter that also answers, for `briefly`, whether a `stream` should wait. */
-export type ReportCorruptRow = CorruptRowReporter & ((error: StoreCorruptError, need: 'briefly') => boolean);
+export type ReportCorruptRow = (error: StoreCorruptError, reader?: CorruptRowReader) => CorruptRowOutcome;
 /** Why a range or hash could not be read. */
 export type MvccReadError = CompactedError | FutureRevisionError | CorruptRowError;

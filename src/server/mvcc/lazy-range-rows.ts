@@ -8,7 +8,7 @@ import { type Backend, StoreCorruptError } from '../../store/backend.ts';
 import { RangeRowCollector } from '../../store/range-row-collector.ts';
 import type { RevisionPin, ReadRevisionPins } from './revision-pins.ts';
 import { CursorRowReader, type RowSizeTotals } from './row-reader.ts';
-import type { CorruptRowReporter } from './errors.ts';
+import type { ReportCorruptRow } from './errors.ts';
 
 export interface LazyRangeRowsOptions {
   readonly backend: Backend;
@@ -20,7 +20,7 @@ export interface LazyRangeRowsOptions {
   readonly measured: RowSizeTotals;
   /** Whether a raft snapshot has replaced the store since the range read began. */
   readonly isReplaced: () => boolean;
-  readonly reportCorruptRow: CorruptRowReporter;
+  readonly reportCorruptRow: ReportCorruptRow;
 }
 
 export class LazyRangeRows {

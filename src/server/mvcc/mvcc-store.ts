@@ -5,7 +5,7 @@ import type { Histogram } from '../../base/metrics.ts';
 import type { ResumableRangeWalk } from './row-walk.ts';
 import type { Backend, KeyRange } from '../../store/backend.ts';
 import type { RangeQuery, RangeResult, HashResult, MvccStats } from './types.ts';
-import type { CorruptRowReporter, MvccReadError } from './errors.ts';
+import type { ReportCorruptRow, MvccReadError } from './errors.ts';
 
 export interface MvccStore {
   readonly currentRev: number;
@@ -55,7 +55,7 @@ export interface MvccStore {
   readonly watchers: WatchHub;
   readonly compactionPauses: { readonly rows: Histogram; readonly index: Histogram };
   readonly stats: MvccStats;
-  readonly reportCorruptRow: CorruptRowReporter;
+  readonly reportCorruptRow: ReportCorruptRow;
   /**
    * Call this after a received snapshot has replaced the backend's content. Watchers become unsynced, and resume at
    * their own revisions. With very many watchers, this takes several event-loop turns; nothing may be written until

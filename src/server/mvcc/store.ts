@@ -32,10 +32,9 @@ import {
   CorruptRowError,
   FutureRevisionError,
   type CorruptRowReader,
-  type CorruptRowReporter,
+  type ReportCorruptRow,
   type MvccReadError,
   rowRepairRetryMs,
-  type ReportCorruptRow,
 } from './errors.ts';
 
 /** Number of rows between two commits of a compaction; etcd's `--compaction-batch-limit`. */
@@ -71,7 +70,7 @@ export interface MvccStoreOptions {
   /** See `mvccStoreDefaults.hashedKeysMax`. */
   readonly hashedKeysMax?: number | undefined;
   /** By default, any corrupt row stops the member. */
-  readonly reportCorruptRow?: CorruptRowReporter;
+  readonly reportCorruptRow?: ReportCorruptRow;
   /** The revision from which on no event was lost to corruption without a trace. Watches cannot begin before it. */
   readonly firstIntactRev?: () => number;
 }
@@ -116,13 +115,11 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
     this.#clock = options.clock;
     this.#log = options.log;
     this.#batchRows = options.compactionBatchRows ?? compactionBatchRowsDefault;
-    const report: CorruptRowReporter =
+    this.reportCorruptRow =
       options.reportCorruptRow ??
       ((error) => {
         throw error;
       });
-    this.reportCorruptRow = ((error: StoreCorruptError, reader?: CorruptRowReader | 'briefly') =>
-      reader === 'briefly' ? report(error, 'stream') === 'repairing' : report(error, reader)) as ReportCorruptRow;
     this.firstIntactRev = options.firstIntactRev;
     this.#sleepMs = options.compactionSleepMs ?? compactionSleepMsDefault;
     this.#hashedKeysMax = options.hashedKeysMax ?? mvccStoreDefaults.hashedKeysMax;

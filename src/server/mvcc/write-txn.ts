@@ -9,7 +9,7 @@ import { type KeyValueFields, readKeyValueFields } from '../../store/revlog/form
 import { encodeKeyValue, encodeTombstone, readRowKey } from './key-value.ts';
 import { isEmptyRange } from './range-scan.ts';
 import type { DeleteRangeResult, KeyVersionInfo, MvccStats, RangeQuery, RangeResult } from './types.ts';
-import { CorruptRowError, type CorruptRowReporter, RowRepairPendingError } from './errors.ts';
+import { CorruptRowError, type ReportCorruptRow, RowRepairPendingError } from './errors.ts';
 
 /** One written row, as watchers need it. */
 export interface WrittenKeyChange {
@@ -25,7 +25,7 @@ export interface WriteTxnStore {
   readonly stats: MvccStats;
   /** Reads a range with `rev` as the newest revision. `final` is true if nothing more will be written at `rev`. */
   rangeAt(query: RangeQuery, rev: number, final: boolean): RangeResult;
-  readonly reportCorruptRow: CorruptRowReporter;
+  readonly reportCorruptRow: ReportCorruptRow;
   /**
    * Receives a batch of changes while the transaction is still being written, and keeps only those of watched keys,
    * since a transaction may have millions.
