@@ -91,9 +91,12 @@ export default defineConfig({
   test: {
     pool: 'forks',
     tags: Object.entries(testTags).map(([name, description]) => ({ name, description })),
-    setupFiles: ['register-type-stripping.mjs', 'net/loopback-only.ts', 'default-v8-flags.ts', 'teardown-setup.ts']
-      .concat(process.env['TSETCD_DISK'] === 'windows' ? ['windows-disk-setup.ts'] : [])
-      .map((name) => path(`test/support/${name}`)),
+    // The first file's `afterAll` runs last, when the test's processes have exited.
+    setupFiles: [path('scripts/test/cpu-time-setup.mjs')].concat(
+      ['register-type-stripping.mjs', 'net/loopback-only.ts', 'default-v8-flags.ts', 'teardown-setup.ts']
+        .concat(process.env['TSETCD_DISK'] === 'windows' ? ['windows-disk-setup.ts'] : [])
+        .map((name) => path(`test/support/${name}`)),
+    ),
     projects: [
       ...(['isolated', 'mocking', 'shared'] as const).map(project),
       secondRun('windows-disk', 'test/support/windows-disk-setup.ts', 'shared'),

@@ -1,10 +1,11 @@
 // Runs one tier of tests (unit, integration or system), or the files that the arguments select. Prints failures in
-// full, then the ten slowest files, then the line "N passed, N failed". See docs/internals/testing.md.
+// full, then the files' times, then the line "N passed, N failed". See docs/internals/testing.md.
 import { availableParallelism } from 'node:os';
 import { relative } from 'node:path';
 import { Writable } from 'node:stream';
 import { startVitest } from 'vitest/node';
 import { alwaysRun, changedFlag, listChangedFiles } from './changed-files.mjs';
+import { reportFileTimes } from './file-times.mjs';
 import { failuresHeading, printNames, rerunsHeading } from './steps.mjs';
 import { listTestFiles } from './test-files.mjs';
 
@@ -32,7 +33,6 @@ const tiers = {
   },
   '--system-slow': { paths: findSystemFiles(({ tags }) => tags.includes('slow')), maxWorkers: cores + 1 },
 };
-const slowestShown = 10;
 /** If more files than this fail, the failures are not flaky, and the files are not rerun. */
 const rerunFilesMax = 12;
 const recentChunksMax = 1000;
@@ -45,10 +45,7 @@ export async function runTests(args) {
   const files = await run(paths, { maxWorkers: cores, ...options });
   const reruns = await rerunFailedSystemTests(files, options.tagsFilter);
 
-  const slowest = [...files].sort(([, a], [, b]) => b.ms - a.ms).slice(0, slowestShown);
-  console.log(
-    `\nSlowest files:\n${slowest.map(([file, { ms }]) => `${(ms / 1000).toFixed(1).padStart(7)} s  ${file}`).join('\n')}`,
-  );
+  reportFileTimes([...files.values()]);
   printNames(rerunsHeading, reruns);
   const failures = [...files.values()].flatMap((f) => f.failures);
   printNames(failuresHeading, failures);
@@ -124,7 +121,7 @@ class RecentOutput extends Writable {
  * done.
  */
 class QuietReporter {
-  /** Path → `{ passed, skipped, failures, ms }`; `failures` are names. */
+  /** Path → `{ passed, skipped, failures, ms, cpuMs }`; `failures` are names. */
   files = new Map();
   output = new RecentOutput();
   #logs = new Map();
@@ -158,7 +155,10 @@ class QuietReporter {
       if (suite.errors().length > 0)
         this.#fail(module.moduleId, suite.fullName ?? 'outside of its tests', suite.errors());
     const { collectDuration, duration } = module.diagnostic();
-    this.#results(module.moduleId).ms = collectDuration + duration;
+    // A file may run in several projects.
+    const results = this.#results(module.moduleId);
+    results.ms += collectDuration + duration;
+    results.cpuMs += module.meta().cpuMs ?? 0;
     if (process.stdout.isTTY) process.stdout.write(`${++this.#done} of ${this.#total} files\r`);
   }
 
@@ -169,7 +169,7 @@ class QuietReporter {
 
   #results(path) {
     const file = relative(process.cwd(), path).replaceAll('\\', '/');
-    if (!this.files.has(file)) this.files.set(file, { file, passed: 0, skipped: 0, failures: [], ms: 0 });
+    if (!this.files.has(file)) this.files.set(file, { file, passed: 0, skipped: 0, failures: [], ms: 0, cpuMs: 0 });
     return this.files.get(file);
   }
 
