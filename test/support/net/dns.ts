@@ -1,5 +1,5 @@
 /**
- * A DNS server for tests: SRV records and addresses of a few names, over UDP on a free port of
+ * A DNS server for tests: SRV records and addresses of a few names, over UDP, by default on a free port of
  * 127.0.0.1. All other names do not exist.
  */
 import { createSocket, type Socket } from 'node:dgram';
@@ -13,14 +13,21 @@ export interface Srv {
 }
 
 const typeA = 1;
+const typePtr = 12;
 const typeAaaa = 28;
 const typeSrv = 33;
+
+const failureCodes = { SERVFAIL: 2, NXDOMAIN: 3, REFUSED: 5 };
 
 export class DnsServer {
   /** SRV records by name, in lower case without a final dot. */
   readonly records = new Map<string, readonly Srv[]>();
   /** IP addresses by name, in lower case without a final dot. */
   readonly addresses = new Map<string, readonly string[]>();
+  /** The targets of PTR records, by the record's name. */
+  readonly pointers = new Map<string, string>();
+  /** If set, the answer to every query. */
+  failure: keyof typeof failureCodes | undefined;
   /** While true, answers to IPv6 (AAAA) queries are held back. Each function in `late` sends one of them. */
   silentOnIpv6 = false;
   readonly late: (() => void)[] = [];
@@ -32,7 +39,7 @@ export class DnsServer {
   ttlSeconds = 0;
   readonly #socket: Socket = createSocket('udp4');
 
-  static async start(): Promise<DnsServer> {
+  static async start(host = '127.0.0.1', port = 0): Promise<DnsServer> {
     const server = new DnsServer();
     server.#socket.on('message', (question, from) => {
       const answer = server.#answer(question);
@@ -41,12 +48,13 @@ export class DnsServer {
       if (answer.isLate) server.late.push(send);
       else send();
     });
-    await new Promise<void>((resolve) => server.#socket.bind(0, '127.0.0.1', resolve));
+    await new Promise<void>((resolve) => server.#socket.bind(port, host, resolve));
     return server;
   }
 
   get address(): string {
-    return `127.0.0.1:${this.#socket.address().port}`;
+    const { address, port } = this.#socket.address();
+    return `${address}:${port}`;
   }
 
   close(): void {
@@ -64,11 +72,11 @@ export class DnsServer {
     const name = labels.join('.').toLowerCase();
     this.queries.push(name);
     const type = question.readUInt16BE(at + 1);
-    const records = type === typeSrv ? this.records.get(name)?.map(srvRecord) : this.#addressRecords(name, type);
+    const records = this.failure === undefined ? this.#findRecords(name, type) : undefined;
     const header = Buffer.alloc(12);
     question.copy(header, 0, 0, 2);
-    // 0x8180 marks a response with recursion available. Response code 3 is NXDOMAIN.
-    header.writeUInt16BE(0x8180 | (records === undefined ? 3 : 0), 2);
+    // 0x8180 marks a response with recursion available.
+    header.writeUInt16BE(0x8180 | (records === undefined ? failureCodes[this.failure ?? 'NXDOMAIN'] : 0), 2);
     header.writeUInt16BE(1, 4);
     header.writeUInt16BE(records?.length ?? 0, 6);
     return {
@@ -77,7 +85,10 @@ export class DnsServer {
     };
   }
 
-  #addressRecords(name: string, type: number): Buffer[] | undefined {
+  #findRecords(name: string, type: number): Buffer[] | undefined {
+    if (type === typeSrv) return this.records.get(name)?.map(srvRecord);
+    if (type === typePtr)
+      return this.pointers.has(name) ? [record(type, encodeName(this.pointers.get(name)))] : undefined;
     return this.addresses
       .get(name)
       ?.filter((a) => type === (isIPv4(a) ? typeA : typeAaaa))
@@ -85,14 +96,13 @@ export class DnsServer {
   }
 }
 
+const encodeName = (name: string): Buffer =>
+  Buffer.concat([...name.split('.').map((l) => Buffer.concat([Buffer.of(l.length), Buffer.from(l)])), Buffer.of(0)]);
+
 function srvRecord({ priority = 0, weight = 0, port, target }: Srv): Buffer {
-  const name = Buffer.concat([
-    ...target.split('.').map((l) => Buffer.concat([Buffer.of(l.length), Buffer.from(l)])),
-    Buffer.of(0),
-  ]);
   const head = Buffer.alloc(6);
   [priority, weight, port].forEach((v, i) => head.writeUInt16BE(v, 2 * i));
-  return record(typeSrv, Buffer.concat([head, name]));
+  return record(typeSrv, Buffer.concat([head, encodeName(target)]));
 }
 
 /** Encodes a DNS answer record for the queried name. */
