@@ -343,9 +343,20 @@ export function isCertValidForHost(
   host: { readonly name: string; readonly isAddress: boolean },
 ): boolean {
   if (host.isAddress) return certificate.checkIP(host.name.replace(/%.*$/, '')) !== undefined;
+  const name = host.name.replace(/\.$/, '');
   return (
-    certificate.checkHost(host.name.replace(/\.$/, ''), { subject: 'never', partialWildcards: false }) !== undefined
+    certificate.checkHost(name, { subject: 'never', partialWildcards: false }) !== undefined ||
+    parseSubjectAltNames(certificate.subjectAltName).hosts.some((pattern) => matchesWildcard(pattern, name))
   );
+}
+
+/**
+ * Go's rule for wildcards: `*` stands for the whole first label. OpenSSL also demands two further labels, and refuses
+ * underscores.
+ */
+function matchesWildcard(pattern: string, name: string): boolean {
+  const isHostName = /^\w[\w-]*(\.\w[\w-]*)+$/.test(name) && !/^[\d.]+$/.test(name);
+  return isHostName && pattern.toLowerCase() === name.toLowerCase().replace(/^[^.]+/, '*');
 }
 
 /** Go's message for a certificate that is not valid for the host. */
@@ -370,7 +381,8 @@ export function parseSubjectAltNames(text: string | undefined): {
 } {
   const addresses: string[] = [];
   const hosts: string[] = [];
-  for (const m of (text ?? '').matchAll(/(DNS|IP Address):("(?:[^"\\]|\\.)*"|[^,]*)/g)) {
+  // Match only at the start of an entry, since a URI may contain `DNS:`. Node escapes the commas within an entry.
+  for (const m of (text ?? '').matchAll(/(?:^|, )(DNS|IP Address):("(?:[^"\\]|\\.)*"|[^,]*)/g)) {
     const raw = m[2] ?? '';
     const value = raw.startsWith('"') ? (JSON.parse(raw) as string) : raw;
     (m[1] === 'DNS' ? hosts : addresses).push(value);

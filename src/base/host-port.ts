@@ -19,3 +19,9 @@ export function toListenOptions(address: { readonly host?: string | undefined; r
   const { host = '', port = 0 } = address;
   return ['', '0.0.0.0', '::'].includes(host) ? { port } : { host, port };
 }
+
+/**
+ * The server name for a TLS handshake with a host. It has no final dot, and is empty for an IP address (RFC 6066 §3).
+ * Go's servers reject a handshake with that dot.
+ */
+export const tlsServerName = (host: string): string => (/:|^\d+(\.\d+){3}$/.test(host) ? '' : host.replace(/\.+$/, ''));

@@ -75,6 +75,8 @@ function resolveClientOptions(given: ConnectOptions | string | readonly string[]
   const endpoints: unknown = typeof where === 'string' ? where.split(',') : (where ?? [`127.0.0.1:${defaultPort}`]);
   if (!Array.isArray(endpoints) || endpoints.some((e) => typeof e !== 'string'))
     throw new TypeError('endpoints must be a list of strings such as "127.0.0.1:2379"');
+  const pathless = (endpoints as string[]).find((endpoint) => /^\s*unixs?:\/+\s*$/i.test(endpoint));
+  if (pathless !== undefined) throw new TypeError(`bad endpoint "${pathless}"`);
   return {
     ...more,
     connect: chooseTransport(options),
@@ -118,6 +120,7 @@ export { withNamespace } from './layers/namespace.ts';
 export { OrderViolationError, withOrdering } from './layers/ordering.ts';
 export type { KeptLease } from './lease.ts';
 export type { ClientOptions, ConnectOptions, BalancerPolicy, TlsOptions } from './options.ts';
+export type { MemberUrlProblem } from '../base/text/member-url.ts';
 export type { MemberState } from './health/cluster-health.ts';
 export type { MemberHealth } from './health/presence.ts';
 export type { ClusterHealth, HealthOptions } from './health/cluster-check.ts';

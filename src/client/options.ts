@@ -5,6 +5,7 @@ import type { Channel } from '../wire/channel.ts';
 import type { ChannelOptions, ChannelTarget, ChannelTls, TlsMaterial } from '../wire/channel-options.ts';
 import { loadTlsFromFiles, type TlsFileNames } from '../wire/tls-from-files.ts';
 import { validateOptions, type OptionSchema } from './known-options.ts';
+import { decodeIpv6Zone } from '../base/text/member-url.ts';
 
 export const balancerPolicies = ['round-robin', 'random', 'least-pending'] as const;
 /** How calls are distributed over the endpoints. */
@@ -203,7 +204,12 @@ export function parseEndpoint(text: string, tls: boolean): ChannelTarget {
   const scheme = match?.[1]?.toLowerCase() ?? '';
   const whole = match?.[2] ?? trimmed;
   // Keep only the host and port of an HTTP URL, as etcd's client does. Drop any user, path or query.
-  const rest = /^https?$/.test(scheme) ? whole.replace(/[/?#].*$/, '').replace(/^.*@/, '') : whole.replace(/\/+$/, '');
+  const rest = /^https?$/.test(scheme)
+    ? decodeIpv6Zone(whole.replace(/[/?#].*$/, '').replace(/^.*@/, ''))
+    : whole.replace(/\/+$/, '');
+  // A member may advertise a socket without a path, which must not keep anybody from the other members.
+  if (rest === '' && /^unixs?$/.test(scheme))
+    return { text: trimmed, address: '/', secure: scheme === 'unixs', unix: true };
   if (rest === '') throw new TypeError(`bad endpoint "${text}"`);
   switch (scheme) {
     case '':

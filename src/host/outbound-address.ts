@@ -27,8 +27,11 @@ async function localAddress({ host, port }: RouteDestination): Promise<string | 
   try {
     return await new Promise<string | undefined>((resolve) => {
       socket.once('error', () => resolve(undefined));
-      socket.connect(port, address, () => resolve(socket.address().address));
+      socket.connect(port, address, (error?: Error) => resolve(error ? undefined : socket.address().address));
     });
+  } catch {
+    // The port is out of range.
+    return undefined;
   } finally {
     socket.close();
   }

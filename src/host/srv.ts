@@ -5,11 +5,13 @@ import { isIP } from 'node:net';
 import { hostname } from 'node:os';
 import { dnsSearchNames, parseResolvConf } from '../base/resolv-conf.ts';
 import { bracketHost } from '../base/host-port.ts';
+import { queryNameServers } from './platform/name-servers.ts';
 
 /** Timeout of a DNS query, ms. */
 const queryTimeoutMs = 5000;
 /** Queries to one server before it counts as unresponsive. */
 const queryAttempts = 2;
+const resolverOptions = { timeout: queryTimeoutMs, tries: queryAttempts } as const;
 
 export interface SrvRecord {
   /** The target host name, without the trailing dot. */
@@ -24,7 +26,7 @@ export interface SrvRecord {
  * comma-separated).
  */
 function resolver(): Resolver {
-  const out = new Resolver({ timeout: queryTimeoutMs, tries: queryAttempts });
+  const out = new Resolver(resolverOptions);
   const servers = process.env.TSETCD_DNS_SERVERS ?? '';
   if (servers !== '') out.setServers(servers.split(','));
   return out;
@@ -46,7 +48,9 @@ export async function lookupSrv(
   let failure: unknown;
   for (const full of dnsSearchNames(name, parseResolvConf(readFileOrEmpty(resolvConf), hostname()))) {
     try {
-      const found = await resolverInstance.resolveSrv(full.replace(/\.$/, ''));
+      const found = await queryNameServers(resolverInstance, resolverOptions, (server) =>
+        server.resolveSrv(full.replace(/\.$/, '')),
+      );
       return sortByPriorityAndWeight(
         found.map((r) => ({ target: r.name.replace(/\.$/, ''), port: r.port, priority: r.priority, weight: r.weight })),
       );

@@ -5,6 +5,7 @@
 import { createServer, type Server } from 'node:net';
 import { toListenOptions } from '../base/host-port.ts';
 import { waitAtMost } from '../client/timers.ts';
+import { parseMemberUrl } from '../base/text/member-url.ts';
 
 /** How long to listen, ms. Members try to connect to an unreachable peer ten times per second. */
 const listenMs = 1500;
@@ -21,28 +22,20 @@ export async function listenForPeerConnection(
 ): Promise<string | undefined> {
   const servers: Server[] = [];
   // Skip unix socket URLs. Members that use them are all on this machine, where their sockets were already probed.
-  const calls = urls
-    .filter((url) => /^https?:/i.test(url))
-    .map(
-      (url) =>
-        new Promise<string>((resolve) => {
-          const { hostname, port, protocol } = new URL(url);
-          const server = createServer((socket) => {
-            socket.on('error', () => undefined);
-            socket.destroy();
-            resolve(url);
-          });
-          // The address belongs to another machine, or is already in use.
-          server.on('error', () => undefined);
-          server.listen(
-            toListenOptions({
-              host: hostname.replace(/^\[|\]$/g, ''),
-              port: Number(port) || (protocol === 'https:' ? 443 : 80),
-            }),
-          );
-          servers.push(server);
-        }),
-    );
+  const calls = urls.flatMap((url) => {
+    const address = parseMemberUrl(url);
+    if (address.kind !== 'tcp') return [];
+    return new Promise<string>((resolve) => {
+      const server = createServer((socket) => {
+        socket.on('error', () => undefined);
+        socket.destroy();
+        resolve(url);
+      });
+      // The address belongs to another machine, or is already in use.
+      server.on('error', () => undefined).listen(toListenOptions(address));
+      servers.push(server);
+    });
+  });
   try {
     return await waitAtMost(forMs, Promise.race(calls));
   } finally {

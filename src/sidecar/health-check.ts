@@ -9,6 +9,7 @@ import { OperationError } from '../base/operation-error.ts';
 import { sleep } from '../base/sleep.ts';
 import { quote } from '../base/text/quote.ts';
 import { waitAtMost } from '../client/timers.ts';
+import { describeAllAttempts, localhostDialOptions } from '../host/platform/localhost.ts';
 
 /** Rejects with the cause if the instance is unhealthy. */
 export type HealthCheck = (signal: AbortSignal) => Promise<void>;
@@ -29,7 +30,7 @@ export function createUrlCheck(text: string, timeoutMs: number): HealthCheck {
   const address = url?.protocol === 'tcp:' ? splitHostPort(url.host) : undefined;
   if (address !== undefined)
     return async (signal) => {
-      const socket = connect(address).on('error', () => undefined);
+      const socket = connect({ ...address, ...localhostDialOptions(address.host) }).on('error', describeAllAttempts);
       // Destroying it with an error also ends the wait for the event, which has a listener on the signal.
       await inTime(once(socket, 'connect', { signal })).finally(() => socket.destroy(new Error('the check has ended')));
     };
@@ -42,7 +43,10 @@ export function createUrlCheck(text: string, timeoutMs: number): HealthCheck {
     const { get } = url.protocol === 'https:' ? await import('node:https') : await import('node:http');
     const tls =
       url.protocol === 'https:' ? (await import('../host/platform/certificate-rules.ts')).signatureCheckOptions : {};
-    const request = get(url, { ...tls, agent: false }).on('error', () => undefined);
+    const request = get(url, { ...tls, ...localhostDialOptions(url.hostname), agent: false }).on(
+      'error',
+      describeAllAttempts,
+    );
     try {
       const [response] = (await inTime(once(request, 'response', { signal }))) as [IncomingMessage];
       // Read the body, since servers log an error if their client disconnects early.

@@ -2,7 +2,8 @@
  * Orders the addresses of a host name. Node tries the next address only if TCP cannot connect, but the kernel of a
  * frozen member still accepts connections.
  */
-import type { LookupFunction, Socket } from 'node:net';
+import type { Socket } from 'node:net';
+import { HostDial } from './host-lookup.ts';
 
 /** How many failed addresses are remembered: more than a cluster has. */
 const failedMax = 32;
@@ -12,13 +13,10 @@ export class AddressOrder {
   #failed: string[] = [];
   #current: string | undefined;
 
-  /** Options for `net.connect` that put failed addresses last. */
-  get dialOptions(): { readonly lookup?: LookupFunction; readonly autoSelectFamily?: true } {
-    return this.#failed.length === 0 ? {} : { lookup: this.#lookup, autoSelectFamily: true };
-  }
-
-  /** Notes the address to which a new socket connects. */
-  track(socket: Socket): Socket {
+  /** Calls `connect` with options that put failed addresses last, and notes the address to which its socket connects. */
+  dial<T extends Socket>(connect: (options: HostDial['options']) => T): T {
+    const dial = new HostDial((address) => this.#failed.indexOf(address));
+    const socket = dial.track(connect(dial.options));
     return socket.once('connect', () => (this.#current = socket.remoteAddress));
   }
 
@@ -27,10 +25,4 @@ export class AddressOrder {
     if (this.#current === undefined) return;
     this.#failed = [...this.#failed.filter((address) => address !== this.#current), this.#current].slice(-failedMax);
   }
-
-  readonly #lookup: LookupFunction = (host, options, done) =>
-    process.getBuiltinModule('node:dns').lookup(host, { ...options, all: true }, (error, found) => {
-      found?.sort((a, b) => this.#failed.indexOf(a.address) - this.#failed.indexOf(b.address));
-      done(error, found);
-    });
 }

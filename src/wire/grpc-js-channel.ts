@@ -47,6 +47,8 @@ import {
   type ChannelTls,
 } from './channel-options.ts';
 import { StreamEndNotifier } from './stream-end-notifier.ts';
+import { tlsServerName } from '../base/host-port.ts';
+import { findHostAddresses } from './host-lookup.ts';
 
 type SecureConnector = experimental.SecureConnector;
 
@@ -102,31 +104,33 @@ class GrpcJsChannel implements Channel {
     const serverName = chooseServerName(target, options.tls);
     const channelCredentials = createChannelCredentials(target, options.tls, this.#connections);
     this.#createClient = () =>
-      new Client(target.unix ? `unix:${target.address}` : target.address, channelCredentials, {
-        'grpc.max_send_message_length': -1,
-        'grpc.max_receive_message_length': options.receiveBytesMax,
-        'grpc-node.flow_control_window': windowBytes,
-        'grpc.initial_reconnect_backoff_ms': backoffMinMs,
-        'grpc.min_reconnect_backoff_ms': backoffMinMs,
-        'grpc.max_reconnect_backoff_ms': backoffMaxMs,
-        'grpc.dns_min_time_between_resolutions_ms': lookupIntervalMs,
-        // The client library decides on retries; it never repeats a write that may have been applied.
-        'grpc.enable_retries': 0,
-        // Channelz's statistics cost time on every call. The library reports through diagnostics channels.
-        'grpc.enable_channelz': 0,
-        'grpc.use_local_subchannel_pool': 1,
-        'grpc.service_config_disable_resolution': 1,
-        'grpc.default_authority': authorityHeader(target),
-        'grpc.enable_http_proxy': findGrpcProxyVariable(target, process.env) === undefined ? 0 : 1,
-        ...(serverName === undefined ? {} : { 'grpc.ssl_target_name_override': serverName }),
-        ...(options.keepaliveMs > 0
-          ? {
-              'grpc.keepalive_time_ms': clientPingIntervalMs(options.keepaliveMs),
-              'grpc.keepalive_timeout_ms': clientPingTimeoutMs(options.keepaliveTimeoutMs),
-              'grpc.keepalive_permit_without_calls': options.keepaliveWithoutCalls === true ? 1 : 0,
-            }
-          : {}),
-      });
+      shareLookups(
+        new Client(target.unix ? `unix:${target.address}` : target.address, channelCredentials, {
+          'grpc.max_send_message_length': -1,
+          'grpc.max_receive_message_length': options.receiveBytesMax,
+          'grpc-node.flow_control_window': windowBytes,
+          'grpc.initial_reconnect_backoff_ms': backoffMinMs,
+          'grpc.min_reconnect_backoff_ms': backoffMinMs,
+          'grpc.max_reconnect_backoff_ms': backoffMaxMs,
+          'grpc.dns_min_time_between_resolutions_ms': lookupIntervalMs,
+          // The client library decides on retries; it never repeats a write that may have been applied.
+          'grpc.enable_retries': 0,
+          // Channelz's statistics cost time on every call. The library reports through diagnostics channels.
+          'grpc.enable_channelz': 0,
+          'grpc.use_local_subchannel_pool': 1,
+          'grpc.service_config_disable_resolution': 1,
+          'grpc.default_authority': authorityHeader(target),
+          'grpc.enable_http_proxy': findGrpcProxyVariable(target, process.env) === undefined ? 0 : 1,
+          ...(serverName === undefined ? {} : { 'grpc.ssl_target_name_override': serverName }),
+          ...(options.keepaliveMs > 0
+            ? {
+                'grpc.keepalive_time_ms': clientPingIntervalMs(options.keepaliveMs),
+                'grpc.keepalive_timeout_ms': clientPingTimeoutMs(options.keepaliveTimeoutMs),
+                'grpc.keepalive_permit_without_calls': options.keepaliveWithoutCalls === true ? 1 : 0,
+              }
+            : {}),
+        }),
+      );
     this.#current = { client: this.#createClient(), calls: 0 };
   }
 
@@ -480,18 +484,41 @@ function cancelCall(call: { cancel(): void }): void {
  * takes minutes if the former address is silent. It has no public method for this.
  */
 function requestLookup(channel: unknown): void {
-  type Internals = { internalChannel: { resolvingLoadBalancer: { innerResolver: experimental.Resolver } } };
-  (channel as Internals).internalChannel.resolvingLoadBalancer.innerResolver.updateResolution();
+  getResolver(channel).updateResolution();
+}
+
+/** The private parts of grpc-js's resolvers. Only the one for DNS has a `lookup`. */
+interface ResolverInternals extends experimental.Resolver {
+  readonly port?: number;
+  lookup?: (host: string) => Promise<{ host: string; port: number }[]>;
+}
+
+function getResolver(channel: unknown): ResolverInternals {
+  type Internals = { internalChannel: { resolvingLoadBalancer: { innerResolver: ResolverInternals } } };
+  return (channel as Internals).internalChannel.resolvingLoadBalancer.innerResolver;
+}
+
+/** Makes a client use the lookups of `host-lookup.ts`, in place of one system lookup for each channel. */
+function shareLookups(client: Client): Client {
+  const resolver = getResolver(client.getChannel());
+  // With this variable, grpc-js asks the name servers itself.
+  if (resolver.lookup !== undefined && process.env['GRPC_NODE_USE_ALTERNATIVE_RESOLVER'] !== 'true')
+    resolver.lookup = async (host) =>
+      (await findHostAddresses(host)).addresses.map(({ address }) => ({ host: address, port: Number(resolver.port) }));
+  return client;
 }
 
 /**
- * The TLS server name (SNI) to send when grpc-js would choose an invalid one: SNI does not allow an IP address, and
- * Node prints a warning.
+ * The TLS server name (SNI) to send when grpc-js would choose an invalid one. It cannot send none, so an IP address
+ * becomes `localhost`.
  */
 function chooseServerName(target: ChannelTarget, tls: ChannelTls | undefined): string | undefined {
   if (!target.secure) return undefined;
-  if (tls?.serverName !== undefined) return isIP(tls.serverName) === 0 ? tls.serverName : 'localhost';
-  return !target.unix && isIP(splitTcpAddress(target.address).host) !== 0 ? 'localhost' : undefined;
+  if (tls?.serverName !== undefined) return tls.serverName && (tlsServerName(tls.serverName) || 'localhost');
+  const { host } = splitTcpAddress(target.address);
+  // With a resolver's prefix, as in `dns:///HOST:PORT`, only grpc-js knows the host.
+  if (target.unix || (host.includes(':') && isIP(host) === 0)) return undefined;
+  return tlsServerName(host) === host ? undefined : tlsServerName(host) || 'localhost';
 }
 
 /** Tracks a channel's sockets, because grpc-js leaks sockets that connect while its client is closing. */

@@ -2,7 +2,7 @@
  * The client `Channel` on our own HTTP/2, for commands and for the library's `builtin` transport. It has
  * one connection, opened when first needed and again after it was lost, and no compression.
  */
-import { connect as connectSocket, isIP, type OnReadOpts, type Socket } from 'node:net';
+import { connect as connectSocket, type OnReadOpts, type Socket } from 'node:net';
 import type { MethodDef } from '../api/gen/methods.ts';
 import { ProtoDecodeError, type MessageInit } from '../api/proto-io.ts';
 import { Code, RpcError, type Status } from '../api/status.ts';
@@ -40,6 +40,7 @@ import {
 import { Http2ErrorCode } from './h2/frames.ts';
 import { GrpcMessageReader } from './message-reader.ts';
 import { StreamEndNotifier } from './stream-end-notifier.ts';
+import { tlsServerName } from '../base/host-port.ts';
 
 /** Opens a channel; connects when first used. */
 export function connectHttp2(target: ChannelTarget, options: ChannelOptions): Channel {
@@ -313,28 +314,28 @@ class Http2Channel implements Channel {
     const autoSelectFamilyAttemptTimeout = Math.max(familyMsMin, Math.floor(this.#options.connectTimeoutMs / 2));
     const dial = {
       ...where,
-      ...this.#addresses.dialOptions,
       autoSelectFamilyAttemptTimeout,
       ...tcpKeepaliveOptions,
       onread,
     };
-    if (!target.secure) return this.#addresses.track(connectSocket({ ...dial, noDelay: true }));
+    if (!target.secure) return this.#addresses.dial((byName) => connectSocket({ ...dial, ...byName, noDelay: true }));
     const { tls } = this.#options;
     const [{ connect }, { ReloadingClientTls }] = await Promise.all([import('node:tls'), import('./client-tls.ts')]);
     const mine = (this.#tls ??= new ReloadingClientTls(tls)).current();
     const name = tls?.serverName ?? expectedServerName(target);
     return new Promise((resolve, reject) => {
-      const socket = connect({
-        ...dial,
-        secureContext: mine.context,
-        ALPNProtocols: ['h2'],
-        // An IP address must not be sent as server name, but the certificate is still checked
-        // against it.
-        ...(isIP(name) === 0 ? { servername: name } : {}),
-        // Disable Node's verification. The certificate is verified below instead, by the rules that etcd's clients use.
-        rejectUnauthorized: false,
-        checkServerIdentity: () => undefined,
-      });
+      const socket = this.#addresses.dial((byName) =>
+        connect({
+          ...dial,
+          ...byName,
+          secureContext: mine.context,
+          ALPNProtocols: ['h2'],
+          servername: tlsServerName(name),
+          // Disable Node's verification. The certificate is verified below instead, by the rules that etcd's clients use.
+          rejectUnauthorized: false,
+          checkServerIdentity: () => undefined,
+        }),
+      );
       this.#giveUp = () => socket.destroy(new ConnectAbortedError('connection attempt canceled'));
       const timer = setTimeout(
         () => socket.destroy(new ConnectAbortedError('connection timed out')),
@@ -342,7 +343,7 @@ class Http2Channel implements Channel {
       );
       // `tls.connect` does not pass these options on to its socket in every Node version.
       socket.setNoDelay(true).setKeepAlive(tcpKeepaliveOptions.keepAlive, tcpKeepaliveOptions.keepAliveInitialDelay);
-      this.#addresses.track(socket).on('error', reject);
+      socket.on('error', reject);
       socket.on('close', () => {
         clearTimeout(timer);
         reject(new Error('connection closed'));

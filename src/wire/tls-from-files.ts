@@ -1,7 +1,7 @@
 /** A client's certificates in files that other programs may renew. */
-import { readFileSync } from 'node:fs';
 import type { ChannelTls, TlsMaterial } from './channel-options.ts';
 import { normalizePem } from '../base/pem.ts';
+import { readRenewableFile } from '../host/platform/read-renewable.ts';
 
 export interface TlsFileNames {
   readonly caFile?: string | undefined;
@@ -12,13 +12,14 @@ export interface TlsFileNames {
 
 /**
  * Reads the certificate files now, and again for each new connection. Rereading takes less time than the handshake.
+ * A pipe is read only once.
  * @param check  may throw to refuse certificates; if renewed ones are refused, the previous ones
  * stay in use
  * @throws Node's error for unreadable files; errors of `check`
  */
 export function loadTlsFromFiles(names: TlsFileNames, check?: (material: TlsMaterial) => void): ChannelTls {
   const read = (name: string | undefined): Buffer | undefined =>
-    name === undefined || name === '' ? undefined : normalizePem(readFileSync(name));
+    name === undefined || name === '' ? undefined : normalizePem(readRenewableFile(name));
   const renew = (): TlsMaterial => {
     const material = { ca: read(names.caFile), cert: read(names.certFile), key: read(names.keyFile) };
     check?.(material);

@@ -81,6 +81,7 @@ const clientGroups = {
     'ClusterHealth',
     'MemberHealth',
     'MemberState',
+    'MemberUrlProblem',
     'CallTrace',
     'ConnectionChange',
     'BackgroundRetry',

@@ -2,7 +2,6 @@
  * Checks all members of a cluster: at the given endpoints, at the client URLs that members
  * advertise, and at the peer URLs of members that do not answer.
  */
-import { lookup as lookupName } from 'node:dns/promises';
 import type { Member } from '../../api/gen/etcdserverpb.ts';
 import { Code, RpcError } from '../../api/status.ts';
 import { type PeerPortProbe, probePeerPort } from './peer-port-probe.ts';
@@ -22,6 +21,7 @@ import { type ProbeOptions, type EndpointProbe, probeEndpoint } from './endpoint
 import { canonicalEndpointAddress } from '../../wire/channel-options.ts';
 import { clientClock, waitAtMost } from '../timers.ts';
 import { sleep } from '../../base/sleep.ts';
+import { findHostAddresses } from '../../wire/host-lookup.ts';
 
 /** Timeout of one probe, ms. */
 const probeTimeoutMsDefault = 3_000;
@@ -93,7 +93,7 @@ export interface ClusterHealth {
 export async function checkCluster(options: ClientOptions, more: HealthOptions = {}): Promise<ClusterHealth> {
   const probeTimeoutMs = more.timeoutMs ?? probeTimeoutMsDefault;
   const { client } = await loginToAnyMember(options, probeTimeoutMs);
-  const probeOptions: ProbeOptions = { client, probeTimeoutMs, lookup: more.lookup ?? lookupName };
+  const probeOptions: ProbeOptions = { client, probeTimeoutMs, lookup: more.lookup ?? findHostAddresses };
   const known =
     more.members === undefined
       ? await fetchMemberList(client, probeTimeoutMs)

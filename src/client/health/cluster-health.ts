@@ -46,6 +46,8 @@ export interface MemberOverview {
   readonly name: string;
   readonly peerUrls: readonly string[];
   readonly clientUrls: readonly string[];
+  /** Describes each of those URLs to which nobody can connect. */
+  readonly urlProblems?: readonly string[] | undefined;
   readonly learner: boolean;
   readonly status?: MemberStatus | undefined;
   /** The reason why the member's status could not be fetched. */
@@ -67,6 +69,7 @@ export interface HealthFinding {
     | 'disk-stalled'
     | 'two-clusters'
     | 'apart'
+    | 'invalid-url'
     | 'no-space'
     | 'corrupt'
     | 'quota-near'
@@ -125,6 +128,8 @@ export function diagnoseClusterHealth(members: readonly MemberOverview[], leader
   for (const { id, apartFrom = [] } of members)
     for (const other of apartFrom)
       if (id < other) findings.push({ kind: 'apart', severe: false, member: id, detail: other });
+  for (const { id, urlProblems = [] } of members)
+    for (const detail of urlProblems) findings.push({ kind: 'invalid-url', severe: false, member: id, detail });
   // Report a member without client URLs as unstarted, unless it is known to take part in the cluster: a running member
   // publishes its client URLs only after it has caught up.
   for (const m of members)

@@ -1,6 +1,6 @@
 /** Probes one endpoint as a client would, and diagnoses why it is not serving. */
 import type { X509Certificate } from 'node:crypto';
-import { request as httpRequest, type IncomingMessage, type RequestOptions } from 'node:http';
+import { request as httpRequest, type ClientRequest, type IncomingMessage, type RequestOptions } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { isIP } from 'node:net';
 import type { TLSSocket } from 'node:tls';
@@ -21,9 +21,13 @@ import { keyUsageLimit } from '../../base/tls-info.ts';
 import { ScrapedMetrics } from './metrics-text.ts';
 import { parseEndpoint, type ClientOptions } from '../options.ts';
 import { waitAtMost } from '../timers.ts';
+import { describeInvalidPort, parseMemberUrl, portMax } from '../../base/text/member-url.ts';
+import { tlsServerName, bracketHost } from '../../base/host-port.ts';
+import { HostDial } from '../../wire/host-lookup.ts';
 
 /** Why an endpoint cannot be used. `login`: it answers, but requires a login. */
 export type ProbeFailureKind =
+  | 'invalid-address'
   | 'unknown-name'
   | 'refused'
   | 'silent'
@@ -117,6 +121,8 @@ export async function probeEndpoint(
   const about = { endpoint, address: canonicalEndpointAddress(target), host, secure: target.secure, given };
   if (host !== '' && isIP(host) === 0 && !(await isHostResolvable(host, probeOptions)))
     return { ...about, failure: { kind: 'unknown-name', text: `the name ${host} does not resolve` } };
+  const invalid = findInvalidAddress(target);
+  if (invalid !== undefined) return { ...about, failure: invalid };
   const stop = new AbortController();
   const status = fetchStatus(endpoint, probeOptions, stop.signal);
   const first = await probeHttp(target, '/metrics', probeOptions);
@@ -136,6 +142,15 @@ export async function probeEndpoint(
   if (answer instanceof Error)
     return { ...seen, failure: await diagnoseProbeFailure(target, http, answer, probeOptions) };
   return { ...seen, status: answer };
+}
+
+/** Finds an endpoint to which no connection can even be attempted. */
+function findInvalidAddress({ text, address, unix }: ChannelTarget): ProbeFailure | undefined {
+  const { port } = splitTcpAddress(address);
+  if (!unix && Number.isInteger(port) && port >= 0 && port <= portMax) return undefined;
+  const parsed = parseMemberUrl(unix ? text : `http://${address}`);
+  if (parsed.kind === 'unix') return undefined;
+  return { kind: 'invalid-address', text: parsed.kind === 'undialable' ? parsed.reason : describeInvalidPort(port) };
 }
 
 /** Whether a host name resolves. A lookup that times out counts as true, since the name may still have an address. */
@@ -195,10 +210,22 @@ async function diagnoseProbeFailure(
 function findClientUrl(target: ChannelTarget, list: string): string | undefined {
   const members = [...list.matchAll(/"peerURLs":\[([^\]]*)\][^\]]*"clientURLs":\["([^"\\]+)"/g)];
   const parseUrls = (text = ''): string[] =>
-    text.split(',').map((url) => canonicalEndpointAddress(parseEndpoint(url.replaceAll('"', ''), false)));
+    text
+      .replaceAll('"', '')
+      .split(',')
+      .flatMap((url) => toPeerTarget(url) ?? [])
+      .map(canonicalEndpointAddress);
   return (
     members.find(([, peerUrls]) => parseUrls(peerUrls).includes(canonicalEndpointAddress(target))) ?? members[0]
   )?.[2];
+}
+
+/** The target for HTTP requests to a peer URL; undefined if it cannot be dialled. */
+export function toPeerTarget(url: string): ChannelTarget | undefined {
+  const at = parseMemberUrl(url);
+  if (at.kind === 'undialable') return undefined;
+  const address = at.kind === 'unix' ? at.path : `${bracketHost(at.host)}:${at.port}`;
+  return { text: url, address, secure: at.isSecure, unix: at.kind === 'unix' };
 }
 
 function describeProbeError(error: RpcError): string {
@@ -211,6 +238,8 @@ export function probeHttp(
   path: string,
   { client, probeTimeoutMs }: Pick<ProbeOptions, 'client' | 'probeTimeoutMs'>,
 ): Promise<HttpProbe> {
+  const invalid = findInvalidAddress(target);
+  if (invalid !== undefined) return Promise.resolve({ failure: invalid });
   let tls: ClientTlsContext | undefined;
   try {
     tls = target.secure ? new ClientTlsContext(client.tls) : undefined;
@@ -220,7 +249,8 @@ export function probeHttp(
   const where = target.unix ? { socketPath: target.address } : splitTcpAddress(target.address);
   // Start the timeout after loading the system's CA certificates, which is slow on a busy machine.
   const signal = AbortSignal.timeout(clampTimerDelay(probeTimeoutMs));
-  const options: RequestOptions = { ...where, path, agent: false, signal };
+  const dial = new HostDial();
+  const options: RequestOptions = { ...where, ...dial.options, path, agent: false, signal };
   const beganMs = Date.now();
   let certificate: CertValidityPeriod | undefined;
   let isConnected = false;
@@ -234,11 +264,18 @@ export function probeHttp(
     };
     // Turn off Node's automatic certificate check. The code below verifies the certificate by the same rules as for
     // gRPC calls.
-    const secure = { ...options, secureContext: tls?.context, rejectUnauthorized: false };
-    const request = tls === undefined ? httpRequest(options) : httpsRequest(secure);
+    const servername = 'host' in where ? tlsServerName(where.host) : undefined;
+    const secure = { ...options, servername, secureContext: tls?.context, rejectUnauthorized: false };
+    let request: ClientRequest;
+    try {
+      request = tls === undefined ? httpRequest(options) : httpsRequest(secure);
+    } catch (error) {
+      // Node refuses a host that is not valid in a header.
+      return resolve({ failure: { kind: 'invalid-address', text: (error as Error).message } });
+    }
     request.on('error', failed);
     request.on('socket', (socket) => {
-      socket.once('connect', () => (isConnected = true));
+      dial.track(socket).once('connect', () => (isConnected = true));
       socket.once('secureConnect', () => {
         // Use the legacy certificate object, since Node returns a socket's X509Certificate only once.
         const shown = (socket as TLSSocket).getPeerCertificate();

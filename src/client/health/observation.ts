@@ -9,7 +9,7 @@ export type Observation = Pick<
 >;
 
 /** The kinds of probe failure in which nothing responded. Any other kind proves that a member is running. */
-const noResponseKinds: ReadonlySet<string> = new Set(['refused', 'silent', 'unknown-name']);
+const noResponseKinds: ReadonlySet<string> = new Set(['refused', 'silent', 'unknown-name', 'invalid-address']);
 export const didEndpointRespond = ({ status, failure }: Pick<EndpointProbe, 'status' | 'failure'>): boolean =>
   status !== undefined || (failure !== undefined && !noResponseKinds.has(failure.kind));
 

@@ -5,17 +5,17 @@
 import { connect as connectTcp, isIP } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { clampTimerDelay } from '../../base/timer-delay.ts';
-import { splitTcpAddress } from '../../wire/channel-options.ts';
 import { ClientTlsContext } from '../../wire/client-tls.ts';
-import { parseEndpoint } from '../options.ts';
 import { isHostResolvable, type ProbeOptions, type CertValidityPeriod } from './endpoint-probe.ts';
+import { describeUrlProblem, parseMemberUrl } from '../../base/text/member-url.ts';
+import { HostDial } from '../../wire/host-lookup.ts';
 
 export interface PeerPortProbe {
   readonly url: string;
   /**
    * `open`: connections are accepted. `closed`: the machine answers that nothing listens there.
    * `silent`: no answer, because the machine is off or cannot be reached from here. `unclear`: it
-   * could not be tried, because the name has no address here, or because this machine itself has no
+   * could not be tried, because the URL is invalid, its name has no address here, or this machine itself has no
    * network.
    */
   readonly portState: 'open' | 'closed' | 'silent' | 'unclear';
@@ -57,10 +57,15 @@ export function portStateFromError(error: NodeJS.ErrnoException): Pick<PeerPortP
 }
 
 export async function probePeerPort(url: string, probeOptions: ProbeOptions): Promise<PeerPortProbe> {
-  const target = parseEndpoint(url, false);
-  const where = target.unix ? { path: target.address } : splitTcpAddress(target.address);
-  if ('host' in where && isIP(where.host) === 0 && !(await isHostResolvable(where.host, probeOptions)))
-    return { url, portState: 'unclear', why: `the name ${where.host} does not resolve on this machine` };
+  const target = parseMemberUrl(url);
+  // Unlike a closed port, this does not show that the member is down: it may still dial the others.
+  if (target.kind === 'undialable')
+    return { url, portState: 'unclear', why: describeUrlProblem({ url, reason: target.reason }) };
+  if (target.kind === 'tcp' && isIP(target.host) === 0 && !(await isHostResolvable(target.host, probeOptions)))
+    return { url, portState: 'unclear', why: `the name ${target.host} does not resolve on this machine` };
+  const dial = new HostDial();
+  const where =
+    target.kind === 'unix' ? { path: target.path } : { host: target.host, port: target.port, ...dial.options };
   return new Promise((resolve) => {
     let isOpen = false;
     let certificate: CertValidityPeriod | undefined;
@@ -69,11 +74,7 @@ export async function probePeerPort(url: string, probeOptions: ProbeOptions): Pr
       socket.destroy();
       resolve({ url, portState, why, certificate });
     };
-    const timer = setTimeout(
-      () => finish(isOpen ? 'open' : 'silent', isOpen ? '' : 'no answer'),
-      clampTimerDelay(probeOptions.probeTimeoutMs),
-    );
-    const socket = target.secure
+    const socket = target.isSecure
       ? connectTls({ ...where, rejectUnauthorized: false, ...probeTlsContext(probeOptions) }, () => {
           // Use the legacy certificate object, since Node returns a socket's X509Certificate only once.
           const shown = (socket as ReturnType<typeof connectTls>).getPeerCertificate();
@@ -81,11 +82,16 @@ export async function probePeerPort(url: string, probeOptions: ProbeOptions): Pr
           finish('open', '');
         })
       : connectTcp(where);
+    dial.track(socket);
+    const timer = setTimeout(
+      () => finish(isOpen ? 'open' : 'silent', isOpen ? '' : 'no answer'),
+      clampTimerDelay(probeOptions.probeTimeoutMs),
+    );
     // Treat the port as open on `connect`, before the TLS handshake: even a member that rejects our certificate is
     // running.
     socket.on('connect', () => {
       isOpen = true;
-      if (!target.secure) finish('open', '');
+      if (!target.isSecure) finish('open', '');
     });
     socket.on('error', (error: NodeJS.ErrnoException) => {
       const { portState, why } = isOpen ? ({ portState: 'open', why: '' } as const) : portStateFromError(error);

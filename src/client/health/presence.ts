@@ -25,6 +25,7 @@ import {
 } from './observation.ts';
 import { findSilentMembers } from './silent-members.ts';
 import { canonicalEndpointAddress } from '../../wire/channel-options.ts';
+import { findUndialableUrls, type MemberUrlProblem } from '../../base/text/member-url.ts';
 
 /** The health of one member. */
 export interface MemberHealth {
@@ -52,6 +53,8 @@ export interface MemberHealth {
    * connected to both.
    */
   readonly apartFrom?: readonly bigint[] | undefined;
+  /** The member's peer and client URLs to which nobody can connect, such as mistyped ones; absent if there is none. */
+  readonly invalidUrls?: readonly MemberUrlProblem[] | undefined;
   /** Why the member is not serving, in words; empty if it is. */
   readonly why: string;
   /** The endpoint at which the member responds to this client. */
@@ -122,7 +125,14 @@ export function classifyMembers(
     const at = met.find((s) => s.status !== undefined) ?? met[0] ?? perhaps.find(didEndpointRespond);
     const seen = isConnectedToPeers(m.ID, observations);
     const apartFrom = links.get(m.ID)?.filter((id) => linksLater.get(m.ID)?.includes(id) === true) ?? [];
-    const about = { id: m.ID, name: m.name, learner: m.isLearner, ...(apartFrom.length > 0 ? { apartFrom } : {}) };
+    const invalidUrls = findUndialableUrls([...m.peerURLs, ...m.clientURLs]);
+    const about = {
+      id: m.ID,
+      name: m.name,
+      learner: m.isLearner,
+      ...(apartFrom.length > 0 ? { apartFrom } : {}),
+      ...(invalidUrls.length > 0 ? { invalidUrls } : {}),
+    };
     const as = (presence: MemberState, takesPart: boolean | undefined, why: string): MemberHealth => ({
       ...about,
       presence,

@@ -20,6 +20,7 @@ import {
 } from '../cli/connection/apply-context.ts';
 import type { Setting, Settings } from '../cli/connection/connection-settings.ts';
 import { envVariableForFlag } from '../cli/flags/environment.ts';
+import { identifyPipe } from '../../host/platform/read-renewable.ts';
 
 /** Context names appear in prompts and are used as file names. */
 const contextNamePattern = /^[\p{L}\p{N}][\p{L}\p{N}_.@-]{0,63}$/u;
@@ -92,7 +93,7 @@ async function forget(inv: CommandInvocation, name: string): Promise<void> {
 
 /**
  * The flags of this command line that a context may contain.
- * @throws CommandError for a password, which must not be stored
+ * @throws CommandError for a password, which must not be stored, or a certificate in a pipe
  */
 function givenFlags(inv: CommandInvocation): Map<string, string> {
   const { flags } = inv;
@@ -105,6 +106,11 @@ function givenFlags(inv: CommandInvocation): Map<string, string> {
   for (const name of contextFlags)
     if (flags.given(name)) {
       const value = flags.typed(name);
+      if (['cacert', 'cert', 'key'].includes(name) && /\/fd\/\d+$/.test(value) && identifyPipe(value) !== undefined)
+        throw badArgsError(
+          `--${name} is a pipe, which later commands cannot read: a context needs a file`,
+          'pipeInContext',
+        );
       kept.set(name, pathFlags.has(name) && value !== '' ? resolve(value) : value);
     }
   return kept;

@@ -71,10 +71,10 @@ async function examine(
   inv: CommandInvocation<{ deep: 'bool' }>,
   typed: ReturnType<typeof captureConnectionArgs>,
 ): Promise<DoctorReport> {
-  const [{ collectFacts }, { diagnoseCluster }, { lookup }] = await Promise.all([
+  const [{ collectFacts }, { diagnoseCluster }, { findHostAddresses: lookup }] = await Promise.all([
     import('../../ops/doctor/collect-facts.ts'),
     import('../../ops/doctor/diagnose.ts'),
-    import('node:dns/promises'),
+    import('../../wire/host-lookup.ts'),
   ]);
   let client;
   try {

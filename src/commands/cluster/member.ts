@@ -18,7 +18,7 @@ import { quote } from '../../base/text/quote.ts';
 import { createEndpointClient } from './each-endpoint.ts';
 import { isMemberUnreachableError, listMembers, listMembersRejectingProxy } from '../../ops/list-members.ts';
 import { probeMemberPresence } from '../../ops/fault-tolerance-change.ts';
-import { checkPeerUrls } from './peer-urls.ts';
+import { checkPeerUrls, warnOfUnusablePeerUrls } from './peer-urls.ts';
 import { formatRpcError } from '../../client/rpc-error-text.ts';
 import { formatUnpaddedHexId } from '../../base/text/hex-id.ts';
 import type { ActionPreview } from '../../ops/action-preview.ts';
@@ -220,6 +220,7 @@ const add = defineCommand({
     await inv.client();
     // Validate before the preview, so that a dry run rejects what a real run would.
     const peerURLs = checkPeerUrls(urls.split(','));
+    warnOfUnusablePeerUrls(peerURLs);
     const plan: MemberCommandPlan = {
       action: () => `add ${name} at ${urls} as a ${learner ? 'learner' : 'voter'}`,
       change: { what: 'add', learner },
@@ -405,6 +406,7 @@ const update = defineCommand({
     if (urls === '') throw badArgsError('member peer urls not provided');
     await inv.client();
     const peerURLs = checkPeerUrls(urls.split(','));
+    warnOfUnusablePeerUrls(peerURLs);
     const preview = async (): Promise<ActionPreview> => {
       const { members } = await listMembersRejectingProxy(clusterAccess(inv));
       checkDryRun(inv, members, { id, peerURLs });

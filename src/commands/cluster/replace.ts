@@ -2,7 +2,7 @@ import { confirmationFlags, confirmWithPreview } from '../cli/terminal/confirm.t
 import { defineCommand, resultFormats } from '../cli/spec.ts';
 import { badArgsError } from '../process/exit.ts';
 import { writeStdout, writeStderr } from '../process/output.ts';
-import { checkPeerUrls } from './peer-urls.ts';
+import { checkPeerUrls, warnOfUnusablePeerUrls } from './peer-urls.ts';
 import { Replacement } from '../../ops/replace/replacement.ts';
 import { clusterAccess, createReporter } from './engine-access.ts';
 import { processClock } from '../../host/process-clock.ts';
@@ -54,6 +54,7 @@ export const clusterReplaceCommand = defineCommand({
       throw badArgsError('cluster replace needs one argument: the name or the ID of the old member');
     await inv.printer();
     const urls = checkPeerUrls(inv.flags.string('peer-urls').split(','));
+    warnOfUnusablePeerUrls(urls);
     const { flags } = inv;
     await new Replacement({
       cluster: clusterAccess(inv),

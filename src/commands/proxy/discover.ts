@@ -1,10 +1,11 @@
 /** Finds endpoints in DNS SRV records for the gateway and the gRPC proxy, and verifies their TLS certificates. */
-import { readFileSync } from 'node:fs';
 import { connect } from 'node:tls';
 import type { Log } from '../../base/log.ts';
 import { discoverClients, formatSrvAddress, type DiscoveredEndpoint } from '../../host/srv.ts';
-import { signatureCheckOptions } from '../../host/platform/certificate-rules.ts';
+import { memberCheckOptions } from '../../host/platform/certificate-rules.ts';
 import { normalizePem } from '../../base/pem.ts';
+import { readRenewableFile } from '../../host/platform/read-renewable.ts';
+import { tlsServerName } from '../../base/host-port.ts';
 
 /** How long to wait for an endpoint's certificate, ms. */
 const checkMs = 5000;
@@ -30,7 +31,7 @@ export async function discoverProxyEndpoints(flags: SrvDiscoveryFlags, log: Log)
   log.info('discovered cluster from SRV', fields);
   if (flags.insecure) return found;
   log.info('validating discovered SRV endpoints', fields);
-  const ca = flags.caFile === '' ? undefined : normalizePem(readFileSync(flags.caFile));
+  const ca = flags.caFile === '' ? undefined : normalizePem(readRenewableFile(flags.caFile));
   const good: DiscoveredEndpoint[] = [];
   const failures: string[] = [];
   for (const endpoint of found) {
@@ -53,10 +54,10 @@ function tlsFailure(
 ): Promise<string | undefined> {
   return new Promise((resolve) => {
     const socket = connect({
-      ...signatureCheckOptions,
+      ...memberCheckOptions,
       host: record.target,
       port: record.port,
-      servername: domain,
+      servername: tlsServerName(domain),
       ca,
     });
     const done = (failure?: string): void => {

@@ -10,6 +10,7 @@ import { writeStderr, writeStdout } from '../process/output.ts';
 import { discoverProxyEndpoints } from './discover.ts';
 import { formatListenError, neverResolvingExitCode, notifySystemdReady, parseTcpAddress } from '../process/daemon.ts';
 import type { GatewayFlags } from './commands.ts';
+import { findHostAddresses } from '../../wire/host-lookup.ts';
 
 /**
  * If the retry delay is 0, members that were down are tried again after this time, ms, as in etcd.
@@ -60,7 +61,8 @@ export async function startGateway({ flags }: CommandInvocation<GatewayFlags>): 
   for (const { host, port } of targets) {
     let addresses: string[];
     try {
-      addresses = await lookupHost(host);
+      // This also gives the gateway a last known address of each member.
+      addresses = (await findHostAddresses(host)).addresses.map(({ address }) => address);
     } catch {
       return refuse(`failed to resolve endpoint host: ${host}\n`);
     }

@@ -7,7 +7,6 @@ import type { Log } from '../../base/log.ts';
 import { Client } from '../../client/client.ts';
 import { type ClientOptions, type BalancerPolicy, balancerPolicies } from '../../client/options.ts';
 import { createLog, type HostLog, logLevels, openLogSink } from '../../host/log/log.ts';
-import { signatureCheckOptions } from '../../host/platform/certificate-rules.ts';
 import { onStopSignal, exitOnUncaughtError } from '../../host/process.ts';
 import { processMetricReaders } from '../../host/process-metrics.ts';
 import { RealClock } from '../../host/real-clock.ts';
@@ -18,7 +17,7 @@ import { createPprofHandler } from '../../server/http/pprof.ts';
 import { GrpcProxy, type GrpcProxyOptions } from '../../server/proxy/grpc-proxy.ts';
 import { createGrpcCallLogger } from '../../server/proxy/call-log.ts';
 import { createProxyHttpHandler, type ProxyRoutesOptions } from '../../server/proxy/http.ts';
-import { reloadChannelTls, type ChannelTls, type TlsMaterial } from '../../wire/channel-options.ts';
+import type { ChannelTls, TlsMaterial } from '../../wire/channel-options.ts';
 import { loadTlsFromFiles } from '../../wire/tls-from-files.ts';
 import { connectHttp2 } from '../../wire/http2-channel.ts';
 import { wireLimitsFromFlags, type WireLimits } from '../../wire/limits.ts';
@@ -31,6 +30,7 @@ import { discoverProxyEndpoints } from './discover.ts';
 import { formatListenError, neverResolvingExitCode, notifySystemdReady, parseTcpAddress } from '../process/daemon.ts';
 import type { GrpcProxyFlags } from './commands.ts';
 import type { FlagName } from '../cli/spec.ts';
+import { buildMemberRequestOptions } from '../../wire/fetch-text.ts';
 
 /** Twice the shortest interval of pings that etcd accepts by default. */
 const defaultKeepaliveMs = 10_000;
@@ -405,21 +405,8 @@ function createMetricsFetcher(
         response.on('end', () => resolve(text));
         response.on('error', reject);
       };
-      const pem = (b: Uint8Array | undefined): Buffer | undefined => (b === undefined ? undefined : Buffer.from(b));
-      const { ca, cert, key, insecureSkipVerify } = reloadChannelTls(tls) ?? {};
-      const request = url.startsWith('https:')
-        ? httpsRequest(
-            url,
-            {
-              ...signatureCheckOptions,
-              ca: pem(ca),
-              cert: pem(cert),
-              key: pem(key),
-              rejectUnauthorized: insecureSkipVerify !== true,
-            },
-            done,
-          )
-        : httpRequest(url, done);
+      const send = url.startsWith('https:') ? httpsRequest : httpRequest;
+      const request = send(url, buildMemberRequestOptions(url, tls), done);
       request.setTimeout(metricsMs, () => request.destroy(new Error('timeout')));
       request.on('error', reject);
       request.end();

@@ -16,6 +16,7 @@ import { rankClients } from '../../api/client-ranking.ts';
 import { Usage, type UsageResponse } from '../../api/gen/tsetcdpb.ts';
 import type { ClientLoad } from '../../api/client-load.ts';
 import { mapWithConcurrency } from '../../bulk/map-concurrently.ts';
+import { describeUrlProblem, findUndialableUrls } from '../../base/text/member-url.ts';
 
 /** Timeout of a status call, ms. A healthy member responds immediately. */
 const statusMs = 2_000;
@@ -121,6 +122,7 @@ export async function handleClusterState({
       name: m.name,
       peerUrls: m.peerURLs,
       clientUrls: m.clientURLs,
+      urlProblems: findUndialableUrls([...m.peerURLs, ...m.clientURLs]).map(describeUrlProblem),
       learner: m.isLearner,
     };
     if (m.clientURLs.length === 0) return line;

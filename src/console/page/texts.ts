@@ -621,6 +621,10 @@ export const englishTexts = {
       text: 'This member leads a cluster of its own, since it was rescued or started with --force-new-cluster: each cluster accepts writes that the other never receives.',
       remedy: 'Take a snapshot of both clusters, and continue with one. `tsetcd doctor` says how.',
     },
+    'invalid-url': {
+      text: 'Nobody can connect to a URL of this member.',
+      remedy: 'Correct a peer URL with `tsetcd member update`, or a client URL in --advertise-client-urls.',
+    },
     apart: {
       text: 'This member and another one have no connection with each other: the cluster may depend on a third member for its quorum.',
       remedy:

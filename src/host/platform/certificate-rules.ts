@@ -1,5 +1,6 @@
-/** Where Bun's TLS library, BoringSSL, judges certificates differently from both Go and Node's OpenSSL. */
+/** Where the runtime judges certificates differently from Go: Node's host names, and Bun's TLS library, BoringSSL. */
 import { X509Certificate } from 'node:crypto';
+import { isIP } from 'node:net';
 import {
   checkServerIdentity,
   type ConnectionOptions,
@@ -8,6 +9,7 @@ import {
 } from 'node:tls';
 import {
   hasWeakSignature,
+  isCertValidForHost,
   isSignerOf,
   parseChainCertificate,
   peerCertificateChain,
@@ -43,6 +45,18 @@ export function findWeakSignature(leaf: X509Certificate, loadTrusted: () => Trus
 export const signatureCheckOptions: Pick<ConnectionOptions, 'checkServerIdentity'> = isBun
   ? { checkServerIdentity: (host, leaf) => checkSignatures(leaf) ?? checkServerIdentity(host, leaf) }
   : {};
+
+/** A `checkServerIdentity` callback that also accepts the names that only Go does, such as `*.etcd`. */
+export function checkMemberIdentity(name: string, leaf: PeerCertificate): Error | undefined {
+  const problem = checkServerIdentity(name, leaf);
+  if (problem === undefined || leaf.raw === undefined) return problem;
+  return isCertValidForHost(new X509Certificate(leaf.raw), { name, isAddress: isIP(name) !== 0 }) ? undefined : problem;
+}
+
+/** Like `signatureCheckOptions`, for connections to members. */
+export const memberCheckOptions: Pick<ConnectionOptions, 'checkServerIdentity'> = {
+  checkServerIdentity: (host, leaf) => checkSignatures(leaf) ?? checkMemberIdentity(host, leaf),
+};
 
 /** Like `findWeakSignature`, for a `checkServerIdentity` callback. */
 export function checkSignatures(leaf: PeerCertificate): Error | undefined {

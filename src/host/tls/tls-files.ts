@@ -10,7 +10,6 @@ import { type LookupAddress, promises as dns } from 'node:dns';
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { isIP, type LookupFunction } from 'node:net';
 import {
-  checkServerIdentity,
   type ConnectionOptions,
   createSecureContext,
   type SecureContext,
@@ -45,7 +44,9 @@ import { TlsFilesError } from './tls-files-error.ts';
 import { crlBytesMax, isRevoked, normalizeCertSerial, parseRevokedSerials } from './crl.ts';
 import { parsePemCertificates } from '../../base/text/pem-certificates.ts';
 import { checkCipherSuites } from './cipher-suites.ts';
-import { findWeakSignature, hasUnsupportedKeyUsage } from '../platform/certificate-rules.ts';
+import { findWeakSignature, hasUnsupportedKeyUsage, checkMemberIdentity } from '../platform/certificate-rules.ts';
+import { readRenewableFile } from '../platform/read-renewable.ts';
+import { reverseAtOtherServers } from '../platform/name-servers.ts';
 
 /**
  * A file modified less than this many ms ago is read again at the next check, since a second change might leave its
@@ -157,7 +158,7 @@ export class TlsFiles {
       checkServerIdentity: (host, cert) =>
         cert.subjectaltname === undefined
           ? new Error('x509: certificate relies on legacy Common Name field, use SANs instead')
-          : checkServerIdentity(host, cert),
+          : checkMemberIdentity(host, cert),
     };
   }
 
@@ -360,7 +361,7 @@ function statFingerprint(paths: readonly string[]): string {
 function readFile(path: string, bytesMax: number): Buffer {
   let bytes: Buffer;
   try {
-    bytes = readFileSync(path);
+    bytes = readRenewableFile(path);
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     throw new TlsFilesError(`open ${path}: ${errnoText(code) ?? code}`);
@@ -485,7 +486,7 @@ async function sanMismatch(
   const { addresses, hosts } = parseSubjectAltNames(certificate.subjectAltName);
   if (addresses.length === 0 && hosts.length === 0) return undefined;
   if (remote === undefined) return "tls: cannot verify the certificate's names, because the remote address is unknown";
-  const address = remote.replace(/^::ffff:(?=\d+\.)/, '');
+  const address = remote.replace(/^::ffff:(?=\d+\.)|%.*$/g, '');
   if (addresses.length > 0) {
     if (certificate.checkIP(address) !== undefined) return undefined;
     if (hosts.length === 0) return `x509: certificate is valid for ${addresses.join(', ')}, not ${address}`;
@@ -510,6 +511,7 @@ async function sanMismatch(
     if (answer instanceof Error) failure = answer.message;
     else if (answer.some((a) => a.address === address)) return undefined;
   }
+  if (suffixes.length > 0 && (await reverseAtOtherServers(address)).some(allowed)) return undefined;
   const shown = hosts.map((h) => JSON.stringify(h)).join(' ');
   return `tls: ${JSON.stringify(address)} does not match any of DNSNames [${shown}]${failure === '' ? '' : ` (${failure})`}`;
 }

@@ -2,7 +2,7 @@
 import { createPrivateKey, X509Certificate, type KeyObject } from 'node:crypto';
 import { statSync } from 'node:fs';
 import { isIP } from 'node:net';
-import { hasWeakSignature, isSignerOf, TrustedCertificates } from '../../base/certificate-chain.ts';
+import { hasWeakSignature, isSignerOf, TrustedCertificates, isCertValidForHost } from '../../base/certificate-chain.ts';
 import { permissionBits } from '../../host/platform/file-system.ts';
 import { dayMs, type CertificatePurpose, readText } from './common.ts';
 import { findStrictProblem } from './strict-rules.ts';
@@ -394,7 +394,9 @@ function examineNames(
     return;
   }
   const missing = o.hosts.filter(
-    (h) => (isIP(h) === 0 ? leaf.checkHost(h, { subject: 'never' }) : leaf.checkIP(h)) === undefined,
+    (name) =>
+      !isCertValidForHost(leaf, { name, isAddress: isIP(name) !== 0 }) &&
+      leaf.checkHost(name, { subject: 'never' }) === undefined,
   );
   for (const h of missing)
     add(

@@ -39,6 +39,7 @@ import {
   type EndpointProbe,
   probeEndpoint,
   probeHttp,
+  toPeerTarget,
 } from '../../client/health/endpoint-probe.ts';
 import { canonicalEndpointAddress } from '../../wire/channel-options.ts';
 import { fetchDataHashes } from './data-hashes.ts';
@@ -275,8 +276,8 @@ function probeAllPeerPorts(members: readonly Member[], probeOptions: ProbeOption
 async function findWrongSchemeUrls(peerProbes: readonly PeerPortProbe[], { client }: ProbeOptions): Promise<string[]> {
   const options = { client, probeTimeoutMs: schemeProbeMs };
   const found = peerProbes.map(async ({ url, portState, certificate }): Promise<string[]> => {
-    const target = parseEndpoint(url, false);
-    if (portState !== 'open' || certificate !== undefined || target.unix) return [];
+    const target = toPeerTarget(url);
+    if (portState !== 'open' || certificate !== undefined || target === undefined || target.unix) return [];
     const plain = await probeHttp({ ...target, secure: false }, '/version', options);
     if (target.secure) return plain.code === 200 ? [url] : [];
     // Go answers a plain request to a TLS port with status 400.

@@ -3,7 +3,7 @@ import type { Member } from '../../api/gen/etcdserverpb.ts';
 import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
 import type { RuleContext, DoctorFinding } from './rule-context.ts';
 import { checkCertificates, checkOwnCertificate } from './certificate-rules.ts';
-import { brokenPeerLinkCauses, checkPeerUrls } from './peer-url-rules.ts';
+import { brokenPeerLinkCauses, checkPeerUrls, hasUnreachablePeerUrl } from './peer-url-rules.ts';
 import { errors } from '../../api/status.ts';
 import { urlHostname, isLoopback } from '../../client/health/hosts.ts';
 import { didEndpointRespond } from '../../client/health/observation.ts';
@@ -181,7 +181,9 @@ function describeUnreachableMember(
     return {
       severity: 'warning',
       what: `${c.nameOf(owner.ID)}, a learner without a vote, accepts connections at ${where}, but does not answer yet`,
-      remedy: `wait while it receives the data of the others; its log shows the progress. If it makes no progress, remove it: member remove ${owner.ID.toString(16)}`,
+      remedy: hasUnreachablePeerUrl(c, owner)
+        ? `it cannot receive the data of the others until they reach its peer URL. To give up, remove it: member remove ${owner.ID.toString(16)}`
+        : `wait while it receives the data of the others; its log shows the progress. If it makes no progress, remove it: member remove ${owner.ID.toString(16)}`,
     };
   if (owner.isLearner === true && c.health.leader !== 0n)
     return {
@@ -231,6 +233,8 @@ function remedyForProbeFailure(
 ): string {
   const bare = from.replace(/^[a-z]+:\/\//i, '');
   switch (kind) {
+    case 'invalid-address':
+      return 'correct the endpoint, or the --advertise-client-urls of its member';
     case 'unknown-name':
       return 'fix the name in the endpoint, or its record in DNS';
     case 'refused':

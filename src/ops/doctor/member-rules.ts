@@ -111,6 +111,12 @@ function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
       case 'apart':
         yield found(...describeDisconnectedMembers(c, id, BigInt(`0x${detail}`)));
         break;
+      case 'invalid-url':
+        yield found(
+          `${name} has an invalid URL: ${detail}`,
+          `${c.command(`member update ${member} --peer-urls=URL`)}  # for a peer URL; correct a client URL in its --advertise-client-urls`,
+        );
+        break;
       case 'unstarted':
         yield found(
           `${name} was added, and never started`,

@@ -63,6 +63,8 @@ function findReportedProblem(c: RuleContext, m: Member): string | undefined {
   const links = [probes, probesWithLatestMetrics(probes, latencies)].flatMap((scrape) =>
     peers.map(({ ID }) => reportsConnection(ID, m.ID, scrape)),
   );
+  if (isWaitingLearner(c, m) && links.length > 0 && links.every((link) => link === 'never'))
+    return 'none of them has ever connected to it';
   if (links.includes(true) || !c.isPresent(m.ID)) return undefined;
   const metrics = probes.find((probe) => memberIdFromMetrics(probe.metrics) === m.ID)?.metrics;
   const isOpen = peerProbes.some(({ url, portState }) => m.peerURLs.includes(url) && portState === 'open');
@@ -71,6 +73,16 @@ function findReportedProblem(c: RuleContext, m: Member): string | undefined {
   const isOneWay = !links.includes(undefined) && peers.some(({ ID }) => reportsConnection(m.ID, ID, probes) === true);
   return isOneWay ? 'none of them has a connection to it' : undefined;
 }
+
+/** Whether a learner runs, but serves no clients yet, as while it waits for a snapshot. */
+function isWaitingLearner(c: RuleContext, m: Member): boolean {
+  const isHanging = c.facts.probes.some((v) => v.failure?.hangs === true && c.membersAdvertising(v).includes(m));
+  return m.isLearner && isHanging && !c.isPresent(m.ID);
+}
+
+/** Whether `checkPeerUrls` reports that the other members cannot reach this one. */
+export const hasUnreachablePeerUrl = (c: RuleContext, m: Member): boolean =>
+  describeUnreachableUrl(c, m, findShutPeerPorts(c).get(m.ID)) !== undefined;
 
 /**
  * Finds running members whose peer port does not accept this machine's connection. Finds none if no member's port does,
@@ -85,7 +97,7 @@ function findShutPeerPorts(c: RuleContext): ReadonlyMap<bigint, PeerPortProbe | 
     forClients.has(k.url) ? ({ ...k, portState: 'closed', why: 'clients are served there' } as const) : k,
   );
   const ports = members.flatMap((m) => {
-    if (c.memberHealth(m.ID)?.takesPart !== true) return [];
+    if (c.memberHealth(m.ID)?.takesPart !== true && !isWaitingLearner(c, m)) return [];
     const peerProbes = tried.filter((k) => m.peerURLs.includes(k.url) && !(isSpread && isLoopback(urlHostname(k.url))));
     return [
       {

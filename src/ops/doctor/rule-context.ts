@@ -12,6 +12,7 @@ import { type ClusterHealth, computeClusterHealth } from '../../client/health/cl
 import type { DoctorFacts } from './facts.ts';
 import { probesWithLatestMetrics } from './latency.ts';
 import { formatRemedyCommand } from './remedy-command.ts';
+import { describeUrlProblem } from '../../base/text/member-url.ts';
 
 export type FindingSeverity = 'warning' | 'critical';
 
@@ -154,6 +155,7 @@ export class RuleContext {
         name: m.name,
         peerUrls: known?.peerURLs ?? [],
         clientUrls: known?.clientURLs ?? (met === undefined ? [] : [met.probe.endpoint]),
+        urlProblems: known && m.invalidUrls?.map(describeUrlProblem),
         learner: m.learner,
         status: met === undefined ? undefined : statusLine(met),
         presence: m.presence,

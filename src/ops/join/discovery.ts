@@ -21,6 +21,7 @@ import type { ServerConfig, SrvDiscoveryConfig, TokenDiscoveryConfig } from '../
 import { formatIdAsHex, computeMemberId } from '../../server/membership/ids.ts';
 import { sleep } from '../../base/sleep.ts';
 import type { OperationClock } from '../../base/clock.ts';
+import { describeUrlProblem, parseMemberUrl } from '../../base/text/member-url.ts';
 
 /** The registry refused this member, or is unusable. */
 export class DiscoveryError extends BootstrapError {
@@ -70,9 +71,12 @@ async function discoverBySrv(
   const suffix = serviceName === '' ? '' : `-${serviceName}`;
   const own = new Map<string, string>();
   for (const url of config.initialAdvertisePeerUrls) {
-    const { hostname, port, protocol } = new URL(url);
-    for (const address of await resolveHost(hostname.replace(/^\[|\]$/g, '')))
-      own.set(`${address} ${port}`, protocol.slice(0, -1));
+    const at = parseMemberUrl(url);
+    if (at.kind === 'undialable')
+      throw new BootstrapError(`error setting up initial cluster: ${describeUrlProblem({ url, reason: at.reason })}`);
+    if (at.kind === 'tcp')
+      for (const address of await resolveHost(at.host))
+        own.set(`${address} ${at.port}`, at.isSecure ? 'https' : 'http');
   }
   const found: string[] = [];
   const failures: string[] = [];

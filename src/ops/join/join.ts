@@ -29,6 +29,8 @@ import { sleep } from '../../base/sleep.ts';
 import type { OperationClock } from '../../base/clock.ts';
 import type { RunningServer } from '../../server/server-types.ts';
 import { quoteShellWord } from '../../base/text/shell-word.ts';
+import { areSameMemberUrls } from '../../base/text/member-url.ts';
+import { describeUnreachablePeers } from './unreachable-peers.ts';
 
 /**
  * How long to retry a step that the cluster keeps rejecting for the same reason, ms. Members that have just connected
@@ -178,7 +180,7 @@ class ClusterJoiner {
           { reason: 'endpointIsProxy' },
         );
       await this.#checkQuota();
-      const own = members.find((m) => sameUrls(m.peerURLs, urls));
+      const own = members.find((m) => areSameMemberUrls(m.peerURLs, urls));
       const others = members.filter((m) => m !== own);
       const view = await this.#remote.members(others.flatMap((m) => m.peerURLs).sort(), peerMs);
       if (own === undefined) {
@@ -212,7 +214,7 @@ class ClusterJoiner {
           reason: 'unknownToPeers',
           what:
             view === undefined
-              ? describeUnreachablePeers(members.flatMap((m) => (m === own ? [] : m.peerURLs)))
+              ? this.#describeUnreachable(members.flatMap((m) => (m === own ? [] : m.peerURLs)))
               : 'the other members do not know of this one yet',
         };
       return Object.freeze({ ...this.#config, initialCluster: buildInitialCluster(this.#config, members) });
@@ -238,7 +240,9 @@ class ClusterJoiner {
       const voters = known?.members.filter((m) => !m.isLearner) ?? [];
       const isAwaited = voters.some(
         (m) =>
-          m.name === '' && m.clientURLs.length === 0 && sameUrls(m.peerURLs, this.#config.initialAdvertisePeerUrls),
+          m.name === '' &&
+          m.clientURLs.length === 0 &&
+          areSameMemberUrls(m.peerURLs, this.#config.initialAdvertisePeerUrls),
       );
       if (known === undefined || voters.length !== 2 || !isAwaited) throw error;
       return known;
@@ -275,6 +279,9 @@ class ClusterJoiner {
           `if it replaces that member, first run: tsetcd member remove ${formatIdAsHex(namesake.ID)}`,
         { reason: 'nameTaken' },
       );
+    // If no member answers, the cause is probably on this side, and not that a learner is down.
+    if (view === undefined)
+      return { key: 'peers', reason: 'peersUnreachable', what: this.#describeUnreachable(peerUrls) };
     const learners = members.filter((m) => m.isLearner && m.name !== '');
     if (learners.length >= maxLearners) {
       const answers = await Promise.all(learners.map((m) => this.#remote.version(m.peerURLs, peerMs)));
@@ -302,18 +309,16 @@ class ClusterJoiner {
           `member ${formatIdAsHex(unstarted.ID)} at ${unstarted.peerURLs.join(',')} was added and has not started: ` +
           `start it, or remove it with tsetcd member remove ${formatIdAsHex(unstarted.ID)}`,
       };
-    if (view === undefined)
-      return {
-        key: 'peers',
-        reason: 'peersUnreachable',
-        what: describeUnreachablePeers(peerUrls),
-      };
     if (view.clusterId !== clusterId)
       throw new JoinError(
         `the peer URLs ${peerUrls.join(', ')} belong, as seen from this machine, to a different cluster than ${this.#config.join.endpoints.join(', ')}`,
         { reason: 'peerUrlsOfOtherCluster' },
       );
     return this.#checkVersion(peerUrls);
+  }
+
+  #describeUnreachable(peerUrls: readonly string[]): string {
+    return describeUnreachablePeers(peerUrls.map((url) => ({ url, error: this.#remote.findFailure?.(url) })));
   }
 
   async #checkVersion(peerUrls: readonly string[]): Promise<JoinBlocker | undefined> {
@@ -405,8 +410,6 @@ class ClusterJoiner {
   }
 }
 
-const sameUrls = (a: readonly string[], b: readonly string[]): boolean => [...a].sort().join() === [...b].sort().join();
-
 const isOwnMachine = (url: string): boolean =>
   /^(unixs?:|https?:\/\/(localhost|127\.[\d.]+|\[::1\]|0\.0\.0\.0|\[::\])(:|$))/.test(url);
 
@@ -417,7 +420,7 @@ const isOwnMachine = (url: string): boolean =>
 function buildInitialCluster(config: ServerConfig, members: readonly Member[]): ServerConfig['initialCluster'] {
   const cluster = new Map([[config.name, config.initialAdvertisePeerUrls]]);
   for (const m of members) {
-    if (sameUrls(m.peerURLs, config.initialAdvertisePeerUrls)) continue;
+    if (areSameMemberUrls(m.peerURLs, config.initialAdvertisePeerUrls)) continue;
     cluster.set(m.name === '' || cluster.has(m.name) ? formatIdAsHex(m.ID) : m.name, [...m.peerURLs].sort());
   }
   return cluster;
@@ -430,9 +433,6 @@ function missingDataMessage(own: Member, { dataDir }: ServerConfig): string {
     `Start it with its data, or run ${formatReplaceCommand(own.name, own.peerURLs)} to replace it. You can also remove it, and start this one again: tsetcd member remove ${id}`
   );
 }
-
-const describeUnreachablePeers = (peerUrls: readonly string[]): string =>
-  `no member answers at its peer URL (${peerUrls.join(', ')}): the peer URLs must be reachable from this machine; if they are wrong, change them with tsetcd member update`;
 
 function unreachableText({ initialAdvertisePeerUrls, listenPeerUrls }: ServerConfig): string {
   const port = /:(\d+)$/.exec(listenPeerUrls[0] ?? '')?.[1] ?? '2380';
@@ -541,7 +541,7 @@ function peerUrlUpdateHint(
   advertised: readonly string[] | undefined,
 ): string {
   const known = cluster.member(memberId)?.peerUrls;
-  if (advertised === undefined || known === undefined || sameUrls(known, advertised)) return '';
+  if (advertised === undefined || known === undefined || areSameMemberUrls(known, advertised)) return '';
   return `. The cluster keeps the peer URLs of the first start; to change them: tsetcd member update ${formatIdAsHex(memberId)} --peer-urls=${advertised.join(',')}`;
 }
 

@@ -8,6 +8,7 @@
 import type { Clock } from '../../base/clock.ts';
 import { sleep } from '../../base/sleep.ts';
 import { bracketHost } from '../../base/host-port.ts';
+import { normalizeMemberUrl } from '../../base/text/member-url.ts';
 
 /** Returns the first address of a host; undefined while there is none. */
 export type HostResolver = (host: string) => Promise<string | undefined>;
@@ -43,8 +44,8 @@ export class PeerUrlComparer {
   }
 
   async compare(a: readonly string[], b: readonly string[]): Promise<UrlComparisonResult> {
-    const left = [...a].sort();
-    const right = [...b].sort();
+    const left = a.map(normalizeMemberUrl).sort();
+    const right = b.map(normalizeMemberUrl).sort();
     const asText = { same: equalLists(left, right), left, right, unknownHost: undefined };
     if (asText.same || left.length !== right.length || this.#resolve === undefined) return asText;
     const resolved: string[][] = [];

@@ -14,6 +14,7 @@ import { initialClusterVersion } from '../membership/remote-cluster.ts';
 import type { MemberComponentOptions } from './component-options.ts';
 import { completionFromCallback, type ProposalTracker } from './proposals.ts';
 import type { ReadIndex } from './read-index.ts';
+import { formatIdAsHex } from '../membership/ids.ts';
 
 /** Interval between scans for expired leases, and the maximum number of leases per scan: 1000 per second. */
 const leaseScanMs = 500;
@@ -110,11 +111,26 @@ export class MemberBackgroundTasks {
           'publish-timeout': formatDuration(timeoutMs),
           error: failed.message,
         });
+        this.#reportUnreachablePeerUrl();
         clock.after(publishRetryMs, () => {
           if (this.#publication === publication) this.publish(done);
         });
       }),
     );
+  }
+
+  /** Log entries can reach a member through the connections that it opens, but a snapshot needs its peer URL. */
+  #reportUnreachablePeerUrl(): void {
+    const { config, memberId, log, cluster, transport, leadership } = this.#options;
+    const link = transport.linkWith?.(leadership.lead);
+    if (link === undefined || !link.reaches || link.isReached) return;
+    const urls = cluster.member(memberId)?.peerUrls ?? config.initialAdvertisePeerUrls;
+    log.warn('the leader does not reach this member at its peer URL, and cannot send it a snapshot', {
+      event: 'peerUrlNotReached',
+      'peer-urls': urls,
+      'leader-id': leadership.lead,
+      hint: `the leader's log has the cause. Check the firewall and this member's peer certificate, or correct the URL: tsetcd member update ${formatIdAsHex(memberId)} --peer-urls=URL`,
+    });
   }
 
   /**

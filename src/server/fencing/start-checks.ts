@@ -18,6 +18,7 @@ import { byId, byPeerUrl, decide, peerGraceMs, type Verdict } from './decide.ts'
 import type { Evidence, Members } from './evidence.ts';
 import { Markers } from './markers.ts';
 import { forgetRemoval, listRemovalMarkerDirs, logRemoval } from './removal.ts';
+import { areSameMemberUrls } from '../../base/text/member-url.ts';
 
 /** How long an ordinary start waits for a peer's response, ms. It is short, since the peers' machines may be down. */
 const quickProbeMs = 1000;
@@ -322,8 +323,7 @@ async function gatherForcedStart(
   const [isAtOwnAddress = false, url, areRunning, areStopped] = await Promise.all([
     // Check whether this process runs at the member's recorded peer URLs. `--initial-advertise-peer-urls` may differ
     // from them, since it has no effect after the first start; in that case, probe the recorded URLs.
-    [...ownUrls].sort().join() === [...config.initialAdvertisePeerUrls].sort().join() ||
-      requested?.isStartingAt?.(ownUrls, peerGraceMs),
+    areSameMemberUrls(ownUrls, config.initialAdvertisePeerUrls) || requested?.isStartingAt?.(ownUrls, peerGraceMs),
     requested?.serves?.(clusterId, urls, peerGraceMs),
     Promise.all(others.map(runs)),
     earlierUrls.length > 0 && requested?.isStoppedAt?.(earlierUrls, peerGraceMs),

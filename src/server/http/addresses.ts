@@ -3,6 +3,7 @@ import { type Server } from 'node:net';
 import { splitHostPort, toListenOptions } from '../../base/host-port.ts';
 import { lookupInHostsFile } from '../../host/platform/hosts-file.ts';
 import { bindServer, BoundPort, type ListenAddress } from '../../wire/port.ts';
+import { decodeIpv6Zone } from '../../base/text/member-url.ts';
 
 /**
  * Parses `http://host:port` or `unix://path`. As in Go, `localhost` means its IPv4 address if there
@@ -12,7 +13,7 @@ export function parseListenAddress(url: string, hostsFile?: string): ListenAddre
   const m = /^([a-z]+):\/\/(.*)$/.exec(url);
   const rest = m?.[2] ?? '';
   if (m?.[1]?.startsWith('unix') === true) return { path: rest };
-  const at = splitHostPort(rest);
+  const at = splitHostPort(decodeIpv6Zone(rest));
   const host = at?.host ?? '';
   const port = at?.port ?? 0;
   if (host === 'localhost') return { host: lookupInHostsFile(host, hostsFile)[0] ?? '127.0.0.1', port };

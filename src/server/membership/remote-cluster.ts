@@ -38,6 +38,8 @@ export interface MemberIdentity {
 export interface RemoteClusterSource {
   /** Fetches the cluster's member list. @param isExpected  true if no response is likely; no warning is then logged */
   members(urls: readonly string[], timeoutMs: number, isExpected?: boolean): Promise<RemoteClusterView | undefined>;
+  /** Why the latest request to this URL failed; undefined if it did not. */
+  findFailure?(url: string): string | undefined;
   version(
     urls: readonly string[],
     timeoutMs: number,

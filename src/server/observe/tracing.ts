@@ -28,7 +28,7 @@ export function startTracing(options: {
 }): Tracing {
   const { config, clock, random, log, serverVersion } = options;
   const channel = connectHttp2(
-    { text: config.address, address: withPort(config.address), secure: false, unix: false },
+    { text: config.address, address: toCollectorAddress(config.address), secure: false, unix: false },
     {
       tls: undefined,
       connectTimeoutMs,
@@ -57,7 +57,8 @@ export function startTracing(options: {
   return { tracer, spans, close: () => spans.close() };
 }
 
-/** Adds the default port 4317 of gRPC collectors. */
-function withPort(address: string): string {
+/** Removes the prefix of gRPC's default resolver, and adds the default port 4317 of gRPC collectors. */
+function toCollectorAddress(target: string): string {
+  const address = target.replace(/^dns:\/\/\//, '');
   return /:\d+$/.test(address) ? address : `${address}:4317`;
 }

@@ -5,6 +5,7 @@
 import { compareMinorVersions } from '../../base/version.ts';
 import type { MemberId } from '../../raft/types.ts';
 import { formatIdAsHex } from '../membership/ids.ts';
+import { decodeEscapes } from '../../base/text/go-url.ts';
 
 /** The oldest cluster version that this server supports. */
 export const minClusterVersion = '3.0.0';
@@ -24,8 +25,20 @@ export function peerIdentityHeaders(own: LocalMemberIdentity): Record<string, st
     'X-Server-Version': own.serverVersion,
     'X-Min-Cluster-Version': minClusterVersion,
     'X-Etcd-Cluster-ID': formatIdAsHex(own.clusterId),
-    'X-PeerURLs': own.peerUrls().join(','),
+    'X-PeerURLs': own.peerUrls().map(encodeUrlForHeader).join(','),
   };
+}
+
+/** Percent-encodes what a header cannot carry: control characters, and those beyond Latin-1. */
+const encodeUrlForHeader = (url: string): string =>
+  url
+    .trim()
+    .replace(/[^\x20-\x7e\xa0-\xff]+/g, (run) => Buffer.from(run).toString('hex').toUpperCase().replace(/../g, '%$&'));
+
+/** Reads `X-PeerURLs`; undefined if it has anything but URLs. */
+export function parsePeerUrlsHeader(header: string): string[] | undefined {
+  const urls = header.split(',').map((url) => decodeEscapes(url, /(%[89a-f][0-9a-f])+/gi));
+  return urls.every((url) => /^(https?|unixs?):\/\/\S+$/i.test(url)) ? urls : undefined;
 }
 
 export const incompatibleVersionMessage = 'incompatible version';

@@ -6,6 +6,10 @@ import { connect as connectTls, type ConnectionOptions, type TLSSocket } from 'n
 import { progressBytes } from '../../wire/limits.ts';
 import { buildClientTlsAlert, parseKeyLogSecret } from '../../wire/tls-alert.ts';
 import { formatTlsHandshakeError } from '../../wire/tls-error-messages.ts';
+import { describeUrlProblem, parseMemberUrl } from '../../base/text/member-url.ts';
+import { tlsServerName } from '../../base/host-port.ts';
+import { checkMemberIdentity } from '../../host/platform/certificate-rules.ts';
+import { describeAllAttempts } from '../../host/platform/localhost.ts';
 
 /** Close idle connections before the other side does: etcd's peer port closes them after 5 s. */
 const idleMs = 4000;
@@ -117,8 +121,10 @@ function dial(
   { dialMs, handshakeMs }: DialTimeouts,
   done: DialCallback,
 ): TLSSocket {
+  // This may throw, so it comes before the socket, whose errors would otherwise have no listener.
+  const certificates = tls.dialOptions();
   const raw = connect(how as NetConnectOpts);
-  const socket = connectTls({ ...how, ...tls.dialOptions(), rejectUnauthorized: false, socket: raw });
+  const socket = connectTls({ ...how, ...certificates, rejectUnauthorized: false, socket: raw });
   let over = false;
   const finish: DialCallback = (error, dialled) => {
     if (over) return;
@@ -186,7 +192,7 @@ export class PeerClient {
     this.#options = options;
     this.#urls = options.urls;
     this.#plain = new Agent({ keepAlive: true, timeout: idleMs });
-    this.#secure = new TlsAgent({ keepAlive: true, timeout: idleMs });
+    this.#secure = new TlsAgent({ keepAlive: true, timeout: idleMs, checkServerIdentity: checkMemberIdentity });
     const { tls, dialMs, handshakeMs = defaultHandshakeMs } = options;
     // Override `createConnection`, since the agent's default would resume TLS sessions without verifying the peer
     // again.
@@ -226,6 +232,7 @@ export class PeerClient {
   /**
    * Starts a request. The caller handles `error` and `response`, and ends the request. Connecting
    * has its own timeout.
+   * @throws Error if the URL cannot be dialled, or a header is invalid
    */
   open(
     url: string,
@@ -233,22 +240,16 @@ export class PeerClient {
   ): ClientRequest {
     const { method, path, headers } = options;
     const { dialMs, lookup, localAddress } = this.#options;
-    const at = /^(https?|unixs?):\/\/(.*)$/.exec(url);
-    const scheme = at?.[1] ?? 'http';
-    const secure = scheme === 'https' || scheme === 'unixs';
-    const agent = secure ? this.#secure : this.#plain;
+    const address = parseMemberUrl(url);
+    if (address.kind === 'undialable') throw new Error(describeUrlProblem({ url, reason: address.reason }));
+    const [make, agent] = address.isSecure ? [secureRequest, this.#secure] : [request, this.#plain];
     const base = { method, path, headers, agent, lookup, autoSelectFamilyAttemptTimeout: familyMs };
-    let req: ClientRequest;
-    if (scheme.startsWith('unix')) {
-      const make = secure ? secureRequest : request;
-      req = make({ ...base, socketPath: at?.[2] ?? '' });
-    } else {
-      const { hostname, port } = new URL(url);
-      const host = hostname.replace(/^\[|\]$/g, '');
-      const make = secure ? secureRequest : request;
-      req = make({ ...base, host, port: port === '' ? (secure ? 443 : 80) : Number(port), localAddress });
-    }
-    req.once('socket', (socket) => {
+    const req = make(
+      address.kind === 'unix'
+        ? { ...base, socketPath: address.path }
+        : { ...base, host: address.host, port: address.port, servername: tlsServerName(address.host), localAddress },
+    );
+    req.on('error', describeAllAttempts).once('socket', (socket) => {
       socket.setNoDelay(true);
       if (!socket.connecting) return;
       const timer = new DeferredTimeout(dialMs, () => req.destroy(new Error(`dial ${url}: i/o timeout`)));
@@ -260,8 +261,9 @@ export class PeerClient {
   }
 
   /**
-   * Sends a request and reads the entire response; calls `done` once. If an idle connection turns out to be closed, a
-   * GET is retried. A POST is not: the peer may already have received it, and a forwarded write could be applied twice.
+   * Sends a request and reads the entire response; calls `done` once, and never before it has returned. If an idle
+   * connection turns out to be closed, a GET is retried. A POST is not: the peer may already have received it, and a
+   * forwarded write could be applied twice.
    */
   request(
     options: PeerRequestOptions,
@@ -269,6 +271,7 @@ export class PeerClient {
   ): { cancel(): void } {
     const url = this.url;
     let over = false;
+    let hasReturned = false;
     let req: ClientRequest | undefined;
     let stallTimer: DeferredTimeout | undefined;
     const endHandshakeWait = (): void => {
@@ -301,6 +304,8 @@ export class PeerClient {
     };
     const finish = (error: Error | undefined, answer: PeerHttpResponse | undefined): void => {
       if (over) return;
+      // Not `nextTick`: a caller that retries at once would keep the event loop from polling.
+      if (!hasReturned) return void setImmediate(finish, error, answer);
       if (error !== undefined) this.failed(url);
       end();
       done(error, answer);
@@ -358,6 +363,7 @@ export class PeerClient {
       this.#forwarded.waiting.add(forwarded);
       this.#sendForwarded();
     } else attempt();
+    hasReturned = true;
     return {
       cancel: () => {
         end();

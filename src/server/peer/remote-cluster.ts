@@ -25,6 +25,8 @@ export interface RemoteClusterClientOptions {
 
 export class RemoteClusterClient implements RemoteClusterSource {
   readonly #options: RemoteClusterClientOptions;
+  /** By URL; a cluster has a few. */
+  readonly #failures = new Map<string, string | undefined>();
 
   constructor(options: RemoteClusterClientOptions) {
     this.#options = options;
@@ -51,6 +53,10 @@ export class RemoteClusterClient implements RemoteClusterSource {
       if (members.length > 0) return { clusterId, members };
     }
     return undefined;
+  }
+
+  findFailure(url: string): string | undefined {
+    return this.#failures.get(url);
   }
 
   /** The server and cluster version at one of `urls`. */
@@ -140,6 +146,7 @@ export class RemoteClusterClient implements RemoteClusterSource {
     return new Promise((resolve) => {
       client.request({ method: 'GET', path, timeoutMs, bytesMax: responseBytesMax }, (error, answer) => {
         client.close();
+        this.#failures.set(url, error?.message);
         resolve({ error, answer });
       });
     });

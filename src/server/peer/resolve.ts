@@ -5,7 +5,8 @@
  * (`base/resolv-conf.ts`). Node handles literal addresses itself. Only the system's own resolver knows
  * all names on Windows and macOS, so it is asked there, with at most one query per name at a time.
  */
-import { lookup, Resolver } from 'node:dns';
+import { lookup } from 'node:dns';
+import { Resolver } from 'node:dns/promises';
 import { readFileSync } from 'node:fs';
 import { isIP, type LookupFunction } from 'node:net';
 import { hostname } from 'node:os';
@@ -13,6 +14,7 @@ import { dnsSearchNames, parseResolvConf, type ResolvConf } from '../../base/res
 import { lookupInHostsFile } from '../../host/platform/hosts-file.ts';
 import { resolvConfPath } from '../../host/platform/paths.ts';
 import { resolverCachesAnswers } from '../../host/platform/runtime.ts';
+import { queryNameServers } from '../../host/platform/name-servers.ts';
 
 export { dnsSearchNames, parseResolvConf };
 
@@ -20,8 +22,7 @@ export { dnsSearchNames, parseResolvConf };
  * Timeout of the first DNS query, ms, and the number of attempts; later attempts wait longer. The attempts may outlast
  * the connect timeout of 2 s. An answer that arrives after that is used by the next connection attempt.
  */
-const dnsTimeoutMs = 700;
-const dnsTries = 3;
+const resolverOptions = { timeout: 700, tries: 3 } as const;
 /**
  * How long to wait for IPv6 addresses when the IPv4 ones are known, ms: some name servers never
  * answer for IPv6 (RFC 8305 §3).
@@ -48,7 +49,8 @@ export interface DnsConfigPaths {
 
 /**
  * A `lookup` function for `net.connect` and `http.request`. With `all`, returns addresses of both
- * families, IPv4 first.
+ * families, IPv4 first. It never calls back before it has returned: a connection that failed at once would report its
+ * error before the HTTP client listens for it.
  */
 export function createPeerDnsLookup(
   nowMs: () => number,
@@ -59,7 +61,7 @@ export function createPeerDnsLookup(
   const dns = resolv === undefined ? { find: querySystemResolver } : new SystemDns(resolv);
   const find = (name: string, done: (found: LookupResult) => void): void => {
     const cached = cache.get(name);
-    if (cached !== undefined && cached.untilMs > nowMs()) return done(cached);
+    if (cached !== undefined && cached.untilMs > nowMs()) return void setImmediate(done, cached);
     const keep = (found: LookupResult): void => {
       if (cache.size >= cachedMax) cache.clear();
       if (found.addresses.length > 0) cache.set(name, { addresses: found.addresses, untilMs: nowMs() + cachedMs });
@@ -67,7 +69,7 @@ export function createPeerDnsLookup(
     const listed = lookupInHostsFile(name, hosts);
     if (listed.length > 0) {
       keep({ addresses: listed });
-      return done({ addresses: listed });
+      return void setImmediate(done, { addresses: listed });
     }
     // Concurrent connection attempts to the same member share one query.
     const others = pending.get(name);
@@ -77,7 +79,7 @@ export function createPeerDnsLookup(
     dns.find(name, (found) => {
       pending.delete(name);
       keep(found);
-      for (const notify of waiting) notify(found);
+      for (const notify of waiting) setImmediate(notify, found);
     });
   };
   return (name, options, callback) => {
@@ -118,7 +120,7 @@ class SystemDns {
 
   constructor(path: string) {
     this.#path = path;
-    this.#resolver = new Resolver({ timeout: dnsTimeoutMs, tries: dnsTries });
+    this.#resolver = new Resolver(resolverOptions);
   }
 
   find(name: string, done: (found: LookupResult) => void): void {
@@ -149,7 +151,7 @@ class SystemDns {
     if (text === this.#text && !resolverCachesAnswers) return;
     this.#text = text;
     this.#conf = parseResolvConf(text, hostname());
-    this.#resolver = new Resolver({ timeout: dnsTimeoutMs, tries: dnsTries });
+    this.#resolver = new Resolver(resolverOptions);
     try {
       if (this.#conf.servers.length > 0) this.#resolver.setServers(this.#conf.servers);
     } catch {
@@ -172,19 +174,20 @@ function resolveAddresses(resolver: Resolver, name: string, done: (found: Lookup
     clearTimeout(timer);
     done({ addresses: [...(four ?? []), ...(six ?? [])], problem });
   };
-  const failed = (error: NodeJS.ErrnoException | null): void => {
-    if (error !== null && error.code !== 'ENOTFOUND' && error.code !== 'ENODATA')
-      problem ??= dnsErrorTexts.get(error.code ?? '') ?? error.message;
-  };
-  resolver.resolve4(name, (error, addresses) => {
-    failed(error);
-    four = addresses ?? [];
+  const query = (method: 'resolve4' | 'resolve6'): Promise<readonly string[]> =>
+    queryNameServers(resolver, resolverOptions, (server) => server[method](name)).catch(
+      ({ code = '', message }: NodeJS.ErrnoException) => {
+        if (code !== 'ENOTFOUND' && code !== 'ENODATA') problem ??= dnsErrorTexts.get(code) ?? message;
+        return [];
+      },
+    );
+  void query('resolve4').then((addresses) => {
+    four = addresses;
     if (six !== undefined) finish();
     else if (four.length > 0) timer = setTimeout(finish, otherFamilyMs);
   });
-  resolver.resolve6(name, (error, addresses) => {
-    failed(error);
-    six = addresses ?? [];
+  void query('resolve6').then((addresses) => {
+    six = addresses;
     if (four !== undefined) finish();
   });
 }

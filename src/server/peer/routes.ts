@@ -33,7 +33,12 @@ import {
   sendHttpResponse,
   sendTextResponse,
 } from '../../wire/http-responses.ts';
-import { clusterIdMismatchMessage, parseHexMemberId, checkPeerCompatibility } from './compatibility.ts';
+import {
+  clusterIdMismatchMessage,
+  parseHexMemberId,
+  checkPeerCompatibility,
+  parsePeerUrlsHeader,
+} from './compatibility.ts';
 import { peerMessageBytesMax } from './framing.ts';
 import type { PeerMetrics } from './peer-metrics.ts';
 import { forceRemovedHeader, absenceLogHeader, hashKvUrlPath, memberIdUrlPath } from './peer-requests.ts';
@@ -148,10 +153,9 @@ class Routes {
   #registerRemote(request: HttpRequest): void {
     const { transport, member } = this.#options;
     const from = parseHexMemberId(request.headers.get('x-server-from') ?? '');
-    const urls = request.headers.get('x-peerurls') ?? '';
-    if (from === undefined || urls === '' || transport.knows(from) || member.cluster.isRemoved(from)) return;
-    const list = urls.split(',');
-    if (list.every((u) => /^(https?|unixs?):\/\/\S+$/.test(u))) transport.addRemote(from, list);
+    if (from === undefined || transport.knows(from) || member.cluster.isRemoved(from)) return;
+    const urls = parsePeerUrlsHeader(request.headers.get('x-peerurls') ?? '');
+    if (urls !== undefined) transport.addRemote(from, urls);
   }
 
   #raft(request: HttpRequest, response: HttpResponse): void {

@@ -11,6 +11,7 @@ import type { Log } from '../../base/log.ts';
 import type { Random } from '../../base/random.ts';
 import { formatDuration } from '../../base/duration.ts';
 import { GatewayHandshake } from './gateway-handshake.ts';
+import { HostDial } from '../../wire/host-lookup.ts';
 
 /**
  * Maximum number of client connections; further ones are closed at once. Each needs two sockets.
@@ -139,7 +140,10 @@ export class TcpGateway {
     if (remote === undefined) return onNoneAccepts?.();
     const others = untried.filter((r) => r !== remote);
     const { host, port } = remote.target;
-    const member = connect({ host, port, noDelay: true, allowHalfOpen: true, ...tcpKeepAliveOptions });
+    const dial = new HostDial();
+    const member = dial.track(
+      connect({ host, port, ...dial.options, noDelay: true, allowHalfOpen: true, ...tcpKeepAliveOptions }),
+    );
     this.#track(member);
     let isDialling = true;
     member.setTimeout(dialTimeoutMs, () => member.destroy(new Error('i/o timeout')));
@@ -147,7 +151,13 @@ export class TcpGateway {
       if (!isDialling) return;
       isDialling = false;
       this.#deactivate(remote, error);
-      this.#dial(handshake, others, onNoneAccepts);
+      this.#dial(handshake, others, () => {
+        if (dial.hasMoved === undefined) return onNoneAccepts?.();
+        // That was the member's last known address, and the overdue lookup may still find a new one.
+        void dial.hasMoved.then((isMoved) =>
+          isMoved ? this.#dial(handshake, [remote], onNoneAccepts) : onNoneAccepts?.(),
+        );
+      });
     });
     member.once('connect', () => {
       isDialling = false;
@@ -212,7 +222,8 @@ export class TcpGateway {
   #reactivate(remote: Remote): void {
     remote.checking = true;
     const { host, port } = remote.target;
-    const socket = connect({ host, port });
+    const dial = new HostDial();
+    const socket = dial.track(connect({ host, port, ...dial.options }));
     this.#track(socket);
     socket.setTimeout(dialTimeoutMs, () => socket.destroy(new Error('i/o timeout')));
     socket.once('connect', () => {

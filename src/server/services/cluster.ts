@@ -8,6 +8,7 @@ import type { UnaryCall } from '../../wire/call.ts';
 import type { FailableCall } from './call-authorizer.ts';
 import { failCallOnError, type ServiceContext } from './context.ts';
 import type { ClusterMember } from '../membership/member-json.ts';
+import { findMemberUrlRefusal, normalizeMemberUrl } from '../../base/text/member-url.ts';
 
 const memberChangeInvariant = 'a change that was made tells the members';
 
@@ -80,26 +81,11 @@ export function toWireMember(m: ClusterMember): Member {
   return { ID: m.id, name: m.name, peerURLs: [...m.peerUrls], clientURLs: [...m.clientUrls], isLearner: m.isLearner };
 }
 
-/**
- * Checks and sorts peer URLs by etcd's rules: scheme http, https, unix or unixs; a host with a port
- * (unix: anything); no path. Undefined when one is invalid or there are none.
- */
+/** Checks, normalizes and sorts the peer URLs of a new member, as etcd does. Undefined if one is refused or there is none. */
 export function normalizePeerUrls(urls: readonly string[]): string[] | undefined {
-  if (urls.length === 0) return undefined;
-  const out: string[] = [];
-  for (const raw of urls) {
-    const url = raw.trim();
-    const m = /^(https?|unixs?):\/\/([^/?#]*)([^?#]*)/i.exec(url);
-    if (m === null) return undefined;
-    const [, scheme = '', authority = '', path = ''] = m;
-    if (/^https?$/i.test(scheme)) {
-      // host:port, with IPv6 in brackets. Host or port may be empty, as in Go's url.Parse and
-      // SplitHostPort.
-      const host = authority.slice(authority.lastIndexOf('@') + 1);
-      if (!/^(\[[^\]]*\]|[^:[\]]*):[0-9]*$/.test(host)) return undefined;
-      if (path !== '') return undefined;
-    }
-    out.push(url);
-  }
-  return out.sort();
+  // Unlike etcd, accept a socket whose path is not valid in a URL, since members can use it.
+  const isAccepted = (url: string): boolean =>
+    findMemberUrlRefusal(url) === undefined || /^unixs?:\/\/[^\x00-\x1f\x7f]+$/.test(url);
+  const normalized = urls.map(normalizeMemberUrl);
+  return normalized.length > 0 && normalized.every(isAccepted) ? normalized.sort() : undefined;
 }

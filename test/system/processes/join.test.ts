@@ -151,6 +151,29 @@ it('--join does not promote a member that its peers cannot reach, and logs why',
   await until('its vote', () => votes(client));
 }, 120_000);
 
+it('--join and doctor name the peer URL at which a learner cannot get its snapshot', async () => {
+  const c = await ProcessCluster.start({
+    kinds: ['tsetcd'],
+    args: ['--snapshot-count=20', '--snapshot-catchup-entries=5'],
+  });
+  started.push(c);
+  const client = c.client(c.member(0));
+  for (let i = 0; i < 250; i++) await client.put('k', 'v');
+  const [advertisedPeerPort = 0] = await freePorts(1);
+  const url = `http://127.0.0.1:${advertisedPeerPort}`;
+  const member = await joiner(c.member(0).endpoint, { advertisedPeerPort });
+  member.spawn();
+  await until(
+    'the log line',
+    () => member.log.split('\n').some((l) => l.includes('peerUrlNotReached') && l.includes(url)),
+    60_000,
+  );
+  const { stdout } = await run(launcher, [program, 'doctor', '-w', 'json', `--endpoints=${c.member(0).endpoint}`]);
+  expect(JSON.parse(stdout).findings).toContainEqual(
+    expect.objectContaining({ id: 'wrong-peer-url', what: expect.stringContaining(url) }),
+  );
+}, 120_000);
+
 it('--join does not promote a member that reaches only the leader, and logs why', async () => {
   const c = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'], network: true });
   started.push(c);

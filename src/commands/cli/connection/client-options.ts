@@ -92,12 +92,21 @@ export function secondConnectionOptions(
   return { ...first, endpoints, connect, username, password, tls, token: undefined, tokens: undefined };
 }
 
+/** The endpoints that `--discovery-srv` has found for a command, which the hints after an error name. */
+export const discoveredEndpoints = new WeakMap<object, readonly string[]>();
+
 /** The endpoints from the flags or from DNS; may be empty. */
 export async function resolveEndpoints(flags: ParsedFlags): Promise<string[]> {
   const domain = flags.string('discovery-srv');
   if (domain !== '') {
     const { discoverSrvEndpoints } = await import('./srv-endpoints.ts');
-    return discoverSrvEndpoints(domain, flags.string('discovery-srv-name'), flags.bool('insecure-discovery'));
+    const found = await discoverSrvEndpoints(
+      domain,
+      flags.string('discovery-srv-name'),
+      flags.bool('insecure-discovery'),
+    );
+    discoveredEndpoints.set(flags, found);
+    return found;
   }
   return flags.strings('endpoints').map((e) => e.trim());
 }

@@ -246,13 +246,28 @@ const normalizeEndpoint = (endpoint: string): string =>
 
 /**
  * Returns the name of the protected context whose cluster the command connects to; undefined if there is none. This is
- * either the selected context, or a protected context that has one of the command's endpoints.
+ * either the selected context, or a protected context that has the command's SRV domain or one of its endpoints.
  * @throws CommandError
  */
 export function protectedContextForFlags(flags: ParsedFlags, env: NodeJS.ProcessEnv): string | undefined {
   if (flags.context?.protected === true) return flags.context.name;
-  if (flags.context !== undefined && !flags.given('endpoints')) return undefined;
+  const byDomain = protectedContextForDomain(flags, env);
+  if (byDomain !== undefined || (flags.context !== undefined && !flags.given('endpoints'))) return byDomain;
   return protectedContextForEndpoints(flags.strings('endpoints'), env);
+}
+
+/** The protected context with the SRV records that a flag or variable names. It asks no name server. */
+function protectedContextForDomain(flags: ParsedFlags, env: NodeJS.ProcessEnv): string | undefined {
+  const domain = flags.string('discovery-srv');
+  const isNamed = (['discovery-srv', 'discovery-srv-name'] as const).some(
+    (name) => flags.given(name) && flags.source(name) !== 'context',
+  );
+  if (domain === '' || !isNamed) return undefined;
+  const toKey = (name = '', at = ''): string => `${name} ${at.trim().replace(/\.$/, '')}`.toLowerCase();
+  const requested = toKey(flags.string('discovery-srv-name'), domain);
+  return [...readContexts(env).all.values()].find(
+    (c) => c.protected && toKey(c.flags.get('discovery-srv-name'), c.flags.get('discovery-srv')) === requested,
+  )?.name;
 }
 
 /** The protected context that contains one of these endpoints. @throws CommandError */

@@ -3,7 +3,7 @@ import { readFileSync, statSync } from 'node:fs';
 import { Code, RpcError } from '../../../api/status.ts';
 import { etcdErrorName } from '../../../client/errors.ts';
 import { ExitCode, exitCodeFor } from '../../process/exit.ts';
-import { unresolvableEndpoint } from '../connection/client-options.ts';
+import { unresolvableEndpoint, discoveredEndpoints } from '../connection/client-options.ts';
 import type { CommandInvocation } from '../invocation.ts';
 import { formatToolLogLine } from '../../process/log-line.ts';
 import { writeStderr } from '../../process/output.ts';
@@ -56,11 +56,15 @@ export function explainError(error: OperationError, inv: CommandInvocation): str
   if (lacksRootRole(cause, inv)) return rootRoleHint;
   const reason = hintsByReason[etcdErrorName(cause.status)];
   if (reason !== undefined) return reason;
-  const endpoints = inv.flags.has('endpoints') ? inv.flags.strings('endpoints') : [];
+  const endpoints = listTriedEndpoints(inv);
   const why = describeUnreachable(cause, endpoints.join(', '), inv.commandTimeoutMs, caFile(inv));
   const mistake = inv.showsHints ? endpoints.map(diagnoseEndpointTypo).find((text) => text !== undefined) : undefined;
   return why === undefined || mistake === undefined ? why : `${why}\nhint: ${mistake}`;
 }
+
+/** The endpoints of the flags, or those that were found in their place through SRV records. */
+const listTriedEndpoints = ({ flags }: CommandInvocation): readonly string[] =>
+  discoveredEndpoints.get(flags) ?? (flags.has('endpoints') ? flags.strings('endpoints') : []);
 
 /** The likely typo in an unresponsive endpoint; undefined if it looks right. */
 export function diagnoseEndpointTypo(endpoint: string): string | undefined {
@@ -173,7 +177,7 @@ function describeRefusedEndpoints(seen: string, endpoints: string): string {
  */
 export function reportUnreachableEndpoint(cause: unknown, inv: CommandInvocation, endpoint?: string): void {
   if (!(cause instanceof RpcError) || etcdErrorName(cause.status) === 'noLeader') return;
-  const endpoints = endpoint ?? (inv.flags.has('endpoints') ? inv.flags.strings('endpoints').join(', ') : '');
+  const endpoints = endpoint ?? listTriedEndpoints(inv).join(', ');
   const why =
     inv.isTsetcd && lacksRootRole(cause, inv)
       ? rootRoleHint

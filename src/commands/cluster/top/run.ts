@@ -1,5 +1,4 @@
 /** Samples and shows the metrics, once or until the user quits. */
-import { lookup } from 'node:dns/promises';
 import { isatty } from 'node:tty';
 import { isUtf8 } from 'node:buffer';
 import { utf8Text } from '../../../base/bytes.ts';
@@ -15,6 +14,7 @@ import { TerminalScreen } from './screen.ts';
 import { type HotKeysSummary, renderTopLines } from './view.ts';
 import { sleep } from '../../../base/sleep.ts';
 import { processClock } from '../../../host/process-clock.ts';
+import { findHostAddresses } from '../../../wire/host-lookup.ts';
 
 /** Maximum number of keys and prefixes in a plain report. */
 const shownMax = 20;
@@ -62,7 +62,7 @@ export async function runTop(
   const client = await inv.client();
   const probeTimeoutMs = Math.min(probeTimeoutMsMax, options.intervalMs, Math.max(1, inv.commandTimeoutMs));
   const readings = new ClusterLoadSampler(
-    { client: await inv.clientOptions(), probeTimeoutMs, lookup },
+    { client: await inv.clientOptions(), probeTimeoutMs, lookup: findHostAddresses },
     client,
     processClock,
   );

@@ -205,7 +205,7 @@ it('PeerClient waits for a late response without a timeout, and never calls back
 
 it('PeerClient fails a request to an invalid URL and switches to the next URL', async () => {
   client.setUrls(['http://a b', 'http://b:1']);
-  expect((await ask()).error).toBe('Invalid URL');
+  expect((await ask()).error).toBe('"http://a b" cannot be dialled: invalid character " " in host name');
   expect(client.url).toBe('http://b:1');
 });
 

@@ -21,7 +21,7 @@ it.each([
   ['http://[::1', 'parse "http://[::1": missing \']\' in host'],
   ['http://[::1]x', 'parse "http://[::1]x": invalid port "x" after host'],
   ['http://a:x', 'parse "http://a:x": invalid port ":x" after host'],
-  ['http://a:1:x', 'parse "http://a:1:x": invalid port ":x" after host'],
+  ['http://a:1:x', 'parse "http://a:1:x": invalid port ":1:x" after host'],
   ['http://a%zz:1', 'parse "http://a%zz:1": invalid URL escape "%zz"'],
   ['http://a b:1', 'parse "http://a b:1": invalid character " " in host name'],
   ['localhost:2380', 'URL scheme must be http, https, unix, or unixs: localhost:2380'],
