@@ -15,8 +15,11 @@ import type { ConnectionLoad } from '../../wire/call.ts';
 
 /** Characters written at a time, which takes about 0.1 ms. */
 const chunkChars = 64 * 1024;
-/** After this many bytes, a line that is being measured lets the lines of other streams go first. */
-const measuredBytesPerTask = 2 * 1024 * 1024;
+/**
+ * After this many bytes, a line that is being measured lets the lines of other streams go first. The amount doubles from
+ * `first` to `max`, so that a line waits for the longer ones only in proportion to its own length.
+ */
+const measuredBytesPerTask = { first: 2 * chunkChars, max: 2 * 1024 * 1024 };
 
 /** The memory used by all gateway responses. While it is above the limit, new large reads wait. */
 export class ResponseMemoryBudget implements ConnectionLoad {
@@ -119,9 +122,10 @@ export class ChunkedJsonWriter {
     bytesBefore: number,
   ): CooperativeTask {
     const rest = { chunks, unsent: '', isRead: false };
+    const bytesMax = Math.min(Math.max(bytesBefore, measuredBytesPerTask.first), measuredBytesPerTask.max);
     let bytes = bytesBefore;
     while (!rest.isRead) {
-      if (bytes - bytesBefore >= measuredBytesPerTask) return turns.run(this.#measureLine(text, turns, chunks, bytes));
+      if (bytes - bytesBefore >= bytesMax) return turns.run(this.#measureLine(text, turns, chunks, bytes));
       readChunk(rest);
       bytes += Buffer.byteLength(rest.unsent);
       rest.unsent = '';

@@ -137,6 +137,12 @@ describe('ChunkedJsonWriter.writeLine', () => {
     expect(lines[0].client.announced).toEqual([]);
   });
 
+  it('does not make a line just above one chunk wait until many lines of a megabyte are measured', () => {
+    const { clock, lines } = startLines(...Array<number>(20).fill(10), 1);
+    while (lines[20].client.written.length === 0) clock.turn();
+    expect(lines.filter(({ client }) => client.announced.length > 0)).toHaveLength(1);
+  });
+
   it('stops measuring when the client disconnects', () => {
     const { clock, lines, spentMs } = startLines(1000);
     lines[0].writer.cancel();
