@@ -140,7 +140,7 @@ export class Http1Binding {
   sweep(nowMs: number): void {
     for (const [socket, { isReaderStalled, response }] of this.#connections)
       if (isReaderStalled(nowMs) || (response && isBodyOverdue(response.request, this.#options.limits, nowMs)))
-        socket.destroy();
+        cutOff(socket, response);
   }
 
   /** Closes idle connections at once, and others after their current requests. */
@@ -159,6 +159,8 @@ export class Http1Binding {
   }
 
   close(): void {
+    for (const [socket, { response }] of this.#connections)
+      if (response?.isOpenEnded === true) cutOff(socket, response);
     this.#server.closeAllConnections();
     this.#server.close();
   }
@@ -352,6 +354,21 @@ class Http1Request implements HttpRequest, IncomingBody {
   }
 }
 
+/**
+ * Closes a connection. If that would make an unfinished response look complete, resets it instead. Only a plain TCP
+ * socket can be reset.
+ */
+function cutOff(socket: Duplex, response: Http1Response | undefined): void {
+  if (response?.isOpenEnded === true && !socket.destroyed)
+    try {
+      (socket as Socket).resetAndDestroy();
+      return;
+    } catch {
+      // It is a TLS or Unix socket.
+    }
+  socket.destroy();
+}
+
 /** Chunks up to this size are written directly to the socket; far below the size that causes backpressure. */
 const directWriteBytesMax = 8 * 1024;
 const lineEnd = Buffer.from('\r\n');
@@ -466,7 +483,13 @@ class Http1Response implements HttpResponse {
     return true;
   }
 
+  /** Whether only the end of the connection ends the unfinished body, as in HTTP/1.0 without a length. */
+  get isOpenEnded(): boolean {
+    return this.headSent && !this.#res.writableFinished && this.#res.req.httpVersion === '1.0';
+  }
+
   abort(): void {
+    if (this.#res.socket !== null) cutOff(this.#res.socket, this);
     this.#res.destroy();
   }
 

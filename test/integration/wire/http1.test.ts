@@ -478,3 +478,39 @@ it('a connection is closed after `idleMs` without a request, but not during one'
     return socket.destroyed || socket.readableEnded;
   });
 });
+
+describe('Http1Binding with an unfinished response', () => {
+  it.each([
+    [
+      'resets an HTTP/1.0 connection when the response is aborted',
+      '1.0',
+      ({ response }: Handled) => response.abort(),
+      'ECONNRESET',
+    ],
+    ['resets an HTTP/1.0 connection when the server closes', '1.0', () => binding.close(), 'ECONNRESET'],
+    [
+      'closes an HTTP/1.0 connection normally when the response ends',
+      '1.0',
+      ({ response }: Handled) => response.end('last'),
+      undefined,
+    ],
+    [
+      'closes an HTTP/1.1 connection normally, since the last chunk is missing',
+      '1.1',
+      ({ response }: Handled) => response.abort(),
+      undefined,
+    ],
+  ])('%s', async (_what, version, finish, code) => {
+    await start();
+    const client = dial(`GET / HTTP/${version}\r\nHost: x\r\n\r\n`);
+    let error: NodeJS.ErrnoException | undefined;
+    client.socket.on('error', (problem) => (error = problem));
+    const one = await nth(1);
+    one.response.head(200, {});
+    one.response.write('part');
+    await until(() => client.received.includes('part'));
+    finish(one);
+    await until(() => client.ended);
+    expect(error?.code).toBe(code);
+  });
+});
