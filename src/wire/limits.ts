@@ -170,3 +170,11 @@ export function wireLimitsFromFlags(flags: WireLimitFlags): WireLimits {
     keepaliveTimeoutMs: flags.keepaliveTimeoutMs <= 0 ? Infinity : flags.keepaliveTimeoutMs,
   };
 }
+
+/** What to do about a process that has reached this connection limit. */
+export function adviseOnConnectionLimit(limit: number): string {
+  const leak = 'stop the client that leaks connections';
+  return limit < defaultWireLimits.connectionsMax
+    ? `${leak}, or raise the file descriptor limit: LimitNOFILE= of the systemd unit, or ulimit -n`
+    : `${leak}, or let clients share connections through a gRPC proxy: the limit cannot be raised further`;
+}

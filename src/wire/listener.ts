@@ -26,6 +26,7 @@ import { parseKeyLogSecret, buildServerTlsAlert } from './tls-alert.ts';
 import { formatTlsHandshakeError } from './tls-error-messages.ts';
 import { sleep } from '../base/sleep.ts';
 import { bracketHost } from '../base/host-port.ts';
+import { adviseOnConnectionLimit } from './limits.ts';
 
 /** TLS settings of a listener. */
 export interface ListenerTls {
@@ -80,6 +81,9 @@ export interface ClientListenerOptions {
  * the shared limit.
  */
 const ownConnectionsDefault = 8;
+
+/** The shortest time between two log lines about refused connections, ms. */
+const refusalLogIntervalMs = 60_000;
 
 const preface = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n', 'latin1');
 
@@ -191,6 +195,7 @@ export class ClientListener {
   accept(socket: Socket): void {
     const { limits, clock } = this.#options.grpc;
     if (this.#draining || this.#isFull(limits.connectionsMax)) {
+      if (!this.#draining) this.#logRefusal(limits.connectionsMax, clock.mono());
       socket.destroy();
       return;
     }
@@ -234,6 +239,25 @@ export class ClientListener {
     const { ownConnections = ownConnectionsDefault, shareMax = 1 } = this.#options;
     const here = this.#sockets.size;
     return here >= Math.min(ownConnections, max) && (this.#shared.open >= max || here >= max * shareMax);
+  }
+
+  #logRefusal(limit: number, nowMs: number): void {
+    if (nowMs - (this.#shared.refusalLoggedMs ?? -Infinity) < refusalLogIntervalMs) return;
+    this.#shared.refusalLoggedMs = nowMs;
+    const counts = new Map<string, number>();
+    for (const socket of this.#sockets) {
+      const host = remoteAddresses.get(socket)?.replace(/:\d+$/, '') ?? '';
+      counts.set(host, (counts.get(host) ?? 0) + 1);
+    }
+    const [address, count] = [...counts].reduce((most, next) => (next[1] > most[1] ? next : most), ['', 0]);
+    this.#log.warn('refusing connections, because the connection limit is reached', {
+      event: 'connectionLimitReached',
+      listener: this.address,
+      limit: Math.floor(limit * (this.#options.shareMax ?? 1)),
+      'busiest-address': address,
+      'its-connections': count,
+      hint: adviseOnConnectionLimit(limit),
+    });
   }
 
   #acceptTls(socket: Socket, settled: () => void, server: TlsServer): void {

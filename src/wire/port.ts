@@ -29,6 +29,8 @@ const backlog = 4096;
 /** The connections that count against one limit. */
 export interface SharedConnectionCount {
   open: number;
+  /** When a refused connection was last logged, monotonic ms. */
+  refusalLoggedMs?: number;
 }
 
 /** Limits for the connections that arrive before a port is being served. Connections beyond the limits are closed. */

@@ -6,6 +6,7 @@ import { compactionWarning } from '../../client/health/space-advice.ts';
 import type { RuleContext, DoctorFinding, RespondingMember } from './rule-context.ts';
 import { pluralizeCount } from '../../base/text/plural.ts';
 import { type DiskLatencyLimits, detectSlowDisk } from './latency.ts';
+import { adviseOnConnectionLimit } from '../../wire/limits.ts';
 
 /**
  * Disk latency thresholds in seconds. Latency at the warning level can cost a member its leadership; at the critical
@@ -66,6 +67,17 @@ export function* findMetricProblems(c: RuleContext): Generator<DoctorFinding, vo
         severity: 'warning',
         what: `${met.name} has used ${Math.round(100 * used)} % of its file descriptor limit`,
         remedy: 'raise the limit: LimitNOFILE= of its systemd unit, or ulimit -n',
+      };
+    const [open = 0, limit = Infinity] = ['tsetcd_connections', 'tsetcd_connections_max'].map((name) =>
+      metrics.sum(name),
+    );
+    if (open > descriptorShare * limit)
+      yield {
+        ...about,
+        id: 'connections',
+        severity: 'warning',
+        what: `${met.name} has ${open} connections, and refuses new clients at its limit of ${limit}`,
+        remedy: `${adviseOnConnectionLimit(limit)}. At the limit, its log names the busiest address`,
       };
     const free = metrics.sum('tsetcd_disk_free_bytes') ?? Infinity;
     if (free < freeBytes.warning)

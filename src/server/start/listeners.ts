@@ -261,6 +261,18 @@ export async function openClientServer(parts: ClientServerOptions): Promise<Clie
   const settleMs = drainBaseMs + 2 * config.electionMs;
   const listeners: ClientListener[] = [];
   const common = { log, shared: processConnections(config, options.processMetrics) };
+  metrics.registry.read(
+    'tsetcd_connections',
+    'gauge',
+    'Open connections that count against the limit.',
+    () => common.shared.open,
+  );
+  metrics.registry.read(
+    'tsetcd_connections_max',
+    'gauge',
+    'Connections above which new clients are refused.',
+    () => limits.connectionsMax,
+  );
   const serveClientServer = (port: ReservedPort, listener: ClientListener): (() => Promise<void>) => {
     if (state === 'starting') state = 'serving';
     listeners.push(listener);

@@ -100,6 +100,23 @@ describe('ClientListener', () => {
     expect(await isServed()).toBe(true);
   });
 
+  it('logs refused connections once a minute, with the limit and the busiest address', async () => {
+    const lines = [];
+    await listen(
+      { connectionsMax: 2, handshakeMs: 600_000 },
+      { log: { ...silentLog, warn: (_message, fields) => lines.push(fields) } },
+    );
+    for (let i = 0; i < 2; i++) dial(get('/wait'));
+    await until(() => asked.length === 2);
+    for (let i = 0; i < 2; i++) expect(await isServed()).toBe(false);
+    expect(lines).toMatchObject([
+      { event: 'connectionLimitReached', limit: 2, 'busiest-address': '127.0.0.1', 'its-connections': 2 },
+    ]);
+    clock.advance(60_000);
+    expect(await isServed()).toBe(false);
+    expect(lines).toHaveLength(2);
+  });
+
   it('shares connectionsMax with other listeners but always accepts 8 connections', async () => {
     const shared = { open: 0 };
     await listen({ connectionsMax: 10 }, { shared });

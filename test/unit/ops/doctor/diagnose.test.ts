@@ -215,6 +215,13 @@ describe('doctor on member metrics', () => {
     expect(said(withMetrics('process_open_fds 81'))).toEqual([]);
   });
 
+  it('warns when connections exceed 80 % of the limit', () => {
+    expect(said(withMetrics('tsetcd_connections 80', 'tsetcd_connections_max 100'))).toEqual([]);
+    expect(said(withMetrics('tsetcd_connections 81', 'tsetcd_connections_max 100'))).toEqual([
+      mentioning('warning connections:', 'm1', 81, 100),
+    ]);
+  });
+
   it('reports low free disk space as a warning, then as critical', () => {
     const found = (free: number): string[] => said(withMetrics(`tsetcd_disk_free_bytes ${free}`));
     expect([found(536_870_912), found(536_870_911), found(3_000_000)]).toEqual([
